@@ -354,12 +354,14 @@ groups:
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#what-uses-disk-space
 
       - alert: RingfortDiskFilling
-        expr: ringfort_disk_free_bytes < 2 * ringfort_disk_low_bytes
+        expr: |
+          ringfort_disk_free_bytes < 2 * ringfort_disk_low_bytes
+          or ringfort_disk_free_inodes < 2 * ringfort_disk_low_inodes
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} will soon run out of disk space."
-          description: Free disk space or add a node.
+          description: Free disk space or inodes, or add a node.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#recover-from-a-full-disk
 
       - alert: RingfortDiskLow

@@ -685,6 +685,16 @@ tests:
         eval_time: 1h
         exp_samples: [{value: 1}]
 
+  - name: RingfortDiskFilling fires when few inodes are free
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_disk_free_inodes{job="ringfort",instance="n1"}', values: '400x60'}
+      - {series: 'ringfort_disk_low_inodes{job="ringfort",instance="n1"}', values: '256x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortDiskFilling",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
   - name: RingfortDiskFilling is quiet when a compaction briefly takes the space
     interval: 1m
     input_series:

@@ -16,7 +16,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore"
 )
 
-func TestABackupOfLowDisksFailsForWantOfSpace(t *testing.T) {
+func TestAConsistentExportOfLowDisksFailsForWantOfSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disks := make([]*quotafs.FS, 3)
 		c := nodetest.Start(t, nodetest.Options{Logger: logger(),
@@ -31,21 +31,21 @@ func TestABackupOfLowDisksFailsForWantOfSpace(t *testing.T) {
 			},
 		})
 		admin := dial(t, c, 0)
-		backUp := func() error {
+		export := func() error {
 			time.Sleep(10 * time.Second) // a low node gives up its leaderships if others have space
-			cut, err := admin.CreateCut(t.Context(), &adminv1.CreateCutRequest{})
+			cut, err := admin.CreateCut(t.Context(), &adminv1.CreateCutRequest{ForExport: true})
 			if err == nil {
 				_, err = admin.EndCut(t.Context(), &adminv1.EndCutRequest{Cut: cut.GetCut()})
 			}
 			return wire.ErrorFromStatus(err, wire.Unsent)
 		}
 		disks[0].FillUp(12 << 20)
-		if err := backUp(); err != nil {
+		if err := export(); err != nil {
 			t.Errorf("with one low disk: %v", err)
 		}
 		disks[1].FillUp(12 << 20)
 		disks[2].FillUp(12 << 20)
-		err := backUp()
+		err := export()
 		if kverr.KindOf(err) != kverr.NoSpace || strings.Count(err.Error(), "too little disk space") != 1 ||
 			strings.Contains(err.Error(), "no leader") || !strings.Contains(err.Error(), "kvctl export") {
 			t.Errorf("with three low disks: %s: %v", kverr.KindOf(err), err)
@@ -54,7 +54,7 @@ func TestABackupOfLowDisksFailsForWantOfSpace(t *testing.T) {
 		// A low node that leads nothing is not blamed for a shard without a leader.
 		c.Servers[1].Crash(0, nil)
 		c.Servers[2].Crash(0, nil)
-		if err := backUp(); kverr.KindOf(err) != kverr.Unavailable {
+		if err := export(); kverr.KindOf(err) != kverr.Unavailable {
 			t.Errorf("without a quorum: %s: %v", kverr.KindOf(err), err)
 		}
 	})

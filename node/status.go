@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -151,6 +152,9 @@ func diskUsage(d raftstore.Disk, dir string) *adminv1.DiskUsage {
 		WaitsOutStall: d.WaitsOutStall, KeepsServing: d.LogStalled && d.MutedReplicas == 0, SyncUs: uint64(d.SyncTime.Microseconds())}
 	if d.Space.Known {
 		u.FreeBytes, u.TotalBytes, u.LowBytes = proto.Uint64(d.Space.Free), d.Space.Total, d.Space.LowAt
+	}
+	if inodes := d.Space.Inodes; inodes.Known {
+		u.FreeInodes, u.LowInodes, u.LacksInodes = proto.Uint64(inodes.Free), inodes.LowAt, inodes.Level > diskspace.OK
 	}
 	return u
 }

@@ -70,8 +70,12 @@ func (g *Group) checkFollowers() {
 }
 
 // takesEntries decides for the transport whether a follower here has disk space for entries.
-func (s *Store) takesEntries(bytes int) bool {
-	taken := s.admission.TakesEntries(bytes)
+func (s *Store) takesEntries(group uint64, bytes int) (taken bool) {
+	if shardmap.ShardID(group) == shardmap.SystemShard {
+		taken = s.admission.TakesSystemEntries(bytes)
+	} else {
+		taken = s.admission.TakesEntries(bytes)
+	}
 	if !taken {
 		s.counters.declined.Add(1)
 	}

@@ -96,7 +96,7 @@ func newCuts(s *Store) *cuts {
 // shards as they are then. ConfirmCut must follow within limit. Errors: Conflict while
 // there is another cut for the purpose, NoSpace where the disk has little.
 func (s *Store) HoldCut(ctx context.Context, id CutID, purpose CutPurpose, limit time.Duration) ([]CutShard, error) {
-	if s.space.Status().Level > diskspace.OK {
+	if s.cuts.lacksSpace(purpose) {
 		if !slices.ContainsFunc(s.Groups(), (*Group).serves) {
 			return nil, nil // the backup needs nothing from this node
 		}
@@ -246,7 +246,7 @@ func (c *cut) touch() []*hold {
 // KeepCut has a cut last for another minute.
 func (s *Store) KeepCut(id CutID) error {
 	c, err := s.cuts.find(id)
-	if err == nil && c.purpose == ForExport { // its next read may be hours away
+	if err == nil { // its next read may be hours away
 		err = s.cuts.yieldSpace(c)
 	}
 	if err == nil && c.touch() == nil {
@@ -255,9 +255,17 @@ func (s *Store) KeepCut(id CutID) error {
 	return err
 }
 
-// yieldSpace ends a cut if disk space is low.
+// lacksSpace reports whether the disk has no room for a cut. A backup is worth some of a low disk,
+// because only it can end a gap in the recording (AD7). While it retains less than a quarter of the
+// free space, ending it would not undo a change of the level either.
+func (cs *cuts) lacksSpace(purpose CutPurpose) bool {
+	disk := cs.store.space.Status()
+	return disk.Level > diskspace.OK && (purpose != ForBackup || cs.store.state.Metrics().Table.ZombieSize > disk.Free/4)
+}
+
+// yieldSpace ends a cut for which the disk has no room.
 func (cs *cuts) yieldSpace(c *cut) error {
-	if cs.store.space.Status().Level == diskspace.OK {
+	if !cs.lacksSpace(c.purpose) {
 		return nil
 	}
 	cs.end(c)

@@ -104,6 +104,7 @@ func (f *flusher) run() {
 			}
 			f.check()
 			f.reclaimWhileLow(now)
+			f.shedHistoryForInodes()
 		}
 	}
 }

@@ -19,6 +19,15 @@ func (f *flusher) reclaimWhileLow(now time.Time) {
 	}
 }
 
+// shedHistoryForInodes deletes the oldest history before its files make the disk low (HF7). Each has an
+// index file too, and the newest ones stay for the recording (AD7).
+func (f *flusher) shedHistoryForInodes() {
+	inodes, history := f.store.space.Status().Inodes, f.store.historyFiles
+	if inodes.Free < 2*inodes.LowAt && 2*uint64(history.Stats().Files) > inodes.LowAt {
+		history.Shed(history.Bytes() / 16)
+	}
+}
+
 // dropDeadTables frees space when a node starts with too little for a compaction (AD4).
 func (f *flusher) dropDeadTables() {
 	s := f.store

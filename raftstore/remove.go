@@ -134,6 +134,7 @@ func (s *Store) finishRemoval(ctx context.Context, rec shardmap.Record) error {
 // is opened meanwhile that needs a memtable too. On a full disk it waits for space until
 // ctx ends.
 func (s *Store) excise(ctx context.Context, arc shardmap.Arc) error {
+	defer s.space.ForceFlushes()() // or moving a replica away would not relieve a full disk (AD5)
 	if err := s.flushWithin(ctx); err != nil {
 		return err
 	}

@@ -213,7 +213,7 @@ func TestARemovalOnAFullDiskEndsWithItsCaller(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.opts = func(o *Options) { o.FS = disk }
+		n.opts = func(o *Options) { o.FS, o.BallastBytes = disk, -1 } // a ballast would allow the flush
 		n.listen()
 		n.start()
 		c.create(record(2, low, 1, 2, 3), record(3, high, 1, 2, 3))

@@ -249,7 +249,7 @@ func TestALeaderRefusesWhatAMajorityHasNoRoomFor(t *testing.T) {
 			}
 		}
 		for i, n := range full {
-			n.network.OnEntries(func(int) bool { return int32(i) >= without.Load() })
+			n.network.OnEntries(func(uint64, int) bool { return int32(i) >= without.Load() })
 		}
 		without.Store(1)
 		for range 20 { // one of them is not needed
@@ -288,7 +288,7 @@ func TestDeclinedEntriesAreOfferedOneByOne(t *testing.T) {
 			mustPut(t, g, fmt.Sprint(i), strings.Repeat("x", 50_000))
 		}
 		most := 0
-		c.nodes[behind].network.OnEntries(func(bytes int) bool {
+		c.nodes[behind].network.OnEntries(func(_ uint64, bytes int) bool {
 			most = max(most, bytes)
 			return bytes < 100_000
 		})
@@ -311,7 +311,7 @@ func TestAFullFollowerTakesAFewEntries(t *testing.T) {
 		s := c.nodes[nodeID(1)].store
 		take := func(n int) (taken int) {
 			for range n {
-				if s.takesEntries(10_000) {
+				if s.takesEntries(2, 10_000) {
 					taken += 10_000
 				}
 			}
@@ -345,7 +345,7 @@ func TestDeletesLeaveRoomToFollow(t *testing.T) {
 			for refused := false; !refused; {
 				refused = <-proposeKind(g, state.OpDelete, "a") != nil
 			}
-			if g.store.takesEntries(5000) {
+			if g.store.takesEntries(2, 5000) {
 				taken++
 			}
 			time.Sleep(50 * time.Millisecond)

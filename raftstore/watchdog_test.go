@@ -386,7 +386,7 @@ func TestWatchdog_AFollowerWithoutSpaceIsLeftAlone(t *testing.T) {
 		mustPut(t, g, "a", "0")
 		var room atomic.Bool
 		full := c.nodes[nodeID(3)]
-		full.network.OnEntries(func(int) bool { return room.Load() })
+		full.network.OnEntries(func(uint64, int) bool { return room.Load() })
 		for i := range 180 {
 			mustPut(t, g, "a", fmt.Sprint(i))
 			time.Sleep(time.Second)
@@ -419,7 +419,7 @@ func TestWatchdog_ALeaderWhoseFollowersHaveNoSpaceStays(t *testing.T) {
 		mustPut(t, g, "a", "0")
 		var room atomic.Bool
 		for _, n := range c.nodes {
-			n.network.OnEntries(func(int) bool { return room.Load() })
+			n.network.OnEntries(func(uint64, int) bool { return room.Load() })
 		}
 		stuck := proposeOne(g, "b")
 		for range 90 {

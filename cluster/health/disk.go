@@ -24,6 +24,10 @@ type Disk struct {
 	Hangs bool    `json:"disk_hangs"`
 	Sync  float64 `json:"sync_s"` // how long a sync of the log takes; 0 when it did not say
 
+	FreeInodes  *uint64 `json:"free_inodes,omitempty"` // absent if the file system reports no limit
+	LowInodes   uint64  `json:"low_inodes,omitempty"`
+	LacksInodes bool    `json:"lacks_inodes,omitempty"` // they alone would make the level low or critical
+
 	waitsOutStall, keepsServing bool
 }
 
@@ -35,7 +39,7 @@ func DiskOf(d *adminv1.DiskUsage) Disk {
 	return Disk{
 		Level: d.GetSpaceLevel(), Free: d.FreeBytes, Total: d.GetTotalBytes(), LowAt: d.GetLowBytes(),
 		Dir: d.GetDir(), Hangs: d.GetHangs(), Sync: seconds(d.GetSyncUs()), waitsOutStall: d.GetWaitsOutStall(),
-		keepsServing: d.GetKeepsServing(),
+		keepsServing: d.GetKeepsServing(), FreeInodes: d.FreeInodes, LowInodes: d.GetLowInodes(), LacksInodes: d.GetLacksInodes(),
 	}
 }
 
@@ -44,6 +48,9 @@ func (d Disk) FreeNote() string {
 	if d.Free == nil {
 		return ""
 	}
+	if d.LacksInodes && d.FreeInodes != nil {
+		return fmt.Sprintf(" (%s and only %d inodes free)", humanize.IBytes(*d.Free), *d.FreeInodes)
+	}
 	return " (" + humanize.IBytes(*d.Free) + " free)"
 }
 
@@ -51,6 +58,9 @@ func (d Disk) FreeNote() string {
 func (d Disk) problems(node string) []Problem {
 	var all []Problem
 	hint := "free up space on " + node
+	if d.LacksInodes {
+		hint = "free up inodes (see df -i) by deleting the files of other programs on " + node
+	}
 	if d.Dir != "" {
 		hint += ", in the file system of " + d.Dir
 	}

@@ -28,6 +28,8 @@ type FS struct {
 	files  map[string]*inode
 	full   int // writes refused
 	how    Behaviour
+
+	maxFiles int // what others leave of totalInodes; negative if there is no limit
 }
 
 // Behaviour is in what the disk differs from one that is only small.
@@ -55,7 +57,7 @@ type inode struct {
 
 // New returns a disk of size bytes that holds what base holds below dir.
 func New(base vfs.FS, dir string, size int64) (*FS, error) {
-	fs := &FS{FS: base, size: size, files: make(map[string]*inode)}
+	fs := &FS{FS: base, size: size, maxFiles: -1, files: make(map[string]*inode)}
 	return fs, fs.count(dir)
 }
 
@@ -97,6 +99,30 @@ func (fs *FS) FillUp(left int64) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	fs.filler = max(0, fs.size-fs.used-left)
+}
+
+// totalInodes is what a disk reports after LeaveInodes.
+const totalInodes = 4096
+
+// LeaveInodes has others take all but so many inodes. Until then, or if left is negative, the disk
+// reports no limit.
+func (fs *FS) LeaveInodes(left int) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.maxFiles = left
+	if left >= 0 {
+		fs.maxFiles += len(fs.files)
+	}
+}
+
+// Inodes returns how many more files the disk can hold, and how many in total.
+func (fs *FS) Inodes() (free, total uint64) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if fs.maxFiles < 0 {
+		return 0, 0
+	}
+	return uint64(max(0, fs.maxFiles-len(fs.files))), totalInodes
 }
 
 // Free is what is left.
@@ -176,7 +202,7 @@ func (fs *FS) mayCreate(name string) error {
 	if fs.denied(name) {
 		return fs.noRoomLocked("create", name)
 	}
-	if fs.freeLocked() == 0 {
+	if fs.freeLocked() == 0 || fs.maxFiles >= 0 && len(fs.files) >= fs.maxFiles {
 		fs.full++
 		return fs.noRoomLocked("create", name)
 	}

@@ -129,6 +129,9 @@ type diskFS struct {
 	disk *disk
 }
 
+// Unwrap lets the node find the real disk, whose inodes it watches.
+func (fs diskFS) Unwrap() vfs.FS { return fs.disk.quota.FS }
+
 // GetDiskUsage implements vfs.FS.
 func (fs diskFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	usage, err := fs.FS.(*quotafs.FS).FS.GetDiskUsage(path)

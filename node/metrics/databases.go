@@ -118,6 +118,17 @@ func addDisk(b *catalog, from Sources) {
 		space(func(d raftstore.Disk) uint64 { return d.Space.Free }))
 	s.gauge("ringfort_disk_low_bytes", "Free disk space below which puts are rejected.", "",
 		space(func(d raftstore.Disk) uint64 { return d.Space.LowAt }))
+	inodes := func(d raftstore.Disk, count uint64) float64 {
+		if !d.Space.Inodes.Known {
+			return math.NaN()
+		}
+		return float64(count)
+	}
+	s.gauge("ringfort_disk_free_inodes", "Files that the disk can still hold; absent if the file system reports no limit.",
+		"Delete the files of other programs before it falls to ringfort_disk_low_inodes.",
+		func(d raftstore.Disk) float64 { return inodes(d, d.Space.Inodes.Free) })
+	s.gauge("ringfort_disk_low_inodes", "Free inodes below which puts are rejected.", "",
+		func(d raftstore.Disk) float64 { return inodes(d, d.Space.Inodes.LowAt) })
 	s.gauge("ringfort_disk_size_bytes", "Size of the disk.", "",
 		space(func(d raftstore.Disk) uint64 { return d.Space.Total }))
 	s.gauge("ringfort_disk_ballast_bytes", "Current size of the ballast file.",

@@ -34,6 +34,8 @@ func (n *testNode) InReserve() bool    { return n.freeMiB < 16 }
 func (n *testNode) TakesFlush() bool   { return n.freeMiB >= 8 }
 func (n *testNode) ReserveSpent() bool { return n.freeMiB == 0 }
 
+func (n *testNode) TakesEssential(bytes int) bool { return uint64(bytes) < n.freeMiB<<20 }
+
 func (n *testNode) Status() diskspace.Status {
 	return diskspace.Status{Free: n.freeMiB << 20, LowAt: 64 << 20, CriticalAt: 32 << 20}
 }
@@ -161,7 +163,10 @@ func TestEveryOperationUnderEveryPressure(t *testing.T) {
 		{"shard's queue full", testNode{freeMiB: 100, queued: 100}, data, "QQQQQQ"},
 		{"node's queues full", testNode{freeMiB: 100, queuedElsewhere: 1000}, data, "QQQQQQ"},
 		{"system shard, low and stalled", testNode{freeMiB: 50, stalling: true}, system, "++++++"},
-		{"system shard, critical", testNode{freeMiB: 20}, system, "N+++NN"},
+		{"system shard, critical", testNode{freeMiB: 20}, system, "++++++"},
+		{"system shard, in the reserve", testNode{freeMiB: 4}, system, "++++++"},
+		{"system shard, memtables full without flushes", testNode{freeMiB: 4, nearStall: true}, system, "NNNNNN"},
+		{"system shard, nothing left", testNode{}, system, "NNNNNN"},
 	} {
 		for effect, ops := range operations {
 			for i, op := range ops {
@@ -256,5 +261,33 @@ func TestNearAStallHasHysteresis(t *testing.T) {
 		if near = nearStall(&m, mem, near); near != c.want {
 			t.Errorf("%d bytes, %d layers: near %t", c.memory, c.layers, near)
 		}
+	}
+}
+
+func TestAD5_TheSystemShardHasItsOwnBoundedBudget(t *testing.T) {
+	const size, seconds = 10_000, 100
+	n := testNode{freeMiB: 10}
+	c := n.controller()
+	data, system := c.NewReplica(2, nil), c.NewReplica(shardmap.SystemShard, nil)
+	var led, followed int
+	for range seconds * 100 {
+		n.now = n.now.Add(10 * time.Millisecond)
+		for busy := true; busy; { // clients use up the other budgets
+			busy = data.admitEffects([]state.Op{{Kind: state.OpDelete}}) == nil || c.TakesEntries(1)
+		}
+		if system.admitEffects([]state.Op{{Kind: state.OpPut, Value: make([]byte, size)}}) == nil {
+			led += size
+		}
+		if c.TakesSystemEntries(size) {
+			followed += size
+		}
+	}
+	const budget = systemBurst + seconds*systemRate
+	if led < budget*9/10 || led > budget || followed < budget || followed > 2*budget {
+		t.Errorf("a leader took %d bytes and a follower %d, with a budget of %d", led, followed, budget)
+	}
+	n.now, n.freeMiB = n.now.Add(time.Hour), 1
+	if c.TakesSystemEntries(1 << 20) {
+		t.Error("a follower took more than its disk has left")
 	}
 }

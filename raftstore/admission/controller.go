@@ -19,6 +19,7 @@ type Disk interface {
 	InReserve() bool
 	TakesFlush() bool
 	ReserveSpent() bool
+	TakesEssential(bytes int) bool
 }
 
 // Options configure a Controller. All are required.
@@ -48,6 +49,8 @@ type Controller struct {
 	// more deletes than there can be, and the node must still follow.
 	deletes, entries *rate.Limiter
 	copies           copyBudget
+	// The same pair for the system shard. A follower takes more, so that it keeps up with its leader.
+	systemWrites, systemEntries *rate.Limiter
 
 	stateNearStall, logNearStall, logsFull atomic.Bool
 
@@ -61,6 +64,7 @@ func New(o Options) *Controller {
 	return &Controller{
 		opts: o, Flow: flow.NewNode(o.Node, o.MemTableBytes, o.MaxBacklogBytes),
 		deletes: rate.NewLimiter(reserveRate, reserveBurst), entries: rate.NewLimiter(reserveRate, reserveBurst),
+		systemWrites: rate.NewLimiter(systemRate, systemBurst), systemEntries: rate.NewLimiter(2*systemRate, 2*systemBurst),
 		writes: nodeBound{
 			Limits: o.Writes, begun: o.Queued, shardFull: "the shard's write queue is full; try again shortly",
 			nodeFull: "the node's write queues are full, or this shard has used its share of them; try again shortly",

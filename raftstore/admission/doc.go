@@ -10,6 +10,7 @@
 //	in a write stall    Overloaded  Overloaded  Overloaded  Overloaded
 //
 // The system shard has few entries and must continue, so low space and write stalls do not stop it.
+// On a critical disk it has a budget of its own.
 //
 // A write that passes must also fit the pace that package flow sets, and the shard's [Account], which
 // makes a stalled shard leave room for the others. A node that stays low on space gives up its leaderships.

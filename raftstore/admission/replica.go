@@ -65,7 +65,10 @@ func (r *Replica) admitEffects(ops []state.Op) error {
 			return err
 		}
 	}
-	if level == diskspace.OK || r.shard == shardmap.SystemShard {
+	if r.shard == shardmap.SystemShard {
+		return r.chargeSystem(level, ops)
+	}
+	if level == diskspace.OK {
 		return nil
 	}
 	withinRate := level < diskspace.Critical || r.node.deletes.AllowN(r.node.opts.Now(), costInReserve(ops))

@@ -43,11 +43,10 @@ func (r *Replica) checkSpace(level diskspace.Level, op *state.Op, effect Effect)
 	if effect == Moves && op.OnMetadata() {
 		effect = Copies // a worker that starts needs XGROUP CREATE for as long as it can read
 	}
-	system := r.shard == shardmap.SystemShard
 	switch {
-	case system && level < diskspace.Critical:
-		return nil
-	case !system && r.Quorum().Has(QuorumFull):
+	case r.shard == shardmap.SystemShard:
+		return r.checkSystemSpace(level, state.OpSize(op))
+	case r.Quorum().Has(QuorumFull):
 		return r.refusal(kverr.NoSpace, noSpaceRetry,
 			"no space left: reads still work; a majority of the shard's replicas are out of disk space: free disk space on their nodes")
 	case level == diskspace.OK:
@@ -72,10 +71,14 @@ func (c *Controller) takesWhileCritical(effect Effect) bool {
 	return false
 }
 
-// hasRoomForDeletes is false when tombstones would fill the last memtable while none can be flushed. That
-// would stop the apply loops, and with them all linearizable reads (AD4).
 func (c *Controller) hasRoomForDeletes() bool {
-	return !c.opts.Disk.ReserveSpent() && (c.opts.Disk.TakesFlush() || !c.StateNearStall())
+	return !c.opts.Disk.ReserveSpent() && c.hasRoomInMemTables()
+}
+
+// hasRoomInMemTables is false when writes would fill the last memtable while none can be flushed. That
+// would stop the apply loops, and with them all linearizable reads (AD4).
+func (c *Controller) hasRoomInMemTables() bool {
+	return c.opts.Disk.TakesFlush() || !c.StateNearStall()
 }
 
 func costInReserve(ops []state.Op) (cost int) {
@@ -92,6 +95,9 @@ func costInReserve(ops []state.Op) (cost int) {
 // errNoSpace says what still works.
 func (r *Replica) errNoSpace() error {
 	works, where := "reads and deletes still work", fmt.Sprintf("node %s (directory %s)", r.node.opts.Name, r.node.opts.Dir)
+	if r.node.opts.Disk.Status().Inodes.Level > diskspace.OK {
+		where += ", which is short of inodes"
+	}
 	switch level := r.node.opts.Disk.Level(); {
 	case level == diskspace.OK && r.Quorum().Has(QuorumLow):
 		where = "the shard's followers, which kvctl cluster nodes shows as low"

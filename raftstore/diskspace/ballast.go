@@ -74,7 +74,7 @@ func (g *Guard) mayRetry() bool {
 	if b := g.limits.Load().ballast; b > 0 {
 		need = min(need, b/2)
 	}
-	return g.unknown.Load() || g.avail.Load() >= need
+	return g.unknown.Load() || g.avail.Load() >= need && !g.inodes.Load().fewerThan(1)
 }
 
 // awaitSpace waits until a write has a chance, within FullTimeout from when none had.
@@ -117,14 +117,14 @@ func (g *Guard) awaitSpace() {
 // ballast for them.
 func (g *Guard) MayOpen() error {
 	if g.unknown.Load() || g.avail.Load() >= openBytes {
-		return nil
+		return g.mayOpenFiles()
 	}
 	g.spendBallast()
 	if free := g.avail.Load(); free < openBytes {
 		return &kverr.Error{Kind: kverr.NoSpace, Message: fmt.Sprintf(
 			"%d bytes are free on the disk of %s, but at least %d are needed to start: free disk space", free, g.opts.Dir, openBytes)}
 	}
-	return nil
+	return g.mayOpenFiles()
 }
 
 // makeBallast is called by the guard's goroutine when there is room. Unless it may

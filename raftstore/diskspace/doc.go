@@ -17,6 +17,8 @@
 // The free space is read once a second and after each MiB that is written through FS,
 // so that the level keeps up with what the node itself writes.
 //
+// The free [Inodes] have levels too, and the worse level counts. Empty files are their ballast.
+//
 // # Ballast
 //
 // A file that takes up real space. The first write that meets a full disk waits

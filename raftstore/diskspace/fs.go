@@ -42,6 +42,9 @@ func (fs guardedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 		}
 	}
 	f, err := fs.FS.Create(name, category)
+	if fs.guard.inodes.Load().Level > OK {
+		fs.guard.refresh()
+	}
 	if kind != other {
 		fs.guard.pauseWhenFull(err)
 	}
@@ -150,7 +153,7 @@ type guardedFile struct {
 
 // Write implements vfs.File.
 func (f *guardedFile) Write(p []byte) (int, error) {
-	if f.guard.refuses(f.kind) {
+	if f.guard.refusesBytes(f.kind) && !f.guard.forces(f.kind, len(p)) {
 		if f.kind == compaction {
 			f.guard.compactionFailed.Store(true)
 		}
@@ -189,10 +192,25 @@ func (g *Guard) InReserve() bool { return g.refuses(table) }
 // it.
 func (g *Guard) TakesFlush() bool { return !g.refuses(flush) }
 
+// ForceFlushes lets flushes use as much of the disk as deletes may, until the returned function is
+// called. It is for a caller that frees much more space afterwards.
+func (g *Guard) ForceFlushes() (end func()) {
+	g.forcing.Add(1)
+	return func() { g.forcing.Add(-1) }
+}
+
+func (g *Guard) forces(k kind, bytes int) bool {
+	return k == flush && g.forcing.Load() > 0 && !g.leavesLess(2, uint64(g.unseen.Load())+uint64(bytes))
+}
+
 // TakesCompaction reports whether a compaction may begin.
 func (g *Guard) TakesCompaction() bool { return !g.refuses(compaction) }
 
 func (g *Guard) refuses(k kind) bool {
+	return g.refusesBytes(k) || g.started.Load() && g.refusesInode(k)
+}
+
+func (g *Guard) refusesBytes(k kind) bool {
 	if k == other || !g.started.Load() {
 		return false
 	}
@@ -208,13 +226,21 @@ func (g *Guard) refuses(k kind) bool {
 
 // ReserveSpent reports whether not even the reserve may be used any more: half of the
 // ballast is gone or, without a ballast, half of the reserve itself.
-func (g *Guard) ReserveSpent() bool {
+func (g *Guard) ReserveSpent() bool { return g.leavesLess(2, 0) }
+
+// TakesEssential reports whether there is room for a write that controls the cluster. These may use
+// half of what is left when the reserve is spent.
+func (g *Guard) TakesEssential(bytes int) bool { return !g.leavesLess(4, uint64(bytes)) }
+
+// leavesLess reports whether a write would leave less than 1/part of the ballast. Logs need few
+// inodes, so a quarter of that share is enough of those.
+func (g *Guard) leavesLess(part, bytes uint64) bool {
 	l := g.limits.Load()
 	backing := l.ballast
 	if backing == 0 {
 		backing = l.reserve
 	}
-	return g.started.Load() && g.avail.Load()+g.ballast.Load()+g.expendableBytes() < backing/2
+	return g.started.Load() && (g.avail.Load()+g.ballast.Load()+g.expendableBytes() < backing/part+bytes || g.inodesBelow(4*part))
 }
 
 // awaitRoom lets a new table wait for a while. Pebble repeats a flush that failed
@@ -228,7 +254,7 @@ func (g *Guard) awaitRoom(name string, k kind) error {
 		}
 		g.refresh()
 	}
-	if !g.refuses(k) {
+	if !g.refuses(k) || g.forces(k, 0) {
 		return nil
 	}
 	tick := time.NewTicker(tableRecheck)
@@ -239,7 +265,7 @@ func (g *Guard) awaitRoom(name string, k kind) error {
 		select {
 		case <-tick.C:
 			g.refresh()
-			if !g.refuses(k) {
+			if !g.refuses(k) || g.forces(k, 0) {
 				return nil
 			}
 		case <-timeout.C:

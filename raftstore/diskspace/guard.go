@@ -56,6 +56,8 @@ type Status struct {
 
 	// ExpendableRoom is how much the expendable files may take in all. Free includes their size.
 	ExpendableRoom uint64
+
+	Inodes Inodes
 }
 
 // Guard watches one disk. Safe for concurrent use.
@@ -66,6 +68,7 @@ type Guard struct {
 	limits atomic.Pointer[limits]
 
 	level          atomic.Int32
+	byteLevel      atomic.Int32  // by the bytes alone
 	avail          atomic.Uint64 // what the disk says
 	free           atomic.Uint64 // the same, plus the expendable files, less the ballast while that is deleted
 	total          atomic.Uint64
@@ -77,6 +80,7 @@ type Guard struct {
 	refused        atomic.Uint64
 	started        atomic.Bool
 	discardLogs    atomic.Bool  // see DiscardOldLogs
+	forcing        atomic.Int32 // see ForceFlushes
 	lastFullReport atomic.Int64 // when a wait for room was last reported, in ns since 1970
 	unknown        atomic.Bool  // the disk does not report its free space
 	usageFailed    atomic.Bool  // it did, and fails to
@@ -93,6 +97,9 @@ type Guard struct {
 
 	expendable atomic.Pointer[Expendable]
 	shedding   sync.Mutex
+
+	inodes atomic.Pointer[Inodes]
+	spares [maxSpares]atomic.Bool // which of the files that reserve an inode exist
 }
 
 // New returns a guard that has read the free space once. It watches nothing before Start.
@@ -102,7 +109,8 @@ func New(o Options) *Guard {
 		g.logger = slog.New(slog.DiscardHandler)
 	}
 	g.limits.Store(&limits{})
-	shedding := vfs.OnDiskFull(quotaFS{o.FS, g}, g.shedWhenFull)
+	g.inodes.Store(&Inodes{})
+	shedding := vfs.OnDiskFull(vfs.OnDiskFull(quotaFS{o.FS, g}, g.freeSome), g.shedWhenFull)
 	// A write is repeated once, and once more when others took what the ballast gave.
 	g.fs = vfs.OnDiskFull(vfs.OnDiskFull(shedding, g.makeRoom), g.makeRoom)
 	g.refresh()
@@ -133,7 +141,7 @@ func (g *Guard) Level() Level { return Level(g.level.Load()) }
 // Room reports whether so many more bytes would leave the disk above Critical.
 func (g *Guard) Room(bytes uint64) bool {
 	free, critical := g.free.Load(), g.limits.Load().critical
-	return g.unknown.Load() || free >= critical && free-critical >= bytes
+	return g.unknown.Load() || free >= critical && free-critical >= bytes && g.inodes.Load().Level < Critical
 }
 
 // Status returns what is known.
@@ -142,7 +150,8 @@ func (g *Guard) Status() Status {
 	return Status{
 		Level: g.Level(), Known: !g.unknown.Load() && g.total.Load() > 0, Free: free, Total: g.total.Load(),
 		LowAt: l.low, CriticalAt: l.critical, Ballast: g.ballast.Load(),
-		FullHits: g.full.Load(), TablesRefused: g.refused.Load(), ExpendableRoom: free - min(free, l.headroom),
+		FullHits: g.full.Load(), TablesRefused: g.refused.Load(), ExpendableRoom: l.expendableRoom(free),
+		Inodes: *g.inodes.Load(),
 	}
 }
 
@@ -192,11 +201,13 @@ func (g *Guard) refreshLocked() {
 	g.total.Store(usage.TotalBytes)
 	g.avail.Store(avail)
 	g.free.Store(free)
+	g.refreshInodesLocked()
 	if g.mayRetry() {
 		g.fullSince.Store(nil)
 	}
-	was := g.Level()
-	if now := l.levelAt(free, was); now != was {
+	byBytes := l.levelAt(free, Level(g.byteLevel.Load()))
+	g.byteLevel.Store(int32(byBytes))
+	if now := max(byBytes, g.inodes.Load().Level); now != g.Level() {
 		g.level.Store(int32(now))
 		wake.Up(g.wake)
 	}
@@ -229,6 +240,7 @@ func (g *Guard) run() {
 			g.report(reported, level)
 			reported = level
 		}
+		g.tendSpares()
 		switch l := g.limits.Load(); {
 		case g.quota.Load():
 			if time.Since(measured) >= quotaInterval {
@@ -237,7 +249,7 @@ func (g *Guard) run() {
 			}
 		case l.ballast == 0 || g.ballast.Load() > 0:
 			roomySince = time.Time{}
-		case !l.roomy(g.avail.Load()):
+		case !l.roomy(g.avail.Load() + min(g.expendableBytes(), l.floor)), g.inodes.Load().Level > OK:
 			roomySince = time.Time{}
 		case roomySince.IsZero():
 			roomySince = time.Now()
@@ -260,6 +272,9 @@ func (g *Guard) report(was, now Level) {
 	s := g.Status()
 	args := []any{"level", now.String(), "was", was.String(), "dir", g.opts.Dir,
 		"free_bytes", s.Free, "total_bytes", s.Total, "low_at", s.LowAt, "critical_at", s.CriticalAt}
+	if s.Inodes.Known {
+		args = append(args, "free_inodes", s.Inodes.Free, "low_inodes", s.Inodes.LowAt)
+	}
 	switch now {
 	case OK:
 		g.logger.Info("disk space has recovered: all writes are accepted again", args...)
@@ -314,6 +329,7 @@ type limits struct {
 	low, critical, reserve uint64
 	ballast                uint64
 	headroom               uint64 // what expendable files leave free
+	floor                  uint64 // what they may take of the headroom
 }
 
 // limitsFor chooses the bounds for a disk of this size. low and ballast are what
@@ -336,6 +352,7 @@ func limitsFor(total uint64, low, ballast int64) limits {
 	l.critical = l.low / 2
 	l.reserve = l.low / 4
 	l.headroom = 2*cmp.Or(l.low, defaultLow) + l.ballast
+	l.floor = cmp.Or(l.low, defaultLow) / 2
 	return l
 }
 

@@ -551,3 +551,26 @@ func TestAD4_ACompactionMayRunOnAFullerDiskThanAFlush(t *testing.T) {
 		}
 	})
 }
+
+func TestAD5_AForcedFlushLeavesHalfOfTheBallastOnAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		r.Start()
+		defer r.Close()
+		synctest.Wait()
+		r.disk.FillUp(mib)
+		r.refreshNow()
+		defer r.ForceFlushes()()
+		f, err := r.FS().Create("d/1.sst", flushCategory)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		for err == nil {
+			_, err = f.Write(make([]byte, page))
+		}
+		if left := r.disk.Free(); left < mib/2 || left > mib/2+2*page {
+			t.Errorf("%d bytes are left after %v", left, err)
+		}
+	})
+}

@@ -372,7 +372,7 @@ const noSpacePause = 500 * time.Millisecond
 
 // EntriesFunc answers whether this node's disk takes entries with so many bytes of
 // data. It is called from the goroutine that reads a stream and must not block.
-type EntriesFunc func(bytes int) bool
+type EntriesFunc func(group uint64, bytes int) bool
 
 // OnEntries sets who decides whether appends with entries are accepted; until then
 // all are. The sender of a refused one sends it again until there is room. Appends

@@ -271,7 +271,7 @@ func TestEntriesWaitForRoom(t *testing.T) {
 		go answerAll(b)
 		var room atomic.Bool
 		var largest atomic.Int64
-		l.nodes[1].net.OnEntries(func(bytes int) bool {
+		l.nodes[1].net.OnEntries(func(_ uint64, bytes int) bool {
 			largest.Store(int64(bytes))
 			return room.Load()
 		})
@@ -319,7 +319,7 @@ func TestEntriesThatWaitForRoomCanBeInterrupted(t *testing.T) {
 				l, a, b := pair(t, nil)
 				defer l.close()
 				go answerAll(b)
-				l.nodes[1].net.OnEntries(func(int) bool { return false })
+				l.nodes[1].net.OnEntries(func(uint64, int) bool { return false })
 				done := make(chan error, 1)
 				go func() { done <- a.send(b, entriesUpTo(3, 7, 9)) }()
 				time.Sleep(10*time.Second + noSpacePause/3) // in the middle of a pause

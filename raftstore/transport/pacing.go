@@ -38,7 +38,7 @@ func (in *inbound) admit(g *Group, m *peerv1.AppendEntries) (commit uint64, why 
 	for _, e := range m.GetEntries() {
 		bytes += len(e.GetData())
 	}
-	if takes := in.net.entries.Load(); takes != nil && len(m.GetEntries()) > 0 && !(*takes)(bytes) {
+	if takes := in.net.entries.Load(); takes != nil && len(m.GetEntries()) > 0 && !(*takes)(g.id, bytes) {
 		return 0, peerv1.Refusal_REFUSAL_NO_SPACE, ""
 	}
 	// The control lane carries heartbeats, and the commit of a split that must precede a snapshot (F5).

@@ -68,4 +68,58 @@ var fullDisks = []Mutant{
 		Edits: []Edit{{File: "raftstore/state/collections.go", Old: "return nil, Faulted, nil", New: "return nil, Faulted, err"}},
 		Suite: []string{"stored-growth"},
 	},
+	{
+		Name:  "critical-disk-locks-out-operators",
+		Bug:   "Nobody can change users, settings or members on a critical disk (AD5).",
+		Edits: []Edit{{File: "raftstore/admission/space.go", Old: "case r.shard == shardmap.SystemShard:", New: "case r.shard == shardmap.SystemShard && level < diskspace.Critical:"}},
+		Suite: []string{"critical-disks"},
+	},
+	{
+		Name:  "system-budget-is-unbounded",
+		Bug:   "Changes of users use up the reserve of a critical disk at any rate (AD5).",
+		Edits: []Edit{{File: "raftstore/admission/system.go", Old: "if level < diskspace.Critical {", New: "if level <= diskspace.Critical {"}},
+		Suite: []string{"admission"},
+	},
+	{
+		Name:  "moved-replica-keeps-a-full-disk",
+		Bug:   "A node without room for a flush never deletes a replica that has moved away (AD5).",
+		Edits: []Edit{{File: "raftstore/remove.go", Old: "defer s.space.ForceFlushes()()", New: ""}},
+		Suite: []string{"critical-disks"},
+	},
+	{
+		Name:  "revocation-is-not-saved-again",
+		Bug:   "A node whose disk was full restarts with the users from before a revocation (AD5).",
+		Edits: []Edit{{File: "node/accesstable.go", Old: "retry = time.After(saveRetry)", New: "retry = nil"}},
+		Suite: []string{"critical-disks"},
+	},
+	{
+		Name:  "inodes-are-not-space",
+		Bug:   "A node without inodes reports that its disk is fine (AD6).",
+		Edits: []Edit{{File: "raftstore/diskspace/guard.go", Old: "max(byBytes, g.inodes.Load().Level)", New: "byBytes"}},
+		Suite: []string{"diskspace"},
+	},
+	{
+		Name:  "reserved-inodes-are-kept",
+		Bug:   "A log cannot be created although inodes are reserved for it (AD6).",
+		Edits: []Edit{{File: "raftstore/diskspace/expendable.go", Old: "&& g.releaseSpares()", New: "&& false"}},
+		Suite: []string{"diskspace"},
+	},
+	{
+		Name:  "history-keeps-its-inodes",
+		Bug:   "The history files make a disk low by their number (HF7).",
+		Edits: []Edit{{File: "raftstore/flush.go", Old: "f.shedHistoryForInodes()", New: ""}},
+		Suite: []string{"critical-disks"},
+	},
+	{
+		Name:  "low-disk-keeps-no-history",
+		Bug:   "One crash on low disks leaves a gap in the recording (AD7).",
+		Edits: []Edit{{File: "raftstore/diskspace/expendable.go", Old: "min(free/2, l.floor)", New: "0"}},
+		Suite: []string{"critical-disks"},
+	},
+	{
+		Name:  "backup-retains-a-full-disk",
+		Bug:   "A backup keeps deletes from freeing a full disk (AD7).",
+		Edits: []Edit{{File: "raftstore/cut.go", Old: "ZombieSize > disk.Free/4", New: "ZombieSize > disk.Total"}},
+		Suite: []string{"critical-disks"},
+	},
 }

@@ -61,6 +61,7 @@ var stages = []Stage{
 	{Name: "gap-writers", Package: "./raftstore/statedb", Args: []string{"-run=^TestGP1"}, Limit: 2 * time.Minute},
 	{Name: "command-costs", Package: "./tests/costs", Args: []string{"-run=^Test"}, Limit: 2 * time.Minute},
 	{Name: "admission", Package: "./raftstore/admission", Args: []string{"-run=^Test"}, Limit: 2 * time.Minute},
+	{Name: "critical-disks", Package: "./node", Args: []string{"-run=^TestAD[567]"}, Limit: 2 * time.Minute},
 	{Name: "low-space", Package: "./node/resp", Args: []string{"-run=^TestAD2"}, Limit: 2 * time.Minute},
 	{Name: "full-disk", Package: "./raftstore", Args: []string{"-run=^Test(AD4|MT4_CompactionWaits)"}, Limit: 2 * time.Minute},
 	{Name: "script-replies", Package: "./node/resp/script", Args: []string{"-run=^TestOnlyAStatement"}, Limit: time.Minute},

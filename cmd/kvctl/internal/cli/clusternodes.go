@@ -114,6 +114,10 @@ func diskSentence(d health.Disk) string {
 	if d.Free == nil {
 		return cmp.Or(d.Level, "-")
 	}
-	return fmt.Sprintf("%s: %s free of %s, low below %s", cmp.Or(d.Level, "-"),
+	text := fmt.Sprintf("%s: %s free of %s, low below %s", cmp.Or(d.Level, "-"),
 		humanize.IBytes(*d.Free), humanize.IBytes(d.Total), humanize.IBytes(d.LowAt))
+	if d.FreeInodes != nil && *d.FreeInodes < 2*d.LowInodes {
+		text += fmt.Sprintf("; %d inodes free, low below %d", *d.FreeInodes, d.LowInodes)
+	}
+	return text
 }
