@@ -36,6 +36,9 @@ type part struct {
 	wall    []reading // of the voters that answered before the part was decided
 	floor   uint64    // the latest shard time that a voter knows of
 	decided bool
+
+	clocksBy time.Time // until when it may wait for more clocks than those of a majority
+	waits    bool      // a timer ends that wait
 }
 
 type question struct {
@@ -50,6 +53,7 @@ func (p *part) countSelf(clk clock.Clock) {
 	if len(p.clocks) == 0 {
 		return
 	}
+	p.clocksBy = time.Now().Add(Timeout / 2)
 	p.began = reading{micros: clk.WallMicros(), mono: clk.Mono()}
 	if p.Self {
 		p.wall = append(p.wall, p.began)
@@ -97,6 +101,24 @@ func (r *round) rest() map[shardmap.NodeID][]question {
 	return out
 }
 
+// awaitsClocksLocked reports whether a part with a majority waits briefly for its other voters. The
+// slowest clock of a bare majority decides, so the others are needed if the clocks disagree (T1).
+func (r *round) awaitsClocksLocked(p *part) bool {
+	if len(p.wall) < 2 || len(p.wall) == p.Voters || r.mu.waiting == 0 && len(p.Others) == 0 {
+		return false
+	}
+	wall := Clocks{wall: p.wall}.Wall(r.owner.clock.Mono())
+	left := time.Until(p.clocksBy)
+	if left <= 0 || slices.Max(wall)-slices.Min(wall) <= uint64(Timeout.Microseconds()) { // transit can explain that much
+		return false
+	}
+	if !p.waits {
+		p.waits = true
+		time.AfterFunc(left, func() { r.answered(nil, transport.Confirmation{}) })
+	}
+	return true
+}
+
 // answered counts one node's answer and tells the readers of the parts that it decides.
 func (r *round) answered(qs []question, a transport.Confirmation) {
 	var won, lost []*part
@@ -107,18 +129,21 @@ func (r *round) answered(qs []question, a transport.Confirmation) {
 	for i, q := range qs {
 		if i < len(a.Same) && a.Same[i] {
 			q.part.yes++
-			if len(q.part.clocks) == 0 || q.part.decided {
-				continue
-			}
+		}
+		if len(q.part.clocks) == 0 || q.part.decided || i >= len(a.Same) {
+			continue
+		}
+		// A voter that has not heard of the term yet still has a valid clock.
+		if a.WallMicros != 0 {
 			q.part.wall = append(q.part.wall, voterReading(q.part.began, a.WallMicros, r.owner.clock.Mono()))
-			if len(a.Times) > 0 {
-				q.part.floor = max(q.part.floor, a.Times[i])
-			}
+		}
+		if len(a.Times) > 0 {
+			q.part.floor = max(q.part.floor, a.Times[i])
 		}
 	}
 	toAsk := false
 	for _, p := range r.parts {
-		if !p.decided && p.majority() {
+		if !p.decided && p.majority() && !r.awaitsClocksLocked(p) {
 			p.decided = true
 			won = append(won, p)
 			r.mu.undecided--
