@@ -1,10 +1,14 @@
 package node
 
 import (
+	"context"
+
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/node/purge"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/shardmap"
@@ -40,4 +44,27 @@ func addHistoryStatus(status *adminv1.NodeStatusResponse, store *raftstore.Store
 			r.HistoryUs = proto.Uint64(uint64(reach.Microseconds()))
 		}
 	}
+}
+
+func (n *Node) purged() shardmap.PurgeFloors { return n.maps.Map().Purged() }
+
+func purgeService(n *Node) purge.Service {
+	return purge.Service{
+		Self: n.self, Map: n.maps.Map, Controller: n.controller, Replicas: n.store.Load(), ShardTime: portPeers{n}.shardTime,
+		AskVersions: func(ctx context.Context) []*adminv1.LeaderVersionsResponse {
+			answers, _ := askOthers(ctx, n, adminv1.NewHistoryClient, adminv1.HistoryClient.LeaderVersions, &adminv1.LeaderVersionsRequest{})
+			return answers
+		},
+		AskStatus: func(ctx context.Context, req *adminv1.PurgeStatusRequest) ([]*adminv1.PurgeStatusResponse, []*adminv1.MissingNode) {
+			return askOthers(ctx, n, adminv1.NewHistoryClient, adminv1.HistoryClient.PurgeStatus, req)
+		},
+	}
+}
+
+// requestDiscards tells the leaders that this node has started with --allow-stale-data (V1).
+func (n *Node) requestDiscards(ctx context.Context) {
+	n.store.Load().RequestDiscards(ctx, func(ctx context.Context, rec shardmap.Record) error {
+		_, _, err := n.shards().ChangeMembers(ctx, rec, &peerv1.ChangeMembersRequest{DiscardHistory: true})
+		return err
+	})
 }

@@ -85,6 +85,7 @@ func (n *Node) openServers(l net.Listener) {
 	for _, server := range []*grpc.Server{s.clients, s.peers} {
 		n.kv.Register(server) // peers scan and watch for their HTTP and Redis clients
 		adminv1.RegisterSettingsServer(grpcmem.Registrar(server), settingsService(n))
+		adminv1.RegisterHistoryServer(grpcmem.Registrar(server), purgeService(n))
 		adminv1.RegisterClientsServer(grpcmem.Registrar(server), clientsService{n: n})
 		adminv1.RegisterMaintenanceServer(grpcmem.Registrar(server), maintenance)
 		adminv1.RegisterSetAsideServer(grpcmem.Registrar(server), recovery.SetAsideService{Archive: n.store.Load().Archive(), Now: n.now})

@@ -188,7 +188,7 @@ func (p *ports) serve() {
 		p.http = httpapi.Start(httpapi.Options{
 			Listener: l, TLS: n.security.AdminTLS(), Executor: p.executor, Console: p.console, NotReady: p.notReady, Logger: n.log,
 			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised)}, n.cfg.HTTPAllowedHosts), Origins: n.cfg.HTTPAllowedOrigins,
-			Owners: p.owners(),
+			Owners: p.owners(), ShardTime: shardClock.Now,
 		})
 	}
 	if plain, cluster := p.tracked(redisPort), p.tracked(redisClusterPort); plain != nil || cluster != nil {

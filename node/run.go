@@ -229,6 +229,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	}
 	options.CacheBytes, options.MaxRetainedLogBytes = n.cfg.CacheSize, n.cfg.MaxRetainedLogBytes
 	options.HistoryLimits = n.historyLimits
+	options.Purged = n.purged
 	options.PreviousValues = n.previousValues
 	options.MaybeRolledBack = n.cfg.AllowStaleData
 	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) }
@@ -363,6 +364,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, recreator{n}.enforceFences, n.writeFirstEntries, n.join, n.controller.Run, n.checkAdvertised, n.followCertificates, n.keepAccess, staleGuard{n}.run, n.verifications.run, n.traffic.Run, n.history.Run, n.kv.Coordinator().Recover} {
 		n.loops.Go(func() { loop(ctx) })
 	}
+	n.loops.Go(func() { n.requestDiscards(ctx) })
 	n.loops.Go(func() { n.settings.Run(ctx, n.maps.changed.next) })
 	n.loops.Go(func() { n.backups.Run(ctx) })
 	n.loops.Go(func() { n.limits.users.Run(ctx) })

@@ -41,5 +41,5 @@ func settingsService(n *Node) settings.Service {
 	ask := func(ctx context.Context, req *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode) {
 		return askOthers(ctx, n, adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, req)
 	}
-	return settings.Service{Self: n.self, Live: n.settings, Controller: n.controller, AskOthers: ask}
+	return settings.Service{Self: n.self, Live: n.settings, Controller: n.controller, AskOthers: ask, History: purgeService(n)}
 }

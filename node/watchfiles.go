@@ -40,3 +40,15 @@ func (w watchFiles) Read(ctx context.Context, q watchhub.Query) (watchhub.Page, 
 	page, err := w.files().Read(ctx, history.Query{Span: history.Span{Slots: q.Slots, After: q.After, UpTo: q.UpTo}, Ranges: ranges})
 	return watchhub.Page{Changes: page.Changes, UpTo: page.UpTo, Held: page.Held, Read: page.Read}, err
 }
+
+// Purged implements watchhub.History.
+func (w watchFiles) Purged(slots shardmap.Arc) uint64 { return w.n.purged().Of(slots) }
+
+// Expired implements watchhub.History.
+func (w watchFiles) Expired(shard shardmap.ShardID, fromTime bool) (uint64, bool) {
+	g, runs := w.n.group(shard)
+	if !runs {
+		return 0, false
+	}
+	return g.ExpiredUpTo(fromTime)
+}

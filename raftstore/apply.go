@@ -214,6 +214,7 @@ func (g *Group) tell(e *batchEffects) {
 		g.changes.Load().Append(e.changed, g.machine.LastVersion())
 	} else { // V1: no earlier position can be trusted
 		g.changes.Load().Reset(g.machine.LastVersion())
+		g.discardTerm.Store(e.term)
 		g.discarded.Store(e.discard.ShardTime)
 	}
 	if e.split || e.merge {

@@ -4,9 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -31,7 +37,7 @@ func (g *Group) DiscardHistory(ctx context.Context) error {
 }
 
 // discardRolledBack ends the history that an old data directory may have lost, before a new leader serves.
-// A shard with a version from after this node's start has had its discard, or a leader with current data.
+// A shard with a version from after this node's start has had another leader; see RequestDiscards.
 // It returns false if the leadership ends first.
 func (g *Group) discardRolledBack(t *leadership) bool {
 	s := g.store
@@ -48,6 +54,65 @@ func (g *Group) discardRolledBack(t *leadership) bool {
 		if err := g.discard(context.Background(), t, now); !errors.Is(err, context.DeadlineExceeded) {
 			return err == nil
 		}
+	}
+}
+
+const (
+	// requestDiscardEvery is short, because a shard accepts the tokens of lost writes until its discard.
+	requestDiscardEvery = 20 * time.Millisecond
+	// discardCatchUp is how long a replica waits to see whether its leader has discarded already.
+	discardCatchUp = 250 * time.Millisecond
+)
+
+// RequestDiscards ends the history that an old data directory may have lost, whichever nodes lead. ask
+// calls DiscardHistory on a shard's leader. It returns when all shards are done, or ctx ends.
+func (s *Store) RequestDiscards(ctx context.Context, ask func(context.Context, shardmap.Record) error) {
+	if !s.opts.MaybeRolledBack || !feature.DiscardedHistory.EnabledAt(s.Level()) {
+		return
+	}
+	groups := slices.DeleteFunc(slices.Clone(s.Groups()), func(g *Group) bool { return g.shard == shardmap.SystemShard })
+	fanout.Each(fanout.AtOnce, groups, func(_ int, first *Group) {
+		slots, done := first.Record().Arc, make(map[shardmap.ShardID]bool)
+		for pending := true; pending && clock.Sleep(ctx, requestDiscardEvery) == nil; {
+			pending = false
+			for _, g := range s.Groups() { // the log may split or merge the shard
+				if !done[g.shard] && g.Record().Arc.Overlaps(slots) {
+					done[g.shard], pending = g.requestDiscard(ctx, ask), true
+				}
+			}
+		}
+	})
+}
+
+// requestDiscard reports whether the shard has had its discard, or needs none.
+func (g *Group) requestDiscard(ctx context.Context, ask func(context.Context, shardmap.Record) error) bool {
+	leader, known := g.Leader()
+	if !known {
+		return false
+	}
+	if leader.Term == g.openedTerm { // it has led since before the copy was made, so it has lost nothing
+		return true
+	}
+	brief, cancel := context.WithTimeout(ctx, discardCatchUp)
+	defer cancel()
+	_, _ = g.await(brief, replica.ReadSpec{AnyReplica: true}) // a failure costs at most a second discard
+	if g.discardTerm.Load() >= leader.Term {
+		return true
+	}
+	ctx, cancel = context.WithTimeout(ctx, discardTimeout)
+	defer cancel()
+	return ask(ctx, g.Record()) == nil
+}
+
+// noteOpenedTerm runs before Raft starts. Without a readable last entry, it uses the applied one.
+func (g *Group) noteOpenedTerm() {
+	if !g.store.opts.MaybeRolledBack {
+		return
+	}
+	_, g.openedTerm = g.machine.Applied()
+	var entry raft.Log
+	if last, err := g.log.LastIndex(); err == nil && g.log.GetLog(last, &entry) == nil {
+		g.openedTerm = entry.Term
 	}
 }
 

@@ -44,6 +44,11 @@ type Group struct {
 	changes   atomic.Pointer[changes.Buffer] // the newest, for those who watch; another one after a split
 	discarded atomic.Uint64                  // the time of the last state.Discard that this process has applied
 
+	discardTerm atomic.Uint64             // the term of that entry
+	openedTerm  uint64                    // of the last log entry at the start; only with Options.MaybeRolledBack
+	leaderTime  atomic.Pointer[timeFloor] // as a leader has last reported it; see historyTime
+	purgedUpTo  atomic.Uint64             // the durable state is known to have reached this version
+
 	queue     *writeQueue
 	proposals *proposalTable
 	reads     *readBacklog
@@ -163,6 +168,7 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	if err := g.applySplits(); err != nil {
 		return nil, fmt.Errorf("shard %d: replay splits: %w", rec.Shard, err)
 	}
+	g.noteOpenedTerm()
 	guard := &logGuard{group: g}
 	if g.trans, err = s.opts.Network.GuardedGroup(uint64(rec.Shard), replica, guard); err != nil {
 		return nil, fmt.Errorf("shard %d: register with the transport: %w", rec.Shard, err)

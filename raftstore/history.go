@@ -5,10 +5,9 @@ import (
 
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/history"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file gives the history files their limits and their clock.
+// This file gives the history files their limits.
 
 const (
 	// historyDiskShare is the part of the disk that the history may take by default.
@@ -28,7 +27,7 @@ func (s *Store) unopenedHistory() history.Unopened {
 func (s *Store) openHistory() (err error) {
 	files := s.unopenedHistory()
 	s.historyFiles, err = history.Open(history.Options{
-		FS: files.FS, Dir: files.Dir, Limits: s.historyLimits, Now: s.timeOf, Logger: s.opts.Logger,
+		FS: files.FS, Dir: files.Dir, Limits: s.historyLimits, Now: s.timeOf, Purged: s.opts.Purged, Logger: s.opts.Logger,
 	})
 	if err != nil {
 		return err
@@ -53,16 +52,4 @@ func (s *Store) historyLimits() history.Limits {
 		limits.Bytes = min(limits.Bytes, int64(disk.ExpendableRoom))
 	}
 	return limits
-}
-
-// timeOf estimates the shard time of some slots. The clock is needed for a shard that has been idle
-// since the node started.
-func (s *Store) timeOf(slots shardmap.Arc) uint64 {
-	now := s.opts.Clock.WallMicros()
-	for _, g := range s.Groups() {
-		if g.Record().Arc.Overlaps(slots) {
-			return max(now, g.reachedTime().base)
-		}
-	}
-	return now
 }

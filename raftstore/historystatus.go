@@ -29,11 +29,11 @@ type HistoryStatus struct {
 // HistoryStatus is read from memory.
 func (s *Store) HistoryStatus() HistoryStatus {
 	status := HistoryStatus{Stats: s.historyFiles.Stats()}
-	limits, now := status.Limits, s.opts.Clock.WallMicros()
+	limits, now := status.Limits, s.timeOf(shardmap.Arc{To: shardmap.Slots})
 	if limits.Keep == 0 {
 		return status
 	}
-	status.Reach = s.historyReach(now, limits.Keep)
+	status.Reach = s.historyReach(limits.Keep)
 
 	evicting := limits.Bytes == 0 || ageOf(status.EvictedUpTo, now, limits.Keep) < limits.Keep
 	shortOfSpace := limits.Bytes < s.configuredHistory().Bytes
@@ -58,7 +58,7 @@ func (h HistoryStatus) incomplete() bool {
 	return false
 }
 
-func (s *Store) historyReach(now uint64, keep time.Duration) map[shardmap.ShardID]time.Duration {
+func (s *Store) historyReach(keep time.Duration) map[shardmap.ShardID]time.Duration {
 	var spans []history.Span
 	owners := make(map[shardmap.Arc]*Group)
 	for _, g := range s.Groups() {
@@ -72,7 +72,8 @@ func (s *Store) historyReach(now uint64, keep time.Duration) map[shardmap.ShardI
 	reach := make(map[shardmap.ShardID]time.Duration, len(spans))
 	for i, floor := range s.historyFiles.Floors(spans) {
 		g := owners[spans[i].Slots]
-		reach[g.shard] = ageOf(floor, max(now, g.reachedTime().base), keep)
+		now, _ := g.historyTime()
+		reach[g.shard] = ageOf(floor, now, keep)
 	}
 	return reach
 }

@@ -123,6 +123,8 @@ type Options struct {
 	PreviousValues func() state.PreviousPrefixes
 	// MaybeRolledBack says that Dir may be an old copy. Its saved watch history is then not used.
 	MaybeRolledBack bool
+	// Purged returns the latest purge of the change history, and must not block. By default there is none.
+	Purged func() shardmap.PurgeFloors
 	// MaxViews bounds the views open on the node, which scans hold; beyond them they
 	// are refused as Overloaded. Each may pin the memtables of its moment. Default 64.
 	MaxViews int

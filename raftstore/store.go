@@ -187,6 +187,8 @@ func Open(o Options) (*Store, error) {
 	if err := s.boot(histories); err != nil {
 		return nil, errors.Join(err, s.Stop(context.Background()))
 	}
+	s.loops.Go(s.every(trimHistoryEvery, s.expireHistory))
+	s.loops.Go(s.every(trimHistoryEvery, s.applyPurge))
 	return s, nil
 }
 

@@ -27,6 +27,7 @@ const (
 	EventRecreated = "recreated" // a shard that had lost all replicas was replaced
 	EventFactor    = "factor"    // the replication factor was changed
 	EventSetting   = "setting"   // a cluster setting was changed or reset
+	EventPurged    = "purged"    // the change history was purged
 
 	EventBackupScheduled   = "backup-scheduled"   // the backup schedule was created or changed
 	EventBackupUnscheduled = "backup-unscheduled" // it was removed

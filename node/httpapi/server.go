@@ -33,6 +33,9 @@ type Options struct {
 	Console  http.Handler  // serves /ui/; it may be nil
 	NotReady func() string // says why the node cannot serve this port, or returns ""
 	Logger   *slog.Logger
+
+	// ShardTime estimates the time in which changes are dated. By default it is the node's clock.
+	ShardTime func() time.Time
 }
 
 // Server serves the HTTP API on one listener.
@@ -43,6 +46,7 @@ type Server struct {
 	origins  []string
 	console  http.Handler
 	notReady func() string
+	now      func() time.Time
 	http     *http.Server
 
 	stopping context.Context // ends when Shutdown begins
@@ -54,8 +58,11 @@ type Server struct {
 // Start serves until Shutdown.
 func Start(opts Options) *Server {
 	s := &Server{
-		executor: opts.Executor, owners: opts.Owners,
+		executor: opts.Executor, owners: opts.Owners, now: opts.ShardTime,
 		hosts: newHostSet(opts.Hosts), origins: opts.Origins, console: opts.Console, notReady: opts.NotReady,
+	}
+	if s.now == nil {
+		s.now = time.Now
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	requests, cut := context.WithCancel(context.Background())

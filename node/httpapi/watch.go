@@ -84,7 +84,7 @@ func (x *exchange) parseWatch() (r watchRequest, err error) {
 	if r.previous, err = x.query.flag("previous"); err != nil {
 		return r, err
 	}
-	if r.since, err = x.query.since(time.Now()); err != nil {
+	if r.since, err = x.query.since(x.server.now); err != nil {
 		return r, err
 	}
 	token, _, err := x.header("Last-Event-ID")
@@ -103,7 +103,7 @@ func (x *exchange) parseWatch() (r watchRequest, err error) {
 }
 
 // since returns the time at which a watch starts, or nil.
-func (q query) since(now time.Time) (*time.Time, error) {
+func (q query) since(now func() time.Time) (*time.Time, error) {
 	if !q.has("since") {
 		return nil, nil
 	}
@@ -111,13 +111,13 @@ func (q query) since(now time.Time) (*time.Time, error) {
 		return nil, invalid.errorf("since and position are mutually exclusive")
 	}
 	if ago, err := durations.Parse(q["since"]); err == nil {
-		return new(now.Add(-ago.Abs())), nil
+		return new(now().Add(-ago.Abs())), nil
 	}
 	at, err := time.Parse(time.RFC3339, q["since"])
 	if err != nil {
 		return nil, invalid.errorf("since: %.64q is neither a duration such as 2h nor a time such as 2026-12-23T09:30:00Z; write + as %%2B", q["since"])
 	}
-	if at.After(now.Add(time.Minute)) { // a wrong time zone would silently skip the replay
+	if at.After(now().Add(time.Minute)) { // a wrong time zone would silently skip the replay
 		return nil, invalid.errorf("since: %s is in the future; check its time zone", at.Format(time.RFC3339))
 	}
 	return &at, nil

@@ -147,6 +147,9 @@ func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error)
 		sets = append(sets, set)
 	}
 	n := len(sets)
+	if err := w.call.server.hub.CheckPurged(events[:n]); err != nil {
+		return nil, err
+	}
 	if err := w.sendFrame(sets, sets[n-1].Version); err != nil {
 		return nil, err
 	}

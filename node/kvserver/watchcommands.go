@@ -76,7 +76,7 @@ func watchedArcs(c *kvv1.WatchCreate) ([]watchhub.Arc, error) {
 		if i > 0 && slots.From < arcs[i-1].Slots.To {
 			return nil, kverr.New(kverr.Invalid, "the slot ranges of watch %d overlap or are not in ascending order", c.GetId())
 		}
-		arcs[i] = watchhub.Arc{Slots: slots, After: a.GetAfterVersion(), FromNow: a.GetFromNow()}
+		arcs[i] = watchhub.Arc{Slots: slots, After: a.GetAfterVersion(), FromNow: a.GetFromNow(), FromTime: a.GetFromTime()}
 	}
 	return arcs, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/watchhub"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file serves kv.v1.Watches and sends its events. watchcommands.go reads its commands.
@@ -29,6 +30,7 @@ func (s *Server) newHub() *watchhub.Hub {
 		Self: s.opts.Self, MaxWatches: s.limits.MaxNodeWatches, MaxStreamWatches: s.limits.MaxStreamWatches,
 		MaxWatchBytes: s.limits.MaxClientMemory / watchMemoryShare, QueueBytes: watchQueueBytes,
 		Memory: s.memory, History: s.opts.History, Cores: runtime.GOMAXPROCS(0),
+		Leads:    func(shard shardmap.ShardID) bool { return s.Leader(shard).Node == s.opts.Self },
 		Requests: func() uint64 { return s.counters.reads.Load() + s.counters.writes.Load() },
 		NoMemory: func() error { return s.noteRefusal(watchStream, s.refuseForMemory()) },
 		AtLimit:  func(format string, args ...any) error { return s.atLimit(watchStream, format, args...) },
@@ -100,6 +102,9 @@ func (w *sharedWatches) sendBatch(batch *watchhub.Batch) error {
 		n := 0
 		for size := 0; n < len(rest) && size < watchBytes; n++ {
 			size += rest[n].Bytes()
+		}
+		if err := w.server.hub.CheckPurged(rest[:n]); err != nil {
+			return err
 		}
 		frame := &kvv1.WatchEvents{Events: w.wireEvents(rest[:n])}
 		if n == len(rest) {

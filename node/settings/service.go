@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/feature"
@@ -24,6 +25,7 @@ type Service struct {
 	Self       shardmap.Node
 	Live       *Live
 	Controller *controller.Controller
+	History    adminv1.HistoryServer
 	// AskOthers calls ListSettings on all other nodes, with a timeout.
 	AskOthers func(context.Context, *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode)
 }
@@ -62,6 +64,11 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	if err := feature.Settings.Require(m.Level()); err != nil {
 		return nil, err
 	}
+	if turnsHistoryOff(m, req.GetName(), value) { // first, so that every map with the setting has the purge
+		if _, err := s.History.PurgeHistory(ctx, &adminv1.PurgeHistoryRequest{}); err != nil {
+			return nil, err
+		}
+	}
 	previous, err := system.SetSetting(ctx, req.GetName(), value)
 	if err != nil {
 		return nil, err
@@ -81,6 +88,12 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	}
 	after := s.collect(ctx, req.GetName(), m.Epoch())
 	return &adminv1.SetSettingResponse{Previous: previous, Setting: after.Settings[0], Missing: after.Missing}, nil
+}
+
+// turnsHistoryOff reports whether a change of a setting also purges the change history (HF10).
+func turnsHistoryOff(m *shardmap.Map, name, value string) bool {
+	keep, err := time.ParseDuration(value)
+	return name == "history-keep" && err == nil && keep == 0 && m.Settings()[name] != value && feature.HistoryPurge.EnabledAt(m.Level())
 }
 
 // validate returns the value to store, which is empty for a reset.

@@ -122,6 +122,10 @@ func shift(queue *[]*cursor) *cursor {
 
 // replay queues a limited amount of a cursor's changes, none of them after goal.
 func (s *Stream) replay(c *cursor, goal uint64) (reached bool, err error) {
+	hidden, err := s.hub.hiddenUpTo(c)
+	if err != nil {
+		return false, err
+	}
 	m := newMatcher()
 	defer m.release()
 	queued := 0
@@ -130,7 +134,7 @@ func (s *Stream) replay(c *cursor, goal uint64) (reached bool, err error) {
 		case len(c.taken) > 0 && c.taken[0][0].Version > goal:
 			s.setVersion(c, goal)
 		case len(c.taken) > 0 && queued < takeBytes:
-			bytes, err := s.replaySet(m, c)
+			bytes, err := s.replaySet(m, c, hidden)
 			if queued += bytes; err != nil {
 				return false, err
 			}
@@ -156,7 +160,7 @@ func (s *Stream) setVersion(c *cursor, version uint64) {
 }
 
 // replaySet queues the next version that a cursor has read, and returns the bytes that it queued.
-func (s *Stream) replaySet(m *matcher, c *cursor) (int, error) {
+func (s *Stream) replaySet(m *matcher, c *cursor, hidden uint64) (int, error) {
 	first, rest := cutVersion(c.taken[0])
 	m.set.reset(first, c.sub.feed.slots)
 	if m.hits = m.hits[:0]; len(c.watches) > fewWatches {
@@ -174,6 +178,9 @@ func (s *Stream) replaySet(m *matcher, c *cursor) (int, error) {
 			return 0, kverr.New(kverr.Compacted, "shard %d cannot replay version %d, which two shards used before they merged", c.shard, m.set.version())
 		}
 		if e, ok := m.event(&selections[0]); ok {
+			if e.Version <= hidden { // WH7
+				return 0, kverr.CompactedBefore(c.version, hidden)
+			}
 			bytes, e.inPage = e.Bytes(), c.inPage
 			if e.inPage { // the page has been admitted, and must not keep its own events out
 				s.memory.Adjust(s.chargeFor(&e))

@@ -23,6 +23,8 @@ type Arc struct {
 	Slots   shardmap.Arc
 	After   uint64
 	FromNow bool
+	// FromTime says that the watch began at a time instead of a token.
+	FromTime bool
 }
 
 // Location is where a slot is. It has either a local replica or the reason why there is none.
@@ -133,7 +135,7 @@ func (s *Stream) add(r *Request, b *creation) error {
 		c := b.cursors[p]
 		if c == nil {
 			c = s.newCursorLocked(b.location(p.Slots.From).Shard)
-			c.slots, c.version, c.fromNow = p.Slots, p.After, p.FromNow
+			c.slots, c.version, c.fromNow, c.fromTime = p.Slots, p.After, p.FromNow, p.FromTime
 			b.cursors[p], b.order = c, append(b.order, c)
 		}
 		c.list(w)

@@ -26,10 +26,11 @@ type cursor struct {
 	pieces int
 
 	// A live cursor has none of the following.
-	slots   shardmap.Arc
-	watches []*watch // includes those that have been canceled since
-	fromNow bool
-	version uint64 // every change up to it has been queued
+	slots    shardmap.Arc
+	watches  []*watch // includes those that have been canceled since
+	fromNow  bool
+	fromTime bool
+	version  uint64 // every change up to it has been queued
 
 	// A cursor has these while it is behind. Only Stream.Next and Stream.Close use them, or the pager
 	// while the cursor waits for it.

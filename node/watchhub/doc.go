@@ -29,6 +29,7 @@
 //   - WH5 All changes of a set have its transaction ID. Two shards may have used the same version before
 //     they merged, so a piece is divided there. One that could not be divided ends at such a version.
 //   - WH6 Neither a feed nor the live watches of a stream wait for the history files.
+//   - WH7 No expired change is replayed, and no purged change is sent (HF9, HF10).
 //
 // # Goroutines and locks
 //

@@ -20,6 +20,11 @@ type History interface {
 	// Read returns the first page of a query, which may be empty but always advances. The error is
 	// Compacted at a gap.
 	Read(context.Context, Query) (Page, error)
+	// Purged returns the highest purged version of the slots.
+	Purged(slots shardmap.Arc) uint64
+	// Expired returns the highest version that is too old for a watch from a token or from a time. It may
+	// be too low unless known is true.
+	Expired(shard shardmap.ShardID, fromTime bool) (version uint64, known bool)
 	// Written counts the bytes that have been recorded.
 	Written() uint64
 }

@@ -44,7 +44,7 @@ type Reader interface {
 	Confirm(age, limit time.Duration) <-chan error
 }
 
-// Options configure a Hub. All but History are required, and the functions must not block.
+// Options configure a Hub. All but History and Leads are required, and the functions must not block.
 type Options struct {
 	Self shardmap.NodeID
 	// MaxWatches and MaxStreamWatches bound the watches of the node and of one stream.
@@ -61,6 +61,8 @@ type Options struct {
 	NoMemory func() error
 	// History has the changes that have left the change buffers.
 	History History
+	// Leads reports whether this node is thought to lead a shard.
+	Leads func(shardmap.ShardID) bool
 	// Requests counts the node's reads and writes. With the number of Cores, it sets the pace at which
 	// History is read.
 	Requests func() uint64

@@ -39,8 +39,12 @@ func (n *testNode) recordFiles() *testFiles {
 	return f
 }
 
-func (f *testFiles) Recording() bool                                     { return true }
-func (f *testFiles) Floor(shardmap.Arc, uint64) uint64                   { return f.floor }
+func (f *testFiles) Recording() bool                   { return true }
+func (f *testFiles) Floor(shardmap.Arc, uint64) uint64 { return f.floor }
+func (f *testFiles) Purged(shardmap.Arc) uint64        { return 0 }
+
+func (f *testFiles) Expired(shardmap.ShardID, bool) (uint64, bool) { return 0, true }
+
 func (f *testFiles) Expects(shardmap.ShardID, shardmap.Arc, uint64) bool { return f.fetching }
 func (f *testFiles) Written() uint64                                     { return uint64(time.Since(f.began).Seconds() * f.writeRate) }
 

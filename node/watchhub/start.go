@@ -2,6 +2,7 @@ package watchhub
 
 import (
 	"context"
+	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -10,8 +11,12 @@ import (
 // watch anyway, and another may be able to serve it at once (P11).
 const roundTimeout = MaxUnconfirmed
 
+// leaderRoundTimeout applies to the leader instead, so that a watch can start while all replicas are behind.
+const leaderRoundTimeout = 10 * time.Second
+
 // start takes a new cursor to its replica's feed. A position that the replica has reached needs no
 // quorum. Any other waits for a round, which it shares with all that arrive before the round begins.
+// So does a start from a time, to which a replica that is far behind would send expired changes as new.
 func (h *Hub) start(c *cursor, replica Replica) {
 	f, err := h.lockFeed(replica)
 	if err != nil {
@@ -22,7 +27,7 @@ func (h *Hub) start(c *cursor, replica Replica) {
 	if !c.fromNow {
 		f.advanceToLocked(c.version)
 	}
-	if f.err != nil || !c.fromNow && c.version <= f.upTo.Load() {
+	if f.err != nil || !c.fromNow && !c.fromTime && c.version <= f.upTo.Load() {
 		f.beginLocked(c)
 		return
 	}
@@ -57,7 +62,11 @@ func (f *feed) runRounds() {
 // currentVersion returns a version that the replica has applied, and that covers every write
 // acknowledged before the call.
 func (f *feed) currentVersion() (uint64, error) {
-	ctx, cancel := context.WithTimeout(f.hub.life, roundTimeout)
+	timeout := roundTimeout
+	if leads := f.hub.opts.Leads; leads != nil && leads(f.shard) {
+		timeout = leaderRoundTimeout
+	}
+	ctx, cancel := context.WithTimeout(f.hub.life, timeout)
 	defer cancel()
 	now, err := f.replica.Watch(ctx, 0, true)
 	if err != nil {
@@ -82,6 +91,9 @@ func (f *feed) beginLocked(c *cursor) {
 		if f.hub.filesMayHave(err) {
 			reader, err = nil, f.hub.checkFloor(c, upTo, err)
 		}
+	}
+	if err == nil && reader != nil && c.fromTime {
+		err = f.hub.checkOldest(c, reader)
 	}
 	if err != nil {
 		c.stream.refuse(c, err)

@@ -149,6 +149,16 @@ func (b *Buffer) Keep(n int) {
 	b.forgetLocked(max(0, len(b.mu.entries)-n))
 }
 
+// Forget forgets the entries with a change up to a version, even those that a reader retains.
+func (b *Buffer) Forget(upTo uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if n := sort.Search(len(b.mu.entries), func(i int) bool { return b.mu.entries[i].Changes[0].Version > upTo }); n > 0 {
+		b.forgetLocked(n)
+		b.trimLocked() // returns what was borrowed for them
+	}
+}
+
 // forgetLocked forgets the oldest n entries.
 func (b *Buffer) forgetLocked(n int) {
 	for i := range n {

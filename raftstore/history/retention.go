@@ -23,6 +23,10 @@ const (
 	maxDeleteBytes = 1 << 30
 )
 
+// MaxAge is the age at which a change is hidden even if it is still stored. The margin lets a watch
+// start exactly keep ago.
+func MaxAge(keep time.Duration) time.Duration { return keep + 2*keep/ageSteps }
+
 // Limits bound the history of a node. If either is zero, nothing is kept.
 type Limits struct {
 	Keep  time.Duration

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/ringfort/ringfort/internal/durable"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file leaves a gap for writes that were lost without a discard (HF3).
@@ -40,12 +39,14 @@ func (s *Store) MarkLost(upTo uint64) error {
 	return err
 }
 
-// loadLostMark limits the mark to the present, so that a clock that was once far ahead does not stop
-// the recording for good.
+// LimitLost limits the mark to the present, so that a clock that was once far ahead does not stop
+// the recording. It must not run concurrently with MarkLost.
+func (s *Store) LimitLost(now uint64) { s.lostUpTo.Store(min(s.lostUpTo.Load(), now)) }
+
 func (s *Store) loadLostMark() error {
 	marks, err := s.dir.lostMarks()
 	if len(marks) > 0 {
-		s.lostUpTo.Store(min(slices.Max(marks), s.opts.Now(shardmap.Arc{To: shardmap.Slots})))
+		s.lostUpTo.Store(slices.Max(marks))
 	}
 	return err
 }

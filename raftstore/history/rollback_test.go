@@ -17,6 +17,7 @@ func TestHF3_TheLatestLostMarkSurvivesAPowerCut(t *testing.T) {
 		}
 		f.now.Store(now)
 		f.restart(fs.CrashClone(vfs.CrashCloneCfg{}))
+		f.LimitLost(now)
 		f.fill(Span{ring, 0, 30}, "key")
 		f.wantHistory(Span{ring, floor, 30})
 	}

@@ -61,7 +61,11 @@ func (s *Store) Gaps(slots shardmap.Arc, upTo uint64) []Span {
 		return nil
 	}
 	unwanted := max(s.versionAgo(slots, limits.Keep), s.evictedUpTo.Load())
-	return slices.DeleteFunc(newestGaps(s.spans(slots), slots, upTo), func(gap Span) bool { return gap.UpTo <= unwanted })
+	gaps := newestGaps(s.spans(slots), slots, upTo)
+	for i, gap := range gaps {
+		gaps[i].After = max(gap.After, s.purged(gap.Slots))
+	}
+	return slices.DeleteFunc(gaps, func(gap Span) bool { return gap.UpTo <= max(unwanted, gap.After) })
 }
 
 // Newest returns the longest part of want that one file has and that ends where want does.

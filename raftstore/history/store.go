@@ -15,14 +15,16 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// Options configure a Store. All are required. The functions are called often, and must not block.
+// Options configure a Store. All but Purged are required. The functions are called often, and must not block.
 type Options struct {
 	FS  vfs.FS
 	Dir string
 	// Limits returns the current limits.
 	Limits func() Limits
-	// Now returns the shard time of some slots in microseconds.
-	Now    func(shardmap.Arc) uint64
+	// Now returns a lower bound of the shard time of some slots in microseconds.
+	Now func(shardmap.Arc) uint64
+	// Purged returns the latest purge.
+	Purged func() shardmap.PurgeFloors
 	Logger *slog.Logger
 }
 
@@ -82,6 +84,9 @@ func (s *Store) Recording() bool { return s.recording.Load() || s.limits().recor
 // Append records that the entries are all changes of a span. They must not be changed afterwards. It
 // waits only if the disk is far behind.
 func (s *Store) Append(span Span, entries []changes.Entry) {
+	if span.UpTo <= s.purged(span.Slots) { // an old log is being replayed
+		return
+	}
 	if s.lostUpTo.Load() <= span.After && span.After < span.UpTo && s.Recording() {
 		s.queue.push(span, entries)
 	}

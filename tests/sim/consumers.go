@@ -48,7 +48,7 @@ func (r retention) tune(o *raftstore.Options) {
 // mayCompact reports whether the plan gives a reason for changes to be missing on all replicas. One
 // full disk is enough, because the other replicas may get those changes only as a snapshot.
 func (p *Plan) mayCompact() bool {
-	return p.Retention != retainAll || p.Upgrade > 0 || slices.ContainsFunc(p.Steps, fillsDisk)
+	return p.Retention != retainAll || p.Purges || p.Upgrade > 0 || slices.ContainsFunc(p.Steps, fillsDisk)
 }
 
 func fillsDisk(s fault.Step) bool { return s.Kind == fault.DiskFull }

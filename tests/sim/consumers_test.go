@@ -10,7 +10,8 @@ import (
 )
 
 // These scenarios give no reason for a compaction. Logs are so short that little can be replayed from
-// them, all nodes lose power at least once, and replicas move in every other scenario.
+// them, all nodes lose power at least once, and replicas move in every other scenario. One clock is
+// wrong for most of each.
 func TestHF2_ConsumersMissNothing(t *testing.T) {
 	total := newTotal()
 	eachSeed(t, func(t *testing.T, seed uint64) { total.add(runPlan(t, newConsumerPlan(seed))) })
@@ -19,6 +20,14 @@ func TestHF2_ConsumersMissNothing(t *testing.T) {
 	if total.Consumed < total.Writes {
 		t.Errorf("the consumers received %d changes of %d writes", total.Consumed, total.Writes)
 	}
+}
+
+func TestHF10_PurgedValuesStayGone(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		p := newConsumerPlan(seed)
+		p.Purges = true
+		runPlan(t, p)
+	})
 }
 
 func newConsumerPlan(seed uint64) Plan {
@@ -34,6 +43,8 @@ func newConsumerPlan(seed uint64) Plan {
 	powerCut := fault.Step{Kind: fault.CrashAll, Nodes: rng.Perm(p.Nodes), At: between(rng, breath, p.Length-breath), For: time.Second / 4}
 	p.Steps = append(fault.Sequence(rng, firstFault, pauses, p.Length-breath, draw), powerCut)
 	p.Steps = append(p.Steps, p.Storage.Steps...)
+	skew := []int{26 * 3600, -26 * 3600, 30, -30}[rng.IntN(4)] // in seconds; the first exceeds history-keep
+	p.Steps = append(p.Steps, fault.Step{Kind: fault.ClockJump, Nodes: []int{rng.IntN(p.Nodes)}, Amount: skew, For: p.Length - breath})
 	fault.Sort(p.Steps)
 	return p
 }

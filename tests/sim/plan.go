@@ -51,6 +51,8 @@ type Plan struct {
 	Upgrade time.Duration
 	// Retention, unless empty, makes watches depend on the history files; see consumers.
 	Retention retention
+	// Purges deletes values and purges the history, see secrets.
+	Purges bool
 	// Liveness, unless nil, is a further phase in which progress is demanded.
 	Liveness *livenessPlan
 }

@@ -60,6 +60,7 @@ type scenario struct {
 	settings      *settingChanger
 	leased        *leasedReads
 	consumers     *consumers
+	secrets       *secrets
 	mirrors       mirrors
 	loads         loads
 	owners        owners
@@ -135,6 +136,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s.maintainer = &maintainer{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0xc02d))}
 	s.crowd = newCrowd(s)
 	s.consumers = &consumers{s: s}
+	s.secrets = &secrets{s: s}
 	s.leased = &leasedReads{s: s}
 	s.factors = &factorChanger{s: s}
 	s.settings = &settingChanger{s: s}
@@ -169,7 +171,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	ops := s.work.history.Ops()
 	report := s.report(ops)
 	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report))
-	err = errors.Join(err, s.owners.finish(well), s.consumers.finish(well, ops, &report), s.leased.stale)
+	err = errors.Join(err, s.owners.finish(well), s.consumers.finish(well, ops, &report), s.secrets.finish(well), s.leased.stale)
 	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), p.checkShards(ops)), report.loud())
 }
 
@@ -214,6 +216,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 	if s.mover != nil {
 		workers.Go(func() { s.mover.run(quit) })
 	}
+	s.secrets.start(&workers, quit)
 	s.crowd.start(&workers, quit)
 	workers.Go(func() { s.splitter.run(quit) })
 	workers.Go(func() { s.maintainer.run(quit) })

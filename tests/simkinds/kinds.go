@@ -28,6 +28,7 @@ var kinds = []Kind{
 	{Name: "factors", Tests: "TestFactorChanges", Quick: 1, Full: 1, Round: 3, Share: 1},
 	{Name: "freezes", Tests: "TestFreezes", Quick: 2, Full: 2, Round: 5, Share: 1},
 	{Name: "growth", Tests: "TestPM8_PM9_GrowthUnderFaults", Full: 2, Round: 1, Share: 1},
+	{Name: "purges", Tests: "TestHF10_PurgedValuesStayGone", Full: 2, Round: 10, Share: 1},
 	{Name: "history", Tests: "TestHF2_ConsumersMissNothing", Full: 6, Round: 10, Share: 2},
 	{Name: "leader-leases", Tests: "TestLeaderLeases", Quick: 1, Full: 1, Round: 3, Share: 1},
 	{Name: "leases", Tests: "TestCacheLeases", Quick: 1, Full: 8, Round: 3, Share: 1},

@@ -36,6 +36,7 @@ type Conn struct {
 	adminv1.AdminClient
 	adminv1.BackupsClient
 	adminv1.ClientsClient
+	adminv1.HistoryClient
 	adminv1.MaintenanceClient
 	adminv1.SetAsideClient
 	adminv1.SettingsClient
@@ -61,7 +62,7 @@ func (c *Cluster) open(address string) (Conn, error) {
 		return Conn{}, fmt.Errorf("dial %s: %w", address, err)
 	}
 	return Conn{
-		adminv1.NewAdminClient(conn), adminv1.NewBackupsClient(conn), adminv1.NewClientsClient(conn),
+		adminv1.NewAdminClient(conn), adminv1.NewBackupsClient(conn), adminv1.NewClientsClient(conn), adminv1.NewHistoryClient(conn),
 		adminv1.NewMaintenanceClient(conn), adminv1.NewSetAsideClient(conn), adminv1.NewSettingsClient(conn),
 		func() { conn.Close() },
 	}, nil

@@ -15,9 +15,10 @@ import (
 func (a *app) historyCommand() *cobra.Command {
 	var encoding coding
 	var since string
+	var yes, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "history KEY",
-		Short: "List the retained changes of a key",
+		Short: "List the retained changes of a key, or purge those of all keys",
 		Long: `List the changes of a key that the cluster still retains, oldest first, even if the key no longer
 exists. Standard error says from when the list is complete. The command needs the permission to
 watch the key.
@@ -26,33 +27,76 @@ Each change is a tab-separated line with the time, the type as in kvctl watch, a
 expiration time. A change of a Redis collection names the elements that were written or removed. If
 the setting previous-values covered the key, a last column shows what it held before.
 
-With --since, exit code 14 means that the history does not reach back that far.`,
+With --since, exit code 14 means that the history does not reach back that far.
+
+kvctl history purge --yes deletes the past changes of all keys in all databases, and needs the
+operate permission. It waits until every node has done so durably, for 5 minutes or --timeout.
+Otherwise it names the missing nodes and exits with 5; they apply the purge when they return.
+Without --yes or --dry-run, "purge" is a key like any other.`,
 		Example: `  kvctl history config/main
   kvctl history config/main --since 2h -o json
-  kvctl history jobs --database 1`,
+  kvctl history jobs --database 1
+  kvctl history purge --dry-run
+  kvctl history purge --yes`,
 		Args:        arguments("KEY"),
 		Annotations: map[string]string{outputs: "table json ndjson raw"},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if yes || dryRun {
+				return a.purgeHistory(cmd, args[0], dryRun)
+			}
+			if args[0] == purgeWord {
+				a.note("warning: this lists the key %q and purges nothing; to purge the history, add --dry-run or --yes", purgeWord)
+			}
 			key, err := encoding.decode("KEY", args[0])
 			if err != nil {
 				return err
 			}
 			h := &keyHistory{app: a, key: client.Key(key), out: &changes{lines: a.newLines(encoding)}, strict: given(cmd, "since")}
 			if h.strict {
-				h.since, err = parseSince(since, time.Now())
+				err = checkSince(since)
 			}
 			if err != nil {
 				return err
 			}
-			return a.withStream(cmd.Context(), func(c *client.Client) error { return h.run(cmd.Context(), c) })
+			return a.withStream(cmd.Context(), func(c *client.Client) error {
+				if h.strict {
+					if h.since, err = a.resolveSince(cmd.Context(), since); err != nil {
+						return err
+					}
+				}
+				return h.run(cmd.Context(), c)
+			})
 		},
 	}
 	encoding.register(cmd)
 	cmd.Flags().StringVar(&since, "since", "", sinceUsage)
+	cmd.Flags().BoolVar(&yes, "yes", false, "with purge: delete the history of all keys")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with purge: only explain the effects")
 	return cmd
 }
 
 const sinceUsage = "start this long ago (2h), or at this time (2026-12-23T09:30:00Z)"
+
+// checkSince checks the syntax before the cluster's time is known.
+func checkSince(text string) error {
+	_, err := parseSince(text, time.Now().AddDate(100, 0, 0))
+	return err
+}
+
+// resolveSince goes by shard time, because the clock of this machine may be wrong.
+func (a *app) resolveSince(ctx context.Context, text string) (time.Time, error) {
+	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+	defer cancel()
+	now, err := a.cluster.ShardTime(ctx)
+	if err != nil {
+		return now, err
+	}
+	at, err := parseSince(text, now)
+	if err != nil { // a time that a script has just read from this clock is not in the future
+		return parseSince(text, time.Now())
+	}
+	return at, nil
+}
 
 func parseSince(text string, now time.Time) (time.Time, error) {
 	if ago, err := durations.Parse(text); err == nil {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -86,6 +85,13 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 				a.noteExactKeys(args)
 			}
 			return a.withStream(cmd.Context(), func(c *client.Client) error {
+				if given(cmd, "since") {
+					at, err := a.resolveSince(cmd.Context(), f.since)
+					if err != nil {
+						return err
+					}
+					f.start = client.Since(at)
+				}
 				return a.watch(cmd.Context(), c, f, keys, opts)
 			})
 		},
@@ -186,11 +192,9 @@ func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys []client.Key
 		return keys, nil, err
 	}
 	if given(cmd, "since") {
-		at, err := parseSince(f.since, time.Now())
-		if err != nil {
+		if err := checkSince(f.since); err != nil {
 			return keys, nil, err
 		}
-		f.start = client.Since(at)
 	}
 	if f.previous {
 		opts = append(opts, client.WithPreviousValues())

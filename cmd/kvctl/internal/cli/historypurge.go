@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/internal/clock"
+)
+
+// purgeWord is an ordinary key unless --yes or --dry-run is given, because released scripts may read it.
+const purgeWord = "purge"
+
+const (
+	purgeTimeout = 5 * time.Minute
+	purgePoll    = 500 * time.Millisecond
+)
+
+var (
+	purgeCosts = []string{
+		"Watches that keep up continue. Those that are behind or disconnected, and have missed a change, must read their keys again.",
+		"A backup recording that keeps up continues. One that is behind or stopped has a gap until the next backup.",
+	}
+	purgeCopies = []string{
+		"backups, recorded changes and exports, including those in progress",
+		"Raft logs, until later writes displace them, and tables, until kvctl node compact; no port reads these",
+		"stored replies, for a client that retries its own request",
+		"mirrors, client caches, disk images and the disks of removed nodes",
+	}
+)
+
+func (a *app) purgeHistory(cmd *cobra.Command, word string, dryRun bool) error {
+	if word != purgeWord || given(cmd, "since") || given(cmd, "database") {
+		return usageErrorf("kvctl history purge --dry-run explains the effects", "a purge deletes the history of all keys, times and databases, and cannot be limited")
+	}
+	if err := exclusive(cmd, "yes", "dry-run"); err != nil {
+		return err
+	}
+	if dryRun {
+		return a.printPurge("With --yes, this deletes all past changes of all keys in all databases. Current values stay.", object{{"dry_run", true}}, nil)
+	}
+	purge, err := admin.Call(cmd.Context(), a.systemLeader(a.timeoutOr(importTimeout)), admin.Conn.PurgeHistory, &adminv1.PurgeHistoryRequest{})
+	if err != nil {
+		return err
+	}
+	status, pending := a.awaitPurge(cmd.Context(), purge)
+	before := instant(time.UnixMicro(int64(purge.GetTimeUs())))
+	summary := fmt.Sprintf("The purge is complete: no node returns a change from before %s.", before)
+	if pending != nil {
+		summary = fmt.Sprintf("The purge of the changes before %s is recorded, but not complete.", before)
+	}
+	err = a.printPurge(summary, object{{"complete", pending == nil}, {"before", before}, missingNodesJSON(status.GetPending())}, status.GetNodesWithCopies())
+	if pending != nil {
+		return &commandError{code: exitUnavailable, err: fmt.Errorf("the purge is not complete: %w", pending),
+			hint: "nodes apply the purge when they return; start or remove the missing ones, then repeat the command to confirm it"}
+	}
+	return applied(err)
+}
+
+// awaitPurge returns the last status, and what the purge still waits for at the timeout.
+func (a *app) awaitPurge(ctx context.Context, purge *adminv1.PurgeHistoryResponse) (last *adminv1.PurgeStatusResponse, pending error) {
+	if shards := purge.GetUnavailableShards(); len(shards) > 0 {
+		return nil, fmt.Errorf("the shards %v are unavailable", shards)
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.timeoutOr(purgeTimeout))
+	defer cancel()
+	told := make(map[string]bool)
+	for {
+		status, err := admin.Call(ctx, a.cluster.Member(), admin.Conn.PurgeStatus, &adminv1.PurgeStatusRequest{MapEpoch: purge.GetMapEpoch()})
+		var reasons []string
+		for _, n := range status.GetPending() {
+			reason := nodeLabel(n.GetName(), n.GetNodeId()) + ": " + n.GetReason()
+			if !told[n.GetNodeId()] {
+				a.note("waiting for %s", reason)
+			}
+			reasons, told[n.GetNodeId()] = append(reasons, reason), true
+		}
+		switch {
+		case err == nil && len(reasons) == 0:
+			return status, nil
+		case err == nil:
+			last, pending = status, fmt.Errorf("waiting for %s", strings.Join(reasons, "; "))
+		case last == nil:
+			pending = err
+		}
+		if clock.Sleep(ctx, purgePoll) != nil {
+			return last, pending
+		}
+	}
+}
+
+func (a *app) printPurge(summary string, result object, nodesWithCopies []string) error {
+	copies := purgeCopies
+	if len(nodesWithCopies) > 0 {
+		copies = append([]string{"quarantined or set-aside replicas on " + strings.Join(nodesWithCopies, ", ")}, copies...)
+	}
+	if a.wantsJSON() {
+		return a.printJSON(append(result, member{"costs", purgeCosts}, member{"copies", copies}))
+	}
+	_, err := fmt.Fprintf(a.stdout, "%s\n%s\nDeleted values may remain in:\n  %s\n", summary, strings.Join(purgeCosts, "\n"), strings.Join(copies, "\n  "))
+	return err
+}
