@@ -308,6 +308,15 @@ groups:
           description: Run kvctl cluster status. Raise history-bytes or free disk space.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#the-change-history
 
+      - alert: RingfortClockOffset
+        expr: abs(ringfort_clock_offset_seconds) > 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from most other nodes by {{ $value | humanizeDuration }}."
+          description: Check the time synchronization (NTP) of its machine.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#clock_offset
+
       - alert: RingfortHistoryFaulty
         expr: increase(ringfort_history_failures_total[1h]) > 0 or increase(ringfort_history_damaged_files_total[1h]) > 0
         labels: {severity: warning}

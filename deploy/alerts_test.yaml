@@ -1055,6 +1055,26 @@ tests:
         eval_time: 40m
         exp_samples: []
 
+  - name: RingfortClockOffset fires when a clock is ahead or behind
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_clock_offset_seconds{job="ringfort",instance="n1"}', values: '30x60'}
+      - {series: 'ringfort_clock_offset_seconds{job="ringfort",instance="n2"}', values: '-30x60'}
+      - {series: 'ringfort_clock_offset_seconds{job="ringfort",instance="n3"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortClockOffset",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 2}]
+
+  - name: RingfortClockOffset is quiet when the clock is corrected at once
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_clock_offset_seconds{job="ringfort",instance="n1"}', values: '0x5 30 0x54'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortClockOffset",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortHistoryFaulty fires when a file is damaged
     interval: 1m
     input_series:

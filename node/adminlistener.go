@@ -196,6 +196,7 @@ func (n *Node) facts() metrics.NodeFacts {
 		f.CertFailures = n.security.ReloadFailures()
 	}
 	f.AccessVersion, f.AccessRefused = n.access.Held().GetVersion(), n.access.Refused()
+	f.ClockOffset = n.clockCheck.Offset().Seconds()
 	f.Backups = n.backups.Status()
 	moves := n.controller.Stats()
 	f.MovesDue, f.MovesStuck, f.MovedBytes, f.BytesDue = moves.MovesDue, moves.MovesStuck, moves.MovedBytes, moves.BytesDue

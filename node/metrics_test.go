@@ -19,7 +19,7 @@ import (
 // 20 more per node, for the series that need a real disk, certificates, a verification or a backup schedule.
 const (
 	seriesPerReplica = 25
-	seriesPerNode    = 390
+	seriesPerNode    = 395
 )
 
 // scrape reads a node's metrics by series, such as ringfort_raft_leaders or

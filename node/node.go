@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/clockcheck"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/formation"
@@ -68,13 +69,16 @@ type Node struct {
 	traffic   *traffic.Recorder
 	history   *traffic.Replicator
 	cpu       cpuMeter
-	gossip    Gossip
-	servers   *servers
-	admin     *admin // nil when there is no admin listener
-	ports     *ports
-	seeds     *seeds
-	maps      *mapHolder
-	level     logLevel
+
+	clockCheck clockcheck.Checker
+
+	gossip  Gossip
+	servers *servers
+	admin   *admin // nil when there is no admin listener
+	ports   *ports
+	seeds   *seeds
+	maps    *mapHolder
+	level   logLevel
 
 	controller    *controller.Controller
 	generations   *generation.Tracker

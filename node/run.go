@@ -361,7 +361,7 @@ func (n *Node) gossipSeeds() []string {
 func (n *Node) startLoops(ctx context.Context) {
 	ctx, n.stopLoops = context.WithCancel(context.WithoutCancel(ctx))
 	wake.Up(n.applied)
-	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, recreator{n}.enforceFences, n.writeFirstEntries, n.join, n.controller.Run, n.checkAdvertised, n.followCertificates, n.keepAccess, staleGuard{n}.run, n.verifications.run, n.traffic.Run, n.history.Run, n.kv.Coordinator().Recover} {
+	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, recreator{n}.enforceFences, n.writeFirstEntries, n.join, n.controller.Run, n.checkAdvertised, n.checkClock, n.followCertificates, n.keepAccess, staleGuard{n}.run, n.verifications.run, n.traffic.Run, n.history.Run, n.kv.Coordinator().Recover} {
 		n.loops.Go(func() { loop(ctx) })
 	}
 	n.loops.Go(func() { n.requestDiscards(ctx) })

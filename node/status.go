@@ -70,6 +70,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 	resp.RefusedScans, resp.RefusedWatches = n.kv.Refusals()
 	resp.RefusedCommands = n.ports.refusals.Repeated()
 	resp.Usage, resp.Restarted = n.usage(), n.restarted
+	resp.ClockOffsetUs = n.clockCheck.Offset().Microseconds()
 	resp.Backups = n.backups.Status()
 	if n.security != nil {
 		resp.Certificate = n.certificate()
@@ -261,6 +262,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer no
 		s.Certificate, s.SharedSettings = answer.GetCertificate(), answer.GetSharedSettings()
 		s.RefusedScans, s.RefusedWatches = answer.GetRefusedScans(), answer.GetRefusedWatches()
 		s.RefusedCommands = answer.GetRefusedCommands()
+		s.ClockOffsetUs = answer.GetClockOffsetUs()
 		s.Flow = answer.GetFlow()
 		s.SetAside = answer.GetSetAside()
 		s.History = answer.GetHistory()

@@ -61,6 +61,7 @@ const (
 	WritesSlowed         Code = "writes_slowed"
 	SlowFollower         Code = "slow_follower"
 	HistoryFaulty        Code = "history_faulty"
+	ClockOffset          Code = "clock_offset"
 )
 
 // Codes of warnings about the backup schedule.
@@ -76,7 +77,7 @@ const (
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
-	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower, HistoryFaulty:
+	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower, ClockOffset, HistoryFaulty:
 		return Warning
 	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable, BackupChangesBehind, BackupGap:
 		return Warning

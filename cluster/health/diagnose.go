@@ -31,6 +31,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 			LogBytes: n.GetDisk().GetLogBytes(), StateBytes: n.GetDisk().GetStateBytes(), Disk: DiskOf(n.GetDisk()),
 			Unreachable: n.GetUnreachable(), reason: n.GetUnreachableReason(), Links: n.GetLinksUp(), Broken: BrokenLinks(n.GetLinksDown(), byID),
 			refused: n.GetRefused(), Settings: n.GetSharedSettings(), certificate: n.GetCertificate(), SetAside: setAsideOf(n.GetSetAside()),
+			ClockOffset:  float64(n.GetClockOffsetUs()) / 1e6,
 			refusedScans: n.GetRefusedScans(), refusedWatches: n.GetRefusedWatches(), refusedCommands: n.GetRefusedCommands(),
 			flow: flows[n.GetNode().GetId()], History: NodeHistoryOf(n.GetHistory()),
 		})

@@ -109,6 +109,8 @@ type Node struct {
 	LogBytes     uint64  `json:"log_bytes"`
 	StateBytes   uint64  `json:"state_bytes"`
 	Disk
+	// ClockOffset is how far its clock is ahead of most other nodes, or behind if negative; 0 within a second.
+	ClockOffset float64 `json:"clock_offset_s,omitempty"`
 	// Its own connections to other nodes.
 	Links  uint32       `json:"links_up"`
 	Broken []BrokenLink `json:"links_down"`

@@ -16,3 +16,12 @@ func TestT1_TTLsAreShownByShardTime(t *testing.T) {
 		b.open("/ui/data/key?key=k").wantText(".tiles", "TTL 3 h")
 	})
 }
+
+func TestTheOverviewNamesAWrongClock(t *testing.T) {
+	var skews nodetest.Skews
+	withCluster(t, nodetest.Options{Clock: skews.Clock}, func(t *testing.T, _ cluster, b *browser) {
+		skews.Set(0, time.Hour)
+		time.Sleep(5 * time.Second)
+		b.open("/ui/").wantText(".findings", "clock of n1 is 1h0m0s ahead")
+	})
+}

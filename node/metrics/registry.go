@@ -24,6 +24,7 @@ type Sources struct {
 type NodeFacts struct {
 	Serving         bool
 	UptimeSeconds   float64
+	ClockOffset     float64 // in seconds
 	MapEpoch        uint64
 	MembersAlive    int     // seen by gossip, this node too
 	MembersKnown    int     // of the registry and of gossip
@@ -140,6 +141,9 @@ func addNode(b *catalog, from Sources) {
 	s.gauge("ringfort_verify_oldest_age_seconds", "Age of the oldest verification result; reported by the leader of shard 1.",
 		"If it is far above --verify-interval, a replica is down or --verify-rate is too low.",
 		func(f NodeFacts) float64 { return f.VerifiedAge })
+	s.gauge("ringfort_clock_offset_seconds", "How far the node's clock is ahead of a majority of the nodes; negative if it is behind, and 0 within a second.",
+		"Check the time synchronization of its machine.",
+		func(f NodeFacts) float64 { return f.ClockOffset })
 	s.gauge("ringfort_tls_expiry_seconds", "Time until the first certificate in the node's chain expires; absent without TLS.",
 		"Run kvctl cert renew a few weeks before it reaches 0.",
 		func(f NodeFacts) float64 { return f.CertExpires })

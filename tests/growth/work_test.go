@@ -66,7 +66,7 @@ func (m *meters) wrapDisk(node int, disk vfs.FS) vfs.FS { return countingDisk{di
 
 func (m *meters) intercept(node int) transport.Intercept {
 	return func(_ shardmap.NodeID, message *peerv1.Message, send func(*peerv1.Message)) {
-		if message.GetConfirm() != nil {
+		if len(message.GetConfirm().GetQuestions()) > 0 { // one without any only compares clocks
 			m[node].confirmations.Add(1)
 		}
 		send(message)

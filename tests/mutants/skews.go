@@ -3,6 +3,18 @@ package mutants
 // skews: one node's wrong clock shows in no answer of the HTTP and Redis ports.
 var skews = []Mutant{
 	{
+		Name:  "delay-looks-like-a-wrong-clock",
+		Bug:   "A slow link or a pause is reported as a wrong clock.",
+		Edits: []Edit{{File: "node/clockcheck/checker.go", Old: "min(max(r.theirs, r.before), r.after)", New: "r.after"}},
+		Suite: []string{"clock-check"},
+	},
+	{
+		Name:  "one-peer-judges-a-clock",
+		Bug:   "A correct clock is reported because a peer has a wrong one.",
+		Edits: []Edit{{File: "node/clockcheck/checker.go", Old: "needed := members/2 + 1", New: "needed := 1"}},
+		Suite: []string{"clock-check"},
+	},
+	{
 		Name: "own-clock-ends-a-key",
 		Bug:  "A node deletes a key whose absolute expiration time has passed only by its own clock.",
 		Edits: []Edit{{

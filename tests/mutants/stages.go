@@ -143,6 +143,7 @@ var stages = []Stage{
 	{Name: "skew-sim", Package: "./tests/sim", Args: []string{"-sim.kind=skew"}, Limit: 3 * time.Minute},
 	{Name: "client-memory", Package: "./internal/clientmem", Limit: time.Minute},
 	{Name: "script-turns", Package: "./node/resp/script", Args: []string{"-run=^TestUL8"}, Limit: time.Minute},
+	{Name: "clock-check", Package: "./node/clockcheck", Limit: time.Minute},
 	{Name: "user-limits", Package: "./node/userlimit", Limit: time.Minute},
 	{Name: "grpc-memory", Package: "./node/kvserver", Args: []string{"-test.run", "TestP9_"}, Limit: time.Minute},
 	{Name: "grpc-codec", Package: "./internal/grpccodec", Limit: time.Minute},
