@@ -291,6 +291,7 @@ func (n *Node) kvOptions() kvserver.Options {
 		Random: n.deps.Random, Failpoints: n.deps.Failpoints,
 		NodeView: dataShards{n}.view, History: watchFiles{n},
 		Authorize: n.authorize, AuthorizeRange: n.authorizeRange, PermissionsVersion: func() uint64 { return n.access.Version() },
+		MayRead:           func(ctx context.Context, key []byte) bool { return n.access.MayRead(access.From(ctx), key) },
 		ReadsAllDatabases: func(ctx context.Context) bool { return n.access.MayReadAll(access.From(ctx)) },
 		Usage:             func(ctx context.Context) *userlimit.User { return access.From(ctx).Usage },
 		LeasesEnabled:     func() bool { return feature.CacheLeases.EnabledAt(n.maps.Map().Level()) },

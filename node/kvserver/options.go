@@ -153,6 +153,8 @@ type Options struct {
 	// ReadsAllDatabases reports whether the caller may read every key of every database. A negative answer
 	// is not a refusal, so it is neither counted nor audited. Nil means yes.
 	ReadsAllDatabases func(ctx context.Context) bool
+	// MayRead is the same for one stored key.
+	MayRead func(ctx context.Context, key []byte) bool
 	// PermissionsVersion changes whenever AuthorizeRange may answer differently. Watches that share a
 	// stream are checked again only then. Nil means that permissions never change.
 	PermissionsVersion func() uint64

@@ -136,7 +136,7 @@ func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error)
 	db := database.From(w.call.ctx)
 	for size := 0; len(sets) < len(events) && events[len(sets)].Set != nil && size < watchBytes; {
 		size += events[len(sets)].SetBytes
-		set, err := w.adapt(loadSet(db, events[len(sets)].Set))
+		set, err := w.adapt(loadSet(db, w.call.server.hideRenameSources(w.call.ctx, events[len(sets)].Set)))
 		err = cmp.Or(checkOldFollower(db, events[len(sets)].Set), err)
 		if err != nil && len(sets) == 0 {
 			return nil, err

@@ -85,9 +85,7 @@ func (w *sharedWatches) sendAll(ctx context.Context) error {
 		if err := w.call.pace(batch); err != nil {
 			return err
 		}
-		if err = w.reauthorize(); err == nil {
-			err = w.sendBatch(batch)
-		}
+		err = w.sendBatch(batch)
 	}
 	return err
 }
@@ -112,6 +110,10 @@ func (w *sharedWatches) sendBatch(batch *watchhub.Batch) error {
 				frame.Progress = append(frame.Progress, &kvv1.WatchProgress{Feed: p.Feed, Version: p.Version})
 			}
 		}
+		// This comes last, so that a recording that loses its permission gets no rename without a source.
+		if err := w.reauthorize(); err != nil {
+			return err
+		}
 		if err := w.send(frame); err != nil {
 			return err
 		}
@@ -130,7 +132,7 @@ func (w *sharedWatches) wireEvents(events []watchhub.Event) []*kvv1.WatchEvent {
 	}, len(events))
 	for i := range events {
 		e, m := &events[i], &memory[i].event
-		m.Ids, m.Slots, m.Set = e.IDs, &memory[i].slots, loadSet(w.db, e.Set)
+		m.Ids, m.Slots, m.Set = e.IDs, &memory[i].slots, loadSet(w.db, w.server.hideRenameSources(w.call.ctx, e.Set))
 		m.Slots.From, m.Slots.To = uint32(e.Slots.From), uint32(e.Slots.To)
 		switch {
 		case e.Err != nil:

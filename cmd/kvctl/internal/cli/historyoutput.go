@@ -45,8 +45,10 @@ func (c coding) describePatch(value []byte) (steps []string, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	if source != nil {
+	if len(source) > 0 {
 		steps = append(steps, "rename from "+c.quoted(database.Key(source)))
+	} else if source != nil {
+		steps = append(steps, "rename from a key that you may not read")
 	}
 	if patch.Replace {
 		steps = append(steps, "create")
