@@ -32,4 +32,10 @@ var peerCalls = []Mutant{
 		Edits: []Edit{{File: "node/keepalive/cluster.go", Old: "fanout.AtOnce", New: "fanout.Bounded"}},
 		Suite: []string{"keepalive"},
 	},
+	{
+		Name:  "wrong-node-stays-connected",
+		Bug:   "A connection that has reached another node is never dialed again.",
+		Edits: []Edit{{File: "node/run.go", Old: " Verify: n.pool.Verify,", New: ""}},
+		Suite: []string{"addresses"},
+	},
 }
