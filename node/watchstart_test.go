@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -55,38 +54,34 @@ func TestV1_AFollowerWithStaleDataCausesTheDiscard(t *testing.T) {
 
 func TestP11_AWatchStartsWhileAllReplicasAreBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var slow atomic.Bool
-		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Tune: func(_ int, o *raftstore.Options) {
-			o.DiskStallTimeout = 10 * time.Second
-			o.BeforeApply = func(shard shardmap.ShardID) {
-				if slow.Load() && shard == 2 {
-					time.Sleep(4 * time.Second)
+		var slow atomic.Pointer[nodetest.Cluster]
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Tune: func(i int, o *raftstore.Options) {
+			o.DiskStallTimeout, o.DiskExitTimeout = time.Minute, 2*time.Minute
+			o.BeforeApply = func(shard shardmap.ShardID) { // every reader finds the replica 4 s behind
+				idle := time.Now()
+				for c := slow.Load(); c != nil && shard == 2 && time.Since(idle) < 4*time.Second; c = slow.Load() {
+					if c.Servers[i].Node().Store().Backpressure().ReadKeys == 0 {
+						idle = time.Now()
+					}
+					time.Sleep(10 * time.Millisecond)
 				}
 			}
 		}})
 		app := openApplication(t, c)
 		leader, _ := c.Leader(2).Node().Store().Group(2)
-		slow.Store(true)
-		var writer sync.WaitGroup
-		writer.Go(func() {
-			for slow.Load() {
-				leader.Propose(&replica.Write{
-					Ops: []state.Op{{Kind: state.OpPut, Key: []byte("k")}}, Deadline: time.Now().Add(time.Minute), Done: func([]state.Result, uint64, error) {},
-				})
-				time.Sleep(100 * time.Millisecond)
-			}
+		slow.Store(c)
+		defer slow.Store(nil)
+		leader.Propose(&replica.Write{
+			Ops: []state.Op{{Kind: state.OpPut, Key: []byte("k")}}, Deadline: time.Now().Add(time.Minute), Done: func([]state.Result, uint64, error) {},
 		})
-		time.Sleep(10 * time.Second)
-		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		for _, err := range app.Watch(ctx, client.All()) {
+		for _, err := range app.Watch(ctx, client.All(), client.FromFollower()) {
 			if err != nil {
 				t.Error(err)
 			}
 			break
 		}
-		slow.Store(false)
-		writer.Wait()
-		time.Sleep(5 * time.Second)
 	})
 }

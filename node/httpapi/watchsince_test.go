@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/node/nodetest"
 )
 
 func TestAWatchSinceATimeWithPreviousValues(t *testing.T) {
@@ -44,6 +46,20 @@ func TestAWatchSinceATimeWithPreviousValues(t *testing.T) {
 		refused.wantProblem(410, "compacted")
 		if !strings.Contains(refused.body, `"retained_since":"20`) {
 			t.Errorf("got %s", refused.body)
+		}
+	})
+}
+
+func TestHF9_SinceCountsBackFromShardTime(t *testing.T) {
+	var skews nodetest.Skews
+	skews.Set(0, 24*time.Hour) // shard time then differs from time.Now
+	withCluster(t, nodetest.Options{Nodes: 1, Clock: skews.Clock}, func(t *testing.T, c *nodetest.Cluster) {
+		a := newCaller(t, c, 0, nil)
+		a.put("k", "old")
+		time.Sleep(5 * time.Second)
+		a.put("k", "new")
+		if set := a.watch("since=3s").change(); set.Changes[0].Value != "new" {
+			t.Errorf("got %+v", set)
 		}
 	})
 }
