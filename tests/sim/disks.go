@@ -25,6 +25,11 @@ const (
 	// fullStart is when the disk of a node that starts on a full one is freed.
 	fullStart = 2 * time.Second
 
+	// noInodes is the Amount of a fault.DiskFull that takes all inodes instead of bytes.
+	noInodes = -1
+	// freeInodes is what a disk has otherwise.
+	freeInodes = 3000
+
 	kib      = 1 << 10
 	diskSize = 64 << 20 // at 16 MiB free puts are refused, at 8 MiB deletes
 )
@@ -50,6 +55,9 @@ func drawFull(rng *rand.Rand, s *fault.Step, nodes int) {
 		s.Nodes = rng.Perm(nodes)[:nodes/2+1]
 	}
 	s.Amount = []int{0, 1 * kib, 4 * kib, 12 * kib}[rng.IntN(4)] // KiB left: none, reserve, critical, low
+	if s.Amount == 0 && s.For%2 == 0 {                           // without another draw, so that known seeds keep their steps
+		s.Amount = noInodes
+	}
 }
 
 // breaksOn says at which operations a disk breaks.
@@ -73,7 +81,7 @@ type disk struct {
 	mu   sync.Mutex
 	life *quotafs.FS
 	full bool
-	left int64 // when it was filled
+	left int64 // when it was filled; negative for noInodes
 
 	tableTime atomic.Int64 // see slowTables
 }
@@ -87,8 +95,9 @@ func (d *disk) wrap(base vfs.FS) vfs.FS {
 		panic(fmt.Sprintf("sim: count what a disk in memory holds: %v", err))
 	}
 	d.life = life
+	life.LeaveInodes(freeInodes)
 	if d.full {
-		d.life.FillUp(d.left)
+		d.fillLocked()
 	}
 	return slowCompactions{life, d}
 }
@@ -101,6 +110,8 @@ type slowCompactions struct {
 	vfs.FS
 	disk *disk
 }
+
+func (fs slowCompactions) Unwrap() vfs.FS { return fs.FS }
 
 func (fs slowCompactions) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if category == "pebble-compaction" && strings.Contains(name, "state") {
@@ -115,7 +126,15 @@ func (d *disk) fill(left int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.full, d.left = true, left
-	d.life.FillUp(left)
+	d.fillLocked()
+}
+
+func (d *disk) fillLocked() {
+	if d.left < 0 {
+		d.life.LeaveInodes(0)
+	} else {
+		d.life.FillUp(d.left)
+	}
 }
 
 // share lets other files take so much of the disk for the rest of this life.
@@ -130,6 +149,7 @@ func (d *disk) free() {
 	defer d.mu.Unlock()
 	d.full = false
 	d.life.Fill(0)
+	d.life.LeaveInodes(freeInodes)
 }
 
 func (d *disk) isFull() bool {

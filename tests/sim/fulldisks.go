@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 
@@ -61,6 +63,31 @@ func (l *liveness) fillAndDrain() {
 	}
 	l.await("the reclamation of space", reclaimBound, q.reclaimed)
 	q.logUsage()
+}
+
+// demandControl changes a setting while the disks of the majority are critical, for lack of bytes or
+// of inodes (AD5, AD6).
+func (l *liveness) demandControl() {
+	left := []int64{3 * kib * kib, noInodes}[l.plan.Variant%2]
+	for _, srv := range l.majority {
+		defer l.s.disks[srv.Index].free()
+	}
+	l.await("the detection of full disks", reclaimBound, func(context.Context) (err error) {
+		for _, srv := range l.majority {
+			if srv.Node().Store().Disk().Space.Level < diskspace.Critical {
+				l.s.disks[srv.Index].fill(left)
+				err = fmt.Errorf("the disk of %s is not critical", srv.Name)
+			}
+		}
+		return err
+	})
+	l.await("a change of a setting on critical disks", requestBound, func(ctx context.Context) error {
+		_, err := l.s.cluster.SetSetting(ctx, "slow-request-threshold", "3s")
+		if errors.Is(err, kverr.NoSpace) {
+			l.fail(err)
+		}
+		return err
+	})
 }
 
 func (q *fullQueue) logUsage() {

@@ -68,6 +68,9 @@ func (s *scenario) runLiveness() error {
 			faulty.Crash(0, l.rng) // its process has exited, but simulated gossip still lists it
 		}
 		l.demandProgress()
+		if l.plan.Pressure == fullDisks {
+			l.demandControl()
+		}
 	}
 	if l.violation() != nil {
 		l.logGoroutines()
