@@ -72,15 +72,16 @@ func (n *Node) createCut(ctx context.Context, forExport bool, limit time.Duratio
 	if _, err := io.ReadFull(n.deps.Random, id[:]); err != nil {
 		return nil, "", kverr.New(kverr.Internal, "generate a random id: %w", err)
 	}
+	agreed := n.backups.Clock().Sync(ctx)
 	n.pauseCommits(ctx, id, limit)
 	parts, err := n.holdAll(ctx, id, forExport, limit)
-	moment := n.deps.Clock.WallMicros()
+	moment := uint64(n.backups.Clock().Now().UnixMicro())
 	var system *peerv1.ConfirmCutResponse
 	if err == nil {
 		system, err = n.confirmAll(ctx, id, parts)
 	}
 	cut = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: n.clusterID(), UnixUs: moment, SlotRanges: feature.SlotRanges.EnabledAt(n.maps.Map().Level())}
-	cut.Settings = system.GetSettings()
+	cut.Settings, cut.TimeAgreed = system.GetSettings(), agreed
 	if table := system.GetAccess(); table != nil {
 		cut.Access, err = proto.Marshal(table)
 	}

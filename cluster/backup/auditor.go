@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 )
@@ -27,10 +27,10 @@ type auditor struct {
 	catalog *Catalog
 	o       FollowOptions
 
-	head   atomic.Pointer[client.Token] // how far changes are written; nil before the first segment
-	needed atomic.Bool                  // a backup is known to be needed
-	busy   atomic.Bool                  // that backup is being created
-	passed atomic.Bool                  // an audit has found or created a backup
+	head   atomic.Pointer[Segment] // the last that was written; nil before the first
+	needed atomic.Bool             // a backup is known to be needed
+	busy   atomic.Bool             // that backup is being created
+	passed atomic.Bool             // an audit has found or created a backup
 	wake   chan struct{}
 	stop   chan struct{} // closed to request the final audit
 	done   chan error    // receives the result of run
@@ -87,7 +87,7 @@ func (a *auditor) ensure(ctx, creating context.Context) error {
 		return ctx.Err()
 	}
 	if !a.needed.Load() {
-		if ok, err := a.restorable(ctx, positionOf(*head)); ok || err != nil {
+		if ok, err := a.restorable(ctx, positionOf(head.To), head.Timeline); ok || err != nil {
 			a.passed.CompareAndSwap(false, ok)
 			return err
 		}
@@ -95,7 +95,9 @@ func (a *auditor) ensure(ctx, creating context.Context) error {
 	a.busy.Store(true)
 	defer a.busy.Store(false)
 	a.needed.Store(false)
-	made, err := a.create(creating, a.o.Options)
+	o := a.o.Options
+	o.timeline = cmp.Or(a.head.Load(), head).Timeline
+	made, err := a.create(creating, o)
 	if err != nil {
 		a.needed.Store(true)
 		return err
@@ -106,12 +108,12 @@ func (a *auditor) ensure(ctx, creating context.Context) error {
 }
 
 // restorable reports whether head can be restored with the current key, and warns if not.
-func (a *auditor) restorable(ctx context.Context, head position) (bool, error) {
+func (a *auditor) restorable(ctx context.Context, head position, timeline int) (bool, error) {
 	if err := a.catalog.refresh(ctx); err != nil {
 		return false, err
 	}
 	h := a.catalog.history(a.o.ClusterID)
-	backups := h.restorable()
+	backups := slices.DeleteFunc(h.restorable(), func(m *Manifest) bool { return m.Timeline < timeline })
 	if !slices.ContainsFunc(backups, func(m *Manifest) bool { return head.within(h.after(m, time.Time{}).at) }) {
 		a.needed.Store(true)
 		var gap Interval

@@ -49,6 +49,7 @@ func (c *Catalog) refresh(ctx context.Context) (err error) {
 	if c.segments, err = loadAll(ctx, c.from, segmentPrefix, segmentsAtOnce, loadSegment, c.segments); err != nil {
 		return err
 	}
+	redate(c.manifests, c.segments)
 	c.packs, err = takeInventory(ctx, c.from)
 	return err
 }
@@ -148,6 +149,9 @@ func (c *Catalog) Entries() []Entry {
 // Entry returns the state of a backup.
 func (c *Catalog) Entry(m *Manifest) Entry {
 	h := c.history(m.ClusterID)
+	if i := slices.IndexFunc(h.backups, func(own *Manifest) bool { return own.ID == m.ID }); i >= 0 {
+		m = h.backups[i] // its time is corrected
+	}
 	e := Entry{ID: m.ID, Manifest: m, Problem: h.problem(m), ChangesProblem: h.damage(m)}
 	if e.Problem != nil {
 		return e

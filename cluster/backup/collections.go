@@ -70,7 +70,7 @@ func (a *assembler) offer(ctx context.Context, source int64, key string, encoded
 		return
 	}
 	if d == nil {
-		d = &draft{key: key, expires: expires, due: expires != 0 && int64(expires) <= time.Now().UnixMicro()}
+		d = &draft{key: key, expires: expires, due: expires != 0 && int64(expires) <= a.now().UnixMicro()}
 		a.open[key] = d
 	}
 	a.bytes += d.add(patch)
@@ -138,7 +138,7 @@ func (r *restoring) patch(ctx context.Context, d *draft, patch collection.Patch,
 	}
 	var ttl time.Duration
 	if d.expires != 0 {
-		ttl = max(time.Until(time.UnixMicro(int64(d.expires))), time.Millisecond)
+		ttl = max(timeOf(d.expires).Sub(r.now()), time.Millisecond)
 	}
 	if d.err == nil {
 		d.version, d.err = to.Patch(ctx, r.only.nameOf(d.key), patch, ttl, d.version)

@@ -61,6 +61,7 @@ type Options struct {
 	packBytes             int      // another size of packs, for tests
 	rangeBytes, flatBytes uint64   // likewise
 	keyring               *keyring // set by Follow, whose backups and changes share their key
+	timeline              int      // likewise
 }
 
 // maxFlatPacks is how many packs a manifest may name itself. They fit in maxManifestBytes.
@@ -152,10 +153,12 @@ func (c *creation) run(ctx context.Context) (*Created, error) {
 // making another. Those of other clusters are of no use: an encrypted pack is known by keys and versions,
 // which may be the same there, with other values.
 func (c *creation) lookBack(ctx context.Context, listed []Object) error {
-	earlier, err := findPrecedent(ctx, c.to, c.cut.GetClusterId())
+	now := timeOf(c.cut.GetUnixUs())
+	earlier, err := findPrecedent(ctx, c.to, c.cut.GetClusterId(), now)
 	if err != nil {
 		return err
 	}
+	c.options.timeline = max(c.options.timeline, earlier.timeline())
 	// The key is chosen while the cut excludes other backups, so it cannot undo a rotation.
 	keys := c.options.keyring
 	if keys == nil {
@@ -173,7 +176,7 @@ func (c *creation) lookBack(ctx context.Context, listed []Object) error {
 	if m := earlier.newest; m != nil && m.ToKey == c.key.toKey {
 		c.before, before = m, m.packs()
 	}
-	c.root, c.indexes = newShelf(c.to, listed, before, receiptsOf(c.cut.GetClusterId(), c.key.toKey)), indexesBySlot(before)
+	c.root, c.indexes = newShelf(c.to, listed, before, receiptsOf(c.cut.GetClusterId(), c.key.toKey), now), indexesBySlot(before)
 	return c.chooseFormat(ctx, earlier.newest)
 }
 
@@ -218,7 +221,7 @@ func (c *creation) shelfOf(ctx context.Context, slot uint32) (*shelf, error) {
 	}
 	dir := dirOf(c.to, slot)
 	listed, err := dir.List(ctx, packPrefix)
-	return newShelf(dir, listed, before, c.root.receipts), err
+	return newShelf(dir, listed, before, c.root.receipts, c.root.now), err
 }
 
 // finish checks a backup whose ranges are stored, and writes its manifest.
@@ -232,6 +235,7 @@ func (c *creation) finish(ctx context.Context, m *Manifest) (err error) {
 	} else if slices.ContainsFunc(m.Ranges, func(r Range) bool { return r.Extended }) {
 		m.Format += extension
 	}
+	m.TimeAgreed, m.Timeline = c.cut.GetTimeAgreed(), c.options.timeline
 	m.Settings = c.cut.GetSettings()
 	if m.Access, err = storeAccess(c.cut, c.key); err != nil {
 		return err

@@ -28,6 +28,11 @@
 // acknowledged before it was asked for. While Follow catches up, the oldest version among the slots
 // that have not reached the mark decides. A segment's id only says when it was written.
 //
+// # Clocks
+//
+// Times come from a Clock, which follows a majority of the nodes' clocks. Those that a single clock has
+// written are corrected by positions whenever they are read (redate, ADR 0080).
+//
 // # Schedules
 //
 // Nodes run Create, Follow and Expire for a schedule (package node/backupjob). Their packs are salted,

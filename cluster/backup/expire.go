@@ -42,7 +42,12 @@ func Expire(ctx context.Context, in Storage, cluster string, keep time.Duration,
 			return 0, err
 		}
 	}
-	removed, err = e.removeBackups(ctx, upTo(manifests, manifestPrefix, now.Add(-keep)))
+	old, err := outlines(ctx, in, manifests)
+	if err != nil {
+		return 0, err
+	}
+	old = slices.DeleteFunc(old, func(l loaded[Manifest]) bool { return !dateOf(l).Before(now.Add(-keep)) })
+	removed, err = e.removeBackups(ctx, old)
 	if err == nil {
 		err = e.sweep(ctx)
 	}
@@ -78,9 +83,12 @@ type expiry struct {
 }
 
 // removeBackups finds the base among the old backups, and removes those before it.
-func (e *expiry) removeBackups(ctx context.Context, old []Object) (removed int, _ error) {
-	for _, o := range slices.Backward(old) {
-		m, err := Load(ctx, e.in, idOf(o.Name))
+func (e *expiry) removeBackups(ctx context.Context, old []loaded[Manifest]) (removed int, _ error) {
+	for _, l := range slices.Backward(old) {
+		if l.damage != nil {
+			return removed, l.damage
+		}
+		m, err := l.value.whole(ctx, e.in)
 		switch {
 		case err != nil:
 		case m.ClusterID != e.cluster || !m.Scheduled:
@@ -166,14 +174,16 @@ func (e *expiry) sweepSegments(ctx context.Context, orphans map[string]Object) e
 	for _, o := range segments {
 		all.Go(func() error {
 			s, err := loadSegment(ctx, e.in, idOf(o.Name))
+			if err == nil {
+				s.redate(o.Modified, Latest)
+			}
 			switch {
 			case errors.Is(err, fs.ErrNotExist): // Follow replaces segments that have no packs
 				return nil
 			case isDamage(err):
 				mu.Lock()
 				defer mu.Unlock()
-				at := written(idOf(o.Name))
-				maps.DeleteFunc(orphans, func(_ string, pack Object) bool { return pack.mayBelongTo(at) })
+				maps.DeleteFunc(orphans, func(_ string, pack Object) bool { return pack.mayBelongTo(o) })
 				return nil
 			case err != nil:
 				return err

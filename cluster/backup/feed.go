@@ -21,6 +21,8 @@ type feed interface {
 	changes(ctx context.Context, after client.Token) iter.Seq2[client.Changes, error]
 	// head returns a position that includes every write acknowledged before the call.
 	head(ctx context.Context) (client.Token, error)
+	// confirm fails with errRolledBack if the history of the cluster has passed a change without having it.
+	confirm(ctx context.Context, cluster string, id ChangeID) error
 }
 
 type watchFeed struct{ Watcher }

@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -40,8 +41,11 @@ type FollowOptions struct {
 	ClusterID string
 	// Every is how often what has changed is written.
 	Every time.Duration
-	// Now is the machine's clock.
-	Now func() time.Time
+	// Now and Sync are those of a Clock. Without Sync, no time counts as agreed.
+	Now  func() time.Time
+	Sync func(context.Context) (agreed bool)
+	// Stored, unless nil, is called after each segment.
+	Stored func(*Segment)
 	// Schedule is set if the changes accompany scheduled backups.
 	Schedule Schedule
 }
@@ -64,6 +68,8 @@ type Schedule interface {
 	// Context ends when Follow must return without finishing its work.
 	Context() context.Context
 }
+
+func (o FollowOptions) sync(ctx context.Context) (agreed bool) { return o.Sync != nil && o.Sync(ctx) }
 
 // gap reports that some times cannot be restored.
 func (o FollowOptions) gap(from time.Time, message string) {
@@ -109,10 +115,9 @@ func follow(ctx context.Context, cluster Cluster, changes feed, to Storage, o Fo
 			close(f.auditor.stop)
 			return <-f.auditor.done
 		case errors.Is(err, client.ErrCompacted):
-			from := cmp.Or(f.until, f.written)
-			f.o.gap(from, "the recording has a gap after "+from.UTC().Format(time.RFC3339)+
-				" because the nodes no longer have some changes; recording resumes from a new backup")
-			f.continueAfter(&Segment{Until: f.until})
+			f.abandon("the nodes no longer have some changes")
+		case errors.Is(err, errRolledBack):
+			f.abandon(errRolledBack.Error())
 		case errors.Is(err, errRewound):
 			f.o.note("%v", errRewound)
 		case ctx.Err() == nil && f.transient(err):
@@ -125,6 +130,22 @@ func follow(ctx context.Context, cluster Cluster, changes feed, to Storage, o Fo
 			return err
 		}
 	}
+}
+
+// abandon reports a gap, after which the recording begins again.
+func (f *follower) abandon(reason string) {
+	from := minTime(cmp.Or(f.until, f.written), f.o.Now())
+	f.o.gap(from, "the recording has a gap after "+from.UTC().Format(time.RFC3339)+" because "+reason+"; recording resumes from a new backup")
+	f.abandoned = f.abandoned.with(positionOf(f.at))
+	f.continueAfter(&Segment{Until: f.until})
+}
+
+// interrupted saves the changes in memory after the watch has failed, and returns why it has.
+func (f *follower) interrupted(ctx context.Context, err error) error {
+	if errors.Is(err, client.ErrInvalid) && !f.at.IsZero() {
+		err = cmp.Or(f.checkPosition(ctx), err)
+	}
+	return cmp.Or(f.flush(ctx), err)
 }
 
 // follower is a Follow under way. Its fields are those of the goroutine that called it.
@@ -142,10 +163,15 @@ type follower struct {
 	from     client.Token // every change up to it is written; zero before the first watch is set up
 	at       client.Token // … or in raw
 	until    time.Time    // everything is that was acknowledged by then
+	agreed   bool         // … by a majority of clocks
 	previous string       // the last segment
 	idle     *Segment     // … if it only says that nothing has changed
 	written  time.Time    // when that was
 	next     *mark        // to be reached; nil for none
+
+	last      lastChanges
+	abandoned position // before a gap, until the recording has begun again
+	timeline  int
 
 	raw       bytes.Buffer
 	pack      Pack // what raw will be, without name and length
@@ -159,6 +185,7 @@ type follower struct {
 // continueAfter drops the changes in memory, and makes s the predecessor of the next segment.
 func (f *follower) continueAfter(s *Segment) {
 	f.at, f.from, f.until, f.previous, f.idle = s.To, s.To, s.Until, s.ID, nil
+	f.agreed, f.last.all = s.TimeAgreed, slices.Clone(s.Last)
 	if at := written(s.ID); at.After(f.written) {
 		f.written = at
 	}
@@ -174,7 +201,9 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 		return err
 	}
 	f.next = nil
+	f.last.doubt(shardmap.Arc{})
 	if f.from.IsZero() { // The watch will begin after all that is acknowledged by now.
+		f.agreed = f.o.sync(ctx)
 		f.until = f.o.Now().Add(-clocksApart).Truncate(time.Microsecond)
 	}
 	var running sync.WaitGroup
@@ -196,7 +225,7 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 			if err := f.write(ctx); err != nil {
 				return err
 			}
-			if !stopped.IsZero() && !f.next.time.Before(stopped) {
+			if !stopped.IsZero() && !f.next.asked.Before(stopped) {
 				return nil
 			}
 			f.next = nil
@@ -208,14 +237,20 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 		select {
 		case d := <-backlog.queue:
 			backlog.room.Release(d.bytes)
+			if d.err == nil && len(d.Events) > 0 {
+				d.err = f.confirm(ctx, d.Slots())
+			}
 			if d.err != nil {
-				return cmp.Or(f.flush(ctx), d.err)
+				return f.interrupted(ctx, d.err)
 			}
 			if err := f.take(ctx, d.Changes); err != nil {
 				return err
 			}
 		case m := <-marks:
 			if looking = false; m.err == nil {
+				if err := f.confirm(ctx, shardmap.Arc{}); err != nil {
+					return f.interrupted(ctx, err)
+				}
 				f.next = &m
 			} else {
 				due = true
@@ -232,7 +267,7 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 			}
 			return err
 		case <-stop:
-			stop, stopped, late = nil, f.o.Now(), time.After(finishWithin)
+			stop, stopped, late = nil, time.Now(), time.After(finishWithin)
 		case <-late:
 			return cmp.Or(f.flush(ctx), errors.New("the last changes were not recorded: a shard is unreachable, or the recording is still catching up; run the command again to resume"))
 		}
@@ -241,7 +276,8 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 
 // look finds a mark.
 func (f *follower) look(ctx context.Context, to chan<- mark) {
-	m := mark{time: f.o.Now()}
+	m := mark{agreed: f.o.sync(ctx)}
+	m.time, m.asked = f.o.Now(), time.Now()
 	head, err := f.feed.head(ctx)
 	if m.at, m.err = positionOf(head), err; err != nil {
 		select {
@@ -267,6 +303,7 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 	switch ch.Kind {
 	case client.Stalled:
 		f.o.note("%v; waiting for the shard to become available again", ch.Err)
+		f.last.doubt(ch.Slots())
 	case client.Resumed: // It may have been repaired, and this watch may have begun after the gap.
 		f.o.note("shard %d is available again", ch.Shard)
 	}
@@ -275,7 +312,10 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 	}
 	f.at = ch.Token
 	if f.from.IsZero() {
-		f.from = f.at
+		if !f.abandoned.within(positionOf(f.at)) { // the lost changes would seem to follow the next backup
+			f.timeline++
+		}
+		f.from, f.abandoned = f.at, nil
 		if err := f.write(ctx); err != nil {
 			return err
 		}
@@ -283,6 +323,7 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 	if len(ch.Events) == 0 {
 		return nil
 	}
+	f.last.add(&ch)
 	set := &kvv1.ChangeSet{Version: ch.Version}
 	if ch.TxnSlots > 0 {
 		set.TxnId, set.TxnSlots, f.txns = ch.TxnID[:], uint32(ch.TxnSlots), true
@@ -338,13 +379,15 @@ func (f *follower) write(ctx context.Context) error {
 		return writeError{err}
 	}
 	if f.next != nil {
-		if until := f.next.coveredBy(positionOf(f.at)); until.After(f.until) {
-			f.until = until
+		inFuture := f.until.After(f.next.time) // by a wrong clock
+		if until := f.next.coveredBy(positionOf(f.at)); until.After(f.until) || inFuture && f.next.at.within(positionOf(f.at)) {
+			f.until, f.agreed = until, f.next.agreed
 		}
 	}
 	s := &Segment{
 		Format: segmentFormat, ClusterID: f.o.ClusterID, ToKey: key.toKey, Previous: f.previous,
 		From: f.from, To: f.at, Until: f.until.UTC(), Deadlines: f.deadlines, TxnAware: true, Scheduled: f.o.Scheduled,
+		TimeAgreed: f.agreed, Timeline: f.timeline, Last: slices.Clone(f.last.all),
 	}
 	if f.txns {
 		s.Format = txnFormat
@@ -408,7 +451,10 @@ func (f *follower) announce(s *Segment, audit bool) {
 		}
 	}
 	f.stored = true
-	resumes := f.auditor.head.Swap(&s.To) == nil
+	if f.o.Stored != nil {
+		f.o.Stored(s)
+	}
+	resumes := f.auditor.head.Swap(s) == nil
 	if begins || resumes || audit {
 		f.auditor.request()
 	}
@@ -419,7 +465,7 @@ func (f *follower) checkBackups(ctx context.Context) (key recipients, changed bo
 	ids, err := IDs(ctx, f.to)
 	var p precedent
 	if changed = !slices.Equal(ids, f.backups); changed && err == nil {
-		p, err = findPrecedent(ctx, f.to, f.o.ClusterID)
+		p, err = findPrecedent(ctx, f.to, f.o.ClusterID, f.o.Now())
 	}
 	if changed && err == nil {
 		err = f.rewindIfLost(ctx)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -43,6 +44,7 @@ type chain struct {
 	at    position
 	until time.Time
 	last  string   // the id of the segment that has set until
+	sure  bool     // until is the time of the backup, or an agreed one
 	gap   *Segment // the first segment with changes that the chain does not reach; nil if there is none
 }
 
@@ -60,11 +62,18 @@ func (h *history) recorded(m *Manifest) chain {
 // walk builds a chain from usable segments. They may overlap, since each change has a version, so
 // a later one can bridge a gap.
 func (h *history) walk(m *Manifest, upTo time.Time, usable func(*Segment) bool) chain {
-	q := chain{at: m.position(), until: m.Time}
+	q := chain{at: m.position(), until: m.Time, sure: true}
 	var skipped []*Segment
 	for _, s := range h.segments {
 		if !upTo.IsZero() && !q.until.Before(upTo) {
 			break
+		}
+		if s.Timeline > m.Timeline {
+			q.gap = s
+			break
+		}
+		if s.Timeline < m.Timeline && s.before(m) {
+			continue
 		}
 		if to := positionOf(s.To); !to.within(q.at) {
 			if !positionOf(s.From).within(q.at) || !usable(s) {
@@ -74,13 +83,42 @@ func (h *history) walk(m *Manifest, upTo time.Time, usable func(*Segment) bool) 
 			q.steps, q.at = append(q.steps, s), q.at.with(to)
 		}
 		if s.Until.After(q.until) {
-			q.until, q.last = s.Until, s.ID
+			q.until, q.last, q.sure = s.Until, s.ID, s.TimeAgreed
 		}
 	}
 	if i := slices.IndexFunc(skipped, func(s *Segment) bool { return !positionOf(s.To).within(q.at) }); i >= 0 {
 		q.gap = skipped[i]
 	}
 	return q
+}
+
+// stepsTo returns the segments that restore a time which q covers. If only one clock says that it does,
+// they include the next segment of each slot that has not passed the time. A restore selects changes by
+// version, so those cannot add too much. They must not make it need another key, though.
+func (h *history) stepsTo(m *Manifest, q chain, upTo time.Time) []*Segment {
+	if q.sure || upTo.Equal(Latest) {
+		return q.steps
+	}
+	steps, at := q.steps, q.at
+	for _, s := range h.after(m, time.Time{}).steps[len(q.steps):] {
+		to := positionOf(s.To)
+		needed := slices.ContainsFunc(at.common(to), func(part span) bool {
+			return at.at(part.from) < min(to.at(part.from), uint64(upTo.UnixMicro()))
+		})
+		if needed {
+			if s.ToKey != m.ToKey && !slices.ContainsFunc(steps, func(have *Segment) bool { return have.ToKey == s.ToKey }) {
+				break
+			}
+			steps = append(steps, s)
+		}
+		at = at.with(to)
+	}
+	return steps
+}
+
+// newestTime returns the latest time that the backups and changes speak of.
+func (h *history) newestTime() time.Time {
+	return maxTime(h.backups[0].Time, cmp.Or(h.lastSegment(), &Segment{}).Until)
 }
 
 // complete reports whether a chain reaches the newest state that the location knows about.
@@ -146,7 +184,7 @@ func (h *history) gapAfter(m *Manifest, q chain) Interval {
 	}
 	for _, next := range slices.Backward(h.backups) {
 		switch {
-		case next.ID <= m.ID || h.problem(next) != nil:
+		case !next.Time.After(m.Time) || h.problem(next) != nil:
 		case next.Time.After(q.until):
 			return Interval{q.until, next.Time}
 		default:

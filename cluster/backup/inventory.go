@@ -17,8 +17,8 @@ var ownNames = map[string]*regexp.Regexp{
 	packPrefix:     regexp.MustCompile(`^([0-9a-f]{64}|[0-9a-f]{32}(-[0-9a-f]{64}){2}-\d+|(\.[0-9a-f-]+\.)?\d{1,10}\.part)$`),
 }
 
-// listOwn returns kvctl's objects under a prefix, sorted by name. For manifests and segments that
-// is oldest first.
+// listOwn returns kvctl's objects under a prefix, sorted by name. For segments that is oldest
+// first, and for manifests too unless a clock was wrong.
 func listOwn(ctx context.Context, from Storage, prefix string) ([]Object, error) {
 	objects, err := from.List(ctx, prefix)
 	objects = slices.DeleteFunc(objects, func(o Object) bool { return !ownNames[prefix].MatchString(strings.TrimPrefix(o.Name, prefix)) })

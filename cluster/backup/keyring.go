@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"io/fs"
 	"slices"
 	"sync"
+	"time"
 )
 
 // ErrKeyNeeded means that a backup would be unencrypted among encrypted data, and has no key to
@@ -29,22 +31,58 @@ type precedent struct {
 	damaged error     // newer manifests that cannot be read
 }
 
-func findPrecedent(ctx context.Context, from Storage, cluster string) (p precedent, _ error) {
-	for m, err := range newestFirst(ctx, from) {
-		switch {
-		case isDamage(err):
-			p.damaged = errors.Join(p.damaged, err)
-		case err != nil:
+// findPrecedent usually reads one manifest. A wrong clock can hide the newest one behind names from the
+// future or among older names, so it also reads the former, and the one that was stored last.
+func findPrecedent(ctx context.Context, from Storage, cluster string, now time.Time) (p precedent, _ error) {
+	listed, err := listOwn(ctx, from, manifestPrefix)
+	if err != nil || len(listed) == 0 {
+		return p, err
+	}
+	slices.Reverse(listed)
+	storedLast := slices.MaxFunc(listed, func(a, b Object) int { return a.Modified.Compare(b.Modified) })
+	var candidates []loaded[Manifest]
+	var first *Manifest // the only one that keeps its contents
+	enough := false
+	for _, o := range listed {
+		if enough && o.Name != storedLast.Name {
+			continue
+		}
+		l, found, err := loadListed(ctx, from, o)
+		if err != nil {
 			return p, err
-		case m.ClusterID == cluster:
+		}
+		if !found {
+			continue
+		}
+		candidates = append(candidates, l)
+		if l.value != nil && l.value.ClusterID == cluster {
+			first, enough = cmp.Or(first, l.value), enough || !l.value.Time.After(now)
+		}
+		if l.value != first {
+			l.value.dropContents()
+		}
+	}
+	slices.Reverse(candidates)
+	redate(candidates, nil)
+	for _, l := range slices.Backward(candidates) {
+		switch m := l.value; {
+		case l.damage != nil:
+			p.damaged = errors.Join(p.damaged, l.damage)
+		case m == first:
 			p.newest = m
 			return p, nil
+		case m.ClusterID == cluster:
+			p.newest, err = m.whole(ctx, from)
+			return p, err
 		case p.other == nil:
 			p.other = m
 		}
 	}
 	return p, nil
 }
+
+// timeline returns that of the cluster's newest backup.
+func (p precedent) timeline() int { return cmp.Or(p.newest, &Manifest{}).Timeline }
 
 // keyring decides which key new data is encrypted for. Unless the user chose one, that is the key
 // of the cluster's newest backup. It never drops encryption. Safe for concurrent use.
@@ -54,15 +92,12 @@ type keyring struct {
 
 	mu   sync.Mutex
 	key  recipients
-	seen string // the id of the newest backup that key takes into account
+	seen *Manifest // the newest backup that key takes into account
 }
 
 // newKeyring chooses the initial key. fallback is used if neither options nor backups name one.
 func newKeyring(ctx context.Context, in Storage, o Options, p precedent, fallback string) (k *keyring, err error) {
-	k = &keyring{explicit: o.ToKey != "" || o.NoEncryption, note: o.note}
-	if p.newest != nil {
-		k.seen = p.newest.ID
-	}
+	k = &keyring{explicit: o.ToKey != "" || o.NoEncryption, note: o.note, seen: p.newest}
 	if p.damaged != nil && !k.explicit {
 		o.note("warning: the encryption key of a newer backup is unknown and will not be used: %v", p.damaged)
 	}
@@ -117,7 +152,7 @@ func (k *keyring) update(newest *Manifest) (recipients, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	switch {
-	case newest == nil || newest.ID <= k.seen:
+	case newest == nil || k.seen != nil && (newest.ID == k.seen.ID || newest.precedes(k.seen)):
 		return k.key, nil
 	case newest.ToKey == k.key.toKey:
 	case newest.ToKey == "":
@@ -132,7 +167,7 @@ func (k *keyring) update(newest *Manifest) (recipients, error) {
 		k.key = key
 		k.note("changes are now encrypted for %s, like backup %s", DescribeKeys(key.toKey), newest.ID)
 	}
-	k.seen = newest.ID
+	k.seen = new(*newest) // a catalog may go on correcting its own
 	return k.key, nil
 }
 

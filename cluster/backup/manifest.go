@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -8,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -38,7 +38,7 @@ const (
 type Manifest struct {
 	ID     string `json:"-"` // its object's name, without directory and suffix
 	Format int    `json:"format"`
-	// Time is the moment that it shows, by a node's clock.
+	// Time is the moment that it shows. Find and Catalog correct it if it is provably wrong.
 	Time      time.Time `json:"time"`
 	ClusterID string    `json:"cluster_id"`
 	// ToKey lists the public keys that the backup is encrypted for, separated by commas.
@@ -53,6 +53,11 @@ type Manifest struct {
 	Scheduled bool `json:"scheduled,omitempty"`
 	// Salted is set from a cluster's first scheduled backup in a location on; see salted.
 	Salted bool `json:"salted,omitempty"`
+	// TimeAgreed says that Time comes from a majority of clocks, and not from a single one.
+	TimeAgreed bool `json:"time_agreed,omitempty"`
+	// Timeline counts how often the recording has found the cluster at a position before its own.
+	// Positions of different timelines cannot be compared.
+	Timeline int `json:"timeline,omitempty"`
 }
 
 // Range is what was one shard.
@@ -158,7 +163,7 @@ func (m *Manifest) write(ctx context.Context, to Storage) error {
 	return to.Put(ctx, manifestPrefix+m.ID+manifestSuffix, data)
 }
 
-// IDs are the backups in a storage, oldest first.
+// IDs are the backups in a storage, in the order of their names.
 func IDs(ctx context.Context, from Storage) ([]string, error) {
 	objects, err := listOwn(ctx, from, manifestPrefix)
 	var ids []string
@@ -227,12 +232,20 @@ func Find(ctx context.Context, from Storage, begin string) (*Manifest, error) {
 }
 
 func findNewest(ctx context.Context, from Storage) (*Manifest, error) {
+	listed, err := listOwn(ctx, from, manifestPrefix)
+	if err != nil {
+		return nil, err
+	}
+	all, err := outlines(ctx, from, listed)
+	if err != nil {
+		return nil, err
+	}
 	var newest []*Manifest // of each cluster
-	for m, err := range newestFirst(ctx, from) {
-		switch bad := (*DamagedError)(nil); {
-		case len(newest) > 0 && errors.As(err, &bad): // the one that is wanted is there
-		case err != nil:
-			return nil, err
+	for _, l := range slices.Backward(all) {
+		switch m := l.value; {
+		case l.damage != nil && len(newest) > 0: // the one that is wanted is there
+		case l.damage != nil:
+			return nil, l.damage
 		case !slices.ContainsFunc(newest, func(n *Manifest) bool { return n.ClusterID == m.ClusterID }):
 			newest = append(newest, m)
 		}
@@ -241,31 +254,17 @@ func findNewest(ctx context.Context, from Storage) (*Manifest, error) {
 	case 0:
 		return nil, ErrNone
 	case 1:
-		return newest[0], nil
+		return newest[0].whole(ctx, from)
 	}
 	return nil, &SeveralError{newest}
 }
 
-// newestFirst loads all backups, each with what Load says of it.
-func newestFirst(ctx context.Context, from Storage) iter.Seq2[*Manifest, error] {
-	return func(yield func(*Manifest, error) bool) {
-		ids, err := IDs(ctx, from)
-		if err != nil {
-			yield(nil, err)
-			return
-		}
-		for _, id := range slices.Backward(ids) {
-			m, err := Load(ctx, from, id)
-			if errors.Is(err, fs.ErrNotExist) { // Prune may have been here
-				if now, e := IDs(ctx, from); e == nil && !slices.Contains(now, id) {
-					continue
-				}
-			}
-			if !yield(m, err) {
-				return
-			}
-		}
+// precedes reports whether m is older than another backup of its cluster.
+func (m *Manifest) precedes(other *Manifest) bool {
+	if m.Timeline != other.Timeline || m.TimeAgreed && other.TimeAgreed {
+		return m.Time.Before(other.Time)
 	}
+	return cmp.Or(m.position().compare(other.position()), m.Time.Compare(other.Time)) < 0
 }
 
 // covers wants every slot to be in one range.

@@ -4,9 +4,11 @@ import "time"
 
 // mark is a position that has everything which was acknowledged by a time.
 type mark struct {
-	at   position
-	time time.Time
-	err  error
+	at     position
+	time   time.Time
+	err    error
+	asked  time.Time // by the monotonic clock
+	agreed bool      // as in a Reading
 	// ahead says that some versions are ahead of the clock, so they do not tell when changes were made.
 	ahead bool
 }

@@ -80,3 +80,13 @@ func (m marked) List(ctx context.Context, prefix string) ([]Object, error) {
 	}
 	return objects, err
 }
+
+// Unused reports whether a location has neither backups nor recorded changes.
+func Unused(ctx context.Context, location Storage) (bool, error) {
+	for _, prefix := range []string{manifestPrefix, segmentPrefix} {
+		if objects, err := listOwn(ctx, location, prefix); err != nil || len(objects) > 0 {
+			return false, err
+		}
+	}
+	return true, nil
+}

@@ -89,7 +89,7 @@ func (m *model) newestKey() (key string) {
 
 // keyIsLost reports whether damage has left encrypted data, but no key to inherit.
 func (m *model) keyIsLost() bool {
-	earlier, err := findPrecedent(m.Context(), m.store, "c")
+	earlier, err := findPrecedent(m.Context(), m.store, "c", time.Now())
 	m.must(err)
 	_, err = newKeyring(m.Context(), m.store, Options{}, earlier, "")
 	return m.damaged && len(m.keys) > 0 && errors.Is(err, ErrKeyNeeded)

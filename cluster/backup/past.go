@@ -19,6 +19,8 @@ type Past struct {
 	Until time.Time // how far the steps have every change: where At is Latest, the time that is restored
 	// PartialTxns restores every change up to At, even if the rest of its transaction is missing.
 	PartialTxns bool
+	// Now is the clock by which keys expire; nil for that of the machine.
+	Now func() time.Time
 
 	steps []*Segment
 }
@@ -68,7 +70,7 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 	for _, m := range h.backups {
 		// An earlier backup cannot reach further. Positions show which one is earlier, because the
 		// times may be equal or come from different clocks.
-		if tried != nil && m.position().within(tried.position()) {
+		if tried != nil && (m.Timeline < tried.Timeline || m.position().within(tried.position())) {
 			break
 		}
 		if !m.Time.After(at) {
@@ -87,7 +89,7 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 		default:
 			q := h.after(m, at)
 			if at == Latest && h.complete(q) || !q.until.Before(at) {
-				return &Past{Manifest: m, At: at, Until: q.until, steps: q.steps}, nil
+				return &Past{Manifest: m, At: at, Until: q.until, steps: h.stepsTo(m, q, at)}, nil
 			}
 			gap.Before, gap.Cause = q.until, errors.Join(gap.Cause, h.damage(m))
 			tried = m

@@ -1,7 +1,9 @@
 package backup
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"github.com/ringfort/ringfort/client"
 )
@@ -82,4 +84,26 @@ func (p position) with(q position) position {
 		parts[i].version = max(p.at(parts[i].from), q.at(parts[i].from))
 	}
 	return parts
+}
+
+// compare is a total order in which p comes before every position that it is within.
+func (p position) compare(q position) int {
+	order := cmp.Compare(p.newest(), q.newest())
+	if order == 0 {
+		for _, s := range p.common(q) {
+			order = cmp.Or(order, cmp.Compare(p.at(s.from), q.at(s.from)))
+		}
+	}
+	return order
+}
+
+// lacksBy returns the time of the oldest version of q that p has not reached, or Latest.
+func (p position) lacksBy(q position) time.Time {
+	oldest := Latest
+	for _, s := range p.common(q) {
+		if version := q.at(s.from); version > p.at(s.from) {
+			oldest = minTime(oldest, timeOf(version))
+		}
+	}
+	return oldest
 }

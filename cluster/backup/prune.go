@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -28,7 +27,12 @@ type Pruned struct {
 // dry it only reports them. It removes nothing from a location without a restorable backup; if
 // there is no backup at all, the error is ErrNone. If some deletes fail, it returns both a result and an error.
 func Prune(ctx context.Context, in Storage, keep Keep, dry bool) (*Pruned, error) {
-	sweep := newSweeper(in, time.Now())
+	return PruneAt(ctx, in, keep, dry, time.Now())
+}
+
+// PruneAt is Prune on a machine whose clock shows now. That clock alone makes nothing old (BS9).
+func PruneAt(ctx context.Context, in Storage, keep Keep, dry bool, now time.Time) (*Pruned, error) {
+	sweep, began := newSweeper(in, now), time.Now()
 	sweep.dry, sweep.freeNow = dry, keep.FreeNow
 	var plan *Pruned
 	c, err := OpenCatalog(ctx, in)
@@ -48,9 +52,33 @@ func Prune(ctx context.Context, in Storage, keep Keep, dry bool) (*Pruned, error
 	if plan.usesSlots {
 		indexes = indexesBySlot(c.indexesExcept(plan.Backups))
 	}
-	plan.Packs, err = sweep.removePacks(ctx, plan.orphans(c), indexes)
+	orphans := plan.orphans(c)
+	if !dry && !keep.FreeNow && (len(orphans) > 0 || plan.usesSlots) {
+		sweep.now = minTime(now, c.storeTime(ctx, began).Add(storeApart))
+	}
+	plan.Packs, err = sweep.removePacks(ctx, orphans, indexes)
 	plan.Space = sweep.space
 	return plan, errors.Join(sweep.err(), err)
+}
+
+// storeTime returns a time that the store's clock had reached when the catalog was read, which was after
+// began. Without the permission or the space to write, that is the time of its newest backup or segment.
+func (c *Catalog) storeTime(ctx context.Context, began time.Time) (reached time.Time) {
+	const name = stampPrefix + "prune"
+	if c.from.Put(ctx, name, nil) == nil {
+		stamps, _ := c.from.List(ctx, stampPrefix) // after an error, packs only stay longer
+		_ = c.from.Delete(ctx, name)               // the next call replaces it
+		if i := slices.IndexFunc(stamps, func(o Object) bool { return o.Name == name }); i >= 0 {
+			return stamps[i].Modified.Add(-time.Since(began))
+		}
+	}
+	for _, m := range c.manifests {
+		reached = maxTime(reached, m.Modified)
+	}
+	for _, s := range c.segments {
+		reached = maxTime(reached, s.Modified)
+	}
+	return reached
 }
 
 // planPrune decides which backups and segments to remove. now must be from before the location was read.
@@ -73,7 +101,7 @@ func planPrune(ctx context.Context, c *Catalog, keep Keep, now time.Time) (*Prun
 	plan := &Pruned{Lost: make(map[string][]Interval), usesSlots: slots}
 	for _, cluster := range c.clusters() {
 		h := c.history(cluster)
-		gone, err := checkedSurplus(ctx, c, h, keep, now)
+		gone, err := checkedSurplus(ctx, c, h, keep, minTime(now, h.newestTime()))
 		if err != nil {
 			return nil, err
 		}
@@ -88,7 +116,7 @@ func planPrune(ctx context.Context, c *Catalog, keep Keep, now time.Time) (*Prun
 	if len(plan.Unrestorable) == len(c.manifests) {
 		return nil, fmt.Errorf("no backup is restorable: %w", plan.Unrestorable[0].Problem)
 	}
-	slices.SortFunc(plan.Backups, func(a, b *Manifest) int { return strings.Compare(b.ID, a.ID) })
+	slices.SortStableFunc(plan.Backups, func(a, b *Manifest) int { return b.Time.Compare(a.Time) })
 	return plan, nil
 }
 
@@ -174,10 +202,10 @@ func (p *Pruned) orphans(c *Catalog) map[string]Object {
 			keep(m.value.packs())
 		}
 	}
-	var unreadable []time.Time
+	var unreadable []Object
 	for _, s := range c.segments {
 		if s.damage != nil {
-			unreadable = append(unreadable, written(idOf(s.Name)))
+			unreadable = append(unreadable, s.Object)
 		} else if !segments[s.value] {
 			keep(s.value.Packs)
 		}
@@ -186,8 +214,10 @@ func (p *Pruned) orphans(c *Catalog) map[string]Object {
 	return orphans
 }
 
-// mayBelongTo reports whether an unreadable segment from the given time may refer to a pack.
-func (o Object) mayBelongTo(segment time.Time) bool { return segment.Sub(o.Modified).Abs() < time.Hour }
+// mayBelongTo reports whether an unreadable segment may refer to a pack.
+func (o Object) mayBelongTo(segment Object) bool {
+	return min(written(idOf(segment.Name)).Sub(o.Modified).Abs(), segment.Modified.Sub(o.Modified).Abs()) < time.Hour
+}
 
 // subtract returns the parts of all that left does not cover. Both are in order, and each interval
 // of left lies within one of all.

@@ -119,6 +119,7 @@ type restoring struct {
 	only     Selection
 	progress func(int)
 	limits   slotLimits
+	now      func() time.Time
 
 	mu   sync.Mutex
 	done Restored
@@ -126,6 +127,9 @@ type restoring struct {
 
 // run restores as many slots in each round as fit in an index of indexBytes; usually that is all.
 func (r *restoring) run(ctx context.Context, p *Past, left Selection, indexBytes int) (err error) {
+	if r.now = p.Now; r.now == nil {
+		r.now = time.Now
+	}
 	if r.limits, r.done.Txns.Unchecked, err = r.wholeTxns(ctx, p, indexBytes/2); err != nil {
 		return err
 	}
@@ -275,7 +279,7 @@ func (r *restoring) eachSet(ctx context.Context, p *Past, wanted func(*Segment) 
 func (r *restoring) put(ctx context.Context, key string, value []byte, expires uint64, changed bool) error {
 	ttl := time.Duration(0)
 	if expires != 0 {
-		if ttl = time.Until(time.UnixMicro(int64(expires))); ttl <= 0 {
+		if ttl = timeOf(expires).Sub(r.now()); ttl <= 0 {
 			r.count(&r.done.Due)
 			if changed {
 				return r.delete(ctx, key)

@@ -17,7 +17,8 @@ import (
 
 // resume chooses the key and finds out where an earlier Follow has ended.
 func (f *follower) resume(ctx context.Context, cluster Cluster) error {
-	earlier, err := findPrecedent(ctx, f.to, f.o.ClusterID)
+	f.o.sync(ctx)
+	earlier, err := findPrecedent(ctx, f.to, f.o.ClusterID, f.o.Now())
 	if err != nil {
 		return err
 	}
@@ -50,6 +51,7 @@ func (f *follower) resume(ctx context.Context, cluster Cluster) error {
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan error, 1),
 	}
 	f.continueAfter(last)
+	f.timeline = max(last.Timeline, earlier.timeline())
 	return nil
 }
 
@@ -76,6 +78,7 @@ func findLastSegment(ctx context.Context, from Storage, cluster string) (*Segmen
 			return nil, err
 		}
 		if i := slices.IndexFunc(segments, func(s *Segment) bool { return s != nil && s.ClusterID == cluster }); i >= 0 {
+			segments[i].redate(batch[i].Modified, Latest)
 			return segments[i], nil
 		}
 	}

@@ -70,7 +70,15 @@ func (k Keep) surplus(all, restorable []*Manifest, now time.Time) []*Manifest {
 	if len(restorable) == 0 {
 		return nil
 	}
-	return except(all, slices.Concat(k.selects(all, now), k.selects(restorable, now)))
+	// Positions cannot order backups between which no key has changed, though users may have. One that a
+	// single clock has dated in the future may be the older one.
+	newest := restorable[0]
+	peer := slices.IndexFunc(restorable, func(m *Manifest) bool { return m.TimeAgreed || !m.Time.After(now) })
+	var unordered []*Manifest
+	if peer > 0 && newest.position().within(restorable[peer].position()) {
+		unordered = restorable[peer : peer+1]
+	}
+	return except(all, slices.Concat(unordered, k.selects(all, now), k.selects(restorable, now)))
 }
 
 func (k Keep) selects(backups []*Manifest, now time.Time) (kept []*Manifest) {

@@ -42,6 +42,13 @@ type Segment struct {
 	TxnAware bool `json:"txn_aware,omitempty"`
 	// Scheduled is as in a Manifest.
 	Scheduled bool `json:"scheduled,omitempty"`
+	// TimeAgreed, which refers to Until, and Timeline are as in a Manifest.
+	TimeAgreed bool `json:"time_agreed,omitempty"`
+	Timeline   int  `json:"timeline,omitempty"`
+	// Last has the last change of each shard up to To, by which a successor recognizes the history.
+	Last []ChangeID `json:"last,omitempty"`
+
+	claimed time.Time // Until as it is stored, before any correction
 }
 
 // write gives the segment its id, which is behind that of the last one.
@@ -80,13 +87,13 @@ func loadSegment(ctx context.Context, from Storage, id string) (*Segment, error)
 	if s.Format < segmentFormat || s.Format > txnFormat+extension5 {
 		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, s.Format, txnFormat+extension5)
 	}
-	s.ID = id
+	s.ID, s.claimed = id, s.Until
 	return s, nil
 }
 
 // before reports whether a segment has nothing that a backup lacks.
 func (s *Segment) before(m *Manifest) bool {
-	return !s.Until.After(m.Time) && positionOf(s.To).within(m.position())
+	return !s.Until.After(m.Time) && (s.Timeline < m.Timeline || positionOf(s.To).within(m.position()))
 }
 
 func packsOf(segments []*Segment) (all []Pack) {

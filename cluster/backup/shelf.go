@@ -16,6 +16,7 @@ const (
 // shelf is one directory of packs, as a backup finds it. It is not changed by what the backup writes.
 type shelf struct {
 	to       Storage
+	now      time.Time            // of the backup
 	there    map[string]int64     // packs that need not be written, and their lengths
 	old      map[string]time.Time // the others, and when they were written
 	same     map[string]Pack      // of the backup before and of receipts, by Pack.Of
@@ -23,14 +24,14 @@ type shelf struct {
 }
 
 // newShelf sorts the listed objects. before are the packs that the previous backup has among them.
-func newShelf(to Storage, listed []Object, before []Pack, receipts string) *shelf {
-	s := &shelf{to: to, there: make(map[string]int64), old: make(map[string]time.Time), same: make(map[string]Pack), receipts: receipts}
+func newShelf(to Storage, listed []Object, before []Pack, receipts string, now time.Time) *shelf {
+	s := &shelf{to: to, now: now, there: make(map[string]int64), old: make(map[string]time.Time), same: make(map[string]Pack), receipts: receipts}
 	named := make(map[string]bool)
 	for _, p := range before {
 		named[p.name()], s.same[p.Of] = true, p
 	}
 	for _, o := range listed {
-		if !o.Archived && !o.Retrieved && (named[o.Name] || time.Since(o.Modified) < reusable) {
+		if !o.Archived && !o.Retrieved && (named[o.Name] || now.Sub(o.Modified) < reusable) {
 			s.there[o.Name] = o.Bytes
 		} else {
 			s.old[o.Name] = o.Modified
@@ -55,7 +56,7 @@ func (s *shelf) known(of string) (Pack, bool) {
 // is hours ahead. It would do so though the object is written again.
 func (s *shelf) doomed(p *Pack) bool {
 	modified, found := s.old[p.name()]
-	return found && time.Since(modified) > orphanAge-reusable
+	return found && s.now.Sub(modified) > orphanAge-reusable
 }
 
 // skippedFrame is an empty frame that zstd passes over. It gives a pack another name.

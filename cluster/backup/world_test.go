@@ -72,6 +72,15 @@ func (j *journal) head(context.Context) (client.Token, error) {
 	return j.log[len(j.log)-1].Token, nil
 }
 
+func (j *journal) confirm(_ context.Context, _ string, id ChangeID) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if !slices.ContainsFunc(j.log, func(ch client.Changes) bool { return ch.Version == id.Version }) {
+		return errRolledBack
+	}
+	return nil
+}
+
 func (j *journal) changes(ctx context.Context, after client.Token) iter.Seq2[client.Changes, error] {
 	return func(yield func(client.Changes, error) bool) {
 		if after.IsZero() {

@@ -97,12 +97,20 @@ func (s *Report) backupWarnings(status *adminv1.BackupStatus) []Problem {
 	}
 	failures := status.GetProgress().GetFailures()
 	for _, task := range slices.Sorted(maps.Keys(failures)) {
+		if task == "lease" {
+			warn(BackupFailing, nil, "no node runs the backup schedule, because its lease cannot be stored: "+failures[task],
+				"make the system shard writable again, as kvctl cluster status advises; the schedule then resumes")
+			continue
+		}
 		warn(BackupFailing, nil, fmt.Sprintf("the schedule's %s task has failed: %s", task, failures[task]),
 			"remove the cause; the cluster retries automatically, and for a full location kvctl backup prune --dry-run shows what can be freed")
 	}
 	if lag := recordingLag(status); lag > maxRecordingLag && failures["changes"] == "" {
-		warn(BackupChangesBehind, nil, fmt.Sprintf("the recording of changes is %s behind", lag.Round(time.Second)),
-			"it catches up automatically after an outage; if the lag grows, check the speed of the location, and raise history-keep and history-bytes")
+		hint := "it catches up automatically after an outage; if the lag grows, check the speed of the location, and raise history-keep and history-bytes"
+		if status.GetRunner() == "" {
+			hint = "no node runs the schedule, which needs the location and a writable system shard; resolve the other problems in kvctl cluster status"
+		}
+		warn(BackupChangesBehind, nil, fmt.Sprintf("the recording of changes is %s behind", lag.Round(time.Second)), hint)
 	}
 	if gaps := recentGaps(status); len(gaps) > 0 {
 		warn(BackupGap, nil, "the recorded changes cannot restore times "+strings.Join(gaps, ", or "),

@@ -46,3 +46,13 @@ func TestTheBackupsInAnUnusableLocationAreUnknown(t *testing.T) {
 		}
 	}
 }
+
+func TestWithoutARunnerNoHintBlamesTheLocation(t *testing.T) {
+	b := new(Report).backupsOf(&adminv1.BackupStatus{
+		Schedule: &adminv1.BackupSchedule{Continuous: true}, AgeUs: 1e9, MaxAgeUs: 2e9,
+		Progress: &adminv1.BackupProgress{ChangesUntilUs: 1, Failures: map[string]string{"lease": "no space left"}},
+	})
+	if len(b.Warnings) != 2 || slices.ContainsFunc(b.Warnings, func(p Problem) bool { return !strings.Contains(p.Hint, "system shard") }) {
+		t.Error(b.Warnings)
+	}
+}

@@ -8,6 +8,8 @@ import "github.com/ringfort/ringfort/shardmap"
 var (
 	// Position returns the client.Token from which a watch delivers the changes after these versions.
 	Position func(cluster string, versions map[shardmap.Arc]uint64) any
+	// ClusterOf returns the ID of the cluster that a client.Token belongs to.
+	ClusterOf func(token any) string
 	// CommandOp returns a client.Op that runs an encoded command on a collection.
 	CommandOp func(key string, command []byte) any
 	// WithCommand returns a client.ReadOption with which a Get runs one.

@@ -136,6 +136,8 @@ var ofMethod = map[string]Right{
 	adminv1.Admin_EndCut_FullMethodName:      Backup,
 	adminv1.Admin_MarkRestore_FullMethodName: Backup,
 
+	adminv1.Backups_ClusterTime_FullMethodName: Keys, // whoever may write a key may restore it
+
 	adminv1.Admin_GetAccess_FullMethodName: Grant,
 	adminv1.Admin_SetAccess_FullMethodName: Grant,
 	adminv1.Admin_Init_FullMethodName:      RootOnly,

@@ -71,6 +71,7 @@ func (s adminService) current(ctx context.Context) (*peerv1.BackupJob, error) {
 // publish stores a schedule and tells all nodes. The lease stays with its holder, which may still be
 // working for the previous schedule (BS1).
 func (s adminService) publish(ctx context.Context, next *peerv1.BackupJob) (replaced *peerv1.BackupJob, err error) {
+	s.j.clock.Sync(ctx)
 	stored, err := s.j.change(ctx, func(was *peerv1.BackupJob) (*peerv1.BackupJob, error) {
 		replaced, next.Runner, next.Cut = was, was.GetRunner(), was.GetCut()
 		if next.Progress = proto.CloneOf(was.GetProgress()); next.Marker != was.GetMarker() || next.Progress == nil {

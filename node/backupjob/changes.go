@@ -52,7 +52,7 @@ func (r *runner) follow(ctx context.Context) error {
 	}
 	defer c.Close() // it has written nothing
 	return backup.Follow(ctx, r.cluster(), c, to, backup.FollowOptions{
-		Options: r.options(), ClusterID: m.ClusterID(), Now: r.now, Schedule: r,
+		Options: r.options(), ClusterID: m.ClusterID(), Now: r.now, Sync: r.clock.Sync, Schedule: r,
 		Every: r.segmentInterval(),
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -43,6 +44,7 @@ type Options struct {
 	Pool       *peers.Pool
 	Dial       peers.Dialer // connects as a node
 	Clock      clock.Clock
+	Clocks     Clocks
 	Random     io.Reader
 	Logger     *slog.Logger
 }
@@ -50,9 +52,14 @@ type Options struct {
 // Job is one node's part in running the schedule.
 type Job struct {
 	o       Options
+	clock   *backup.Clock
 	held    atomic.Pointer[peerv1.BackupJob] // the newest entry seen; never modified
 	lost    atomic.Pointer[loss]
 	checked atomic.Pointer[verdict]
+	// heldAt is when held last got another version, by Clock.Boot. Every renewal of the lease does that.
+	heldAt atomic.Int64
+	// refused is why the node could not store its claim to the lease, if that was the last thing it tried.
+	refused atomic.Pointer[string]
 
 	// Each of these wakes one of the loops.
 	poll, check, save chan struct{}
@@ -66,6 +73,8 @@ func New(o Options) *Job {
 		o.Logger.Warn("the saved backup schedule cannot be used; waiting for a current copy", "error", err)
 	}
 	j.held.Store(saved)
+	j.heldAt.Store(int64(o.Clock.Boot()))
+	j.clock = backup.NewClock(o.Clock, j.readClocks)
 	return j
 }
 
@@ -92,6 +101,9 @@ func (j *Job) offer(entry *peerv1.BackupJob) {
 func (j *Job) replace(was, entry *peerv1.BackupJob) {
 	if !j.held.CompareAndSwap(was, entry) {
 		return
+	}
+	if was.GetVersion() != entry.GetVersion() {
+		j.heldAt.Store(int64(j.o.Clock.Boot()))
 	}
 	changed := was == nil || !sameSchedule(was, entry)
 	if changed {
@@ -137,6 +149,13 @@ func (j *Job) Status() *adminv1.BackupStatus {
 	if j.lossOf(entry) != nil {
 		status.Lost, status.Runner = true, ""
 	}
+	if j.o.Clock.Boot()-time.Duration(j.heldAt.Load()) >= leaseTime && status.Progress != nil {
+		status.Runner, status.Progress = "", proto.CloneOf(status.Progress)
+		status.Progress.RunningSinceUs = 0
+		if why := j.refused.Load(); why != nil {
+			proto.Merge(status.Progress, &adminv1.BackupProgress{Failures: map[string]string{taskLease: *why}})
+		}
+	}
 	status.AgeUs = max(0, j.now().UnixMicro()-cmp.Or(last.GetUnixUs(), status.Progress.GetSinceUs()))
 	// The limit allows for one lost backup and a takeover.
 	status.MaxAgeUs = 2*(status.Schedule.GetEveryUs()+last.GetDurationUs()) + time.Minute.Microseconds()
@@ -146,7 +165,7 @@ func (j *Job) Status() *adminv1.BackupStatus {
 	return status
 }
 
-func (j *Job) now() time.Time { return time.UnixMicro(int64(j.o.Clock.WallMicros())) }
+func (j *Job) now() time.Time { return j.clock.Now() }
 
 func micros(n int64) time.Duration { return time.Duration(n) * time.Microsecond }
 

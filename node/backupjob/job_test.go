@@ -31,6 +31,7 @@ type site struct {
 	*testing.T
 	*nodetest.Cluster
 	shared nodetest.Bucket
+	skews  nodetest.Skews
 	down   atomic.Bool
 	full   atomic.Bool  // no backup can be finished
 	delay  atomic.Int64 // of each pack
@@ -65,7 +66,7 @@ func inSite(t *testing.T, o nodetest.Options, test func(*site)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{T: t}
 		o.Shards, o.Backups = 1, s.environment
-		o.Clock = func(i int) clock.Clock { return suspendedClock{clock.NewVirtual(), &s.nodes[i].suspended} }
+		o.Clock = func(i int) clock.Clock { return suspendedClock{s.skews.Clock(i), &s.nodes[i].suspended} }
 		s.Cluster = nodetest.Start(t, o)
 		kv, err := client.Open(t.Context(), s.Servers[0].Address(), client.WithDialer(s.Dial), client.WithClock(clock.NewVirtual()))
 		s.must(err)

@@ -76,8 +76,14 @@ func (c *candidate) step(ctx context.Context, leaving bool) error {
 		c.resign("the lease has expired")
 	}
 	entry, err := c.askLeader(ctx, peerv1.BackupJobsClient.ReadBackupJob, nil)
+	if err != nil || entry.GetVersion() != c.version {
+		c.refused.Store(nil)
+	}
 	if err != nil {
 		return err
+	}
+	if entry.GetSchedule() != nil && !leaving {
+		c.clock.Sync(ctx)
 	}
 	if entry.GetVersion() != c.version {
 		c.version, c.seen = entry.GetVersion(), c.o.Clock.Boot()
@@ -137,6 +143,9 @@ func (c *candidate) hold(ctx context.Context, next *peerv1.BackupJob) error {
 	next.Runner = string(c.o.Self)
 	expires := c.o.Clock.Boot() + leaseTime
 	if _, err := c.askLeader(ctx, peerv1.BackupJobsClient.SwapBackupJob, next); err != nil {
+		if !errors.Is(err, kverr.CondFailed) {
+			c.refused.Store(new(summary(err)))
+		}
 		return err
 	}
 	if c.runner == nil {
@@ -160,13 +169,20 @@ func (c *candidate) askLeader(ctx context.Context, m method[peerv1.BackupJob], a
 	held := c.Held()
 	system, _ := c.o.Map().Shard(shardmap.SystemShard)
 	err = kverr.New(kverr.Unavailable, "the system shard has no replicas")
+	var refusal error // of the leader, which says more than those of its followers
 	for range system.Replicas {
 		c.leader %= len(system.Replicas)
 		entry, err = call(ctx, c.Job, system.Replicas[c.leader].Node, callTimeout, m, argument)
 		if err == nil || errors.Is(err, kverr.CondFailed) || ctx.Err() != nil {
 			break
 		}
+		if errors.Is(err, kverr.NoSpace) || errors.Is(err, kverr.Overloaded) {
+			refusal = err
+		}
 		c.leader++
+	}
+	if err != nil && refusal != nil {
+		return nil, refusal
 	}
 	if err == nil {
 		c.adopt(held, entry)

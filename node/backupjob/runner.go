@@ -22,6 +22,7 @@ const (
 	taskBackup  = "backup"
 	taskChanges = "changes"
 	taskPrune   = "prune"
+	taskLease   = "lease" // only in a status
 )
 
 // flushTime is how long a runner that stops may take to save the last changes.
@@ -56,6 +57,7 @@ func startRunner(ctx context.Context, j *Job, entry *peerv1.BackupJob, expires t
 		progress: proto.CloneOf(entry.GetProgress()), cut: entry.GetCut(), recordedAt: j.o.Clock.Mono(),
 	}
 	r.expires.Store(int64(expires))
+	forgetFuture(r.progress, j.now())
 	if entry.GetSchedule().GetKeepUs() == 0 {
 		delete(r.progress.Failures, taskPrune)
 	}

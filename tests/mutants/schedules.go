@@ -98,4 +98,52 @@ var schedules = []Mutant{
 		Edits: []Edit{{File: "node/recovery/system.go", Old: "; job != nil {", New: "; false {"}},
 		Suite: []string{"schedule-rebuild"},
 	},
+	{
+		Name:  "cut-by-one-clock",
+		Bug:   "A backup is dated by the clock of the node that was asked (BS9).",
+		Edits: []Edit{{File: "node/cuts.go", Old: "uint64(n.backups.Clock().Now().UnixMicro())", New: "n.deps.Clock.WallMicros()"}},
+		Suite: []string{"schedule"},
+	},
+	{
+		Name:  "recording-by-one-clock",
+		Bug:   "The runner's clock decides up to when changes count as recorded (BS9).",
+		Edits: []Edit{{File: "node/backupjob/job.go", Old: "j.clock.Now()", New: "time.UnixMicro(int64(j.o.Clock.WallMicros()))"}},
+		Suite: []string{"schedule"},
+	},
+	{
+		Name:  "wrong-times-believed",
+		Bug:   "A location with wrong times restores the wrong data (BS9).",
+		Edits: []Edit{{File: "cluster/backup/catalog.go", Old: "redate(c.manifests, c.segments)", New: ""}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "restore-stops-at-a-claim",
+		Bug:   "A restore ends at a segment whose time was slightly ahead (BS9).",
+		Edits: []Edit{{File: "cluster/backup/past.go", Old: "h.stepsTo(m, q, at)", New: "q.steps"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "prune-by-one-clock",
+		Bug:   "A kvctl whose clock is ahead prunes recent backups (BS9).",
+		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "minTime(now, h.newestTime())", New: "now"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "sweep-by-one-clock",
+		Bug:   "A kvctl whose clock is ahead removes the packs of a running backup (BS9).",
+		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "sweep.now = minTime(", New: "_ = minTime("}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "follow-trusts-its-position",
+		Bug:   "A recording continues after writes that the cluster has lost (BS10).",
+		Edits: []Edit{{File: "cluster/backup/follow.go", Old: "f.last.add(&ch)", New: ""}},
+		Suite: []string{"follow"},
+	},
+	{
+		Name:  "one-timeline",
+		Bug:   "Lost changes are applied to a backup from after the loss (BS10).",
+		Edits: []Edit{{File: "cluster/backup/follow.go", Old: "f.timeline++", New: ""}},
+		Suite: []string{"follow"},
+	},
 }

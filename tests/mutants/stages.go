@@ -32,6 +32,7 @@ var stages = []Stage{
 	{Name: "backup-model", Package: "./cluster/backup", Args: []string{"-run=ListedAsRestorable|TestPruneKeeps"}, Limit: 3 * time.Minute},
 	{Name: "expiry", Package: "./cluster/backup", Args: []string{"-run=^TestBS"}, Limit: 2 * time.Minute},
 	{Name: "schedule", Package: "./node/backupjob", Args: []string{"-run=^TestBS"}, Limit: 2 * time.Minute},
+	{Name: "follow", Package: "./cmd/kvctl/internal/cli", Args: []string{"-run=^TestBS10"}, Limit: 2 * time.Minute},
 	{Name: "schedule-sim", Package: "./tests/sim", Args: []string{"-sim.kind=backups"}, Limit: 2 * time.Minute},
 	{Name: "schedule-rebuild", Package: "./node", Args: []string{"-run=^TestBS"}, Limit: 2 * time.Minute},
 	{Name: "backup-ranges", Package: "./cluster/backup", Args: []string{"-run=^TestBK"}, Limit: time.Minute},

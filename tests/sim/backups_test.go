@@ -21,11 +21,12 @@ import (
 
 // A continuous schedule runs under writes while its runner and the leader of the system shard are
 // killed, stopped and partitioned. No two nodes may upload at once, backups must resume during each
-// fault, and each must restore all writes that were acknowledged before it.
+// fault, and each must restore all writes that were acknowledged before it. The clock of each
+// victim is wrong before and during its fault.
 func TestBS1_ScheduledBackupsUnderFaults(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		b := &scheduledBackups{scenario: &scenario{t: t, plan: Plan{Seed: seed}}, rng: rand.New(rand.NewPCG(seed, 0))}
-		b.cluster = nodetest.Start(t, nodetest.Options{Seed: seed, Latency: time.Millisecond, Backups: b.environment})
+		b.cluster = nodetest.Start(t, nodetest.Options{Seed: seed, Latency: time.Millisecond, Backups: b.environment, Clock: b.skews.Clock})
 		b.run()
 	})
 }
@@ -35,6 +36,7 @@ type scheduledBackups struct {
 	*scenario
 	rng          *rand.Rand
 	bucket       nodetest.Bucket
+	skews        nodetest.Skews
 	down         atomic.Bool
 	uploads      [3]atomic.Int32 // in progress, by node
 	acknowledged []time.Time
@@ -77,7 +79,7 @@ func (b *scheduledBackups) run() {
 		if leader := b.cluster.Leader(shardmap.SystemShard); leader != nil && b.rng.IntN(4) == 0 {
 			victim = leader
 		}
-		b.strike(fault, victim)
+		b.strikeWithWrongClock(fault, victim)
 	}
 	stopWriting()
 	b.awaitProgress()
@@ -99,6 +101,16 @@ func (b *scheduledBackups) startWriter() (stop func()) {
 		}
 	})
 	return func() { cancel(); writer.Wait() }
+}
+
+// strikeWithWrongClock lets the schedule run while the victim's clock is wrong, and then adds a fault.
+func (b *scheduledBackups) strikeWithWrongClock(fault int, victim *nodetest.Server) {
+	by := []time.Duration{24 * time.Hour, -24 * time.Hour, 30 * time.Second, -30 * time.Second}[b.rng.IntN(4)]
+	b.t.Logf("%s: the clock of %s is off by %s", time.Now().Format(time.TimeOnly), victim.Name, by)
+	b.skews.Set(victim.Index, by)
+	defer b.skews.Set(victim.Index, 0)
+	b.awaitProgress()
+	b.strike(fault, victim)
 }
 
 func (b *scheduledBackups) strike(fault int, victim *nodetest.Server) {
@@ -151,6 +163,9 @@ func (b *scheduledBackups) checkRestores() {
 		b.must(e.Problem)
 		b.must(e.ChangesProblem)
 		b.checkRestore(&backup.Past{Manifest: e.Manifest}, e.Manifest.Time)
+		if e.Until.After(time.Now()) {
+			b.t.Errorf("%s is listed as restorable until %v, which is in the future", e.ID, e.Until)
+		}
 		if at := e.Manifest.Time.Add(2 * time.Second); e.Until.After(at) {
 			past, err := backup.FindPast(b.t.Context(), &b.bucket, e.Manifest, at)
 			b.must(err)

@@ -29,7 +29,7 @@ func TestQueuesAreRestored(t *testing.T) {
 		b.scenario = &scenario{t: t, plan: Plan{Seed: seed, SplitPause: 4 * time.Second}, logger: slog.New(slog.DiscardHandler)}
 		b.rng = rand.New(rand.NewPCG(seed, 0))
 		b.cluster = nodetest.Start(t, nodetest.Options{
-			Seed: seed, Shards: 3, Latency: time.Millisecond, Backups: b.environment,
+			Seed: seed, Shards: 3, Latency: time.Millisecond, Backups: b.environment, Clock: b.skews.Clock,
 			Configure: func(_ int, c *config.Config) { openPorts(c) },
 		})
 		var err error
@@ -54,7 +54,7 @@ func (b *queueBackups) backUp() {
 	defer b.load.Stop()
 	b.must(b.cluster.ScheduleBackups(b.t.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: 10e6, Continuous: true}))
 	b.whileResharding(func() {
-		b.strike(b.rng.IntN(5), b.awaitProgress())
+		b.strikeWithWrongClock(b.rng.IntN(5), b.awaitProgress())
 		b.awaitProgress()
 	})
 	b.load.Stop()

@@ -23,6 +23,95 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ClusterTimeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClusterTimeRequest) Reset() {
+	*x = ClusterTimeRequest{}
+	mi := &file_admin_v1_backup_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClusterTimeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClusterTimeRequest) ProtoMessage() {}
+
+func (x *ClusterTimeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_backup_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClusterTimeRequest.ProtoReflect.Descriptor instead.
+func (*ClusterTimeRequest) Descriptor() ([]byte, []int) {
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{0}
+}
+
+type ClusterTimeResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	UnixUs int64                  `protobuf:"varint,1,opt,name=unix_us,json=unixUs,proto3" json:"unix_us,omitempty"`
+	// A majority of several clocks agrees on this time.
+	Agreed        bool `protobuf:"varint,2,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClusterTimeResponse) Reset() {
+	*x = ClusterTimeResponse{}
+	mi := &file_admin_v1_backup_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClusterTimeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClusterTimeResponse) ProtoMessage() {}
+
+func (x *ClusterTimeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_backup_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClusterTimeResponse.ProtoReflect.Descriptor instead.
+func (*ClusterTimeResponse) Descriptor() ([]byte, []int) {
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ClusterTimeResponse) GetUnixUs() int64 {
+	if x != nil {
+		return x.UnixUs
+	}
+	return 0
+}
+
+func (x *ClusterTimeResponse) GetAgreed() bool {
+	if x != nil {
+		return x.Agreed
+	}
+	return false
+}
+
 type BackupSchedule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An absolute path or s3://BUCKET/PATH, without credentials.
@@ -41,7 +130,7 @@ type BackupSchedule struct {
 
 func (x *BackupSchedule) Reset() {
 	*x = BackupSchedule{}
-	mi := &file_admin_v1_backup_proto_msgTypes[0]
+	mi := &file_admin_v1_backup_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -53,7 +142,7 @@ func (x *BackupSchedule) String() string {
 func (*BackupSchedule) ProtoMessage() {}
 
 func (x *BackupSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[0]
+	mi := &file_admin_v1_backup_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -66,7 +155,7 @@ func (x *BackupSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupSchedule.ProtoReflect.Descriptor instead.
 func (*BackupSchedule) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{0}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *BackupSchedule) GetLocation() string {
@@ -113,7 +202,7 @@ type SetBackupScheduleRequest struct {
 
 func (x *SetBackupScheduleRequest) Reset() {
 	*x = SetBackupScheduleRequest{}
-	mi := &file_admin_v1_backup_proto_msgTypes[1]
+	mi := &file_admin_v1_backup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -125,7 +214,7 @@ func (x *SetBackupScheduleRequest) String() string {
 func (*SetBackupScheduleRequest) ProtoMessage() {}
 
 func (x *SetBackupScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[1]
+	mi := &file_admin_v1_backup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -138,7 +227,7 @@ func (x *SetBackupScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBackupScheduleRequest.ProtoReflect.Descriptor instead.
 func (*SetBackupScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{1}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SetBackupScheduleRequest) GetSchedule() *BackupSchedule {
@@ -160,7 +249,7 @@ type SetBackupScheduleResponse struct {
 
 func (x *SetBackupScheduleResponse) Reset() {
 	*x = SetBackupScheduleResponse{}
-	mi := &file_admin_v1_backup_proto_msgTypes[2]
+	mi := &file_admin_v1_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -172,7 +261,7 @@ func (x *SetBackupScheduleResponse) String() string {
 func (*SetBackupScheduleResponse) ProtoMessage() {}
 
 func (x *SetBackupScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[2]
+	mi := &file_admin_v1_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -185,7 +274,7 @@ func (x *SetBackupScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBackupScheduleResponse.ProtoReflect.Descriptor instead.
 func (*SetBackupScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{2}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SetBackupScheduleResponse) GetUnchecked() []string {
@@ -210,7 +299,7 @@ type RemoveBackupScheduleRequest struct {
 
 func (x *RemoveBackupScheduleRequest) Reset() {
 	*x = RemoveBackupScheduleRequest{}
-	mi := &file_admin_v1_backup_proto_msgTypes[3]
+	mi := &file_admin_v1_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -222,7 +311,7 @@ func (x *RemoveBackupScheduleRequest) String() string {
 func (*RemoveBackupScheduleRequest) ProtoMessage() {}
 
 func (x *RemoveBackupScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[3]
+	mi := &file_admin_v1_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -235,7 +324,7 @@ func (x *RemoveBackupScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBackupScheduleRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBackupScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{3}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{5}
 }
 
 type RemoveBackupScheduleResponse struct {
@@ -248,7 +337,7 @@ type RemoveBackupScheduleResponse struct {
 
 func (x *RemoveBackupScheduleResponse) Reset() {
 	*x = RemoveBackupScheduleResponse{}
-	mi := &file_admin_v1_backup_proto_msgTypes[4]
+	mi := &file_admin_v1_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -260,7 +349,7 @@ func (x *RemoveBackupScheduleResponse) String() string {
 func (*RemoveBackupScheduleResponse) ProtoMessage() {}
 
 func (x *RemoveBackupScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[4]
+	mi := &file_admin_v1_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -273,7 +362,7 @@ func (x *RemoveBackupScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBackupScheduleResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBackupScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{4}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RemoveBackupScheduleResponse) GetRemoved() *BackupSchedule {
@@ -296,7 +385,8 @@ type BackupProgress struct {
 	ChangesUntilUs int64 `protobuf:"varint,4,opt,name=changes_until_us,json=changesUntilUs,proto3" json:"changes_until_us,omitempty"`
 	// When pruning last succeeded.
 	PrunedUs int64 `protobuf:"varint,5,opt,name=pruned_us,json=prunedUs,proto3" json:"pruned_us,omitempty"`
-	// The error of each task whose last attempt failed: "backup", "changes" or "prune".
+	// The error of each task whose last attempt failed: "backup", "changes" or "prune". A status also
+	// has "lease" if its node could not store the lease.
 	Failures map[string]string `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The known gaps in the recorded changes, oldest first.
 	Gaps          []*RecordingGap `protobuf:"bytes,7,rep,name=gaps,proto3" json:"gaps,omitempty"`
@@ -306,7 +396,7 @@ type BackupProgress struct {
 
 func (x *BackupProgress) Reset() {
 	*x = BackupProgress{}
-	mi := &file_admin_v1_backup_proto_msgTypes[5]
+	mi := &file_admin_v1_backup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -318,7 +408,7 @@ func (x *BackupProgress) String() string {
 func (*BackupProgress) ProtoMessage() {}
 
 func (x *BackupProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[5]
+	mi := &file_admin_v1_backup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -331,7 +421,7 @@ func (x *BackupProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupProgress.ProtoReflect.Descriptor instead.
 func (*BackupProgress) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{5}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BackupProgress) GetSinceUs() int64 {
@@ -395,7 +485,7 @@ type RecordingGap struct {
 
 func (x *RecordingGap) Reset() {
 	*x = RecordingGap{}
-	mi := &file_admin_v1_backup_proto_msgTypes[6]
+	mi := &file_admin_v1_backup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -407,7 +497,7 @@ func (x *RecordingGap) String() string {
 func (*RecordingGap) ProtoMessage() {}
 
 func (x *RecordingGap) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[6]
+	mi := &file_admin_v1_backup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -420,7 +510,7 @@ func (x *RecordingGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordingGap.ProtoReflect.Descriptor instead.
 func (*RecordingGap) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{6}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RecordingGap) GetFromUs() int64 {
@@ -453,7 +543,7 @@ type ScheduledBackup struct {
 
 func (x *ScheduledBackup) Reset() {
 	*x = ScheduledBackup{}
-	mi := &file_admin_v1_backup_proto_msgTypes[7]
+	mi := &file_admin_v1_backup_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -465,7 +555,7 @@ func (x *ScheduledBackup) String() string {
 func (*ScheduledBackup) ProtoMessage() {}
 
 func (x *ScheduledBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[7]
+	mi := &file_admin_v1_backup_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -478,7 +568,7 @@ func (x *ScheduledBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackup.ProtoReflect.Descriptor instead.
 func (*ScheduledBackup) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{7}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ScheduledBackup) GetId() string {
@@ -547,7 +637,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_admin_v1_backup_proto_msgTypes[8]
+	mi := &file_admin_v1_backup_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -559,7 +649,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[8]
+	mi := &file_admin_v1_backup_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -572,7 +662,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{8}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BackupStatus) GetSchedule() *BackupSchedule {
@@ -635,7 +725,11 @@ var File_admin_v1_backup_proto protoreflect.FileDescriptor
 
 const file_admin_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x15admin/v1/backup.proto\x12\badmin.v1\"\x94\x01\n" +
+	"\x15admin/v1/backup.proto\x12\badmin.v1\"\x14\n" +
+	"\x12ClusterTimeRequest\"F\n" +
+	"\x13ClusterTimeResponse\x12\x17\n" +
+	"\aunix_us\x18\x01 \x01(\x03R\x06unixUs\x12\x16\n" +
+	"\x06agreed\x18\x02 \x01(\bR\x06agreed\"\x94\x01\n" +
 	"\x0eBackupSchedule\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x19\n" +
 	"\bevery_us\x18\x02 \x01(\x03R\aeveryUs\x12\x17\n" +
@@ -686,10 +780,11 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\x04lost\x18\b \x01(\bR\x04lost\x1a;\n" +
 	"\rUnusableEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xce\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x9a\x02\n" +
 	"\aBackups\x12\\\n" +
 	"\x11SetBackupSchedule\x12\".admin.v1.SetBackupScheduleRequest\x1a#.admin.v1.SetBackupScheduleResponse\x12e\n" +
-	"\x14RemoveBackupSchedule\x12%.admin.v1.RemoveBackupScheduleRequest\x1a&.admin.v1.RemoveBackupScheduleResponseB3Z1github.com/ringfort/ringfort/api/admin/v1;adminv1b\x06proto3"
+	"\x14RemoveBackupSchedule\x12%.admin.v1.RemoveBackupScheduleRequest\x1a&.admin.v1.RemoveBackupScheduleResponse\x12J\n" +
+	"\vClusterTime\x12\x1c.admin.v1.ClusterTimeRequest\x1a\x1d.admin.v1.ClusterTimeResponseB3Z1github.com/ringfort/ringfort/api/admin/v1;adminv1b\x06proto3"
 
 var (
 	file_admin_v1_backup_proto_rawDescOnce sync.Once
@@ -703,35 +798,39 @@ func file_admin_v1_backup_proto_rawDescGZIP() []byte {
 	return file_admin_v1_backup_proto_rawDescData
 }
 
-var file_admin_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_admin_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_admin_v1_backup_proto_goTypes = []any{
-	(*BackupSchedule)(nil),               // 0: admin.v1.BackupSchedule
-	(*SetBackupScheduleRequest)(nil),     // 1: admin.v1.SetBackupScheduleRequest
-	(*SetBackupScheduleResponse)(nil),    // 2: admin.v1.SetBackupScheduleResponse
-	(*RemoveBackupScheduleRequest)(nil),  // 3: admin.v1.RemoveBackupScheduleRequest
-	(*RemoveBackupScheduleResponse)(nil), // 4: admin.v1.RemoveBackupScheduleResponse
-	(*BackupProgress)(nil),               // 5: admin.v1.BackupProgress
-	(*RecordingGap)(nil),                 // 6: admin.v1.RecordingGap
-	(*ScheduledBackup)(nil),              // 7: admin.v1.ScheduledBackup
-	(*BackupStatus)(nil),                 // 8: admin.v1.BackupStatus
-	nil,                                  // 9: admin.v1.BackupProgress.FailuresEntry
-	nil,                                  // 10: admin.v1.BackupStatus.UnusableEntry
+	(*ClusterTimeRequest)(nil),           // 0: admin.v1.ClusterTimeRequest
+	(*ClusterTimeResponse)(nil),          // 1: admin.v1.ClusterTimeResponse
+	(*BackupSchedule)(nil),               // 2: admin.v1.BackupSchedule
+	(*SetBackupScheduleRequest)(nil),     // 3: admin.v1.SetBackupScheduleRequest
+	(*SetBackupScheduleResponse)(nil),    // 4: admin.v1.SetBackupScheduleResponse
+	(*RemoveBackupScheduleRequest)(nil),  // 5: admin.v1.RemoveBackupScheduleRequest
+	(*RemoveBackupScheduleResponse)(nil), // 6: admin.v1.RemoveBackupScheduleResponse
+	(*BackupProgress)(nil),               // 7: admin.v1.BackupProgress
+	(*RecordingGap)(nil),                 // 8: admin.v1.RecordingGap
+	(*ScheduledBackup)(nil),              // 9: admin.v1.ScheduledBackup
+	(*BackupStatus)(nil),                 // 10: admin.v1.BackupStatus
+	nil,                                  // 11: admin.v1.BackupProgress.FailuresEntry
+	nil,                                  // 12: admin.v1.BackupStatus.UnusableEntry
 }
 var file_admin_v1_backup_proto_depIdxs = []int32{
-	0,  // 0: admin.v1.SetBackupScheduleRequest.schedule:type_name -> admin.v1.BackupSchedule
-	0,  // 1: admin.v1.RemoveBackupScheduleResponse.removed:type_name -> admin.v1.BackupSchedule
-	7,  // 2: admin.v1.BackupProgress.last:type_name -> admin.v1.ScheduledBackup
-	9,  // 3: admin.v1.BackupProgress.failures:type_name -> admin.v1.BackupProgress.FailuresEntry
-	6,  // 4: admin.v1.BackupProgress.gaps:type_name -> admin.v1.RecordingGap
-	0,  // 5: admin.v1.BackupStatus.schedule:type_name -> admin.v1.BackupSchedule
-	5,  // 6: admin.v1.BackupStatus.progress:type_name -> admin.v1.BackupProgress
-	10, // 7: admin.v1.BackupStatus.unusable:type_name -> admin.v1.BackupStatus.UnusableEntry
-	1,  // 8: admin.v1.Backups.SetBackupSchedule:input_type -> admin.v1.SetBackupScheduleRequest
-	3,  // 9: admin.v1.Backups.RemoveBackupSchedule:input_type -> admin.v1.RemoveBackupScheduleRequest
-	2,  // 10: admin.v1.Backups.SetBackupSchedule:output_type -> admin.v1.SetBackupScheduleResponse
-	4,  // 11: admin.v1.Backups.RemoveBackupSchedule:output_type -> admin.v1.RemoveBackupScheduleResponse
-	10, // [10:12] is the sub-list for method output_type
-	8,  // [8:10] is the sub-list for method input_type
+	2,  // 0: admin.v1.SetBackupScheduleRequest.schedule:type_name -> admin.v1.BackupSchedule
+	2,  // 1: admin.v1.RemoveBackupScheduleResponse.removed:type_name -> admin.v1.BackupSchedule
+	9,  // 2: admin.v1.BackupProgress.last:type_name -> admin.v1.ScheduledBackup
+	11, // 3: admin.v1.BackupProgress.failures:type_name -> admin.v1.BackupProgress.FailuresEntry
+	8,  // 4: admin.v1.BackupProgress.gaps:type_name -> admin.v1.RecordingGap
+	2,  // 5: admin.v1.BackupStatus.schedule:type_name -> admin.v1.BackupSchedule
+	7,  // 6: admin.v1.BackupStatus.progress:type_name -> admin.v1.BackupProgress
+	12, // 7: admin.v1.BackupStatus.unusable:type_name -> admin.v1.BackupStatus.UnusableEntry
+	3,  // 8: admin.v1.Backups.SetBackupSchedule:input_type -> admin.v1.SetBackupScheduleRequest
+	5,  // 9: admin.v1.Backups.RemoveBackupSchedule:input_type -> admin.v1.RemoveBackupScheduleRequest
+	0,  // 10: admin.v1.Backups.ClusterTime:input_type -> admin.v1.ClusterTimeRequest
+	4,  // 11: admin.v1.Backups.SetBackupSchedule:output_type -> admin.v1.SetBackupScheduleResponse
+	6,  // 12: admin.v1.Backups.RemoveBackupSchedule:output_type -> admin.v1.RemoveBackupScheduleResponse
+	1,  // 13: admin.v1.Backups.ClusterTime:output_type -> admin.v1.ClusterTimeResponse
+	11, // [11:14] is the sub-list for method output_type
+	8,  // [8:11] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
 	8,  // [8:8] is the sub-list for extension extendee
 	0,  // [0:8] is the sub-list for field type_name
@@ -748,7 +847,7 @@ func file_admin_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_backup_proto_rawDesc), len(file_admin_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Backups_SetBackupSchedule_FullMethodName    = "/admin.v1.Backups/SetBackupSchedule"
 	Backups_RemoveBackupSchedule_FullMethodName = "/admin.v1.Backups/RemoveBackupSchedule"
+	Backups_ClusterTime_FullMethodName          = "/admin.v1.Backups/ClusterTime"
 )
 
 // BackupsClient is the client API for Backups service.
@@ -36,6 +37,8 @@ type BackupsClient interface {
 	SetBackupSchedule(ctx context.Context, in *SetBackupScheduleRequest, opts ...grpc.CallOption) (*SetBackupScheduleResponse, error)
 	// RemoveBackupSchedule stops backups and pruning. It deletes no backup.
 	RemoveBackupSchedule(ctx context.Context, in *RemoveBackupScheduleRequest, opts ...grpc.CallOption) (*RemoveBackupScheduleResponse, error)
+	// ClusterTime returns the time by which backups and recorded changes are dated. Any node serves it.
+	ClusterTime(ctx context.Context, in *ClusterTimeRequest, opts ...grpc.CallOption) (*ClusterTimeResponse, error)
 }
 
 type backupsClient struct {
@@ -66,6 +69,16 @@ func (c *backupsClient) RemoveBackupSchedule(ctx context.Context, in *RemoveBack
 	return out, nil
 }
 
+func (c *backupsClient) ClusterTime(ctx context.Context, in *ClusterTimeRequest, opts ...grpc.CallOption) (*ClusterTimeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ClusterTimeResponse)
+	err := c.cc.Invoke(ctx, Backups_ClusterTime_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // BackupsServer is the server API for Backups service.
 // All implementations must embed UnimplementedBackupsServer
 // for forward compatibility.
@@ -77,6 +90,8 @@ type BackupsServer interface {
 	SetBackupSchedule(context.Context, *SetBackupScheduleRequest) (*SetBackupScheduleResponse, error)
 	// RemoveBackupSchedule stops backups and pruning. It deletes no backup.
 	RemoveBackupSchedule(context.Context, *RemoveBackupScheduleRequest) (*RemoveBackupScheduleResponse, error)
+	// ClusterTime returns the time by which backups and recorded changes are dated. Any node serves it.
+	ClusterTime(context.Context, *ClusterTimeRequest) (*ClusterTimeResponse, error)
 	mustEmbedUnimplementedBackupsServer()
 }
 
@@ -92,6 +107,9 @@ func (UnimplementedBackupsServer) SetBackupSchedule(context.Context, *SetBackupS
 }
 func (UnimplementedBackupsServer) RemoveBackupSchedule(context.Context, *RemoveBackupScheduleRequest) (*RemoveBackupScheduleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveBackupSchedule not implemented")
+}
+func (UnimplementedBackupsServer) ClusterTime(context.Context, *ClusterTimeRequest) (*ClusterTimeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ClusterTime not implemented")
 }
 func (UnimplementedBackupsServer) mustEmbedUnimplementedBackupsServer() {}
 func (UnimplementedBackupsServer) testEmbeddedByValue()                 {}
@@ -150,6 +168,24 @@ func _Backups_RemoveBackupSchedule_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Backups_ClusterTime_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ClusterTimeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupsServer).ClusterTime(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Backups_ClusterTime_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupsServer).ClusterTime(ctx, req.(*ClusterTimeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Backups_ServiceDesc is the grpc.ServiceDesc for Backups service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -164,6 +200,10 @@ var Backups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveBackupSchedule",
 			Handler:    _Backups_RemoveBackupSchedule_Handler,
+		},
+		{
+			MethodName: "ClusterTime",
+			Handler:    _Backups_ClusterTime_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -74,7 +74,7 @@ type CreateCutResponse struct {
 	// Its id.
 	Cut       []byte `protobuf:"bytes,1,opt,name=cut,proto3" json:"cut,omitempty"`
 	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The moment, by the clock of the node that was asked. What is in the cut does not depend on it.
+	// The moment, as Backups.ClusterTime reports it. What is in the cut does not depend on it.
 	UnixUs uint64 `protobuf:"varint,3,opt,name=unix_us,json=unixUs,proto3" json:"unix_us,omitempty"`
 	// By their slots, each of which is in one of them.
 	Shards []*CutShard `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
@@ -84,7 +84,9 @@ type CreateCutResponse struct {
 	// All nodes support the fields from, to and release of ReadCutRequest.
 	SlotRanges bool `protobuf:"varint,6,opt,name=slot_ranges,json=slotRanges,proto3" json:"slot_ranges,omitempty"`
 	// The cluster settings as of the cut.
-	Settings      map[string]string `protobuf:"bytes,30,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Settings map[string]string `protobuf:"bytes,30,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// A majority of several clocks agrees on unix_us.
+	TimeAgreed    bool `protobuf:"varint,31,opt,name=time_agreed,json=timeAgreed,proto3" json:"time_agreed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -166,6 +168,13 @@ func (x *CreateCutResponse) GetSettings() map[string]string {
 		return x.Settings
 	}
 	return nil
+}
+
+func (x *CreateCutResponse) GetTimeAgreed() bool {
+	if x != nil {
+		return x.TimeAgreed
+	}
+	return false
 }
 
 type CutShard struct {
@@ -769,7 +778,7 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"\x12admin/v1/cut.proto\x12\badmin.v1\"1\n" +
 	"\x10CreateCutRequest\x12\x1d\n" +
 	"\n" +
-	"for_export\x18\x01 \x01(\bR\tforExport\"\xd6\x02\n" +
+	"for_export\x18\x01 \x01(\bR\tforExport\"\xf7\x02\n" +
 	"\x11CreateCutResponse\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x1d\n" +
 	"\n" +
@@ -779,7 +788,9 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"\x06access\x18\x05 \x01(\fH\x00R\x06access\x88\x01\x01\x12\x1f\n" +
 	"\vslot_ranges\x18\x06 \x01(\bR\n" +
 	"slotRanges\x12E\n" +
-	"\bsettings\x18\x1e \x03(\v2).admin.v1.CreateCutResponse.SettingsEntryR\bsettings\x1a;\n" +
+	"\bsettings\x18\x1e \x03(\v2).admin.v1.CreateCutResponse.SettingsEntryR\bsettings\x12\x1f\n" +
+	"\vtime_agreed\x18\x1f \x01(\bR\n" +
+	"timeAgreed\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +

@@ -67,6 +67,7 @@ type backupFlags struct {
 	to, rate     string
 	keys         publicKeys
 	noEncryption bool
+	newLocation  bool
 }
 
 func (f *backupFlags) define(cmd *cobra.Command) {
@@ -75,6 +76,7 @@ func (f *backupFlags) define(cmd *cobra.Command) {
 	cmd.Flags().Var(&f.keys, "to-key", "age public key to encrypt for; may be repeated (default the keys of the newest backup)")
 	refuseEmpty(cmd.Flags(), "to-key", "pass a public key, or --no-encryption")
 	cmd.Flags().BoolVar(&f.noEncryption, "no-encryption", false, "write unencrypted data even if earlier backups are encrypted")
+	cmd.Flags().BoolVar(&f.newLocation, "new-location", false, "start again in an empty directory whose file system is no longer mounted")
 }
 
 func rateFlag(cmd *cobra.Command, rate *string) {
@@ -101,7 +103,7 @@ func (k *publicKeys) String() string       { return strings.Join(*k, ",") }
 func (*publicKeys) Type() string           { return "string" }
 
 // backupOptions validates the flags and opens the location.
-func (a *app) backupOptions(f backupFlags) (to backup.Storage, o backup.Options, err error) {
+func (a *app) backupOptions(ctx context.Context, f backupFlags) (to backup.Storage, o backup.Options, err error) {
 	o = backup.Options{ToKey: f.keys.String(), NoEncryption: f.noEncryption, Note: a.note}
 	if o.Rate, err = parseBackupRate(f.rate); err != nil {
 		return nil, o, err
@@ -112,12 +114,15 @@ func (a *app) backupOptions(f backupFlags) (to backup.Storage, o backup.Options,
 	if err := backup.CheckPublicKey(o.ToKey); err != nil {
 		return nil, o, usageErrorf("age-keygen creates a key pair", "--to-key: %w", err)
 	}
+	if err := a.checkMounted(ctx, f); err != nil {
+		return nil, o, err
+	}
 	to, err = a.createLocation(f.to)
 	return to, o, err
 }
 
 func (a *app) createBackup(ctx context.Context, flags backupFlags) error {
-	to, options, err := a.backupOptions(flags)
+	to, options, err := a.backupOptions(ctx, flags)
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -37,6 +38,7 @@ type site struct {
 	cluster *nodetest.Cluster
 	kv      *client.Client
 	home    string
+	clock   clock.Clock // of kvctl; may be nil
 }
 
 func newSite(t *testing.T, shards int) site {
@@ -68,9 +70,11 @@ func (s site) outputs(ctx context.Context, code int, stdin string, args ...strin
 	s.Helper()
 	var stdout, stderr bytes.Buffer
 	if got := Run(ctx, System{
-		Args: append(args, "--endpoints", s.cluster.Servers[0].Address()), Dial: s.cluster.Dial,
+		Args: append(args, "--endpoints", s.cluster.Servers[0].Address()), Dial: s.cluster.Dial, Clock: s.clock,
 		Stdin: strings.NewReader(stdin), Stdout: &stdout, Stderr: &stderr,
-		Getenv: func(name string) string { return map[string]string{"HOME": s.home}[name] },
+		Getenv: func(name string) string {
+			return map[string]string{"HOME": s.home, "RINGFORT_CONFIG": s.home + "/config.json"}[name]
+		},
 	}); got != code {
 		s.Errorf("%q: exit code %d, want %d:\n%s", args, got, code, &stderr)
 	}

@@ -33,6 +33,9 @@ replays all changes since the last one.
 Changes are encrypted for the keys of the newest backup, also when those change. With --to-key or
 --no-encryption, a new backup for other keys ends the command with exit code 4 instead.
 
+The command remembers the mount point and the encryption of DIR. If DIR is empty at a later start, it
+fails with exit code 4 while the file system is not mounted, and with 2 instead of dropping encryption.
+
 It needs the backup permission and read access to all keys.`,
 		Example: `  kvctl backup follow --to /mnt/backups`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -48,7 +51,7 @@ It needs the backup permission and read access to all keys.`,
 }
 
 func (a *app) followBackup(ctx context.Context, flags backupFlags, every time.Duration) error {
-	to, options, err := a.backupOptions(flags)
+	to, options, err := a.backupOptions(ctx, flags)
 	if err != nil {
 		return err
 	}
@@ -56,15 +59,19 @@ func (a *app) followBackup(ctx context.Context, flags backupFlags, every time.Du
 	if err != nil {
 		return err
 	}
+	clusterClock := a.clusterClock()
+	follow := backup.FollowOptions{Options: options, ClusterID: status.ClusterID, Every: every, Now: clusterClock.Now, Sync: clusterClock.Sync}
 	if !strings.HasPrefix(flags.to, backup.S3Scheme) {
+		if err := a.checkEncryption(ctx, flags, status.ClusterID); err != nil {
+			return err
+		}
+		follow.Stored = a.rememberDirectory(flags.to)
 		if to, err = backup.MarkDirectory(ctx, to); err != nil {
 			return err
 		}
 	}
 	return a.withDatabase(ctx, database.All, func(c *client.Client) error {
 		a.note("recording the changes of cluster %s", status.ClusterID)
-		return damageOf(encryptionError(backup.Follow(ctx, newCutCluster(a), c, to, backup.FollowOptions{
-			Options: options, ClusterID: status.ClusterID, Every: every, Now: time.Now,
-		})))
+		return damageOf(encryptionError(backup.Follow(ctx, newCutCluster(a), c, to, follow)))
 	})
 }

@@ -29,7 +29,7 @@ of these options selects it. They apply to each cluster separately.
 
   --keep 7d,4w,6m    the newest backup of each of the last 7 days, 4 weeks and 6 months that have
                      one (UTC); an entry in hours, such as 24h, means --keep-within 24h
-  --keep-within 7d   everything needed to restore any time in the last 7 days
+  --keep-within 7d   everything needed to restore any time in the last 7 recorded days
   --keep-last 7      the 7 newest backups
 
 The newest restorable backup is always kept, and it is checked for corruption before others are
@@ -89,7 +89,7 @@ func (a *app) pruneBackups(ctx context.Context, place string, keep backup.Keep, 
 	if err != nil {
 		return err
 	}
-	done, err := backup.Prune(ctx, in, keep, dry)
+	done, err := backup.PruneAt(ctx, in, keep, dry, a.ownTime())
 	if errors.Is(err, backup.ErrNone) {
 		return noBackups(place)
 	}

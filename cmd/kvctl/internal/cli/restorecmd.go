@@ -44,7 +44,7 @@ func (a *app) restoreCommand() *cobra.Command {
 		Use:   "restore --from DIR",
 		Short: "Restore a backup into an empty cluster, or some keys into a live one",
 		Long: `Restore a backup. Checksums are verified before data is used. Keys get new versions and keep
-their expiration times; keys that have expired by this machine's clock are skipped.
+their expiration times; keys that have expired by the cluster's time are skipped.
 
 A full restore needs a cluster without keys, with any number of nodes and shards. Until it is
 complete, kvctl cluster status reports the cluster as unhealthy. Repeat an interrupted restore to
@@ -286,6 +286,9 @@ func retryAdvice(source *restoreSource, only backup.Selection, skippedFile strin
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
 func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.Selection, to backup.Target, bytes int64) (backup.Restored, error) {
 	a.noteSource(ctx, source)
+	clusterClock := a.clusterClock()
+	clusterClock.Sync(ctx)
+	source.past.Now = clusterClock.Now
 	bar, began := a.newBar("writing", bytes, true), time.Now()
 	done, err := source.past.RestoreSelected(ctx, source.storage, source.keys, only, to, bar.add)
 	bar.finish()

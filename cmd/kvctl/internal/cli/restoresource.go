@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,7 +31,7 @@ type restoreSource struct {
 	keys    backup.Keys
 }
 
-// openSource finds what the flags name. It does not contact the cluster.
+// openSource finds what the flags name. It contacts the cluster only for a relative time.
 func (a *app) openSource(ctx context.Context, f sourceFlags) (_ *restoreSource, err error) {
 	var at time.Time
 	if f.at != "" {
@@ -51,6 +52,11 @@ func (a *app) openSource(ctx context.Context, f sourceFlags) (_ *restoreSource, 
 	if f.at == "" {
 		return s, nil
 	}
+	if strings.HasPrefix(f.at, "-") {
+		if at, err = a.relativeTime(ctx, f.at); err != nil {
+			return nil, err
+		}
+	}
 	s.past, err = backup.FindPast(ctx, storage, m, at)
 	if gap, is := errors.AsType[*backup.GapError](err); is && gap.Cause == nil {
 		hint := "kvctl backup list shows which times can be restored"
@@ -58,6 +64,10 @@ func (a *app) openSource(ctx context.Context, f sourceFlags) (_ *restoreSource, 
 			hint += "; if kvctl backup follow is running, retry after it has written its next segment (--every)"
 		}
 		return nil, &commandError{code: exitNotFound, err: err, hint: hint}
+	} else if is && !gap.Before.IsZero() {
+		return nil, &commandError{code: exitUnhealthy, err: fmt.Errorf("the backup is damaged: %w", err),
+			hint: "if the location is a copy, wait until it is complete, or fetch the object from the original; otherwise --at " +
+				gap.Before.UTC().Format(time.RFC3339Nano) + " restores the last intact state, without the later writes"}
 	}
 	return s, damageOf(err)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/durations"
 )
 
@@ -35,6 +36,8 @@ type System struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// RaiseInterrupt, unless nil, ends the process by SIGINT where that is possible.
 	RaiseInterrupt func()
+	// Clock, unless nil, replaces the machine's clocks for backups and restores.
+	Clock clock.Clock
 }
 
 // OS is the System of this process.
@@ -95,6 +98,7 @@ func heed(interrupts <-chan os.Signal, done <-chan struct{}, first, letGo func()
 func Run(ctx context.Context, system System) int {
 	a := &app{
 		stdin: system.Stdin, stdout: system.Stdout, stderr: system.Stderr,
+		clock:  system.Clock,
 		getenv: system.Getenv, progress: system.Progress, cluster: admin.Cluster{Dial: system.Dial},
 	}
 	root := a.root()
@@ -158,6 +162,7 @@ type app struct {
 	stderr   io.Writer
 	getenv   func(string) string
 	progress bool
+	clock    clock.Clock // may be nil; see ownClock
 
 	flags    flagValues
 	settings config.Settings

@@ -1,0 +1,242 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"sort"
+	"strings"
+	"time"
+)
+
+// This file corrects, in memory, the times that one wrong clock has written to a location (ADR 0080).
+// The evidence is the versions, which are shard time, and the times at which the store received the objects.
+
+// storeApart is how far a store's times may be from the cluster's. Some stores round them to 2 s.
+const storeApart = 5 * time.Second
+
+func timeOf(version uint64) time.Time { return time.UnixMicro(int64(version)).UTC() }
+
+func minTime(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func maxTime(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// credible reports whether a store can have received an object with position p at this time.
+func credible(stored time.Time, p position) bool {
+	return !stored.Add(storeApart).Before(timeOf(p.newest()))
+}
+
+// redate lowers Until if it is after limit, or after the time at which the segment was stored.
+func (s *Segment) redate(stored, limit time.Time) {
+	if s.TimeAgreed {
+		return
+	}
+	if to := positionOf(s.To); s.Until.After(limit) || s.Until.Sub(stored) > storeApart && credible(stored, to) {
+		s.Until = minTime(s.Until, minTime(limit, timeOf(to.newest())).Add(-clocksApart))
+	}
+}
+
+// redateSegments corrects the segments of one timeline, which are in the order of their names.
+func redateSegments(segments []loaded[Segment], backups []loaded[Manifest]) {
+	limit, end := Latest, positionOf(segments[len(segments)-1].value.To)
+	for _, m := range backups {
+		if at := m.value.position(); end.within(at) {
+			limit = minTime(limit, end.lacksBy(at))
+		}
+	}
+	for i, l := range slices.Backward(segments) {
+		s := l.value
+		if s.TimeAgreed {
+			limit = Latest
+			continue
+		}
+		if i+1 < len(segments) {
+			next := segments[i+1].value
+			if to, beyond := positionOf(s.To), positionOf(next.To); to.within(beyond) {
+				limit = minTime(limit, to.lacksBy(beyond))
+			} else {
+				limit = Latest
+			}
+			if next.Previous == s.ID { // a recording lowers its time only to correct it
+				limit = minTime(limit, next.claimed)
+			}
+		}
+		s.redate(l.Modified, limit)
+	}
+	// Earlier releases repeat a wrong time until their clock has reached it.
+	for i := 1; i < len(segments); i++ {
+		if was, s := segments[i-1].value, segments[i].value; was.Until.Before(was.claimed) && s.claimed.Equal(was.claimed) {
+			s.redate(segments[i].Modified, timeOf(positionOf(s.To).newest()))
+		}
+	}
+}
+
+// redateBackups corrects the backups of one timeline, so that their times are in the order of their positions.
+func redateBackups(backups []loaded[Manifest], segments []loaded[Segment]) {
+	slices.SortStableFunc(backups, func(a, b loaded[Manifest]) int {
+		return cmp.Or(a.value.position().compare(b.value.position()), a.Modified.Compare(b.Modified))
+	})
+	limit := Latest // a time by which the cluster had left the position
+	for i, l := range slices.Backward(backups) {
+		m, at := l.value, l.value.position()
+		if i+1 < len(backups) {
+			if next := backups[i+1].value.position(); at.within(next) {
+				limit = minTime(limit, at.lacksBy(next))
+			} else {
+				limit = Latest
+			}
+		}
+		if m.TimeAgreed {
+			continue
+		}
+		limit = minTime(limit, leftBy(at, segments))
+		if m.Time.Sub(l.Modified) > storeApart && credible(l.Modified, at) {
+			m.Time = l.Modified.UTC().Truncate(time.Microsecond)
+		}
+		if m.Time.Sub(limit) > clocksApart {
+			m.Time = minTime(m.Time, cmp.Or(timeOfLast(at), limit.Add(-time.Microsecond)))
+		}
+	}
+	var before *Manifest // the one with the latest time so far
+	for _, l := range backups {
+		m, at := l.value, l.value.position()
+		newest := timeOf(at.newest())
+		behind := !m.TimeAgreed && newest.Sub(m.Time) > storeApart && credible(l.Modified, at)
+		if behind {
+			m.Time = newest
+		}
+		if before != nil && !m.Time.After(before.Time) && before.position().within(at) {
+			// Between agreed times, a higher position may have writes that the cluster has lost since.
+			if behind || !at.within(before.position()) && (!m.TimeAgreed || !before.TimeAgreed || newest.After(before.Time)) {
+				m.Time = maxTime(newest, before.Time.Add(time.Microsecond))
+			}
+		}
+		if before == nil || !m.Time.Before(before.Time) {
+			before = m
+		}
+	}
+}
+
+// timeOfLast returns the time of the last write in a position, or zero if there is none.
+func timeOfLast(p position) time.Time {
+	if p.newest() == 0 {
+		return time.Time{}
+	}
+	return timeOf(p.newest())
+}
+
+// leftBy returns a time by which the segments have a version that p lacks, or Latest.
+func leftBy(p position, segments []loaded[Segment]) time.Time {
+	i := sort.Search(len(segments), func(i int) bool { return !positionOf(segments[i].value.To).within(p) })
+	if i == len(segments) || !p.within(positionOf(segments[i].value.To)) {
+		return Latest
+	}
+	return p.lacksBy(positionOf(segments[i].value.To))
+}
+
+// redate corrects all times, and sorts the backups oldest first. Both lists are in the order of their names.
+func redate(backups []loaded[Manifest], segments []loaded[Segment]) {
+	type timeline struct {
+		cluster string
+		number  int
+	}
+	// An earlier release writes no timeline, and so continues the last one.
+	current := make(map[string]int)
+	continued := func(cluster string, number *int) timeline {
+		*number = cmp.Or(*number, current[cluster])
+		current[cluster] = *number
+		return timeline{cluster, *number}
+	}
+	changes, copies := make(map[timeline][]loaded[Segment]), make(map[timeline][]loaded[Manifest])
+	for _, s := range segments {
+		if s.damage == nil {
+			t := continued(s.value.ClusterID, &s.value.Timeline)
+			changes[t] = append(changes[t], s)
+		}
+	}
+	clear(current)
+	for _, m := range backups {
+		if m.damage == nil {
+			t := continued(m.value.ClusterID, &m.value.Timeline)
+			copies[t] = append(copies[t], m)
+		}
+	}
+	for t, some := range changes {
+		redateSegments(some, copies[t])
+	}
+	for t, some := range copies {
+		redateBackups(some, changes[t])
+	}
+	slices.SortStableFunc(backups, func(a, b loaded[Manifest]) int { return dateOf(a).Compare(dateOf(b)) })
+}
+
+// dateOf returns the time of a backup, or that in its name if it is unreadable.
+func dateOf(l loaded[Manifest]) time.Time {
+	if l.value != nil {
+		return l.value.Time
+	}
+	text, _, _ := strings.Cut(idOf(l.Name), "-")
+	t, _ := time.Parse(timeInName, text) // an impossible date sorts first
+	return t
+}
+
+// loadListed loads a manifest, or notes its damage. It returns false if Prune has removed it since the listing.
+func loadListed(ctx context.Context, from Storage, o Object) (_ loaded[Manifest], found bool, _ error) {
+	m, err := Load(ctx, from, idOf(o.Name))
+	if isDamage(err) {
+		return loaded[Manifest]{Object: o, damage: err}, true, nil
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		if now, e := IDs(ctx, from); e == nil && !slices.Contains(now, idOf(o.Name)) {
+			return loaded[Manifest]{}, false, nil
+		}
+	}
+	return loaded[Manifest]{Object: o, value: m}, err == nil, err
+}
+
+// outlines returns the listed backups oldest first. They lack their packs, so that they take little memory.
+func outlines(ctx context.Context, from Storage, listed []Object) (all []loaded[Manifest], _ error) {
+	for _, o := range listed {
+		l, found, err := loadListed(ctx, from, o)
+		if err != nil {
+			return nil, err
+		}
+		if found {
+			l.value.dropContents()
+			all = append(all, l)
+		}
+	}
+	redate(all, nil)
+	return all, nil
+}
+
+func (m *Manifest) dropContents() {
+	if m == nil {
+		return
+	}
+	m.Access = nil
+	for i := range m.Ranges {
+		m.Ranges[i].Packs = nil
+	}
+}
+
+// whole loads the manifest of an outline, with its corrections.
+func (m *Manifest) whole(ctx context.Context, from Storage) (*Manifest, error) {
+	whole, err := Load(ctx, from, m.ID)
+	if err == nil {
+		whole.Time, whole.Timeline = m.Time, m.Timeline
+	}
+	return whole, err
+}

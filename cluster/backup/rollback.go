@@ -1,0 +1,114 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/collectionclient"
+	"github.com/ringfort/ringfort/internal/clienthooks"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file notices that a cluster has lost recorded writes, as it does when all nodes return from disk
+// images. A shard accepts the recording's position again once a new write has passed it (BS10).
+
+// probesAtOnce bounds the watches that look for recorded changes.
+const probesAtOnce = 16
+
+var errRolledBack = errors.New("the cluster has lost writes that were already recorded")
+
+// ChangeID identifies a change set without revealing a key.
+type ChangeID struct {
+	Slot    shardmap.Slot `json:"slot"`
+	Version uint64        `json:"version"`
+}
+
+// lastChanges has the last recorded change of each shard.
+type lastChanges struct {
+	all     []ChangeID
+	doubted []ChangeID // their shards have been out of sight since they were recorded
+}
+
+// add notes a change set.
+func (l *lastChanges) add(ch *client.Changes) {
+	id := ChangeID{shardmap.SlotOf([]byte(ch.Events[0].Key)), ch.Version}
+	l.all = append(slices.DeleteFunc(l.all, inSlots(ch.Slots())), id)
+}
+
+func inSlots(slots shardmap.Arc) func(ChangeID) bool {
+	return func(id ChangeID) bool { return orAllSlots(slots).Contains(id.Slot) }
+}
+
+// doubt makes the next call of confirm check the changes of some slots; zero means all.
+func (l *lastChanges) doubt(slots shardmap.Arc) {
+	l.doubted = slices.DeleteFunc(l.doubted, inSlots(slots))
+	for _, id := range l.all {
+		if inSlots(slots)(id) {
+			l.doubted = append(l.doubted, id)
+		}
+	}
+}
+
+// confirm checks the doubted changes of some slots. It is called when their shards have just answered,
+// so that one that is down does not hold up the others.
+func (f *follower) confirm(ctx context.Context, slots shardmap.Arc) error {
+	l := &f.last
+	if !slices.ContainsFunc(l.doubted, inSlots(slots)) {
+		return nil
+	}
+	probes, ctx := errgroup.WithContext(ctx)
+	probes.SetLimit(probesAtOnce)
+	for _, id := range l.doubted {
+		if inSlots(slots)(id) {
+			probes.Go(func() error { return f.feed.confirm(ctx, clienthooks.ClusterOf(f.at), id) })
+		}
+	}
+	err := probes.Wait()
+	if err == nil {
+		l.doubted = slices.DeleteFunc(l.doubted, inSlots(slots))
+	}
+	return err
+}
+
+// checkPosition finds out whether lost writes are the reason why a shard has refused the watch.
+func (f *follower) checkPosition(ctx context.Context) error {
+	asking, cancel := context.WithTimeout(ctx, finishWithin)
+	defer cancel()
+	head, err := f.feed.head(asking)
+	if err != nil {
+		return fmt.Errorf("%w: a shard has refused the recording's position, and another does not answer: %v", client.ErrUnavailable, err)
+	}
+	if !positionOf(f.at).within(positionOf(head)) {
+		return errRolledBack
+	}
+	f.last.doubt(shardmap.Arc{}) // a write may have passed the position since
+	return f.confirm(ctx, shardmap.Arc{})
+}
+
+// confirm reads a change again.
+func (w watchFeed) confirm(ctx context.Context, cluster string, id ChangeID) error {
+	slot := shardmap.Arc{From: id.Slot, To: id.Slot + 1}
+	from := clienthooks.Position(cluster, map[shardmap.Arc]uint64{slot: id.Version - 1}).(client.Token)
+	for ch, err := range w.Watch(ctx, client.All().InSlots(slot), client.From(from), client.WithProgress(), client.WithStalls(), collectionclient.WithPatches()) {
+		switch {
+		case errors.Is(err, client.ErrCompacted):
+			// The history begins at a version that the shard has had. If the change was lost, that is also
+			// after the recording's position, whose watch then reports the gap.
+			return nil
+		case err != nil:
+			return err
+		case ch.Kind == client.Stalled:
+			return ch.Err
+		case len(ch.Events) > 0 && ch.Version == id.Version:
+			return nil
+		case positionOf(ch.Token).at(uint32(id.Slot)) >= id.Version:
+			return errRolledBack
+		}
+	}
+	return client.ErrUnavailable
+}
