@@ -197,4 +197,16 @@ var data = []Mutant{
 		}},
 		Suite: []string{"kvserver", "sim"},
 	},
+	{
+		Name:  "unindex-trusts-the-leader",
+		Bug:   "A key that got an earlier expiration time back loses its index entry, and is never swept.",
+		Edits: []Edit{{File: "raftstore/state/staledeadlines.go", Old: "deadline != current", New: "current+deadline != 0"}},
+		Suite: []string{"stale-index"},
+	},
+	{
+		Name:  "stale-entries-stay",
+		Bug:   "Every rewrite of a key with a TTL takes space until that TTL ends.",
+		Edits: []Edit{{File: "raftstore/cleanup/replica.go", Old: "if shard.Unindex &&", New: "if false &&"}},
+		Suite: []string{"stale-index"},
+	},
 }

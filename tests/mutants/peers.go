@@ -38,4 +38,10 @@ var peerCalls = []Mutant{
 		Edits: []Edit{{File: "node/run.go", Old: " Verify: n.pool.Verify,", New: ""}},
 		Suite: []string{"addresses"},
 	},
+	{
+		Name:  "answers-out-of-order",
+		Bug:   "An answer of Raft is credited to a request of another type.",
+		Edits: []Edit{{File: "raftstore/transport/messages.go", Old: "fits || response == nil", New: "true"}},
+		Suite: []string{"transport"},
+	},
 }

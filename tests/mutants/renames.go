@@ -56,4 +56,10 @@ var renames = []Mutant{
 		Edits: []Edit{{File: "node/kvserver/collections.go", Old: "kvop.IsBulk(op)", New: "false"}},
 		Suite: []string{"renames"},
 	},
+	{
+		Name:  "rename-shows-its-source",
+		Bug:   "A watcher sees the name of a key that it may not read.",
+		Edits: []Edit{{File: "node/kvserver/renames.go", Old: "WithRename(nil, patch)", New: "WithRename(source, patch)"}},
+		Suite: []string{"renames"},
+	},
 }
