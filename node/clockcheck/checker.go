@@ -45,7 +45,7 @@ func (c *Checker) Run(ctx context.Context, o Options) {
 			continue
 		}
 		pause = max(interval, time.Duration(len(peers))*pausePerPeer)
-		offset := judge(o.compare(ctx, peers...), len(peers)+1, was)
+		offset := confirmedOffset(o.compare(ctx, peers...), len(peers)+1, was)
 		if ctx.Err() != nil {
 			return
 		}
@@ -93,9 +93,9 @@ func (o *Options) compare(ctx context.Context, peers ...shardmap.Node) (offsets 
 	return offsets
 }
 
-// judge returns the offset that a majority of the members confirm. Fewer cannot tell whose clock is wrong,
+// confirmedOffset returns the offset that a majority of the members confirm. Fewer cannot tell whose clock is wrong,
 // but they uphold an earlier finding, so that it does not vanish when a peer fails.
-func judge(offsets []time.Duration, members int, was time.Duration) time.Duration {
+func confirmedOffset(offsets []time.Duration, members int, was time.Duration) time.Duration {
 	needed := members/2 + 1
 	if was != 0 {
 		needed = min(needed, len(offsets))

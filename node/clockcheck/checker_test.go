@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
+	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -44,7 +45,7 @@ func check(t *testing.T, c *Checker, peers []peer) (asked int) {
 	return asked
 }
 
-func TestAClockIsJudgedByTheMajority(t *testing.T) {
+func TestAClockIsComparedWithTheMajority(t *testing.T) {
 	const s = time.Second
 	same, behind, ahead, down := peer{}, peer{behind: 30 * s}, peer{behind: -30 * s}, peer{down: true}
 	for name, test := range map[string]struct {

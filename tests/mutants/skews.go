@@ -9,7 +9,7 @@ var skews = []Mutant{
 		Suite: []string{"clock-check"},
 	},
 	{
-		Name:  "one-peer-judges-a-clock",
+		Name:  "one-peer-outvotes-a-clock",
 		Bug:   "A correct clock is reported because a peer has a wrong one.",
 		Edits: []Edit{{File: "node/clockcheck/checker.go", Old: "needed := members/2 + 1", New: "needed := 1"}},
 		Suite: []string{"clock-check"},
