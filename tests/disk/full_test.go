@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -105,7 +106,8 @@ func fullDisks(t *testing.T, n int) {
 		if node < n {
 			disks = append(disks, mountSmallDisk(t, dir))
 		}
-	}, "--low-space", fmt.Sprint(lowSpace), "--ballast-size", fmt.Sprint(8*mib))
+	}, "--low-space", fmt.Sprint(lowSpace), "--ballast-size", fmt.Sprint(8*mib),
+		"--history-bytes", "1MiB") // it counts as free, so more would undo leaveLow
 	l := startLoad(c, workload.Mix{Gets: 3, Deletes: 2, Padding: 1000})
 	began := time.Now()
 	c.Eventually("load on all shards", 20*time.Second, func() bool {
@@ -223,7 +225,7 @@ func (c *cluster) refuses(shards []harness.Shard, disk *smallDisk, leave int64) 
 		}
 		key := tagOf(s) + "by hand"
 		r := c.Kvctl("put", key, "no room")
-		for r.Code == 0 && disk.free(c.t) > lowSpace { // the node has made room by truncating its logs
+		for (r.Code == 0 || strings.Contains(r.Stderr, "followers")) && disk.free(c.t) > lowSpace { // the node has made room by truncating its logs
 			c.Eventually("space is low again", 5*time.Second, func() bool { disk.fill(c.t, leaveLow); return c.spaceLevel() > 0 })
 			key += "+"
 			r = c.Kvctl("put", key, "no room")

@@ -35,7 +35,7 @@ const (
 )
 
 // mountImage puts an ext4 file system of a size, in a file, on dir.
-func mountImage(t *testing.T, dir string, size int64) {
+func mountImage(t *testing.T, dir string, size int64, mkfsFlags ...string) {
 	t.Helper()
 	image := dir + ".ext4"
 	if err := os.WriteFile(image, nil, 0o600); err != nil {
@@ -44,7 +44,7 @@ func mountImage(t *testing.T, dir string, size int64) {
 	if err := os.Truncate(image, size); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{{"mkfs.ext4", "-q", "-F", image}, {"mount", "-o", "loop", image, dir}} {
+	for _, args := range [][]string{append([]string{"mkfs.ext4", "-q", "-F", image}, mkfsFlags...), {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%q: %v\n%s", args, err, out)
 		}

@@ -23,6 +23,7 @@ type Config struct {
 	Nodes     int
 	Flags     []string // for all nodes
 	Init      []string // for kvctl cluster init
+	Env       []string // variables for kvctl
 	Kvnode    string   // the program with which the nodes begin; empty for this build
 	Redis     bool     // the nodes have a plain Redis port, 30 above that of gRPC
 	HTTP      bool     // the nodes serve the HTTP API, 40 above the port of gRPC
@@ -43,7 +44,7 @@ type Supervised struct {
 func Supervise(t *testing.T, cfg Config) *Supervised {
 	t.Helper()
 	c := &Supervised{cfg: cfg}
-	c.Operator = NewOperator(t, func() ([]string, error) { return []string{c.Endpoints()}, nil })
+	c.Operator = NewOperator(t, func() ([]string, error) { return []string{c.Endpoints()}, nil }).With(cfg.Env...)
 	for i := range cfg.Nodes {
 		c.Nodes = append(c.Nodes, c.newNode(i))
 	}
@@ -57,6 +58,13 @@ func Supervise(t *testing.T, cfg Config) *Supervised {
 		return r.Code == 0 || r.Code == 4
 	})
 	return c
+}
+
+// Add starts another node, which joins through the first.
+func (c *Supervised) Add() {
+	n := c.newNode(len(c.Nodes))
+	c.Nodes = append(c.Nodes, n)
+	n.Start()
 }
 
 func (c *Supervised) newNode(i int) *Node {
