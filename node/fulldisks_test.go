@@ -117,6 +117,21 @@ func TestAD5_ANewNodeReplacesACriticalOne(t *testing.T) {
 	})
 }
 
+func TestAD5_TheBackupLeaseLeavesSomeBallast(t *testing.T) {
+	onSmallDisks(t, 1, func(t *testing.T, c *smallDisks) {
+		c.must(c.ScheduleBackups(t.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: time.Hour.Microseconds()}))
+		c.fill(1<<20, diskspace.Critical)
+		c.disks[0].FillUp(0)
+		await(t, "the ballast is released", func() bool { return c.Servers[0].Node().Store().Disk().Space.Ballast == 0 })
+		c.fill(520<<10, diskspace.Critical) // just over half of it
+		time.Sleep(2 * time.Minute)
+		_, err := c.kv.Delete(t.Context(), "key")
+		c.must(err)
+		_, err = c.SetSetting(t.Context(), "history-keep", "1h")
+		c.must(err)
+	})
+}
+
 // A node that restarts goes by its copies until it has reached the others.
 func TestAD5_ChangesOnAFullDiskAreSavedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

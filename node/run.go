@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/slowlog"
 	"github.com/ringfort/ringfort/node/stepstream"
@@ -237,6 +238,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.CheckLinks = observer{n}.checkLinks
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize
+	options.RenewedKey = string(registry.BackupJobKey())
 	options.DiskStallTimeout, options.DiskExitTimeout = n.cfg.DiskStallTimeout, n.cfg.DiskExitTimeout
 	options.FullDiskTimeout = n.cfg.DiskExitTimeout * 2 / 3 // a full disk must not be taken for a hung one
 	options.MaxOpenTables = openTables(n.deps.OpenFiles)

@@ -20,7 +20,7 @@ import (
 func (s *Store) newAdmission() *admission.Controller {
 	o := &s.opts
 	return admission.New(admission.Options{
-		Node: o.Self, Name: cmp.Or(o.Name, o.Self.Short()), Dir: o.Dir, Disk: s.space,
+		Node: o.Self, Name: cmp.Or(o.Name, o.Self.Short()), Dir: o.Dir, Disk: s.space, RenewedKey: o.RenewedKey,
 		Stalling:       func() bool { return s.events.state.Stalling() || s.events.log.Stalling() },
 		ClusterVersion: s.Level, Now: time.Now, Mono: o.Clock.Mono, Logger: o.Logger,
 		Writes: admission.Limits{

@@ -165,6 +165,8 @@ type Options struct {
 	// refuse puts; below half of it they take few deletes, and followers decline
 	// entries. 0: 5 % of the disk, at least 64 MiB and at most 4 GiB; negative: never.
 	LowSpaceBytes int64
+	// RenewedKey is a key of the system shard that is rewritten periodically. It may not use up the ballast.
+	RenewedKey string
 	// BallastBytes is the size of a file in Dir that is deleted at the first write that
 	// meets a full disk. 0: 1 % of the disk, at most 16 MiB; negative: none.
 	BallastBytes int64

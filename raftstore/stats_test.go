@@ -290,7 +290,7 @@ func TestAFullDiskIsCounted(t *testing.T) {
 		if d := n.store.Disk(); d.Space.Level != diskspace.Critical {
 			t.Errorf("critical: %+v", d)
 		}
-		if n.store.takesEntries(2, 1 << 20) {
+		if n.store.takesEntries(2, 1<<20) {
 			t.Error("a follower on a full disk takes entries")
 		}
 		flushed, err := n.store.state.AsyncFlush()

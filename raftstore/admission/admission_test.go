@@ -32,6 +32,7 @@ type testNode struct {
 
 func (n *testNode) InReserve() bool    { return n.freeMiB < 16 }
 func (n *testNode) TakesFlush() bool   { return n.freeMiB >= 8 }
+func (n *testNode) TakesRenewal() bool { return n.freeMiB > 1 }
 func (n *testNode) ReserveSpent() bool { return n.freeMiB == 0 }
 
 func (n *testNode) TakesEssential(bytes int) bool { return uint64(bytes) < n.freeMiB<<20 }

@@ -20,6 +20,7 @@ type Disk interface {
 	TakesFlush() bool
 	ReserveSpent() bool
 	TakesEssential(bytes int) bool
+	TakesRenewal() bool
 }
 
 // Options configure a Controller. All are required.
@@ -27,6 +28,7 @@ type Options struct {
 	Node           shardmap.NodeID
 	Name, Dir      string // of the node, for errors
 	Disk           Disk
+	RenewedKey     string      // of the system shard, which is rewritten periodically; may be empty
 	Stalling       func() bool // whether either database is in a write stall
 	ClusterVersion func() int
 	Now            func() time.Time

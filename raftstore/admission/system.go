@@ -31,6 +31,10 @@ func (r *Replica) chargeSystem(level diskspace.Level, ops []state.Op) error {
 	}
 	cost := entryCost
 	for i := range ops {
+		renews := len(ops[i].Key) > 0 && string(ops[i].Key) == r.node.opts.RenewedKey
+		if renews && !r.node.opts.Disk.TakesRenewal() {
+			return r.errNoSpace()
+		}
 		cost += state.OpSize(&ops[i])
 	}
 	if err := r.checkSystemSpace(level, cost); err != nil {

@@ -230,17 +230,21 @@ func (g *Guard) ReserveSpent() bool { return g.leavesLess(2, 0) }
 
 // TakesEssential reports whether there is room for a write that controls the cluster. These may use
 // half of what is left when the reserve is spent.
-func (g *Guard) TakesEssential(bytes int) bool { return !g.leavesLess(4, uint64(bytes)) }
+func (g *Guard) TakesEssential(bytes int) bool { return !g.leavesLess(1, uint64(bytes)) }
 
-// leavesLess reports whether a write would leave less than 1/part of the ballast. Logs need few
-// inodes, so a quarter of that share is enough of those.
-func (g *Guard) leavesLess(part, bytes uint64) bool {
+// TakesRenewal reports whether there is room for a periodic write. Without flushes nothing frees its
+// space, so it stops before it has taken what deletes and operators need.
+func (g *Guard) TakesRenewal() bool { return g.TakesFlush() || !g.leavesLess(3, 0) }
+
+// leavesLess reports whether a write would leave less than so many quarters of the ballast. Logs
+// need few inodes, so for those it counts sixteenths.
+func (g *Guard) leavesLess(quarters, bytes uint64) bool {
 	l := g.limits.Load()
 	backing := l.ballast
 	if backing == 0 {
 		backing = l.reserve
 	}
-	return g.started.Load() && (g.avail.Load()+g.ballast.Load()+g.expendableBytes() < backing/part+bytes || g.inodesBelow(4*part))
+	return g.started.Load() && (g.avail.Load()+g.ballast.Load()+g.expendableBytes() < backing*quarters/4+bytes || g.inodesBelow(16/quarters))
 }
 
 // awaitRoom lets a new table wait for a while. Pebble repeats a flush that failed

@@ -93,6 +93,12 @@ var fullDisks = []Mutant{
 		Suite: []string{"critical-disks"},
 	},
 	{
+		Name:  "backup-lease-uses-up-the-ballast",
+		Bug:   "After some hours on a full disk, the renewals of a lease leave no room for deletes (AD5).",
+		Edits: []Edit{{File: "raftstore/admission/system.go", Old: "renews && !r.node.opts.Disk.TakesRenewal()", New: "renews && false"}},
+		Suite: []string{"critical-disks"},
+	},
+	{
 		Name:  "inodes-are-not-space",
 		Bug:   "A node without inodes reports that its disk is fine (AD6).",
 		Edits: []Edit{{File: "raftstore/diskspace/guard.go", Old: "max(byBytes, g.inodes.Load().Level)", New: "byBytes"}},
