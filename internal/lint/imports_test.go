@@ -37,6 +37,7 @@ var directions = map[string][]string{
 	"tests/torture":      {"tests", "client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/drill":        {"tests", "client", "cluster/health", "cluster/local"},
 	"tests/damage":       {"tests", "node", "raftstore", "client", "shardmap", "internal"},
+	"tests/released":     {"tests", "raftstore", "client", "cluster/local", "shardmap", "api", "internal"},
 	"tests/growth":       {"node", "raftstore", "raftstore/state", "client", "shardmap", "api", "internal"},
 	"tests/costs":        {"node", "node/resp", "raftstore", "raftstore/kvop", "raftstore/state", "shardmap", "api", "internal"},
 	"tests/sim":          {"node/backupjob", "cluster/backup", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
