@@ -86,7 +86,7 @@ var stages = []Stage{
 	{Name: "entry-budget", Package: "./tests/growth", Args: []string{"-run=^TestReplicationWorkPerEntry$"}, Limit: time.Minute},
 	{Name: "backfill", Package: "./raftstore/backfill", Limit: time.Minute},
 	{Name: "history-moves", Package: "./node", Args: []string{"-run=^TestHF[36]_"}, Limit: 2 * time.Minute},
-	{Name: "purges", Package: "./node/purge", Limit: 2 * time.Minute},
+	{Name: "history-purges", Package: "./node/purge", Limit: 2 * time.Minute},
 	{Name: "discards", Package: "./node", Args: []string{"-run=^TestV1_"}, Limit: 2 * time.Minute},
 	{Name: "events", Package: "./node", Args: []string{"-run=^TestEV"}, Limit: time.Minute},
 	{Name: "rollbacks", Package: "./tests/sim", Args: []string{"-sim.kind=rollbacks"}, Limit: 3 * time.Minute},
