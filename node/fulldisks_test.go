@@ -96,7 +96,7 @@ func (c *smallDisks) putRandom(count int) {
 	}
 }
 
-func TestAD5_ANewNodeReplacesACriticalOne(t *testing.T) {
+func TestAD5_AnAddedNodeReplacesACriticalOne(t *testing.T) {
 	onSmallDisks(t, 3, func(t *testing.T, c *smallDisks) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()

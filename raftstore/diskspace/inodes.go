@@ -114,7 +114,7 @@ func (g *Guard) findSpares() {
 }
 
 // tendSpares creates the spare files while there is room. Without room it releases up to half of
-// them unasked, because the history and the node's own small files are not written through the guard.
+// them early, because the history and the node's own small files are not written through the guard.
 func (g *Guard) tendSpares() {
 	i, spares := g.inodes.Load(), g.countSpares()
 	roomy := g.Level() == OK && i.Free >= i.LowAt+i.LowAt/hysteresis+2*i.reserve

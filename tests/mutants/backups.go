@@ -80,7 +80,7 @@ var backups = []Mutant{
 	{
 		Name:  "export-fills-the-disk",
 		Bug:   "An export that nobody reads keeps old tables on a low disk (BK5).",
-		Edits: []Edit{{File: "raftstore/cut.go", Old: "err == nil && c.purpose == ForExport", New: "false"}},
+		Edits: []Edit{{File: "raftstore/cut.go", Old: "err == nil { // its next read", New: "false { // its next read"}},
 		Suite: []string{"collection-copies"},
 	},
 }

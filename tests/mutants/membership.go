@@ -131,8 +131,8 @@ var disks = []Mutant{
 		Bug:  "A disk that was full is taken for full when it has space again (arcadedb#5345).",
 		Edits: []Edit{{
 			File: "raftstore/diskspace/guard.go",
-			Old:  "now := l.levelAt(free, was); now != was {",
-			New:  "now := l.levelAt(free, was); now > was {",
+			Old:  "now != g.Level() {",
+			New:  "now > g.Level() {",
 		}},
 		Suite: []string{"diskspace"},
 	},
