@@ -57,8 +57,9 @@ func TestTheTableIsWhole(t *testing.T) {
 	}
 	for _, s := range stages {
 		if !used[s.Name] {
-			t.Errorf("no mutant needs the stage %s", s.Name)
+			t.Errorf("no mutant needs the stage %s, or an earlier stage has its name", s.Name)
 		}
+		delete(used, s.Name)
 	}
 }
 
