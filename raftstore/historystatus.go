@@ -30,7 +30,7 @@ type HistoryStatus struct {
 func (s *Store) HistoryStatus() HistoryStatus {
 	status := HistoryStatus{Stats: s.historyFiles.Stats()}
 	limits, now := status.Limits, s.timeOf(shardmap.Arc{To: shardmap.Slots})
-	if limits.Keep == 0 {
+	if limits.Keep == 0 || now == 0 { // without a data replica, the node has no history to limit
 		return status
 	}
 	status.Reach = s.historyReach(limits.Keep)

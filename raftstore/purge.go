@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -52,7 +54,7 @@ func (s *Store) applyPurge(time.Time) {
 	if len(s.purged()) == 0 {
 		return
 	}
-	err := s.purgeReplicas(s.running)
+	err := s.purgeReplicas(s.running, s.purged())
 	if s.historyFiles.HasPurged() {
 		err = errors.Join(err, s.historyFiles.Purge(s.running))
 	}
@@ -61,20 +63,47 @@ func (s *Store) applyPurge(time.Time) {
 	}
 }
 
-// CompletePurge returns nil once no replica has a purged change in its history, and none can return to
-// a state from before the purge by crashing. After an error the call can be repeated.
+// CompletePurge returns nil once no replica has a purged change in its history, and no crash or open
+// reader can bring back a state from before the purge. After an error the call can be repeated.
 func (s *Store) CompletePurge(ctx context.Context) error {
-	if err := s.purgeReplicas(ctx); err != nil {
+	floors := s.purged()
+	if err := s.purgeReplicas(ctx, floors); err != nil {
 		return err
 	}
+	s.purgeViews(floors)
 	if err := s.historyFiles.Purge(ctx); err != nil {
 		return fmt.Errorf("the history files are not deleted yet: %w", err)
+	}
+	for _, c := range s.cuts.all() { // unlike a scan, its reader could not continue with a newer state
+		if c.precedes(floors) {
+			return fmt.Errorf("a %s from before the purge is still running; let it finish or stop it", c.purpose)
+		}
 	}
 	return nil
 }
 
-func (s *Store) purgeReplicas(ctx context.Context) (pending error) {
-	floors := s.purged()
+// purgeViews makes the open scans continue with new views, once for each purge that all replicas have reached.
+func (s *Store) purgeViews(floors shardmap.PurgeFloors) {
+	if done := s.viewsPurged.Load(); done != nil && slices.Equal(*done, floors) {
+		return
+	}
+	for _, v := range s.views.all(func(*pinned) bool { return true }) {
+		v.end(v.errorf(kverr.Unavailable, "the read view may have purged values; continue with a new one"))
+	}
+	s.viewsPurged.Store(&floors)
+}
+
+// precedes reports whether the cut can still read a state from before a purge.
+func (c *cut) precedes(floors shardmap.PurgeFloors) bool {
+	<-c.held
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return slices.ContainsFunc(c.holds, func(h *hold) bool {
+		return !slices.Contains(c.released, h.group.shard) && h.view.Applied().LastVersion < floors.Of(h.view.Arc())
+	})
+}
+
+func (s *Store) purgeReplicas(ctx context.Context, floors shardmap.PurgeFloors) (pending error) {
 	for _, g := range s.Groups() {
 		pending = cmp.Or(pending, g.purge(ctx, floors))
 	}

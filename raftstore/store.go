@@ -61,6 +61,7 @@ type Store struct {
 
 	historyFiles *history.Store
 	backfill     *backfill.Filler
+	viewsPurged  atomic.Pointer[shardmap.PurgeFloors] // no open view is older than this purge
 
 	rounds        *readindex.Rounds
 	polls         *readindex.Polls

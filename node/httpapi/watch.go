@@ -7,14 +7,17 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/kvjson"
 	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -316,11 +319,23 @@ func (s *eventStream) forward(n notice) error {
 	if err := s.usage.Pace(s.ctx, len(event)); err != nil {
 		return err
 	}
+	if s.purged(n.Changes) {
+		return kverr.New(kverr.Compacted, "changes that were waiting for this client have been purged; read the keys again")
+	}
 	if n.Covers(s.refusedKey) { // other shards can deliver while that event still waits
 		s.refusedAt = time.Time{}
 	}
 	s.position, s.behind = n.Token, s.periodicIDs
 	return s.send(event)
+}
+
+// purged reports whether a purge has overtaken changes in the queue of the executor's watch (HF10).
+func (s *eventStream) purged(changes client.Changes) bool {
+	floors := s.executor.Map().Purged()
+	return len(floors) > 0 && slices.ContainsFunc(changes.Events, func(e client.Event) bool {
+		slot := shardmap.SlotOf(database.From(s.ctx).Store([]byte(e.Key)))
+		return changes.Version <= floors.Of(shardmap.Arc{From: slot, To: slot + 1})
+	})
 }
 
 func (s *eventStream) progress() error {

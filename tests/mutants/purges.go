@@ -27,6 +27,18 @@ var purges = []Mutant{
 		Suite: []string{"history-purges"},
 	},
 	{
+		Name:  "purge-spares-scans",
+		Bug:   "A slow scan returns a value after its purge is complete (HF10).",
+		Edits: []Edit{{File: "raftstore/purge.go", Old: "\ts.purgeViews(floors)\n", New: ""}},
+		Suite: []string{"history-purges"},
+	},
+	{
+		Name:  "purge-ignores-cuts",
+		Bug:   "A running export returns a value after its purge is complete (HF10).",
+		Edits: []Edit{{File: "raftstore/purge.go", Old: "if c.precedes(floors) {", New: "if false {"}},
+		Suite: []string{"history-purges"},
+	},
+	{
 		Name:  "expired-changes-replayed",
 		Bug:   "A change stays readable past history-keep while its file has newer ones (HF9).",
 		Edits: []Edit{{File: "node/watchhub/catchup.go", Old: "if e.Version <= hidden {", New: "if false {"}},

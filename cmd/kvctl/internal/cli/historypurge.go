@@ -27,7 +27,7 @@ var (
 		"A backup recording that keeps up continues. One that is behind or stopped has a gap until the next backup.",
 	}
 	purgeCopies = []string{
-		"backups, recorded changes and exports, including those in progress",
+		"backups, recorded changes and exports",
 		"Raft logs, until later writes displace them, and tables, until kvctl node compact; no port reads these",
 		"stored replies, for a client that retries its own request",
 		"mirrors, client caches, disk images and the disks of removed nodes",
@@ -57,7 +57,7 @@ func (a *app) purgeHistory(cmd *cobra.Command, word string, dryRun bool) error {
 	err = a.printPurge(summary, object{{"complete", pending == nil}, {"before", before}, missingNodesJSON(status.GetPending())}, status.GetNodesWithCopies())
 	if pending != nil {
 		return &commandError{code: exitUnavailable, err: fmt.Errorf("the purge is not complete: %w", pending),
-			hint: "nodes apply the purge when they return; start or remove the missing ones, then repeat the command to confirm it"}
+			hint: "nodes apply the purge when they return; start or remove missing ones, let backups and exports end, then repeat the command to confirm it"}
 	}
 	return applied(err)
 }
