@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -10,6 +12,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -18,17 +21,26 @@ const timeRetryPause = 100 * time.Millisecond
 // ShardTime asks the endpoints for the shard time until ctx ends. Unlike a route, it needs no permission
 // to view the cluster. Nodes of earlier releases do not tell, and the local clock is used for them.
 func (c *Cluster) ShardTime(ctx context.Context) (time.Time, error) {
+	ctx, answered := context.WithCancel(ctx) // a hung endpoint must not use up the time
+	defer answered()
 	for {
-		var failed error
-		for _, address := range c.Target.Endpoints {
+		times, errs := fanout.Try(fanout.AtOnce, c.Target.Endpoints, func(address string) (time.Time, error) {
 			now, err := c.timeAt(ctx, address)
-			if kind := kverr.KindOf(err); err == nil || kind == kverr.Unauthenticated || kind == kverr.Denied {
-				return now, err
+			if err == nil {
+				answered()
 			}
-			failed = err
+			return now, err
+		})
+		if i := slices.Index(errs, nil); i >= 0 {
+			return times[i], nil
+		}
+		for _, err := range errs {
+			if kind := kverr.KindOf(err); kind == kverr.Unauthenticated || kind == kverr.Denied {
+				return time.Time{}, err
+			}
 		}
 		if err := clock.Sleep(ctx, timeRetryPause); err != nil {
-			return time.Time{}, kverr.New(kverr.Unavailable, "no node has reported the shard time: %v", failed)
+			return time.Time{}, kverr.New(kverr.Unavailable, "no node has reported the shard time: %v", cmp.Or(errs...))
 		}
 	}
 }
