@@ -149,6 +149,13 @@ func (c *creation) run(ctx context.Context) (*Created, error) {
 	return &Created{m, c.written.Load()}, nil
 }
 
+// lacksWritesOf reports whether the cluster has lost writes since a backup. By its position, the cut
+// would pass for the older of the two (BS10).
+func lacksWritesOf(cut *adminv1.CreateCutResponse, m *Manifest) bool {
+	was := m.position()
+	return slices.ContainsFunc(cut.GetShards(), func(s *adminv1.CutShard) bool { return s.GetVersion() < was.at(s.GetFrom()) })
+}
+
 // lookBack finds what the storage has already of a cluster. One backup that is damaged keeps nobody from
 // making another. Those of other clusters are of no use: an encrypted pack is known by keys and versions,
 // which may be the same there, with other values.
@@ -159,6 +166,9 @@ func (c *creation) lookBack(ctx context.Context, listed []Object) error {
 		return err
 	}
 	c.options.timeline = max(c.options.timeline, earlier.timeline())
+	if m := earlier.newest; m != nil && lacksWritesOf(c.cut, m) {
+		c.options.timeline = max(c.options.timeline, m.Timeline+1)
+	}
 	// The key is chosen while the cut excludes other backups, so it cannot undo a rotation.
 	keys := c.options.keyring
 	if keys == nil {

@@ -46,7 +46,9 @@ func Expire(ctx context.Context, in Storage, cluster string, keep time.Duration,
 	if err != nil {
 		return 0, err
 	}
-	old = slices.DeleteFunc(old, func(l loaded[Manifest]) bool { return !dateOf(l).Before(now.Add(-keep)) })
+	old = slices.DeleteFunc(old, func(l loaded[Manifest]) bool {
+		return now.Sub(dateOf(l)) <= keep || l.value != nil && l.value.age(now) <= keep
+	})
 	removed, err = e.removeBackups(ctx, old)
 	if err == nil {
 		err = e.sweep(ctx)

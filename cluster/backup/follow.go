@@ -474,7 +474,7 @@ func (f *follower) checkBackups(ctx context.Context) (key recipients, changed bo
 		return key, false, fmt.Errorf("look for new backups: %w", err)
 	}
 	if key, err = f.o.keyring.update(p.newest); err == nil {
-		f.backups = ids
+		f.backups, f.timeline = ids, max(f.timeline, p.timeline())
 	}
 	return key, changed, err
 }

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -94,7 +93,7 @@ func (h *history) walk(m *Manifest, upTo time.Time, usable func(*Segment) bool) 
 
 // stepsTo returns the segments that restore a time which q covers. If only one clock says that it does,
 // they include the next segment of each slot that has not passed the time. A restore selects changes by
-// version, so those cannot add too much. They must not make it need another key, though.
+// version, so those cannot add too much. They must not make it need another key or cluster version, though.
 func (h *history) stepsTo(m *Manifest, q chain, upTo time.Time) []*Segment {
 	if q.sure || upTo.Equal(Latest) {
 		return q.steps
@@ -106,7 +105,7 @@ func (h *history) stepsTo(m *Manifest, q chain, upTo time.Time) []*Segment {
 			return at.at(part.from) < min(to.at(part.from), uint64(upTo.UnixMicro()))
 		})
 		if needed {
-			if s.ToKey != m.ToKey && !slices.ContainsFunc(steps, func(have *Segment) bool { return have.ToKey == s.ToKey }) {
+			if (&Past{Manifest: m, steps: steps}).needsMoreFor(s) {
 				break
 			}
 			steps = append(steps, s)
@@ -114,11 +113,6 @@ func (h *history) stepsTo(m *Manifest, q chain, upTo time.Time) []*Segment {
 		at = at.with(to)
 	}
 	return steps
-}
-
-// newestTime returns the latest time that the backups and changes speak of.
-func (h *history) newestTime() time.Time {
-	return maxTime(h.backups[0].Time, cmp.Or(h.lastSegment(), &Segment{}).Until)
 }
 
 // complete reports whether a chain reaches the newest state that the location knows about.

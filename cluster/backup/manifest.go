@@ -55,7 +55,7 @@ type Manifest struct {
 	Salted bool `json:"salted,omitempty"`
 	// TimeAgreed says that Time comes from a majority of clocks, and not from a single one.
 	TimeAgreed bool `json:"time_agreed,omitempty"`
-	// Timeline counts how often the recording has found the cluster at a position before its own.
+	// Timeline counts how often a backup or the recording has found that the cluster had lost writes.
 	// Positions of different timelines cannot be compared.
 	Timeline int `json:"timeline,omitempty"`
 }

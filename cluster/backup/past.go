@@ -89,6 +89,11 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 		default:
 			q := h.after(m, at)
 			if at == Latest && h.complete(q) || !q.until.Before(at) {
+				// A corrupt pack of later changes must not fail the restore, so those are read first.
+				later := h.stepsTo(m, q, at)[len(q.steps):]
+				if err := h.packs.compare(ctx, from, packsOf(later), func(int) {}); err != nil {
+					return nil, err
+				}
 				return &Past{Manifest: m, At: at, Until: q.until, steps: h.stepsTo(m, q, at)}, nil
 			}
 			gap.Before, gap.Cause = q.until, errors.Join(gap.Cause, h.damage(m))
@@ -144,6 +149,12 @@ func (p *Past) Extended5() bool {
 // Extended reports whether the backup or its changes have collections or other databases.
 func (p *Past) Extended() bool {
 	return p.Format > indexedFormat || slices.ContainsFunc(p.steps, func(s *Segment) bool { return s.Format > txnFormat })
+}
+
+// needsMoreFor reports whether adding a segment would take another key or a higher cluster version.
+func (p *Past) needsMoreFor(s *Segment) bool {
+	return s.Format > txnFormat && !p.Extended() || s.Format > extension5 && !p.Extended5() ||
+		s.ToKey != p.ToKey && !slices.ContainsFunc(p.steps, func(have *Segment) bool { return have.ToKey == s.ToKey })
 }
 
 func (p *Past) packs() []Pack { return append(p.Manifest.packs(), packsOf(p.steps)...) }

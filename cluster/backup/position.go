@@ -97,12 +97,14 @@ func (p position) compare(q position) int {
 	return order
 }
 
-// lacksBy returns the time of the oldest version of q that p has not reached, or Latest.
+// lacksBy returns the time of the oldest version of q that p has not reached, or Latest. It skips those
+// that p has in other slots, because a merge spreads a version long after its write.
 func (p position) lacksBy(q position) time.Time {
 	oldest := Latest
 	for _, s := range p.common(q) {
-		if version := q.at(s.from); version > p.at(s.from) {
-			oldest = minTime(oldest, timeOf(version))
+		version := q.at(s.from)
+		if version > p.at(s.from) && timeOf(version).Before(oldest) && !slices.ContainsFunc(p, func(s span) bool { return s.version == version }) {
+			oldest = timeOf(version)
 		}
 	}
 	return oldest

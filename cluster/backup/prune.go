@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,6 +82,16 @@ func (c *Catalog) storeTime(ctx context.Context, began time.Time) (reached time.
 	return reached
 }
 
+// newestTime returns the latest time that any cluster has recorded, so that the backups of one that has
+// been replaced still age.
+func (c *Catalog) newestTime() (newest time.Time) {
+	for _, cluster := range c.clusters() {
+		h := c.history(cluster)
+		newest = maxTime(newest, maxTime(h.backups[0].Time, cmp.Or(h.lastSegment(), &Segment{}).Until))
+	}
+	return newest
+}
+
 // planPrune decides which backups and segments to remove. now must be from before the location was read.
 func planPrune(ctx context.Context, c *Catalog, keep Keep, now time.Time) (*Pruned, error) {
 	if len(c.manifests) == 0 {
@@ -99,9 +110,10 @@ func planPrune(ctx context.Context, c *Catalog, keep Keep, now time.Time) (*Prun
 		return nil, err
 	}
 	plan := &Pruned{Lost: make(map[string][]Interval), usesSlots: slots}
+	now = minTime(now, c.newestTime())
 	for _, cluster := range c.clusters() {
 		h := c.history(cluster)
-		gone, err := checkedSurplus(ctx, c, h, keep, minTime(now, h.newestTime()))
+		gone, err := checkedSurplus(ctx, c, h, keep, now)
 		if err != nil {
 			return nil, err
 		}

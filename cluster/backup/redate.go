@@ -92,10 +92,15 @@ func redateBackups(backups []loaded[Manifest], segments []loaded[Segment]) {
 	for i, l := range slices.Backward(backups) {
 		m, at := l.value, l.value.position()
 		if i+1 < len(backups) {
-			if next := backups[i+1].value.position(); at.within(next) {
-				limit = minTime(limit, at.lacksBy(next))
+			next := backups[i+1]
+			if beyond := next.value.position(); at.within(beyond) {
+				limit = minTime(limit, at.lacksBy(beyond))
 			} else {
 				limit = Latest
+			}
+			// The store and the next backup outvote a clock that has taken the versions with it.
+			if t := next.value.Time; m.Time.After(t) && !l.Modified.After(t) && t.Sub(next.Modified) <= storeApart {
+				m.Time = l.Modified.UTC().Truncate(time.Microsecond)
 			}
 		}
 		if m.TimeAgreed {
@@ -109,11 +114,23 @@ func redateBackups(backups []loaded[Manifest], segments []loaded[Segment]) {
 			m.Time = minTime(m.Time, cmp.Or(timeOfLast(at), limit.Add(-time.Microsecond)))
 		}
 	}
+	orderTimes(backups)
+}
+
+// versionsAhead reports whether more than one clock says that a backup is older than its versions.
+func versionsAhead(l loaded[Manifest]) bool {
+	m, at := l.value, l.value.position()
+	return !credible(m.Time, at) && (m.TimeAgreed || !credible(l.Modified, at))
+}
+
+// orderTimes raises the times that a slow clock has written. The backups are in the order of their positions.
+func orderTimes(backups []loaded[Manifest]) {
+	ahead := slices.ContainsFunc(backups, versionsAhead)
 	var before *Manifest // the one with the latest time so far
 	for _, l := range backups {
 		m, at := l.value, l.value.position()
 		newest := timeOf(at.newest())
-		behind := !m.TimeAgreed && newest.Sub(m.Time) > storeApart && credible(l.Modified, at)
+		behind := !ahead && !credible(m.Time, at)
 		if behind {
 			m.Time = newest
 		}
@@ -160,15 +177,24 @@ func redate(backups []loaded[Manifest], segments []loaded[Segment]) {
 		return timeline{cluster, *number}
 	}
 	changes, copies := make(map[timeline][]loaded[Segment]), make(map[timeline][]loaded[Manifest])
+	begun := make(map[timeline]time.Time)
 	for _, s := range segments {
 		if s.damage == nil {
 			t := continued(s.value.ClusterID, &s.value.Timeline)
+			if t.number > 0 && changes[t] == nil {
+				begun[t] = begunBy(s.value, segments)
+			}
 			changes[t] = append(changes[t], s)
 		}
 	}
 	clear(current)
 	for _, m := range backups {
 		if m.damage == nil {
+			for t, since := range begun { // the backups that name it may have been pruned
+				if t.cluster == m.value.ClusterID && m.value.Time.After(since) {
+					current[t.cluster] = max(current[t.cluster], t.number)
+				}
+			}
 			t := continued(m.value.ClusterID, &m.value.Timeline)
 			copies[t] = append(copies[t], m)
 		}
@@ -182,12 +208,32 @@ func redate(backups []loaded[Manifest], segments []loaded[Segment]) {
 	slices.SortStableFunc(backups, func(a, b loaded[Manifest]) int { return dateOf(a).Compare(dateOf(b)) })
 }
 
+// begunBy returns a time by which a timeline had begun, given the first of its segments that is left.
+func begunBy(first *Segment, all []loaded[Segment]) time.Time {
+	if first.Previous == "" || slices.ContainsFunc(all, func(s loaded[Segment]) bool { return idOf(s.Name) == first.Previous }) {
+		return written(first.ID)
+	}
+	return written(first.Previous)
+}
+
+// age returns how old a backup is for its retention. A correction alone does not make it old.
+func (m *Manifest) age(now time.Time) time.Duration {
+	if claimed := timeInID(m.ID); !claimed.After(now) {
+		return now.Sub(maxTime(claimed, m.Time))
+	}
+	return now.Sub(m.Time)
+}
+
 // dateOf returns the time of a backup, or that in its name if it is unreadable.
 func dateOf(l loaded[Manifest]) time.Time {
 	if l.value != nil {
 		return l.value.Time
 	}
-	text, _, _ := strings.Cut(idOf(l.Name), "-")
+	return timeInID(idOf(l.Name))
+}
+
+func timeInID(id string) time.Time {
+	text, _, _ := strings.Cut(id, "-")
 	t, _ := time.Parse(timeInName, text) // an impossible date sorts first
 	return t
 }

@@ -93,7 +93,7 @@ func (k Keep) selects(backups []*Manifest, now time.Time) (kept []*Manifest) {
 	}
 	for i, m := range backups {
 		// A backup is the base for all times up to the next one, so that one's age counts.
-		stays := i < max(1, k.Last) || k.Within > 0 && now.Sub(backups[i-1].Time) < k.Within
+		stays := i < max(1, k.Last) || k.Within > 0 && backups[i-1].age(now) < k.Within
 		for j := range rules {
 			r := &rules[j]
 			if period := r.period(m.Time.UTC()); r.left > 0 && period != r.last {

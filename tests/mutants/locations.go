@@ -56,7 +56,7 @@ var locations = []Mutant{
 	{
 		Name:  "window-loses-its-base",
 		Bug:   "Prune removes the backup that the start of the retention window depends on.",
-		Edits: []Edit{{File: "cluster/backup/retention.go", Old: "backups[i-1].Time", New: "m.Time"}},
+		Edits: []Edit{{File: "cluster/backup/retention.go", Old: "backups[i-1].age(now)", New: "m.age(now)"}},
 		Suite: []string{"backup-model"},
 	},
 	{

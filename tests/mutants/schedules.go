@@ -119,13 +119,13 @@ var schedules = []Mutant{
 	{
 		Name:  "restore-stops-at-a-claim",
 		Bug:   "A restore ends at a segment whose time was slightly ahead (BS9).",
-		Edits: []Edit{{File: "cluster/backup/past.go", Old: "h.stepsTo(m, q, at)", New: "q.steps"}},
+		Edits: []Edit{{File: "cluster/backup/past.go", Old: "steps: h.stepsTo(m, q, at)", New: "steps: q.steps"}},
 		Suite: []string{"expiry"},
 	},
 	{
 		Name:  "prune-by-one-clock",
 		Bug:   "A kvctl whose clock is ahead prunes recent backups (BS9).",
-		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "minTime(now, h.newestTime())", New: "now"}},
+		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "now = minTime(now, c.newestTime())", New: ""}},
 		Suite: []string{"expiry"},
 	},
 	{
@@ -139,6 +139,18 @@ var schedules = []Mutant{
 		Bug:   "A recording continues after writes that the cluster has lost (BS10).",
 		Edits: []Edit{{File: "cluster/backup/follow.go", Old: "f.last.add(&ch)", New: ""}},
 		Suite: []string{"follow"},
+	},
+	{
+		Name:  "merge-redates-backups",
+		Bug:   "A merge passes for an old write, and moves right times into the past (BS9).",
+		Edits: []Edit{{File: "cluster/backup/position.go", Old: "return s.version == version", New: "return false"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "backup-ignores-a-rollback",
+		Bug:   "The first backup after a rollback passes for an older one, and is pruned (BS10).",
+		Edits: []Edit{{File: "cluster/backup/create.go", Old: "m.Timeline+1", New: "m.Timeline"}},
+		Suite: []string{"expiry"},
 	},
 	{
 		Name:  "one-timeline",
