@@ -102,12 +102,12 @@ var schedules = []Mutant{
 		Name:  "cut-by-one-clock",
 		Bug:   "A backup is dated by the clock of the node that was asked (BS9).",
 		Edits: []Edit{{File: "node/cuts.go", Old: "uint64(n.backups.Clock().Now().UnixMicro())", New: "n.deps.Clock.WallMicros()"}},
-		Suite: []string{"schedule"},
+		Suite: []string{"follow"},
 	},
 	{
 		Name:  "recording-by-one-clock",
 		Bug:   "The runner's clock decides up to when changes count as recorded (BS9).",
-		Edits: []Edit{{File: "node/backupjob/job.go", Old: "j.clock.Now()", New: "time.UnixMicro(int64(j.o.Clock.WallMicros()))"}},
+		Edits: []Edit{{File: "node/backupjob/changes.go", Old: "Now: r.now,", New: "Now: func() time.Time { return time.UnixMicro(int64(r.o.Clock.WallMicros())) },"}},
 		Suite: []string{"schedule"},
 	},
 	{
