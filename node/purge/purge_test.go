@@ -156,6 +156,17 @@ func TestHF10_TurningTheHistoryOffLasts(t *testing.T) {
 	})
 }
 
+func TestHF10_TurningTheHistoryOffAgainPurgesAgain(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster) {
+		c.set("history-keep", "0")
+		put := c.put("secret", secret)
+		c.remove("secret")
+		c.set("history-keep", "0")
+		c.set("history-keep", "24h")
+		c.wantReplay("with the history on", "secret", put-1, false, false)
+	})
+}
+
 func TestHF10_APurgeIsCompleteOnlyWhenNoNodeCanReturnTheValue(t *testing.T) {
 	withCluster(t, nodetest.Options{}, func(t *testing.T, c cluster) {
 		put, absent := c.put("secret", secret), c.follower()

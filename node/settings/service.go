@@ -90,10 +90,11 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	return &adminv1.SetSettingResponse{Previous: previous, Setting: after.Settings[0], Missing: after.Missing}, nil
 }
 
-// turnsHistoryOff reports whether a change of a setting also purges the change history (HF10).
+// turnsHistoryOff reports whether a setting also purges the change history (HF10). It does so even if the
+// history is off already, because the change buffers still hold deleted values.
 func turnsHistoryOff(m *shardmap.Map, name, value string) bool {
 	keep, err := time.ParseDuration(value)
-	return name == "history-keep" && err == nil && keep == 0 && m.Settings()[name] != value && feature.HistoryPurge.EnabledAt(m.Level())
+	return name == "history-keep" && err == nil && keep == 0 && feature.HistoryPurge.EnabledAt(m.Level())
 }
 
 // validate returns the value to store, which is empty for a reset.

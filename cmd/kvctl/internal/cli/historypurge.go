@@ -24,7 +24,7 @@ const (
 var (
 	purgeCosts = []string{
 		"Watches that keep up continue. Those that are behind or disconnected, and have missed a change, must read their keys again.",
-		"A backup recording that keeps up continues. One that is behind or stopped has a gap until the next backup.",
+		"A backup recording that keeps up continues. One that is behind, is stopped, or crashes before its next segment has a gap until the next backup.",
 	}
 	purgeCopies = []string{
 		"backups, recorded changes and exports",
@@ -57,7 +57,7 @@ func (a *app) purgeHistory(cmd *cobra.Command, word string, dryRun bool) error {
 	err = a.printPurge(summary, object{{"complete", pending == nil}, {"before", before}, missingNodesJSON(status.GetPending())}, status.GetNodesWithCopies())
 	if pending != nil {
 		return &commandError{code: exitUnavailable, err: fmt.Errorf("the purge is not complete: %w", pending),
-			hint: "nodes apply the purge when they return; start or remove missing ones, let backups and exports end, then repeat the command to confirm it"}
+			hint: "the purge stays recorded; resolve the cause above, and repeat the command to confirm it (docs/operate/security.md#purge-deleted-values)"}
 	}
 	return applied(err)
 }
