@@ -68,6 +68,6 @@ var (
 
 // The features of cluster version 6.
 var (
-	Unindexing   = row(shardmap.UnindexLevel, "reclaiming the index entries of rewritten TTLs", "operate/disk.md")
+	Unindexing   = row(shardmap.UnindexLevel, "reclaiming the index entries of rewritten TTLs", "operate/maintenance.md")
 	HistoryPurge = row(shardmap.HistoryPurgeLevel, "lasting purges of the change history", "operate/security.md")
 )
