@@ -81,7 +81,14 @@ func (k Keep) surplus(all, restorable []*Manifest, now time.Time) []*Manifest {
 	return except(all, slices.Concat(unordered, k.selects(all, now), k.selects(restorable, now)))
 }
 
-func (k Keep) selects(backups []*Manifest, now time.Time) (kept []*Manifest) {
+// selects applies the policy by two dates, so that a correction alone removes no backup (BS9).
+func (k Keep) selects(backups []*Manifest, now time.Time) []*Manifest {
+	corrected := func(m *Manifest) time.Time { return m.Time }
+	byAge := func(m *Manifest) time.Time { return now.Add(-m.age(now)) }
+	return append(k.selectsBy(corrected, backups, now), k.selectsBy(byAge, backups, now)...)
+}
+
+func (k Keep) selectsBy(date func(*Manifest) time.Time, backups []*Manifest, now time.Time) (kept []*Manifest) {
 	rules := []struct {
 		left   int
 		period func(time.Time) string
@@ -96,7 +103,7 @@ func (k Keep) selects(backups []*Manifest, now time.Time) (kept []*Manifest) {
 		stays := i < max(1, k.Last) || k.Within > 0 && backups[i-1].age(now) < k.Within
 		for j := range rules {
 			r := &rules[j]
-			if period := r.period(m.Time.UTC()); r.left > 0 && period != r.last {
+			if period := r.period(date(m).UTC()); r.left > 0 && period != r.last {
 				r.last, stays = period, true
 				r.left--
 			}

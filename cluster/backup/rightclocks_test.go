@@ -182,3 +182,19 @@ func TestBS9_VersionsThatAreBehindExpireNoBackup(t *testing.T) {
 		w.wantIntact(made...)
 	})
 }
+
+func TestBS9_VersionsThatAreBehindMergeNoCalendarDays(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		var made []*Manifest
+		for range 5 {
+			w.pass(day)
+			w.cluster.lead -= day
+			w.write(1)
+			made = append(made, w.create(Options{}))
+		}
+		if gone := w.prune(Keep{Days: 4}).Backups; len(gone) != 1 {
+			w.Errorf("pruned %d backups, want 1", len(gone))
+		}
+		w.wantIntact(made[1:]...)
+	})
+}
