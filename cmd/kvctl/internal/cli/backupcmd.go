@@ -126,6 +126,9 @@ func (a *app) createBackup(ctx context.Context, flags backupFlags) error {
 	if err != nil {
 		return err
 	}
+	if err := a.checkBackupEncryption(ctx, flags); err != nil {
+		return err
+	}
 	bar := a.newBar("reading", -1, true)
 	began := time.Now()
 	options.Progress = bar.add

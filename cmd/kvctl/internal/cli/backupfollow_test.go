@@ -88,6 +88,7 @@ func TestBS5_FollowKeepsEncryptingInAnEmptiedDirectory(t *testing.T) {
 		if said := s.follow(exitUsage, dir)(); !strings.Contains(said, "--no-encryption") {
 			t.Error(said)
 		}
+		s.run(t.Context(), exitUsage, "", "backup", "create", "--to", dir)
 		s.follow(exitOK, dir, "--no-encryption")()
 		s.must(nil, os.RemoveAll(dir))
 		if said := s.follow(exitOK, dir)(); !strings.Contains(said, "new location without encryption") {
@@ -136,6 +137,11 @@ func TestBS5_NothingStartsOnAnEmptyMountPoint(t *testing.T) {
 		s.must(nil, earlier.saveDirectory(dir, followedDirectory{MountPoint: mountPoint}))
 		s.follow(exitConflict, dir)()
 		s.run(t.Context(), exitConflict, "", "backup", "create", "--to", dir)
+		link := filepath.Join(t.TempDir(), "link")
+		s.must(nil, os.Symlink(mountPoint, link))
+		s.run(t.Context(), exitConflict, "", "backup", "create", "--to", filepath.Join(link, "shop"))
+		s.must(nil, earlier.saveDirectory(link, followedDirectory{MountPoint: mountPoint}))
+		s.run(t.Context(), exitConflict, "", "backup", "create", "--to", mountPoint)
 		if entries, err := os.ReadDir(mountPoint); err != nil || len(entries) > 0 {
 			t.Errorf("the mount point has %v (%v)", entries, err)
 		}

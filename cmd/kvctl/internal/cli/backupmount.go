@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -34,8 +35,29 @@ func (a *app) followedFile(dir string) (string, error) {
 	return filepath.Join(filepath.Dir(contexts), "followed", fmt.Sprintf("%x.json", sha256.Sum256([]byte(dir)))), err
 }
 
+// resolveLinks returns an absolute path without symbolic links in the part of it that exists.
+func resolveLinks(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	if parent := filepath.Dir(path); parent != path {
+		return filepath.Join(resolveLinks(parent), filepath.Base(path))
+	}
+	return path
+}
+
 // recallDirectory returns the zero value if nothing is known.
-func (a *app) recallDirectory(dir string) (was followedDirectory) {
+func (a *app) recallDirectory(dir string) followedDirectory {
+	if was := a.recallName(resolveLinks(dir)); was != (followedDirectory{}) {
+		return was
+	}
+	return a.recallName(dir)
+}
+
+func (a *app) recallName(dir string) (was followedDirectory) {
 	path, err := a.followedFile(dir)
 	if err != nil {
 		return was // rememberDirectory reports it
@@ -53,7 +75,7 @@ func (a *app) recallDirectory(dir string) (was followedDirectory) {
 // rememberDirectory returns a function for backup.FollowOptions.Stored.
 func (a *app) rememberDirectory(dir string) func(*backup.Segment) {
 	var saved followedDirectory
-	mountPoint := platform.MountPoint(dir)
+	mountPoint := platform.MountPoint(resolveLinks(dir))
 	return func(s *backup.Segment) {
 		now := followedDirectory{MountPoint: mountPoint, ClusterID: s.ClusterID, Encrypted: s.ToKey != ""}
 		if now == saved {
@@ -66,7 +88,12 @@ func (a *app) rememberDirectory(dir string) func(*backup.Segment) {
 	}
 }
 
+// saveDirectory also uses the unresolved name, because a link or its target can go with the file system.
 func (a *app) saveDirectory(dir string, d followedDirectory) error {
+	return cmp.Or(a.saveName(resolveLinks(dir), d), a.saveName(dir, d))
+}
+
+func (a *app) saveName(dir string, d followedDirectory) error {
 	path, err := a.followedFile(dir)
 	if err != nil {
 		return err
@@ -92,7 +119,7 @@ func (a *app) checkMounted(ctx context.Context, f backupFlags) error {
 	if f.newLocation || !isUnused(ctx, f.to) {
 		return nil
 	}
-	if was := a.recallDirectory(f.to).MountPoint; len(platform.MountPoint(f.to)) < len(was) && platform.MountPoint(was) != was {
+	if was := a.recallDirectory(f.to).MountPoint; len(platform.MountPoint(resolveLinks(f.to))) < len(was) && platform.MountPoint(was) != was {
 		return &commandError{code: exitConflict, err: fmt.Errorf("%s has no backups, and the file system that held them is not mounted at %s", f.to, was),
 			hint: "mount it and retry, or pass --new-location to start again on the file system that is there now"}
 	}
@@ -110,4 +137,16 @@ func (a *app) checkEncryption(ctx context.Context, f backupFlags, cluster string
 	}
 	a.note("%s has no backups: starting a new location without encryption", f.to)
 	return nil
+}
+
+// checkBackupEncryption is checkEncryption for a backup, from which the recording would inherit no key.
+func (a *app) checkBackupEncryption(ctx context.Context, f backupFlags) error {
+	if !isUnused(ctx, f.to) || !a.recallDirectory(f.to).Encrypted {
+		return nil
+	}
+	status, err := a.cluster.Status(ctx)
+	if err != nil {
+		return err
+	}
+	return a.checkEncryption(ctx, f, status.ClusterID)
 }
