@@ -120,6 +120,10 @@ func (c *creation) run(ctx context.Context) (*Created, error) {
 	if err != nil {
 		return nil, err
 	}
+	segments, err := listOwn(ctx, c.to, segmentPrefix) // later ones may rightly be ahead of the cut
+	if err != nil {
+		return nil, err
+	}
 	if c.cut, err = c.cluster.Cut(ctx); err != nil {
 		return nil, err
 	}
@@ -137,7 +141,7 @@ func (c *creation) run(ctx context.Context) (*Created, error) {
 		})
 	}
 	m := &Manifest{Time: time.UnixMicro(int64(c.cut.GetUnixUs())).UTC(), ClusterID: c.cut.GetClusterId()}
-	if err = c.lookBack(ctx, listed); err == nil {
+	if err = c.lookBack(ctx, listed, segments); err == nil {
 		m.Ranges, err = c.readAll(ctx, nodes)
 	}
 	if err != nil {
@@ -149,26 +153,40 @@ func (c *creation) run(ctx context.Context) (*Created, error) {
 	return &Created{m, c.written.Load()}, nil
 }
 
-// lacksWritesOf reports whether the cluster has lost writes since a backup. By its position, the cut
-// would pass for the older of the two (BS10).
-func lacksWritesOf(cut *adminv1.CreateCutResponse, m *Manifest) bool {
-	was := m.position()
-	return slices.ContainsFunc(cut.GetShards(), func(s *adminv1.CutShard) bool { return s.GetVersion() < was.at(s.GetFrom()) })
+// chooseTimeline starts a timeline if the cluster has lost writes of its newest backup m, which may be nil,
+// or of its recording. The cut would pass for older than those, and a restore would add them (BS10).
+func (c *creation) chooseTimeline(ctx context.Context, m *Manifest, segments []Object) {
+	var at position
+	for _, s := range c.cut.GetShards() {
+		at = append(at, span{s.GetFrom(), s.GetTo(), s.GetVersion()})
+	}
+	slices.SortFunc(at, func(a, b span) int { return cmp.Compare(a.from, b.from) })
+	if m != nil {
+		if !m.position().within(at) {
+			c.options.timeline = max(c.options.timeline, m.Timeline+1)
+		}
+		since := minTime(m.Time, timeOf(c.cut.GetUnixUs())).Add(-segmentMargin)
+		segments = segments[len(upTo(segments, segmentPrefix, since)):]
+	}
+	switch s, err := lastSegmentAmong(ctx, c.to, segments, c.cut.GetClusterId()); {
+	case err != nil: // the backup itself does not need them
+		c.options.note("warning: cannot check that the cluster still has the recorded changes: %v", err)
+	case s != nil && !positionOf(s.To).within(at):
+		c.options.timeline = max(c.options.timeline, s.Timeline+1)
+	}
 }
 
 // lookBack finds what the storage has already of a cluster. One backup that is damaged keeps nobody from
 // making another. Those of other clusters are of no use: an encrypted pack is known by keys and versions,
 // which may be the same there, with other values.
-func (c *creation) lookBack(ctx context.Context, listed []Object) error {
+func (c *creation) lookBack(ctx context.Context, listed, segments []Object) error {
 	now := timeOf(c.cut.GetUnixUs())
 	earlier, err := findPrecedent(ctx, c.to, c.cut.GetClusterId(), now)
 	if err != nil {
 		return err
 	}
 	c.options.timeline = max(c.options.timeline, earlier.timeline())
-	if m := earlier.newest; m != nil && lacksWritesOf(c.cut, m) {
-		c.options.timeline = max(c.options.timeline, m.Timeline+1)
-	}
+	c.chooseTimeline(ctx, earlier.newest, segments)
 	// The key is chosen while the cut excludes other backups, so it cannot undo a rotation.
 	keys := c.options.keyring
 	if keys == nil {

@@ -61,6 +61,11 @@ func findLastSegment(ctx context.Context, from Storage, cluster string) (*Segmen
 	if err != nil {
 		return nil, err
 	}
+	return lastSegmentAmong(ctx, from, objects, cluster)
+}
+
+// lastSegmentAmong is findLastSegment for a sorted listing, which it reverses.
+func lastSegmentAmong(ctx context.Context, from Storage, objects []Object, cluster string) (*Segment, error) {
 	slices.Reverse(objects)
 	for batch := range slices.Chunk(objects, segmentsAtOnce) {
 		segments := make([]*Segment, len(batch))

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -211,6 +212,55 @@ func TestP9_RetriesAddNoChangesToMemory(t *testing.T) {
 		}
 		if recorded != writes {
 			t.Errorf("%d of %d writes were recorded", recorded, writes)
+		}
+	})
+}
+
+func TestBS10_ABackupAfterARollbackGetsNoLostChanges(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.follow(Options{})
+		w.record()
+		rollBack := w.image()
+		w.write(20)
+		lost := time.Now()
+		w.pass(0)
+		w.must(w.stop())
+		was := w.cluster.state(lost)
+		rollBack()
+		w.write(1)
+		w.create(Options{})
+		w.restores(Latest, nil)
+		w.follow(Options{})
+		w.record()
+		w.restores(Latest, nil)
+
+		p, err := w.find(lost)
+		w.must(err)
+		got := newMemory(1)
+		_, err = p.Restore(w.Context(), w.store, nil, got, func(int) {})
+		w.must(err)
+		same(w.T, got, &memory{records: was})
+	})
+}
+
+// afterCut is a cluster that calls a function after each cut.
+type afterCut struct {
+	Cluster
+	then func()
+}
+
+func (c afterCut) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
+	defer c.then()
+	return c.Cluster.Cut(ctx)
+}
+
+func TestBS10_ChangesAfterTheCutStartNoTimeline(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.follow(Options{})
+		w.record()
+		made, err := Create(w.Context(), afterCut{w.cluster, w.record}, w.store, Options{})
+		if w.must(err); made.Timeline != 0 {
+			w.Errorf("the backup is in timeline %d", made.Timeline)
 		}
 	})
 }

@@ -153,6 +153,12 @@ var schedules = []Mutant{
 		Suite: []string{"expiry"},
 	},
 	{
+		Name:  "backup-ignores-lost-changes",
+		Bug:   "Changes that the cluster has lost are replayed onto its next backup (BS10).",
+		Edits: []Edit{{File: "cluster/backup/create.go", Old: "s.Timeline+1", New: "s.Timeline"}},
+		Suite: []string{"expiry"},
+	},
+	{
 		Name:  "one-timeline",
 		Bug:   "Lost changes are applied to a backup from after the loss (BS10).",
 		Edits: []Edit{{File: "cluster/backup/follow.go", Old: "f.timeline++", New: ""}},
