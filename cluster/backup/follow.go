@@ -417,6 +417,7 @@ func (f *follower) write(ctx context.Context) error {
 		s.Previous, s.From = idle.Previous, idle.From
 	}
 	now := f.o.Now().Truncate(time.Microsecond)
+	s.Written = now.UTC()
 	if !now.After(f.written) { // segments are in the order of their ids
 		now = f.written.Add(time.Microsecond)
 	}

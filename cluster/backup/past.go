@@ -23,6 +23,7 @@ type Past struct {
 	Now func() time.Time
 
 	steps []*Segment
+	floor position // the changes up to it were made before At, whatever their versions say
 }
 
 // GapError says that nobody knows what there was at a time.
@@ -94,7 +95,7 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 				if err := h.packs.compare(ctx, from, packsOf(later), func(int) {}); err != nil {
 					return nil, err
 				}
-				return &Past{Manifest: m, At: at, Until: q.until, steps: h.stepsTo(m, q, at)}, nil
+				return &Past{Manifest: m, At: at, Until: q.until, steps: h.stepsTo(m, q, at), floor: h.recordedBy(q, at)}, nil
 			}
 			gap.Before, gap.Cause = q.until, errors.Join(gap.Cause, h.damage(m))
 			tried = m
@@ -114,22 +115,6 @@ func Followed(ctx context.Context, from Storage, m *Manifest) (p *Past, until ti
 	return &Past{Manifest: m, At: Latest, Until: q.until, steps: q.steps}, q.until, h.damage(m)
 }
 
-// Lead returns how far the versions of changes that p leaves out were ahead of the clock that
-// recorded them. Changes are selected by version, so those made up to that long before At are missing.
-func (p *Past) Lead() (lead time.Duration) {
-	for _, s := range p.steps {
-		for _, span := range positionOf(s.To) {
-			if version := time.UnixMicro(int64(span.version)); version.After(p.At) {
-				lead = max(lead, version.Sub(written(s.ID)))
-			}
-		}
-	}
-	if lead <= clocksApart {
-		return 0
-	}
-	return lead
-}
-
 // Spread returns how far beyond Until a restore of the latest time takes some shards. It exceeds the
 // interval between segments if the recording was catching up, or could not reach a shard.
 func (p *Past) Spread() time.Duration {
@@ -137,7 +122,7 @@ func (p *Past) Spread() time.Duration {
 		return 0
 	}
 	last := p.steps[len(p.steps)-1]
-	newest := min(int64(positionOf(last.To).newest()), written(last.ID).UnixMicro())
+	newest := min(int64(positionOf(last.To).newest()), last.recorded.From.UnixMicro())
 	return max(0, time.UnixMicro(newest).Sub(p.Until))
 }
 

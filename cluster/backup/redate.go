@@ -201,6 +201,7 @@ func redate(backups []loaded[Manifest], segments []loaded[Segment]) {
 	}
 	for t, some := range changes {
 		redateSegments(some, copies[t])
+		dateRecording(some)
 	}
 	for t, some := range copies {
 		redateBackups(some, changes[t])

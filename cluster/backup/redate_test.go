@@ -37,6 +37,7 @@ func (w *world) misdate(during Interval, by time.Duration, stored func(right, wr
 	for _, l := range c.segments {
 		w.store.each(l.Name, w.store.lose)
 		s := l.value
+		s.Written = time.Time{}
 		s.Previous, s.Until, s.Last = last.ID, maxTime(last.Until, shown(s.Until)), nil
 		w.must(s.write(w.Context(), w.store, maxTime(written(last.ID).Add(time.Microsecond), shown(written(s.ID)))))
 		touch(segmentPrefix+s.ID, l.Modified)

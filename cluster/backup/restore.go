@@ -238,11 +238,11 @@ type changeFunc func(n int64, version uint64, c *kvv1.Change)
 // eachChange visits the changes between the backup and p.At in order. It passes those within the
 // limits to restore, numbered from 1, and the others to omit.
 func (r *restoring) eachChange(ctx context.Context, p *Past, restore changeFunc, omit func(version uint64, key []byte)) error {
-	upTo, n := uint64(p.At.UnixMicro()), int64(0)
+	n := int64(0)
 	return r.eachSet(ctx, p, func(*Segment) bool { return true }, func(set *kvv1.ChangeSet, seen position) {
 		for _, c := range set.GetChanges() {
 			switch v, slot := set.GetVersion(), shardmap.SlotOf(c.GetKey()); {
-			case v > upTo || v <= seen.at(uint32(slot)):
+			case v > p.limit(uint32(slot)) || v <= seen.at(uint32(slot)):
 			case v > r.limits[slot]:
 				omit(v, c.GetKey())
 			default:

@@ -140,7 +140,7 @@ func TestVersionsAheadOfTheClockAreReported(t *testing.T) {
 			for at, want := range map[time.Time]time.Duration{at: lead, Latest: 0} {
 				p, err := w.find(at)
 				w.must(err)
-				if got := p.Lead(); got > want || got < want/2 {
+				if got, _ := p.Lead(); got > want || got < want/2 {
 					w.Errorf("at %s: a lead of %s, want about %s", at, got, want)
 				}
 			}

@@ -47,8 +47,11 @@ type Segment struct {
 	Timeline   int  `json:"timeline,omitempty"`
 	// Last has the last change of each shard up to To, by which a successor recognizes the history.
 	Last []ChangeID `json:"last,omitempty"`
+	// Written is the writer's time. Unlike that in the id, it goes back when a clock is corrected.
+	Written time.Time `json:"written,omitzero"`
 
-	claimed time.Time // Until as it is stored, before any correction
+	claimed  time.Time // Until as it is stored, before any correction
+	recorded Interval  // the earliest and the latest time at which the clocks say that it was written
 }
 
 // write gives the segment its id, which is behind that of the last one.

@@ -48,7 +48,10 @@ func (l slotLimits) within(other slotLimits) bool {
 // wholeTxns returns the highest limits, up to p.At, that divide no transaction. It uses about
 // tableBytes of memory, and usually reads the segments with transactions once.
 func (r *restoring) wholeTxns(ctx context.Context, p *Past, tableBytes int) (limits slotLimits, unchecked bool, err error) {
-	limits = slices.Repeat(slotLimits{uint64(p.At.UnixMicro())}, shardmap.Slots)
+	limits = make(slotLimits, shardmap.Slots)
+	for slot := range limits {
+		limits[slot] = p.limit(uint32(slot))
+	}
 	if p.PartialTxns {
 		return limits, false, nil
 	}

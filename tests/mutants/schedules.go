@@ -159,6 +159,12 @@ var schedules = []Mutant{
 		Suite: []string{"expiry"},
 	},
 	{
+		Name:  "corrected-clock-covers-the-future",
+		Bug:   "Segments from before a clock was set back still cover future times (BS9).",
+		Edits: []Edit{{File: "cluster/backup/ahead.go", Old: "s.Until = time.Time{}", New: ""}},
+		Suite: []string{"expiry"},
+	},
+	{
 		Name:  "one-timeline",
 		Bug:   "Lost changes are applied to a backup from after the loss (BS10).",
 		Edits: []Edit{{File: "cluster/backup/follow.go", Old: "f.timeline++", New: ""}},

@@ -133,13 +133,16 @@ func (a *app) noteSource(ctx context.Context, s *restoreSource) {
 const usualSpread = 2 * time.Minute
 
 func (a *app) noteOmittedChanges(ctx context.Context, s *restoreSource) {
-	if lead := s.past.Lead(); lead > 0 {
-		a.note("warning: a shard's versions were about %s ahead of the clock of kvctl backup follow, so its changes of that period "+
-			"before --at may be missing; --at latest includes them", lead.Round(time.Second))
+	if lead, since := s.past.Lead(); lead > 0 {
+		a.note("warning: a shard's versions were at least %s ahead of the time at which they were recorded, so its changes between "+
+			"%s and --at may be missing; --at latest restores all recorded changes", lead.Truncate(time.Second), since.UTC().Format(time.RFC3339))
 	}
 	if spread := s.past.Spread(); spread > usualSpread {
-		a.note("warning: some shards may be restored to a time up to %s later than others; "+
-			"--at %s restores the same time in all", spread.Round(time.Second), s.past.Until.UTC().Format(time.RFC3339Nano))
+		advice := ""
+		if !s.past.VersionsAhead() {
+			advice = "; --at " + s.past.Until.UTC().Format(time.RFC3339Nano) + " restores the same time in all"
+		}
+		a.note("warning: some shards may be restored to a time up to %s later than others%s", spread.Round(time.Second), advice)
 	}
 	if !s.past.At.IsZero() {
 		return
