@@ -200,6 +200,7 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 	if err := f.writeIfFull(ctx); err != nil {
 		return err
 	}
+	began := positionOf(f.at)
 	f.next = nil
 	f.last.doubt(shardmap.Arc{})
 	if f.from.IsZero() { // The watch will begin after all that is acknowledged by now.
@@ -248,6 +249,9 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 			}
 		case m := <-marks:
 			if looking = false; m.err == nil {
+				if !began.within(m.at) { // the mark has arrived before the shard's refusal
+					return f.interrupted(ctx, errRolledBack)
+				}
 				if err := f.confirm(ctx, shardmap.Arc{}); err != nil {
 					return f.interrupted(ctx, err)
 				}

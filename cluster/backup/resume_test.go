@@ -264,3 +264,34 @@ func TestBS10_ChangesAfterTheCutStartNoTimeline(t *testing.T) {
 		}
 	})
 }
+
+// slowToRefuse is a feed that can no longer confirm a change, and takes a while to refuse a position.
+type slowToRefuse struct{ *journal }
+
+func (slowToRefuse) confirm(context.Context, string, ChangeID) error { return nil }
+
+func (s slowToRefuse) changes(ctx context.Context, after client.Token) iter.Seq2[client.Changes, error] {
+	return func(yield func(client.Changes, error) bool) {
+		time.Sleep(time.Second)
+		s.journal.changes(ctx, after)(yield)
+	}
+}
+
+func TestBS10_ALostPositionCoversNoLaterTime(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.follow(Options{})
+		rollBack := w.image()
+		w.write(3)
+		w.must(w.stop())
+		rollBack()
+		at := time.Now()
+		w.pass(0)
+		ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
+		defer cancel()
+		w.must(follow(ctx, w.cluster, slowToRefuse{w.cluster}, w.store, FollowOptions{ClusterID: "c", Every: worldEvery, Now: time.Now}))
+		if _, err := w.find(at); !errors.As(err, new(*GapError)) {
+			w.Errorf("a restore of a time after the rollback returned %v", err)
+		}
+		w.restores(Latest, nil)
+	})
+}
