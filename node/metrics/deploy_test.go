@@ -106,6 +106,7 @@ func scrapeCluster(t *testing.T) exported {
 				if err != nil {
 					t.Fatal(err)
 				}
+				sized.LeaveInodes(1 << 19)
 				return sized
 			},
 		})
