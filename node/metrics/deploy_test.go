@@ -106,7 +106,7 @@ func scrapeCluster(t *testing.T) exported {
 				if err != nil {
 					t.Fatal(err)
 				}
-				sized.LeaveInodes(1 << 19)
+				sized.LeaveInodes(2000)
 				return sized
 			},
 		})
