@@ -100,6 +100,7 @@ func TestAClusterFormsAfterANameLedToTheWrongNode(t *testing.T) {
 			t.Fatal("the cluster formed without reaching one of its nodes")
 		}
 		c.Network.Redirect(name, name)
+		time.Sleep(time.Second) // as before an operator's retry
 		if _, err := c.Init(t.Context(), 0); err != nil {
 			t.Fatal(err)
 		}

@@ -40,9 +40,6 @@ func (n *Node) mapOf(ctx context.Context, id shardmap.NodeID, req *peerv1.FetchM
 func (n *Node) planOf(ctx context.Context, id shardmap.NodeID) (held formation.Held, err error) {
 	resp, err := n.pool.Peer(id, changeTimeout, wire.Unsent).StoredPlan(ctx, &peerv1.StoredPlanRequest{})
 	if err == nil && resp.GetNodeId() != string(id) {
-		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-		defer cancel()
-		n.pool.Verify(ctx, id) // before the cluster is formed, no Raft stream would notice it
 		err = kverr.New(kverr.Unavailable, "a different node (%s) responds at its address", shardmap.NodeID(resp.GetNodeId()).Short())
 	}
 	if err != nil {

@@ -126,7 +126,7 @@ func (n *Node) identify(listener net.Listener) {
 // connect makes everything that speaks to other nodes; nothing is dialled yet.
 func (n *Node) connect() {
 	n.pool = peers.NewPool(peers.Options{
-		Addresses: n.addresses, Dial: n.security.Dialer(n.deps.Dial), Extra: transport.DialOptions(),
+		Addresses: n.addresses, Dial: n.security.Dialer(n.deps.Dial), Extra: transport.DialOptions(), Verify: true,
 		Refused: func(id shardmap.NodeID) {
 			if store := n.store.Load(); store != nil {
 				store.Succeed(id)
@@ -139,7 +139,7 @@ func (n *Node) connect() {
 	n.steps, n.batches = stepstream.NewClient(n.pool, n.clusterID), stepstream.NewClient(n.pool, n.clusterID)
 	n.network = transport.New(transport.Options{
 		Self: n.self.ID, ClusterID: n.wireClusterID, NewestLevel: n.newestLevel(), Level: func() int { return n.maps.Map().Level() },
-		Dial: n.pool.Conn, Failure: n.pool.Failure, Verify: n.pool.Verify, Generations: n.generations, Logger: n.log,
+		Dial: n.pool.Conn, Failure: n.pool.Failure, Generations: n.generations, Logger: n.log,
 		MayCampaign: n.mayCampaign, Accepts: recreator{n}.accepts, MaxSnapshotsOut: raftstore.MaxSnapshots,
 		HeartbeatTimeout: n.settings.Current().ElectionTimeout, Intercept: n.deps.Intercept,
 	})

@@ -12,7 +12,8 @@
 //
 // At the bounds: connections are at most one per address known, and addresses
 // are bounded by gossip's view and the map. A node whose address changed gets a
-// new connection; what was under way on the old one fails.
+// new connection; what was under way on the old one fails. So does a node whose address has led to
+// somebody else. One goroutine per connection checks that, and Pool.Close waits for it.
 //
 // Locks: AddressTable.mu, Pool.mu and Outbox.mu are leaves; nothing is dialled under them.
 package peers

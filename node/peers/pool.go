@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -30,6 +31,8 @@ type Options struct {
 	// Refused, unless nil, is told when a node's machine refuses a connection: nobody listens
 	// there. It must not wait.
 	Refused func(id shardmap.NodeID)
+	// Verify makes the pool replace a connection that has reached anybody but its node.
+	Verify bool
 	// Extra are further options of every connection.
 	Extra []grpc.DialOption
 }
@@ -37,6 +40,10 @@ type Options struct {
 // Pool keeps one connection per node. Safe for concurrent use.
 type Pool struct {
 	options Options
+
+	life      context.Context
+	stop      context.CancelFunc
+	verifiers sync.WaitGroup
 
 	mu     sync.Mutex
 	closed bool
@@ -47,11 +54,13 @@ type entry struct {
 	address string
 	conn    *grpc.ClientConn
 	latest  *attempt
+	stop    context.CancelFunc // ends its verifier
 }
 
 // NewPool returns an empty pool. Connections are made when they are used.
 func NewPool(o Options) *Pool {
-	return &Pool{options: o, conns: make(map[shardmap.NodeID]entry)}
+	life, stop := context.WithCancel(context.Background())
+	return &Pool{options: o, life: life, stop: stop, conns: make(map[shardmap.NodeID]entry)}
 }
 
 // Conn returns the connection to a node at its current address. It is shared and
@@ -80,16 +89,30 @@ func (p *Pool) swap(id shardmap.NodeID, address string) (conn, stale *grpc.Clien
 	if held.conn != nil && held.address == address {
 		return held.conn, nil, nil
 	}
-	latest := new(attempt)
+	latest, dialed := new(attempt), make(chan struct{}, 1)
 	if conn, err = p.open(address, func(err error) {
 		latest.note(err)
+		if err == nil {
+			wake.Up(dialed)
+		}
 		if p.options.Refused != nil && errors.Is(err, syscall.ECONNREFUSED) {
 			p.options.Refused(id)
 		}
 	}); err != nil {
 		return nil, nil, err
 	}
-	p.conns[id] = entry{address, conn, latest}
+	if held.conn != nil {
+		held.stop()
+	}
+	ctx, stop := context.WithCancel(p.life)
+	opened := entry{address, conn, latest, stop}
+	p.conns[id] = opened
+	if p.options.Verify {
+		p.verifiers.Go(func() {
+			defer stop()
+			p.verify(ctx, id, opened.conn, dialed)
+		})
+	}
 	return conn, held.conn, nil
 }
 
@@ -215,6 +238,8 @@ func (p *Pool) Close() {
 	for _, e := range conns {
 		_ = e.conn.Close() // it fails only when closed already
 	}
+	p.stop()
+	p.verifiers.Wait()
 }
 
 func errClosed() error { return kverr.New(kverr.Closed, "the node's connections are closed") }

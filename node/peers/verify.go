@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -12,24 +13,36 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// drainTime lets the calls on a discarded connection end, because their answers tell the status who
-// has taken the address.
-const drainTime = 250 * time.Millisecond
+const (
+	// redialPause keeps a busy node from dialing a wrong address for every request.
+	redialPause = 250 * time.Millisecond
+	// drainTime lets the calls on a discarded connection end, because their answers tell the status who
+	// has taken the address.
+	drainTime = 250 * time.Millisecond
+)
 
-// Verify discards a node's connection if it leads to anybody else, so that the next use resolves the
-// address again. Call it after a refusal that could have that cause. The right node may refuse too,
-// for example while it joins, and then its calls and streams must not be interrupted.
-func (p *Pool) Verify(ctx context.Context, id shardmap.NodeID) {
-	conn, err := p.Conn(ctx, id)
-	if err != nil {
-		return
+// verify asks who is at the other end after each dial, until ctx ends. If that is anybody but the node,
+// it discards the connection, so that the next use resolves the address again.
+func (p *Pool) verify(ctx context.Context, id shardmap.NodeID, conn *grpc.ClientConn, dialed <-chan struct{}) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-dialed:
+		}
+		// Every release answers this call with its ID, also before it belongs to a cluster.
+		answer, err := peerv1.NewPeerClient(conn).StoredPlan(ctx, &peerv1.StoredPlanRequest{}, grpc.WaitForReady(true))
+		disconnected := status.Code(err) == codes.Unavailable
+		if answer.GetNodeId() != string(id) && !disconnected {
+			p.discard(ctx, id, conn)
+			return
+		}
 	}
-	// Every release answers this call with its ID, also before it belongs to a cluster.
-	answer, err := peerv1.NewPeerClient(conn).StoredPlan(ctx, &peerv1.StoredPlanRequest{})
-	unanswered := status.Code(err) == codes.Unavailable || ctx.Err() != nil // gRPC replaces a dead connection
-	if answer.GetNodeId() == string(id) || unanswered {
-		return
-	}
+}
+
+// discard does not pause once ctx has ended.
+func (p *Pool) discard(ctx context.Context, id shardmap.NodeID, conn *grpc.ClientConn) {
+	_ = clock.Sleep(ctx, redialPause)
 	p.mu.Lock()
 	if p.conns[id].conn == conn {
 		delete(p.conns, id)

@@ -85,9 +85,6 @@ type Options struct {
 	// Failure tells why the latest attempt to connect to a node failed, with the types
 	// of the error, which gRPC does not keep; nil if it did not. Default: unknown.
 	Failure func(node shardmap.NodeID) error
-	// Verify is called when no stream could be opened to a node. It makes Dial return a new connection
-	// if the present one leads to somebody else. Optional.
-	Verify func(ctx context.Context, node shardmap.NodeID)
 	// MayCampaign says whether a replica that hears no leader may ask the others for their
 	// votes. It is asked each time. Default: always.
 	MayCampaign func(group uint64, replica shardmap.ReplicaID) bool

@@ -287,9 +287,6 @@ func (l *link) runStream() (opened bool, err error) {
 func (l *link) open(ctx context.Context, cancel context.CancelFunc) (peerv1.Peer_ExchangeClient, error) {
 	late := time.AfterFunc(openTimeout, cancel)
 	stream, err := l.connect(ctx)
-	if err != nil && l.net.opts.Verify != nil {
-		l.net.opts.Verify(ctx, l.node)
-	}
 	if !late.Stop() && l.net.ctx.Err() == nil {
 		err = errNoAnswer // gRPC says that the context was cancelled
 	}
