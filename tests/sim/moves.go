@@ -133,7 +133,8 @@ func (m *mover) finish(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return fmt.Errorf("shard %d cannot be moved from %s to %s: %w", shard, r.from.Short(), r.to.Short(), err)
 			}
-			time.Sleep(100 * time.Millisecond)
+			// A fixed pause could coincide with every pass of the controller, which skips a shard that is in use.
+			time.Sleep(between(m.rng, 50*time.Millisecond, 150*time.Millisecond))
 		}
 	}
 	return nil
