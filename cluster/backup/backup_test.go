@@ -344,6 +344,7 @@ func TestABackupThatWasCutShortGoesOn(t *testing.T) {
 
 // Who makes backups cannot read them, and finds what is there already all the same.
 func TestAnEncryptedBackup(t *testing.T) {
+	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
@@ -370,6 +371,7 @@ func TestAnEncryptedBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	same(t, got, m)
+	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	other, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
@@ -384,6 +386,7 @@ func TestAnEncryptedBackup(t *testing.T) {
 // Two clusters are backed up to the same place, with the same keys and versions and with values of their
 // own. Each backup has its cluster's, also where packs are encrypted and known by keys and versions only.
 func TestBackupsOfTwoClustersInOnePlace(t *testing.T) {
+	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

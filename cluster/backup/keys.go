@@ -95,6 +95,7 @@ func parseRecipients(toKey string) (r recipients, err error) {
 	}
 	for i, text := range public {
 		var key age.Recipient
+		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 		if key, err = age.ParseX25519Recipient(text); err != nil {
 			key, err = age.ParseHybridRecipient(text)
 			hybrid++

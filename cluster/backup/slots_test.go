@@ -254,6 +254,7 @@ func TestSlotDirectoriesArePrunedAfterTheLastLargeBackupIsGone(t *testing.T) {
 }
 
 func TestALargeEncryptedBackupResumesAndStaysEncrypted(t *testing.T) {
+	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -83,7 +83,9 @@ func TestAPruneBesideABackupTakesNothingOfIt(t *testing.T) {
 
 // What an encrypted backup has written is of use to the next one of the same cluster and key, and to no other.
 func TestAnEncryptedBackupThatWasCutShortGoesOn(t *testing.T) {
+	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	key, err1 := age.GenerateX25519Identity()
+	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	other, err2 := age.GenerateX25519Identity()
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)

@@ -291,6 +291,7 @@ func (w *world) apply(ch client.Changes) {
 
 // newKey returns a new public key.
 func (w *world) newKey() string {
+	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	key, err := age.GenerateX25519Identity()
 	w.must(err)
 	w.keys[key.Recipient().String()] = Keys{key}

@@ -302,6 +302,7 @@ func TestBS5_AnUnsharedLocationIsRefused(t *testing.T) {
 
 func TestEveryRunnerEncrypts(t *testing.T) {
 	inSite(t, nodetest.Options{}, func(s *site) {
+		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 		key, err := age.GenerateX25519Identity()
 		s.must(err)
 		restart := func(i int, key string) {

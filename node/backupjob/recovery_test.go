@@ -82,8 +82,10 @@ func TestAGapIsAFailureUntilItHasANewBackup(t *testing.T) {
 
 func TestRecordingContinuesOnANodeWithThePreviousKey(t *testing.T) {
 	inSite(t, oneSlowNode, func(s *site) {
+		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 		previous, err := age.GenerateX25519Identity()
 		s.must(err)
+		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 		next, err := age.GenerateX25519Identity()
 		s.must(err)
 		schedule := every(24 * time.Hour)

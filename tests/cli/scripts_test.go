@@ -161,6 +161,7 @@ func exitCode(ts *testscript.TestScript, program []string) int {
 
 // ageKeygen writes a new private key for backups into a file.
 func ageKeygen(ts *testscript.TestScript, _ bool, args []string) {
+	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	key, err := age.GenerateX25519Identity()
 	ts.Check(err)
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(key.String()+"\n"), 0o600))

@@ -52,6 +52,7 @@ func newDrill(t *testing.T) *drill {
 
 // newKey puts a private key in the safe, and returns its public key.
 func (d *drill) newKey() string {
+	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	key, err := age.GenerateX25519Identity()
 	harness.Check(d.t, err)
 	harness.Check(d.t, os.WriteFile(d.path("restore.key"), []byte(key.String()), 0o600))
