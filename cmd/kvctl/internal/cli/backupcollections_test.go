@@ -190,6 +190,7 @@ func TestBK3_APartOfACollectionNeverPassesForTheWhole(t *testing.T) {
 func TestBK3_CollectionsAreRestoredToEveryPointInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, dir, keyFile := newSite(t, 2), t.TempDir(), filepath.Join(t.TempDir(), "key")
+		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 		key, err := agekeys.GenerateX25519Identity()
 		from.must(nil, errors.Join(err, os.WriteFile(keyFile, []byte(key.String()), 0o600)))
 		from.load(exitOK, everyType+longList("long", 700))

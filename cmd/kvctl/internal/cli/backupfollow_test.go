@@ -80,6 +80,7 @@ func TestBS10_FollowNoticesWritesThatTheClusterHasLost(t *testing.T) {
 func TestBS5_FollowKeepsEncryptingInAnEmptiedDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, dir := newSite(t, 1), filepath.Join(t.TempDir(), "backups")
+		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 		key, err := agekeys.GenerateX25519Identity()
 		s.must(nil, err)
 		s.kvctl("backup", "create", "--to", dir, "--to-key", key.Recipient().String())
