@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
@@ -88,4 +89,25 @@ func TestPS3_MissedMessagesAreNotConfirmedBeforeTheyAreReported(t *testing.T) {
 			t.Errorf("%d events confirm %d messages, want %d", early+want, got, want)
 		}
 	}
+}
+
+func TestPS1_ANodeThatDidNotConfirmIsNoLongerCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, channel, l := newBroker(1<<20), Topic{Channel, "c"}, newLink(t.Context(), &peer{})
+		b.attach(l)
+		b.setInterestLocked(l, b.index.findOrAdd(channel), 1)
+		s := b.NewSession(t.Context(), Client{Memory: b.opts.Memory.NewAccount()})
+		s.Publish(channel, nil)
+		receivers := make(chan int)
+		go func() {
+			s.Flush()
+			receivers <- b.Receivers(channel)
+		}()
+		l.fail(errLeft)
+		synctest.Wait() // The goroutine of the link has not run yet.
+		b.detachLocked(l)
+		if n := <-receivers; n != 0 {
+			t.Errorf("%d receivers are counted after the flush", n)
+		}
+	})
 }

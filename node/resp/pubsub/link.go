@@ -33,6 +33,8 @@ type link struct {
 	ctx  context.Context // ends with the link
 	fail context.CancelCauseFunc
 	out  *peers.Outbox[*peerv1.PubSubEvent]
+	// detached is closed when the link has ended and the index no longer has the peer's subscribers.
+	detached chan struct{}
 
 	// Guarded by the broker's mutex.
 	established bool   // the peer has said whether messages were missed
@@ -49,7 +51,7 @@ type link struct {
 
 func newLink(ctx context.Context, p *peer) *link {
 	out := peers.NewOutbox(peers.Batching[*peerv1.PubSubEvent]{Limit: frameBytes, Size: eventSize, Heartbeats: true})
-	l := &link{peer: p, out: out, progress: make(chan struct{})}
+	l := &link{peer: p, out: out, detached: make(chan struct{}), progress: make(chan struct{})}
 	l.ctx, l.fail = context.WithCancelCause(ctx)
 	return l
 }
@@ -71,9 +73,9 @@ func (l *link) lastConfirmed() uint64 {
 	return l.confirmed
 }
 
-// await returns when the peer has processed an event, or when the link or ctx has ended.
+// await returns when the peer has processed an event, the link is detached, or ctx has ended.
 func (l *link) await(ctx context.Context, event uint64) {
-	for ctx.Err() == nil && l.ctx.Err() == nil {
+	for ctx.Err() == nil {
 		l.mu.Lock()
 		done, progress := l.acknowledged >= event, l.progress
 		l.mu.Unlock()
@@ -82,7 +84,8 @@ func (l *link) await(ctx context.Context, event uint64) {
 		}
 		select {
 		case <-progress:
-		case <-l.ctx.Done():
+		case <-l.detached:
+			return
 		case <-ctx.Done():
 		}
 	}

@@ -55,6 +55,7 @@ func (b *Broker) attach(l *link) bool {
 }
 
 func (b *Broker) detachLocked(l *link) {
+	defer close(l.detached)
 	delete(b.links, l.peer.id)
 	l.peer.confirmed = max(l.peer.confirmed, l.lastConfirmed())
 	for a := range b.index.all {
