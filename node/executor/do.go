@@ -65,6 +65,7 @@ type call struct {
 	ends    time.Time // the first deadline of each lane
 	answers []*kvv1.Answer
 
+	routedBy      *shardmap.Map
 	syncAllowance time.Duration // added to the deadline and to each forwarded attempt
 }
 
@@ -77,19 +78,19 @@ func (e *Executor) Do(ctx context.Context, ops []*kvv1.Operation, mode Mode) []*
 		return slices.Repeat([]*kvv1.Answer{failure(err)}, len(ops))
 	}
 	now := time.Now()
-	c := &call{Executor: e, mode: mode, began: now, answers: make([]*kvv1.Answer, len(ops)), syncAllowance: e.allowanceFor(ops)}
+	c := &call{Executor: e, mode: mode, routedBy: m, began: now, answers: make([]*kvv1.Answer, len(ops)), syncAllowance: e.allowanceFor(ops)}
 	c.ends = now.Add(Timeout + c.syncAllowance)
 	if at, ok := ctx.Deadline(); ok && at.Before(c.ends) {
 		c.ends = at
 	}
 	defer chargeRewritten(ctx, ops, c.answers)
-	if l, only := c.onlyLane(m, ops); only {
+	if l, only := c.onlyLane(ops); only {
 		l.run(ctx)
 		return c.answers
 	}
 	var running errgroup.Group
 	running.SetLimit(maxLanes)
-	for _, l := range c.lanes(m, ops) {
+	for _, l := range c.lanes(ops) {
 		running.Go(func() error { l.run(ctx); return nil })
 	}
 	_ = running.Wait() // the errors are in the answers
@@ -106,10 +107,10 @@ func chargeRewritten(ctx context.Context, ops []*kvv1.Operation, answers []*kvv1
 }
 
 // onlyLane is lanes for the usual case, in which all operations belong to one shard.
-func (c *call) onlyLane(m *shardmap.Map, ops []*kvv1.Operation) (l lane, only bool) {
+func (c *call) onlyLane(ops []*kvv1.Operation) (l lane, only bool) {
 	l = lane{call: c, pending: make([]pending, len(ops))}
 	for i, op := range ops {
-		shard := ShardOf(m, op)
+		shard := ShardOf(c.routedBy, op)
 		if i > 0 && shard != l.shard {
 			return l, false
 		}
@@ -120,11 +121,11 @@ func (c *call) onlyLane(m *shardmap.Map, ops []*kvv1.Operation) (l lane, only bo
 }
 
 // lanes groups operations by shard.
-func (c *call) lanes(m *shardmap.Map, ops []*kvv1.Operation) (lanes []*lane) {
+func (c *call) lanes(ops []*kvv1.Operation) (lanes []*lane) {
 	byShard := make(map[shardmap.ShardID]*lane)
 	laneOf := make([]*lane, len(ops))
 	for i, op := range ops {
-		shard := ShardOf(m, op)
+		shard := ShardOf(c.routedBy, op)
 		l := byShard[shard]
 		if l == nil {
 			l = &lane{call: c, shard: shard}

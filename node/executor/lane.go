@@ -100,6 +100,10 @@ func (l *lane) inDoubt() bool {
 
 // attempt tries the current batch once: on this node, and then on the leader if that is another one.
 func (l *lane) attempt(ctx context.Context) error {
+	if l.batch > 1 { // A replica that is behind a merge must not take a part of the batch (X2).
+		record, _ := l.routedBy.Shard(l.shard)
+		l.ops[0].ArcEpoch = record.ArcEpoch
+	}
 	answers := l.opts.Local.ServeBatch(ctx, l.ops[:l.batch], l.until) // X1
 	if l.redirects(answers) {
 		for _, p := range l.pending { // later batches must not overtake this one

@@ -2,6 +2,7 @@ package kvserver
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -113,6 +114,9 @@ func (s *Server) serveBatch(ctx context.Context, ops []*kvv1.Operation, deadline
 	}
 	p := routings.Get().(*routing)
 	s.groupByShard(ctx, p, in)
+	if p.predatesMerge(ops) {
+		p.redirectAll(ops)
+	}
 	p.admitAll()
 	s.dispatch(p, in)
 	p.reset()
@@ -131,6 +135,36 @@ func (s *Server) serveBatch(ctx context.Context, ops []*kvv1.Operation, deadline
 		}
 	}
 	return answers, expensive
+}
+
+// predatesMerge reports whether a replica here would divide a batch only because it has not applied a
+// merge. The first operation has the epoch at which the sender saw all keys in one shard.
+func (p *routing) predatesMerge(ops []*kvv1.Operation) bool {
+	for i := range p.shards {
+		record := &p.shards[i].record
+		outside := func(op *kvv1.Operation) bool { return !record.Arc.Contains(shardmap.SlotOf(kvop.Key(op))) }
+		if record.ArcEpoch < ops[0].ArcEpoch && slices.ContainsFunc(ops, outside) {
+			return true
+		}
+		// The replica may also have applied the merge while the batch was being routed.
+		missed := func(r refusal) bool { return kverr.KindOf(r.err) == kverr.NotLeader && record.Arc.Contains(r.slot) }
+		if slices.ContainsFunc(p.refused, missed) {
+			return true
+		}
+	}
+	return false
+}
+
+// redirectAll refuses the operations that were routed to a replica, so that none overtakes another (X2).
+func (p *routing) redirectAll(ops []*kvv1.Operation) {
+	for i := range p.shards {
+		t := &p.shards[i]
+		err := kverr.New(kverr.NotLeader, "the replica of shard %d on this node has not applied a merge yet", t.shard)
+		for _, index := range slices.Concat(t.writes, t.reads) {
+			p.refuse(int(index), err, redirect{slot: shardmap.SlotOf(kvop.Key(ops[index]))})
+		}
+		t.writes, t.reads = t.writes[:0], t.reads[:0]
+	}
 }
 
 // enterBatch admits a batch as one unary call, and returns the memory that it was charged.

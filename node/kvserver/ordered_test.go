@@ -146,3 +146,32 @@ func TestABatchIsAcceptedByANodeWithAnotherValueLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestX2_AReplicaBehindAMergeTakesNoPartOfABatch(t *testing.T) {
+	inBubble(t, nil, func(e *env) {
+		for _, tc := range []struct {
+			second string
+			epoch  uint64
+			want   kverr.Kind
+		}{
+			{"bar", upper.ArcEpoch + 1, kverr.NotLeader},
+			{"foo", upper.ArcEpoch + 1, kverr.None}, // The batch is not divided.
+			{"bar", upper.ArcEpoch - 1, kverr.None}, // The sender is behind a split.
+		} {
+			first := put(0, "foo", "v")
+			first.ArcEpoch = tc.epoch
+			answers := e.serveBatch(time.Second, first, put(0, tc.second, "v"), put(0, "{foo}"+strings.Repeat("x", 5000), "v"))
+			wantKind(t, answers[0], tc.want, "")
+			wantKind(t, answers[1], tc.want, "")
+			if kind := kverr.Kind(answers[2].Error.GetKind()); kind == kverr.None || kind == kverr.NotLeader {
+				t.Errorf("an operation that fails its checks was answered with %v", answers[2])
+			}
+		}
+	})
+
+	mergedMeanwhile := routing{shards: []shardBatch{{record: upper}}}
+	mergedMeanwhile.refuse(0, notHere(upper.Shard), redirect{slot: upper.Arc.From})
+	if !mergedMeanwhile.predatesMerge([]*kvv1.Operation{put(0, "foo", "v")}) {
+		t.Error("a batch is served although its replica has missed an earlier operation")
+	}
+}

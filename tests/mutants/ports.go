@@ -123,6 +123,16 @@ var ports = []Mutant{
 		Suite: []string{"redis"},
 	},
 	{
+		Name: "merge-divides-a-pipeline",
+		Bug:  "A new leader that has not applied a merge takes only the later writes of a pipeline (RP2).",
+		Edits: []Edit{{
+			File: "node/kvserver/ordered.go",
+			Old:  "if p.predatesMerge(ops) {",
+			New:  "if false {",
+		}},
+		Suite: []string{"redis"},
+	},
+	{
 		Name: "redis-reads-not-confirmed",
 		Bug:  "Pipelined reads on several shards see an older state after a newer one (RP2).",
 		Edits: []Edit{{
