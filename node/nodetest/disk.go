@@ -160,7 +160,13 @@ func (s *Server) SetImage(disk *vfs.MemFS) { s.disk = disk }
 func (s *Server) HangLog() { s.logHang.Begin() }
 
 // HangApply makes the application of committed entries wait until Unhang.
-func (s *Server) HangApply() { s.applyHang.Begin() }
+func (s *Server) HangApply() { s.HangApplyOf(0) }
+
+// HangApplyOf is HangApply for one shard, or for all if that is 0.
+func (s *Server) HangApplyOf(shard shardmap.ShardID) {
+	s.hungShard.Store(uint64(shard))
+	s.applyHang.Begin()
+}
 
 // Unhang lets the disk go on. The end of a life does so too.
 func (s *Server) Unhang() {
@@ -176,5 +182,9 @@ func (s *Server) tuneHangs(o *raftstore.Options) {
 		s.logHang.Pass()
 		time.Sleep(time.Duration(s.syncTime.Load()))
 	}
-	o.BeforeApply = func(shardmap.ShardID) { s.applyHang.Pass() }
+	o.BeforeApply = func(shard shardmap.ShardID) {
+		if hung := s.hungShard.Load(); hung == 0 || hung == uint64(shard) {
+			s.applyHang.Pass()
+		}
+	}
 }

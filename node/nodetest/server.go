@@ -35,8 +35,9 @@ type Server struct {
 	disk    *vfs.MemFS
 	faults  *faults // of the current life's disk
 
-	logHang, applyHang hang.Point   // of the disk, in any life
-	syncTime           atomic.Int64 // see SlowLog
+	logHang, applyHang hang.Point    // of the disk, in any life
+	syncTime           atomic.Int64  // see SlowLog
+	hungShard          atomic.Uint64 // see HangApplyOf
 
 	node *node.Node // of the current or last life
 	life *life      // nil while it is down

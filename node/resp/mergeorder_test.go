@@ -1,7 +1,6 @@
 package resp_test
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -9,25 +8,17 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // The map shows one shard, but the replica of its new leader still has only the lower half of the slots.
 func TestRP2_APipelineKeepsItsOrderWhileTheLeaderAppliesAMerge(t *testing.T) {
-	var heldShard atomic.Uint64
-	options := nodetest.Options{Tune: func(node int, o *raftstore.Options) {
-		o.BeforeApply = func(shard shardmap.ShardID) {
-			for node != 0 && uint64(shard) == heldShard.Load() {
-				time.Sleep(10 * time.Millisecond)
-			}
-		}
-	}}
-	withCluster(t, options, func(t *testing.T, c *cluster) {
+	withCluster(t, nodetest.Options{}, func(t *testing.T, c *cluster) {
 		c.lead(low, 0)
 		left := c.recordOf(low).Shard
-		heldShard.Store(uint64(left))
-		defer heldShard.Store(0)
+		for _, follower := range c.Servers[1:] {
+			follower.HangApplyOf(left)
+		}
 		_, err := c.adminAt(shardmap.SystemShard).MergeShard(t.Context(), &adminv1.MergeShardRequest{Shard: uint64(left)})
 		c.must(err)
 		c.Servers[0].Crash(0, nil)
@@ -43,7 +34,9 @@ func TestRP2_APipelineKeepsItsOrderWhileTheLeaderAppliesAMerge(t *testing.T) {
 			}
 			return false
 		})
-		time.AfterFunc(100*time.Millisecond, func() { heldShard.Store(0) })
+		for _, survivor := range c.Servers[1:] {
+			time.AfterFunc(100*time.Millisecond, survivor.Unhang)
+		}
 		c.connect(plainPort, leader).want("SET "+high+" first", "OK", "SET "+low+" second", "OK")
 
 		reader, err := client.Open(t.Context(), c.Servers[1].Address(), client.WithClock(clock.NewVirtual()), client.WithDialer(c.Dial))

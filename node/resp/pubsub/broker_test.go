@@ -8,6 +8,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
+	_ "github.com/ringfort/ringfort/internal/racebubble"
 )
 
 var errNoMemory = errors.New("no memory")
