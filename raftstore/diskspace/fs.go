@@ -56,7 +56,11 @@ func (fs guardedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 func (fs guardedFS) Remove(name string) error {
 	err := fs.guard.opts.FS.Remove(name)
 	if OutOfResources(err) { // of a file system that copies what it changes
-		return fs.FS.Remove(name)
+		err = fs.FS.Remove(name)
+	}
+	// A compaction needs extra space only until here. Deletes must not be refused for longer than that.
+	if fs.guard.Level() == Critical {
+		fs.guard.refresh()
 	}
 	return err
 }

@@ -155,6 +155,10 @@ func TestTheLevelFollowsOwnWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.wantLevel(Critical)
+		if err := r.FS().Remove("d/log2"); err != nil {
+			t.Fatal(err)
+		}
+		r.wantLevel(Low)
 		if time.Since(start) > 0 {
 			t.Error("time has passed; nothing is proved")
 		}
