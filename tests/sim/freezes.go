@@ -67,6 +67,12 @@ func (s *scenario) slowDown(step fault.Step) {
 	s.after(step, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 		defer cancel()
+		for _, i := range step.Nodes {
+			// A node may exit if only its own disk stays slow, and then receives no further maps.
+			if srv := s.cluster.Servers[i]; step.For == forever && srv.Fatal() != nil {
+				srv.Crash(0, s.rng)
+			}
+		}
 		err := s.cluster.AwaitLeaders(ctx)
 		for _, i := range step.Nodes {
 			s.cluster.Servers[i].SlowLog(0)
