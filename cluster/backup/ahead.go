@@ -15,6 +15,7 @@ func dateRecording(segments []loaded[Segment]) {
 	byAny, byMajority, byStore := Latest, Latest, Latest // the earliest times of this and later segments
 	for _, l := range slices.Backward(segments) {
 		s := l.value
+		s.twoClocks = s.TimeAgreed || s.Scheduled && !l.onDisk
 		own := cmp.Or(s.Written, written(s.ID))
 		byAny, byStore = minTime(byAny, own), minTime(byStore, l.Modified)
 		limit := byAny
@@ -47,7 +48,7 @@ func (s *Segment) versionsAhead() bool {
 // Any other clock may just be slow, and would add later changes.
 func (h *history) recordedBy(q chain, at time.Time) (reached position) {
 	if !slices.ContainsFunc(h.segments, func(s *Segment) bool {
-		return s.ID == q.last && !s.Written.IsZero() && (s.TimeAgreed || s.Scheduled) && !credible(s.Written, positionOf(s.To))
+		return s.ID == q.last && !s.Written.IsZero() && s.twoClocks && !credible(s.Written, positionOf(s.To))
 	}) {
 		return nil
 	}

@@ -17,7 +17,7 @@ func (w *world) followBy(majority, localDisk bool) (set func(time.Duration)) {
 	store := writing{w.store, func(name string, data []byte) error {
 		err := w.store.Put(w.Context(), name, data)
 		if localDisk {
-			w.store.each(name, func(o *storedObject) { o.Modified = now() })
+			w.store.each(name, func(o *storedObject) { o.Modified, o.onDisk = now(), true })
 		}
 		return err
 	}}
@@ -102,5 +102,21 @@ func TestBS9_VersionsThatStayAheadRestoreNothingStaleSilently(t *testing.T) {
 func TestBS9_ASlowClusterClockRestoresNoLaterChange(t *testing.T) {
 	eachCorrectedClock(t, -day, func(w *world, _ string, times []time.Time) {
 		w.restoresEachChangeSince(times[0].Add(-2 * time.Minute))
+	})
+}
+
+// A node and its disk have one clock. An error that lasts longer than its size makes it pass some times twice.
+func TestBS9_ALocalDiskDoesNotConfirmASlowClock(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		set, began := w.followBy(false, true), time.Now()
+		for _, off := range []time.Duration{0, -5 * time.Minute, 0} {
+			set(off)
+			for range 10 {
+				w.write(1)
+			}
+		}
+		w.pass(0)
+		w.must(w.stop())
+		w.restoresEachChangeSince(began)
 	})
 }

@@ -173,6 +173,8 @@ func (c *creation) chooseTimeline(ctx context.Context, m *Manifest, segments []O
 		c.options.note("warning: cannot check that the cluster still has the recorded changes: %v", err)
 	case s != nil && !positionOf(s.To).within(at):
 		c.options.timeline = max(c.options.timeline, s.Timeline+1)
+	case s != nil:
+		c.options.timeline = max(c.options.timeline, s.Timeline)
 	}
 }
 

@@ -198,3 +198,30 @@ func TestBS9_VersionsThatAreBehindMergeNoCalendarDays(t *testing.T) {
 		w.wantIntact(made[1:]...)
 	})
 }
+
+// The recording notices a second rollback, but its backup is not completed.
+func TestBS10_ABackupJoinsTheTimelineOfTheRecording(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.follow(Options{})
+		w.record()
+		completed := make(map[string]bool)
+		for range 2 {
+			rollBack := w.image()
+			w.write(20)
+			w.must(w.stop())
+			rollBack()
+			w.store.each(manifestPrefix, func(o *storedObject) { completed[o.Name] = true })
+			w.follow(Options{})
+			w.pass(0)
+		}
+		w.must(w.stop())
+		w.store.each(manifestPrefix, func(o *storedObject) {
+			if !completed[o.Name] {
+				w.store.lose(o)
+			}
+		})
+		w.write(1)
+		w.create(Options{})
+		w.restores(Latest, nil)
+	})
+}

@@ -50,8 +50,9 @@ type Segment struct {
 	// Written is the writer's time. Unlike that in the id, it goes back when a clock is corrected.
 	Written time.Time `json:"written,omitzero"`
 
-	claimed  time.Time // Until as it is stored, before any correction
-	recorded Interval  // the earliest and the latest time at which the clocks say that it was written
+	claimed   time.Time // Until as it is stored, before any correction
+	recorded  Interval  // the earliest and the latest time at which the clocks say that it was written
+	twoClocks bool      // the cluster has dated it, and that interval does not rest on one machine
 }
 
 // write gives the segment its id, which is behind that of the last one.

@@ -41,6 +41,8 @@ type Object struct {
 	// Retrieved is set if the object is in cold storage but readable for some days. A restore can
 	// use it, but a new backup must not depend on it.
 	Retrieved bool
+
+	onDisk bool // Modified may come from the writer's own clock
 }
 
 // Dir is a Storage in a directory.
@@ -130,7 +132,7 @@ func (d Dir) ListAtMost(_ context.Context, prefix string, limit int) ([]Object, 
 		if err != nil {
 			return nil, err
 		}
-		found = append(found, Object{Name: prefix + e.Name(), Bytes: info.Size(), Modified: info.ModTime()})
+		found = append(found, Object{Name: prefix + e.Name(), Bytes: info.Size(), Modified: info.ModTime(), onDisk: true})
 	}
 	return found, nil
 }
