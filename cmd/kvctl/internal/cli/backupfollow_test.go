@@ -12,6 +12,8 @@ import (
 	"time"
 
 	agekeys "filippo.io/age"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/followed"
 )
 
 // follow starts kvctl backup follow. stop interrupts it, and returns its messages.
@@ -134,14 +136,14 @@ func TestBS5_NothingStartsOnAnEmptyMountPoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, mountPoint := newSite(t, 1), t.TempDir()
 		dir := filepath.Join(mountPoint, "shop")
-		earlier := &app{getenv: func(string) string { return s.home + "/config.json" }}
-		s.must(nil, earlier.saveDirectory(dir, followedDirectory{MountPoint: mountPoint}))
+		earlier := followed.Registry{Getenv: func(string) string { return s.home + "/config.json" }}
+		s.must(nil, earlier.Save(dir, followed.Directory{MountPoint: mountPoint}))
 		s.follow(exitConflict, dir)()
 		s.run(t.Context(), exitConflict, "", "backup", "create", "--to", dir)
 		link := filepath.Join(t.TempDir(), "link")
 		s.must(nil, os.Symlink(mountPoint, link))
 		s.run(t.Context(), exitConflict, "", "backup", "create", "--to", filepath.Join(link, "shop"))
-		s.must(nil, earlier.saveDirectory(link, followedDirectory{MountPoint: mountPoint}))
+		s.must(nil, earlier.Save(link, followed.Directory{MountPoint: mountPoint}))
 		s.run(t.Context(), exitConflict, "", "backup", "create", "--to", mountPoint)
 		if entries, err := os.ReadDir(mountPoint); err != nil || len(entries) > 0 {
 			t.Errorf("the mount point has %v (%v)", entries, err)
