@@ -33,9 +33,9 @@ type comparison struct {
 func runCompare(ctx context.Context, args []string) (err error) {
 	c := &comparison{peaks: map[string]float64{}}
 	f := flag.NewFlagSet("peers", flag.ExitOnError)
-	c.operations = map[string]operation{"list": listRandomPrefix, "commit": commitTwoKeys}
+	c.operations = map[string]operation{"list": listRandomPrefix, "commit": commitTwoKeys, "ttl": putWithTTL}
 	c.register(f, "put,get,95/5,A,B,C,F")
-	f.Lookup("loads").Usage += "; also list for a prefix of ten keys, and commit for two keys at once"
+	f.Lookup("loads").Usage += "; also list for a prefix of ten keys, commit for two keys at once, and ttl for puts with a TTL"
 	f.IntVar(&c.Keys, "keys", 1_000_000, "number of keys")
 	f.StringVar(&c.chart, "chart", "", "SVG `file` to draw; the chart of a fixed rate gets the rate added to its name")
 	f.UintVar(&c.cacheMiB, "pebble-cache", 0, "block cache of Pebble alone in `MiB`; 0 is the default of a node")
@@ -66,12 +66,15 @@ func runCompare(ctx context.Context, args []string) (err error) {
 }
 
 func (c *comparison) checkOperations() error {
+	if slices.ContainsFunc(c.Loads, func(l load) bool { return l.name == "ttl" }) && !slices.Equal(c.systems, []string{"ringfort"}) {
+		return errors.New("the load ttl needs -systems ringfort")
+	}
 	if !slices.ContainsFunc(c.Loads, func(l load) bool { return c.operations[l.name] != nil }) {
 		return nil
 	}
 	others := slices.ContainsFunc(c.systems, func(name string) bool { return name != "etcd" && name != "ringfort" })
 	return require(!others && c.Keys%listedKeys == 0,
-		"the loads list and commit need a multiple of 10 in -keys, and only etcd and ringfort in -systems")
+		"the loads list, commit and ttl need a multiple of 10 in -keys, and only etcd and ringfort in -systems")
 }
 
 func parseSystem(text string) (string, error) {
