@@ -34,13 +34,27 @@ func (c *cluster) countLevel(level string) int {
 	return strings.Count(c.Kvctl("cluster", "nodes").Stdout, " "+level+" ")
 }
 
+func (c *cluster) hasLevel(n *harness.Node, level string) bool {
+	for line := range strings.Lines(c.Kvctl("cluster", "nodes").Stdout) {
+		if strings.HasPrefix(line, n.Name+" ") {
+			return strings.Contains(line, " "+level+" ")
+		}
+	}
+	return false
+}
+
 // fillTo keeps filling the disks until their nodes have nothing more to free.
 func (c *cluster) fillTo(level string, leave int64) {
 	c.t.Helper()
 	running, since := slices.DeleteFunc(slices.Clone(c.Nodes), (*harness.Node).Dead), time.Now()
+	settled := since.Add(stayFull)
 	c.Eventually("the disks stay "+level, 2*time.Minute, func() bool {
 		for _, n := range running {
-			(&smallDisk{n.Dir}).fill(c.t, leave)
+			disk := &smallDisk{n.Dir}
+			disk.fill(c.t, leave)
+			if time.Now().After(settled) && !c.hasLevel(n, level) {
+				disk.fill(c.t, leave/2) // Its history counts as free, and can be as large as what is left.
+			}
 		}
 		if c.countLevel(level) != len(running) {
 			since = time.Now()
@@ -90,6 +104,9 @@ func TestAD5_RootControlsCriticalDisks(t *testing.T) {
 	c.Add()
 	c.Add()
 	c.Eventually("every shard has a quorum with space", 5*time.Minute, func() bool { return c.countLevel("ok") >= 5 })
+	recovered := time.Now()
+	c.Eventually("a heartbeat tells the leader of that space", resume, func() bool { return c.Kvctl("put", "more", "data").Code != 12 })
+	t.Log("puts resumed after", time.Since(recovered))
 	c.Must(0, "put", "more", "data")
 }
 
