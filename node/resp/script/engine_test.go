@@ -66,7 +66,7 @@ func TestReadOnlyFlag(t *testing.T) {
 func TestDifferencesFromRedis(t *testing.T) {
 	const at = " script: SHA, on @user_script:1."
 	checkExamples(t, []example{
-		{`return struct.pack(1)`, "-UNSUPPORTED user_script:1: 'struct' is not supported by Ringfort" + at},
+		{`return coroutine.wrap(1)`, "-UNSUPPORTED user_script:1: 'coroutine' is not supported by Ringfort" + at},
 		{`return loadstring("")`, "-UNSUPPORTED user_script:1: 'loadstring' is not supported by Ringfort" + at},
 		{`redis.setresp(3)`, "-UNSUPPORTED RESP3 is not supported inside scripts by Ringfort." + at},
 		{`redis.set_repl(redis.REPL_NONE)`, "-UNSUPPORTED Ringfort replicates every write: only REPL_ALL is supported." + at},

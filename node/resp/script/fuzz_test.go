@@ -31,7 +31,7 @@ func fuzzRun(t *testing.T, e *Engine, s *Script, args ...string) {
 }
 
 func FuzzScript(f *testing.F) {
-	for _, name := range []string{"language", "strings", "redis"} {
+	for _, name := range []string{"language", "strings", "redis", "struct"} {
 		for _, ex := range readExamples(f, name) {
 			f.Add(ex.source)
 		}

@@ -12,7 +12,7 @@ const readOnlyMessage = "Attempt to modify a readonly table"
 
 // unsupported lists the globals that Redis has and Ringfort does not.
 var unsupported = []string{
-	"collectgarbage", "coroutine", "gcinfo", "getfenv", "load", "loadstring", "setfenv", "struct",
+	"collectgarbage", "coroutine", "gcinfo", "getfenv", "load", "loadstring", "setfenv",
 }
 
 // library is a set of Go functions that scripts can call. Each returns the number of its results.
@@ -45,6 +45,7 @@ func (m *machine) openLibraries() {
 		"math":     m.open(mathLibrary, constants{"pi": lua.LNumber(math.Pi), "huge": lua.LNumber(math.Inf(1))}),
 		"redis":    redis,
 		"string":   stringTable,
+		"struct":   m.open(structLibrary, nil),
 		"table":    m.open(tableLibrary, nil),
 	})
 	m.globals.RawSetString("_G", m.globals)

@@ -45,6 +45,8 @@ func TestRunawayScripts(t *testing.T) {
 		{"insert far before", `table.insert({}, -2^31, 1)`, StepLimit},
 		{"long keys", big + `local t = {} for i = 1, 1e9 do t[s:sub(i)] = 1 end`, StepLimit},
 		{"numeric string", `local s = ("0"):rep(2^20) while true do local n = s + 1 end`, StepLimit},
+		{"struct format", big + `while true do struct.size(s) end`, StepLimit},
+		{"struct terminator", big + `s = s .. "\0" while true do struct.unpack("s", s) end`, StepLimit},
 
 		{"doubling", `local s = "x" while true do s = s .. s end`, MemoryLimit},
 		{"wide concatenation", big + `return s` + strings.Repeat(" .. s", 150), MemoryLimit},
@@ -73,6 +75,7 @@ func TestRunawayScripts(t *testing.T) {
 		{"shared MessagePack", big + `local t = {s} t[2], t[3] = t, t return cmsgpack.pack(t)`, MemoryLimit},
 		{"MessagePack maps", `return cmsgpack.unpack("\221\255\255\255\255" .. ("\129\161a\1"):rep(1e6))`, MemoryLimit},
 		{"JSON objects", `return cjson.decode("[" .. ('{"a":1},'):rep(1e6) .. "1]")`, MemoryLimit},
+		{"struct.pack", big + keep + `struct.pack("c0s", s, s) end`, MemoryLimit},
 
 		{"recursion", `local function f() return 1 + f() end return f()`, StackLimit},
 		{"tail recursion", `local function f() return f() end return f()`, StackLimit},

@@ -180,3 +180,4 @@ func TestLanguage(t *testing.T)     { checkExamples(t, readExamples(t, "language
 func TestStrings(t *testing.T)      { checkExamples(t, readExamples(t, "strings")) }
 func TestRedisLibrary(t *testing.T) { checkExamples(t, readExamples(t, "redis")) }
 func TestMessagePack(t *testing.T)  { checkExamples(t, readExamples(t, "msgpack")) }
+func TestStruct(t *testing.T)       { checkExamples(t, readExamples(t, "struct")) }
