@@ -38,7 +38,7 @@ func (b *byDatabase) compile(rights rightSet) {
 // uncovered returns a database in which the prefixes do not cover [from, to) of db, if there is one.
 func (b *byDatabase) uncovered(db database.Number, from, to []byte) (database.Number, bool) {
 	if db != database.All {
-		return db, !b[db].cover(from, to)
+		return db, !b[db].cover(from, to) && !b[db].coverQueueRange(from, to)
 	}
 	i := slices.IndexFunc(b[:], func(ps prefixes) bool { return !ps.cover(nil, nil) })
 	return database.Number(i), i >= 0

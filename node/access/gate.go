@@ -169,6 +169,7 @@ func (g *Gate) allows(c *Caller, right Right, key []byte) (t *table, allowed boo
 		if may := c.by(t).grants; may != nil {
 			db, key := database.Split(key)
 			_, allowed = may.keys(right)[db].of(key)
+			allowed = allowed || may.keys(right)[db].coverQueueKey(key)
 		}
 	}
 	return t, allowed
