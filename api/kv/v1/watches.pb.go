@@ -13,7 +13,7 @@
 // them at the boundaries of shards and handles each piece separately. A piece is identified by the
 // watch's id and its own arc, and its events arrive in this order:
 //
-//   [started, any number of sets], ended
+//   [started, any number of sets and positions], ended
 //
 // A piece that is refused has only the last event, and a piece that stays healthy never has it.
 // Every slot that was asked for is started or refused within 10 seconds, or 20 if an earlier request
@@ -25,7 +25,10 @@
 // The position of a piece is the highest of the version in its started event, the version of its
 // last set, and any progress of its feed that arrived in the same frame as the started event or in a
 // later one. Every matching change up to the position has been sent, once and in version order, so
-// any replica can resume the piece from there.
+// any replica can resume the piece from there. A position event raises it too.
+//
+// To wait for all acknowledged writes, create a second watch with from_now, and cancel it when it has
+// started. Then poll the first until each of its slots has reached the version of that start.
 //
 // # The end of a stream
 //
@@ -67,7 +70,10 @@ type WatchCommands struct {
 	Creates []*WatchCreate         `protobuf:"bytes,1,rep,name=creates,proto3" json:"creates,omitempty"`
 	// The ids of watches to remove from this node, after the creates. There is no answer, unknown ids
 	// are ignored, and events that were already queued still arrive. A canceled id must not be reused.
-	Cancels       []uint64 `protobuf:"varint,2,rep,packed,name=cancels,proto3" json:"cancels,omitempty"`
+	Cancels []uint64 `protobuf:"varint,2,rep,packed,name=cancels,proto3" json:"cancels,omitempty"`
+	// The ids of watches whose positions are wanted now, after the cancels. Each piece that has started
+	// gets a position event. Unknown ids are ignored, and nodes before 0.6.0 ignore all of them.
+	Polls         []uint64 `protobuf:"varint,3,rep,packed,name=polls,proto3" json:"polls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -112,6 +118,13 @@ func (x *WatchCommands) GetCreates() []*WatchCreate {
 func (x *WatchCommands) GetCancels() []uint64 {
 	if x != nil {
 		return x.Cancels
+	}
+	return nil
+}
+
+func (x *WatchCommands) GetPolls() []uint64 {
+	if x != nil {
+		return x.Polls
 	}
 	return nil
 }
@@ -469,8 +482,8 @@ func (x *WatchLimits) GetMaxRangesPerWatch() uint32 {
 	return 0
 }
 
-// WatchEvent concerns the pieces that some watches have for one arc. Exactly one of started, set
-// and ended is present.
+// WatchEvent concerns the pieces that some watches have for one arc. Exactly one of started, set,
+// ended and position is present.
 type WatchEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Each id appears once.
@@ -481,8 +494,11 @@ type WatchEvent struct {
 	// All changes of one version within the arc that any of the watches asked for. At least one of
 	// them matches each watch. If there are several ids and several changes, the client selects each
 	// watch's changes by its ranges and kinds. Values are omitted only if all watches are keys_only.
-	Set           *ChangeSet  `protobuf:"bytes,4,opt,name=set,proto3" json:"set,omitempty"`
-	Ended         *WatchEnded `protobuf:"bytes,5,opt,name=ended,proto3" json:"ended,omitempty"`
+	Set   *ChangeSet  `protobuf:"bytes,4,opt,name=set,proto3" json:"set,omitempty"`
+	Ended *WatchEnded `protobuf:"bytes,5,opt,name=ended,proto3" json:"ended,omitempty"`
+	// Answers a poll: every change up to this version has been sent. Unlike progress, it does not wait
+	// for other watches, and does not show that the shard is available. It is not sent while it is 0.
+	Position      uint64 `protobuf:"varint,6,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -550,6 +566,13 @@ func (x *WatchEvent) GetEnded() *WatchEnded {
 		return x.Ended
 	}
 	return nil
+}
+
+func (x *WatchEvent) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
 }
 
 type WatchStarted struct {
@@ -752,10 +775,11 @@ var File_kv_v1_watches_proto protoreflect.FileDescriptor
 
 const file_kv_v1_watches_proto_rawDesc = "" +
 	"\n" +
-	"\x13kv/v1/watches.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"W\n" +
+	"\x13kv/v1/watches.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"m\n" +
 	"\rWatchCommands\x12,\n" +
 	"\acreates\x18\x01 \x03(\v2\x12.kv.v1.WatchCreateR\acreates\x12\x18\n" +
-	"\acancels\x18\x02 \x03(\x04R\acancels\"\xe9\x01\n" +
+	"\acancels\x18\x02 \x03(\x04R\acancels\x12\x14\n" +
+	"\x05polls\x18\x03 \x03(\x04R\x05polls\"\xe9\x01\n" +
 	"\vWatchCreate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12)\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x11.kv.v1.WatchRangeR\x06ranges\x12'\n" +
@@ -781,7 +805,7 @@ const file_kv_v1_watches_proto_rawDesc = "" +
 	"\vWatchLimits\x12/\n" +
 	"\x14max_watches_per_node\x18\x01 \x01(\rR\x11maxWatchesPerNode\x123\n" +
 	"\x16max_watches_per_stream\x18\x02 \x01(\rR\x13maxWatchesPerStream\x12/\n" +
-	"\x14max_ranges_per_watch\x18\x03 \x01(\rR\x11maxRangesPerWatch\"\xbc\x01\n" +
+	"\x14max_ranges_per_watch\x18\x03 \x01(\rR\x11maxRangesPerWatch\"\xd8\x01\n" +
 	"\n" +
 	"WatchEvent\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12 \n" +
@@ -789,7 +813,8 @@ const file_kv_v1_watches_proto_rawDesc = "" +
 	".kv.v1.ArcR\x05slots\x12-\n" +
 	"\astarted\x18\x03 \x01(\v2\x13.kv.v1.WatchStartedR\astarted\x12\"\n" +
 	"\x03set\x18\x04 \x01(\v2\x10.kv.v1.ChangeSetR\x03set\x12'\n" +
-	"\x05ended\x18\x05 \x01(\v2\x11.kv.v1.WatchEndedR\x05ended\"R\n" +
+	"\x05ended\x18\x05 \x01(\v2\x11.kv.v1.WatchEndedR\x05ended\x12\x1a\n" +
+	"\bposition\x18\x06 \x01(\x04R\bposition\"R\n" +
 	"\fWatchStarted\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
 	"\x04feed\x18\x02 \x01(\x04R\x04feed\x12\x18\n" +

@@ -13,7 +13,7 @@
 // them at the boundaries of shards and handles each piece separately. A piece is identified by the
 // watch's id and its own arc, and its events arrive in this order:
 //
-//   [started, any number of sets], ended
+//   [started, any number of sets and positions], ended
 //
 // A piece that is refused has only the last event, and a piece that stays healthy never has it.
 // Every slot that was asked for is started or refused within 10 seconds, or 20 if an earlier request
@@ -25,7 +25,10 @@
 // The position of a piece is the highest of the version in its started event, the version of its
 // last set, and any progress of its feed that arrived in the same frame as the started event or in a
 // later one. Every matching change up to the position has been sent, once and in version order, so
-// any replica can resume the piece from there.
+// any replica can resume the piece from there. A position event raises it too.
+//
+// To wait for all acknowledged writes, create a second watch with from_now, and cancel it when it has
+// started. Then poll the first until each of its slots has reached the version of that start.
 //
 // # The end of a stream
 //
