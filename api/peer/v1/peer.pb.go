@@ -4956,9 +4956,11 @@ type LeadershipsRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The caller has Redis Sentinel clients, and may send them to this node.
-	Sentinel      bool `protobuf:"varint,2,opt,name=sentinel,proto3" json:"sentinel,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Sentinel bool `protobuf:"varint,2,opt,name=sentinel,proto3" json:"sentinel,omitempty"`
+	// Masters that the caller has just chosen.
+	SentinelMasters []*SentinelMaster `protobuf:"bytes,3,rep,name=sentinel_masters,json=sentinelMasters,proto3" json:"sentinel_masters,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LeadershipsRequest) Reset() {
@@ -5005,6 +5007,13 @@ func (x *LeadershipsRequest) GetSentinel() bool {
 	return false
 }
 
+func (x *LeadershipsRequest) GetSentinelMasters() []*SentinelMaster {
+	if x != nil {
+		return x.SentinelMasters
+	}
+	return nil
+}
+
 type LeadershipsResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Leaderships []*Leadership          `protobuf:"bytes,1,rep,name=leaderships,proto3" json:"leaderships,omitempty"`
@@ -5013,7 +5022,11 @@ type LeadershipsResponse struct {
 	// The current time of one of the shards that the node leads; 0 if there is none.
 	ShardTimeUs uint64 `protobuf:"varint,3,opt,name=shard_time_us,json=shardTimeUs,proto3" json:"shard_time_us,omitempty"`
 	// The plain Redis port. Empty if the node has none, or is not ready for clients.
-	RedisAddress  string `protobuf:"bytes,4,opt,name=redis_address,json=redisAddress,proto3" json:"redis_address,omitempty"`
+	RedisAddress string `protobuf:"bytes,4,opt,name=redis_address,json=redisAddress,proto3" json:"redis_address,omitempty"`
+	// The same for the Sentinel port.
+	RedisSentinelAddress string `protobuf:"bytes,5,opt,name=redis_sentinel_address,json=redisSentinelAddress,proto3" json:"redis_sentinel_address,omitempty"`
+	// Set if the request has the field sentinel, from 0.6.0 on.
+	Sentinel      *SentinelState `protobuf:"bytes,6,opt,name=sentinel,proto3" json:"sentinel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5076,6 +5089,172 @@ func (x *LeadershipsResponse) GetRedisAddress() string {
 	return ""
 }
 
+func (x *LeadershipsResponse) GetRedisSentinelAddress() string {
+	if x != nil {
+		return x.RedisSentinelAddress
+	}
+	return ""
+}
+
+func (x *LeadershipsResponse) GetSentinel() *SentinelState {
+	if x != nil {
+		return x.Sentinel
+	}
+	return nil
+}
+
+// SentinelState is what a node knows about the masters of Redis Sentinel clients.
+type SentinelState struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Masters []*SentinelMaster      `protobuf:"bytes,1,rep,name=masters,proto3" json:"masters,omitempty"`
+	// The names that clients have asked for.
+	Names []string `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
+	// The IDs of the masters that did not serve at the node's last check.
+	Missing []string `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	// The node has given up its clients.
+	CutOff        bool `protobuf:"varint,4,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SentinelState) Reset() {
+	*x = SentinelState{}
+	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SentinelState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SentinelState) ProtoMessage() {}
+
+func (x *SentinelState) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SentinelState.ProtoReflect.Descriptor instead.
+func (*SentinelState) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *SentinelState) GetMasters() []*SentinelMaster {
+	if x != nil {
+		return x.Masters
+	}
+	return nil
+}
+
+func (x *SentinelState) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *SentinelState) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *SentinelState) GetCutOff() bool {
+	if x != nil {
+		return x.CutOff
+	}
+	return false
+}
+
+// SentinelMaster is the master of a group of names.
+type SentinelMaster struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	// Rises with each change, from 1.
+	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The wall clock of the node that chose it. It only orders the choices of one epoch.
+	ChosenUs uint64 `protobuf:"varint,3,opt,name=chosen_us,json=chosenUs,proto3" json:"chosen_us,omitempty"`
+	Node     string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	// The node's plain Redis port.
+	Address       string `protobuf:"bytes,5,opt,name=address,proto3" json:"address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SentinelMaster) Reset() {
+	*x = SentinelMaster{}
+	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SentinelMaster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SentinelMaster) ProtoMessage() {}
+
+func (x *SentinelMaster) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SentinelMaster.ProtoReflect.Descriptor instead.
+func (*SentinelMaster) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *SentinelMaster) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *SentinelMaster) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *SentinelMaster) GetChosenUs() uint64 {
+	if x != nil {
+		return x.ChosenUs
+	}
+	return 0
+}
+
+func (x *SentinelMaster) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *SentinelMaster) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
 type Leadership struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -5086,7 +5265,7 @@ type Leadership struct {
 
 func (x *Leadership) Reset() {
 	*x = Leadership{}
-	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	mi := &file_peer_v1_peer_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5098,7 +5277,7 @@ func (x *Leadership) String() string {
 func (*Leadership) ProtoMessage() {}
 
 func (x *Leadership) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	mi := &file_peer_v1_peer_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5111,7 +5290,7 @@ func (x *Leadership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leadership.ProtoReflect.Descriptor instead.
 func (*Leadership) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{71}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Leadership) GetShard() uint64 {
@@ -5153,7 +5332,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	mi := &file_peer_v1_peer_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5165,7 +5344,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	mi := &file_peer_v1_peer_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5178,7 +5357,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{72}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Plan) GetFormat() uint32 {
@@ -5253,7 +5432,7 @@ type AcceptPlanRequest struct {
 
 func (x *AcceptPlanRequest) Reset() {
 	*x = AcceptPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[73]
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5265,7 +5444,7 @@ func (x *AcceptPlanRequest) String() string {
 func (*AcceptPlanRequest) ProtoMessage() {}
 
 func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[73]
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5278,7 +5457,7 @@ func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanRequest.ProtoReflect.Descriptor instead.
 func (*AcceptPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{73}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AcceptPlanRequest) GetPlan() *Plan {
@@ -5298,7 +5477,7 @@ type AcceptPlanResponse struct {
 
 func (x *AcceptPlanResponse) Reset() {
 	*x = AcceptPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[74]
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5310,7 +5489,7 @@ func (x *AcceptPlanResponse) String() string {
 func (*AcceptPlanResponse) ProtoMessage() {}
 
 func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[74]
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5323,7 +5502,7 @@ func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanResponse.ProtoReflect.Descriptor instead.
 func (*AcceptPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{74}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *AcceptPlanResponse) GetHeld() *Plan {
@@ -5341,7 +5520,7 @@ type StoredPlanRequest struct {
 
 func (x *StoredPlanRequest) Reset() {
 	*x = StoredPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5353,7 +5532,7 @@ func (x *StoredPlanRequest) String() string {
 func (*StoredPlanRequest) ProtoMessage() {}
 
 func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5366,7 +5545,7 @@ func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanRequest.ProtoReflect.Descriptor instead.
 func (*StoredPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
 }
 
 type StoredPlanResponse struct {
@@ -5384,7 +5563,7 @@ type StoredPlanResponse struct {
 
 func (x *StoredPlanResponse) Reset() {
 	*x = StoredPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5396,7 +5575,7 @@ func (x *StoredPlanResponse) String() string {
 func (*StoredPlanResponse) ProtoMessage() {}
 
 func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5409,7 +5588,7 @@ func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanResponse.ProtoReflect.Descriptor instead.
 func (*StoredPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *StoredPlanResponse) GetPlan() *Plan {
@@ -5456,7 +5635,7 @@ type StartPlanRequest struct {
 
 func (x *StartPlanRequest) Reset() {
 	*x = StartPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5468,7 +5647,7 @@ func (x *StartPlanRequest) String() string {
 func (*StartPlanRequest) ProtoMessage() {}
 
 func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5481,7 +5660,7 @@ func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanRequest.ProtoReflect.Descriptor instead.
 func (*StartPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *StartPlanRequest) GetClusterId() string {
@@ -5499,7 +5678,7 @@ type StartPlanResponse struct {
 
 func (x *StartPlanResponse) Reset() {
 	*x = StartPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5511,7 +5690,7 @@ func (x *StartPlanResponse) String() string {
 func (*StartPlanResponse) ProtoMessage() {}
 
 func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5524,7 +5703,7 @@ func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanResponse.ProtoReflect.Descriptor instead.
 func (*StartPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
 }
 
 type JoinRequest struct {
@@ -5541,7 +5720,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[79]
+	mi := &file_peer_v1_peer_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5553,7 +5732,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[79]
+	mi := &file_peer_v1_peer_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5566,7 +5745,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *JoinRequest) GetFormat() uint32 {
@@ -5607,7 +5786,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[80]
+	mi := &file_peer_v1_peer_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5619,7 +5798,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[80]
+	mi := &file_peer_v1_peer_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5632,7 +5811,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -5661,7 +5840,7 @@ type FetchMapRequest struct {
 
 func (x *FetchMapRequest) Reset() {
 	*x = FetchMapRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[81]
+	mi := &file_peer_v1_peer_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5673,7 +5852,7 @@ func (x *FetchMapRequest) String() string {
 func (*FetchMapRequest) ProtoMessage() {}
 
 func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[81]
+	mi := &file_peer_v1_peer_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5686,7 +5865,7 @@ func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapRequest.ProtoReflect.Descriptor instead.
 func (*FetchMapRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{81}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *FetchMapRequest) GetClusterId() string {
@@ -5722,7 +5901,7 @@ type FetchMapResponse struct {
 
 func (x *FetchMapResponse) Reset() {
 	*x = FetchMapResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[82]
+	mi := &file_peer_v1_peer_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5734,7 +5913,7 @@ func (x *FetchMapResponse) String() string {
 func (*FetchMapResponse) ProtoMessage() {}
 
 func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[82]
+	mi := &file_peer_v1_peer_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5747,7 +5926,7 @@ func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapResponse.ProtoReflect.Descriptor instead.
 func (*FetchMapResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{82}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *FetchMapResponse) GetMap() *v1.ShardMap {
@@ -5776,7 +5955,7 @@ type VersionedAccess struct {
 
 func (x *VersionedAccess) Reset() {
 	*x = VersionedAccess{}
-	mi := &file_peer_v1_peer_proto_msgTypes[83]
+	mi := &file_peer_v1_peer_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5788,7 +5967,7 @@ func (x *VersionedAccess) String() string {
 func (*VersionedAccess) ProtoMessage() {}
 
 func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[83]
+	mi := &file_peer_v1_peer_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5801,7 +5980,7 @@ func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedAccess.ProtoReflect.Descriptor instead.
 func (*VersionedAccess) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{83}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *VersionedAccess) GetTable() *v11.AccessTable {
@@ -5828,7 +6007,7 @@ type OfferAccessRequest struct {
 
 func (x *OfferAccessRequest) Reset() {
 	*x = OfferAccessRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[84]
+	mi := &file_peer_v1_peer_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5840,7 +6019,7 @@ func (x *OfferAccessRequest) String() string {
 func (*OfferAccessRequest) ProtoMessage() {}
 
 func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[84]
+	mi := &file_peer_v1_peer_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5853,7 +6032,7 @@ func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessRequest.ProtoReflect.Descriptor instead.
 func (*OfferAccessRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{84}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *OfferAccessRequest) GetClusterId() string {
@@ -5878,7 +6057,7 @@ type OfferAccessResponse struct {
 
 func (x *OfferAccessResponse) Reset() {
 	*x = OfferAccessResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[85]
+	mi := &file_peer_v1_peer_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +6069,7 @@ func (x *OfferAccessResponse) String() string {
 func (*OfferAccessResponse) ProtoMessage() {}
 
 func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[85]
+	mi := &file_peer_v1_peer_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +6082,7 @@ func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessResponse.ProtoReflect.Descriptor instead.
 func (*OfferAccessResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{85}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{87}
 }
 
 var File_peer_v1_peer_proto protoreflect.FileDescriptor
@@ -6298,16 +6477,30 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x06caller\x18\x03 \x01(\tR\x06caller\"j\n" +
 	"\x14ForwardBatchResponse\x12'\n" +
 	"\aanswers\x18\x01 \x03(\v2\r.kv.v1.AnswerR\aanswers\x12)\n" +
-	"\x06leader\x18\x02 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader\"O\n" +
+	"\x06leader\x18\x02 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader\"\x93\x01\n" +
 	"\x12LeadershipsRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
-	"\bsentinel\x18\x02 \x01(\bR\bsentinel\"\xc9\x01\n" +
+	"\bsentinel\x18\x02 \x01(\bR\bsentinel\x12B\n" +
+	"\x10sentinel_masters\x18\x03 \x03(\v2\x17.peer.v1.SentinelMasterR\x0fsentinelMasters\"\xb3\x02\n" +
 	"\x13LeadershipsResponse\x125\n" +
 	"\vleaderships\x18\x01 \x03(\v2\x13.peer.v1.LeadershipR\vleaderships\x122\n" +
 	"\x15redis_cluster_address\x18\x02 \x01(\tR\x13redisClusterAddress\x12\"\n" +
 	"\rshard_time_us\x18\x03 \x01(\x04R\vshardTimeUs\x12#\n" +
-	"\rredis_address\x18\x04 \x01(\tR\fredisAddress\"6\n" +
+	"\rredis_address\x18\x04 \x01(\tR\fredisAddress\x124\n" +
+	"\x16redis_sentinel_address\x18\x05 \x01(\tR\x14redisSentinelAddress\x122\n" +
+	"\bsentinel\x18\x06 \x01(\v2\x16.peer.v1.SentinelStateR\bsentinel\"\x8b\x01\n" +
+	"\rSentinelState\x121\n" +
+	"\amasters\x18\x01 \x03(\v2\x17.peer.v1.SentinelMasterR\amasters\x12\x14\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\x12\x18\n" +
+	"\amissing\x18\x03 \x03(\tR\amissing\x12\x17\n" +
+	"\acut_off\x18\x04 \x01(\bR\x06cutOff\"\x87\x01\n" +
+	"\x0eSentinelMaster\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1b\n" +
+	"\tchosen_us\x18\x03 \x01(\x04R\bchosenUs\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\x12\x18\n" +
+	"\aaddress\x18\x05 \x01(\tR\aaddress\"6\n" +
 	"\n" +
 	"Leadership\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
@@ -6436,7 +6629,7 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(MergeStep)(0),                      // 0: peer.v1.MergeStep
 	(Lane)(0),                           // 1: peer.v1.Lane
@@ -6512,65 +6705,67 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*ForwardBatchResponse)(nil),        // 71: peer.v1.ForwardBatchResponse
 	(*LeadershipsRequest)(nil),          // 72: peer.v1.LeadershipsRequest
 	(*LeadershipsResponse)(nil),         // 73: peer.v1.LeadershipsResponse
-	(*Leadership)(nil),                  // 74: peer.v1.Leadership
-	(*Plan)(nil),                        // 75: peer.v1.Plan
-	(*AcceptPlanRequest)(nil),           // 76: peer.v1.AcceptPlanRequest
-	(*AcceptPlanResponse)(nil),          // 77: peer.v1.AcceptPlanResponse
-	(*StoredPlanRequest)(nil),           // 78: peer.v1.StoredPlanRequest
-	(*StoredPlanResponse)(nil),          // 79: peer.v1.StoredPlanResponse
-	(*StartPlanRequest)(nil),            // 80: peer.v1.StartPlanRequest
-	(*StartPlanResponse)(nil),           // 81: peer.v1.StartPlanResponse
-	(*JoinRequest)(nil),                 // 82: peer.v1.JoinRequest
-	(*JoinResponse)(nil),                // 83: peer.v1.JoinResponse
-	(*FetchMapRequest)(nil),             // 84: peer.v1.FetchMapRequest
-	(*FetchMapResponse)(nil),            // 85: peer.v1.FetchMapResponse
-	(*VersionedAccess)(nil),             // 86: peer.v1.VersionedAccess
-	(*OfferAccessRequest)(nil),          // 87: peer.v1.OfferAccessRequest
-	(*OfferAccessResponse)(nil),         // 88: peer.v1.OfferAccessResponse
-	nil,                                 // 89: peer.v1.ConfirmCutResponse.SettingsEntry
-	nil,                                 // 90: peer.v1.GenerationFile.PeersEntry
-	(*v1.Error)(nil),                    // 91: kv.v1.Error
-	(*v1.ShardRecord)(nil),              // 92: kv.v1.ShardRecord
-	(*v1.LeaderHint)(nil),               // 93: kv.v1.LeaderHint
-	(*v11.AccessTable)(nil),             // 94: admin.v1.AccessTable
-	(*v1.NodeInfo)(nil),                 // 95: kv.v1.NodeInfo
-	(*v1.ShardMap)(nil),                 // 96: kv.v1.ShardMap
-	(*BackupJob)(nil),                   // 97: peer.v1.BackupJob
-	(*v1.Replica)(nil),                  // 98: kv.v1.Replica
-	(*v1.Operation)(nil),                // 99: kv.v1.Operation
-	(*v1.Answer)(nil),                   // 100: kv.v1.Answer
+	(*SentinelState)(nil),               // 74: peer.v1.SentinelState
+	(*SentinelMaster)(nil),              // 75: peer.v1.SentinelMaster
+	(*Leadership)(nil),                  // 76: peer.v1.Leadership
+	(*Plan)(nil),                        // 77: peer.v1.Plan
+	(*AcceptPlanRequest)(nil),           // 78: peer.v1.AcceptPlanRequest
+	(*AcceptPlanResponse)(nil),          // 79: peer.v1.AcceptPlanResponse
+	(*StoredPlanRequest)(nil),           // 80: peer.v1.StoredPlanRequest
+	(*StoredPlanResponse)(nil),          // 81: peer.v1.StoredPlanResponse
+	(*StartPlanRequest)(nil),            // 82: peer.v1.StartPlanRequest
+	(*StartPlanResponse)(nil),           // 83: peer.v1.StartPlanResponse
+	(*JoinRequest)(nil),                 // 84: peer.v1.JoinRequest
+	(*JoinResponse)(nil),                // 85: peer.v1.JoinResponse
+	(*FetchMapRequest)(nil),             // 86: peer.v1.FetchMapRequest
+	(*FetchMapResponse)(nil),            // 87: peer.v1.FetchMapResponse
+	(*VersionedAccess)(nil),             // 88: peer.v1.VersionedAccess
+	(*OfferAccessRequest)(nil),          // 89: peer.v1.OfferAccessRequest
+	(*OfferAccessResponse)(nil),         // 90: peer.v1.OfferAccessResponse
+	nil,                                 // 91: peer.v1.ConfirmCutResponse.SettingsEntry
+	nil,                                 // 92: peer.v1.GenerationFile.PeersEntry
+	(*v1.Error)(nil),                    // 93: kv.v1.Error
+	(*v1.ShardRecord)(nil),              // 94: kv.v1.ShardRecord
+	(*v1.LeaderHint)(nil),               // 95: kv.v1.LeaderHint
+	(*v11.AccessTable)(nil),             // 96: admin.v1.AccessTable
+	(*v1.NodeInfo)(nil),                 // 97: kv.v1.NodeInfo
+	(*v1.ShardMap)(nil),                 // 98: kv.v1.ShardMap
+	(*BackupJob)(nil),                   // 99: peer.v1.BackupJob
+	(*v1.Replica)(nil),                  // 100: kv.v1.Replica
+	(*v1.Operation)(nil),                // 101: kv.v1.Operation
+	(*v1.Answer)(nil),                   // 102: kv.v1.Answer
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	5,   // 0: peer.v1.ApplyStepsRequest.requests:type_name -> peer.v1.StepRequest
 	6,   // 1: peer.v1.ApplyStepsResponse.responses:type_name -> peer.v1.StepResponse
-	91,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
-	92,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
-	93,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
+	93,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
+	94,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
+	95,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
 	11,  // 5: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
-	94,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
-	89,  // 7: peer.v1.ConfirmCutResponse.settings:type_name -> peer.v1.ConfirmCutResponse.SettingsEntry
+	96,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
+	91,  // 7: peer.v1.ConfirmCutResponse.settings:type_name -> peer.v1.ConfirmCutResponse.SettingsEntry
 	0,   // 8: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
-	92,  // 9: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
-	92,  // 10: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
-	92,  // 11: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	92,  // 12: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	95,  // 13: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
-	96,  // 14: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
-	86,  // 15: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
+	94,  // 9: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
+	94,  // 10: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
+	94,  // 11: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	94,  // 12: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	97,  // 13: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
+	98,  // 14: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
+	88,  // 15: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
 	22,  // 16: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
-	97,  // 17: peer.v1.InventoryResponse.backup_job:type_name -> peer.v1.BackupJob
-	92,  // 18: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
-	92,  // 19: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
+	99,  // 17: peer.v1.InventoryResponse.backup_job:type_name -> peer.v1.BackupJob
+	94,  // 18: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
+	94,  // 19: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
 	16,  // 20: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
-	96,  // 21: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
-	92,  // 22: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	92,  // 23: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	92,  // 24: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	92,  // 25: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	92,  // 26: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	98,  // 27: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	92,  // 28: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	92,  // 29: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	98,  // 21: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
+	94,  // 22: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	94,  // 23: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	94,  // 24: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	94,  // 25: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	94,  // 26: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	100, // 27: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	94,  // 28: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	94,  // 29: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
 	37,  // 30: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
 	43,  // 31: peer.v1.Envelope.messages:type_name -> peer.v1.Message
 	1,   // 32: peer.v1.Hello.lane:type_name -> peer.v1.Lane
@@ -6578,7 +6773,7 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	38,  // 34: peer.v1.Generations.own:type_name -> peer.v1.Generation
 	38,  // 35: peer.v1.Generations.seen:type_name -> peer.v1.Generation
 	38,  // 36: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
-	90,  // 37: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
+	92,  // 37: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
 	39,  // 38: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
 	39,  // 39: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
 	2,   // 40: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
@@ -6608,81 +6803,84 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	37,  // 64: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
 	2,   // 65: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
 	67,  // 66: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	99,  // 67: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	100, // 68: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	99,  // 69: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
-	100, // 70: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
-	93,  // 71: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
-	74,  // 72: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
-	92,  // 73: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	95,  // 74: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	75,  // 75: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	75,  // 76: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	75,  // 77: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	95,  // 78: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	96,  // 79: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	96,  // 80: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	86,  // 81: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	94,  // 82: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	86,  // 83: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	38,  // 84: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
-	36,  // 85: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	62,  // 86: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	68,  // 87: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	70,  // 88: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
-	3,   // 89: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
-	72,  // 90: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
-	76,  // 91: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	78,  // 92: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	80,  // 93: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	82,  // 94: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	84,  // 95: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	87,  // 96: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	41,  // 97: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
-	31,  // 98: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	34,  // 99: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
-	18,  // 100: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
-	20,  // 101: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
-	23,  // 102: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
-	25,  // 103: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
-	27,  // 104: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
-	29,  // 105: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
-	16,  // 106: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
-	7,   // 107: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
-	9,   // 108: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
-	12,  // 109: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
-	14,  // 110: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	36,  // 111: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	66,  // 112: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	69,  // 113: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	71,  // 114: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
-	4,   // 115: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
-	73,  // 116: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
-	77,  // 117: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	79,  // 118: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	81,  // 119: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	83,  // 120: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	85,  // 121: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	88,  // 122: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	42,  // 123: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
-	33,  // 124: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	35,  // 125: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
-	19,  // 126: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
-	21,  // 127: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
-	24,  // 128: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
-	26,  // 129: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
-	28,  // 130: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
-	30,  // 131: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
-	17,  // 132: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
-	8,   // 133: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
-	10,  // 134: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
-	13,  // 135: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
-	15,  // 136: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
-	111, // [111:137] is the sub-list for method output_type
-	85,  // [85:111] is the sub-list for method input_type
-	85,  // [85:85] is the sub-list for extension type_name
-	85,  // [85:85] is the sub-list for extension extendee
-	0,   // [0:85] is the sub-list for field type_name
+	101, // 67: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	102, // 68: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	101, // 69: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
+	102, // 70: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
+	95,  // 71: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
+	75,  // 72: peer.v1.LeadershipsRequest.sentinel_masters:type_name -> peer.v1.SentinelMaster
+	76,  // 73: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
+	74,  // 74: peer.v1.LeadershipsResponse.sentinel:type_name -> peer.v1.SentinelState
+	75,  // 75: peer.v1.SentinelState.masters:type_name -> peer.v1.SentinelMaster
+	94,  // 76: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	97,  // 77: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	77,  // 78: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	77,  // 79: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	77,  // 80: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	97,  // 81: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	98,  // 82: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	98,  // 83: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	88,  // 84: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	96,  // 85: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	88,  // 86: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	38,  // 87: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
+	36,  // 88: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	62,  // 89: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	68,  // 90: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	70,  // 91: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
+	3,   // 92: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
+	72,  // 93: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
+	78,  // 94: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	80,  // 95: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	82,  // 96: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	84,  // 97: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	86,  // 98: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	89,  // 99: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	41,  // 100: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
+	31,  // 101: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
+	34,  // 102: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	18,  // 103: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
+	20,  // 104: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
+	23,  // 105: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
+	25,  // 106: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
+	27,  // 107: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
+	29,  // 108: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
+	16,  // 109: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
+	7,   // 110: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
+	9,   // 111: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
+	12,  // 112: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
+	14,  // 113: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
+	36,  // 114: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	66,  // 115: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	69,  // 116: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	71,  // 117: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
+	4,   // 118: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
+	73,  // 119: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
+	79,  // 120: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	81,  // 121: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	83,  // 122: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	85,  // 123: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	87,  // 124: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	90,  // 125: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	42,  // 126: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
+	33,  // 127: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	35,  // 128: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	19,  // 129: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
+	21,  // 130: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
+	24,  // 131: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
+	26,  // 132: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
+	28,  // 133: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
+	30,  // 134: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
+	17,  // 135: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
+	8,   // 136: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
+	10,  // 137: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
+	13,  // 138: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
+	15,  // 139: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
+	114, // [114:140] is the sub-list for method output_type
+	88,  // [88:114] is the sub-list for method input_type
+	88,  // [88:88] is the sub-list for extension type_name
+	88,  // [88:88] is the sub-list for extension extendee
+	0,   // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -6697,7 +6895,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   88,
+			NumMessages:   90,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
