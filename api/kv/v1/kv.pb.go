@@ -1610,8 +1610,11 @@ type Operation struct {
 	LeaseIfPresent bool `protobuf:"varint,41,opt,name=lease_if_present,json=leaseIfPresent,proto3" json:"lease_if_present,omitempty"`
 	// Between nodes only: identifies the Idempotency-Key of an HTTP request, so that its reuse is refused.
 	IdempotencyKeyHash uint64 `protobuf:"fixed64,42,opt,name=idempotency_key_hash,json=idempotencyKeyHash,proto3" json:"idempotency_key_hash,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Between nodes only: a pop has just freed the space for this transaction, so a low disk admits it as
+	// a move. An older node ignores this.
+	Prepaid       bool `protobuf:"varint,43,opt,name=prepaid,proto3" json:"prepaid,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Operation) Reset() {
@@ -1852,6 +1855,13 @@ func (x *Operation) GetIdempotencyKeyHash() uint64 {
 		return x.IdempotencyKeyHash
 	}
 	return 0
+}
+
+func (x *Operation) GetPrepaid() bool {
+	if x != nil {
+		return x.Prepaid
+	}
+	return false
 }
 
 // Txn: if all compares hold the leaves of then are applied, otherwise those of
@@ -5427,7 +5437,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"Collection\x12)\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x15.kv.v1.CollectionTypeR\x04type\x12\x1a\n" +
-	"\belements\x18\x02 \x01(\x04R\belements\"\xb7\a\n" +
+	"\belements\x18\x02 \x01(\x04R\belements\"\xd1\a\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
@@ -5468,7 +5478,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05owner\x18\x1b \x01(\fR\x05owner\x12\x19\n" +
 	"\bany_type\x18\x1c \x01(\bR\aanyType\x12(\n" +
 	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x120\n" +
-	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHashJ\x04\b\x1d\x10)\"\xdd\x01\n" +
+	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12\x18\n" +
+	"\aprepaid\x18+ \x01(\bR\aprepaidJ\x04\b\x1d\x10)\"\xdd\x01\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
