@@ -94,6 +94,7 @@ type call struct {
 	compared        slotSet
 	equals          values
 	then, otherwise branch
+	onOutdated      onOutdated
 	retried         bool // a second attempt may begin under the same request id
 	follows         bool // it starts after the previous call has been answered
 }

@@ -48,7 +48,7 @@ func (m *model) explains(s *state, serial state, placed uint8) bool {
 	complete := serial.stored == s.stored
 	for i := range m.calls {
 		p := &s.calls[i]
-		if placed&(1<<i) != 0 || !p.answered && !p.inDoubt {
+		if placed&(1<<i) != 0 || !p.answered && !p.inDoubt || p.notApplied {
 			continue
 		}
 		complete = complete && !p.answered
@@ -70,7 +70,7 @@ func (m *model) describe(s *state) string {
 		outcome := "not applied"
 		if p := &s.calls[i]; p.answered {
 			outcome = fmt.Sprintf("%+v", p.answer)
-		} else if p.inDoubt {
+		} else if p.inDoubt && !p.notApplied {
 			outcome = "outcome unknown"
 		}
 		fmt.Fprintf(&b, "%s: %s\n", m.name(actor{call: i}), outcome)

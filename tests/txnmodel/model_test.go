@@ -24,6 +24,11 @@ var (
 func retried(c call) call { c.retried = true; return c }
 func next(c call) call    { c.follows = true; return c }
 
+// counting is addXY, provided that nobody has added to one of its keys.
+func counting(slot int, o onOutdated) call {
+	return call{compared: only(slot), then: addXY.then, onOutdated: o}
+}
+
 var scenarios = map[string]scenario{
 	"write skew": {starts: apart, calls: []call{
 		{compared: only(x), then: branch{y: put(1)}},
@@ -87,6 +92,13 @@ var scenarios = map[string]scenario{
 	"moving queue": {starts: apart, sharing: true, queued: true, budget: budget{splits: 1, merges: 1}, calls: []call{
 		fenced, addXY,
 	}},
+	"outdated home": {starts: apart, calls: []call{retried(counting(x, refuses))}},
+	"outdated participant": {starts: apart, orderedOnly: true, calls: []call{
+		retried(counting(y, refuses)), {kind: write, then: branch{y: add(4)}},
+	}},
+	"outdated waiters": {starts: apart, sharing: true, queued: true, budget: budget{merges: 1}, calls: []call{
+		counting(y, refuses), {compared: only(y), then: branch{y: add(4), z: add(4)}, onOutdated: recordsFailure},
+	}},
 	"silent home":        {starts: apart, silent: only(x), calls: []call{addXYZ}},
 	"silent participant": {starts: apart, silent: only(y), calls: []call{addXY, addXYZ}},
 }
@@ -109,7 +121,7 @@ func TestEveryRunIsStrictlySerializableAndLeavesNoLock(t *testing.T) {
 		"prepares, leaving a duplicate,", "has a late prepare applied to", "has its commit applied late", "dies after its commit",
 		"is aborted", "is released from", "is forgotten", "splits before", "merges before", "is sent to another shard for",
 		"prepares early", "falls back at", "decides", "has its decision applied late", "completes", "completes without writes",
-		"queues for", "begins and then sends all its prepares",
+		"queues for", "begins and then sends all its prepares", "is outdated at", "records its failure",
 	} {
 		if !taken[step] {
 			t.Errorf("no search took the step %q", step)
@@ -166,6 +178,9 @@ func TestMutantsBreakAGuarantee(t *testing.T) {
 		{"a waiter stays although a split has separated its keys", queueOutlastsSplit, "moving queue", leftBehind},
 		{"the second shard decides", secondShardDecides, "silent participant", leftBehind},
 		{"prepares do not wait for the begin", preparesPrecedeBegin, "silent home", leftBehind},
+		{"a retry is refused as outdated while an attempt is in doubt", refusedInDoubt, "outdated home", notSerializable},
+		{"an outdated retry fails without asking the request table", failureIgnoresRetries, "outdated home", notSerializable},
+		{"the answer precedes a resolve that writes", answeredBeforeWrites, "retry and session", notSerializable},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			r := search(scenarios[row.scenario], row.mutant)

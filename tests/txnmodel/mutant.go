@@ -47,4 +47,7 @@ const (
 	queueOutlastsSplit
 	secondShardDecides
 	preparesPrecedeBegin
+	refusedInDoubt
+	failureIgnoresRetries
+	answeredBeforeWrites
 )

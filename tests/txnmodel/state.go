@@ -34,6 +34,8 @@ type progress struct {
 	inDoubt  bool // an attempt ended with an unknown outcome
 	answer   answer
 
+	notApplied bool // it was refused as outdated, which the client takes as final
+
 	awaits slotSet // the key whose lock a write has met
 	behind uint8   // one bit for each write that was waiting when this call started
 

@@ -26,6 +26,7 @@ const (
 type attempt struct {
 	// In the coordinator, and in its commit and resolves.
 	delegated bool // the second shard decides
+	failing   bool // it is outdated, and its failure has yet to be recorded
 	phase     phase
 	voted     slotSet
 	votes     values
@@ -178,12 +179,14 @@ func (m *model) txnSteps(i, n int) {
 	m.actor = actor{call: i, attempt: n + 1}
 	if now.phase == unsent {
 		retry := n > 0
-		if retry && (!now.call.retried || !now.calls[i].started) {
+		if retry && (!now.call.retried || !now.calls[i].started || now.calls[i].notApplied) {
 			return
 		}
 		m.firstSteps(now, next, retry)
+		m.outdatedSteps(now, next, n)
 		return
 	}
+	m.outdatedSteps(now, next, n)
 	switch {
 	case now.delegated:
 		m.delegatedSteps(now, next)
@@ -265,7 +268,8 @@ func (m *model) coordinatorSteps(now, next txn) {
 		}
 
 	case now.phase == resolving:
-		if now.recordSlots&^now.resolved == 0 {
+		// The answer does not wait for the slots that only have locks to release.
+		if now.recordSlots&^now.resolved == 0 || m.mutant == answeredBeforeWrites {
 			m.must("answers", noSlot, func() {
 				next.phase = finished
 				next.reply(now.index, now.decision())
