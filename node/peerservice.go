@@ -251,6 +251,6 @@ func (f forwarder) Forward(ctx context.Context, id shardmap.NodeID, op *kvv1.Ope
 }
 
 // ApplyStep implements kvserver.Peers.
-func (f forwarder) ApplyStep(ctx context.Context, id shardmap.NodeID, step []byte) (*peerv1.StepResponse, error) {
+func (f forwarder) ApplyStep(ctx context.Context, id shardmap.NodeID, step *peerv1.StepRequest) (*peerv1.StepResponse, error) {
 	return f.n.steps.Apply(ctx, id, step)
 }

@@ -58,3 +58,12 @@ func (g *Group) runAfter(c *readCall, held []*locks.Lock) {
 		g.run([]*readCall{c})
 	})
 }
+
+// CachedVersion returns the applied version of a key, if this replica leads and has it in memory.
+func (g *Group) CachedVersion(key []byte) (version uint64, known bool) {
+	if !g.serves() {
+		return 0, false
+	}
+	v, known := g.rows.Get(g.applied.Load().index, key)
+	return v.Version, known
+}

@@ -33,6 +33,9 @@ func ErrorToProto(err error) *kvv1.Error {
 	pb := &kvv1.Error{Kind: kvv1.ErrorKind(kindOf(err)), Message: clean(err.Error(), maxMessage)}
 	pb.IncompleteCollection = errors.Is(err, ErrIncompleteCollection)
 	pb.ReusedId = errors.Is(err, ErrReusedID)
+	if o, ok := errors.AsType[*kverr.Outdated](err); ok {
+		pb.OutdatedCompare, pb.OutdatedAt = uint32(o.Compare), o.Version
+	}
 	if e, ok := errors.AsType[*kverr.Error](err); ok {
 		pb.RetryAfterUs = uint64(max(e.RetryAfter, 0).Microseconds())
 		pb.Shard = e.Shard
@@ -85,6 +88,8 @@ func ErrorFromProto(pb *kvv1.Error) error {
 		cause = ErrIncompleteCollection
 	case pb.GetReusedId():
 		cause = ErrReusedID
+	case pb.GetOutdatedCompare() != 0:
+		cause = &kverr.Outdated{Compare: int(pb.GetOutdatedCompare()), Version: pb.GetOutdatedAt()}
 	}
 	return &kverr.Error{
 		Kind:       kind,

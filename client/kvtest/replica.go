@@ -85,6 +85,9 @@ func (sh *shard) Leases() *lease.Table { return sh.leases }
 // Locks implements kvserver.Group.
 func (sh *shard) Locks() *locks.Table { return sh.locks }
 
+// CachedVersion implements kvserver.Group: only the apply loop may read the store.
+func (sh *shard) CachedVersion([]byte) (uint64, bool) { return 0, false }
+
 // Record implements kvserver.Group.
 func (sh *shard) Record() shardmap.Record { return sh.record }
 

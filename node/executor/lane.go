@@ -100,6 +100,11 @@ func (l *lane) inDoubt() bool {
 
 // attempt tries the current batch once: on this node, and then on the leader if that is another one.
 func (l *lane) attempt(ctx context.Context) error {
+	for i, p := range l.pending[:l.batch] {
+		if p.inDoubt || l.mode.IdempotencyKey != "" {
+			l.ops[i] = withoutRefusal(l.ops[i])
+		}
+	}
 	if l.batch > 1 { // A replica that is behind a merge must not take a part of the batch (X2).
 		record, _ := l.routedBy.Shard(l.shard)
 		l.ops[0].ArcEpoch = record.ArcEpoch

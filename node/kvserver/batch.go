@@ -94,13 +94,14 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 			o.User = in.owner
 		}
 		if txn := b.write.Ops[i].Txn; txn != nil {
-			txn.Locking = s.lockingOf(op.Txn)
+			txn.Locking, txn.RefuseOutdated = s.lockingOf(op.Txn), op.Txn.GetRefuseOutdated()
 		}
 		b.write.Ops[i].Chained = in.ordered && i > 0
 		b.prepare(i, op)
 		b.charge += requestBytes(op, in.estimate)
 	}
 	if kvop.SpansSlots(in.ops[writes[0]]) {
+		b.write.Deadline = in.deadline(in.ops[writes[0]])
 		s.coordinate(b)
 		return
 	}

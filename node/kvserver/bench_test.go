@@ -189,6 +189,7 @@ type instant struct {
 func (g *instant) Propose(w *replica.Write)            { w.Done(g.results[:len(w.Ops)], 7, nil) }
 func (g *instant) Get(r *replica.Read)                 { r.Done(g.values[:len(r.Keys)], 7, nil) }
 func (g *instant) Locks() *locks.Table                 { return noLocks }
+func (g *instant) CachedVersion([]byte) (uint64, bool) { return 0, false }
 func (g *instant) Leases() *lease.Table                { return nil }
 func (g *instant) Admits(*state.Op) error              { return nil }
 func (g *instant) Record() shardmap.Record             { return g.record }

@@ -61,7 +61,7 @@ func (s *Server) coordinate(b *writeBatch) {
 				a.Versions = append(a.Versions, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(v.Arc.From), To: uint32(v.Arc.To)}, Version: v.Version})
 			}
 			line.Confirmed = line.Offset(time.Now())
-			b.done([]state.Result{out.Result}, 0, err)
+			b.done([]state.Result{out.Result}, 0, b.withoutLateRetry(err))
 		})
 	})
 }

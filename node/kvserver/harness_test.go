@@ -134,6 +134,8 @@ var noLocks = locks.NewMonitor(nil, nil).NewTable(nil)
 
 func (g *fakeGroup) Locks() *locks.Table { return noLocks }
 
+func (g *fakeGroup) CachedVersion([]byte) (uint64, bool) { return 0, false }
+
 func (g *fakeGroup) Leases() *lease.Table {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -250,7 +252,7 @@ func (f *fakeShards) LocalFor(slot shardmap.Slot) (Group, bool) {
 // fakePeers forwards to a function.
 type fakePeers func(ctx context.Context, node shardmap.NodeID, op *kvv1.Operation) (*kvv1.Answer, error)
 
-func (fakePeers) ApplyStep(context.Context, shardmap.NodeID, []byte) (*peerv1.StepResponse, error) {
+func (fakePeers) ApplyStep(context.Context, shardmap.NodeID, *peerv1.StepRequest) (*peerv1.StepResponse, error) {
 	return nil, kverr.New(kverr.Unavailable, "the fake peers take no transaction steps")
 }
 

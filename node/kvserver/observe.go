@@ -59,7 +59,7 @@ func (b *batch) observe(keys Keys, write bool) {
 // contended lock is a typical hot key.
 func executed(a *kvv1.Answer) bool {
 	switch kverr.Kind(a.Error.GetKind()) {
-	case kverr.None, kverr.CondFailed, kverr.NotANumber, kverr.Overflow, kverr.TxnTooLarge, kverr.WrongType:
+	case kverr.None, kverr.CondFailed, kverr.Conflict, kverr.NotANumber, kverr.Overflow, kverr.TxnTooLarge, kverr.WrongType:
 		return true
 	}
 	return false

@@ -48,6 +48,8 @@ type Group interface {
 	Leases() *lease.Table
 	// Locks is the replica's table of transaction locks, from the server's LockMonitor.
 	Locks() *locks.Table
+	// CachedVersion is the applied version of a key, if this replica leads and has it in memory.
+	CachedVersion(key []byte) (version uint64, known bool)
 	// Record is the shard's record as last applied here.
 	Record() shardmap.Record
 	// Leader is the leader as this replica sees it, false while it knows none.
@@ -82,7 +84,7 @@ type Peers interface {
 	// a kind leaves the outcome open.
 	Forward(ctx context.Context, node shardmap.NodeID, op *kvv1.Operation) (*kvv1.Answer, error)
 	// ApplyStep calls ServeStep on a node. Errors are as for Forward.
-	ApplyStep(ctx context.Context, node shardmap.NodeID, step []byte) (*peerv1.StepResponse, error)
+	ApplyStep(ctx context.Context, node shardmap.NodeID, step *peerv1.StepRequest) (*peerv1.StepResponse, error)
 }
 
 // Verb is what an operation does to its key, for Options.Authorize.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/leadersearch"
@@ -79,7 +80,7 @@ func (r stepRouter) send(ctx context.Context, node shardmap.NodeID, op state.Op)
 	if node == s.opts.Self || s.opts.Peers == nil {
 		return s.applyStep(ctx, op)
 	}
-	response, err := s.opts.Peers.ApplyStep(ctx, node, state.EncodeStep(&op))
+	response, err := s.opts.Peers.ApplyStep(ctx, node, &peerv1.StepRequest{Step: state.EncodeStep(&op), RefuseOutdated: refusesOutdated(&op)})
 	if err == nil {
 		return decodeStepResponse(response)
 	}

@@ -21,7 +21,7 @@ type stepPeers struct {
 	calls        int
 }
 
-func (p *stepPeers) ApplyStep(context.Context, shardmap.NodeID, []byte) (*peerv1.StepResponse, error) {
+func (p *stepPeers) ApplyStep(context.Context, shardmap.NodeID, *peerv1.StepRequest) (*peerv1.StepResponse, error) {
 	switch p.calls++; {
 	case p.calls > 1:
 		return &peerv1.StepResponse{Result: (&state.Result{Verdict: state.Applied}).AppendTo(nil)}, nil

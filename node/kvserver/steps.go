@@ -25,6 +25,9 @@ func (s *Server) ServeStep(ctx context.Context, request *peerv1.StepRequest) *pe
 	if err != nil {
 		return &peerv1.StepResponse{Error: s.failure(0, kverr.New(kverr.Invalid, "%v", err))}
 	}
+	if op.Txn != nil {
+		op.Txn.RefuseOutdated = request.GetRefuseOutdated()
+	}
 	if err := s.enterUnary(); err != nil {
 		return &peerv1.StepResponse{Error: s.failure(0, err)}
 	}
@@ -67,6 +70,9 @@ func (l localShard) Arc() shardmap.Arc { return l.group.Record().Arc }
 
 // Apply implements txn.Shard. ctx must have a deadline.
 func (l localShard) Apply(ctx context.Context, op state.Op) (state.Result, error) {
+	if _, err := l.checkCached(&op); err != nil {
+		return state.Result{}, err
+	}
 	table, ops := l.group.Locks(), []state.Op{op}
 	turn, queues := table.NewTurn(ops), table.MustQueue(ops)
 	if queues && op.Step.Kind == state.StepTryPrepare {
@@ -134,6 +140,13 @@ func (l localShard) propose(ctx context.Context, op state.Op, turn *locks.Turn, 
 			l.group.Propose(w)
 		}
 	}
+	afterWait := func(err error) {
+		if err != nil {
+			again(err)
+			return
+		}
+		l.checkApplied(&op, w.Deadline, again)
+	}
 	w.Done = func(results []state.Result, _ uint64, err error) {
 		if decides {
 			l.coordinator.EndDecision()
@@ -142,7 +155,7 @@ func (l localShard) propose(ctx context.Context, op state.Op, turn *locks.Turn, 
 		case err != nil:
 			done <- outcome{err: err}
 		case results[0].Verdict == state.Locked:
-			turn.Wait(w.Deadline, again)
+			turn.Wait(w.Deadline, afterWait)
 		case results[0].Verdict == state.Busy: // its entry had no budget left
 			again(nil)
 		default:
@@ -150,7 +163,7 @@ func (l localShard) propose(ctx context.Context, op state.Op, turn *locks.Turn, 
 		}
 	}
 	if queues {
-		turn.Wait(w.Deadline, again)
+		turn.Wait(w.Deadline, afterWait)
 	} else {
 		again(nil)
 	}

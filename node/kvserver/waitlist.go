@@ -2,6 +2,7 @@ package kvserver
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -101,7 +102,7 @@ func (s *Server) park(b *writeBatch, why state.Verdict) {
 		defer s.leaveParked()
 		s.unpark(b)
 		if err != nil {
-			b.done(nil, 0, err)
+			b.done(nil, 0, b.withoutLateRetry(err))
 			return
 		}
 		b.group.Propose(&b.write)
@@ -118,6 +119,23 @@ func (s *Server) park(b *writeBatch, why state.Verdict) {
 		b.turn = b.group.Locks().NewTurn(b.write.Ops)
 	}
 	b.turn.Wait(b.write.Deadline, resume)
+}
+
+// withoutLateRetry asks for a pause beyond the deadline if a write has waited in vain for most of its
+// time. A retry would hardly get further, and would be in doubt if the deadline passed meanwhile (TX14).
+// Only a stream tells the caller's own deadline.
+func (b *writeBatch) withoutLateRetry(err error) error {
+	refusal, ok := errors.AsType[*kverr.Error](err)
+	if !ok || refusal.Kind != kverr.Overloaded || b.parked == nil {
+		return err
+	}
+	pause := time.Since(b.arrived) / 2
+	if time.Until(b.write.Deadline) >= pause {
+		return err
+	}
+	final := *refusal
+	final.RetryAfter = max(final.RetryAfter, pause)
+	return &final
 }
 
 func (s *Server) awaitLeases(b *writeBatch) error {

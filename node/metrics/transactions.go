@@ -23,7 +23,7 @@ func addTransactions(b *catalog, from Sources) {
 		func(t kvserver.TxnStats) float64 { return float64(t.Recovered) })
 
 	aborts := section(b, "Aborted transactions",
-		"The reason is conflict if a key stayed locked or a shard was overloaded. Otherwise it is failure, as when a shard has no leader.",
+		"The reason is conflict if a compared key had changed, a key stayed locked or a shard was overloaded. Otherwise it is failure, as when a shard has no leader.",
 		rows(from.KV, abortReasons), "reason")
 	aborts.counter("ringfort_txn_aborts_total", "Attempts at cross-shard transactions that this node has aborted.",
 		"Nothing was applied, and clients retry. Many conflicts mean that transactions compete for the same keys.",

@@ -22,7 +22,7 @@ func (c *Client) ForwardBatch(ctx context.Context, node shardmap.NodeID, batch *
 	if err != nil {
 		return nil, kverr.New(kverr.Unavailable, "%v", err)
 	}
-	response, err := c.send(ctx, node, &peerv1.StepRequest{Step: encoded, Batch: true})
+	response, err := c.Apply(ctx, node, &peerv1.StepRequest{Step: encoded, Batch: true})
 	if err != nil {
 		return nil, err
 	}

@@ -37,11 +37,7 @@ func NewClient(conns Conns, clusterID func() string) *Client {
 
 // Apply sends an encoded step to a node and waits for the response. ctx must have a deadline. An error
 // is of kind Unavailable if the step was not sent, and otherwise of kind OutcomeUnknown.
-func (c *Client) Apply(ctx context.Context, node shardmap.NodeID, step []byte) (*peerv1.StepResponse, error) {
-	return c.send(ctx, node, &peerv1.StepRequest{Step: step})
-}
-
-func (c *Client) send(ctx context.Context, node shardmap.NodeID, request *peerv1.StepRequest) (*peerv1.StepResponse, error) {
+func (c *Client) Apply(ctx context.Context, node shardmap.NodeID, request *peerv1.StepRequest) (*peerv1.StepResponse, error) {
 	conn, err := c.conns.Ready(ctx, node)
 	if err != nil {
 		return nil, kverr.New(kverr.Unavailable, "%w", err)

@@ -63,7 +63,7 @@ func connect(t *testing.T, serve func(peerv1.Peer_ApplyStepsServer) error) *pair
 func (p *pair) apply(step string, limit time.Duration) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	response, err := p.client.Apply(ctx, "node", []byte(step))
+	response, err := p.client.Apply(ctx, "node", &peerv1.StepRequest{Step: []byte(step)})
 	return string(response.GetResult()), err
 }
 

@@ -171,6 +171,8 @@ type Txn struct {
 	Compares   []Compare
 	Then, Else []Op // without request identities, and without conditions but IfPresent on a delete
 	Locking    Locking
+	// RefuseOutdated lets a leader refuse to propose the transaction (kverr.Outdated). It is not encoded.
+	RefuseOutdated bool
 }
 
 // CompareKind says what is compared, and how.

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,14 +18,16 @@ import (
 // attempt is one run of two-phase commit.
 type attempt struct {
 	*Coordinator
-	id       state.AttemptID
-	request  state.RequestID
-	deadline time.Time
-	plan     *plan
-	versions versions
+	id        state.AttemptID
+	request   state.RequestID
+	deadline  time.Time
+	plan      *plan
+	requested *plan // what planFailure has replaced, or nil
+	versions  versions
 
 	asked   []state.Part // the slots that may have an intent
 	left    leftover     // when the client is answered
+	branch  state.Branch // with onlyLocks
 	entered bool         // it has passed the gate for commits
 }
 
@@ -34,6 +37,7 @@ const (
 	nothing         leftover = iota // or nothing that this run may touch
 	pendingRecord                   // which will never be committed
 	committedRecord                 // whose intents are all resolved
+	onlyLocks                       // in other shards, which have nothing to apply
 )
 
 func (a *attempt) home() shardmap.Slot { return a.plan.parts[0].Slot }
@@ -93,7 +97,7 @@ func (a *attempt) begin(ctx context.Context, home Shard, own *fragment, step *st
 		}
 	}
 	if err != nil {
-		return res, err
+		return res, own.renumber(err)
 	}
 	if res.Step().Vote != nil {
 		a.asked = append(a.asked, a.plan.parts[:own.slots]...)
@@ -108,6 +112,7 @@ func (a *attempt) notBegun(ctx context.Context, res state.Result, err error) (Ou
 	case err != nil:
 		return Outcome{}, err
 	case res.Verdict == state.Applied && res.Repeated:
+		a.plan = cmp.Or(a.requested, a.plan)
 		return a.repeat(ctx, res)
 	case res.Verdict == state.Applied:
 		a.versions.note(res.Step().Arc, res.Version)
@@ -153,7 +158,7 @@ func (a *attempt) prepare(ctx context.Context) error {
 		a.asked = p.parts[:p.prepared+f.slots]
 		a.addVote(f, res)
 	}
-	return err
+	return f.renumber(err)
 }
 
 // aborted is the error of an attempt that will not be committed. The client must not take another
@@ -162,8 +167,8 @@ func aborted(cause error) error {
 	e := kverr.New(kverr.Unavailable, "the transaction was aborted and can be retried: %v", cause)
 	if refusal, ok := errors.AsType[*kverr.Error](cause); ok {
 		e.Shard, e.RetryAfter = refusal.Shard, refusal.RetryAfter
-		if refusal.Kind == kverr.Internal {
-			return refusal // a retry would meet the same fault
+		if refusal.Kind == kverr.Internal || refusal.Kind == kverr.Conflict {
+			return refusal // a retry would meet the same fault, or be outdated too
 		}
 		if refusal.Kind == kverr.Overloaded || refusal.Kind == kverr.NoSpace {
 			e.Kind = refusal.Kind
@@ -197,13 +202,15 @@ func (a *attempt) commit(ctx context.Context) (Outcome, error) {
 	a.left = nothing
 	a.opts.Failpoints.Hit(failpoint.TxnCommitted)
 	rest := a.versions.resolved(step.Parts, res)
-	if err := a.resolve(ctx, a.id, rest, step.Branch, &a.versions); err != nil { // TX4
-		return Outcome{}, notAppliedEverywhere(err)
+	if slices.ContainsFunc(rest, applies) {
+		if err := a.resolve(ctx, a.id, rest, step.Branch, &a.versions); err != nil { // TX4
+			return Outcome{}, notAppliedEverywhere(err)
+		}
+		a.left = committedRecord
+	} else { // the votes have given the session its versions
+		a.left, a.asked, a.branch = onlyLocks, rest, step.Branch
 	}
 	a.opts.Failpoints.Hit(failpoint.TxnResolved)
-	if slices.ContainsFunc(rest, applies) {
-		a.left = committedRecord
-	}
 	out, branch := a.outcome(step.Answer, a.versions.ofWrite), a.plan.branch(a.plan.failed > 0)
 	out.Rewritten = state.EstimateRewritten(branch.ops, a.plan.read, branch.bytes)
 	return out, nil
@@ -243,6 +250,8 @@ func (a *attempt) cleanUp(ctx context.Context) {
 			done = res.Step().Arc
 		}
 		a.unlock(ctx, a.id, a.asked, done) // TX2: nobody else can commit it
+	case onlyLocks:
+		_ = a.resolve(ctx, a.id, a.asked, a.branch, new(versions)) // nothing is to be applied, so it cannot fail
 	case committedRecord:
 		a.opts.Failpoints.Hit(failpoint.TxnAnswered)
 		_, _ = a.applyAtHome(ctx, recordStep(state.StepForget, a.id, a.home()))

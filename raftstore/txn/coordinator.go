@@ -81,7 +81,7 @@ func New(opts Options) (*Coordinator, error) {
 // Stats counts attempts by how they ended.
 type Stats struct {
 	Committed uint64 // decided, in either branch or with a refusal such as NotANumber
-	Conflicts uint64 // aborted because a shard was overloaded or a lock was held for too long
+	Conflicts uint64 // aborted because a shard was overloaded, a lock was held for too long, or it was outdated
 	Failed    uint64 // aborted for another reason, such as a shard without a leader
 	InDoubt   uint64 // left to recovery with an unknown outcome
 	Recovered uint64 // finished or released here after their coordinator had gone
@@ -107,7 +107,7 @@ type ArcVersion struct {
 	Version uint64
 }
 
-// Run makes one attempt at op, and a second in slot order if the first has to fall back. The Txn of op
+// Run makes one attempt at op, and a second if the first has to fall back or is outdated. The Txn of op
 // must be valid. home is the replica of its lowest slot.
 //
 // Run calls answer exactly once, and then returns when it has cleaned up. It takes no new locks after
@@ -117,10 +117,16 @@ func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline
 	// Reservations are taken in slot order like locks, and a fallback would give them up.
 	reserves := op.Txn.Locking.Reservation != 0
 	parallel, measured := feature.FastCommits.EnabledAt(c.opts.Level()) && !reserves, false
+	var outdated *kverr.Outdated
 	for {
 		// A fallback has a new id, so that a late release of the first attempt's locks cannot end its own.
 		a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, deadline: deadline, plan: newPlan(op.Txn)}
 		a.plan.measured = measured
+		if outdated == nil {
+			a.plan.endsEarly = mayEndEarly(op.Txn)
+		} else {
+			a.planFailure(outdated)
+		}
 		out, err := a.run(ctx, home, parallel)
 		// Each shard sees only its part of a move, so one that is low on space has to refuse it at first.
 		mayFit := kverr.KindOf(err) == kverr.NoSpace && !measured && feature.FullDisks.EnabledAt(c.opts.Level()) && op.MayFit()
@@ -128,6 +134,14 @@ func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline
 			c.release(a.id)
 			measured = true
 			continue
+		}
+		if o, ok := errors.AsType[*kverr.Outdated](err); ok && !op.Txn.RefuseOutdated {
+			if a.cleanUpInTime(ctx) {
+				c.release(a.id)
+				outdated = o
+				continue
+			}
+			err = aborted(errors.New("its deadline expired before its failed comparison was recorded"))
 		}
 		if errors.Is(err, errFallBack) {
 			c.opts.Failpoints.Hit(failpoint.TxnRefused)
@@ -154,7 +168,7 @@ func (c *Coordinator) count(out Outcome, err error) {
 			c.counts.committed.Add(1)
 		}
 	case kverr.NotLeader, kverr.WrongShard: // a redirect
-	case kverr.Overloaded:
+	case kverr.Overloaded, kverr.Conflict:
 		c.counts.conflicts.Add(1)
 	case kverr.OutcomeUnknown:
 		c.counts.inDoubt.Add(1)

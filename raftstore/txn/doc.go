@@ -14,6 +14,8 @@
 //	(the client is answered)
 //	forget the record
 //
+// If the other shards have nothing to apply, the client is answered before they are unlocked.
+//
 // A parallel attempt sends all prepares at once. After a conflict, an ordered attempt sends them one
 // after another. Shards also apply and recover the attempts of 0.4.0, whose prepares may precede the
 // begin, or which delegate the decision and the record to the second of two shards:
@@ -47,6 +49,8 @@
 //   - TX11: every lock depends on a shard that had a quorum after the transaction started.
 //   - TX12: each section of a transaction has its own versions, ID and count of written slots, so watches
 //     and restores see it as one whole transaction (ADR 0062).
+//   - TX13: an outdated transaction does not lock the key that has changed. It is refused only if its
+//     client says that no attempt is in doubt. Otherwise the request table decides (ADR 0085).
 //
 // # Goroutines and locks
 //

@@ -66,7 +66,7 @@ func (a *attempt) tryPrepare(ctx context.Context, parts []state.Part, room int) 
 		case kverr.KindOf(err) == kverr.OutcomeUnknown:
 			b.asked, b.err = append(b.asked, open[:f.slots]...), aborted(err)
 		case err != nil:
-			b.err = aborted(err)
+			b.err = aborted(f.renumber(err))
 		case res.Verdict != state.Applied:
 			b.err = errFallBack
 		default:

@@ -22,6 +22,7 @@ type plan struct {
 	read         int
 	then, orElse tally
 	measured     bool // the votes say how much the data grows
+	endsEarly    bool // leaders refuse its fragments if they are outdated
 }
 
 // tally collects the votes on one branch.
@@ -81,7 +82,7 @@ func (p *plan) next(end shardmap.Slot) *fragment { return p.fragment(p.parts[p.p
 func (p *plan) fragment(open []state.Part, end shardmap.Slot) *fragment {
 	f := &fragment{slots: countBelow(open, end), measured: p.measured}
 	span := shardmap.Arc{From: open[0].Slot, To: open[f.slots-1].Slot + 1}
-	f.txn.Locking = p.txn.Locking
+	f.txn.Locking, f.txn.RefuseOutdated = p.txn.Locking, p.endsEarly
 	f.txn.Compares, f.compares = within(span, p.txn.Compares, p.compareSlots)
 	f.txn.Then, f.then = within(span, p.then.ops, p.then.slots)
 	f.txn.Else, f.orElse = within(span, p.orElse.ops, p.orElse.slots)

@@ -532,7 +532,7 @@ const (
 	ErrorKind_ERROR_KIND_FORMAT          ErrorKind = 12
 	ErrorKind_ERROR_KIND_INTERNAL        ErrorKind = 13
 	ErrorKind_ERROR_KIND_CLOSED          ErrorKind = 14
-	// Of admin calls: the thing exists, or is in the way.
+	// Of admin calls: the thing exists, or is in the way. Of a transaction: see refuse_outdated.
 	ErrorKind_ERROR_KIND_CONFLICT ErrorKind = 15
 	// Not applied: the leader's disk is almost full, and takes no new values.
 	// Reads and, for longer, deletes go on; retry_after_us says when to return.
@@ -1880,9 +1880,14 @@ type Txn struct {
 	Reservation uint64 `protobuf:"fixed64,5,opt,name=reservation,proto3" json:"reservation,omitempty"`
 	// If a comparison fails, conflicting writes and transactions wait for this long, so that the caller can
 	// read the keys again and commit. The limit is four seconds, or one for a key that is only read.
-	ReserveUs     uint64 `protobuf:"varint,6,opt,name=reserve_us,json=reserveUs,proto3" json:"reserve_us,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ReserveUs uint64 `protobuf:"varint,6,opt,name=reserve_us,json=reserveUs,proto3" json:"reserve_us,omitempty"`
+	// If a VERSION_EQUAL comparison is already false, the node may answer CONFLICT with outdated_compare
+	// instead of deciding the transaction, which saves a log entry. That says nothing about other attempts,
+	// so never set this if the request may have been applied before. It is ignored by older nodes, within
+	// one slot, with otherwise, and with a reservation.
+	RefuseOutdated bool `protobuf:"varint,7,opt,name=refuse_outdated,json=refuseOutdated,proto3" json:"refuse_outdated,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Txn) Reset() {
@@ -1955,6 +1960,13 @@ func (x *Txn) GetReserveUs() uint64 {
 		return x.ReserveUs
 	}
 	return 0
+}
+
+func (x *Txn) GetRefuseOutdated() bool {
+	if x != nil {
+		return x.RefuseOutdated
+	}
+	return false
 }
 
 // ArcVersion is a shard version that holds for a range of slots.
@@ -2217,7 +2229,11 @@ type Error struct {
 	// With INVALID: the shard remembers a different write with the same request ID.
 	ReusedId bool `protobuf:"varint,77,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`
 	// With COMPACTED: the version after which this replica has all changes of the slots, or 0 if unknown.
-	Floor         uint64 `protobuf:"varint,78,opt,name=floor,proto3" json:"floor,omitempty"`
+	Floor uint64 `protobuf:"varint,78,opt,name=floor,proto3" json:"floor,omitempty"`
+	// With CONFLICT, after refuse_outdated: a comparison that is false, counted from 1. It need not be the first.
+	OutdatedCompare uint32 `protobuf:"varint,90,opt,name=outdated_compare,json=outdatedCompare,proto3" json:"outdated_compare,omitempty"`
+	// With outdated_compare: a version of the key's shard that shows the change.
+	OutdatedAt    uint64 `protobuf:"varint,91,opt,name=outdated_at,json=outdatedAt,proto3" json:"outdated_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2311,6 +2327,20 @@ func (x *Error) GetReusedId() bool {
 func (x *Error) GetFloor() uint64 {
 	if x != nil {
 		return x.Floor
+	}
+	return 0
+}
+
+func (x *Error) GetOutdatedCompare() uint32 {
+	if x != nil {
+		return x.OutdatedCompare
+	}
+	return 0
+}
+
+func (x *Error) GetOutdatedAt() uint64 {
+	if x != nil {
+		return x.OutdatedAt
 	}
 	return 0
 }
@@ -5479,7 +5509,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bany_type\x18\x1c \x01(\bR\aanyType\x12(\n" +
 	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x120\n" +
 	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12\x18\n" +
-	"\aprepaid\x18+ \x01(\bR\aprepaidJ\x04\b\x1d\x10)\"\xdd\x01\n" +
+	"\aprepaid\x18+ \x01(\bR\aprepaidJ\x04\b\x1d\x10)\"\x86\x02\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
@@ -5488,7 +5518,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"cross_slot\x18\x04 \x01(\bR\tcrossSlot\x12 \n" +
 	"\vreservation\x18\x05 \x01(\x06R\vreservation\x12\x1d\n" +
 	"\n" +
-	"reserve_us\x18\x06 \x01(\x04R\treserveUs\"D\n" +
+	"reserve_us\x18\x06 \x01(\x04R\treserveUs\x12'\n" +
+	"\x0frefuse_outdated\x18\a \x01(\bR\x0erefuseOutdated\"D\n" +
 	"\n" +
 	"ArcVersion\x12\x1c\n" +
 	"\x03arc\x18\x01 \x01(\v2\n" +
@@ -5512,7 +5543,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vnew_version\x18\t \x01(\bR\n" +
 	"newVersion\x12\x19\n" +
 	"\bany_type\x18\n" +
-	" \x01(\bR\aanyType\"\xb5\x02\n" +
+	" \x01(\bR\aanyType\"\x81\x03\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
@@ -5523,7 +5554,10 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"exact_kind\x18K \x01(\x0e2\x10.kv.v1.ErrorKindR\texactKind\x123\n" +
 	"\x15incomplete_collection\x18L \x01(\bR\x14incompleteCollection\x12\x1b\n" +
 	"\treused_id\x18M \x01(\bR\breusedId\x12\x14\n" +
-	"\x05floor\x18N \x01(\x04R\x05floor\"\xfe\a\n" +
+	"\x05floor\x18N \x01(\x04R\x05floor\x12)\n" +
+	"\x10outdated_compare\x18Z \x01(\rR\x0foutdatedCompare\x12\x1f\n" +
+	"\voutdated_at\x18[ \x01(\x04R\n" +
+	"outdatedAt\"\xfe\a\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +
