@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/readcache"
+	"github.com/ringfort/ringfort/client/internal/turns"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/endpoints"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -30,7 +31,8 @@ type Client struct {
 	cache     *readcache.Cache // nil: none
 	leases    *leaseState      // nil: none
 	keeper    keeper
-	drivers   sync.Pool // of *driver, for calls with one key; channels and timers stay within one synctest bubble
+	turns     turns.Table // of Update
+	drivers   sync.Pool   // of *driver, for calls with one key; channels and timers stay within one synctest bubble
 
 	watchMemory *clientmem.Pool // bounds what watches buffer
 

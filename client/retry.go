@@ -113,6 +113,9 @@ func (d *driver) handleResult(c *call) {
 		d.giveUp(c, ErrInDoubt)
 		return
 	}
+	if c.inDoubt {
+		c.forbidRefusal()
+	}
 	d.applyRule(c, r)
 }
 

@@ -22,8 +22,9 @@ type Txn struct {
 	then, otherwise []Op
 
 	// Only Update sets these.
-	reservation uint64
-	reserveFor  time.Duration
+	reservation    uint64
+	reserveFor     time.Duration
+	refuseOutdated bool
 }
 
 // Txn returns an empty transaction. Nothing is sent until [Txn.Commit] is called.

@@ -30,7 +30,7 @@ var errTxnLevel = kverr.New(kverr.CrossSlot, "%s, or give the keys a common {has
 // shared by all attempts.
 func (t *Txn) fill(c *call) {
 	b := txnBuilder{txn: t, limits: &t.client.limits, anySlots: c.used&optCrossSlot != 0}
-	pb := &kvv1.Txn{Reservation: t.reservation, ReserveUs: uint64(t.reserveFor.Microseconds())}
+	pb := &kvv1.Txn{Reservation: t.reservation, ReserveUs: uint64(t.reserveFor.Microseconds()), RefuseOutdated: t.refuseOutdated}
 	for i := range t.compares {
 		pb.Compares = append(pb.Compares, b.compare(&t.compares[i]))
 	}
@@ -63,6 +63,14 @@ func (t *Txn) fill(c *call) {
 	}
 	if b.err != nil {
 		c.fail(b.err)
+	}
+}
+
+// forbidRefusal is for a call that is in doubt. Its own writes would make a retry look outdated (TX13).
+func (c *call) forbidRefusal() {
+	if c.txn.GetRefuseOutdated() {
+		c.txn = proto.CloneOf(c.txn) // earlier frames still refer to it
+		c.txn.RefuseOutdated = false
 	}
 }
 

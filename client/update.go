@@ -10,17 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/client/internal/turns"
 	"github.com/ringfort/ringfort/shardmap"
-)
-
-// The pause after a conflict is random, up to a multiple of the time that the failed run took. That
-// time grows with the queue for the locks, so callers pause longer the more of them compete. The
-// multiple falls to 1 with a caller's own conflicts, which favors those that have lost most often.
-const (
-	maxPauseRuns  = 4
-	minPauseBound = time.Millisecond
-	maxPauseBound = time.Second
 )
 
 // After some conflicts, a commit asks the leaders to reserve its keys if it fails too. The next run
@@ -37,7 +28,7 @@ const (
 // and writes through tx. When it returns nil, Update applies all its writes atomically, provided
 // that every key that it read still has the same version. Otherwise Update pauses briefly and runs
 // the function again. From cluster version 5, repeated conflicts make other writers of its keys wait
-// for one run, but at most a second.
+// for one run, but at most a second. Calls of one client that read and write the same key take turns.
 //
 // Because fn may run several times, it should have no effects other than on tx and on variables
 // that each run overwrites. A run that is going to be repeated may see values that never existed
@@ -47,7 +38,7 @@ const (
 // The context's deadline, or else the client's timeout, bounds all runs together. If the time ends
 // after conflicts, the error also matches [ErrConflict]. If it matches [ErrInDoubt], the writes of
 // the last run may have been applied; Update never starts another run after that, and only the
-// message names the conflicts.
+// message names the conflicts. On a contended key, Update sends no commit that is unlikely to finish in time.
 //
 // The keys read and the keys written count toward the limits of [Txn.Commit]. Keys in several slots
 // require cluster version 3. Update accepts [WithGuard], [WithSession] and [WithoutRequestID].
@@ -70,20 +61,25 @@ func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...Writ
 	defer cancel()
 	u := update{rounds: rounds{client: c, verb: verbUpdate, trace: &t, session: asked.session}, identity: asked.identity, guards: guards}
 	u.reserveFrom = time.Now().Add(timeBeforeReserving(ctx))
+	deadline, _ := ctx.Deadline()
+	u.ticket, u.timeout = c.turns.NewTicket(), time.Until(deadline)
+	defer u.ticket.Leave()
 	for {
-		if err := u.pause(ctx); err != nil {
-			return u.explain(err)
-		}
-		began := c.now()
 		changed, fnErr, err := u.try(ctx, fn)
+		switch {
+		case errors.Is(err, errQueued):
+			err = u.awaitTurn(ctx)
+		case err != nil:
+		case changed == "":
+			return fnErr
+		default:
+			u.conflicts++
+			u.lastChanged, u.lastRun = changed, c.now()-u.runBegan
+			err = u.pause(ctx)
+		}
 		if err != nil {
 			return u.explain(err)
 		}
-		if changed == "" {
-			return fnErr
-		}
-		u.conflicts++
-		u.lastChanged, u.lastRun = changed, c.now()-began
 	}
 }
 
@@ -100,11 +96,20 @@ type update struct {
 	prefetch    []string
 	reservation uint64 // that the last commit has asked for, or 0
 	reserveFrom time.Time
+
+	ticket     *turns.Ticket
+	timeout    time.Duration // of the whole call
+	runBegan   instant
+	crowdedOut bool // its turn has not come in time
 }
 
 // try runs the function once. It returns the key of a conflict, the function's verdict on
 // consistent reads, or an error of the client's.
 func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string, fnErr, err error) {
+	if err := u.checkAlive(ctx); err != nil {
+		return "", nil, err
+	}
+	u.runBegan = u.client.now()
 	snapshot, err := u.snapshot(ctx, u.prefetch)
 	if err != nil {
 		return "", nil, err
@@ -119,7 +124,14 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 	case tx.err != nil && !errors.Is(fnErr, tx.err):
 		fnErr = tx.err // it is validated like any verdict: a bad key may come from inconsistent reads
 	case fnErr == nil && len(tx.writes) > 0:
+		if err := u.admitCommit(ctx, tx); err != nil {
+			return "", nil, err
+		}
+		sent := u.client.now()
 		changed, err = u.commitIfUnchanged(ctx, tx, tx.writes)
+		if now := u.client.now(); err == nil {
+			u.ticket.Note(turns.Times{Run: now - u.runBegan, Commit: now - sent})
+		}
 		return changed, nil, err
 	}
 	if changed, err = u.validate(ctx, tx); changed != "" {
@@ -196,37 +208,17 @@ func (u *update) validate(ctx context.Context, tx *Tx) (changed string, err erro
 	return u.commitIfUnchanged(ctx, tx, nil)
 }
 
-// pause waits before a run that follows a conflict.
-func (u *update) pause(ctx context.Context) error {
-	keepsOthersWaiting := u.reservation != 0 && feature.SharedLocks.EnabledAt(u.client.topology.level())
-	if u.conflicts > 0 && !keepsOthersWaiting {
-		runs := time.Duration(max(maxPauseRuns+1-u.conflicts, 1))
-		bound := min(max(runs*u.lastRun, minPauseBound), maxPauseBound)
-		timer := time.NewTimer(time.Duration(u.client.random.below(uint64(bound))))
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-		case <-u.client.closing:
-		}
-	}
-	switch {
-	case u.client.isClosed():
-		return &Error{Op: u.verb.String(), Kind: ErrClosed}
-	case ctx.Err() != nil:
-		return &Error{Op: u.verb.String(), Kind: endKind(ctx.Err())}
-	}
-	return nil
-}
-
 // explain adds the conflicts to the error of a call whose time has ended, or that is in doubt.
 func (u *update) explain(err error) error {
 	e, ok := errors.AsType[*Error](err)
-	if !ok || u.conflicts == 0 || !e.InDoubt && e.Kind != ErrTimeout && e.Kind != ErrCanceled {
+	if !ok || u.conflicts == 0 && !u.crowdedOut || !e.InDoubt && e.Kind != ErrTimeout && e.Kind != ErrCanceled {
 		return err
 	}
 	explained := *e
 	explained.Err = fmt.Errorf("%d of the function's runs read keys that then changed, most recently %s", u.conflicts, quoteKey(u.lastChanged))
+	if u.conflicts == 0 {
+		explained.Err = fmt.Errorf("other calls of this client were updating %s until it was too late to commit; start fewer at once, or allow more time", quoteKey(u.lastChanged))
+	}
 	if !e.InDoubt { // ErrConflict promises that nothing was written
 		explained.Key, explained.Err = "", fmt.Errorf("%w: %w", ErrConflict, explained.Err)
 	}

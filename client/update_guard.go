@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // WithGuard makes [Client.Update] commit only if the comparisons hold at the moment of the commit.
@@ -35,11 +37,15 @@ func (u *update) checkGuards(ctx context.Context) error {
 // The guards come first, so that a conflict cannot hide their failure.
 func (u *update) commitGuarded(ctx context.Context, t *Txn, guards []Compare) (changed string, err error) {
 	t.compares = slices.Insert(t.compares, 0, guards...)
+	t.refuseOutdated = len(guards) == 0 // a refusal need not name the first false comparison
 	one, err := u.commit(ctx, t, u.identity)
-	if err != nil || !one.answer.GetOtherwise() {
+	failed := int(one.answer.GetPart())
+	if outdated, ok := errors.AsType[*kverr.Outdated](err); ok && !one.inDoubt {
+		failed = outdated.Compare
+	} else if err != nil || !one.answer.GetOtherwise() {
 		return "", err
 	}
-	switch failed := int(one.answer.GetPart()); {
+	switch {
 	case failed < 1 || failed > len(t.compares):
 		return "", &Error{Op: u.verb.String(), Kind: ErrInternal, Err: errors.New("the response does not name the comparison that failed")}
 	case failed <= len(guards):

@@ -1,0 +1,108 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/feature"
+)
+
+// This file decides when the next run of an Update begins, and whether there is still time for it (TX14).
+
+// The pause after a conflict is random, up to a multiple of the time that the failed run took. That
+// time grows with the queue for the locks, so callers pause longer the more of them compete. The
+// multiple falls to 1 with a caller's own conflicts, which favors those that have lost most often.
+const (
+	maxPauseRuns  = 4
+	minPauseBound = time.Millisecond
+	maxPauseBound = time.Second
+)
+
+// maxTurnKeys bounds the keys of one run for which it takes turns.
+const maxTurnKeys = 256
+
+// errQueued ends a run before its commit, because another call of this client is changing one of its keys.
+var errQueued = errors.New("the call waits for its turn")
+
+// admitCommit returns nil if the run may commit now. A reservation keeps others waiting, so its owner may.
+func (u *update) admitCommit(ctx context.Context, tx *Tx) error {
+	if u.hasReservation() {
+		return nil
+	}
+	var keys []string
+	for i := 0; i < len(tx.writes) && len(keys) < maxTurnKeys; i++ {
+		if _, read := tx.reads[tx.writes[i].key]; read {
+			keys = append(keys, tx.writes[i].key)
+		}
+	}
+	if busy := u.ticket.Enter(keys); busy != "" {
+		u.lastChanged = busy
+		return errQueued
+	}
+	return u.requireTime(ctx, min(2*u.ticket.Usual().Commit, u.timeout/4))
+}
+
+func (u *update) hasReservation() bool {
+	return u.reservation != 0 && feature.SharedLocks.EnabledAt(u.client.topology.level())
+}
+
+// pause waits before a run that follows a conflict.
+func (u *update) pause(ctx context.Context) error {
+	if u.hasReservation() {
+		return nil
+	}
+	runs := time.Duration(max(maxPauseRuns+1-u.conflicts, 1))
+	bound := min(max(runs*u.lastRun, minPauseBound), maxPauseBound)
+	pause := time.Duration(u.client.random.below(uint64(bound)))
+	if u.ticket.Yield(pause) {
+		return u.awaitTurn(ctx)
+	}
+	paused, cancel := context.WithTimeout(ctx, pause)
+	defer cancel()
+	return u.await(ctx, paused.Done())
+}
+
+// awaitTurn waits in the queue of a key. It asks for more time than admitCommit, or under a lasting
+// overload every call would use its turn for a run that it cannot commit.
+func (u *update) awaitTurn(ctx context.Context) error {
+	if err := u.await(ctx, u.ticket.Granted()); err != nil {
+		u.crowdedOut = true
+		return err
+	}
+	if u.conflicts == 0 { // it has not tried without a reservation yet
+		u.reserveFrom = time.Now().Add(timeBeforeReserving(ctx))
+	}
+	usual := u.ticket.Usual()
+	return u.requireTime(ctx, min(2*usual.Run+usual.Commit, u.timeout/2))
+}
+
+// requireTime gives up a call that would probably be in doubt at its deadline. It still returns only then,
+// as callers expect of a timeout.
+func (u *update) requireTime(ctx context.Context, needed time.Duration) error {
+	if deadline, _ := ctx.Deadline(); needed == 0 || time.Until(deadline) >= needed {
+		return nil
+	}
+	u.ticket.Leave()
+	u.crowdedOut = true
+	return u.await(ctx, nil)
+}
+
+func (u *update) await(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+	case <-ctx.Done():
+	case <-u.client.closing:
+	}
+	return u.checkAlive(ctx)
+}
+
+func (u *update) checkAlive(ctx context.Context) error {
+	switch {
+	case u.client.isClosed():
+		return &Error{Op: u.verb.String(), Kind: ErrClosed}
+	case ctx.Err() != nil:
+		return &Error{Op: u.verb.String(), Kind: endKind(ctx.Err())}
+	}
+	return nil
+}
