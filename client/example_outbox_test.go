@@ -19,12 +19,14 @@ func placeOrder(ctx context.Context, c *client.Client, id string, order []byte) 
 }
 
 func drainOutbox(ctx context.Context, c *client.Client, send func([]byte) error) error {
+	var unsent error
 	for entry, err := range c.Scan(ctx, client.Prefix("outbox/")) {
 		if err != nil {
 			return err
 		}
 		if err := send(entry.Value); err != nil {
-			return err
+			unsent = fmt.Errorf("%s: %w", entry.Key, err)
+			continue // One bad message must not block the others.
 		}
 		// An entry that was written again in the meantime stays for the next pass.
 		_, err = c.Delete(ctx, entry.Key, client.IfVersion(entry.Version))
@@ -32,7 +34,7 @@ func drainOutbox(ctx context.Context, c *client.Client, send func([]byte) error)
 			return err
 		}
 	}
-	return nil
+	return unsent
 }
 
 // An outbox loses no message if its consumer deletes what it has sent and always scans from the start.
@@ -40,12 +42,15 @@ func Example_outbox() {
 	c, end := openExample()
 	defer end()
 	ctx := context.Background()
-	if err := placeOrder(ctx, c, "8", []byte("tea")); err != nil {
+	if err := errors.Join(placeOrder(ctx, c, "1", nil), placeOrder(ctx, c, "8", []byte("tea"))); err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println(drainOutbox(ctx, c, func([]byte) error { return errors.New("the broker is down") }))
 
 	send := func(message []byte) error {
+		if len(message) == 0 {
+			return errors.New("the message is empty")
+		}
 		fmt.Println("sent", string(message))
 		if string(message) != "tea" {
 			return nil
@@ -54,15 +59,16 @@ func Example_outbox() {
 		return errors.Join(placeOrder(ctx, c, "7", []byte("milk")), placeOrder(ctx, c, "8", []byte("green tea")))
 	}
 	for range 3 {
-		if err := drainOutbox(ctx, c, send); err != nil {
-			log.Fatal(err)
-		}
+		fmt.Println(drainOutbox(ctx, c, send))
 	}
 	// Output:
-	// the broker is down
+	// outbox/8: the broker is down
 	// sent tea
+	// outbox/1: the message is empty
 	// sent milk
 	// sent green tea
+	// outbox/1: the message is empty
+	// outbox/1: the message is empty
 }
 
 func setCity(ctx context.Context, c *client.Client, user, city string) error {
