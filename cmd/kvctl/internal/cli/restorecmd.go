@@ -29,6 +29,7 @@ type restoreFlags struct {
 	skipped                        string
 	ifAbsent, noAccess, accessOnly bool
 	partialTxns, noSettings        bool
+	resumeTTLs                     bool
 }
 
 // restoreResult is what a restore did.
@@ -44,7 +45,8 @@ func (a *app) restoreCommand() *cobra.Command {
 		Use:   "restore --from DIR",
 		Short: "Restore a backup into an empty cluster, or some keys into a live one",
 		Long: `Restore a backup. Checksums are verified before data is used. Keys get new versions and keep
-their expiration times; keys that have expired by the cluster's time are skipped.
+their expiration times; keys that have expired by the cluster's time are skipped. With --resume-ttls,
+each key instead gets the TTL that it had left at the restored time.
 
 A full restore needs a cluster without keys, with any number of nodes and shards. Until it is
 complete, kvctl cluster status reports the cluster as unhealthy. Repeat an interrupted restore to
@@ -65,7 +67,7 @@ file, with one {"db": …, "key": …, "type": …} line each.
 
 --into-prefix and --into-database restore the keys under other names, beside the live ones, and never
 overwrite a key. The destination must be empty, or the exit code is 4. Add --if-absent to accept
-existing keys, for example to complete an interrupted restore.
+existing keys, for example to complete an interrupted restore. The exit code is 3 if all keys have expired.
 
 --at restores a point in time, from the last backup before it and the changes that kvctl backup
 follow has recorded. If changes are missing, the error names the nearest restorable times. Across
@@ -84,7 +86,7 @@ and, with --at latest, until. If changes were left out to keep transactions whol
   kvctl backup restore --from /mnt/backups --at -10m --prefix user/ --into-prefix old/user/
   kvctl backup restore --from /mnt/backups --at -10m --database 1 --into-database 9`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			for _, other := range []string{"no-access", "database", "prefix", "slots", "if-absent"} {
+			for _, other := range []string{"no-access", "database", "prefix", "slots", "if-absent", "resume-ttls"} {
 				if err := exclusive(cmd, "access-only", other); err != nil {
 					return err
 				}
@@ -116,6 +118,7 @@ and, with --at latest, until. If changes were left out to keep transactions whol
 	flags.StringVar(&f.slots, "slots", "", "restore only the slots `FROM-TO`, both included, into a live cluster")
 	refuseEmpty(flags, "slots", "omit --slots to restore all keys")
 	flags.BoolVar(&f.ifAbsent, "if-absent", false, "restore only keys that do not exist, into a live cluster")
+	flags.BoolVar(&f.resumeTTLs, "resume-ttls", false, "give each key the TTL that it had left at the restored time, even if it has expired since")
 	flags.BoolVar(&f.noAccess, "no-access", false, "do not restore users, roles, tokens and the access mode")
 	flags.BoolVar(&f.noSettings, "no-settings", false, "do not restore the cluster settings or raise size limits")
 	flags.BoolVar(&f.accessOnly, "access-only", false, "restore only users, roles, tokens and the access mode, into a live cluster")
@@ -164,6 +167,9 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 		return err
 	}
 	source.past.PartialTxns = f.partialTxns
+	if f.resumeTTLs {
+		source.past.Now = source.time
+	}
 	if source.past.Extended() && !f.accessOnly {
 		if err := a.requireExtended(ctx); err != nil {
 			return err
@@ -200,6 +206,10 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	if only.Database != nil && done.Records+done.Due+done.Existing == 0 {
 		return &commandError{code: exitNotFound, err: fmt.Errorf("%s has no selected key in database %s", source, only.Database),
 			hint: "choose a state from before the keys were deleted with --at or --id"}
+	}
+	if only.Into != nil && done.Records+done.Existing == 0 {
+		return &commandError{code: exitNotFound, err: fmt.Errorf("all selected keys of %s have expired", source),
+			hint: "--resume-ttls restores the keys that had not expired at that time"}
 	}
 	return a.printRestored(source, done)
 }
@@ -286,9 +296,11 @@ func retryAdvice(source *restoreSource, only backup.Selection, skippedFile strin
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
 func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.Selection, to backup.Target, bytes int64) (backup.Restored, error) {
 	a.noteSource(ctx, source)
-	clusterClock := a.clusterClock()
-	clusterClock.Sync(ctx)
-	source.past.Now = clusterClock.Now
+	if source.past.Now == nil {
+		clusterClock := a.clusterClock()
+		clusterClock.Sync(ctx)
+		source.past.Now = clusterClock.Now
+	}
 	bar, began := a.newBar("writing", bytes, true), time.Now()
 	done, err := source.past.RestoreSelected(ctx, source.storage, source.keys, only, to, bar.add)
 	bar.finish()

@@ -126,6 +126,25 @@ func TestBK6_ARestoreUnderAnotherNameChangesNoLiveKey(t *testing.T) {
 	})
 }
 
+func TestARestoreCanResumeTTLs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newRedisSite(t)
+		redis := s.connect()
+		redis("SET a/string 1 EX 24")
+		restore := s.recordAround(func() { redis("RPUSH a/list x", "EXPIRE a/list 22", "SET a/brief 1 EX 1") }, func() {})
+		time.Sleep(30 * time.Second)
+
+		const into = "--database 1 --prefix a/ --into-prefix old/"
+		s.wantStderr(exitNotFound, "--resume-ttls", restore(into)...)
+		s.kvctl(restore(into + " --resume-ttls")...)
+		for key, want := range map[string]string{"old/string": "20", "old/list": "20", "old/brief": "-2"} {
+			if got := redis("TTL " + key).String(); got != want {
+				t.Errorf("%s has the TTL %s, want %s", key, got, want)
+			}
+		}
+	})
+}
+
 // This follows "Undo FLUSHDB" in docs/operate/restore.md.
 func TestUndoingFLUSHDBBringsBackQueuesThatAreInUse(t *testing.T) {
 	const jobs, batch, counters = 30_000, 1000, 50
