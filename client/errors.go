@@ -29,6 +29,7 @@ var (
 	ErrBadToken error = invalidKind("bad token")
 	// ErrReusedID means that a different write has already used the ID that was passed to
 	// WithRequestID. If an earlier call with that ID had an unknown outcome, it stays unknown.
+	// That write may have been applied, so a retry under a new ID could apply it twice.
 	// It also matches ErrInvalid.
 	ErrReusedID error = invalidKind("request ID reused")
 	// ErrConditionFailed means that the condition of a write did not hold. Nothing was

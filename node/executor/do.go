@@ -37,7 +37,7 @@ type Mode struct {
 	// node. A repeated call gets the first result. It is meant for calls with one operation.
 	IdempotencyKey string
 	// RefuseReuse fails a write with wire.ErrReusedID if its shard remembers a different one with the
-	// same IdempotencyKey.
+	// same IdempotencyKey and the same keys.
 	RefuseReuse bool
 	// Memory, if set, is charged with the values in the answers. Reads that it has no room for are
 	// refused. The results of writes are returned in any case, so the caller must bound their number, and

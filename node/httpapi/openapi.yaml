@@ -502,7 +502,7 @@ components:
       in: header
       description: >-
         Identical writes of one user with this key take effect once within five minutes. A different
-        write to the same shard is refused with 422.
+        write to the same keys is refused with 422.
       schema: {type: string, minLength: 1, maxLength: 255}
 
   headers:

@@ -55,3 +55,26 @@ func TestAnIdempotencyKeyIsFreeAgainAfterItExpires(t *testing.T) {
 		a.add("n?by=2", 3, "Idempotency-Key: k")
 	})
 }
+
+func TestP3_AnIdempotencyKeyIsRefusedOnlyForTheSameKeys(t *testing.T) {
+	withTenants(t, shardmap.IdempotencyPerKeyLevel-1, 1, func(t *testing.T, c *cluster) {
+		const order = "Idempotency-Key: order-1"
+		billing := c.withCertificate("billing", 0)
+		billing.add("billing/before", 1, order)
+		c.finishUpgrade()
+		billing.add("billing/before", 1, order)
+
+		for i := range 8 {
+			key := fmt.Sprint("billing/", i)
+			billing.add(key, 1, order)
+			billing.add(key, 1, order)
+			billing.do("POST", "/v1/counters/"+key+"?by=2", "", order).want(http.StatusUnprocessableEntity)
+			billing.do("DELETE", "/v1/kv/"+key, "", order).want(http.StatusUnprocessableEntity)
+		}
+
+		const a, b = `{"op": "add", "key": "billing/{t}a", "by": 1}`, `{"op": "add", "key": "billing/{t}b", "by": 1}`
+		billing.do("POST", "/v1/txn", `{"then": [`+a+`,`+b+`]}`, order).want(http.StatusOK)
+		billing.do("POST", "/v1/txn", `{"then": [`+b+`,`+a+`,`+a+`]}`, order).want(http.StatusUnprocessableEntity)
+		billing.add("billing/{t}a", 2, order)
+	})
+}

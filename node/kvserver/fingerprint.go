@@ -15,6 +15,8 @@ func (s *Server) fingerprintOf(op *kvv1.Operation, write *state.Op, in *requestB
 		return state.NoFingerprint
 	case !feature.ReusedIDs.EnabledAt(s.opts.Shards.Map().Level()): // older replicas could not apply it
 		return state.NoFingerprint
+	case in.caller.port && feature.IdempotencyPerKey.EnabledAt(s.opts.Shards.Map().Level()):
+		return state.Fingerprint(op.IdempotencyKeyHash).ForKeysOf(write)
 	case in.caller.port:
 		return state.Fingerprint(op.IdempotencyKeyHash)
 	case unary, op.Number == 1: // every release of the Go client sends WithRequestID as number 1

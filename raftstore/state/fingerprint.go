@@ -1,7 +1,9 @@
 package state
 
 import (
+	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -13,7 +15,8 @@ import (
 //   - A number that a client chose says nothing about the write, so the fingerprint is a hash of its
 //     keys. Reuse shows as a known number with another fingerprint.
 //   - The number of an idempotency key is a hash of that key and the whole write, so the fingerprint is
-//     a hash of the key alone. Reuse shows as a known fingerprint with another number.
+//     a hash of that key and, from cluster version 6, of the write's keys. Reuse shows as a known
+//     fingerprint with another number.
 //
 // Retries are found by their number alone, so one attempt may have a fingerprint and another none.
 // Fingerprints are in the log only from cluster version 5 on.
@@ -40,6 +43,20 @@ func (o *Op) KeysFingerprint() Fingerprint {
 	}
 	for leaf := range o.Leaves() {
 		sum += hashOfUse(leaf.Kind, leaf.Key)
+	}
+	return Fingerprint(max(sum, 1))
+}
+
+// ForKeysOf limits the fingerprint of an idempotency key to writes with the same set of keys. It must
+// never change, because it is stored.
+func (f Fingerprint) ForKeysOf(o *Op) Fingerprint {
+	if f == NoFingerprint {
+		return f
+	}
+	sum := uint64(f)
+	keys := slices.SortedFunc(o.Keys(), bytes.Compare)
+	for _, key := range slices.CompactFunc(keys, bytes.Equal) {
+		sum += xxhash.Sum64(key)
 	}
 	return Fingerprint(max(sum, 1))
 }

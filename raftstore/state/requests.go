@@ -116,7 +116,9 @@ func (t *table) admit(r *RequestID, detailed bool, shardTime uint64) (known Resu
 		if a, ok := c.answers.find(r.Number); ok {
 			known, _ = keptAnswer(a.version, a.detail) // what was kept is sound
 			known.Repeated = true
-			first = fingerprintIn(a.detail)
+			if !r.Client.ForIdempotency() { // That number covers the whole write, and an upgrade changes the fingerprint.
+				first = fingerprintIn(a.detail)
+			}
 		}
 	}
 	switch {

@@ -50,7 +50,8 @@ func (v Verdict) String() string {
 	case StaleDuplicate:
 		return "stale duplicate"
 	case Reused:
-		return "the request ID or idempotency key was already used for a different write; give each write its own"
+		return "the request ID or idempotency key was already used for a different write, which may have been applied; " +
+			"to retry that write, repeat it unchanged, and take a new identifier only for an additional write"
 	case TableFull:
 		return "request table full"
 	case Superseded:
