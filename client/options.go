@@ -185,6 +185,9 @@ const DefaultCacheMaxAge = 10 * time.Second
 func WithCacheMaxAge(d time.Duration) Option { return func(c *config) { c.cacheMaxAge = d } }
 
 // WithDialOptions adds gRPC dial options, which are applied after the client's own.
+//
+// Calls share streams, so an interceptor does not see the context of each. A scan gets a stream of its
+// own, with its context, if that has outgoing gRPC metadata.
 func WithDialOptions(opts ...grpc.DialOption) Option {
 	return func(c *config) { c.dialOptions = append(c.dialOptions, opts...) }
 }
