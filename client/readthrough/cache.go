@@ -15,15 +15,15 @@ type Cache[V any] struct {
 	client    *client.Client
 	cfg       Config[V]
 	flights   *flights
-	loading   chan struct{} // see permit
+	permits   *permits
 	refreshes refreshes
 	outage    outage
 
 	usualRead, outageRead []client.ReadOption
-	storeTime             atomic.Int64 // how long the latest store took
+	claimTime, storeTime  atomic.Int64 // how long the latest of each took
 	lastWarning           atomic.Int64 // in seconds since 1970
 
-	loads, loadErrors, discarded, fallbacks atomic.Uint64
+	loads, loadErrors, discarded, fallbacks, stale atomic.Uint64
 }
 
 // New returns a cache. It sends no request. Close the cache before its client.
@@ -40,51 +40,83 @@ func New[V any](c *client.Client, cfg Config[V]) (*Cache[V], error) {
 		return opts
 	}
 	return &Cache[V]{
-		client: c, cfg: cfg, flights: newFlights(), loading: make(chan struct{}, cfg.MaxLoads),
+		client: c, cfg: cfg, flights: newFlights(), permits: newPermits(cfg.MaxLoads, cfg.LoadTimeout),
 		usualRead: readWithin(cfg.ClusterTimeout), outageRead: readWithin(cfg.ClusterTimeout / outageDivisor),
 	}, nil
 }
 
 // Get returns the value of a key from the client's memory, the cluster or the loader. Each caller gets
 // its own decoded copy. The error is [ErrNotFound], or wraps that of the loader, the client or ctx.
-// A load continues after ctx has ended, so that the next caller finds its result.
+// A load that has begun continues after ctx has ended, so that the next caller finds its result.
 func (c *Cache[V]) Get(ctx context.Context, key string) (value V, err error) {
-	e, err := c.find(ctx, key)
-	switch {
-	case err != nil:
-		return value, fmt.Errorf("readthrough: get %q: %w", c.cfg.Prefix+key, err)
-	case e.kind == kindNotFound:
-		return value, ErrNotFound
+	l := c.find(ctx, key)
+	if l.kind != kindNotFound {
+		return c.decode(&l)
 	}
-	value, err = c.cfg.Decode(e.data)
-	if err != nil {
-		return value, fmt.Errorf("readthrough: get %q: %w: %w", c.cfg.Prefix+key, ErrBadEntry, err)
+	if outer := callOf(ctx); outer != nil {
+		outer.sawNotFound.Store(true)
 	}
-	return value, nil
+	return value, ErrNotFound
 }
 
-func (c *Cache[V]) find(ctx context.Context, key string) (entry, error) {
+func (c *Cache[V]) find(ctx context.Context, key string) lookup {
 	if c.flights.closed() {
-		return entry{}, ErrClosed
+		return lookup{key: key, err: ErrClosed}
 	}
 	item, err := c.client.Get(ctx, c.cfg.Prefix+key, c.readOptions()...)
 	e, err := entryOf(&item, err)
-	switch {
-	case e.isAnswer():
-		if c.needsRefresh(e, item.Expires) {
-			c.startRefresh(ctx, key)
-		}
-		return e, nil
-	case err == nil:
-		return c.flights.share(ctx, key, c.fill)
-	case c.mayFallBack(err) && isOverdue(ctx): // the cause may be the caller's own deadline
-		c.probe(ctx, key, false)
-		err = fmt.Errorf("%w; no time was left for the loader, so consider a shorter ClusterTimeout", err)
-	case c.mayFallBack(err):
-		c.probe(ctx, key, true)
-		return c.flights.share(ctx, key, c.fallBack(err))
+	if e.isAnswer() && !c.isExpired(e) && !c.needsRefresh(e) {
+		return lookup{key, e, nil}
 	}
-	return entry{}, err
+	l := &lookup{key, e, err}
+	c.resolve(ctx, []*lookup{l})
+	return *l
+}
+
+// GetMany is like Get for several keys, and loads the missing ones together if [Config.LoadMany] is set.
+// The result leaves out the keys that the origin does not have, and is not a snapshot. If some keys fail,
+// it returns the others with the error of the first.
+func (c *Cache[V]) GetMany(ctx context.Context, keys []string) (values map[string]V, err error) {
+	if c.flights.closed() {
+		return nil, fmt.Errorf("readthrough: get from %q: %w", c.cfg.Prefix, ErrClosed)
+	}
+	var lookups []*lookup
+	var stored []string
+	seen := make(map[string]bool, len(keys))
+	for _, key := range keys {
+		if !seen[key] {
+			seen[key] = true
+			lookups, stored = append(lookups, &lookup{key: key}), append(stored, c.cfg.Prefix+key)
+		}
+	}
+	items, _ := c.client.GetMany(ctx, stored, c.readOptions()...) // each has its error
+	for i, l := range lookups {
+		l.entry, l.err = entryOf(&items[i].Item, items[i].Err)
+	}
+	c.resolve(ctx, lookups)
+	values = make(map[string]V, len(lookups))
+	for _, l := range lookups {
+		if l.kind == kindNotFound {
+			continue
+		}
+		if value, failure := c.decode(l); failure == nil {
+			values[l.key] = value
+		} else if err == nil {
+			err = failure
+		}
+	}
+	return values, err
+}
+
+func (c *Cache[V]) decode(l *lookup) (value V, err error) {
+	if l.err != nil {
+		return value, fmt.Errorf("readthrough: get %q: %w", c.cfg.Prefix+l.key, l.err)
+	}
+	value, err = c.cfg.Decode(l.data)
+	if err != nil {
+		return value, fmt.Errorf("readthrough: get %q: %w: %w", c.cfg.Prefix+l.key, ErrBadEntry, err)
+	}
+	return value, nil
 }
 
 func (c *Cache[V]) readOptions() []client.ReadOption {
@@ -117,11 +149,15 @@ type Stats struct {
 	LoadErrors uint64 // loads that failed or timed out, other than with ErrNotFound
 	Discarded  uint64 // results that were not stored, because their key was invalidated or their claim had expired
 	Fallbacks  uint64 // loads because the cluster was unavailable
+	Stale      uint64 // expired values that were returned because of StaleIfError
 }
 
 // Stats returns the totals since New.
 func (c *Cache[V]) Stats() Stats {
-	return Stats{Loads: c.loads.Load(), LoadErrors: c.loadErrors.Load(), Discarded: c.discarded.Load(), Fallbacks: c.fallbacks.Load()}
+	return Stats{
+		Loads: c.loads.Load(), LoadErrors: c.loadErrors.Load(), Discarded: c.discarded.Load(),
+		Fallbacks: c.fallbacks.Load(), Stale: c.stale.Load(),
+	}
 }
 
 func (c *Cache[V]) warn(message, key string, err error) {

@@ -310,6 +310,9 @@ func TestMistakesInTheConfigurationAreNamed(t *testing.T) {
 		"NotFoundTTL":   func(c *config) { c.NotFoundTTL = 30 },
 		"RefreshBefore": func(c *config) { c.RefreshBefore = c.TTL },
 		"MaxLoads":      func(c *config) { c.MaxLoads = -1 },
+		"MaxBatch":      func(c *config) { c.MaxBatch = -1 },
+		"Jitter":        func(c *config) { c.Jitter = 10 },
+		"StaleIfError":  func(c *config) { c.StaleIfError = 30 },
 		"Decode":        func(c *config) { c.Encode = func(string) ([]byte, error) { return nil, nil } },
 	} {
 		cfg := config{Prefix: prefix, TTL: time.Minute, Load: new(world).load}

@@ -1,8 +1,10 @@
 package readthrough
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
 	"sync"
 	"time"
 
@@ -15,60 +17,75 @@ const (
 	minClaimTTL = 2 * time.Second
 	// writesPerClaimTTL stretches claims on a slow cluster, where none would last until its store.
 	writesPerClaimTTL = 4
-	renewEvery        = minClaimTTL / 4
-	// slowClaim is how long a claim keeps its permit while it waits for its shard. Otherwise the keys of
-	// a failing shard would take all permits.
+	renewalsPerTTL    = 4
+	// slowClaim is the least time for which a claim keeps its permit while it waits for its shard.
 	slowClaim = 100 * time.Millisecond
-	// pollEvery matters only if the watch of a claim is refused or stalls.
+	// pollEvery matters for reload claims, and if the watch of a key is refused or stalls.
 	pollEvery = 250 * time.Millisecond
+	// maxWatchedKeys is the limit of one watch.
+	maxWatchedKeys = 256
 )
 
 // claim is the right to store the result of one load.
 type claim struct {
-	client *client.Client
-	key    string // with the prefix
-	id     []byte
-	ttl    time.Duration
-	guard  client.Compare
-	permit *permit
+	client       *client.Client
+	key          string // with the prefix
+	id           string // shared by the claims of a batch
+	version      uint64 // of its first write
+	ttl          time.Duration
+	stopRenewing func()
 }
 
-// claim fails with client.ErrConditionFailed if the key is no longer as it was seen. It waits for a permit
-// first, so that a busy process leaves the key to others.
-func (c *Cache[V]) claim(ctx context.Context, key string, seen entry) (*claim, error) {
+// reloadKey is where the right to replace one version of a value is claimed. A claim in the key itself
+// would take the value with it when it expires.
+func reloadKey(prefix, key string, version uint64) string {
+	return fmt.Sprintf("%s.reload/%.16x", prefix, sha256.Sum256(fmt.Appendf(nil, "%d %s", version, key)))
+}
+
+// claim fails with client.ErrConditionFailed if the key is no longer as the flight has seen it.
+func (c *Cache[V]) claim(ctx context.Context, f *flight, id string) (*claim, error) {
 	own := &claim{
-		client: c.client, key: c.cfg.Prefix + key, id: []byte(rand.Text()), permit: c.newPermit(),
+		client: c.client, key: f.claimKey, id: id,
 		ttl: max(minClaimTTL, writesPerClaimTTL*time.Duration(c.storeTime.Load())),
 	}
-	if err := own.permit.acquire(ctx); err != nil {
-		return nil, err
-	}
-	stop := spawn(ctx, func(ctx context.Context) {
-		if pause(ctx, slowClaim) {
-			own.permit.release()
+	if f.reloads { // Another process may have finished during the wait for a permit.
+		if r := c.read(ctx, c.cfg.Prefix+f.key)[0]; r.version != f.seen.version {
+			return nil, cmp.Or(r.err, client.ErrConditionFailed)
 		}
-	})
-	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.ClusterTimeout)
-	defer cancel()
-	mark, unchanged := entry{kind: kindClaim, data: own.id}.bytes(), client.IfAbsent()
-	if seen.kind != kindAbsent {
-		unchanged = client.IfVersion(seen.version)
 	}
-	if _, err := c.client.Put(ctx, own.key, mark, unchanged, client.WithTTL(own.ttl)); err != nil {
-		own.permit.release()
+	unchanged := client.IfAbsent()
+	if f.holder.kind != kindAbsent {
+		unchanged = client.IfVersion(f.holder.version)
+	}
+	limited, cancel := context.WithTimeout(ctx, c.cfg.ClusterTimeout)
+	defer cancel()
+	began := time.Now()
+	r, err := c.client.Put(limited, own.key, own.mark(nil), unchanged, client.WithTTL(own.ttl))
+	if err != nil {
 		return nil, err
 	}
-	own.guard = client.ValueIs(own.key, mark)
+	c.claimTime.Store(int64(time.Since(began)))
+	own.version, own.stopRenewing = r.Version, own.keepAlive(ctx)
 	return own, nil
+}
+
+func (c *claim) mark(awaited []string) []byte {
+	return entry{kind: kindClaim, data: claimData(c.id, awaited)}.bytes()
+}
+
+// isHeld compares only the ID, since renewals change the list after it.
+func (c *claim) isHeld() []client.Compare {
+	start := string(kindClaim) + c.id
+	return []client.Compare{client.ValueAbove(c.key, []byte(start)), client.ValueBelow(c.key, []byte(start+"!"))}
 }
 
 // keepAlive renews the claim until it is lost or stop is called.
 func (c *claim) keepAlive(ctx context.Context) (stop func()) {
 	return spawn(ctx, func(ctx context.Context) {
-		for pause(ctx, renewEvery) {
+		for pause(ctx, c.ttl/renewalsPerTTL) {
+			renew := client.OpPut(c.key, c.mark(waits.claimsAwaitedBy(c.id)), client.WithTTL(c.ttl))
 			// After an error, the next renewal may still be in time. The store reports one that lasts.
-			r, err := c.client.Txn().If(c.guard).Then(client.OpExpire(c.key, c.ttl)).Commit(ctx)
+			r, err := c.client.Txn().If(c.isHeld()...).Then(renew).Commit(ctx)
 			if err == nil && !r.Succeeded {
 				return
 			}
@@ -80,15 +97,19 @@ func (c *claim) keepAlive(ctx context.Context) (stop func()) {
 func (c *claim) release(ctx context.Context) (held bool, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.ttl/2)
 	defer cancel()
-	r, err := c.client.Txn().If(c.guard).Then(client.OpDelete(c.key)).Commit(ctx)
+	r, err := c.client.Txn().If(c.isHeld()...).Then(client.OpDelete(c.key)).Commit(ctx)
 	return r.Succeeded, err
 }
 
-// watch signals once the watch of a key is established, and after every change or error.
-func watch(ctx context.Context, c *client.Client, key string) (changed <-chan struct{}, stop func()) {
+// watch signals once the watch of some keys is established, and after every change or error.
+func watch(ctx context.Context, c *client.Client, keys []string) (changed <-chan struct{}, stop func()) {
+	watched := make([]client.Keys, min(len(keys), maxWatchedKeys))
+	for i := range watched {
+		watched[i] = client.Key(keys[i])
+	}
 	signal := make(chan struct{}, 1)
 	return signal, spawn(ctx, func(ctx context.Context) {
-		for range c.Watch(ctx, client.Key(key), client.KeysOnly()) {
+		for range c.WatchMany(ctx, watched, client.KeysOnly()) {
 			select {
 			case signal <- struct{}{}:
 			default:

@@ -18,10 +18,15 @@
 //     began before it, unless MaxStale allows that.
 //   - RT4: no caller starves if loads keep failing or keep being invalidated. After waiting for three of
 //     them, it calls the loader itself.
+//   - RT5: loaders may read any cache with their context, and do not deadlock. A read whose wait would
+//     deadlock loads its key again, despite RT1. A key that needs itself fails with [ErrCycle].
+//   - RT6: [Config.StaleIfError] never serves a value that was invalidated before its load failed, or
+//     before the read began.
+//   - RT7: under overload, the loader works for callers that can still use its results.
 //
 // # How it works
 //
 // A loader first writes a claim into the missing key, and replaces only that claim with its result.
 // Deleting the key, through any client, therefore invalidates both a value and a load in progress.
-// ADR 0056 has the reasons.
+// ADRs 0056 and 0089 have the reasons.
 package readthrough

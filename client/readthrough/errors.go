@@ -9,7 +9,9 @@ var (
 	ErrLoadTimeout = errors.New("the loader has not returned within LoadTimeout")
 	// ErrTooManyLoads means that keys are missed faster than [Config.MaxLoads] allows them to be loaded.
 	ErrTooManyLoads = errors.New("too many keys are waiting for the loader; retry later, or raise MaxLoads")
-	// ErrLoadPanic means that the loader or Encode has panicked. The message has the stack.
+	// ErrCycle means that the load of a key needs that key. The message has the keys in between.
+	ErrCycle = errors.New("loads depend on each other in a cycle")
+	// ErrLoadPanic means that the loader, Encode or TTLOf has panicked. The message has the stack.
 	ErrLoadPanic = errors.New("the loader has panicked")
 	// ErrBadEntry means that the cluster holds something under the prefix that this cache cannot decode.
 	ErrBadEntry = errors.New("the stored entry cannot be decoded; invalidate the key, or use another prefix")

@@ -1,9 +1,10 @@
 package readthrough
 
 import (
-	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
@@ -13,119 +14,198 @@ import (
 // waiting for its turn (RT4).
 const maxWaits = 3
 
-// fill finds the entry of a key that a caller has missed.
-func (c *Cache[V]) fill(ctx context.Context, key string) result {
-	r, err := c.fillThroughCluster(ctx, key)
-	switch {
-	case err == nil:
-		return r
-	case c.mayFallBack(err):
-		return c.fallBack(err)(ctx, key)
-	}
-	return c.flights.failure(err)
-}
+// step is what a flight does next.
+type step int
 
-// fillThroughCluster returns an error of the loader in the result, and all others separately.
-func (c *Cache[V]) fillThroughCluster(ctx context.Context, key string) (result, error) {
-	r, err := c.read(ctx, key)
-	for waits := 0; err == nil && !r.isAnswer(); waits++ {
-		if r.kind != kindClaim {
-			var own *claim
-			own, err = c.claim(ctx, key, r.entry)
-			if err == nil {
-				return c.loadAndStore(ctx, key, own), nil
-			}
-			if errors.Is(err, client.ErrConditionFailed) {
-				r, err = c.read(ctx, key)
-			}
-		}
-		switch {
-		case err != nil, r.isAnswer():
-		case waits == maxWaits:
-			return c.load(ctx, key, c.newPermit()), nil
-		case r.kind == kindClaim:
-			r, err = c.awaitEnd(ctx, key, r.data)
-		}
-	}
-	return r, err
-}
+const (
+	stepFinish step = iota
+	stepFail
+	stepClaim
+	stepWait
+	stepLoadUnclaimed
+	steps
+)
 
-// read is a linearizable read, which also fills the client's cache.
-func (c *Cache[V]) read(ctx context.Context, key string) (result, error) {
-	asOf := c.flights.now()
-	item, err := c.client.Get(ctx, c.cfg.Prefix+key, client.LeaseIfPresent(), client.ReadTimeout(c.cfg.ClusterTimeout))
-	e, err := entryOf(&item, err)
-	return result{entry: e, asOf: asOf}, err
-}
-
-// awaitEnd returns what has replaced another process's claim.
-func (c *Cache[V]) awaitEnd(ctx context.Context, key string, claimID []byte) (result, error) {
-	changed, stop := watch(ctx, c.client, c.cfg.Prefix+key)
-	defer stop()
+// fill finishes a batch of keys that a caller has missed. Those that take the same step stay together,
+// and none waits for another step, since a load may need any of them.
+func (c *Cache[V]) fill(ctx context.Context, flights []*flight) {
+	var branches branches
+	defer branches.Wait()
+	var changed <-chan struct{}
 	for {
+		c.inspect(ctx, flights, func(e entry) bool { return e.kind == kindRetained && !c.mayServe(e) })
+		var next [steps][]*flight
+		for _, f := range flights {
+			s := c.nextStep(f)
+			next[s] = append(next[s], f)
+		}
+		for _, f := range next[stepFinish] {
+			c.flights.finish(f, f.seen)
+		}
+		branches.start(ctx, next[stepFail], c.failOrFallBack)
+		branches.start(ctx, next[stepLoadUnclaimed], c.loadUnclaimed)
+		branches.start(ctx, next[stepClaim], func(ctx context.Context, free []*flight) {
+			c.claimAndLoad(ctx, free, c.fill, c.failOrFallBack)
+		})
+		if flights = next[stepWait]; len(flights) == 0 {
+			return
+		}
+		if changed == nil {
+			var stop func()
+			changed, stop = watch(ctx, c.client, c.storedKeys(flights))
+			defer stop()
+		}
 		select {
 		case <-changed:
 		case <-time.After(pollEvery):
 		case <-ctx.Done():
 		}
-		r, err := c.read(ctx, key)
-		sameLoad := bytes.Equal(r.data, claimID)
-		if sameLoad && r.kind == kindFoundNothing {
-			r.entry = entry{kind: kindNotFound}
-		}
-		if !sameLoad || r.kind != kindClaim {
-			return r, err
-		}
 	}
 }
 
-func (c *Cache[V]) loadAndStore(ctx context.Context, key string, own *claim) result {
-	stopRenewing := own.keepAlive(ctx)
-	defer stopRenewing()
-	r := c.load(ctx, key, own.permit)
-	asOf := c.flights.now()
-	current := c.endClaim(ctx, key, own, r)
-	if current { // so the result is also good for the callers that came during the load
-		r.asOf = asOf
+func (c *Cache[V]) nextStep(f *flight) step {
+	claimed, lostRace := f.holder.kind == kindClaim, f.lostRace
+	id := f.holder.claimID()
+	deadlock := !waits.awaitClaims(f, f.holder.blockingClaims())
+	f.lostRace = false
+	switch {
+	case f.seen.err != nil:
+		return stepFail
+	case f.seen.isAnswer() && !f.reloads:
+		return stepFinish
+	case f.seen.kind == kindFoundNothing && f.awaited != "" && id == f.awaited:
+		f.seen.entry = entry{kind: kindNotFound}
+		return stepFinish
+	case lostRace, claimed && id != f.awaited:
+		f.awaited = id
+		f.waits++
 	}
-	return r
+	switch {
+	case f.waits > maxWaits, deadlock:
+		return stepLoadUnclaimed
+	case claimed:
+		return stepWait
+	}
+	return stepClaim
 }
 
-// endClaim stores a result or else releases the claim, and reports whether the claim was still there.
-func (c *Cache[V]) endClaim(ctx context.Context, key string, own *claim, r result) bool {
-	if r.err == nil {
-		current, err := c.store(ctx, key, r.entry, own.guard, own.id)
-		if err == nil {
-			return current
+// inspect reads the keys of flights, and the reload claims of the values that are due.
+func (c *Cache[V]) inspect(ctx context.Context, flights []*flight, due func(entry) bool) {
+	var reloads []*flight
+	var claimKeys []string
+	stored := c.storedKeys(flights)
+	for i, r := range c.read(ctx, stored...) {
+		f := flights[i]
+		f.seen, f.holder, f.claimKey, f.reloads = r, r.entry, stored[i], due(r.entry)
+		if f.reloads {
+			f.claimKey = reloadKey(c.cfg.Prefix, f.key, r.version)
+			reloads, claimKeys = append(reloads, f), append(claimKeys, f.claimKey)
 		}
-		c.warn("a loaded value could not be stored", key, err)
 	}
-	current, err := own.release(ctx)
+	for i, r := range c.read(ctx, claimKeys...) {
+		reloads[i].holder, reloads[i].seen.err = r.entry, r.err
+	}
+}
+
+func (c *Cache[V]) storedKeys(flights []*flight) []string {
+	stored := make([]string, len(flights))
+	for i, f := range flights {
+		stored[i] = c.cfg.Prefix + f.key
+	}
+	return stored
+}
+
+// read is a linearizable read, which also fills the client's cache.
+func (c *Cache[V]) read(ctx context.Context, stored ...string) []result {
+	if len(stored) == 0 {
+		return nil
+	}
+	asOf, results := c.flights.now(), make([]result, len(stored))
+	items, _ := c.client.GetMany(ctx, stored, client.LeaseIfPresent(), client.ReadTimeout(c.cfg.ClusterTimeout)) // each has its error
+	for i := range items {
+		e, err := entryOf(&items[i].Item, items[i].Err)
+		results[i] = result{entry: e, err: err, asOf: asOf}
+	}
+	return results
+}
+
+// claimAndLoad loads the keys of a batch that it can claim. It passes on those that have changed since
+// they were inspected, and those that the cluster has failed. It waits for a permit first, so that a busy
+// process leaves the keys to others.
+func (c *Cache[V]) claimAndLoad(ctx context.Context, batch []*flight, onLost, onError work) {
+	p, err := c.permits.acquire(ctx, batch)
 	if err != nil {
-		c.warn("other processes have to wait until the claim of a failed load expires", key, err)
+		for _, f := range batch {
+			c.flights.finish(f, c.flights.failure(err))
+		}
+		return
 	}
-	return current
+	var branches branches
+	defer branches.Wait()
+	id, tried := rand.Text(), make(chan *flight, len(batch))
+	for _, f := range batch {
+		branches.Go(func() {
+			f.claim, f.seen.err = c.claim(ctx, f, id)
+			tried <- f
+		})
+	}
+	for left := len(batch); left > 0; p = nil {
+		var won, lost, failed []*flight
+		for _, f := range c.gatherClaims(tried, left) {
+			left--
+			switch {
+			case f.claim != nil:
+				won = append(won, f)
+			case errors.Is(f.seen.err, client.ErrConditionFailed):
+				f.lostRace, f.seen.err = true, nil
+				lost = append(lost, f)
+			default:
+				failed = append(failed, f)
+			}
+		}
+		if p := p; len(won) > 0 {
+			branches.Go(func() { c.loadAndFinish(ctx, won, p) })
+		} else if p != nil {
+			p.release()
+		}
+		branches.start(ctx, lost, onLost)
+		branches.start(ctx, failed, onError)
+	}
 }
 
-// store replaces the key with the result of a load, and reports whether the guard has allowed that (RT2).
-func (c *Cache[V]) store(ctx context.Context, key string, e entry, guard client.Compare, claimID []byte) (current bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.ClusterTimeout)
-	defer cancel()
-	ttl := c.cfg.TTL
-	if e.kind == kindNotFound {
-		ttl = c.cfg.NotFoundTTL
+// gatherClaims receives up to n flights. It gives up on claims that take much longer than others do, so
+// that a failing shard holds up neither the permit nor the rest of the batch.
+func (c *Cache[V]) gatherClaims(tried <-chan *flight, n int) (flights []*flight) {
+	for began := time.Now(); len(flights) < n; {
+		select {
+		case f := <-tried:
+			flights = append(flights, f)
+		case <-time.After(slowClaim):
+			if time.Since(began) >= writesPerClaimTTL*time.Duration(c.claimTime.Load()) {
+				return flights
+			}
+		}
 	}
-	if ttl == 0 {
-		e, ttl = entry{kind: kindFoundNothing, data: claimID}, minClaimTTL
+	return flights
+}
+
+// branches are the goroutines into which a set of flights has split.
+type branches struct{ sync.WaitGroup }
+
+func (b *branches) start(ctx context.Context, flights []*flight, w work) {
+	if len(flights) > 0 {
+		b.Go(func() { w(ctx, flights) })
 	}
-	began := time.Now()
-	r, err := c.client.Txn().If(guard).Then(client.OpPut(c.cfg.Prefix+key, e.bytes(), client.WithTTL(ttl))).Commit(ctx)
-	if err != nil {
-		return false, err
+}
+
+func inParallel(n int, do func(i int)) {
+	if n == 1 {
+		do(0)
+		return
 	}
-	c.storeTime.Store(int64(time.Since(began)))
-	if !r.Succeeded {
-		c.discarded.Add(1)
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() { do(i) })
 	}
-	return r.Succeeded, nil
+	all.Wait()
 }

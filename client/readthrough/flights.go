@@ -1,11 +1,10 @@
 package readthrough
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // maxFlights bounds the keys that a cache waits for, since flights outlive their callers.
@@ -19,16 +18,50 @@ type result struct {
 	entry
 	err  error
 	asOf moment
+	ttl  time.Duration // for which a loaded entry is to be stored
 }
 
 // flight is the work on one key that the callers of a process share.
 type flight struct {
 	done chan struct{}
 	result
+
+	key      string
+	demand   demand
+	blockers blockers
+
+	// The rest belongs to the one goroutine that is working on the flight.
+	seen     result // the latest read of the key, or the latest error of the cluster
+	reloads  bool   // the key keeps its old value during the load, so the claim has a key of its own
+	claimKey string
+	holder   entry  // what claimKey holds
+	claim    *claim // once this process has it
+	lostRace bool   // the latest attempt to claim came too late
+	awaited  string // the ID of the latest load of another process
+	waits    int    // how many of those there were
 }
 
-// flights owns the goroutines of a cache. Unlike a plain singleflight, it never gives a caller a result
-// that may have been outdated before the caller arrived (RT3).
+// work finishes up to MaxBatch flights.
+type work func(context.Context, []*flight)
+
+func newFlight(key string) *flight { return &flight{key: key, done: make(chan struct{})} }
+
+// wait returns false if ctx has ended and there is no result.
+func (f *flight) wait(ctx context.Context) bool {
+	select {
+	case <-f.done:
+	case <-ctx.Done():
+	}
+	select {
+	case <-f.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// flights owns the goroutines of a cache. Unlike a plain singleflight, it dates each result, so that no
+// caller takes one that may have been outdated before it arrived (RT3).
 type flights struct {
 	life    context.Context
 	stop    context.CancelFunc
@@ -50,32 +83,8 @@ func (fs *flights) now() moment { return moment(fs.clock.Add(1)) }
 // failure is a result for all callers that are waiting now.
 func (fs *flights) failure(err error) result { return result{err: err, asOf: fs.now()} }
 
-// share joins the key's flight or starts one. A second flight begins after the caller has arrived, so
-// nobody needs a third.
-func (fs *flights) share(ctx context.Context, key string, work func(context.Context, string) result) (entry, error) {
-	arrived := fs.now()
-	for first := true; ; first = false {
-		f, started, err := fs.join(ctx, key, work)
-		if err != nil {
-			return entry{}, err
-		}
-		select {
-		case <-f.done:
-		case <-ctx.Done():
-			return entry{}, ctx.Err()
-		}
-		takesOver := errors.Is(f.err, ErrLoadTimeout) && first && !started
-		switch {
-		case takesOver:
-		case f.err != nil && fs.closed():
-			return entry{}, ErrClosed
-		case f.asOf > arrived:
-			return entry{kind: f.kind, data: bytes.Clone(f.data)}, f.err
-		}
-	}
-}
-
-func (fs *flights) join(ctx context.Context, key string, work func(context.Context, string) result) (f *flight, started bool, err error) {
+// join returns the flight of a key. If that is a new one, the caller must launch it.
+func (fs *flights) join(key string) (f *flight, started bool, err error) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	switch {
@@ -86,34 +95,43 @@ func (fs *flights) join(ctx context.Context, key string, work func(context.Conte
 	case len(fs.byKey) >= maxFlights:
 		return nil, false, ErrTooManyLoads
 	}
-	f = &flight{done: make(chan struct{})}
+	f = newFlight(key)
 	fs.byKey[key] = f
-	fs.startLocked(ctx, func(ctx context.Context) {
-		f.result = work(ctx, key)
-		fs.mu.Lock()
-		defer fs.mu.Unlock()
-		delete(fs.byKey, key)
-		close(f.done)
-	})
 	return f, true, nil
 }
 
-// start runs work in a goroutine, unless the cache is closed. Only close cancels its context.
-func (fs *flights) start(values context.Context, work func(context.Context)) {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	if !fs.closed() {
-		fs.startLocked(values, work)
+func (fs *flights) launch(values context.Context, batch []*flight, w work) {
+	if !fs.start(values, func(ctx context.Context) { w(ctx, batch) }) {
+		for _, f := range batch {
+			fs.finish(f, fs.failure(ErrClosed))
+		}
 	}
 }
 
-func (fs *flights) startLocked(values context.Context, work func(context.Context)) {
+func (fs *flights) finish(f *flight, r result) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if fs.byKey[f.key] == f {
+		delete(fs.byKey, f.key)
+	}
+	f.result = r
+	close(f.done)
+}
+
+// start runs work in a goroutine, unless the cache is closed. Only close cancels its context.
+func (fs *flights) start(values context.Context, work func(context.Context)) bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if fs.closed() {
+		return false
+	}
 	fs.running.Go(func() {
 		ctx, cancel := context.WithCancelCause(context.WithoutCancel(values))
 		defer cancel(nil)
 		defer context.AfterFunc(fs.life, func() { cancel(ErrClosed) })()
 		work(ctx)
 	})
+	return true
 }
 
 func (fs *flights) closed() bool { return fs.life.Err() != nil }

@@ -75,8 +75,8 @@ type process struct {
 	client *client.Client
 }
 
-func (w *world) start() process {
-	c := w.server.Client(client.WithCache(1<<20), client.WithLeases(prefix))
+func (w *world) start(opts ...client.Option) process {
+	c := w.server.Client(append(opts, client.WithCache(1<<20), client.WithLeases(prefix))...)
 	cache, err := readthrough.New(c, w.cfg)
 	if err != nil {
 		w.Fatal(err)

@@ -38,12 +38,27 @@ func (c *Cache[V]) probe(ctx context.Context, key string, confirmed bool) {
 	})
 }
 
-// fallBack returns the work of a flight that does without the cluster.
-func (c *Cache[V]) fallBack(cause error) func(context.Context, string) result {
-	return func(ctx context.Context, key string) result {
+// fallBack returns the work of flights that do without the cluster.
+func (c *Cache[V]) fallBack(cause error) work {
+	return func(ctx context.Context, batch []*flight) {
 		c.fallbacks.Add(1)
-		c.warn("the cluster is unavailable, so the loader is called directly", key, cause)
-		return c.load(ctx, key, c.newPermit())
+		c.warn("the cluster is unavailable, so the loader is called directly", batch[0].key, cause)
+		c.loadUnclaimed(ctx, batch)
+	}
+}
+
+// failOrFallBack finishes flights that have seen an error of the cluster.
+func (c *Cache[V]) failOrFallBack(ctx context.Context, batch []*flight) {
+	var unavailable []*flight
+	for _, f := range batch {
+		if c.mayFallBack(f.seen.err) {
+			unavailable = append(unavailable, f)
+		} else {
+			c.flights.finish(f, c.flights.failure(f.seen.err))
+		}
+	}
+	if len(unavailable) > 0 {
+		c.fallBack(unavailable[0].seen.err)(ctx, unavailable)
 	}
 }
 

@@ -1,82 +1,86 @@
 package readthrough
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/ringfort/ringfort/client"
 )
 
-// refreshPause keeps the hits of a key from starting one futile refresh after another.
-const refreshPause = time.Second
-
-// needsRefresh goes by this machine's clock, so refresh checks again.
-func (c *Cache[V]) needsRefresh(e entry, expires time.Time) bool {
-	return c.cfg.RefreshBefore > 0 && e.kind == kindValue && time.Until(expires) <= c.cfg.RefreshBefore
+// needsRefresh reports whether a read that is served an entry should load it again in the background.
+func (c *Cache[V]) needsRefresh(e entry) bool {
+	if e.failedAt != 0 {
+		return c.sinceFailure(e) >= c.cfg.retryPause()
+	}
+	if c.cfg.RefreshBefore == 0 || !e.isAnswer() || e.kind == kindNotFound {
+		return false
+	}
+	// A value with a short TTL must not be due as soon as it is stored. A marked one leaves half of its
+	// time to the process that has marked it. A version is the shard time of its write.
+	share := 0.5
+	if e.kind != kindRefreshing {
+		share = max(share, float64(c.cfg.RefreshBefore)/float64(c.cfg.TTL))
+	}
+	life := e.expires.Sub(time.UnixMicro(int64(e.version)))
+	return e.expires.Sub(c.client.ShardTime()) <= min(c.cfg.RefreshBefore, time.Duration(share*float64(life)))
 }
 
 // refreshes are the keys that a cache is refreshing. Every hit of a key that is due looks here.
 type refreshes struct {
-	keys  sync.Map
-	count atomic.Int64
+	keys          sync.Map
+	batches, size atomic.Int64 // how many are running, and with how many keys
 }
 
-// startRefresh does nothing if the key has a refresh already. It leaves half of MaxLoads to misses.
-func (c *Cache[V]) startRefresh(ctx context.Context, key string) {
-	if 2*c.refreshes.count.Load() >= int64(c.cfg.MaxLoads) {
-		return
-	}
-	_, running := c.refreshes.keys.LoadOrStore(key, nil)
-	if running {
-		return
-	}
-	c.refreshes.count.Add(1)
-	c.flights.start(ctx, func(ctx context.Context) {
-		c.refresh(ctx, key)
-		c.refreshes.count.Add(-1)
-		c.refreshes.keys.Delete(key)
-	})
-}
-
-// refresh loads a key again while its value is still served.
-func (c *Cache[V]) refresh(ctx context.Context, key string) {
-	err := c.tryRefresh(ctx, key)
-	overtaken := errors.Is(err, client.ErrConditionFailed) || errors.Is(err, client.ErrNotFound)
-	if err != nil && !overtaken {
-		c.warn("a refresh has failed", key, err)
-		pause(ctx, refreshPause)
-	}
-}
-
-// tryRefresh marks the value, so that one process loads it. The mark's version then serves as the claim.
-func (c *Cache[V]) tryRefresh(ctx context.Context, key string) error {
-	stored := c.cfg.Prefix + key
-	item, err := c.client.Get(ctx, stored, client.LeaseIfPresent())
-	e, err := entryOf(&item, err)
-	if !c.needsRefresh(e, item.Expires) {
-		return err
-	}
-	ttl, err := c.client.TTL(ctx, stored)
-	if err != nil || ttl.Version != item.Version {
-		return err
-	}
-	if early := ttl.Left - c.cfg.RefreshBefore; early > 0 {
-		pause(ctx, min(early, refreshPause))
-		if early > refreshPause {
-			return nil
+// startRefresh skips the keys that have a refresh already. It leaves half of the permits to misses.
+func (c *Cache[V]) startRefresh(ctx context.Context, keys ...string) {
+	for keys := range slices.Chunk(keys, c.cfg.MaxBatch) {
+		if 2*c.refreshes.batches.Load() >= int64(c.cfg.MaxLoads) || 2*c.refreshes.size.Load() >= int64(c.permits.maxKeys) {
+			return
+		}
+		var batch []*flight
+		for _, key := range keys {
+			if _, running := c.refreshes.keys.LoadOrStore(key, nil); !running {
+				batch = append(batch, newFlight(key))
+			}
+		}
+		if len(batch) > 0 {
+			c.refreshes.batches.Add(1)
+			c.refreshes.size.Add(int64(len(batch)))
+			c.flights.start(withCall(ctx, nil), func(ctx context.Context) { c.refresh(ctx, batch) })
 		}
 	}
-	mark, err := c.client.Put(ctx, stored, entry{kind: kindRefreshing, data: e.data}.bytes(), client.IfVersion(item.Version), client.KeepTTL())
-	if err != nil {
-		return err
+}
+
+// refresh loads keys again while their values are still served. It leaves nothing in the cluster that
+// outlasts its claims, so a later read retries it however it has ended.
+func (c *Cache[V]) refresh(ctx context.Context, batch []*flight) {
+	c.inspect(ctx, batch, c.needsRefresh)
+	var free []*flight
+	for _, f := range batch {
+		if f.seen.err == nil && f.reloads && f.holder.kind != kindClaim {
+			c.permits.addCaller(ctx, &f.demand, false)
+			free = append(free, f)
+		}
 	}
-	r := c.load(ctx, key, c.newPermit())
-	if r.err != nil {
-		return r.err
+	if len(free) > 0 {
+		leave := func(context.Context, []*flight) {}
+		c.claimAndLoad(ctx, free, leave, leave)
 	}
-	_, err = c.store(ctx, key, r.entry, client.VersionIs(stored, mark.Version), nil)
-	return err
+	c.refreshes.batches.Add(-1)
+	c.refreshes.size.Add(-int64(len(batch)))
+	futile := false
+	for _, f := range batch {
+		if err := cmp.Or(f.seen.err, f.err); err != nil {
+			c.warn("a refresh has failed, and a later read will retry it", f.key, err)
+		}
+		futile = futile || f.claim == nil
+	}
+	if futile { // Otherwise each hit would ask the cluster again.
+		pause(ctx, c.cfg.retryPause())
+	}
+	for _, f := range batch {
+		c.refreshes.keys.Delete(f.key)
+	}
 }

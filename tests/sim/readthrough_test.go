@@ -18,6 +18,7 @@ func TestRT3_ReadThroughUnderFaults(t *testing.T) {
 	counts := map[string]int{"splits": total.Splits}
 	for _, what := range []string{
 		workload.OriginReads, workload.OriginHits, workload.OriginLoads, workload.OriginInvalidations, workload.OriginOvertaken, workload.OriginExpirations,
+		workload.OriginStale,
 	} {
 		counts[what] = total.Traffic[what]
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ const ReadThrough = "read-through"
 const (
 	OriginReads         = "reads"
 	OriginHits          = "lease hits"
+	OriginStale         = "stale values"
 	OriginLoads         = "loads"
 	OriginInvalidations = "invalidations"
 	OriginOvertaken     = "loads overtaken by an invalidation"
@@ -35,10 +37,14 @@ const (
 
 var originThink = Span{10 * time.Millisecond, 60 * time.Millisecond}
 
+var errOrigin = errors.New("the origin has failed")
+
+type originRow struct{ value, invalidated atomic.Int64 }
+
 // Origin has the holders read counters through package readthrough, while writers raise and invalidate
 // them. The counters only rise, so it checks each read at once and needs no history. The zero value is ready.
 type Origin struct {
-	rows    [3]struct{ value, invalidated atomic.Int64 }
+	rows    [3]originRow
 	expired atomic.Int64 // how many of the expiring keys were seen to be gone
 	caches  []*readthrough.Cache[int64]
 
@@ -53,13 +59,7 @@ func (o *Origin) Work(w *World, stop <-chan struct{}) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for i, h := range w.Holders {
-		cache, err := readthrough.New(h.Client, readthrough.Config[int64]{
-			Prefix: cachePrefix + "origin/", TTL: originTTL, NotFoundTTL: originTTL, RefreshBefore: time.Duration(i%2) * originTTL / 2,
-			LoadTimeout: time.Second, LoadIfUnavailable: i%3 == 0, ClusterTimeout: w.Timeout / 2, Logger: slog.New(slog.DiscardHandler),
-			Load: func(ctx context.Context, key string) (int64, error) {
-				return o.load(ctx, w.newWorker(ctx.Done()), h, key)
-			},
-		})
+		cache, err := o.newCache(w, h, i)
 		if err != nil {
 			o.fail(err)
 			return
@@ -77,25 +77,57 @@ func (o *Origin) Work(w *World, stop <-chan struct{}) {
 	o.keepExpiring(w.newWorker(stop))
 }
 
-// load reads its row first, so that an invalidation can overtake it. Every fifth value is an absent row.
-func (o *Origin) load(ctx context.Context, k *worker, h Holder, key string) (int64, error) {
-	row, _ := strconv.Atoi(key)
-	value := o.rows[row].value.Load()
+// newCache gives the holders different options for the same keys.
+func (o *Origin) newCache(w *World, h Holder, i int) (cache *readthrough.Cache[int64], err error) {
+	cfg := readthrough.Config[int64]{
+		Prefix: cachePrefix + "origin/", TTL: originTTL, NotFoundTTL: originTTL, RefreshBefore: time.Duration(i%2) * originTTL / 2,
+		LoadTimeout: time.Second, LoadIfUnavailable: i%3 == 0, ClusterTimeout: w.Timeout / 2, Logger: slog.New(slog.DiscardHandler),
+		LoadMany: func(ctx context.Context, keys []string) (map[string]int64, error) {
+			return o.load(ctx, w.newWorker(ctx.Done()), h, cache, keys)
+		},
+	}
+	if i%4 != 1 {
+		cfg.StaleIfError, cfg.Jitter = 2*originTTL, 0.9
+	}
+	cache, err = readthrough.New(h.Client, cfg)
+	return cache, err
+}
+
+// load reads its rows first, so that an invalidation can overtake it. Every fifth value is an absent row,
+// and row 1 needs row 0.
+func (o *Origin) load(ctx context.Context, k *worker, h Holder, cache *readthrough.Cache[int64], keys []string) (map[string]int64, error) {
+	values := make(map[string]int64)
+	for _, key := range keys {
+		values[key] = o.row(key).value.Load()
+	}
 	o.count(OriginLoads)
 	took := Span{0, 300 * time.Millisecond}
 	if k.rng.IntN(30) == 0 {
 		took.Least, took.Most = time.Hour, time.Hour
 	}
 	if !k.restFor(took) || !k.awaitRunning(h) {
-		return 0, ctx.Err()
+		return nil, ctx.Err()
 	}
-	if o.rows[row].invalidated.Load() > value {
-		o.count(OriginOvertaken)
+	if k.rng.IntN(4) == 0 {
+		return nil, errOrigin
 	}
-	if value%5 == 0 {
-		return 0, readthrough.ErrNotFound
+	for key, value := range values {
+		if o.row(key).invalidated.Load() > value {
+			o.count(OriginOvertaken)
+		}
+		if value%5 == 0 {
+			delete(values, key)
+		}
 	}
-	return value, nil
+	if slices.Contains(keys, "1") {
+		return values, o.read(ctx, cache, 0)
+	}
+	return values, nil
+}
+
+func (o *Origin) row(key string) *originRow {
+	i, _ := strconv.Atoi(key)
+	return &o.rows[i]
 }
 
 func (k *worker) awaitRunning(h Holder) bool {
@@ -110,8 +142,10 @@ func (k *worker) awaitRunning(h Holder) bool {
 func (o *Origin) keepReading(k *worker, h Holder, cache *readthrough.Cache[int64]) {
 	for k.restFor(originThink) && k.awaitRunning(h) {
 		ctx, cancel := context.WithTimeout(context.Background(), k.timeout)
-		if row := k.rng.IntN(len(o.rows) + 1); row < len(o.rows) {
+		if row := k.rng.IntN(len(o.rows) + 2); row < len(o.rows) {
 			_ = o.read(ctx, cache, row) // faults make reads fail
+		} else if row == len(o.rows) {
+			o.readAll(ctx, cache)
 		} else {
 			o.readExpiring(ctx, h)
 		}
@@ -125,14 +159,36 @@ func (o *Origin) read(ctx context.Context, cache *readthrough.Cache[int64], row 
 	if errors.Is(err, readthrough.ErrNotFound) {
 		got, err = o.rows[row].value.Load()/5*5, nil // the latest that it can have been
 	}
-	if err != nil {
-		return err
+	if errors.Is(err, readthrough.ErrCycle) {
+		o.fail(fmt.Errorf("RT5: no row needs itself: %w", err))
 	}
+	if err == nil {
+		o.check(row, got, least)
+	}
+	return err
+}
+
+func (o *Origin) readAll(ctx context.Context, cache *readthrough.Cache[int64]) {
+	var keys []string
+	var least []int64
+	for row := range o.rows {
+		keys, least = append(keys, strconv.Itoa(row)), append(least, o.rows[row].invalidated.Load())
+	}
+	values, err := cache.GetMany(ctx, keys)
+	for row, key := range keys {
+		if got, found := values[key]; found {
+			o.check(row, got, least[row])
+		} else if err == nil {
+			o.check(row, o.rows[row].value.Load()/5*5, least[row])
+		}
+	}
+}
+
+func (o *Origin) check(row int, got, least int64) {
 	o.count(OriginReads)
 	if got < least {
 		o.fail(fmt.Errorf("RT3: row %d was read as %d after it was changed to %d and invalidated", row, got, least))
 	}
-	return nil
 }
 
 // keepChanging changes a row twice in a short time, so that the second change meets the load after the first.
@@ -184,7 +240,7 @@ func (o *Origin) Settle(ctx context.Context, w *World) (failed error) {
 	for _, cache := range o.caches {
 		for row := range o.rows {
 			err := o.read(ctx, cache, row)
-			for err != nil && ctx.Err() == nil && (errors.Is(err, readthrough.ErrLoadTimeout) || errors.Is(err, client.ErrTimeout)) {
+			for err != nil && ctx.Err() == nil && (errors.Is(err, errOrigin) || errors.Is(err, readthrough.ErrLoadTimeout) || errors.Is(err, client.ErrTimeout)) {
 				err = o.read(ctx, cache, row)
 			}
 			failed = errors.Join(failed, err)
@@ -195,6 +251,9 @@ func (o *Origin) Settle(ctx context.Context, w *World) (failed error) {
 	defer o.mu.Unlock()
 	for _, h := range w.Holders {
 		o.counts[OriginHits] += int(h.Stats().LeaseHits)
+	}
+	for _, cache := range o.caches {
+		o.counts[OriginStale] += int(cache.Stats().Stale)
 	}
 	return errors.Join(o.violation, failed)
 }

@@ -1,0 +1,81 @@
+package readthrough_test
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringfort/ringfort/client/readthrough"
+)
+
+// burst has callers miss keys at intervals, and returns the share of the origin's capacity that has
+// reached them, and the share of the loads that has not.
+func (w *world) burst(calls, keys int, interval, deadline time.Duration) (used, wasted float64) {
+	random, took := rand.New(rand.NewPCG(1, 2)), make(map[string]time.Duration)
+	for _, key := range numbers(keys) {
+		took[key] = loadTime/2 + time.Duration(random.Int64N(int64(loadTime)))
+	}
+	w.cfg.Load = func(_ context.Context, key string) (string, error) {
+		w.loads.Add(1)
+		time.Sleep(took[key])
+		return key, nil
+	}
+	var mu sync.Mutex
+	p, began, served := w.start(), time.Now(), make(map[string]bool)
+	for i := range calls {
+		w.callers.Go(func() {
+			ctx, cancel := context.WithTimeout(w.Context(), deadline)
+			defer cancel()
+			key, err := p.Get(ctx, strconv.Itoa(i%keys))
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				served[key] = true
+			} else if keys == 1 || !errors.Is(err, readthrough.ErrTooManyLoads) && !errors.Is(err, context.DeadlineExceeded) {
+				w.Error(err)
+			}
+		})
+		time.Sleep(interval)
+		synctest.Wait()
+	}
+	w.callers.Wait()
+	elapsed := time.Since(began)
+	if len(served) < keys { // Refusing early must not count as a high rate.
+		elapsed = time.Duration(calls)*interval + deadline
+	}
+	time.Sleep(11 * time.Second)
+	for key := range served {
+		used += took[key].Seconds() / elapsed.Seconds() / float64(min(w.cfg.MaxLoads, keys))
+	}
+	return used, 1 - float64(len(served))/float64(w.loads.Load())
+}
+
+func TestRT7_OverloadDoesNotCollapse(t *testing.T) {
+	const maxLoads, rounds = 8, 12
+	const fit = maxLoads * rounds // within one deadline
+	for _, c := range []struct {
+		name        string
+		calls, keys int
+		interval    time.Duration
+	}{
+		{"half the deadline", fit / 2, fit / 2, 0},
+		{"twice the deadline", 2 * fit, 2 * fit, 0},
+		{"eight times the deadline", 8 * fit, 8 * fit, 0},
+		{"one key", 8 * fit, 1, 0},
+		{"twice the capacity for long", 8 * fit, 8 * fit, loadTime / maxLoads / 2},
+	} {
+		inWorld(t, func(w *world) {
+			w.cfg.MaxLoads = maxLoads
+			used, wasted := w.burst(c.calls, c.keys, c.interval, rounds*loadTime)
+			w.Logf("%s: %.0f %% of the capacity, %.1f %% of the loads wasted", c.name, 100*used, 100*wasted)
+			if used < 0.7 || wasted >= 0.02 {
+				w.Fail()
+			}
+		})
+	}
+}

@@ -1,0 +1,79 @@
+package readthrough
+
+import (
+	"context"
+	"hash/crc32"
+	"math/rand/v2"
+	"time"
+
+	"github.com/ringfort/ringfort/client"
+)
+
+// endClaim stores the result of a flight or else releases its claim. It reports whether the key is known
+// not to have been invalidated.
+func (c *Cache[V]) endClaim(ctx context.Context, f *flight, r result) (current bool) {
+	defer f.claim.stopRenewing()
+	originFailed := r.err != nil && ctx.Err() == nil && isOriginFailure(r.err)
+	switch {
+	case r.err == nil:
+		current, err := c.store(ctx, f, c.writeOf(f, r))
+		if err == nil {
+			if !current {
+				c.discarded.Add(1)
+			}
+			return current
+		}
+		c.warn("a loaded value could not be stored", f.key, err)
+	case originFailed && f.seen.kind == kindRetained:
+		c.warn("a value could not be loaded again, so the old one is retained", f.key, r.err)
+		failed := f.seen.entry
+		failed.failedAt = c.client.ShardTime().UnixMicro()
+		current, err := c.store(ctx, f, client.OpPut(c.cfg.Prefix+f.key, failed.bytes(), client.KeepTTL()))
+		if err == nil {
+			return current
+		}
+		c.warn("the failure of a load could not be recorded", f.key, err)
+	}
+	if f.reloads && c.mayServe(f.seen.entry) {
+		pause(ctx, c.cfg.retryPause()) // No caller waits for a refresh, and its claim holds off all processes.
+	}
+	held, err := f.claim.release(ctx)
+	if err != nil {
+		c.warn("other processes have to wait until the claim of a failed load expires", f.key, err)
+	}
+	return held && !f.reloads
+}
+
+// writeOf returns the operation that stores the result of a load.
+func (c *Cache[V]) writeOf(f *flight, r result) client.Op {
+	stored, e, ttl := c.cfg.Prefix+f.key, r.entry, r.ttl
+	random := rand.New(rand.NewPCG(f.claim.version, uint64(crc32.ChecksumIEEE([]byte(stored)))))
+	ttl -= time.Duration(c.cfg.Jitter * random.Float64() * float64(ttl))
+	switch {
+	case e.kind == kindNotFound && ttl == 0:
+		e, ttl = entry{kind: kindFoundNothing, data: claimData(f.claim.id, nil)}, minClaimTTL
+	case ttl <= 0:
+		return client.OpDelete(stored)
+	case e.kind == kindValue && c.cfg.StaleIfError > 0:
+		e.kind, e.retention = kindRetained, min(c.cfg.StaleIfError, maxTTL-ttl)
+	}
+	return client.OpPut(stored, e.bytes(), client.WithTTL(ttl+e.retention))
+}
+
+// store writes a flight's key, and reports whether the guard has allowed that (RT2). A reload claim is
+// left to expire, since it belongs to a version that is gone either way.
+func (c *Cache[V]) store(ctx context.Context, f *flight, write client.Op) (current bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.ClusterTimeout)
+	defer cancel()
+	guard := f.claim.isHeld()
+	if f.reloads {
+		guard = []client.Compare{client.VersionIs(c.cfg.Prefix+f.key, f.seen.version)}
+	}
+	began := time.Now()
+	r, err := c.client.Txn().If(guard...).Then(write).Commit(ctx)
+	if err != nil {
+		return false, err
+	}
+	c.storeTime.Store(int64(time.Since(began)))
+	return r.Succeeded, nil
+}
