@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"net"
+	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/readthrough"
 )
 
@@ -77,5 +81,52 @@ func TestRT7_OverloadDoesNotCollapse(t *testing.T) {
 				w.Fail()
 			}
 		})
+	}
+}
+
+// slowLink sends 25 kB per second, which stands for a cluster that is slower than the origin.
+type slowLink struct{ net.Conn }
+
+func (l slowLink) Write(b []byte) (sent int, err error) {
+	for part := range slices.Chunk(b, 1024) {
+		time.Sleep(time.Duration(len(part)) * 40 * time.Microsecond)
+		n, err := l.Conn.Write(part)
+		if sent += n; err != nil {
+			return sent, err
+		}
+	}
+	return sent, nil
+}
+
+func TestRT7_ClaimsDoNotCrowdOutStores(t *testing.T) {
+	rate := func(calls int) (perSecond float64) {
+		inWorld(t, func(w *world) {
+			w.cfg.MaxLoads = 16
+			w.cfg.Load = func(_ context.Context, key string) (string, error) { return key, nil }
+			p := w.start(client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
+				conn, err := w.server.Dial(ctx, address)
+				return slowLink{conn}, err
+			}))
+			ctx, cancel := context.WithTimeout(w.Context(), 5*time.Second)
+			defer cancel()
+			var served atomic.Int64
+			began := time.Now()
+			for _, key := range numbers(calls) {
+				w.callers.Go(func() {
+					if _, err := p.Get(ctx, key); err == nil {
+						served.Add(1)
+					}
+				})
+			}
+			w.callers.Wait()
+			perSecond = float64(served.Load()) / time.Since(began).Seconds()
+			time.Sleep(time.Minute)
+		})
+		return perSecond
+	}
+	half, twice := rate(200), rate(800)
+	t.Logf("%.0f misses per second at half the deadline, and %.0f at twice", half, twice)
+	if twice < 0.7*half {
+		t.Fail()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -19,9 +20,9 @@ type Cache[V any] struct {
 	refreshes refreshes
 	outage    outage
 
-	usualRead, outageRead []client.ReadOption
-	claimTime, storeTime  atomic.Int64 // how long the latest of each took
-	lastWarning           atomic.Int64 // in seconds since 1970
+	usualRead, outageRead          []client.ReadOption
+	missTime, claimTime, storeTime atomic.Int64 // how long the latest request of each kind took
+	lastWarning                    atomic.Int64 // in seconds since 1970
 
 	loads, loadErrors, discarded, fallbacks, stale atomic.Uint64
 }
@@ -63,12 +64,16 @@ func (c *Cache[V]) find(ctx context.Context, key string) lookup {
 	if c.flights.closed() {
 		return lookup{key: key, err: ErrClosed}
 	}
+	began := time.Now()
 	item, err := c.client.Get(ctx, c.cfg.Prefix+key, c.readOptions()...)
 	e, err := entryOf(&item, err)
 	if e.isAnswer() && !c.isExpired(e) && !c.needsRefresh(e) {
 		return lookup{key, e, nil}
 	}
 	l := &lookup{key, e, err}
+	if l.isAbsent() {
+		c.missTime.Store(int64(time.Since(began)))
+	}
 	c.resolve(ctx, []*lookup{l})
 	return *l
 }
@@ -89,9 +94,13 @@ func (c *Cache[V]) GetMany(ctx context.Context, keys []string) (values map[strin
 			lookups, stored = append(lookups, &lookup{key: key}), append(stored, c.cfg.Prefix+key)
 		}
 	}
-	items, _ := c.client.GetMany(ctx, stored, c.readOptions()...) // each has its error
+	began := time.Now()
+	items, readErr := c.client.GetMany(ctx, stored, c.readOptions()...)
 	for i, l := range lookups {
 		l.entry, l.err = entryOf(&items[i].Item, items[i].Err)
+	}
+	if readErr == nil && slices.ContainsFunc(lookups, (*lookup).isAbsent) {
+		c.missTime.Store(int64(time.Since(began)))
 	}
 	c.resolve(ctx, lookups)
 	values = make(map[string]V, len(lookups))

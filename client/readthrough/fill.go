@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,6 +30,13 @@ const (
 // fill finishes a batch of keys that a caller has missed. Those that take the same step stay together,
 // and none waits for another step, since a load may need any of them.
 func (c *Cache[V]) fill(ctx context.Context, flights []*flight) {
+	if !slices.ContainsFunc(flights, func(f *flight) bool { return !f.justMissed || f.lostRace }) {
+		for _, f := range flights {
+			f.claimKey = c.cfg.Prefix + f.key
+		}
+		c.claimAndLoad(ctx, flights, c.fill, c.failOrFallBack)
+		return
+	}
 	var branches branches
 	defer branches.Wait()
 	var changed <-chan struct{}
@@ -181,7 +189,7 @@ func (c *Cache[V]) gatherClaims(tried <-chan *flight, n int) (flights []*flight)
 		case f := <-tried:
 			flights = append(flights, f)
 		case <-time.After(slowClaim):
-			if time.Since(began) >= writesPerClaimTTL*time.Duration(c.claimTime.Load()) {
+			if time.Since(began) >= writesPerClaimTTL*time.Duration(max(c.missTime.Load(), c.claimTime.Load())) {
 				return flights
 			}
 		}

@@ -31,14 +31,15 @@ type flight struct {
 	blockers blockers
 
 	// The rest belongs to the one goroutine that is working on the flight.
-	seen     result // the latest read of the key, or the latest error of the cluster
-	reloads  bool   // the key keeps its old value during the load, so the claim has a key of its own
-	claimKey string
-	holder   entry  // what claimKey holds
-	claim    *claim // once this process has it
-	lostRace bool   // the latest attempt to claim came too late
-	awaited  string // the ID of the latest load of another process
-	waits    int    // how many of those there were
+	justMissed bool   // its caller has found the key absent, so the first claim needs no other read
+	seen       result // the latest read of the key, or the latest error of the cluster
+	reloads    bool   // the key keeps its old value during the load, so the claim has a key of its own
+	claimKey   string
+	holder     entry  // what claimKey holds
+	claim      *claim // once this process has it
+	lostRace   bool   // the latest attempt to claim came too late
+	awaited    string // the ID of the latest load of another process
+	waits      int    // how many of those there were
 }
 
 // work finishes up to MaxBatch flights.

@@ -17,6 +17,8 @@ type lookup struct {
 	err error
 }
 
+func (l *lookup) isAbsent() bool { return l.err == nil && l.kind == kindAbsent }
+
 // resolve replaces the results of a caller's first reads with answers or final errors.
 func (c *Cache[V]) resolve(ctx context.Context, lookups []*lookup) {
 	var missing, expired, unavailable []*lookup
@@ -67,10 +69,11 @@ func (c *Cache[V]) resolve(ctx context.Context, lookups []*lookup) {
 func (c *Cache[V]) share(ctx context.Context, lookups []*lookup, w work) {
 	arrived, outer := c.flights.now(), callOf(ctx)
 	batches := max(1, min(c.cfg.MaxLoads, min(c.permits.maxKeys, maxFlights/4)/c.cfg.MaxBatch))
+	justRead := c.cfg.MaxStale == 0
 	for open := range slices.Chunk(lookups, batches*c.cfg.MaxBatch) {
 		for first := true; len(open) > 0; first = false {
-			joined := c.join(ctx, open, w)
-			open = nil
+			joined := c.join(ctx, open, w, justRead)
+			open, justRead = nil, false
 			for _, j := range joined {
 				f, l := j.flight, j.lookup
 				switch {
@@ -101,11 +104,11 @@ type joinedFlight struct {
 }
 
 // join gives each lookup a flight or an error.
-func (c *Cache[V]) join(ctx context.Context, lookups []*lookup, w work) (joined []joinedFlight) {
+func (c *Cache[V]) join(ctx context.Context, lookups []*lookup, w work, justRead bool) (joined []joinedFlight) {
 	outer := callOf(ctx)
 	var started, repeated []*flight
 	for _, l := range lookups {
-		j := joinedFlight{lookup: l}
+		j, absent := joinedFlight{lookup: l}, justRead && l.isAbsent()
 		if l.entry, l.err = (entry{}), cmp.Or(ctx.Err(), outer.checkCycle(c.flights, l.key)); l.err != nil {
 			continue
 		}
@@ -113,6 +116,7 @@ func (c *Cache[V]) join(ctx context.Context, lookups []*lookup, w work) (joined 
 			continue
 		}
 		if j.started {
+			j.flight.justMissed = absent
 			started = append(started, j.flight)
 		}
 		if !waits.awaitFlight(outer, j.flight) {

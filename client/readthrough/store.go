@@ -13,6 +13,9 @@ import (
 // not to have been invalidated.
 func (c *Cache[V]) endClaim(ctx context.Context, f *flight, r result) (current bool) {
 	defer f.claim.stopRenewing()
+	if !f.reloads {
+		f.claim.stopRenewing() // On a busy cluster, renewals would only queue behind the next write.
+	}
 	originFailed := r.err != nil && ctx.Err() == nil && isOriginFailure(r.err)
 	switch {
 	case r.err == nil:

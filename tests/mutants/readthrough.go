@@ -63,6 +63,12 @@ var readThrough = []Mutant{
 		Suite: []string{"read-through"},
 	},
 	{
+		Name:  "claims-crowd-out-stores",
+		Bug:   "Every claim on a busy cluster gives up its permit, so claims pile up (RT7).",
+		Edits: []Edit{{File: "client/readthrough/fill.go", Old: "max(c.missTime.Load(), c.claimTime.Load())", New: "0"}},
+		Suite: []string{"read-through"},
+	},
+	{
 		Name:  "expiring-key-stays-leased",
 		Bug:   "A leased key is not revoked before it expires (CL9).",
 		Edits: []Edit{{File: "raftstore/lease/grant.go", Old: "t.expiring.add(cb.key, v.Expires)", New: ""}},
