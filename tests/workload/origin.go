@@ -87,7 +87,10 @@ func (o *Origin) newCache(w *World, h Holder, i int) (cache *readthrough.Cache[i
 		},
 	}
 	if i%4 != 1 {
-		cfg.StaleIfError, cfg.Jitter = 2*originTTL, 0.9
+		cfg.StaleIfError, cfg.Jitter = 2*originTTL, 0.2
+		cfg.TTLOf = func(_ string, value int64) time.Duration { // so that many expire before they are invalidated
+			return time.Duration(value%3) * originTTL / 20
+		}
 	}
 	cache, err = readthrough.New(h.Client, cfg)
 	return cache, err
