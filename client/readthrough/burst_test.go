@@ -101,7 +101,7 @@ func (l slowLink) Write(b []byte) (sent int, err error) {
 func TestRT7_ClaimsDoNotCrowdOutStores(t *testing.T) {
 	rate := func(calls int) (perSecond float64) {
 		inWorld(t, func(w *world) {
-			w.cfg.MaxLoads = 16
+			w.cfg.MaxLoads = 64
 			w.cfg.Load = func(_ context.Context, key string) (string, error) { return key, nil }
 			p := w.start(client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
 				conn, err := w.server.Dial(ctx, address)
