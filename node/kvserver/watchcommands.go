@@ -2,6 +2,7 @@ package kvserver
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -36,6 +37,12 @@ func (w *sharedWatches) receive(ctx context.Context) error {
 		}
 		for _, id := range commands.GetCancels() {
 			w.stream.Cancel(id)
+		}
+		for _, id := range slices.Compact(slices.Sorted(slices.Values(commands.GetPolls()))) {
+			if err := w.stream.AwaitRoom(ctx); err != nil {
+				return err
+			}
+			w.stream.Poll(id)
 		}
 	}
 }

@@ -137,6 +137,8 @@ func (w *sharedWatches) wireEvents(events []watchhub.Event) []*kvv1.WatchEvent {
 		switch {
 		case e.Err != nil:
 			m.Ended = w.server.watchEnded(e)
+		case e.Polled:
+			m.Position = e.Version
 		case e.Set == nil:
 			m.Started = &kvv1.WatchStarted{Shard: uint64(e.Shard), Feed: e.Feed, Version: e.Version}
 			w.server.counters.sharedWatchesStarted.Add(uint64(len(e.IDs)))

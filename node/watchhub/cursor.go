@@ -24,6 +24,7 @@ type cursor struct {
 	stream *Stream
 	shard  shardmap.ShardID
 	pieces int
+	sub    *subscription // nil until it has started
 
 	// A live cursor has none of the following.
 	slots    shardmap.Arc
@@ -34,7 +35,6 @@ type cursor struct {
 
 	// A cursor has these while it is behind. Only Stream.Next and Stream.Close use them, or the pager
 	// while the cursor waits for it.
-	sub       *subscription
 	reader    Reader           // nil while it reads the files
 	release   func()           // nil unless the reader retains changes
 	taken     [][]state.Change // read, but not yet queued

@@ -128,6 +128,7 @@ func (s *Stream) begin(c *cursor, f *feed, reader Reader) {
 	sub := f.subs[s]
 	if sub == nil {
 		sub = &subscription{feed: f, live: s.newCursorLocked(f.shard)}
+		sub.live.sub = sub
 		f.subs[s] = sub
 	}
 	sub.started = true

@@ -14,13 +14,14 @@ import (
 )
 
 // Event concerns the pieces that some watches have for one arc. With Set it has their next changes,
-// with Err it ends or refuses them, and with neither it starts them. Its contents are shared and must
-// not be changed.
+// with Err it ends or refuses them, with Polled it has only their position, and otherwise it starts
+// them. Its contents are shared and must not be changed.
 type Event struct {
 	IDs   []uint64
 	Slots shardmap.Arc
 	// Version is the position of the pieces after the event, or 0 if they were refused.
 	Version uint64
+	Polled  bool
 
 	Shard shardmap.ShardID // of a start or an end
 	Feed  uint64           // of a start
@@ -271,8 +272,8 @@ func (s *Stream) pushLocked(e Event) {
 	wake.Up(s.wake)
 }
 
-// pushControlLocked queues a start or an end, which cannot be refused. There are at most two for each
-// piece, and AwaitRoom bounds how many pieces a client that does not read can ask for.
+// pushControlLocked queues a start, an end or a position, which cannot be refused. AwaitRoom bounds
+// how many of them a client that does not read can ask for.
 func (s *Stream) pushControlLocked(e Event) {
 	s.memory.Adjust(s.chargeFor(&e))
 	s.pushLocked(e)
