@@ -51,15 +51,17 @@ func (c *Client) WatchMany(ctx context.Context, keys []Keys, opts ...WatchOption
 		var err error
 		defer func() { t.endStream(0, err) }()
 		w, err := c.newWatch(ctx, keys, opts)
-		if err == nil && w.since != nil {
-			err = w.startSince(ctx, yield)
+		var from Token
+		if err == nil {
+			from = w.start
+			err = w.findBounds(ctx, yield)
 		}
 		if err == errStop {
 			err = nil
 			return
 		}
 		if err != nil {
-			yield(Changes{}, err)
+			yield(Changes{Token: from}, err)
 			return
 		}
 		w.open(ctx)
@@ -89,6 +91,9 @@ type watchConfig struct {
 
 	since          *time.Time
 	previousValues bool
+	untilNow       bool
+	maxBacklog     *int64
+	barrier        *Barrier
 }
 
 // check returns what is wrong with the options, or "".
@@ -136,7 +141,8 @@ func FromNow() WatchOption { return watchOption(func(c *watchConfig) { c.now = t
 
 // WithResync makes a watch recover from compaction instead of failing with [ErrCompacted].
 // The watch scans the keys whose changes were lost, delivers them as a [Reset], and
-// continues from that snapshot without a gap.
+// continues from that snapshot without a gap. It does the same when it is far behind; see
+// [MaxBacklog].
 //
 // If the loop takes 30 seconds between two parts of a Reset, the scan is interrupted. If
 // keys have changed in the meantime, the Reset starts again.
@@ -209,7 +215,7 @@ const (
 	// in Err. The watch keeps retrying. It is delivered only with WithStalls.
 	Stalled
 	// Resumed reports that a stalled shard is available again. Its changes continue without a gap
-	// or, under WithResync, with a Reset.
+	// or, under WithResync, with a Reset. The watch may still be behind; see Barrier.
 	Resumed
 )
 

@@ -130,6 +130,16 @@ func (l *leg) Changed(arc shardmap.Arc, set *kvv1.ChangeSet, shared bool) {
 	}
 }
 
+// Reached implements watchmux.Sink.
+func (l *leg) Reached(arc shardmap.Arc, version uint64) {
+	l.watch.mu.Lock()
+	defer l.watch.mu.Unlock()
+	for t := range l.within(arc) {
+		t.progressTo(version)
+	}
+	l.watch.noteMovedLocked()
+}
+
 // Ended implements watchmux.Sink.
 func (l *leg) Ended(arc shardmap.Arc, end *kvv1.WatchEnded) {
 	w := l.watch

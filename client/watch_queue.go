@@ -74,6 +74,11 @@ func (w *watch) awaitLoop() bool {
 	w.mu.Lock()
 	w.pushLocked(delivery{reached: func() { close(reached) }})
 	w.mu.Unlock()
+	return w.await(reached)
+}
+
+// await returns false if the watch ends before reached is closed.
+func (w *watch) await(reached <-chan struct{}) bool {
 	select {
 	case <-reached:
 		return true
@@ -181,6 +186,7 @@ func (w *watch) notification(d *delivery) Changes {
 
 // done is called when the loop has processed a delivery.
 func (w *watch) done(d *delivery) {
+	w.measureBacklog(d)
 	if d.bytes > 0 {
 		w.memory.Adjust(-d.bytes)
 	}

@@ -136,8 +136,10 @@ func (r *reset) flush(part Changes, snapshot, position uint64) error {
 		d.err = r.omitted
 	}
 	r.locked(func() {
-		r.shard.incomplete = true
-		r.watch.pushLocked(d)
+		if !r.watch.stopped {
+			r.shard.incomplete = true
+			r.watch.pushLocked(d)
+		}
 	})
 	if !r.watch.awaitLoop() {
 		return cmp.Or(r.watch.interrupted(), errStop)

@@ -23,6 +23,7 @@ type watch struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 	probe  *probe // nil for the watches of callers
+	until  Token  // where UntilNow ends the watch, or zero
 
 	wake        chan struct{} // of the loop
 	stallEvents stallEvents
@@ -43,6 +44,9 @@ type watch struct {
 	followedAt instant // when the shards last took over the progress of their feeds
 	outages    int     // shards that have one
 	placer     chan struct{}
+	moved      chan struct{} // see whenQueued; nil while nobody waits
+	rounds     syncRounds
+	backlog    backlog
 	ownStreams bool  // see overflow
 	stopped    bool  // nothing more is received
 	err        error // why, unless the loop has ended the watch
@@ -77,12 +81,17 @@ func (c *Client) newWatch(ctx context.Context, keys []Keys, opts []WatchOption) 
 
 // open starts the watch. The caller must end it.
 func (w *watch) open(ctx context.Context) {
-	w.memory = clientmem.WatchAccount(ctx)
+	if w.probe == nil { // a probe buffers nothing, and must not release the account of its watch
+		w.memory = clientmem.WatchAccount(ctx)
+	}
 	if w.nodeMemory = w.memory != nil; !w.nodeMemory {
 		w.memory = w.client.watchMemory.NewAccount()
 	}
 	w.ctx, w.cancel = context.WithCancel(ctx)
 	w.begin()
+	if w.barrier != nil && w.probe == nil {
+		w.barrier.attach(w)
+	}
 }
 
 // checkStart returns why the token cannot be a beginning.
@@ -136,6 +145,9 @@ func (w *watch) begin() {
 			w.missing += t.arc.Len()
 		}
 		t.seek()
+	}
+	if !w.until.IsZero() {
+		w.spawnLocked(w.stopAtEnd)
 	}
 }
 

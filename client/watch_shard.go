@@ -19,10 +19,11 @@ type shardWatch struct {
 	watch      *watch
 	arc        shardmap.Arc
 	positioned bool // version is set; otherwise the watch begins now
+	accepted   bool // some node has started it
 	confirmed  bool // the progress of feed applies
 	unprobed   bool // it counts as missing until its position is accepted or refused
 	stalled    bool // an event says so
-	// incomplete: a Reset of the arc has begun and was interrupted. Only another Reset
+	// incomplete: a Reset of the arc is due, or has begun and not ended. Only a whole Reset
 	// makes up for that.
 	incomplete bool
 	version    uint64 // every change up to it was queued
@@ -61,6 +62,7 @@ func (t *shardWatch) split(at shardmap.Slot) *shardWatch {
 // start takes the version after which a node sends changes.
 func (t *shardWatch) start(version uint64, feed *watchmux.Feed) {
 	w := t.watch
+	t.accepted = true
 	if t.unprobed {
 		t.served(feed.Shard)
 		t.probed(nil)
@@ -85,6 +87,9 @@ func (t *shardWatch) accept(set *kvv1.ChangeSet, shared bool) error {
 	}
 	if set.Version <= t.version {
 		return nil // the replica began earlier than asked
+	}
+	if t.stopsBefore(set.Version) || t.skipsBacklog(set.Version) {
+		return nil
 	}
 	w.freshenLocked()
 	if err := w.pushSetLocked(t.arc, t.shown.omitFrom(set, &w.selection), shared, t.leg.waitsForLoop()); err != nil {

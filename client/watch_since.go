@@ -20,19 +20,15 @@ func Since(t time.Time) WatchOption { return watchOption(func(c *watchConfig) { 
 
 // startSince turns the time of Since into a starting position. A version is never below the shard time of
 // its change, but nodes refuse a position that the shard has not reached.
-func (w *watch) startSince(ctx context.Context, yield func(Changes, error) bool) error {
-	now, err := w.runProbe(ctx, Token{}, yield)
-	if err != nil {
-		return err
-	}
-	w.start, w.started = now.flat(), true
+func (w *watch) startSince(ctx context.Context, now Token, report func(Changes) bool) (err error) {
+	w.start, w.started = now, true
 	w.start.ranges = slices.Clone(w.start.ranges)
 	before := uint64(max(w.since.UnixMicro(), 1) - 1)
 	for i, r := range w.start.ranges {
 		w.start.ranges[i].version = min(r.version, before)
 	}
 	if !w.resync {
-		_, err = w.runProbe(ctx, w.start, yield)
+		_, err = w.runProbe(ctx, w.start, report)
 	}
 	return err
 }
@@ -42,17 +38,17 @@ type probe struct {
 	shortest *Error // the refusal of the shard with the shortest history
 }
 
-// runProbe returns the position of a watch from start, or from now if that is zero. It passes on stalls.
-func (w *watch) runProbe(ctx context.Context, start Token, yield func(Changes, error) bool) (position Token, _ error) {
+// runProbe returns the position of a watch from start, or from now if that is zero. It reports stalls.
+func (w *watch) runProbe(ctx context.Context, start Token, report func(Changes) bool) (position Token, _ error) {
 	p := w.client.blankWatch(ctx)
 	p.watchConfig, p.selection, p.probe = w.watchConfig, w.selection, new(probe)
-	p.start, p.started, p.keysOnly = start, !start.IsZero(), true
+	p.start, p.started, p.keysOnly, p.stalls = start, !start.IsZero(), true, true
 	p.open(ctx)
 	err := p.loop(func(ch Changes, _ error) bool {
 		if ch.Kind != Progress {
-			return yield(ch, nil)
+			return report(ch)
 		}
-		position = ch.Token
+		position = ch.Token.flat()
 		return false
 	})
 	p.end()

@@ -8,18 +8,20 @@
 //	item, ok := m.Get("config/log-level")
 //
 // A [Mirror] lists the keys and then follows them with a watch. If the watch cannot continue, because
-// its history was compacted or an outage has lasted too long, the mirror lists the keys again. Reads
-// are local, never block, and keep working during an outage.
+// its history was compacted or an outage has lasted too long, the mirror lists the keys again. So it
+// does if it is far behind. Reads are local, never block, and keep working during an outage.
 //
 // A [client.Collection] appears as an item with its type, but without a value or a count of elements.
 //
 // # Guarantees
 //
-// The copy lags behind the cluster, so it may not show a write that has just been acknowledged. Every
-// [Snapshot] shows each slot as it was at one moment: it has all or none of the changes that a
+// The copy lags behind the cluster, so it may not show a write that has just been acknowledged.
+// [Mirror.Sync] waits until it does.
+//
+// Every [Snapshot] shows each slot as it was at one moment: it has all or none of the changes that a
 // transaction made in one slot, and a new listing replaces the old one in a single step. Different
-// slots may be shown at different moments. Give keys that must change together a common hash tag, as in
-// "config/{db}/host" and "config/{db}/port", and read them from one Snapshot.
+// slots may be shown at different moments. Give keys that must change together a common hash tag, as
+// in "config/{db}/host" and "config/{db}/port", and read them from one Snapshot.
 //
 // [Mirror.Updates] reports the differences between snapshots. It is not a log of events: a slow loop
 // skips intermediate values. Use [client.Client.Watch] to see every change.
@@ -28,6 +30,7 @@
 //
 // [Mirror.Err] says whether the copy is stale, and why. A mirror notices an unavailable shard within
 // about eight seconds. It keeps following the other shards, and retries for as long as it takes.
+// Afterwards it reports [ErrBehind] until it has caught up, as it does if changes arrive late.
 //
 // An error that retrying cannot fix, such as [client.ErrDenied] or [ErrTooLarge], stops the mirror.
 // Its last snapshot remains readable, and Err, Wait and Updates return an error that matches both the

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // The pause before a new listing doubles between these bounds while attempts keep failing.
@@ -17,25 +17,39 @@ const (
 	maxPause = 10 * time.Second
 )
 
+// replayPause is how long a mirror that was too far behind only tries to list its keys. Another replay
+// could fill a slow connection, and make every listing time out.
+const replayPause = time.Minute
+
+// minBacklog is how many bytes of late changes even a small mirror replays before it lists its keys again.
+const minBacklog = 1 << 20
+
 // follower is the goroutine that keeps a mirror current.
 type follower struct {
 	client   *client.Client
 	keys     client.Keys
 	maxBytes int64
+	barrier  *client.Barrier
 	publish  func(state)
 
+	mu       sync.Mutex // held to publish while a monitor runs, which sets state.err
 	state    state
 	position client.Token // of state.snapshot
+	gaveUp   time.Time    // when it was last too far behind
 }
 
 // run returns the reason why the mirror cannot continue.
 func (f *follower) run(ctx context.Context) error {
 	for pause := minPause; ctx.Err() == nil; pause = min(2*pause, maxPause) {
+		began := time.Now()
 		err := f.list(ctx)
 		if err == nil {
 			listed := time.Now()
-			if err = f.follow(ctx); time.Since(listed) > maxPause {
+			if err = f.followAndMonitor(ctx, listed.Sub(began)); time.Since(listed) > maxPause {
 				pause = minPause
+			}
+			if errors.Is(err, ErrBehind) || errors.Is(err, client.ErrCompacted) {
+				f.gaveUp = time.Now()
 			}
 		}
 		if !temporary(err) {
@@ -51,7 +65,7 @@ func (f *follower) run(ctx context.Context) error {
 func temporary(err error) bool {
 	var e *client.Error
 	if !errors.As(err, &e) {
-		return err == errResumed
+		return err == errResumed || errors.Is(err, ErrBehind)
 	}
 	switch e.Kind {
 	case client.ErrUnavailable, client.ErrTimeout, client.ErrOverloaded, client.ErrCompacted, client.ErrNotInitialized:
@@ -66,8 +80,8 @@ func temporary(err error) bool {
 func (f *follower) pause(ctx context.Context, d time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	if f.state.loaded {
-		_ = f.follow(ctx) // the next listing runs into any error that lasts
+	if f.state.loaded && time.Since(f.gaveUp) > replayPause {
+		_ = f.follow(ctx, func(*client.Changes) {}) // the next listing runs into any error that lasts
 	}
 	<-ctx.Done()
 }
@@ -86,6 +100,7 @@ func (f *follower) list(ctx context.Context) error {
 }
 
 func (f *follower) scan(ctx context.Context, order client.ScanOption) error {
+	began := time.Now()
 	var next Snapshot
 	var report client.ScanReport
 	for item, err := range f.client.Scan(ctx, f.keys, order, client.AnyType(), client.WithReport(&report)) {
@@ -101,18 +116,27 @@ func (f *follower) scan(ctx context.Context, order client.ScanOption) error {
 		return errResumed
 	}
 	f.state, f.position = state{snapshot: next, loaded: true}, report.Token()
+	if time.Since(began) > maxLag {
+		f.state.err = ErrBehind
+	}
 	f.publish(f.state)
 	return nil
 }
 
-// follow applies changes until the watch fails. A copy that was stale at the start stays so, because
-// a watch does not report that it has reached all shards.
-func (f *follower) follow(ctx context.Context) error {
-	opts := []client.WatchOption{client.From(f.position), client.AnyType()}
-	if f.state.err == nil {
-		opts = append(opts, client.WithStalls())
-	}
-	stalled := make(stalls)
+// followAndMonitor follows a new listing until the watch fails or another listing would be faster.
+func (f *follower) followAndMonitor(ctx context.Context, listingTime time.Duration) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	m := newMonitor(f, listingTime)
+	var monitoring sync.WaitGroup
+	defer monitoring.Wait()
+	monitoring.Go(func() { stop(m.run(ctx)) })
+	stop(f.follow(ctx, m.note, client.WithStalls(), client.MaxBacklog(max(minBacklog, f.state.snapshot.bytes))))
+	return context.Cause(ctx)
+}
+
+// follow applies changes until the watch fails, and passes each notification to note.
+func (f *follower) follow(ctx context.Context, note func(*client.Changes), opts ...client.WatchOption) error {
+	opts = append(opts, client.From(f.position), client.AnyType(), client.WithBarrier(f.barrier))
 	for ch, err := range f.client.Watch(ctx, f.keys, opts...) {
 		if err == nil && ch.Kind == client.ChangeSet {
 			if err := f.apply(&ch); err != nil {
@@ -125,9 +149,7 @@ func (f *follower) follow(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if ch.Kind == client.Stalled || ch.Kind == client.Resumed {
-			f.setErr(stalled.note(&ch))
-		}
+		note(&ch)
 	}
 	panic("unreachable: a watch ends only with an error")
 }
@@ -141,6 +163,8 @@ func (f *follower) apply(ch *client.Changes) error {
 	if err := f.checkSize(next); err != nil {
 		return err
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.state.snapshot = next
 	f.publish(f.state)
 	return nil
@@ -155,24 +179,8 @@ func (f *follower) checkSize(s Snapshot) error {
 }
 
 func (f *follower) setErr(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.state.err = err
 	f.publish(f.state)
-}
-
-// stalls has the cause for each slot that the watch cannot reach.
-type stalls map[shardmap.Slot]error
-
-// note records a Stalled or Resumed notification, and returns the cause of a stall that remains.
-func (s stalls) note(ch *client.Changes) error {
-	for slot := ch.Slots().From; slot < ch.Slots().To; slot++ {
-		if ch.Kind == client.Stalled {
-			s[slot] = ch.Err
-		} else {
-			delete(s, slot)
-		}
-	}
-	for _, err := range s {
-		return err
-	}
-	return nil
 }

@@ -13,6 +13,9 @@ import (
 var (
 	// ErrLoading means that the first listing is still in progress.
 	ErrLoading = errors.New("mirror is loading")
+	// ErrBehind means that the mirror may lack writes that are more than a few seconds old, for example
+	// after an outage.
+	ErrBehind = errors.New("mirror is catching up")
 	// ErrStopped means that the mirror will never change again. The error also matches its cause,
 	// which is [context.Canceled] after Close.
 	ErrStopped = errors.New("mirror stopped")
@@ -33,9 +36,10 @@ func WithMaxBytes(n int64) Option { return func(f *follower) { f.maxBytes = n } 
 
 // Mirror is a local copy of a set of keys. It is safe for concurrent use.
 type Mirror struct {
-	state  atomic.Pointer[state]
-	cancel context.CancelFunc
-	done   chan struct{}
+	state   atomic.Pointer[state]
+	cancel  context.CancelFunc
+	done    context.Context // ends when the mirror has stopped
+	barrier *client.Barrier
 }
 
 // state is what readers see. It is replaced, never modified.
@@ -50,14 +54,15 @@ type state struct {
 // complete; see [Mirror.Wait]. Call Close when you no longer need it.
 func New(c *client.Client, keys client.Keys, opts ...Option) *Mirror {
 	ctx, cancel := context.WithCancel(context.Background())
-	m := &Mirror{cancel: cancel, done: make(chan struct{})}
+	done, stopped := context.WithCancel(context.Background())
+	m := &Mirror{cancel: cancel, done: done, barrier: c.NewBarrier()}
 	m.state.Store(&state{err: ErrLoading, replaced: make(chan struct{})})
-	f := &follower{client: c, keys: keys, maxBytes: DefaultMaxBytes, publish: m.publish}
+	f := &follower{client: c, keys: keys, maxBytes: DefaultMaxBytes, barrier: m.barrier, publish: m.publish}
 	for _, opt := range opts {
 		opt(f)
 	}
 	go func() {
-		defer close(m.done)
+		defer stopped()
 		f.setErr(fmt.Errorf("%w: %w", ErrStopped, f.run(ctx)))
 	}()
 	return m
@@ -72,7 +77,7 @@ func (m *Mirror) publish(next state) {
 // does not close the client, and may be called more than once.
 func (m *Mirror) Close() {
 	m.cancel()
-	<-m.done
+	<-m.done.Done()
 }
 
 // Snapshot returns the current contents. It takes constant time and copies nothing.
@@ -81,9 +86,9 @@ func (m *Mirror) Snapshot() Snapshot { return m.state.Load().snapshot }
 // Get is short for m.Snapshot().Get(key).
 func (m *Mirror) Get(key string) (client.Item, bool) { return m.Snapshot().Get(key) }
 
-// Err returns nil while the mirror is following all its keys. Otherwise it returns the reason why the
-// copy may be stale: [ErrLoading], the latest failure that the mirror is recovering from, or an error
-// that matches [ErrStopped].
+// Err returns nil while the mirror is keeping up with all its keys. Otherwise it returns the reason why
+// the copy may be stale: [ErrLoading], [ErrBehind], the latest failure that the mirror is recovering
+// from, or an error that matches [ErrStopped].
 func (m *Mirror) Err() error { return m.state.Load().err }
 
 // Wait waits until Err is nil, which is first the case when the keys have been listed. It fails if the
@@ -100,6 +105,28 @@ func (m *Mirror) Wait(ctx context.Context) error {
 			return fmt.Errorf("wait for the mirror: %w: %w", ctx.Err(), s.err)
 		}
 	}
+}
+
+// Sync waits until the copy has every write that was acknowledged, to any client, before the call. Call
+// it between a write and a decision that must take that write into account. It may be called from a
+// loop over [Mirror.Updates]; take a new [Mirror.Snapshot] afterwards.
+//
+// Sync needs a quorum in every shard of the keys. It fails if the mirror stops or ctx ends, and the
+// client's timeout applies unless ctx has a deadline. Concurrent calls share their requests.
+func (m *Mirror) Sync(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(m.done, cancel)()
+	err := m.barrier.Wait(ctx)
+	switch stale := m.Err(); {
+	case err == nil:
+		return nil
+	case errors.Is(stale, ErrStopped):
+		return stale
+	case stale != nil:
+		return fmt.Errorf("sync the mirror: %w: %w", err, stale)
+	}
+	return fmt.Errorf("sync the mirror: %w", err)
 }
 
 // Update tells a loop over [Mirror.Updates] what has happened since its previous iteration.

@@ -10,6 +10,8 @@ var (
 	Position func(cluster string, versions map[shardmap.Arc]uint64) any
 	// ClusterOf returns the ID of the cluster that a client.Token belongs to.
 	ClusterOf func(token any) string
+	// LooksLate reports whether a version is some seconds old by the clocks that a *client.Client knows.
+	LooksLate func(client any, version uint64) bool
 	// CommandOp returns a client.Op that runs an encoded command on a collection.
 	CommandOp func(key string, command []byte) any
 	// WithCommand returns a client.ReadOption with which a Get runs one.

@@ -109,6 +109,8 @@ var stages = []Stage{
 	{Name: "state", Package: "./raftstore/state", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "scan", Package: "./raftstore/state/scan", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "history", Package: "./node/traffic", Args: []string{"-run=^TestUI6"}, Limit: time.Minute},
+	{Name: "watch-lag", Package: "./client/mirror", Args: []string{"-run=^TestWH"}, Limit: time.Minute},
+	{Name: "watch-backlog", Package: "./node", Args: []string{"-run=^TestWH9_"}, Limit: time.Minute},
 	{Name: "watchhub", Package: "./node/watchhub", Limit: time.Minute},
 	{Name: "kvserver", Package: "./node/kvserver", Limit: 3 * time.Minute},
 	{Name: "client", Package: "./client", Args: rapid, Limit: 3 * time.Minute},

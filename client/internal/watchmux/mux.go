@@ -34,6 +34,8 @@ type Sink interface {
 	// Changed delivers a set, which may include changes for other subscriptions. If it is
 	// shared, other sinks get it too, and it must not be modified.
 	Changed(arc shardmap.Arc, set *kvv1.ChangeSet, shared bool)
+	// Reached answers a poll: every change of a piece up to version has been delivered.
+	Reached(arc shardmap.Arc, version uint64)
 	// Ended says that a piece was refused or has ended.
 	Ended(arc shardmap.Arc, end *kvv1.WatchEnded)
 	// Broken says that the stream has ended, and with it the subscription.
@@ -97,6 +99,7 @@ type Subscription struct {
 	filter Filter
 	sink   Sink
 	pieces []piece // that have started; guarded by the lock of the Mux
+	polled bool    // a poll waits to be sent; guarded likewise
 }
 
 // Subscribe returns a subscription without slots. It does not wait for the node, so the first
@@ -130,6 +133,17 @@ func (s *Subscription) Add(arcs []*kvv1.WatchArc) {
 	defer st.mux.mu.Unlock()
 	st.creates = append(st.creates, &kvv1.WatchCreate{Id: s.id, Ranges: f.Ranges, Kinds: f.Kinds, KeysOnly: f.KeysOnly, Patches: f.Patches, Previous: f.Previous, Arcs: arcs})
 	wake.Up(st.commands)
+}
+
+// Poll asks for the positions of the pieces. A node of an earlier release does not answer.
+func (s *Subscription) Poll() {
+	st := s.stream
+	st.mux.mu.Lock()
+	defer st.mux.mu.Unlock()
+	if !s.polled {
+		s.polled, st.polls = true, append(st.polls, s)
+		wake.Up(st.commands)
+	}
 }
 
 // Cancel ends the subscription. It may be repeated.

@@ -125,6 +125,7 @@ func (w *watch) record(format string, args ...any) {
 func (w *watch) Started(_ shardmap.Arc, _ uint64, feed *Feed) { w.feed = feed; w.record("started") }
 func (w *watch) Confirmed(shardmap.Arc, *Feed)                { w.record("confirmed") }
 func (w *watch) Ended(shardmap.Arc, *kvv1.WatchEnded)         { w.record("ended") }
+func (w *watch) Reached(_ shardmap.Arc, version uint64)       { w.record("reached %d", version) }
 func (w *watch) Broken(err error)                             { w.record("%v", err) }
 
 func (w *watch) Changed(_ shardmap.Arc, set *kvv1.ChangeSet, shared bool) {

@@ -22,9 +22,10 @@ const (
 	// OpenTimeout is how long gRPC may wait for a free stream on the connection. It is shorter than
 	// IdleTimeout, so that the cause is known when a watch reports the stall.
 	OpenTimeout = 4 * time.Second
-	// frameBytes and frameCancels keep a frame of commands well below the limits of a node.
+	// These keep a frame of commands well below the limits of a node.
 	frameBytes   = 32 << 10
 	frameCancels = 4096
+	framePolls   = 1024
 )
 
 // stream is one call of Watches.Stream.
@@ -41,6 +42,7 @@ type stream struct {
 	lastID  uint64
 	creates []*kvv1.WatchCreate // not sent yet
 	cancels []uint64
+	polls   []*Subscription
 }
 
 func newStream(m *Mux) *stream {
@@ -111,7 +113,7 @@ func (st *stream) write(rpc kvv1.Watches_StreamClient) {
 		case <-st.ctx.Done():
 			return
 		}
-		if frame := st.nextCommands(); len(frame.Creates)+len(frame.Cancels) > 0 && rpc.Send(frame) != nil {
+		if frame := st.nextCommands(); len(frame.Creates)+len(frame.Cancels)+len(frame.Polls) > 0 && rpc.Send(frame) != nil {
 			return // the reader learns why
 		}
 	}
@@ -133,7 +135,12 @@ func (st *stream) nextCommands() *kvv1.WatchCommands {
 	st.creates = st.creates[taken:]
 	taken = min(len(st.cancels), frameCancels)
 	frame.Cancels, st.cancels = st.cancels[:taken:taken], st.cancels[taken:]
-	if len(st.creates)+len(st.cancels) > 0 {
+	taken = min(len(st.polls), framePolls)
+	for _, sub := range st.polls[:taken] {
+		sub.polled, frame.Polls = false, append(frame.Polls, sub.id)
+	}
+	st.polls = slices.Delete(st.polls, 0, taken)
+	if len(st.creates)+len(st.cancels)+len(st.polls) > 0 {
 		wake.Up(st.commands)
 	}
 	return frame
@@ -152,6 +159,8 @@ func (st *stream) dispatch(event *kvv1.WatchEvent) {
 			sub.sink.Started(arc, event.Started.GetVersion(), feed)
 		case event.Ended != nil:
 			sub.sink.Ended(arc, event.Ended)
+		case event.Position != 0:
+			sub.sink.Reached(arc, event.Position)
 		}
 	}
 	clear(st.named)
