@@ -353,6 +353,12 @@ paths:
           in: query
           description: Starts this long ago, such as 2h, or at an RFC 3339 time. It excludes position.
           schema: {type: string}
+        - name: until
+          in: query
+          description: |
+            Ends the stream with an end event after every write that was acknowledged before the request.
+            It needs since, position or Last-Event-ID.
+          schema: {type: string, enum: [now]}
         - name: previous
           in: query
           description: Adds what each key held before, where that was recorded. It excludes keys_only.
@@ -669,6 +675,7 @@ components:
         - $ref: "#/components/schemas/ChangeEvent"
         - $ref: "#/components/schemas/ProgressEvent"
         - $ref: "#/components/schemas/ProblemEvent"
+        - $ref: "#/components/schemas/EndEvent"
     ChangeEvent:
       description: All selected changes of one write or transaction. It has an id unless ids is periodic.
       type: object
@@ -687,6 +694,14 @@ components:
           type: object
           properties:
             stalled: {type: string, description: Why a shard has been unavailable for some seconds.}
+        id: {type: string}
+    EndEvent:
+      description: It ends a stream with until=now that is complete.
+      type: object
+      required: [event, data, id]
+      properties:
+        event: {type: string, enum: [end]}
+        data: {type: object}
         id: {type: string}
     ProblemEvent:
       description: It ends the stream.

@@ -59,7 +59,7 @@ var routes = slices.Concat(
 		{method: http.MethodDelete, path: "/v1/owners/{owner}", serve: (*exchange).closeOwner},
 		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, params: []string{"database"}, body: true},
 		{method: http.MethodGet, path: "/v1/watch", serve: (*exchange).watch,
-			params: []string{"key", "prefix", "from", "to", "keys_only", "any_type", "events", "ids", "position", "since", "previous", "database"}, repeatable: []string{"key", "prefix"}},
+			params: []string{"key", "prefix", "from", "to", "keys_only", "any_type", "events", "ids", "position", "since", "until", "previous", "database"}, repeatable: []string{"key", "prefix"}},
 		{method: http.MethodGet, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 		{method: http.MethodHead, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 		{method: http.MethodGet, path: "/healthz", serve: (*exchange).live, public: true},

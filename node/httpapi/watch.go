@@ -45,7 +45,11 @@ type watchRequest struct {
 	from        client.Token // zero starts now, or at since
 	since       *time.Time
 	previous    bool
+	untilNow    bool
 }
+
+// errEnded follows the last notice of a watch with until=now.
+var errEnded = errors.New("the watch has reached the present")
 
 // notice is one result of the executor's watch.
 type notice struct {
@@ -61,6 +65,10 @@ func (x *exchange) watch() error {
 	s := &eventStream{exchange: x, watchRequest: request, position: request.from}
 	if err = s.run(); !s.open {
 		return err
+	}
+	if err == errEnded {
+		_ = s.event("end", struct{}{}) // the client may be gone
+		return nil
 	}
 	_ = s.event("problem", problemOf(err)) // the client may be gone
 	return nil
@@ -101,6 +109,12 @@ func (x *exchange) parseWatch() (r watchRequest, err error) {
 	}
 	if r.from, err = client.ParseToken(token); err != nil {
 		return r, invalid.errorf("the position or Last-Event-ID is not the id of an event: %v", err)
+	}
+	switch r.untilNow = x.query.has("until"); {
+	case r.untilNow && x.query["until"] != "now":
+		return r, invalid.errorf("until: %.64q is not supported; the only value is now", x.query["until"])
+	case r.untilNow && r.since == nil && r.from.IsZero():
+		return r, invalid.errorf("until=now needs a start in the past; add since or position")
 	}
 	return r, nil
 }
@@ -184,6 +198,9 @@ func (s *eventStream) subscribe() {
 	if s.previous {
 		opts = append(opts, client.WithPreviousValues())
 	}
+	if s.untilNow {
+		opts = append(opts, client.UntilNow())
+	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	notices := make(chan notice) // unbuffered: a slow client delays the watch itself
 	var receiver sync.WaitGroup
@@ -194,6 +211,10 @@ func (s *eventStream) subscribe() {
 			case <-ctx.Done():
 				return
 			}
+		}
+		select { // after an error, nobody receives this
+		case notices <- notice{err: errEnded}:
+		case <-ctx.Done():
 		}
 	})
 	s.notices, s.unsubscribe = notices, func() { cancel(); receiver.Wait() }

@@ -63,3 +63,25 @@ func TestHF9_SinceCountsBackFromShardTime(t *testing.T) {
 		}
 	})
 }
+
+func TestAWatchUntilNowEnds(t *testing.T) {
+	withNode(t, func(t *testing.T, a *caller) {
+		start := "since=1h"
+		for _, value := range []string{"1", "2"} {
+			a.put("k", value)
+			a.put("other", "v")
+			s := a.watch("prefix=k&until=now&" + start)
+			if set := s.change(); set.Changes[0].Value != value {
+				t.Errorf("got %+v, want the value %s", set, value)
+			}
+			if s.await("end"); s.next().name != "" {
+				t.Error("the stream continues after its end")
+			}
+			start = "position=" + s.lastID
+		}
+		a.watch("until=now&" + start).await("end")
+		for _, query := range []string{"until=now", "since=1h&until=", "since=1h&until=1m"} {
+			a.do("GET", "/v1/watch?"+query, "").wantProblem(400, "invalid")
+		}
+	})
+}

@@ -23,7 +23,7 @@ type watchFlags struct {
 	keysOnly        bool
 	initial, resync bool
 	previous        bool
-	since           string
+	since, until    string
 	start           client.WatchOption // what since means, or nil
 }
 
@@ -54,13 +54,17 @@ code 14 means that the changes after the token are no longer available.
 
 --since starts in the past. If the history does not reach back that far, the exit code is 14 too.
 
+--until now stops with exit code 0 after every write that was acknowledged before the command began.
+It needs --since, --token or --initial. The token on standard error continues from there.
+
 --previous adds what each key held before, if the setting previous-values covered it: a last column
 with "was: VALUE" or "was absent", or the member previous in JSON.
 
 With --resync, the watch reads the keys again instead of failing. It prints "reset" (discard what
 you know about the keys), an "item" line with the key and value of each existing key, and "synced",
 which has the token in JSON. --initial starts the watch with the same sequence. In both cases,
-changes made while the keys are being read follow afterwards, so none are missed.
+changes made while the keys are being read follow afterwards, so none are missed. Without --since
+or --until, --resync also reads the keys again if the watch is far behind.
 
 --timeout does not apply to a watch. If a shard is unavailable for a few seconds, for example
 because it has no leader, kvctl reports that on standard error, and reports when the shard is back.
@@ -70,6 +74,7 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
   kvctl watch --prefix --progress -o ndjson          # all keys, with progress tokens
   kvctl watch job/ --prefix --token "$TOKEN"         # resume an earlier watch
   kvctl watch job/ --prefix --since 2h               # replay two hours, then continue
+  kvctl watch job/ --prefix --since 2h --until now   # replay two hours, then stop
   kvctl watch job/ --prefix --initial --resync       # keep a mirror in sync
   kvctl watch a/ b/ --prefix --events delete,expire  # keys that disappear
   kvctl watch ready --limit 1                        # wait for a change`,
@@ -101,6 +106,7 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 	flags := cmd.Flags()
 	flags.StringVar(&f.token, "token", "", "resume after the position of this token")
 	flags.StringVar(&f.since, "since", "", sinceUsage)
+	flags.StringVar(&f.until, "until", "", `with "now", stop when the watch has reached the present`)
 	flags.BoolVar(&f.previous, "previous", false, "also print previous values, where they were recorded")
 	flags.StringVar(&f.events, "events", "", "print only these types of change, separated by commas")
 	flags.IntVar(&f.limit, "limit", 0, "stop after this many changes and items; the last group is printed in full")
@@ -196,6 +202,12 @@ func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys []client.Key
 			return keys, nil, err
 		}
 	}
+	if given(cmd, "until") {
+		if err := f.checkUntil(); err != nil {
+			return keys, nil, err
+		}
+		opts = append(opts, client.UntilNow())
+	}
 	if f.previous {
 		opts = append(opts, client.WithPreviousValues())
 	}
@@ -214,6 +226,16 @@ func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys []client.Key
 	return keys, opts, nil
 }
 
+func (f *watchFlags) checkUntil() error {
+	switch {
+	case f.until != "now":
+		return usageErrorf("use --until now", "--until: %q is not supported", f.until)
+	case f.since == "" && f.token == "" && !f.initial:
+		return usageErrorf("add --since, --token or --initial", "--until now needs a start in the past")
+	}
+	return nil
+}
+
 // watching is one run of kvctl watch.
 type watching struct {
 	*app
@@ -224,6 +246,7 @@ type watching struct {
 	out    *changes
 	from   client.Token // everything before it has been printed
 	seen   int          // changes, and items of a reset
+	listed int64        // about the bytes of the last reset
 	ready  bool         // standard error has been told that the watch is set up
 }
 
@@ -275,6 +298,9 @@ func (w *watching) follow(ctx context.Context) error {
 		opts = append(slices.Clip(opts), client.From(w.from))
 	} else if w.start != nil {
 		opts = append(opts, w.start)
+	}
+	if w.resync && w.start == nil && w.until == "" {
+		opts = append(opts, client.MaxBacklog(max(client.DefaultMaxBacklog, w.listed)))
 	}
 	for ch, err := range w.client.WatchMany(ctx, w.keys, opts...) {
 		if err == nil {
@@ -330,6 +356,7 @@ func (w *watching) reset(ctx context.Context) error {
 	if err := w.out.mark("reset", client.Token{}); err != nil {
 		return err
 	}
+	w.listed = 0
 	var from client.Token
 	if len(w.keys) > 1 {
 		// The scans have no common position, so the watch continues from one that precedes them all.
@@ -354,6 +381,9 @@ func (w *watching) reset(ctx context.Context) error {
 	return w.out.mark("synced", w.from)
 }
 
+// itemCost is about what client.MaxBacklog counts for a change beside its key and value.
+const itemCost = 256
+
 // items prints the existing keys of one selection, and returns the position of its scan.
 func (w *watching) items(ctx context.Context, keys client.Keys) (client.Token, error) {
 	var report client.ScanReport
@@ -369,6 +399,7 @@ func (w *watching) items(ctx context.Context, keys client.Keys) (client.Token, e
 			return client.Token{}, err
 		}
 		w.seen++
+		w.listed += int64(itemCost + len(item.Key) + len(item.Value))
 	}
 	return report.Token(), nil
 }
