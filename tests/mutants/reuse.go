@@ -21,13 +21,13 @@ var reuse = []Mutant{
 		Suite: []string{"state"},
 	},
 	{
-		Name:  "idempotency-key-covers-the-shard",
+		Name:  "idempotency-key-per-shard",
 		Bug:   "An idempotency key is refused for a write to another key of the same shard.",
 		Edits: []Edit{{File: "node/kvserver/fingerprint.go", Old: ".ForKeysOf(write)", New: ""}},
 		Suite: []string{"request-ids"},
 	},
 	{
-		Name:  "idempotent-retry-refused-after-upgrade",
+		Name:  "idempotent-retry-refused",
 		Bug:   "A retry is refused because cluster version 5 gave its first attempt another fingerprint.",
 		Edits: []Edit{{File: "raftstore/state/requests.go", Old: "if !r.Client.ForIdempotency() {", New: "if true {"}},
 		Suite: []string{"request-ids"},
