@@ -15,16 +15,16 @@ import (
 const (
 	// maxLag is how long a mirror may need to reach the present and still count as current.
 	maxLag = 3 * time.Second
-	// minPatience is the least time that a mirror tries to catch up before it lists the keys again. An
+	// minCatchUp is the least time that a mirror tries to catch up before it lists the keys again. An
 	// outage, in which a listing would not help, is reported sooner.
-	minPatience = 9 * time.Second
+	minCatchUp = 9 * time.Second
 )
 
 // monitor decides whether the copy is current while one watch runs. It asks the cluster only when it
 // has a reason for doubt, so a healthy mirror costs nothing extra.
 type monitor struct {
 	follower *follower
-	patience time.Duration
+	timeout  time.Duration
 	doubt    chan struct{}
 	lastLate time.Time // when a late change last raised a doubt; belongs to the caller of note
 
@@ -34,7 +34,7 @@ type monitor struct {
 }
 
 func newMonitor(f *follower, listingTime time.Duration) *monitor {
-	m := &monitor{follower: f, patience: max(minPatience, 2*listingTime), doubt: make(chan struct{}, 1), stalled: make(stalls)}
+	m := &monitor{follower: f, timeout: max(minCatchUp, 2*listingTime), doubt: make(chan struct{}, 1), stalled: make(stalls)}
 	if f.state.err != nil {
 		wake.Up(m.doubt)
 	}
@@ -75,7 +75,7 @@ func (m *monitor) run(ctx context.Context) error {
 			if err == nil {
 				break
 			}
-			if time.Since(began) >= m.patience {
+			if time.Since(began) >= m.timeout {
 				return err
 			}
 		}
