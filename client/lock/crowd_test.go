@@ -47,7 +47,7 @@ func TestCrowdsDoNotAllTryAtOnce(t *testing.T) {
 		all.Wait()
 		tries := requests.Hits() - before - *crowd - 1 // without the releases
 		t.Logf("%d waiters tried %d times; between two of them the lock was free for %v", *crowd, tries, free/time.Duration(*crowd))
-		if most := 20 * *crowd; tries > most {
+		if most := 2 * *crowd; tries > most {
 			t.Errorf("%d waiters tried %d times, more than %d", *crowd, tries, most)
 		}
 	})

@@ -71,19 +71,23 @@
 //
 // # Waiting
 //
-// Locks are not fair: there is no queue, and the next holder is chosen at random. Each
-// waiter keeps a watch open, which receives three small events per TTL. A waiter that
-// cannot watch, for example because the nodes are at their limit, polls the lock instead.
+// Locks are fair. Clients wait in a queue, and neither Lock nor TryLock overtakes it. The calls
+// of one client share its place, and are served in order of arrival. At the front, a client gets
+// one turn for each call that was waiting when it joined, but at most 16, and then queues again.
+// A call that is about to reach its deadline yields to later calls of the same client.
 //
-// To avoid a thundering herd, each waiter delays its attempt by a random time of up to half
-// a second, longer when there are more waiters. It skips the attempt if it learns that
-// another waiter has won. With 1,000 waiters, about ten make an attempt each time the lock
-// is released. More do so for the first few releases, until the number of waiters has been
-// estimated. A single waiter acquires the lock immediately.
+// A release wakes only the client at the front. A waiter that crashes delays the others for at
+// most three seconds. The queue consists of keys under "~lock-queue/", which have the permissions
+// of the lock's key. Each waiting client has one ephemeral key there and one watch. If it cannot
+// watch, for example because the nodes are at their limit, it polls instead.
+//
+// Clients before release 0.6.0 ignore the queue, and so does a client that cannot use it. They
+// compete for the lock after a random delay. Mutual exclusion does not depend on the queue.
 //
 // # Goroutines
 //
 // A Lease runs two goroutines, one to monitor the clock and one to renew the key. Both exit
-// when the lease's context is canceled, and Unlock waits for them. Lock waits for its own
-// goroutines before it returns.
+// when the lease's context is canceled, and Unlock waits for them. The waiting calls of a client
+// share two more for each lock. The last call waits for them in Lock if it fails, and otherwise
+// in Unlock.
 package lock

@@ -9,8 +9,8 @@ import (
 )
 
 var (
-	// ErrHeld means that TryLock found the lock already held. The error message includes
-	// the holder's value.
+	// ErrHeld means that TryLock found the lock already held, or about to pass to a waiter.
+	// The error message includes the holder's value.
 	ErrHeld = errors.New("already held")
 	// ErrNotALock means that the key holds ordinary data, or a lock whose TTL was
 	// removed. Such a key counts as held until it is deleted. The error accompanies
@@ -24,6 +24,7 @@ var (
 )
 
 var (
+	errQueued     = errors.New("it is passing to the next waiter")
 	errGone       = errors.New("the key expired, or was deleted or overwritten")
 	errNotRenewed = errors.New("no renewal was acknowledged in time")
 	errPending    = errors.New("the key may remain until its TTL expires")

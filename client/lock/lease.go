@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 // Lease is an acquired lock. It is renewed automatically until it is unlocked or lost. It
@@ -26,6 +27,9 @@ type Lease struct {
 	due   atomic.Int64  // reading of Boot at which it is to be renewed
 	renew chan struct{} // it is due
 	tasks sync.WaitGroup
+
+	dequeued <-chan struct{} // unless nil, closed when the client has left the queue
+	released chan struct{}   // unless nil, wakes the other calls of the client
 
 	releasing sync.Mutex
 	over      bool // nothing is left to release, and result says how that came
@@ -118,6 +122,9 @@ func (l *Lease) Unlock(ctx context.Context) error {
 	if l.over {
 		return l.result
 	}
+	if l.dequeued != nil {
+		defer func() { <-l.dequeued }()
+	}
 	l.end(ErrUnlocked)
 	l.tasks.Wait()
 	why := context.Cause(l.ctx)
@@ -130,6 +137,7 @@ func (l *Lease) Unlock(ctx context.Context) error {
 		}
 		if removed {
 			why = nil
+			wake.Up(l.released)
 		} else if errors.Is(why, ErrUnlocked) {
 			why = lost(l.key, errGone)
 		}

@@ -16,30 +16,49 @@ import (
 // Lock acquires the lock stored at key, waiting until it is free or ctx is done. If the
 // first request fails, Lock returns its error. Once Lock is waiting, it keeps waiting
 // through outages. After an error, the caller neither holds the lock nor is waiting for it.
+// Waiters take turns, as the package documentation describes.
 // Lock never overwrites other data at key; see [ErrNotALock].
 func Lock(ctx context.Context, c *client.Client, key string, opts ...Option) (*Lease, error) {
 	a, err := newAttempt(c, key, opts)
 	if err != nil {
 		return nil, err
 	}
-	l, err := a.try(ctx)
+	l, err := a.tryShared(ctx)
+	if errors.Is(err, ErrNotALock) {
+		if err := await(ctx, c, key, func(h Holder) bool { return h != a.last }); err != nil {
+			return nil, a.end(ctx, fmt.Errorf("%w: %w", err, ErrNotALock))
+		}
+		a.last = Holder{}
+	}
 	if errors.Is(err, ErrHeld) || errors.Is(err, ErrLost) {
 		l, err = a.wait(ctx)
 	}
-	if blockedByData := !a.data.IsZero() && a.last == a.data; err != nil && blockedByData {
+	if err == nil {
+		l.dequeued = a.dequeued // the work need not wait for that
+		return l, nil
+	}
+	if blockedByData := !a.data.IsZero() && a.last == a.data; blockedByData {
 		err = fmt.Errorf("%w: %w", err, ErrNotALock)
 	}
-	return l, a.end(ctx, err)
+	err = a.end(ctx, err)
+	if a.dequeued != nil {
+		<-a.dequeued
+	}
+	return nil, err
 }
 
 // TryLock acquires the lock stored at key without waiting. It returns [ErrHeld] if the lock
-// is already held.
+// is already held or others are waiting for it.
 func TryLock(ctx context.Context, c *client.Client, key string, opts ...Option) (*Lease, error) {
 	a, err := newAttempt(c, key, opts)
 	if err != nil {
 		return nil, err
 	}
 	l, err := a.try(ctx)
+	if errors.Is(err, errQueued) && !a.queue.clearIfEmpty(ctx) {
+		a.yields = false
+		l, err = a.try(ctx)
+	}
 	return l, a.end(ctx, err)
 }
 
@@ -74,12 +93,16 @@ type attempt struct {
 	nonce  string
 	random *rand.Rand // for pauses
 
+	queue    queue
+	yields   bool            // requests leave a free lock to the queue
+	dequeued <-chan struct{} // unless nil, closed when the client has left the queue
+
 	tries   int
 	inDoubt bool          // a request may have taken the lock, or may do so yet
 	sent    time.Duration // reading of the clock before the first of those
 
 	last      Holder // that was seen
-	handovers int    // seen
+	handovers int    // that the dispatcher has seen
 	data      Holder // the last one that turned out to be ordinary data
 }
 
@@ -95,7 +118,7 @@ func newAttempt(c *client.Client, key string, opts []Option) (*attempt, error) {
 		return nil, failed(key, err)
 	}
 	return &attempt{
-		config: cfg, client: c, key: key, nonce: digits[:16],
+		config: cfg, client: c, key: key, nonce: digits[:16], queue: newQueue(c, key), yields: true,
 		random: rand.New(rand.NewPCG(binary.BigEndian.Uint64(seed), binary.BigEndian.Uint64(seed[8:]))),
 	}, nil
 }
@@ -104,6 +127,11 @@ func newAttempt(c *client.Client, key string, opts []Option) (*attempt, error) {
 // finds out what has become of the first.
 func (a *attempt) try(ctx context.Context) (*Lease, error) {
 	l, err := a.request(ctx)
+	if a.yields && (errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrTooLarge)) {
+		// Older nodes may deny the keys of the queue, and those of a long key may be too long.
+		a.yields = false
+		l, err = a.request(ctx)
+	}
 	if errors.Is(err, client.ErrInDoubt) && ctx.Err() == nil {
 		l, err = a.request(ctx)
 	}
@@ -123,8 +151,11 @@ func (a *attempt) request(ctx context.Context) (*Lease, error) {
 	self := Holder{Value: a.value, nonce: a.nonce, try: a.tries, handovers: a.handovers}
 	longer, cancel := withGrace(ctx)
 	defer cancel()
-	r, err := a.client.Txn().If(client.KeyAbsent(a.key)).
-		Then(client.OpPut(a.key, self.encode(), client.WithTTL(a.ttl))).Else(client.OpGet(a.key)).Commit(longer)
+	txn := a.client.Txn().If(client.KeyAbsent(a.key))
+	if a.yields {
+		txn.If(client.KeyAbsent(a.queue.flag()))
+	}
+	r, err := txn.Then(client.OpPut(a.key, self.encode(), client.WithTTL(a.ttl))).Else(client.OpGet(a.key)).Commit(longer)
 	switch {
 	case err != nil:
 		a.inDoubt = a.inDoubt || errors.Is(err, client.ErrInDoubt)
@@ -132,13 +163,15 @@ func (a *attempt) request(ctx context.Context) (*Lease, error) {
 	case r.Succeeded:
 		return a.hold(ctx, self, r.Version, sent)
 	case r.ResultsLost: // too large for a value of this package
-		a.saw(Holder{nonce: "unknown"})
+		a.last = Holder{nonce: "unknown"}
+	case !r.Results[0].Found:
+		return nil, failed(a.key, fmt.Errorf("%w: %w", ErrHeld, errQueued))
 	case isOrdinaryData(r.Results[0]):
 		a.data = parse(r.Results[0].Value, r.Results[0].Version)
-		a.saw(a.data)
+		a.last = a.data
 		return nil, failed(a.key, fmt.Errorf("%w: %w", ErrHeld, ErrNotALock))
 	default:
-		a.saw(parse(r.Results[0].Value, r.Results[0].Version))
+		a.last = parse(r.Results[0].Value, r.Results[0].Version)
 	}
 	if a.last.nonce == a.nonce { // an earlier request has taken it
 		return a.hold(ctx, a.last, r.Results[0].Version, a.sent)
@@ -184,12 +217,4 @@ func (a *attempt) end(ctx context.Context, why error) error {
 		return errors.Join(why, failed(a.key, errors.Join(errPending, err)))
 	}
 	return why
-}
-
-// saw notes who holds the lock.
-func (a *attempt) saw(h Holder) {
-	if !a.last.IsZero() && a.last != h {
-		a.handovers++
-	}
-	a.last = h
 }
