@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/lock"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
 )
 
 // minLockTTL leaves time for a renewal before the grace period would have to begin.
@@ -20,6 +21,7 @@ type lockFlags struct {
 	waitForever      bool
 	value            string
 	heldCode         int
+	policy           supervise.Policy
 }
 
 func (a *app) lockCommand() *cobra.Command {
@@ -27,13 +29,16 @@ func (a *app) lockCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lock KEY [flags] -- COMMAND [ARG…]",
 		Short: "Run a command while holding a lock",
-		Long: `Wait for a lock, run a command while renewing the lock, and release it afterwards. Processes that
-outlive the command by a second are stopped, and its exit code 0 then becomes 1. You need permission
-to read and write the key.
+		Long: `Wait for a lock, run a command while renewing the lock, and release it afterwards. Waiters take
+turns. You need permission to read and write the key. Processes that outlive the command by a second
+are stopped, and its exit code 0 then becomes 1, unless you pass --leave-running.
 
 The command inherits standard input and output and the terminal, and receives the signals that
-kvctl gets. RINGFORT_LOCK_TOKEN in its environment is the fencing token, which is higher than that
-of every earlier holder. RINGFORT_LOCK_KEY and RINGFORT_LOCK_VALUE are the lock's key and value.
+kvctl gets. Requests to stop also go to its children, unless you pass --graceful.
+
+RINGFORT_LOCK_TOKEN in its environment is the fencing token, which is higher than that of every
+earlier holder. RINGFORT_LOCK_KEY and RINGFORT_LOCK_VALUE are the lock's key and value. The command
+can use kvctl txn --fenced to write only while the lock is held.
 
 If the lock cannot be renewed, or kvctl is killed or suspended, the command and its children get
 SIGTERM, and SIGKILL after --grace. Both are sent before the lock can expire. Only the fencing
@@ -41,8 +46,8 @@ token protects against requests that are already in flight, a paused machine or 
 
 The exit code is that of the command, or 128+N if signal N ended it. Exit code 16 means that the
 lock was lost, whatever the command returned. The command has not run if kvctl reports that the
-lock is still held after --wait (13), that the key holds ordinary data (4), or that the command
-cannot be executed (126) or found (127).`,
+lock is still held after --wait (13), that the key holds ordinary data or the lock of an enclosing
+kvctl lock (4), or that the command cannot be executed (126) or found (127).`,
 		Example: `  kvctl lock locks/migrate --ttl 10s -- ./migrate.sh
   kvctl lock locks/report --wait 0 --held-exit-code 0 -- ./report.sh   # skip if it is running`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -73,6 +78,8 @@ cannot be executed (126) or found (127).`,
 	durationVar(cmd.Flags(), &f.grace, "grace", 0, "time between SIGTERM and SIGKILL, up to a third of the TTL (default: a fifth)")
 	cmd.Flags().StringVar(&f.value, "value", "", "description of the holder that others see (default: host name and process ID)")
 	cmd.Flags().IntVar(&f.heldCode, "held-exit-code", exitCondition, "exit `code` if the lock is still held after --wait; 0 also omits the error")
+	cmd.Flags().BoolVar(&f.policy.Graceful, "graceful", false, "forward SIGTERM, SIGINT and SIGQUIT only to the command, which stops its own children")
+	cmd.Flags().BoolVar(&f.policy.LeaveRunning, "leave-running", false, "let processes such as ssh-agent continue without the lock after the command has finished")
 	complete(cmd, "ttl", []string{"10s", "1m"})
 	return cmd
 }
@@ -106,6 +113,9 @@ func (a *app) acquire(ctx context.Context, c *client.Client, f lockFlags, key st
 	if !contended || errors.Is(err, lock.ErrNotALock) || waiting.Err() != nil {
 		return lease, err
 	}
+	if f.waitForever && a.runsUnderLock(ctx, c, key) {
+		return nil, fmt.Errorf("lock %q: %w", key, errOwnLock)
+	}
 	if a.progress { // cron would mail this
 		a.note("waiting: %v", err)
 	}
@@ -120,6 +130,8 @@ func (a *app) acquire(ctx context.Context, c *client.Client, f lockFlags, key st
 func (f lockFlags) notAcquired(err error) error {
 	err = fmt.Errorf("the command was not run: %w", err)
 	switch {
+	case errors.Is(err, errOwnLock):
+		return &commandError{code: exitConflict, err: err, hint: "locks are not reentrant; run the command directly, or pass --wait to wait anyway"}
 	case errors.Is(err, lock.ErrNotALock):
 		return &commandError{code: exitConflict, err: err, hint: "give the lock a key of its own, such as locks/NAME"}
 	case errors.Is(err, lock.ErrHeld) && f.heldCode == exitOK:

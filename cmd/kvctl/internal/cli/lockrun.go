@@ -46,11 +46,7 @@ func (a *app) runLocked(ctx context.Context, c *client.Client, f lockFlags, key 
 	}
 	result, err := supervise.Run(supervise.Command{
 		Args: command, Stdin: a.stdin, Stdout: a.stdout, Stderr: a.stderr, Grace: f.grace, Signals: signals,
-		Env: []string{
-			"RINGFORT_LOCK_KEY=" + key,
-			"RINGFORT_LOCK_VALUE=" + string(lease.StoredValue()),
-			fmt.Sprint("RINGFORT_LOCK_TOKEN=", lease.Token()),
-		},
+		Policy: f.policy, Env: a.lockEnvironment(key, lease),
 	}, lease)
 	if err != nil {
 		return &commandError{code: exitOther, err: err, hint: "the lock is left to expire; check that none of the command's processes is still running"}
@@ -63,7 +59,7 @@ func (a *app) runLocked(ctx context.Context, c *client.Client, f lockFlags, key 
 	case result.StartFailure != "":
 		return &commandError{code: exitCannotExecute, err: errors.New(result.StartFailure), hint: "a script needs a #! line that names an installed interpreter"}
 	case result.Leftovers && result.Code == exitOK:
-		return &commandError{code: exitOther, hint: "have the command wait for its background processes",
+		return &commandError{code: exitOther, hint: "have the command wait for its background processes, or pass --leave-running if they need no lock",
 			err: errors.New("the command left processes running, which were stopped, so their work may be incomplete")}
 	case result.Leftovers:
 		a.note("warning: the command left processes running, which were stopped before the lock was released")

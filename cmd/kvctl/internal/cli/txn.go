@@ -18,7 +18,7 @@ import (
 func (a *app) txnCommand() *cobra.Command {
 	var f coding
 	var encoding string
-	var crossSlot bool
+	var crossSlot, fenced bool
 	cmd := &cobra.Command{
 		Use:        "txn [FILE|-]",
 		SuggestFor: []string{"multi", "transaction", "batch", "transact"},
@@ -31,6 +31,10 @@ By default all keys must be in the same slot. Keys that share a hash tag always 
 {user17}/name and {user17}/mail. --cross-slot, or "cross_slot": true in the JSON format, allows keys
 in any slots. The transaction is still atomic, but it locks its keys and takes longer. It requires
 cluster version 3.
+
+Under kvctl lock, --fenced adds a last comparison, which is true only while that lock is held. It
+implies --cross-slot and the lock's --database. It also uses the connection flags of kvctl lock,
+unless you give any. "else" may then only read.
 
 The input is text or JSON, encoded in UTF-8 or UTF-16; use --encoding for other encodings. The text
 format has one comparison or operation per line, and # starts a comment. Quote words that contain
@@ -84,19 +88,31 @@ Exit code 13 means that a comparison failed and "else" was applied; the error sa
 		Args:              atMostOne("FILE"),
 		ValidArgsFunction: completeFiles,
 		Annotations:       map[string]string{outputs: "table json ndjson"},
+		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
+			if fenced {
+				if err := a.inheritLockFlags(cmd); err != nil {
+					return err
+				}
+			}
+			return a.prepare(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := a.readTxn(cmd.Context(), f, append(args, "-")[0], encoding)
+			if err == nil && fenced {
+				err = a.fence(&t)
+			}
 			if err != nil {
 				return err
 			}
 			t.CrossSlot = t.CrossSlot || crossSlot
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				return a.commit(ctx, c, f, t)
+				return a.commit(ctx, c, f, t, fenced)
 			})
 		},
 	}
 	f.register(cmd)
 	cmd.Flags().BoolVar(&crossSlot, "cross-slot", false, "allow keys in different slots")
+	cmd.Flags().BoolVar(&fenced, "fenced", false, "write only while the enclosing kvctl lock holds its lock")
 	registerEncoding(cmd, &encoding)
 	return cmd
 }
@@ -135,7 +151,7 @@ func (a *app) readTxn(ctx context.Context, c coding, name, encoding string) (t k
 	return t, usageErrorf(forms, "%s: %w", input.name, err)
 }
 
-func (a *app) commit(ctx context.Context, c *client.Client, f coding, t kvjson.Txn) error {
+func (a *app) commit(ctx context.Context, c *client.Client, f coding, t kvjson.Txn, fenced bool) error {
 	session := client.NewSession()
 	opts := []client.WriteOption{client.WithSession(session)}
 	if t.CrossSlot {
@@ -159,7 +175,9 @@ func (a *app) commit(ctx context.Context, c *client.Client, f coding, t kvjson.T
 		return nil
 	}
 	why, then := "", `"else" was applied`
-	if result.FailedCompare > 0 {
+	if fenced && result.FailedCompare == len(t.If) {
+		why = fmt.Sprintf("the lock %q is no longer held: ", a.getenv(envLockKey))
+	} else if result.FailedCompare > 0 {
 		why = fmt.Sprintf("comparison %d of %d is false: ", result.FailedCompare, len(t.If))
 	}
 	if len(t.Else) == 0 {

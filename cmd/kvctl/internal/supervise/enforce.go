@@ -22,6 +22,9 @@ type processes interface {
 	// start returns a channel that receives the exit code of the command itself.
 	start() (<-chan int, error)
 	signal(syscall.Signal)
+	signalCommand(syscall.Signal)
+	// detach lets the processes outlive the supervisor, and reports whether that has worked.
+	detach() bool
 	// gone reports whether all have exited. It is called only after the command has.
 	gone() bool
 }
@@ -36,7 +39,7 @@ func enforce(all processes, p plan, orders <-chan order, c clock.Clock) (r Resul
 	if err != nil {
 		return Result{StartFailure: err.Error()}
 	}
-	var exited, terminated bool
+	var exited, terminated, interrupted bool
 	for {
 		select {
 		case o, open := <-orders:
@@ -45,11 +48,10 @@ func enforce(all processes, p plan, orders <-chan order, c clock.Clock) (r Resul
 				s.stopBy(c.Boot())
 			}
 			s.deadline = max(s.deadline, o.Deadline)
-			if o.Signal != 0 {
-				all.signal(o.Signal)
-			}
+			interrupted = interrupted || asksToStop(o.Signal)
+			forward(all, o, p.Policy)
 		case r.Code = <-exit:
-			exited = true
+			exited, interrupted = true, interrupted || endedBySignal(r.Code)
 			s.stopBy(c.Boot() + linger)
 		case <-time.After(s.pause(c.Boot())):
 		}
@@ -61,6 +63,8 @@ func enforce(all processes, p plan, orders <-chan order, c clock.Clock) (r Resul
 		switch {
 		case exited && all.gone():
 			return r
+		case exited && p.LeaveRunning && !r.Expired && !interrupted && all.detach():
+			return r // what an interrupted command leaves behind may be its work
 		case now >= s.killAt():
 			all.signal(syscall.SIGKILL) // again in each round, for processes that were forked meanwhile
 		case now >= s.stopAt && !terminated:
@@ -69,6 +73,23 @@ func enforce(all processes, p plan, orders <-chan order, c clock.Clock) (r Resul
 		}
 	}
 }
+
+func forward(to processes, o order, p Policy) {
+	switch {
+	case o.Signal == 0 || o.Delivered:
+	case asksToStop(o.Signal) && !p.Graceful:
+		to.signal(o.Signal)
+	default:
+		to.signalCommand(o.Signal)
+	}
+}
+
+func asksToStop(sig syscall.Signal) bool {
+	return sig == syscall.SIGTERM || sig == syscall.SIGINT || sig == syscall.SIGQUIT
+}
+
+// endedBySignal is also true of a shell that passes on the exit code of a killed child.
+func endedBySignal(code int) bool { return code > 128 && code <= 128+64 }
 
 // schedule says when to send which signal, in readings of the boot clock.
 type schedule struct {

@@ -18,6 +18,8 @@ type stubborn struct {
 }
 
 func (s *stubborn) start() (<-chan int, error) { return s.exit, nil }
+func (*stubborn) detach() bool                 { return true }
+func (*stubborn) signalCommand(syscall.Signal) {}
 func (s *stubborn) gone() bool                 { return s.killed != 0 }
 
 func (s *stubborn) signal(sig syscall.Signal) {
@@ -53,6 +55,27 @@ func TestProcessesAreKilledBeforeTheDeadline(t *testing.T) {
 			if got != c.want || s.terminated != c.terminated || s.killed != c.killed {
 				t.Errorf("%s: %+v with SIGTERM at %v and SIGKILL at %v; want %+v, %v and %v",
 					name, got, s.terminated, s.killed, c.want, c.terminated, c.killed)
+			}
+		})
+	}
+}
+
+func TestOnlyACommandThatFinishesLeavesProcessesRunning(t *testing.T) {
+	for name, event := range map[string]func(*stubborn, chan order){
+		"finishes":       func(s *stubborn, _ chan order) { s.exit <- 3 },
+		"is killed":      func(s *stubborn, _ chan order) { s.exit <- 137 },
+		"loses the lock": func(_ *stubborn, orders chan order) { close(orders) },
+		"is interrupted": func(s *stubborn, orders chan order) {
+			orders <- order{Signal: syscall.SIGINT, Delivered: true}
+			s.exit <- 0
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, orders := &stubborn{clock: clock.NewVirtual(), exit: make(chan int, 1)}, make(chan order)
+			time.AfterFunc(time.Second, func() { event(s, orders) })
+			enforce(s, plan{Deadline: time.Minute, Grace: time.Second, Policy: Policy{Graceful: true, LeaveRunning: true}}, orders, s.clock)
+			if s.gone() == (name == "finishes") {
+				t.Errorf("the command %s: its child was killed at %v", name, s.killed)
 			}
 		})
 	}

@@ -15,12 +15,23 @@ type plan struct {
 	Deadline time.Duration
 	Grace    time.Duration
 	Group    int // the process group for the command, or 0 for that of the supervisor
+	Policy
+}
+
+// Policy says how the command's other processes are treated while the lease lasts. It has no effect on
+// how they are stopped when the lease ends.
+type Policy struct {
+	// Graceful forwards a request to stop to the command alone.
+	Graceful bool
+	// LeaveRunning lets processes outlive a command that has exited without being asked to.
+	LeaveRunning bool
 }
 
 // order is any later message. The end of the pipe tells the supervisor to stop the command.
 type order struct {
-	Deadline time.Duration
-	Signal   syscall.Signal // to forward, or 0
+	Deadline  time.Duration
+	Signal    syscall.Signal // to forward, or 0
+	Delivered bool           // the terminal has already sent Signal to the command
 }
 
 // Result describes how a command has ended.

@@ -32,7 +32,8 @@ type Command struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	// Grace is the time between SIGTERM and SIGKILL.
-	Grace time.Duration
+	Grace  time.Duration
+	Policy Policy
 	// Signals is a buffered channel of signals for the command. Run subscribes it to all that can be
 	// forwarded. The caller may subscribe it earlier, and must call signal.Stop.
 	Signals chan os.Signal
@@ -52,7 +53,7 @@ func Run(c Command, lease Lease) (Result, error) {
 	go func() { exited <- s.cmd.Wait() }()
 
 	deadline, ended := lease.ValidUntil(), lease.Context().Done()
-	s.send(plan{Deadline: deadline, Grace: c.Grace, Group: terminalGroup()})
+	s.send(plan{Deadline: deadline, Grace: c.Grace, Group: terminalGroup(), Policy: c.Policy})
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
 	for {
@@ -63,9 +64,7 @@ func Run(c Command, lease Lease) (Result, error) {
 				s.send(order{Deadline: deadline})
 			}
 		case sig := <-c.Signals:
-			if !sentByTerminal(sig) {
-				s.send(order{Deadline: deadline, Signal: sig.(syscall.Signal)})
-			}
+			s.send(order{Deadline: deadline, Signal: sig.(syscall.Signal), Delivered: sentByTerminal(sig)})
 		case <-ended:
 			ended = nil
 			s.orders.Close()

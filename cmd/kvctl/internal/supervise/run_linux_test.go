@@ -27,6 +27,7 @@ func TestMain(m *testing.M) {
 		r, err := Run(Command{
 			Args: os.Args[2:], Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
 			Grace: 200 * time.Millisecond, Signals: make(chan os.Signal, 4),
+			Policy: Policy{Graceful: os.Getenv("GRACEFUL") != ""},
 		}, renewedLease{})
 		fmt.Printf("%+v %v\n", r, err)
 	default:
@@ -129,6 +130,29 @@ func TestSignalsAreForwarded(t *testing.T) {
 	h.wantLine("reload")
 	h.signalGroup(syscall.SIGTERM)
 	h.wantEnd("Code:143 StartFailure: Expired:false")
+}
+
+// The inner holder is graceful, so any signal for the worker would have come from the outer one.
+func TestANestedHolderDecidesWhoIsAskedToStop(t *testing.T) {
+	const service = `trap 'sleep 0.2; kill -9 $!; wait $!; echo worker $?; exit' TERM; sh -c 'echo ready; exec sleep 90' & wait`
+	h := hold(t, `GRACEFUL=1 exec "$0" hold sh -c "$1"`, func(cmd *exec.Cmd) { cmd.Args = append(cmd.Args, os.Args[0], service) })
+	h.signalGroup(syscall.SIGTERM)
+	h.wantEnd("worker 137")
+}
+
+func TestNothingNestedOutlivesAKilledHolder(t *testing.T) {
+	h := hold(t, `exec "$0" hold sh -c "$1"`, func(cmd *exec.Cmd) {
+		cmd.Args = append(cmd.Args, os.Args[0], "trap '' TERM; "+daemon+"sleep 90")
+	})
+	h.signalGroup(syscall.SIGKILL)
+	h.wantEnd("")
+}
+
+func TestLeftoversAreAskedToStopOnce(t *testing.T) {
+	h := hold(t, `(trap 'echo stopping' TERM; echo ready; while :; do sleep 0.05; done) & wait`)
+	h.signalGroup(syscall.SIGTERM)
+	h.wantLine("stopping")
+	h.wantLine("{Code:143 StartFailure: Expired:false Leftovers:true} <nil>")
 }
 
 func TestTheCommandCanUseTheTerminal(t *testing.T) {

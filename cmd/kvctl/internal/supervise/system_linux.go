@@ -42,6 +42,19 @@ func listProcesses() ([]process, error) {
 	return table, nil
 }
 
+// firstArgument returns what follows the name in a process's command line, or "" if that is unknown.
+func firstArgument(id int) string {
+	file, err := os.Open(fmt.Sprintf("/proc/%d/cmdline", id))
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	line, _ := io.ReadAll(io.LimitReader(file, 2*unix.PathMax))
+	_, line, _ = bytes.Cut(line, []byte{0})
+	first, _, _ := bytes.Cut(line, []byte{0})
+	return string(first)
+}
+
 // readProcess parses "ID (NAME) STATE PARENT GROUP …", where the name may contain any character.
 func readProcess(id int) (process, error) {
 	p := process{id: id}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -14,8 +15,10 @@ type process struct{ id, parent, group int }
 
 // tree consists of the supervisor's descendants and the other members of its process group.
 type tree struct {
-	cmd       *exec.Cmd
-	childless chan struct{} // closed when the supervisor has no children left
+	cmd        *exec.Cmd
+	childless  chan struct{} // closed when the supervisor has no children left
+	exited     atomic.Bool   // the command has
+	terminated map[int]bool  // the processes that have had SIGTERM
 }
 
 func newTree(cmd *exec.Cmd, group int) (*tree, error) {
@@ -23,7 +26,7 @@ func newTree(cmd *exec.Cmd, group int) (*tree, error) {
 		return nil, err
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: group != 0, Pgid: group}
-	return &tree{cmd: cmd, childless: make(chan struct{})}, bindToSupervisor(cmd)
+	return &tree{cmd: cmd, childless: make(chan struct{}), terminated: make(map[int]bool)}, bindToSupervisor(cmd)
 }
 
 func (t *tree) start() (<-chan int, error) {
@@ -45,32 +48,48 @@ func (t *tree) reap(exit chan<- int) {
 			return
 		case id != t.cmd.Process.Pid:
 		case status.Signaled():
+			t.exited.Store(true)
 			exit <- 128 + int(status.Signal())
 		default:
+			t.exited.Store(true)
 			exit <- status.ExitStatus()
 		}
 	}
 }
 
-// signal sends a request to stop to all processes, and any other signal to the command alone. That
-// fails for a process that has just exited or belongs to another user; gone waits for the latter.
+// signal sends a signal to all processes. That fails for one that has just exited or belongs to another
+// user; gone waits for the latter.
+//
+// Many programs skip their cleanup after a second request to stop. So only SIGKILL passes a nested
+// supervisor, whose own parent forwards the others, and leftovers get no second SIGTERM.
 func (t *tree) signal(sig syscall.Signal) {
-	asksToStop := sig != syscall.SIGHUP && sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2
-	ids, err := members()
+	ids, err := members(sig == syscall.SIGKILL)
 	if err != nil {
-		_ = t.cmd.Process.Signal(sig)
+		t.signalCommand(sig)
 	}
 	for _, id := range ids {
-		if asksToStop || id == t.cmd.Process.Pid {
-			_ = syscall.Kill(id, sig)
+		if sig == syscall.SIGTERM {
+			if t.terminated[id] && t.exited.Load() {
+				continue
+			}
+			t.terminated[id] = true
 		}
+		_ = syscall.Kill(id, sig)
 	}
 }
+
+func (t *tree) signalCommand(sig syscall.Signal) {
+	if !t.exited.Load() {
+		_ = t.cmd.Process.Signal(sig)
+	}
+}
+
+func (*tree) detach() bool { return true }
 
 func (t *tree) gone() bool {
 	select {
 	case <-t.childless:
-		ids, err := members()
+		ids, err := members(true)
 		return err == nil && len(ids) == 0
 	default:
 		return false
@@ -78,8 +97,8 @@ func (t *tree) gone() bool {
 }
 
 // members lists parents before their children, so that a shell is signaled before it can react to
-// the death of a child by running its next line.
-func members() ([]int, error) {
+// the death of a child by running its next line. nested includes the processes of other supervisors.
+func members(nested bool) ([]int, error) {
 	table, err := listProcesses()
 	if err != nil {
 		return nil, err
@@ -97,7 +116,9 @@ func members() ([]int, error) {
 	}
 	ids := slices.Clone(children[self])
 	for i := 0; i < len(ids); i++ {
-		ids = append(ids, children[ids[i]]...)
+		if below := children[ids[i]]; len(below) > 0 && (nested || firstArgument(ids[i]) != Argument) {
+			ids = append(ids, below...)
+		}
 	}
 	return ids, nil
 }

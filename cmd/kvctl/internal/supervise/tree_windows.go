@@ -22,18 +22,26 @@ func newTree(cmd *exec.Cmd, _ int) (*tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	limits := new(windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION)
-	limits.BasicLimitInformation.LimitFlags = windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE
-	var pinner runtime.Pinner // the address is passed as an integer
-	pinner.Pin(limits)
-	defer pinner.Unpin()
-	_, err = windows.SetInformationJobObject(job, windows.JobObjectExtendedLimitInformation,
-		uintptr(unsafe.Pointer(limits)), uint32(unsafe.Sizeof(*limits)))
-	if err != nil {
+	if err := setLimits(job, windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE); err != nil {
 		return nil, err
 	}
 	return &tree{cmd: cmd, job: job}, windows.AssignProcessToJobObject(job, windows.CurrentProcess())
 }
+
+func setLimits(job windows.Handle, flags uint32) error {
+	limits := new(windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION)
+	limits.BasicLimitInformation.LimitFlags = flags
+	var pinner runtime.Pinner // the address is passed as an integer
+	pinner.Pin(limits)
+	defer pinner.Unpin()
+	_, err := windows.SetInformationJobObject(job, windows.JobObjectExtendedLimitInformation,
+		uintptr(unsafe.Pointer(limits)), uint32(unsafe.Sizeof(*limits)))
+	return err
+}
+
+func (t *tree) detach() bool { return setLimits(t.job, 0) == nil }
+
+func (*tree) signalCommand(syscall.Signal) {}
 
 func (t *tree) start() (<-chan int, error) {
 	if err := t.cmd.Start(); err != nil {
