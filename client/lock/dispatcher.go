@@ -35,6 +35,12 @@ type dispatcher struct {
 	turnTime  time.Duration // from the request to the release, for the last turn that was seen to end
 }
 
+// turn is a time in which a caller of the group holds the lock.
+type turn struct {
+	began    time.Time
+	released <-chan struct{}
+}
+
 // run returns when ctx is done, or with an error that ends the wait of all callers.
 func (d *dispatcher) run(ctx context.Context) error {
 	defer d.leave(ctx, true)
@@ -95,7 +101,7 @@ func (d *dispatcher) serve(ctx context.Context, requeue <-chan time.Time) error 
 		flagDue = d.place.flagDue.C
 	}
 	var holder Holder
-	var began time.Time // of the group's current turn
+	var current turn
 	for d.turns > 0 {
 		select {
 		case <-ctx.Done():
@@ -109,16 +115,14 @@ func (d *dispatcher) serve(ctx context.Context, requeue <-chan time.Time) error 
 				return s.err
 			}
 			holder = s.holder
-			if due = d.saw(holder, requeue == nil); holder.IsZero() && !began.IsZero() {
+			if due = d.saw(holder, requeue == nil); holder.IsZero() && current.released != nil {
 				due = time.After(watchLag) // the event may be from before this turn
 			}
-		case <-d.group.released: // sooner than the watch would tell
-			if !began.IsZero() {
-				d.turnTime, holder = time.Since(began), Holder{}
-				began, due = d.offer(holder)
-			}
+		case <-current.released: // sooner than the watch would tell
+			d.turnTime, holder = time.Since(current.began), Holder{}
+			current, due = d.offer(holder)
 		case <-due:
-			began, due = d.offer(holder)
+			current, due = d.offer(holder)
 		}
 	}
 	return nil
@@ -143,34 +147,30 @@ func (d *dispatcher) owner(h Holder) *caller {
 	return d.group.find(func(c *caller) bool { return c.nonce == h.nonce })
 }
 
-// offer lets one caller request the lock. It returns when a successful request began, or else when to
+// offer lets one caller request the lock. It returns the turn that has begun, or else when to
 // try again unless the lock changes first.
-func (d *dispatcher) offer(holder Holder) (began time.Time, again <-chan time.Time) {
+func (d *dispatcher) offer(holder Holder) (_ turn, again <-chan time.Time) {
 	c := d.group.next(d.turnTime)
 	if !holder.IsZero() {
 		if c = d.owner(holder); c == nil {
-			return time.Time{}, nil
+			return turn{}, nil
 		}
 	}
 	if c == nil { // all are leaving, but another may arrive before the last has left
-		return time.Time{}, time.After(perWaiter)
+		return turn{}, time.After(perWaiter)
 	}
-	select {
-	case <-d.group.released: // of an earlier turn
-	default:
-	}
-	began = time.Now()
+	began := time.Now()
 	switch err := c.ask(d.handovers); {
 	case err == nil:
 		d.turns--
 		d.last, d.handovers = Holder{}, 0
-		return began, nil
+		return turn{began, c.released}, nil
 	case errors.Is(err, ErrHeld):
-		return time.Time{}, nil
+		return turn{}, nil
 	case mustRetry(c.ctx, err):
-		return time.Time{}, time.After(outagePause/2 + time.Duration(d.random.Int64N(int64(outagePause))))
+		return turn{}, time.After(outagePause/2 + time.Duration(d.random.Int64N(int64(outagePause))))
 	}
-	return time.Time{}, time.After(0) // that caller has given up
+	return turn{}, time.After(0) // that caller has given up
 }
 
 // drawDelay spreads the requests of waiters outside the queue, so that a release does not cost a write

@@ -209,9 +209,9 @@ func TestLocksWorkWithoutTheirQueue(t *testing.T) {
 func TestOverloadKeepsTheLockBusy(t *testing.T) {
 	const write, work, turn, deadline = time.Millisecond, 18 * time.Millisecond, 20 * time.Millisecond, time.Second
 	for _, load := range []struct {
-		calls int
-		gap   time.Duration
-	}{{25, 0}, {100, 0}, {400, 0}, {600, turn / 2}} {
+		calls, clients int
+		gap            time.Duration
+	}{{25, 4, 0}, {100, 4, 0}, {400, 4, 0}, {600, 1, turn / 4}} {
 		bubble(t, func(t *testing.T, s *kvtest.Server) {
 			requests := s.Delay(kvtest.Match{Kind: kvtest.Txn, Times: kvtest.Forever}, write)
 			clients := []*client.Client{s.Client(), s.Client(), s.Client(), s.Client()}
@@ -223,7 +223,7 @@ func TestOverloadKeepsTheLockBusy(t *testing.T) {
 				all.Go(func() {
 					ctx, cancel := context.WithTimeout(t.Context(), deadline)
 					defer cancel()
-					err := Do(ctx, clients[i%len(clients)], key, func(ctx context.Context, _ *Lease) error { time.Sleep(work); return ctx.Err() })
+					err := Do(ctx, clients[i%load.clients], key, func(ctx context.Context, _ *Lease) error { time.Sleep(work); return ctx.Err() })
 					if err == nil {
 						done.Add(1)
 					} else if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, client.ErrInDoubt) || errors.Is(err, errPending) {

@@ -18,9 +18,8 @@ var groups = struct {
 // group is the calls of one client that wait for one lock. They share one dispatcher, and so one
 // entry in the queue and one watch, however many they are.
 type group struct {
-	queue    queue
-	callers  []*caller     // in order of arrival
-	released chan struct{} // capacity 1: a former caller has released the lock
+	queue   queue
+	callers []*caller // in order of arrival
 
 	stop context.CancelFunc
 	done chan struct{} // closed when the dispatcher has exited
@@ -29,16 +28,20 @@ type group struct {
 
 // caller is a waiting call of Lock.
 type caller struct {
-	ctx     context.Context
-	nonce   string
-	arrived time.Time
-	turn    chan int   // asks for one request, and gives the number of handovers for its Holder
-	result  chan error // of that request
+	ctx      context.Context
+	nonce    string
+	arrived  time.Time
+	turn     chan int      // asks for one request, and gives the number of handovers for its Holder
+	result   chan error    // of that request
+	released chan struct{} // closed when it has had the lock and released it
 }
 
 // wait makes a request whenever the dispatcher says so, until it has the lock.
 func (a *attempt) wait(ctx context.Context) (*Lease, error) {
-	c := &caller{ctx: ctx, nonce: a.nonce, arrived: time.Now(), turn: make(chan int), result: make(chan error, 1)}
+	c := &caller{
+		ctx: ctx, nonce: a.nonce, arrived: time.Now(),
+		turn: make(chan int), result: make(chan error, 1), released: make(chan struct{}),
+	}
 	g := enter(a.queue, c, a.random)
 	a.yields = false
 	for {
@@ -56,7 +59,7 @@ func (a *attempt) wait(ctx context.Context) (*Lease, error) {
 			continue
 		}
 		if err == nil {
-			l.released = g.released
+			l.released = c.released
 		}
 		a.dequeued = g.remove(c)
 		c.result <- err
@@ -76,7 +79,7 @@ func enter(q queue, c *caller, seeds *rand.Rand) *group {
 	g := groups.of[q]
 	if g == nil {
 		ctx, stop := context.WithCancel(context.WithoutCancel(c.ctx))
-		g = &group{queue: q, released: make(chan struct{}, 1), stop: stop, done: make(chan struct{})}
+		g = &group{queue: q, stop: stop, done: make(chan struct{})}
 		groups.of[q] = g
 		d := &dispatcher{group: g, random: rand.New(rand.NewPCG(seeds.Uint64(), seeds.Uint64()))}
 		go func() {

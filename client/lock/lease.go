@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/wake"
 )
 
 // Lease is an acquired lock. It is renewed automatically until it is unlocked or lost. It
@@ -137,7 +136,9 @@ func (l *Lease) Unlock(ctx context.Context) error {
 		}
 		if removed {
 			why = nil
-			wake.Up(l.released)
+			if l.released != nil {
+				close(l.released)
+			}
 		} else if errors.Is(why, ErrUnlocked) {
 			why = lost(l.key, errGone)
 		}
