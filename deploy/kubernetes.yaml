@@ -50,6 +50,7 @@ spec:
     #ports - {name: http, port: 7601}
     #ports - {name: redis, port: 7701}
     #ports - {name: redis-cluster, port: 7801}
+    #ports - {name: redis-sentinel, port: 7901}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -115,6 +116,7 @@ spec:
             #ports - --redis-listen=0.0.0.0:7701
             #ports - --redis-cluster-listen=0.0.0.0:7801
             #ports - --advertise-redis-cluster=$(POD_NAME).ringfort.$(POD_NAMESPACE).svc:7801
+            #ports - --redis-sentinel-listen=0.0.0.0:7901
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -130,6 +132,7 @@ spec:
             #ports - {name: http, containerPort: 7601}
             #ports - {name: redis, containerPort: 7701}
             #ports - {name: redis-cluster, containerPort: 7801}
+            #ports - {name: redis-sentinel, containerPort: 7901}
           # Liveness is not probed until this succeeds, so it must not wait for other nodes.
           startupProbe: {httpGet: {path: /healthz, port: admin, scheme: HTTPS}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}
           # The pod is not ready until its replicas have caught up, so a rolling update and the

@@ -17,6 +17,7 @@ gossip-listen: 127.0.0.1:7501
 # redis-listen: 127.0.0.1:7701
 # redis-cluster-listen: 127.0.0.1:7801   # enable it on all nodes or on none
 # advertise-redis-cluster: kv1.example.com:7801   # only if clients reach it at another address
+# redis-sentinel-listen: 127.0.0.1:7901   # for Sentinel clients that cannot use redis-listen
 log-format: json
 max-client-memory: 512MiB
 # cache-size: 1GiB   # default: one sixteenth of the available memory, at least 128MiB

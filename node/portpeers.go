@@ -27,6 +27,9 @@ const maxForwardedAnswerBytes = 64 << 20
 // shardTimeTimeout is how long one node may take to tell a shard's time. A client is waiting for it.
 const shardTimeTimeout = 250 * time.Millisecond
 
+// leadershipsTimeout exceeds the deadlines that callers set, such as that of a probe of a Sentinel master.
+const leadershipsTimeout = 5 * time.Second
+
 // portPeers is the calling end.
 type portPeers struct{ n *Node }
 
@@ -118,11 +121,16 @@ func (p portPeers) live() []shardmap.NodeID {
 }
 
 func (p portPeers) leaderships(ctx context.Context, node shardmap.NodeID) (*peerv1.LeadershipsResponse, error) {
-	req := &peerv1.LeadershipsRequest{ClusterId: p.n.clusterID(), Sentinel: p.n.ports.sentinel.Asked()}
+	return p.exchangeMasters(ctx, node, nil)
+}
+
+// exchangeMasters is leaderships, and also tells the node of new masters for Sentinel clients.
+func (p portPeers) exchangeMasters(ctx context.Context, node shardmap.NodeID, chosen []*peerv1.SentinelMaster) (*peerv1.LeadershipsResponse, error) {
+	req := &peerv1.LeadershipsRequest{ClusterId: p.n.clusterID(), Sentinel: p.n.ports.sentinel.Active(), SentinelMasters: chosen}
 	if node == p.n.self.ID {
 		return peerService{n: p.n}.Leaderships(ctx, req)
 	}
-	return p.n.pool.Peer(node, statusTimeout, wire.Unsent).Leaderships(ctx, req)
+	return p.n.pool.Peer(node, leadershipsTimeout, wire.Unsent).Leaderships(ctx, req)
 }
 
 // shardTime returns the time of a shard that this node leads, or else of one that a peer leads. It
@@ -148,10 +156,10 @@ func (s peerService) Leaderships(_ context.Context, req *peerv1.LeadershipsReque
 	}
 	response := &peerv1.LeadershipsResponse{RedisClusterAddress: s.n.ports.redisClusterAddress}
 	if s.n.ports.notReady() == "" {
-		response.RedisAddress = s.n.ports.redisAddress
+		response.RedisAddress, response.RedisSentinelAddress = s.n.ports.redisAddress, s.n.ports.redisSentinelAddress
 	}
 	if req.GetSentinel() {
-		s.n.ports.sentinel.Activate()
+		response.Sentinel = s.n.ports.sentinel.Exchange(req.SentinelMasters)
 	}
 	for _, g := range s.n.store.Load().Groups() {
 		if hint, known := g.Leader(); known && hint.Node == s.n.self.ID {

@@ -34,9 +34,10 @@ import (
 
 // The names of the ports, which are also their flags without "-listen".
 const (
-	httpPort         = "http"
-	redisPort        = "redis"
-	redisClusterPort = "redis-cluster"
+	httpPort          = "http"
+	redisPort         = "redis"
+	redisClusterPort  = "redis-cluster"
+	redisSentinelPort = "redis-sentinel"
 )
 
 const httpTooManyClients = "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Type: application/problem+json\r\n\r\n" +
@@ -44,10 +45,11 @@ const httpTooManyClients = "HTTP/1.1 503 Service Unavailable\r\nConnection: clos
 
 // ports are the listeners of the HTTP API and the Redis protocol. The zero value has none.
 type ports struct {
-	n                   *Node
-	listeners           map[string]*connlimit.Listener
-	redisAddress        string
-	redisClusterAddress string
+	n                    *Node
+	listeners            map[string]*connlimit.Listener
+	redisAddress         string
+	redisClusterAddress  string
+	redisSentinelAddress string
 
 	executor *executor.Executor
 	http     *httpapi.Server
@@ -72,6 +74,7 @@ func listenPorts(n *Node) (*ports, error) {
 		{httpPort, n.cfg.HTTPListen, httpTooManyClients},
 		{redisPort, n.cfg.RedisListen, resp.TooManyClients},
 		{redisClusterPort, n.cfg.RedisClusterListen, resp.TooManyClients},
+		{redisSentinelPort, n.cfg.RedisSentinelListen, resp.TooManyClients},
 	} {
 		if port.address == "" {
 			continue
@@ -91,6 +94,9 @@ func listenPorts(n *Node) (*ports, error) {
 	if l := p.listeners[redisClusterPort]; l != nil {
 		p.redisClusterAddress = cmp.Or(n.cfg.AdvertiseRedisCluster, adminAddress(n.cfg.RedisClusterListen, l.Addr(), n.self.Address))
 	}
+	if l := p.listeners[redisSentinelPort]; l != nil {
+		p.redisSentinelAddress = cmp.Or(n.cfg.AdvertiseRedisSentinel, adminAddress(n.cfg.RedisSentinelListen, l.Addr(), n.self.Address))
+	}
 	return p, nil
 }
 
@@ -99,7 +105,7 @@ func listenPorts(n *Node) (*ports, error) {
 func (n *Node) connectionBudget() (grpc portmux.Limits, others int) {
 	grpc = connectionLimits(n.deps.OpenFiles)
 	grpc.MaxClients = min(grpc.MaxClients, max(usualClientConns, affordableConns(n.deps.Memory)))
-	if cmp.Or(n.cfg.HTTPListen, n.cfg.RedisListen, n.cfg.RedisClusterListen) != "" {
+	if cmp.Or(n.cfg.HTTPListen, n.cfg.RedisListen, n.cfg.RedisClusterListen, n.cfg.RedisSentinelListen) != "" {
 		others = grpc.MaxClients / 2
 		grpc.MaxClients -= others
 	}
@@ -131,13 +137,17 @@ func (p *ports) prepare() (err error) {
 	p.directory = topology.NewDirectory(topology.Options{
 		Self: n.self.ID, Map: n.maps.Map, Live: peers.live, Ask: peers.leaderships, Hint: n.kv.Leader, Learn: n.kv.PushLeader, Now: n.deps.Clock.Mono,
 	})
-	p.sentinel = sentinel.New(sentinel.Options{Self: n.self.ID, Map: n.maps.Map, Topology: p.directory.Current})
+	p.sentinel = sentinel.New(sentinel.Options{
+		Self: n.self.ID, Names: n.cfg.RedisSentinelNames, Map: n.maps.Map, Topology: p.directory.Current, Exchange: peers.exchangeMasters,
+		Clock: n.deps.Clock, Logger: n.log, Ready: func() bool { return p.notReady() == "" },
+		ElectionTimeout: func() time.Duration { return n.settings.Current().ElectionTimeout },
+	})
 	if len(p.listeners) > 0 {
 		p.executor, err = executor.New(executor.Options{
 			Self: n.self.ID, Map: n.maps.Map, Local: n.kv, Peers: portPeers{n}, Guard: portGuard{n}, Clock: n.deps.Clock, Random: n.deps.Random,
 			SyncTime: p.syncTime,
 		})
-		if err == nil && cmp.Or(n.cfg.RedisListen, n.cfg.RedisClusterListen) != "" {
+		if err == nil && cmp.Or(n.cfg.RedisListen, n.cfg.RedisClusterListen, n.cfg.RedisSentinelListen) != "" {
 			p.broker = pubsub.New(pubsub.Options{Self: n.self.ID, Map: n.maps.Map, Dial: n.pool.Fresh, Memory: p.executor.Memory(), Logger: n.log})
 		}
 	}
@@ -191,20 +201,30 @@ func (p *ports) serve() {
 			Owners: p.owners(), ShardTime: shardClock.Now,
 		})
 	}
-	if plain, cluster := p.tracked(redisPort), p.tracked(redisClusterPort); plain != nil || cluster != nil {
+	plain, cluster, sentinelPort := p.tracked(redisPort), p.tracked(redisClusterPort), p.tracked(redisSentinelPort)
+	if plain != nil || cluster != nil || sentinelPort != nil {
 		_, maxClients := n.connectionBudget()
 		p.waits = blocking.NewClient(blocking.ClientOptions{Local: p.queues, Dial: n.pool.Ready, Hint: n.kv.Leader, Learn: n.kv.PushLeader})
 		p.redis = resp.Start(resp.Options{
 			Refusals: &p.refusals,
 			Plain:    plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,
 			Executor: p.executor, ShardTime: shardClock.Now, Self: n.self.ID, Version: n.deps.Version, Seed: n.deps.Clock.WallMicros(), Logger: n.log,
-			Broker: p.broker, Waits: p.waits, Locks: p.locks,
+			Broker: p.broker, Waits: p.waits, Locks: p.locks, SentinelPort: sentinelPort,
 			Directory: p.directory, Sentinel: p.sentinel, SystemMemory: n.deps.Memory, MaxClients: maxClients, RefusedClients: p.refusedRedisClients,
 		})
 	}
 	for _, c := range p.connections() {
 		n.log.Info("serving clients", "port", c.Port, "address", p.listeners[c.Port].Addr().String())
 	}
+}
+
+// runSentinel runs on nodes without Redis ports too, since they vote on whether a master has failed.
+func (p *ports) runSentinel(ctx context.Context) {
+	var clients sentinel.Clients
+	if p.redis != nil {
+		clients = p.redis.SentinelClients()
+	}
+	p.sentinel.Run(ctx, clients)
 }
 
 // notReady says why clients should use another node. Unlike the admin listener's readiness, it

@@ -370,6 +370,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	n.loops.Go(func() { n.requestDiscards(ctx) })
 	n.loops.Go(func() { n.settings.Run(ctx, n.maps.changed.next) })
 	n.loops.Go(func() { n.backups.Run(ctx) })
+	n.loops.Go(func() { n.ports.runSentinel(ctx) })
 	n.loops.Go(func() { n.limits.users.Run(ctx) })
 	n.resumeFormation(ctx)
 }
@@ -436,6 +437,7 @@ func (n *Node) stopClients(grace context.Context) {
 
 	handOver, cancel := context.WithTimeout(grace, n.cfg.StopTimeout/handOverFraction)
 	defer cancel()
+	n.ports.sentinel.Resign(handOver)
 	n.store.Load().HandOver(handOver)
 
 	// The ports come first, since their requests need the data server. Closing that by the same

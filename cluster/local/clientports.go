@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 )
 
-// clientPort is one of the optional listeners: the HTTP API and the two Redis ports.
+// clientPort is one of the optional listeners: the HTTP API and the Redis ports.
 type clientPort struct {
 	name, flag string
 	// first is where the search starts in a cluster on the default gRPC ports. Other clusters let
@@ -22,15 +22,19 @@ type clientPort struct {
 	address func(*nodeState) *string
 }
 
+const sentinelFlag = "--redis-sentinel-listen"
+
 var clientPorts = []clientPort{
 	{"HTTP", "--http-listen", 7601, func(n *nodeState) *string { return &n.HTTP }},
 	{"Redis", "--redis-listen", 7701, func(n *nodeState) *string { return &n.Redis }},
 	{"Redis Cluster", "--redis-cluster-listen", 7801, func(n *nodeState) *string { return &n.RedisCluster }},
+	{"Redis Sentinel", sentinelFlag, 7901, func(n *nodeState) *string { return &n.RedisSentinel }},
 }
 
 // clientPortChoice says which client ports nodes are started with. The zero value means none.
 type clientPortChoice struct {
 	supported bool // kvnode has the flags
+	sentinel  bool // it also has sentinelFlag, which is newer
 	nodeFlags []string
 }
 
@@ -45,7 +49,11 @@ func chooseClientPorts(ctx context.Context, binary string, nodeFlags []string) c
 	cmd := exec.CommandContext(ctx, binary, "--help")
 	cmd.WaitDelay = time.Second // a wrapper script's child may keep the pipe open
 	help, err := cmd.CombinedOutput()
-	return clientPortChoice{supported: err == nil && bytes.Contains(help, []byte("-redis-cluster-listen")), nodeFlags: nodeFlags}
+	return clientPortChoice{
+		supported: err == nil && bytes.Contains(help, []byte("-redis-cluster-listen")),
+		sentinel:  bytes.Contains(help, []byte(sentinelFlag[1:])),
+		nodeFlags: nodeFlags,
+	}
 }
 
 // fixed returns the port's address if it is not ours to choose. The address is empty if the port
@@ -63,6 +71,10 @@ func (c clientPortChoice) fixed(port clientPort) (address string, ok bool) {
 			value = c.nodeFlags[i+1]
 		}
 		address, ok = value, true // the last one wins, as in kvnode
+	}
+	if port.flag == sentinelFlag && !ok { // it is of no use without the plain port
+		plain, given := c.fixed(clientPort{flag: "--redis-listen"})
+		return "", !c.sentinel || given && plain == ""
 	}
 	if portOf(address) == 0 {
 		address = ""

@@ -80,6 +80,26 @@ func TestClientPortsFollowUpgradesAndDowngrades(t *testing.T) {
 	}
 }
 
+func TestTheSentinelPortNeedsItsFlagAndThePlainPort(t *testing.T) {
+	for _, c := range []struct {
+		hasFlag     bool
+		flags, want string
+	}{
+		{true, "", "127.0.0.1:7901"},
+		{false, "", ""},
+		{true, "--redis-listen off", ""},
+		{true, "--redis-sentinel-listen off", ""},
+	} {
+		n := &nodeState{Name: "n1"}
+		p := newPorts(0, []*nodeState{n})
+		p.probe = func(int, bool) bool { return true }
+		p.clientPorts = clientPortChoice{supported: true, sentinel: c.hasFlag, nodeFlags: strings.Fields(c.flags)}
+		if err := p.assign(n, t.Logf); err != nil || n.RedisSentinel != c.want {
+			t.Errorf("%+v: got %q, %v", c, n.RedisSentinel, err)
+		}
+	}
+}
+
 func TestClientPortsOfTheDefaultCluster(t *testing.T) {
 	for flags, want := range map[string]string{
 		"":                                 "127.0.0.1:7601 127.0.0.1:7701 127.0.0.1:7801",

@@ -46,9 +46,10 @@ type nodeState struct {
 	// Stopped tells a node that was stopped on purpose from one that died.
 	Stopped bool `json:"stopped,omitempty"`
 	// The addresses of the client ports are empty if the node was started without them.
-	HTTP         string `json:"http_address,omitempty"`
-	Redis        string `json:"redis_address,omitempty"`
-	RedisCluster string `json:"redis_cluster_address,omitempty"`
+	HTTP          string `json:"http_address,omitempty"`
+	Redis         string `json:"redis_address,omitempty"`
+	RedisCluster  string `json:"redis_cluster_address,omitempty"`
+	RedisSentinel string `json:"redis_sentinel_address,omitempty"`
 }
 
 func (c *Cluster) statePath() string { return filepath.Join(c.dir, "cluster.json") }

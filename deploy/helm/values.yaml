@@ -61,6 +61,8 @@ redis:
   enabled: false # port 7701
 redisCluster:
   enabled: false # port 7801
+redisSentinel:
+  enabled: false # port 7901; needs redis.enabled
 
 # A Service, NAME-client, that balances HTTP and plain Redis connections over the ready pods.
 clientService:

@@ -36,6 +36,11 @@ type Config struct {
 	AdvertiseRedisCluster string
 	// AdvertiseRedis is the same for Redis Sentinel clients and RedisListen.
 	AdvertiseRedis string
+	// RedisSentinelListen is the port that reports itself as a Redis Sentinel, and AdvertiseRedisSentinel
+	// is where clients reach it.
+	RedisSentinelListen, AdvertiseRedisSentinel string
+	// RedisSentinelNames are listed by SENTINEL MASTERS, besides mymaster.
+	RedisSentinelNames []string
 	// HTTPAllowedHosts are host names that the HTTP API accepts in addition to the node's own.
 	HTTPAllowedHosts []string
 	// HTTPAllowedOrigins are the origins of the web pages that may use the HTTP API.
@@ -167,6 +172,8 @@ func (c *Config) problems() []string {
 		{"--redis-cluster-listen", c.RedisClusterListen, false, true},
 		{"--advertise-redis", c.AdvertiseRedis, false, false},
 		{"--advertise-redis-cluster", c.AdvertiseRedisCluster, false, false},
+		{"--redis-sentinel-listen", c.RedisSentinelListen, false, true},
+		{"--advertise-redis-sentinel", c.AdvertiseRedisSentinel, false, false},
 		{"--advertise", c.Advertise, false, false},
 		{"--advertise-gossip", c.AdvertiseGossip, false, false},
 	} {

@@ -19,11 +19,17 @@ func (c *Config) nodePorts() []listener {
 
 // clientPorts are the listeners of the HTTP API and the Redis protocol.
 func (c *Config) clientPorts() []listener {
-	return []listener{{"--http-listen", c.HTTPListen}, {"--redis-listen", c.RedisListen}, {"--redis-cluster-listen", c.RedisClusterListen}}
+	return []listener{
+		{"--http-listen", c.HTTPListen}, {"--redis-listen", c.RedisListen}, {"--redis-cluster-listen", c.RedisClusterListen},
+		{"--redis-sentinel-listen", c.RedisSentinelListen},
+	}
 }
 
 // hostName matches a DNS name. It allows underscores, which container runtimes put into names.
 var hostName = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*\.?$`)
+
+// masterName excludes the separators of Sentinel's events and of INFO.
+var masterName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,128}$`)
 
 // clientPortProblems checks the settings of the HTTP API and the Redis ports. A setting for a
 // disabled port has no effect and is not an error, so that one flag can turn the port off.
@@ -35,9 +41,16 @@ func (c *Config) clientPortProblems(f *problemList) {
 		}
 		earlier = append(earlier, l)
 	}
-	for _, l := range []listener{{"--advertise-redis", c.AdvertiseRedis}, {"--advertise-redis-cluster", c.AdvertiseRedisCluster}} {
+	for _, l := range []listener{
+		{"--advertise-redis", c.AdvertiseRedis}, {"--advertise-redis-cluster", c.AdvertiseRedisCluster}, {"--advertise-redis-sentinel", c.AdvertiseRedisSentinel},
+	} {
 		if host, _, _ := net.SplitHostPort(l.address); host != "" && everywhere(l.address) {
 			f.add("%s %s is not an address that clients can connect to: use the node's name or IP address", l.flag, l.address)
+		}
+	}
+	for _, name := range c.RedisSentinelNames {
+		if !masterName.MatchString(name) {
+			f.add("--redis-sentinel-names %q is not a master name: use up to 128 letters, digits, dots, hyphens and underscores", name)
 		}
 	}
 	for _, host := range c.HTTPAllowedHosts {

@@ -63,6 +63,9 @@ func TestClientPortProblems(t *testing.T) {
 	for args, problem := range map[string]string{
 		"--http-listen 127.0.0.1:0 --redis-listen 127.0.0.1:0":          "",
 		"--redis-listen 127.0.0.1:9 --redis-cluster-listen 127.0.0.1:9": "uses the same port as --redis-listen",
+		"--redis-listen :9 --redis-sentinel-listen :9":                  "uses the same port as --redis-listen",
+		"--advertise-redis-sentinel 0.0.0.0:9":                          "not an address that clients can connect to",
+		"--redis-sentinel-names jobs,a=b":                               "is not a master name",
 		"--advertise-redis kv:0":                                        "has an invalid port",
 		"--advertise-redis 0.0.0.0:9":                                   "not an address that clients can connect to",
 		"--advertise-redis-cluster kv:0":                                "has an invalid port",

@@ -95,6 +95,18 @@ var settings = []setting{
 		help: "Address at which Redis Cluster clients reach --redis-cluster-listen. Set it if a proxy or a port mapping lies " +
 			"between the clients and the node.",
 		set: text(func(c *Config) *string { return &c.AdvertiseRedisCluster })},
+	{name: "redis-sentinel-listen", value: "HOST:PORT", def: "off",
+		help: "Address of a port that reports itself as a Redis Sentinel, or off to disable it. It serves no data, and sends clients " +
+			"to --redis-listen. StackExchange.Redis needs it; most clients can also use --redis-listen as their sentinel.",
+		set: optionalListener(func(c *Config) *string { return &c.RedisSentinelListen })},
+	{name: "advertise-redis-sentinel", value: "HOST:PORT", absent: "not set: derived from redis-sentinel-listen and advertise",
+		help: "Address at which clients reach --redis-sentinel-listen. Set it if a proxy or a port mapping lies between the " +
+			"clients and the node.",
+		set: text(func(c *Config) *string { return &c.AdvertiseRedisSentinel })},
+	{name: "redis-sentinel-names", value: "NAME,…", absent: "not set: none",
+		help: "Comma-separated master names that SENTINEL MASTERS lists besides mymaster. redis-py can use only listed names; " +
+			"most clients can use any. Give all nodes the same list.",
+		set: list(func(c *Config) *[]string { return &c.RedisSentinelNames })},
 	{name: "zone", value: "ZONE", absent: "not set: none",
 		help: "Failure domain of the node, such as a rack. The replicas of a shard are placed in different zones where possible.",
 		set:  text(func(c *Config) *string { return &c.Zone })},

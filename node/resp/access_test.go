@@ -53,10 +53,11 @@ var matrix = []struct {
 		"CLUSTER SLOTS", "CLUSTER SHARDS", "CLUSTER NODES", "CLUSTER INFO", "CLUSTER MYID", "CLUSTER REPLICAS x", "CLUSTER KEYSLOT $b",
 		"CLUSTER HELP", "READONLY", "READWRITE", "ASKING",
 		"SENTINEL GET-MASTER-ADDR-BY-NAME x", "SENTINEL MASTER x", "SENTINEL MASTERS", "SENTINEL SENTINELS x", "SENTINEL REPLICAS x",
-		"SENTINEL SLAVES x", "SENTINEL HELP",
+		"SENTINEL SLAVES x", "SENTINEL MYID", "SENTINEL CKQUORUM x", "SENTINEL HELP",
 		"COMMAND", "COMMAND INFO get", "COMMAND COUNT", "COMMAND LIST", "COMMAND DOCS", "COMMAND GETKEYS get $b", "COMMAND HELP",
 	}},
 	{allowed: "root viewer operator", requests: []string{"CLIENT LIST"}},
+	{allowed: "root operator", audited: true, requests: []string{"SENTINEL FAILOVER x"}},
 	{allowed: "root operator", audited: true, requests: []string{"CLIENT KILL id 0", "SCRIPT FLUSH", "CONFIG SET appendonly yes", "CONFIG RESETSTAT"}},
 	{allowed: "root reader limited", requests: []string{
 		"GET $a", "STRLEN $a", "GETRANGE $a 0 1", "SUBSTR $a 0 1", "MGET $a $a2", "EXISTS $a", "TOUCH $a", "TYPE $a", "GETEX $a",

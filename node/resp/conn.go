@@ -54,6 +54,8 @@ type conn struct {
 	pubsub  *pubsub.Session // nil until it is used
 	accounts
 
+	sentinel bool // it came through the Sentinel port
+
 	certificates []*x509.Certificate
 	ctx          context.Context // from executor.Authenticate; nil before
 	authDeadline time.Time

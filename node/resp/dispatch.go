@@ -68,7 +68,10 @@ func (c *conn) serveAlone(e *entry, serve func() protocol.Value) {
 
 // admit finds the command of a request, and checks what does not depend on its data.
 func (c *conn) admit(args [][]byte) (*entry, protocol.Value) {
-	e := lookup(c.commands, args[0])
+	e := lookup(c.available(), args[0])
+	if e == nil && c.sentinel {
+		return nil, notOnSentinelPort(args[0])
+	}
 	if e == nil {
 		return nil, c.unknownCommand(args)
 	}

@@ -39,8 +39,12 @@ func (c *conn) info(args [][]byte) protocol.Value {
 			return slices.ContainsFunc(names, func(name string) bool { return command.Is(arg, name) })
 		})
 	}
+	titles := infoSections
+	if c.sentinel {
+		titles = sentinelInfoSections
+	}
 	var sections []string
-	for _, title := range infoSections {
+	for _, title := range titles {
 		named := asks(strings.ToLower(title))
 		if !named && !asks("all", "everything") && (title == "Commandstats" || len(args) > 1 && !asks("default")) {
 			continue
@@ -85,6 +89,8 @@ func (c *conn) infoSection(title string) string {
 		return c.commandStats()
 	case "Errorstats":
 		return c.errorStats()
+	case "Sentinel":
+		return c.sentinelInfo()
 	case "Cluster":
 		return lines("cluster_enabled", protocol.Bool(c.cluster).Int)
 	}
@@ -125,7 +131,10 @@ func (c *conn) configSet(args [][]byte) protocol.Value {
 	return protocol.OK
 }
 
-func role(*conn, [][]byte) protocol.Value {
+func role(c *conn, _ [][]byte) protocol.Value {
+	if c.sentinel {
+		return c.sentinelRole()
+	}
 	return protocol.Array(protocol.Bulk("master"), protocol.Int(0), protocol.Array())
 }
 

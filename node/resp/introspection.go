@@ -20,8 +20,10 @@ func byName(table map[string]*entry) (entries []*entry) {
 }
 
 // entries returns all commands, each followed by its subcommands.
-func (s *Server) entries() (entries []*entry) {
-	for _, e := range byName(s.commands) {
+func (s *Server) entries() []*entry { return withSubcommands(s.commands) }
+
+func withSubcommands(table map[string]*entry) (entries []*entry) {
+	for _, e := range byName(table) {
 		entries = append(append(entries, e), byName(e.subcommands)...)
 	}
 	return entries
@@ -47,11 +49,11 @@ func (e *entry) describe() protocol.Value {
 }
 
 func (c *conn) commandInfo(args [][]byte) protocol.Value {
-	entries := byName(c.commands)
+	entries := byName(c.available())
 	if len(args) > 2 {
 		entries = nil
 		for _, name := range args[2:] {
-			entries = append(entries, lookup(c.commands, name))
+			entries = append(entries, lookup(c.available(), name))
 		}
 	}
 	described := map[*entry]protocol.Value{nil: protocol.Null} // a request may name a command many times
@@ -65,11 +67,11 @@ func (c *conn) commandInfo(args [][]byte) protocol.Value {
 	return protocol.Array(replies...)
 }
 
-func (c *conn) commandCount([][]byte) protocol.Value { return protocol.Int(len(byName(c.commands))) }
+func (c *conn) commandCount([][]byte) protocol.Value { return protocol.Int(len(byName(c.available()))) }
 
 func (c *conn) commandList([][]byte) protocol.Value {
 	var names []protocol.Value
-	for _, e := range c.entries() {
+	for _, e := range withSubcommands(c.available()) {
 		names = append(names, protocol.Bulk(e.Name))
 	}
 	return protocol.Array(names...)

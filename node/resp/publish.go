@@ -59,16 +59,23 @@ func (c *conn) openPubSub() {
 	if c.pubsub != nil {
 		return
 	}
-	select {
-	case <-c.opts.Broker.Start():
-	case <-c.life.Done():
+	broker := c.sentinelEvents
+	if !c.sentinel {
+		broker = c.opts.Broker
+		select {
+		case <-broker.Start():
+		case <-c.life.Done():
+		}
 	}
-	c.pubsub = c.opts.Broker.NewSession(c.life, pubsub.Client{Memory: c.pubsubMemory, Wake: c.socket.wake, Disconnect: c.dropSubscriber})
+	c.pubsub = broker.NewSession(c.life, pubsub.Client{Memory: c.pubsubMemory, Wake: c.socket.wake, Disconnect: c.dropSubscriber})
 }
 
 func (c *conn) checkChannel(verb kvserver.Verb, name []byte) error {
 	if len(name) > state.MaxKeyBytes {
 		return kverr.New(kverr.Invalid, "a channel may have at most %d bytes, not %d", state.MaxKeyBytes, len(name))
+	}
+	if c.sentinel { // only the node publishes there
+		return nil
 	}
 	return c.opts.Executor.AuthorizeChannel(c.ctx, verb, name)
 }

@@ -4,98 +4,139 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/sentinel"
-	"github.com/ringfort/ringfort/node/resp/topology"
 )
 
-// This file has the SENTINEL command. Package sentinel chooses the master.
+// This file has the SENTINEL command. Package sentinel chooses the masters.
 
-// masterName is what SENTINEL MASTERS calls the cluster. The other subcommands accept any name.
-const masterName = "mymaster"
-
-// switchChannel is where Sentinel announces a new master. Clients connect to any address that it carries.
-const switchChannel = "+switch-master"
+var errNoMaster = protocol.Errorf("TRYAGAIN this node is not ready, is cut off, or knows no node with --redis-listen; ask another node")
 
 func sentinelCommand() *entry {
-	return define("sentinel", -2, nil).with(
-		define("get-master-addr-by-name", 3, withAdvice(sentinelAddress)),
-		define("master", 3, withAdvice(sentinelMaster)),
-		define("masters", 2, withAdvice(sentinelMasters)),
-		define("sentinels", 3, withAdvice(sentinelPeers)),
-		define("replicas", 3, withAdvice(sentinelReplicas)),
-		define("slaves", 3, withAdvice(sentinelReplicas)),
-	)
+	subcommands := []*entry{
+		define("get-master-addr-by-name", 3, (*conn).sentinelAddress),
+		define("master", 3, (*conn).sentinelMaster),
+		define("masters", 2, (*conn).sentinelMasters),
+		define("sentinels", 3, (*conn).sentinelPeers),
+		define("replicas", 3, (*conn).sentinelReplicas),
+		define("slaves", 3, (*conn).sentinelReplicas),
+		define("myid", 2, (*conn).clusterMyID),
+		define("ckquorum", 3, (*conn).sentinelCheckQuorum),
+		define("failover", 3, (*conn).sentinelFailOver).needs(access.Operate),
+	}
+	for _, e := range subcommands {
+		serve := e.serve
+		e.serve = func(c *conn, args [][]byte) protocol.Value {
+			if c.cluster {
+				return protocol.Errorf("ERR this port is for clients in cluster mode; send SENTINEL to the port of --redis-listen")
+			}
+			return serve(c, args)
+		}
+	}
+	return define("sentinel", -2, nil).with(subcommands...)
 }
 
-func withAdvice(serve func(sentinel.Advice, [][]byte) protocol.Value) handler {
-	return func(c *conn, args [][]byte) protocol.Value {
-		if c.cluster {
-			return protocol.Errorf("ERR this port is for clients in cluster mode; send SENTINEL to the port of --redis-listen")
-		}
-		return serve(c.opts.Sentinel.Advise(c.life), args)
-	}
-}
+func (c *conn) advise(name string) sentinel.Advice { return c.opts.Sentinel.Advise(c.life, name) }
 
 // sentinelAddress and sentinelMasters report a missing master without an error, after which redis-py and
 // redis-rb would not ask their next sentinel.
-func sentinelAddress(advice sentinel.Advice, _ [][]byte) protocol.Value {
-	if advice.Master == nil {
+func (c *conn) sentinelAddress(args [][]byte) protocol.Value {
+	master := c.advise(string(args[2])).Master
+	if master == nil {
 		return protocol.NullArray
 	}
-	host, port := splitAddress(advice.Master.Address)
+	host, port := splitAddress(master.Address)
 	return protocol.Array(protocol.Bulk(host), decimal(port))
 }
 
-func sentinelMasters(advice sentinel.Advice, _ [][]byte) protocol.Value {
+func (c *conn) sentinelMasters([][]byte) protocol.Value {
+	var masters []protocol.Value
+	for _, name := range c.opts.Sentinel.Names() {
+		if master := c.describeMaster(name); !master.IsError() {
+			masters = append(masters, master)
+		}
+	}
+	return protocol.Array(masters...)
+}
+
+func (c *conn) sentinelMaster(args [][]byte) protocol.Value { return c.describeMaster(string(args[2])) }
+
+func (c *conn) sentinelPeers(args [][]byte) protocol.Value {
+	return protocol.Array(c.describePeers(c.advise(string(args[2])))...)
+}
+
+func (c *conn) sentinelReplicas(args [][]byte) protocol.Value {
+	return protocol.Array(c.describeReplicas(c.advise(string(args[2])))...)
+}
+
+func (c *conn) sentinelCheckQuorum(args [][]byte) protocol.Value {
+	advice := c.advise(string(args[2]))
 	if advice.Master == nil {
-		return protocol.Array()
+		return protocol.Errorf("NOQUORUM this node is not ready or is cut off from the cluster; see kvctl cluster status")
 	}
-	return protocol.Array(describeMaster(advice, masterName))
+	return protocol.Status("OK " + strconv.Itoa(len(c.describePeers(advice))+1) + " usable Sentinels")
 }
 
-func sentinelMaster(advice sentinel.Advice, args [][]byte) protocol.Value {
+func (c *conn) sentinelFailOver(args [][]byte) protocol.Value {
+	switch name := string(args[2]); {
+	case c.advise(name).Master == nil:
+		return errNoMaster
+	case !c.opts.Sentinel.FailOver(c.life, name):
+		return protocol.Errorf("NOGOODSLAVE no other node with --redis-listen is ready; see kvctl cluster status")
+	}
+	return protocol.OK
+}
+
+func (c *conn) describeMaster(name string) protocol.Value {
+	advice := c.advise(name)
 	if advice.Master == nil {
-		return protocol.Errorf("TRYAGAIN this node is not ready or is cut off from the cluster; ask another node")
+		return errNoMaster
 	}
-	return describeMaster(advice, string(args[2]))
+	others := len(c.describePeers(advice))
+	return describeInstance(name, advice.Master.Address, advice.Master.Node, "master", "num-slaves", decimal(len(c.describeReplicas(advice))),
+		"num-other-sentinels", decimal(others), "quorum", decimal((others+1)/2+1), "config-epoch", decimal(int(advice.Master.Epoch)))
 }
 
-func sentinelPeers(advice sentinel.Advice, _ [][]byte) protocol.Value {
-	var peers []protocol.Value
-	for _, p := range advice.Others {
-		peers = append(peers, describeInstance(p, string(p.ID), "sentinel"))
+// describePeers lists the same kind of port that the client is using.
+func (c *conn) describePeers(advice sentinel.Advice) (peers []protocol.Value) {
+	for _, p := range advice.Nodes {
+		address := p.PlainAddress
+		if c.sentinel {
+			address = p.SentinelAddress
+		}
+		if address != "" && p.ID != c.opts.Self {
+			peers = append(peers, describeInstance(string(p.ID), address, string(p.ID), "sentinel"))
+		}
 	}
-	return protocol.Array(peers...)
+	return peers
 }
 
-// sentinelReplicas lists none, because clients reject a replica whose ROLE is master.
-func sentinelReplicas(sentinel.Advice, [][]byte) protocol.Value { return protocol.Array() }
-
-func describeMaster(advice sentinel.Advice, name string) protocol.Value {
-	return describeInstance(*advice.Master, name, "master", "num-slaves", decimal(0), "num-other-sentinels", decimal(len(advice.Others)))
+// describeReplicas lists none on the plain port, because some clients reject a replica whose ROLE is master.
+// But StackExchange.Redis must know a node before it becomes the master. It would otherwise alternate between
+// the old master and the new one, which reorders its commands.
+func (c *conn) describeReplicas(advice sentinel.Advice) (replicas []protocol.Value) {
+	if !c.sentinel || advice.Master == nil {
+		return nil
+	}
+	host, port := splitAddress(advice.Master.Address)
+	for _, n := range advice.Nodes {
+		if n.PlainAddress != "" && string(n.ID) != advice.Master.Node {
+			replicas = append(replicas, describeInstance(n.PlainAddress, n.PlainAddress, string(n.ID), "slave",
+				"master-link-status", protocol.Bulk("ok"), "master-host", protocol.Bulk(host), "master-port", decimal(port)))
+		}
+	}
+	return replicas
 }
 
-func describeInstance(p topology.PlainPort, name, flags string, more ...any) protocol.Value {
-	host, port := splitAddress(p.Address)
+func describeInstance(name, address, id, flags string, more ...any) protocol.Value {
+	host, port := splitAddress(address)
 	common := []any{
 		"name", protocol.Bulk(name), "ip", protocol.Bulk(host), "port", decimal(port),
-		"runid", protocol.Bulk(p.ID), "flags", protocol.Bulk(flags),
+		"runid", protocol.Bulk(id), "flags", protocol.Bulk(flags),
 	}
 	return fields(slices.Concat(common, more)...)
 }
 
 // decimal returns a number as a string, which is how Sentinel sends all numbers.
 func decimal(n int) protocol.Value { return protocol.Bulk(strconv.Itoa(n)) }
-
-// disconnectPlainClients closes each connection of the plain port once it has answered the requests that it
-// has read. Those of Sentinel clients cannot be told from the others.
-func (s *Server) disconnectPlainClients() {
-	plain := slices.DeleteFunc(s.connections(), func(c *conn) bool { return c.cluster })
-	for _, c := range plain {
-		c.socket.interrupt()
-	}
-	if len(plain) > 0 && s.warnings.due("sentinel", s.opts.Executor.Now()) {
-		s.opts.Logger.Warn("this node is not ready or is cut off; disconnecting Redis clients so that they fail over", "connections", len(plain))
-	}
-}

@@ -38,8 +38,8 @@ const acceptPause = 50 * time.Millisecond
 
 // Options configure a Server.
 type Options struct {
-	// Plain and Cluster are the two ports. Either may be nil. They must bound their connections.
-	Plain, Cluster net.Listener
+	// Any of the ports may be nil. They must bound their connections.
+	Plain, Cluster, SentinelPort net.Listener
 	// TLS is nil for a node without certificates.
 	TLS *tls.Config
 	// RequireAuth says that a client must present a certificate or send AUTH.
@@ -54,7 +54,7 @@ type Options struct {
 	Locks     *advisorylock.Locks
 	Directory *topology.Directory
 	Refusals  *SizeRefusals
-	Sentinel  *sentinel.Monitor // the server runs it if it has a plain port
+	Sentinel  *sentinel.Monitor
 	Self      shardmap.NodeID
 	Version   string
 	Seed      uint64 // of RANDOMKEY and of the cursors of SCAN
@@ -77,6 +77,9 @@ type Server struct {
 	stats    serverStats
 	started  time.Time
 
+	sentinelCommands map[string]*entry
+	sentinelEvents   *pubsub.Broker // of the Sentinel port; never started, so it has no peers
+
 	// The two ports cover different slots.
 	plainKeys, clusterKeys keycount.Estimator
 
@@ -90,7 +93,6 @@ type Server struct {
 	cut      context.CancelFunc
 	stopping atomic.Bool
 	running  sync.WaitGroup
-	monitor  sync.WaitGroup // ends with life
 
 	mu    sync.Mutex
 	conns map[int64]*conn
@@ -108,18 +110,17 @@ func Start(opts Options) *Server {
 	s.env.Random = func() uint64 { return opts.Seed + seeds.Add(1) }
 	s.env.ClusterVersion = func() int { return opts.Executor.Map().Level() }
 	s.commands, s.engine = s.commandTable(), engine.New(opts.Executor, &s.env, opts.Locks)
+	s.sentinelCommands = sentinelPortCommands(s.commands)
+	s.sentinelEvents = pubsub.New(pubsub.Options{Memory: opts.Executor.Memory()})
 	s.life, s.cut = context.WithCancel(context.Background())
 	for _, l := range s.listeners() {
 		s.running.Go(func() { s.accept(l) })
-	}
-	if opts.Plain != nil {
-		s.monitor.Go(func() { opts.Sentinel.Run(s.life, s.disconnectPlainClients) })
 	}
 	return s
 }
 
 func (s *Server) listeners() []net.Listener {
-	return slices.DeleteFunc([]net.Listener{s.opts.Plain, s.opts.Cluster}, func(l net.Listener) bool { return l == nil })
+	return slices.DeleteFunc([]net.Listener{s.opts.Plain, s.opts.Cluster, s.opts.SentinelPort}, func(l net.Listener) bool { return l == nil })
 }
 
 // Shutdown closes the ports, and each connection once the requests that it has read are answered. When
@@ -127,7 +128,6 @@ func (s *Server) listeners() []net.Listener {
 func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.plainKeys.Wait()
 	defer s.clusterKeys.Wait()
-	defer s.monitor.Wait()
 	defer s.cut()
 	s.stopping.Store(true)
 	var err error
@@ -160,6 +160,7 @@ func (s *Server) accept(l net.Listener) {
 			continue
 		}
 		c := s.newConn(raw, l == s.opts.Cluster)
+		c.sentinel = l == s.opts.SentinelPort
 		s.mu.Lock()
 		s.conns[c.id] = c
 		s.mu.Unlock()

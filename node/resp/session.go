@@ -78,6 +78,9 @@ func (c *conn) mode() string {
 	if c.cluster {
 		return "cluster"
 	}
+	if c.sentinel {
+		return "sentinel"
+	}
 	return "standalone"
 }
 

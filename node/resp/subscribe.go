@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/glob"
@@ -51,6 +52,9 @@ func (c *conn) subscribe(kind pubsub.Kind, args [][]byte) (reply protocol.Value)
 				return problem
 			}
 			name = []byte(p.Prefix()) // a permission that covers it covers every match
+		}
+		if kind == pubsub.Channel && slices.Contains(eventChannels, string(name)) {
+			continue
 		}
 		if err := c.checkChannel(kvserver.VerbSubscribe, name); err != nil {
 			return command.Failure(err)
@@ -131,7 +135,7 @@ func (c *conn) writeMessage(d pubsub.Delivery) error {
 	if c.out.Err() != nil { // the connection is ending anyway
 		return nil
 	}
-	if err := c.checkChannel(kvserver.VerbSubscribe, d.Channel); err != nil {
+	if err := c.checkDelivery(d); err != nil {
 		return err
 	}
 	if err := c.usage.Pace(c.life, len(d.Channel)+len(d.Payload)); err != nil {
@@ -145,6 +149,14 @@ func (c *conn) writeMessage(d pubsub.Delivery) error {
 	}
 	c.flushIfSlow()
 	return nil
+}
+
+// checkDelivery needs only a valid login for Sentinel's events, since any user may ask for their content.
+func (c *conn) checkDelivery(d pubsub.Delivery) error {
+	if d.FromNode {
+		return c.opts.Executor.Authorize(c.ctx, "subscribe", access.Keys)
+	}
+	return c.checkChannel(kvserver.VerbSubscribe, d.Channel)
 }
 
 // dropSubscriber may be called from any goroutine.

@@ -22,7 +22,7 @@ const (
 	portsMarker  = "#ports "
 	rootMarker   = "#root "
 	rootInPods   = "--set=tls.rootInPods=true"
-	allPorts     = "--set=http.enabled=true,redis.enabled=true,redisCluster.enabled=true"
+	allPorts     = "--set=http.enabled=true,redis.enabled=true,redisCluster.enabled=true,redisSentinel.enabled=true"
 )
 
 const manifestHeader = `#

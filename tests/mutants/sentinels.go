@@ -1,17 +1,53 @@
 package mutants
 
-// sentinels: where Redis Sentinel clients are sent (ADR 0068).
+// sentinels: where Redis Sentinel clients are sent (ADR 0087).
 var sentinels = []Mutant{
 	{
 		Name:  "sentinel-ignores-partition",
-		Bug:   "A node that is cut off keeps naming itself, and keeps its clients.",
-		Edits: []Edit{{File: "node/resp/sentinel/monitor.go", Old: "if cutOff(t, shards) {", New: "if false {"}},
+		Bug:   "A node that is cut off keeps naming masters, and keeps its clients.",
+		Edits: []Edit{{File: "node/resp/sentinel/check.go", Old: "!m.opts.Ready() || v.cutOff()", New: "!m.opts.Ready()"}},
 		Suite: []string{"sentinel"},
 	},
 	{
 		Name:  "sentinel-gives-up-at-once",
 		Bug:   "One slow check disconnects all clients of a node.",
-		Edits: []Edit{{File: "node/resp/sentinel/monitor.go", Old: "failures+1 < downAfter", New: "false"}},
+		Edits: []Edit{{File: "node/resp/sentinel/check.go", Old: "m.failures%cutOffAfter == 0", New: "true"}},
+		Suite: []string{"sentinel"},
+	},
+	{
+		Name:  "sentinel-names-stale-master",
+		Bug:   "A node that has lost contact names the master that it last knew.",
+		Edits: []Edit{{File: "node/resp/sentinel/monitor.go", Old: "now >= m.validUntil", New: "false"}},
+		Suite: []string{"sentinel"},
+	},
+	{
+		Name:  "sentinel-decides-alone",
+		Bug:   "One broken link changes the masters.",
+		Edits: []Edit{{File: "node/resp/sentinel/check.go", Old: " && v.mostMiss(id)", New: ""}},
+		Suite: []string{"sentinel"},
+	},
+	{
+		Name:  "sentinel-ignores-probe",
+		Bug:   "A master that is only slow is replaced.",
+		Edits: []Edit{{File: "node/resp/sentinel/check.go", Old: "probed[suspects[i]] = servingAt(report)", New: "probed[suspects[i]] = servingAt(report)[:0]"}},
+		Suite: []string{"sentinel"},
+	},
+	{
+		Name:  "sentinel-minority-decides-early",
+		Bug:   "A node takes all names as it is cut off, and imposes that when it returns.",
+		Edits: []Edit{{File: "node/resp/sentinel/check.go", Old: "if !v.reachesMostNodes() {", New: "if false {"}},
+		Suite: []string{"sentinel"},
+	},
+	{
+		Name:  "sentinel-announces-nothing",
+		Bug:   "Clients that wait for +switch-master never fail over.",
+		Edits: []Edit{{File: "node/resp/sentinel/monitor.go", Old: "m.clients.Announce(name, from, to)", New: "_ = name"}},
+		Suite: []string{"sentinel"},
+	},
+	{
+		Name:  "sentinel-keeps-all-names",
+		Bug:   "Clients can fill the memory of all nodes with names.",
+		Edits: []Edit{{File: "node/resp/sentinel/names.go", Old: "len(n.asked) >= maxNames || ", New: ""}},
 		Suite: []string{"sentinel"},
 	},
 }

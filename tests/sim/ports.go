@@ -51,6 +51,9 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 	if name == workload.Queues {
 		return workload.NewQueues(network, queueWorkers), nil
 	}
+	if name == sentinelClients {
+		return &sentinelLoad{network: network}, nil
+	}
 	if name == consumerGroups {
 		return newGroupLoad(network), nil
 	}

@@ -48,6 +48,7 @@ var kinds = []Kind{
 	{Name: "read-through", Tests: "TestRT3_ReadThroughUnderFaults", Quick: 2, Full: 6, Round: 10, Share: 1},
 	{Name: "rollbacks", Tests: "TestDiskRollbacks", Quick: 2, Full: 25, Round: 10, Share: 1},
 	{Name: "scripts", Tests: "TestLR1_ScriptsOnStaleReplicas", Quick: 1, Full: 4, Round: 4, Share: 1},
+	{Name: "sentinel", Tests: "TestSN1_SentinelListenersAgree", Full: 2, Round: 4, Share: 1},
 	{Name: "settings", Tests: "TestCS2_SettingChanges", Quick: 1, Full: 2, Round: 3, Share: 1},
 	{Name: "skew", Tests: "TestClockSkew", Quick: 2, Full: 2, Round: 6, Share: 1},
 	{Name: "slow-followers", Tests: "TestFC.*", Full: 2, Round: 1, Share: 1},

@@ -21,6 +21,9 @@ spec:
     {{- if .Values.redisCluster.enabled }}
     - {name: redis-cluster, port: 7801}
     {{- end }}
+    {{- if (.Values.redisSentinel).enabled }}
+    - {name: redis-sentinel, port: 7901}
+    {{- end }}
 {{- if .Values.clientService.enabled }}
 ---
 apiVersion: v1

@@ -84,6 +84,10 @@ spec:
             - --redis-cluster-listen=0.0.0.0:7801
             - --advertise-redis-cluster={{ $host }}:7801
             {{- end }}
+            {{- if (.Values.redisSentinel).enabled }}
+            {{- if not .Values.redis.enabled }}{{ fail "redisSentinel.enabled needs redis.enabled, since clients are sent to that port" }}{{ end }}
+            - --redis-sentinel-listen=0.0.0.0:7901
+            {{- end }}
             {{- $switches := list "redis-parallel-pipelines" "insecure" "certs-optional" "audit-keys" "allow-stale-data" "fault-injection" }}
             {{- range $flag, $value := .Values.config }}
             {{- /* YAML reads on and off as booleans, and only toJson prints large numbers in full. */}}
@@ -124,6 +128,9 @@ spec:
             {{- end }}
             {{- if .Values.redisCluster.enabled }}
             - {name: redis-cluster, containerPort: 7801}
+            {{- end }}
+            {{- if (.Values.redisSentinel).enabled }}
+            - {name: redis-sentinel, containerPort: 7901}
             {{- end }}
           {{- if regexMatch `^v?0\.[0-4](\D|$)` (toString .Values.image.tag) }}
           # Images before 0.5.0 ignore ?caught-up, so this probe waits for their replicas instead. That

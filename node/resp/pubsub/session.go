@@ -24,6 +24,7 @@ var errTooSlow = fmt.Errorf("more than %d MiB of messages were waiting for it", 
 type Delivery struct {
 	Topic            Topic
 	Channel, Payload []byte
+	FromNode         bool // no client has published it
 }
 
 func (d Delivery) size() int { return eventOverhead + len(d.Channel) + len(d.Payload) }

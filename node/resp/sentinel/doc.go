@@ -1,9 +1,22 @@
-// Package sentinel decides which node a Redis Sentinel client should use. ADR 0068 has the reasons.
+// Package sentinel lets the nodes agree on a master for each name that Redis Sentinel clients ask for.
+// ADR 0087 has the reasons.
 //
-// Every node serves every key, so the nodes need not agree on a master. A node names itself, or another
-// node while it is drained or cordoned. A node that is cut off names none, and disconnects its clients so
-// that they ask again. A wrong answer costs time, but never correctness.
+// Names are hashed into a fixed number of groups. Each node holds a table with the master of each group,
+// and merges it with those of its peers. Every node serves every key, so the table is kept in memory and
+// needs no consensus. But clients close their connections when the master changes, so it must be stable.
+//
+// # Invariants
+//
+//   - SN1 Nodes that have exchanged their tables name the same masters. A node that has not been in
+//     contact with the cluster recently names none.
+//   - SN2 A master changes only if it fails, stops, is drained or cordoned, or if an operator asks. Neither
+//     one broken link nor a node that joins or returns changes it.
+//   - SN3 Each node announces a change for every name that was asked for, or else disconnects its
+//     subscribers so that they ask again. The names that it remembers are bounded.
+//
+// # Goroutines and locks
 //
 // A [Monitor] sends nothing until a Sentinel client has asked this node or one of its peers. From then
-// on, it checks the topology once a second, in the goroutine that calls [Monitor.Run].
+// on, it checks the topology once a second, in the goroutine that calls [Monitor.Run]. It announces
+// changes under its mutex, which keeps them in order.
 package sentinel

@@ -2,118 +2,161 @@ package sentinel
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-const (
-	checkInterval = time.Second
-	// downAfter is how many checks in a row must fail before a node gives up its clients. Counting
-	// checks instead of time keeps a pause of this process from looking like a partition.
-	downAfter = 4
-)
+// maxAge is how long a node names masters after it was last in contact with the cluster.
+const maxAge = 3 * time.Second
 
-// Options configure a Monitor. All are required.
+// Options configure a Monitor. All but Names are required.
 type Options struct {
-	Self     shardmap.NodeID
+	Self  shardmap.NodeID
+	Names []string // listed and announced besides DefaultName
+	// Ready reports whether this node is a member that may serve clients.
+	Ready    func() bool
 	Map      func() *shardmap.Map
 	Topology func(context.Context) *topology.Topology
+	// Exchange calls [Monitor.Exchange] on a node, and returns its report.
+	Exchange        func(context.Context, shardmap.NodeID, []*peerv1.SentinelMaster) (*peerv1.LeadershipsResponse, error)
+	ElectionTimeout func() time.Duration
+	Clock           clock.Clock
+	Logger          *slog.Logger
+}
+
+// Clients are the Redis connections of a node. The methods must neither block nor call the monitor.
+type Clients interface {
+	// Announce tells subscribers that the master of a name has a new address.
+	Announce(name, from, to string)
+	// DisconnectSubscribers makes the clients that wait for announcements ask again.
+	DisconnectSubscribers()
+	// DisconnectAll makes all clients that may be using Sentinel ask again.
+	DisconnectAll()
+}
+
+// Node is a node that has answered. An address is empty if it does not serve that port.
+type Node struct {
+	ID                            shardmap.NodeID
+	PlainAddress, SentinelAddress string
 }
 
 // Advice is what a node tells Sentinel clients. It is immutable.
 type Advice struct {
-	Master *topology.PlainPort  // nil if the client should ask another node
-	Others []topology.PlainPort // the other nodes that it can ask
+	Master *peerv1.SentinelMaster // nil if the client should ask another node
+	Nodes  []Node                 // by ID, including this one
 }
 
-// Monitor keeps the advice of one node current. It is safe for concurrent use.
+// Monitor keeps the masters of one node current. It is safe for concurrent use.
 type Monitor struct {
-	opts   Options
-	asked  atomic.Bool
-	advice atomic.Pointer[Advice]
-
+	opts     Options
 	activate sync.Once
-	active   chan struct{} // closed by Activate
-	checked  chan struct{} // closed after the first check
+	active   chan struct{} // closed by activate
+
+	mu       sync.Mutex
+	clients  Clients // nil before Run, and on a node without Redis ports
+	masters  table
+	names    names
+	nodes    []Node
+	misses   map[shardmap.NodeID]int // of masters, in consecutive checks
+	failures int                     // consecutive checks in which this node could not serve
+	askAgain bool                    // a subscriber may lack an announcement
+	// Until these times, the last check and the last successful one count as recent.
+	checkedUntil, validUntil time.Duration
+	checked                  chan struct{} // closed and replaced after each check
 }
 
 // New returns a monitor that is not active yet.
 func New(opts Options) *Monitor {
-	m := &Monitor{opts: opts, active: make(chan struct{}), checked: make(chan struct{})}
-	m.advice.Store(new(Advice))
+	now := opts.Clock.Boot()
+	m := &Monitor{opts: opts, active: make(chan struct{}), checked: make(chan struct{}), checkedUntil: now, validUntil: now}
+	m.names.configured = slices.Compact(slices.Sorted(slices.Values(append([]string{DefaultName}, opts.Names...))))
 	return m
 }
 
-// Activate begins the checks.
-func (m *Monitor) Activate() { m.activate.Do(func() { close(m.active) }) }
-
-// Asked reports whether a client has asked this node. The peers must then be activated too, because
-// they may get its clients without being asked themselves.
-func (m *Monitor) Asked() bool { return m.asked.Load() }
-
-// Advise waits only for the first check, since clients often allow a sentinel very little time.
-func (m *Monitor) Advise(ctx context.Context) Advice {
-	m.asked.Store(true)
-	m.Activate()
-	select {
-	case <-m.checked:
-	case <-ctx.Done():
-	}
-	return *m.advice.Load()
-}
-
-// Run makes the checks until ctx ends. While the node cannot serve, it calls disconnect repeatedly,
-// because a client may still arrive with older advice.
-func (m *Monitor) Run(ctx context.Context, disconnect func()) {
+// Active reports whether the cluster has had a Sentinel client, as far as this node knows.
+func (m *Monitor) Active() bool {
 	select {
 	case <-m.active:
-	case <-ctx.Done():
-		return
+		return true
+	default:
+		return false
 	}
-	m.advice.Store(m.check(ctx))
-	close(m.checked)
-	for failures := 0; clock.Sleep(ctx, checkInterval) == nil; {
-		advice := m.check(ctx)
-		if advice.Master == nil && failures+1 < downAfter {
-			failures++
+}
+
+// Names returns the configured names in order. The caller must not modify them.
+func (m *Monitor) Names() []string { return m.names.configured }
+
+// Advise returns the master of a name. Clients often allow a sentinel very little time, so it waits only if
+// there has been no recent check: at the first use, and after a pause of this process.
+func (m *Monitor) Advise(ctx context.Context, name string) Advice {
+	now := m.opts.Clock.Boot()
+	m.activate.Do(func() { close(m.active) })
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.names.add(name)
+	for now >= m.checkedUntil && ctx.Err() == nil {
+		checked := m.checked
+		m.mu.Unlock()
+		select {
+		case <-checked:
+		case <-ctx.Done():
+		}
+		m.mu.Lock()
+	}
+	master := m.masters[groupOf(name)]
+	if master == nil { // the first master will not be announced
+		m.askAgain = true
+	}
+	if now >= m.validUntil {
+		master = nil
+	}
+	return Advice{Master: master, Nodes: m.nodes}
+}
+
+// Exchange serves an active peer. It merges the masters that the peer has chosen, if any, and returns the
+// state of this node.
+func (m *Monitor) Exchange(chosen []*peerv1.SentinelMaster) *peerv1.SentinelState {
+	m.activate.Do(func() { close(m.active) })
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mergeLocked(&peerv1.SentinelState{Masters: chosen})
+	state := &peerv1.SentinelState{Masters: m.masters.entries(), Names: slices.Clone(m.names.asked), CutOff: m.failures >= cutOffAfter}
+	for id := range m.misses {
+		state.Missing = append(state.Missing, string(id))
+	}
+	return state
+}
+
+// mergeLocked merges all states before it announces anything, so that clients skip outdated masters.
+func (m *Monitor) mergeLocked(states ...*peerv1.SentinelState) {
+	before := m.masters
+	for _, state := range states {
+		m.masters.merge(state.GetMasters())
+		for _, name := range state.GetNames() {
+			m.names.add(name)
+		}
+	}
+	for group, old := range before {
+		from, to := old.GetAddress(), m.masters[group].GetAddress()
+		if old == nil || from == to || m.clients == nil {
 			continue
 		}
-		failures = 0
-		m.advice.Store(advice)
-		if advice.Master == nil {
-			disconnect()
+		m.askAgain = m.askAgain || m.names.incomplete[group]
+		for _, name := range m.names.inGroup(group) {
+			m.clients.Announce(name, from, to)
 		}
 	}
 }
 
-func (m *Monitor) check(ctx context.Context) *Advice {
-	t, shards := m.opts.Topology(ctx), m.opts.Map()
-	self := slices.IndexFunc(t.PlainPorts, func(p topology.PlainPort) bool { return p.ID == m.opts.Self })
-	if self < 0 { // this node is not ready, or has been removed
-		return &Advice{Others: t.PlainPorts}
-	}
-	// Each node prefers itself and then its successors, so its choice is stable and clients stay spread.
-	candidates := slices.Concat(t.PlainPorts[self:], t.PlainPorts[:self])
-	if cutOff(t, shards) {
-		return &Advice{Others: candidates[1:]}
-	}
-	staying := slices.IndexFunc(candidates, func(p topology.PlainPort) bool {
-		node, _ := shards.Node(p.ID)
-		return !node.Draining && !node.Cordoned()
-	})
-	return &Advice{Master: &candidates[max(staying, 0)], Others: candidates[1:]}
-}
-
-// cutOff needs both signs. Dead nodes stay in the map after their replicas have been replaced, and
-// shards without a quorum must not keep clients from the others.
-func cutOff(t *topology.Topology, shards *shardmap.Map) bool {
-	reachesMostNodes := t.Reached > len(shards.Nodes())/2
-	reachesMostSlots := t.Leaderless < shardmap.Slots/2
-	return !reachesMostNodes && !reachesMostSlots
+func (m *Monitor) table() table {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.masters
 }

@@ -1,101 +1,194 @@
 package sentinel
 
 import (
-	"context"
+	"fmt"
+	"math/rand/v2"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
-
-	_ "github.com/ringfort/ringfort/internal/racebubble"
-	"github.com/ringfort/ringfort/node/resp/topology"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
-// idOf returns the ID of a node that is named by a letter.
-func idOf(name string) shardmap.NodeID { return shardmap.NodeID(strings.Repeat(name, 32)) }
-
-// monitorOfB returns the monitor of the second of the nodes a to d.
-func monitorOfB(t *testing.T, draining, cordoned string, current func() *topology.Topology) *Monitor {
-	spec := shardmap.MapSpec{ClusterID: string(idOf("1")), Epoch: 1, ReplicationFactor: 3}
-	for name := range strings.SplitSeq("abcd", "") {
-		spec.Nodes = append(spec.Nodes, shardmap.Node{
-			ID: idOf(name), Name: name, Address: name + ":1",
-			Draining: strings.Contains(draining, name), CordonedUntil: uint64(strings.Count(cordoned, name)),
-		})
-	}
-	shards, err := shardmap.NewMap(spec)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return New(Options{
-		Self: idOf("b"), Map: func() *shardmap.Map { return shards },
-		Topology: func(context.Context) *topology.Topology { return current() },
-	})
-}
-
-func reaching(nodes string, leaderless int) *topology.Topology {
-	t := &topology.Topology{Reached: len(nodes), Leaderless: leaderless}
-	for name := range strings.SplitSeq(nodes, "") {
-		t.PlainPorts = append(t.PlainPorts, topology.PlainPort{ID: idOf(name), Address: name})
-	}
-	return t
-}
-
-func TestTheChoiceOfTheMaster(t *testing.T) {
-	for _, c := range []struct {
-		name, reached, draining, cordoned, want string
-		leaderless                              int
-	}{
-		{name: "healthy", reached: "abcd", want: "b"},
-		{name: "drained", reached: "abcd", draining: "b", want: "c"},
-		{name: "unfit successors", reached: "abd", draining: "d", cordoned: "b", want: "a"},
-		{name: "no better node", reached: "abc", draining: "ab", cordoned: "c", want: "b"},
-		{name: "not ready", reached: "acd"},
-		{name: "cut off", reached: "bc", leaderless: shardmap.Slots},
-		{name: "dead nodes without replicas", reached: "bc", want: "b"},
-		{name: "shards without a quorum", reached: "abc", leaderless: shardmap.Slots - 1, want: "b"},
-	} {
-		m := monitorOfB(t, c.draining, c.cordoned, func() *topology.Topology { return reaching(c.reached, c.leaderless) })
-		got := ""
-		if master := m.check(t.Context()).Master; master != nil {
-			got = master.Address
+func TestSN1_NodesAgreeAndSpreadTheNames(t *testing.T) {
+	withNodes(t, func(w *world, a, b, c *node) {
+		time.Sleep(time.Minute)
+		if a.monitor.Active() {
+			w.t.Error("a monitor is active without a client")
 		}
-		if got != c.want {
-			t.Errorf("%s: the master is %q, want %q", c.name, got, c.want)
-		}
-	}
-}
-
-func TestOnlyALastingPartitionDisconnectsClients(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var current atomic.Pointer[topology.Topology]
-		var disconnections atomic.Int32
-		healthy, alone := reaching("abcd", 0), reaching("b", shardmap.Slots)
-		m := monitorOfB(t, "", "", current.Load)
-		go m.Run(t.Context(), func() { disconnections.Add(1) })
-		for i, step := range []struct {
-			topology       *topology.Topology
-			checks         time.Duration
-			named          bool
-			disconnections int32
-		}{
-			{alone, 100, false, 0}, // no client has asked yet
-			{healthy, 1, true, 0},
-			{alone, downAfter - 1, true, 0},
-			{healthy, 1, true, 0},
-			{alone, downAfter - 1, true, 0},
-			{alone, 1, false, 1},
-			{alone, downAfter, false, 2},
-			{healthy, 1, true, 2},
-		} {
-			current.Store(step.topology)
-			time.Sleep(step.checks * checkInterval)
-			synctest.Wait()
-			if named := m.Advise(t.Context()).Master != nil; named != step.named || disconnections.Load() != step.disconnections {
-				t.Fatalf("step %d: a master is named: %t; %d disconnections", i, named, disconnections.Load())
+		masters := w.settled(a, b, c)
+		for _, n := range w.nodes {
+			if !strings.Contains(masters, n.address) {
+				w.t.Errorf("the masters are %s", masters)
 			}
 		}
 	})
+}
+
+// Only the node that is lost has been asked, so the others must have learned the names from it.
+func TestSN3_EachCauseMovesOnlyTheNamesOfItsNode(t *testing.T) {
+	for name, cause := range map[string]func(a *node){
+		"killed":   (*node).kill,
+		"hung":     func(a *node) { a.do(func() { a.delay = time.Hour }) },
+		"cut off":  func(a *node) { a.do(func() { a.cut = "bc" }) },
+		"drained":  func(a *node) { a.do(func() { a.draining = "a" }) },
+		"cordoned": func(a *node) { a.do(func() { a.cordoned = "a" }) },
+		"stopping": func(a *node) { a.monitor.Resign(a.t.Context()) },
+		"cut off while it still leads": func(a *node) {
+			a.do(func() { a.cut, a.leads = "bc", true })
+			time.Sleep(4 * time.Second)
+			a.do(func() { a.leads = false })
+		},
+		"a cordoned node of 0.5.0": func(a *node) {
+			a.kill()
+			a.do(func() { a.released, a.nodes[1].cordoned = true, "a" })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withNodes(t, func(w *world, a, b, c *node) {
+				before := w.settled(a)
+				w.settled(a)
+				cause(a)
+				w.settled(b, c)
+				b.wantMoved(before, "a")
+
+				w.do(func() { a.cut, a.delay, a.draining, a.cordoned = "", 0, "", "" })
+				if a.monitor == nil {
+					a.start()
+				}
+				w.settled(a, b, c)
+				c.wantMoved(before, "a")
+			})
+		})
+	}
+}
+
+func TestSN2_NothingElseChangesAMaster(t *testing.T) {
+	for name, event := range map[string]func(a, b, c *node){
+		"one broken link":     func(a, _, _ *node) { a.do(func() { a.cut = "b" }) },
+		"a slow node":         func(a, _, _ *node) { a.do(func() { a.delay = time.Second }) },
+		"a quick restart":     func(a, _, _ *node) { a.kill(); a.start() },
+		"a node of 0.5.0":     func(a, _, _ *node) { a.kill(); a.do(func() { a.released = true }) },
+		"an outdated map":     func(a, _, _ *node) { a.do(func() { a.cordoned = "b" }) },
+		"all nodes are unfit": func(a, _, _ *node) { a.do(func() { a.cordoned, a.draining = "ab", "c" }) },
+		"all links fail for a while": func(a, b, _ *node) {
+			a.do(func() { a.cut, b.cut = "bc", "c" })
+			time.Sleep(time.Minute)
+			a.do(func() { a.cut, b.cut = "", "" })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withNodes(t, func(w *world, a, b, c *node) {
+				before := w.settled(a, b, c)
+				event(a, b, c)
+				w.settled(b, c)
+				c.wantMoved(before, "")
+			})
+		})
+	}
+}
+
+func TestSN2_AJoiningNodeAdoptsTheMasters(t *testing.T) {
+	withNodes(t, func(w *world, a, b, c *node) {
+		a.kill()
+		before := w.settled(b, c)
+		a.start()
+		a.wantMoved(before, "")
+		w.settled(a, b, c)
+		b.wantMoved(before, "")
+	})
+}
+
+// Dead nodes stay in the map after their replicas have been replaced.
+func TestAMinorityWithAllShardsFailsOver(t *testing.T) {
+	withNodes(t, func(w *world, a, b, c *node) {
+		w.settled(a, b, c)
+		w.do(func() { a.leads = true })
+		b.kill()
+		c.kill()
+		if masters := w.settled(a); strings.ContainsAny(masters, "bc") {
+			w.t.Errorf("the masters are %s", masters)
+		}
+	})
+}
+
+func TestOnlyALastingPartitionDisconnectsClients(t *testing.T) {
+	withNodes(t, func(w *world, a, _, _ *node) {
+		a.masters()
+		time.Sleep(checkInterval / 2)
+		for i, step := range []struct {
+			cut            string
+			checks         time.Duration
+			named          bool
+			disconnections int
+		}{
+			{"bc", 2, true, 0},
+			{"", 1, true, 0},
+			{"bc", cutOffAfter - 1, false, 0},
+			{"", 1, true, 0},
+			{"bc", cutOffAfter + 1, false, 1},
+			{"bc", cutOffAfter, false, 2},
+			{"", 1, true, 2},
+		} {
+			w.do(func() { a.cut = step.cut })
+			time.Sleep(step.checks * checkInterval)
+			if named := a.masters() != ""; named != step.named || a.seen().abandoned != step.disconnections {
+				w.t.Fatalf("step %d: a master is named: %t; %d disconnections", i, named, a.seen().abandoned)
+			}
+		}
+	})
+}
+
+func TestSN3_NamesAreBounded(t *testing.T) {
+	withNodes(t, func(w *world, a, b, c *node) {
+		for _, name := range []string{"", "mymaster a 1 elsewhere 1", "a\tb", "\xff", strings.Repeat("x", maxNameBytes+1)} {
+			if a.masterOf(name) == "" || len(a.monitor.Exchange(nil).Names) > 0 {
+				w.t.Errorf("the name %q has no master, or would be announced", name)
+			}
+		}
+		for i := range 10 * maxNames {
+			w.nodes[i%3].masterOf(fmt.Sprint(i))
+		}
+		w.settled(a, b, c)
+		if n := len(a.monitor.Exchange(nil).Names); n != maxNames || a.seen().resubscribed != 0 {
+			w.t.Errorf("%d names are kept; %d disconnections", n, a.seen().resubscribed)
+		}
+		a.masterOf("late")
+		b.monitor.FailOver(w.t.Context(), "late")
+		if w.settled(a, b, c); a.seen().resubscribed != 1 {
+			w.t.Errorf("%d disconnections after a change that was not announced", a.seen().resubscribed)
+		}
+	})
+}
+
+func TestSN3_SubscribersAskAgainForTheFirstMaster(t *testing.T) {
+	withNodes(t, func(w *world, a, b, c *node) {
+		w.do(func() { a.cut = "bc" })
+		early := a.masters()
+		w.do(func() { a.cut = "" })
+		if w.settled(a, b, c); early != "" || a.seen().resubscribed != 1 {
+			w.t.Errorf("the node named %q; %d disconnections", early, a.seen().resubscribed)
+		}
+	})
+}
+
+func TestSN1_NodesConvergeAfterRandomFaults(t *testing.T) {
+	for seed := range uint64(10) {
+		withNodes(t, func(w *world, a, b, c *node) {
+			w.t.Log("seed", seed)
+			rng := rand.New(rand.NewPCG(seed, 0))
+			for range 20 {
+				n := w.nodes[rng.IntN(3)]
+				if rng.IntN(4) == 0 {
+					n.kill()
+					n.start()
+				}
+				n.masters()
+				w.do(func() { n.cut, n.leads = strings.ReplaceAll("abc", n.address, "")[rng.IntN(3):], rng.IntN(2) == 0 })
+				time.Sleep(time.Duration(rng.Int64N(int64(8 * time.Second))))
+			}
+			w.do(func() { a.cut, b.cut, c.cut = "", "", "" })
+			if first, second := w.settled(a, b, c), w.settled(a, b, c); first != second {
+				w.t.Errorf("the masters went from %s to %s without a fault", first, second)
+			}
+		})
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -15,18 +16,12 @@ type Primary struct {
 	Slots   []shardmap.Arc // in order, and merged where they adjoin
 }
 
-// PlainPort is a node that is ready for plain Redis clients.
-type PlainPort struct {
-	ID      shardmap.NodeID
-	Address string
-}
-
 // Topology assigns every slot to one primary. It is immutable.
 type Topology struct {
-	Epoch      uint64      // of the shard map
-	Primaries  []Primary   // by id
-	PlainPorts []PlainPort // by id
-	Reached    int         // the nodes that have answered, including this one
+	Epoch     uint64    // of the shard map
+	Primaries []Primary // by id
+	// Reports are from the nodes that have answered, including this one.
+	Reports map[shardmap.NodeID]*peerv1.LeadershipsResponse
 	// Leaderless counts the slots of shards that no node has claimed to lead.
 	Leaderless int
 	leaders    map[shardmap.ShardID]shardmap.LeaderHint
@@ -53,16 +48,14 @@ func (t *Topology) Confirmed(hint shardmap.LeaderHint) *Primary {
 // that the map still gives a replica of it, or that has made the claim since the map changed.
 func build(m *shardmap.Map, reports map[shardmap.NodeID]report) *Topology {
 	t := &Topology{Epoch: m.Epoch(), leaders: make(map[shardmap.ShardID]shardmap.LeaderHint)}
+	t.Reports = make(map[shardmap.NodeID]*peerv1.LeadershipsResponse)
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[node]
 		if address := r.GetRedisClusterAddress(); address != "" {
 			t.Primaries = append(t.Primaries, Primary{ID: node, Address: address})
 		}
-		if address := r.GetRedisAddress(); address != "" {
-			t.PlainPorts = append(t.PlainPorts, PlainPort{ID: node, Address: address})
-		}
 		if r.LeadershipsResponse != nil {
-			t.Reached++
+			t.Reports[node] = r.LeadershipsResponse
 		}
 		for _, hint := range r.hints(node) {
 			record, _ := m.Shard(hint.Shard)

@@ -32,8 +32,8 @@ restart from their data, paused nodes resume, and a higher --nodes adds nodes.
 
 The context "local" becomes current, so later commands such as kvctl put use this cluster.
 
-Each node also serves the HTTP API, plain Redis clients and Redis Cluster clients, on loopback
-ports from 7601, 7701 and 7801. With another --first-port, the kernel picks these ports. A node
+Each node also serves the HTTP API and plain, Cluster and Sentinel clients of Redis, on loopback ports
+from 7601, 7701, 7801 and 7901. With another --first-port, the kernel picks these ports. A node
 keeps them across restarts while they are free. The command prints the web console's address and a
 curl and a redis-cli line to try, and kvctl local status lists all addresses. A node flag such as
 --redis-listen off disables a port.

@@ -1,0 +1,86 @@
+package sentinel
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/node/resp/topology"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// view is what one check has found. It is immutable.
+type view struct {
+	*topology.Topology
+	shards *shardmap.Map
+	self   shardmap.NodeID
+}
+
+func (v view) reachesMostNodes() bool { return len(v.Reports) > len(v.shards.Nodes())/2 }
+
+// cutOff needs both signs. Dead nodes stay in the map after their replicas have been replaced, and
+// shards without a quorum must not keep clients from the others.
+func (v view) cutOff() bool { return !v.reachesMostNodes() && v.Leaderless >= shardmap.Slots/2 }
+
+// peers returns the other nodes that have answered, by ID.
+func (v view) peers() []shardmap.NodeID {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.Reports)), func(id shardmap.NodeID) bool { return id == v.self })
+}
+
+// servingAt returns the plain port of a node that can be a master, and otherwise "".
+func servingAt(report *peerv1.LeadershipsResponse) string {
+	if report.GetSentinel().GetCutOff() {
+		return ""
+	}
+	return report.GetRedisAddress()
+}
+
+func (v view) leaving(id shardmap.NodeID) bool {
+	node, member := v.shards.Node(id)
+	return !member || node.Draining || node.Cordoned()
+}
+
+// resigns reports whether this node should move the clients of a master that is drained or cordoned. That
+// is left to the master if it can do it, so that a peer with an old map changes nothing.
+func (v view) resigns(id shardmap.NodeID) bool {
+	report := v.Reports[id]
+	return v.leaving(id) && (id == v.self || report != nil && report.Sentinel == nil)
+}
+
+// mostMiss reports whether most of the nodes in view miss a master that this one misses. Nodes of 0.5.0
+// have no vote.
+func (v view) mostMiss(master shardmap.NodeID) bool {
+	voters, votes := 1, 1
+	for _, id := range v.peers() {
+		if state := v.Reports[id].Sentinel; state != nil && id != master {
+			voters++
+			if slices.Contains(state.Missing, string(master)) {
+				votes++
+			}
+		}
+	}
+	return votes > voters/2
+}
+
+// choose returns the best master for a group apart from one node, or "". It uses rendezvous hashing, so
+// nodes that decide at the same time choose alike.
+func (v view) choose(group int, except shardmap.NodeID) shardmap.NodeID {
+	var candidates []shardmap.NodeID
+	for id, report := range v.Reports {
+		if id != except && servingAt(report) != "" {
+			candidates = append(candidates, id)
+		}
+	}
+	if staying := slices.DeleteFunc(slices.Clone(candidates), v.leaving); len(staying) > 0 {
+		candidates = staying
+	}
+	if len(candidates) == 0 {
+		return ""
+	}
+	weight := func(id shardmap.NodeID) uint64 { return xxhash.Sum64String(string(id) + strconv.Itoa(group)) }
+	return slices.MaxFunc(candidates, func(a, b shardmap.NodeID) int { return cmp.Compare(weight(a), weight(b)) })
+}
