@@ -47,7 +47,7 @@ var pubSub = []Mutant{
 	{
 		Name:  "pubsub-ignores-revocation",
 		Bug:   "A subscriber keeps receiving after its permission was revoked.",
-		Edits: []Edit{{File: "node/resp/subscribe.go", Old: "d.Channel); err != nil", New: "d.Channel); false"}},
+		Edits: []Edit{{File: "node/resp/subscribe.go", Old: "c.checkDelivery(d); err != nil", New: "c.checkDelivery(d); false"}},
 		Suite: []string{"pubsub"},
 	},
 }

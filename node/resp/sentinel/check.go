@@ -18,6 +18,8 @@ const (
 	checkInterval = time.Second
 	// cutOffAfter is how many checks in a row must fail before a node gives up its clients.
 	cutOffAfter = 4
+	// graceChecks is how long a node that was cut off lets the masters reconnect.
+	graceChecks = 5
 	// suspectAfter is how many checks in a row must miss a master before it is probed.
 	suspectAfter = 2
 	// probeTimeout is far longer than a check waits, so that a master that is only busy stays.
@@ -104,9 +106,13 @@ func (m *Monitor) record(v view, began time.Duration, serving bool) {
 	}
 	misses := make(map[shardmap.NodeID]int)
 	if serving {
+		m.grace = max(m.grace-1, 0)
+		if m.failures >= cutOffAfter { // the others may be returning from the same partition
+			m.grace = graceChecks
+		}
 		m.failures, m.validUntil = 0, began+maxAge
 		for _, master := range m.masters.entries() {
-			if id := nodeOf(master); servingAt(v.Reports[id]) != master.Address {
+			if id := nodeOf(master); m.grace == 0 && servingAt(v.Reports[id]) != master.Address {
 				misses[id] = m.misses[id] + 1
 			}
 		}

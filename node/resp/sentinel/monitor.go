@@ -66,6 +66,7 @@ type Monitor struct {
 	nodes    []Node
 	misses   map[shardmap.NodeID]int // of masters, in consecutive checks
 	failures int                     // consecutive checks in which this node could not serve
+	grace    int                     // remaining checks in which it misses nobody, after it was cut off
 	askAgain bool                    // a subscriber may lack an announcement
 	// Until these times, the last check and the last successful one count as recent.
 	checkedUntil, validUntil time.Duration

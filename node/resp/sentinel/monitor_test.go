@@ -72,7 +72,9 @@ func TestSN2_NothingElseChangesAMaster(t *testing.T) {
 		"all links fail for a while": func(a, b, _ *node) {
 			a.do(func() { a.cut, b.cut = "bc", "c" })
 			time.Sleep(time.Minute)
-			a.do(func() { a.cut, b.cut = "", "" })
+			a.do(func() { b.cut = "" })
+			time.Sleep(3 * checkInterval)
+			a.do(func() { a.cut = "" })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
