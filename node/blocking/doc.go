@@ -16,6 +16,7 @@
 //     its ticket, with its link, or after reservationTimeout.
 //   - BL4 No pop starts for a connection that is known to be closed. Package resp provides this.
 //   - BL5 An incomplete collection has no elements to offer, so its waits continue.
+//   - BL6 The work of a consumer group causes no reads for the waiting readers or other groups of its stream.
 //
 // # Goroutines and locks
 //

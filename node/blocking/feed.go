@@ -102,8 +102,13 @@ func (f *feed) match(parts [][]state.Change) {
 	defer f.server.mu.Unlock()
 	for _, part := range parts {
 		for i := range part {
-			for _, q := range f.queues[string(part[i].Key)] {
-				q.invalidateLocked()
+			queues := f.queues[string(part[i].Key)]
+			if len(queues) == 0 {
+				continue
+			}
+			e := effectOf(&part[i])
+			for _, q := range queues {
+				q.noteChangeLocked(part[i].Version, e)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package blocking
 
 import (
+	"cmp"
 	"container/heap"
 	"time"
 
@@ -54,6 +55,7 @@ type queue struct {
 	fresh    entrySet                       // added since the last read began
 	behind   entrySet                       // yet to be told that the key is empty
 	reserved int64                          // elements
+	history
 
 	stale, reading bool
 }
@@ -154,14 +156,15 @@ func (q *queue) offerLocked(c *contents, reserved int64) {
 	}
 }
 
-// wakeReadersLocked wakes the readers that have not seen this version. Unless it is new, only fresh ones can be.
+// wakeReadersLocked wakes the readers for which this version has news. Unless it is new, only fresh ones can be.
 func (q *queue) wakeReadersLocked(c *contents, fresh entrySet) {
+	q.relevant = cmp.Or(q.relevant, c.version)
 	candidates := fresh
 	if c.version != q.version {
 		candidates, q.version = q.readers, c.version
 	}
 	for e := range candidates {
-		if q.readers[e] && c.Count > 0 && c.Type == collection.Type(e.Type) && e.SeenVersion != c.version {
+		if q.readers[e] && c.Count > 0 && c.Type == collection.Type(e.Type) && q.hasNewsFor(e.SeenVersion, c.version) {
 			e.wakeLocked(c.version)
 		}
 	}

@@ -102,11 +102,15 @@ func (s *session) apply(tickets []*peerv1.WaitTicket) error {
 	}
 	now := time.Now()
 	for _, t := range tickets {
-		if old := s.entries[t.Id]; old != nil {
+		old := s.entries[t.Id]
+		if old != nil {
 			old.removeLocked()
 		}
 		if len(t.Key) > 0 && !s.admitLocked(t, now) {
 			s.out.Push(&peerv1.WaitNotice{Id: t.Id, Status: dropped})
+		}
+		if e := s.entries[t.Id]; e != nil && old != nil { // the only ticket of a queue returns to a new one
+			e.queue.history = old.queue.history
 		}
 	}
 	return nil

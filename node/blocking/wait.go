@@ -25,7 +25,7 @@ const (
 type Request struct {
 	Keys [][]byte // stored keys, by priority; they must never be modified
 	Type collection.Type
-	// Count is how many elements the client will pop. With 0, it is a reader, which every change wakes.
+	// Count is how many elements the client will pop. With 0, it is a reader, which every new entry wakes.
 	Count int64
 	// Group is the consumer group of a client that pops from streams. It must never be modified.
 	Group []byte
