@@ -49,7 +49,7 @@ type waiter struct {
 func (c *conn) serveBlocking(e *entry, args [][]byte) {
 	wait, problem := e.waits.Parse(&c.env, args)
 	w := &waiter{conn: c, Wait: wait, named: e.Keys(args)}
-	if problem.IsError() || wait.IsPlain() || c.cluster && !command.OneSlot(w.named) {
+	if problem.IsError() || wait.IsPlain() && !w.hasLateRead(wait.Keys[0]) || c.cluster && !command.OneSlot(w.named) {
 		c.serveData(e, args)
 		return
 	}
@@ -118,6 +118,9 @@ func (w *waiter) block() protocol.Value {
 		if err := w.opts.Executor.AuthorizeWait(w.ctx, w.named, w.Count > 0); err != nil {
 			return command.Failure(err)
 		}
+		if reply, found := w.takeLateReply(); found {
+			return reply
+		}
 		switch step := place.Next(reauthorizeInterval); step.Action {
 		case blocking.TimedOut:
 			return protocol.NullArray
@@ -141,7 +144,10 @@ func (w *waiter) attempt(plan command.Plan, keys [][]byte) (reply protocol.Value
 	if w.poll(); w.ended != nil { // BL4
 		return protocol.Null, true
 	}
-	reply = w.session.Try(&engine.Command{Plan: plan, Keys: keys, Writes: w.Count > 0}, attemptRetries)
+	reply = errLateRead
+	if !w.hasLateRead(keys[0]) {
+		reply = w.session.Try(&engine.Command{Plan: plan, Keys: keys, Writes: w.Count > 0}, attemptRetries)
+	}
 	if command.IsIncomplete(reply) && w.outwaitsRestore(keys) {
 		w.metIncomplete = true
 	} else if !command.IsTransient(reply) {

@@ -186,32 +186,116 @@ func TestAD2_AFullDiskBoundsNewGroupsAndConsumers(t *testing.T) {
 	})
 }
 
-// The shard of the second stream becomes unreachable while it applies the read.
-func TestCG1_AFailingStreamLosesNoEntryOfAnother(t *testing.T) {
-	for _, option := range []string{"NOACK", "COUNT 1"} {
-		withCluster(t, nodetest.Options{Shards: 2, Latency: hop}, func(t *testing.T, c *cluster) {
-			c.lead("bar", 1)
-			c.lead("foo", 2)
-			s := c.connect(plainPort, 0)
-			s.wantCode("", "XADD bar 1 f v", "XADD foo 1 f v", "XGROUP CREATE bar g 0", "XGROUP CREATE foo g 0")
-			proposed := func() uint64 { return c.Servers[2].Node().Store().Counters().EntriesProposed }
-			before, want := proposed(), "OUTCOMEUNKNOWN"
-			if option == "NOACK" {
-				want = entryOf("bar", 1)
+// withLateRead lets the shard of foo become unreachable while it applies a read of two streams.
+func withLateRead(t *testing.T, option string, test func(c *cluster, s *session, read string, heal func())) {
+	withCluster(t, nodetest.Options{Nodes: 2, ReplicationFactor: 1, Shards: 2, Latency: hop}, func(t *testing.T, c *cluster) {
+		near, far := c.leaderOf("bar"), c.leaderOf("foo")
+		if near == far {
+			t.Fatal("both streams are on one node")
+		}
+		s, read := c.connect(plainPort, near), "XREADGROUP GROUP g a COUNT 1 "+option+"STREAMS foo bar > >"
+		for _, stream := range []string{"foo", "bar"} {
+			s.addEntries(stream, 2)
+			s.wantCode("", "XGROUP CREATE "+stream+" g 0")
+		}
+		// The probe takes two hops, and the read a third.
+		time.AfterFunc(3*hop+hop/2, func() { c.withEachPeer(near, c.Network.CutBoth) })
+		for id := 1; id <= 2; id++ {
+			began := time.Now()
+			s.want(read, entryOf("bar", id))
+			if took := time.Since(began); took > 2*time.Second {
+				t.Errorf("entry %d of the healthy stream took %v", id, took)
 			}
-			s.send("XREADGROUP GROUP g a " + option + " STREAMS bar foo > >\r\n")
-			for proposed() == before {
-				time.Sleep(hop / 5)
-			}
-			c.withEachPeer(0, c.Network.CutBoth)
-			time.Sleep(4 * time.Minute) // a pop in doubt is retried for longer than a session waits
-			s.want("PING", want)        // gets the reply that is due
-			c.withEachPeer(0, c.Network.HealBoth)
-			if option != "NOACK" {
-				c.connect(plainPort, 1).want("XREADGROUP GROUP g a STREAMS bar 0", entryOf("bar", 1))
-			}
+		}
+		test(c, c.connect(plainPort, near), read, func() {
+			c.withEachPeer(near, c.Network.HealBoth)
+			time.Sleep(20 * time.Second)
 		})
-	}
+		c.wantNoMemoryHeld()
+	})
+}
+
+func TestCG4_CG5_ALateStreamDelaysAndLosesNothing(t *testing.T) {
+	withLateRead(t, "NOACK BLOCK 0 ", func(_ *cluster, s *session, read string, heal func()) {
+		wait := s.start(read, entryOf("foo", 1))
+		time.Sleep(10 * time.Second)
+		heal()
+		wait()
+		s.want(read, entryOf("foo", 2))
+	})
+	withLateRead(t, "", func(_ *cluster, s *session, _ string, heal func()) {
+		heal()
+		s.want("XREADGROUP GROUP g other STREAMS foo >", entryOf("foo", 2), "XREADGROUP GROUP g a STREAMS foo >", entryOf("foo", 1))
+	})
+}
+
+func TestCG1_ALateEntryIsNotDeliveredAfterItWasClaimed(t *testing.T) {
+	withLateRead(t, "", func(_ *cluster, s *session, read string, heal func()) {
+		heal()
+		s.want("XCLAIM foo g other 0 1 JUSTID", `["1-0"]`, read, entryOf("foo", 2))
+	})
+}
+
+func TestCG5_AConsumerLearnsOfMissingEntries(t *testing.T) {
+	const lost = "OUTCOMEUNKNOWN an earlier XREADGROUP may have taken entries from 'foo'"
+	withLateRead(t, "NOACK BLOCK 1000 ", func(_ *cluster, s *session, read string, _ func()) {
+		time.Sleep(315 * time.Second) // the node gives up
+		s.want(read, lost, read, "(nil)")
+	})
+	withLateRead(t, "", func(_ *cluster, s *session, read string, heal func()) {
+		heal()
+		time.Sleep(time.Minute) // the node drops the entries
+		s.want(read, lost, "XREADGROUP GROUP g a STREAMS foo 0", entryOf("foo", 1), read, entryOf("foo", 2))
+	})
+}
+
+func TestManyStreamsShareTheirCommits(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 2, Latency: hop}, func(t *testing.T, c *cluster) {
+		const n = 300
+		s, streams := c.connect(plainPort, 0), formatted("s%d", n)
+		s.wantCode("", evalOf("for _, k in ipairs(KEYS) do redis.call('XADD',k,1,'f','v') redis.call('XGROUP','CREATE',k,'g',0) end",
+			fmt.Sprint(n, " ", strings.Join(streams, " "))))
+		for _, id := range []string{" >", " 0"} {
+			began := time.Now()
+			reply := s.do("XREADGROUP GROUP g a STREAMS " + strings.Join(streams, " ") + strings.Repeat(id, n))
+			s.wantItems(reply, n)
+			trips := int(time.Since(began) / (2 * hop))
+			t.Logf("ID%s: %d round trips", id, trips)
+			if trips > n/4 {
+				t.Error("the streams were not read concurrently")
+			}
+			for i, item := range reply.Items {
+				if "["+item.String()+"]" != entryOf(streams[i], 1) {
+					t.Fatalf("item %d is %v", i, item)
+				}
+			}
+		}
+	})
+}
+
+func TestBL6_ABusyGroupCostsOtherWaitersNothing(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *cluster) {
+		s, store := c.connect(plainPort, 0), c.Servers[0].Node().Store()
+		s.addEntries("q", 20)
+		s.wantCode("", append(formatted("XGROUP CREATE q g%d $", 10), "XGROUP CREATE q busy 0")...)
+		var waits []func()
+		for _, line := range formatted("XREADGROUP GROUP g%d c BLOCK 0 STREAMS q >", 10) {
+			waits = append(waits, c.park(0, line, entryOf("q", 21)), c.park(0, "XREAD BLOCK 0 STREAMS q $", entryOf("q", 21)))
+		}
+		for id := 1; id <= 20; id++ {
+			before := store.Counters().ReadsByLeader
+			s.wantCode("", "XREADGROUP GROUP busy c COUNT 1 STREAMS q >", fmt.Sprint("XACK q busy ", id), fmt.Sprint("XTRIM q MINID ", id))
+			s.want("XREAD BLOCK 10 STREAMS q 20", "(nil)") // a new reader must not wake the others either
+			// The first change of a key is always read.
+			if n := store.Counters().ReadsByLeader - before; n > 6 && id > 1 {
+				t.Fatalf("entry %d took %d reads", id, n)
+			}
+		}
+		s.wantCode("", "XADD q 21 f v")
+		for _, wait := range waits {
+			wait()
+		}
+	})
 }
 
 // Each stream would get its own copy of the names.

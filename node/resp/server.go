@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/keycount"
+	"github.com/ringfort/ringfort/node/resp/lateread"
 	"github.com/ringfort/ringfort/node/resp/pubsub"
 	"github.com/ringfort/ringfort/node/resp/script"
 	"github.com/ringfort/ringfort/node/resp/sentinel"
@@ -83,6 +84,9 @@ type Server struct {
 	// The two ports cover different slots.
 	plainKeys, clusterKeys keycount.Estimator
 
+	lateReads   lateread.Table
+	streamReads sync.WaitGroup // of XREADGROUP; they end with life
+
 	slotWindows slotorder.Cache
 	brokerStart sync.Once // see countWait
 
@@ -126,6 +130,8 @@ func (s *Server) listeners() []net.Listener {
 // Shutdown closes the ports, and each connection once the requests that it has read are answered. When
 // ctx ends first, it cuts the remaining connections and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
+	defer s.lateReads.Close()
+	defer s.streamReads.Wait()
 	defer s.plainKeys.Wait()
 	defer s.clusterKeys.Wait()
 	defer s.cut()

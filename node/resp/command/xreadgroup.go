@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -62,24 +63,36 @@ func parseXReadGroup(env *Env, args [][]byte) (*Wait, protocol.Value) {
 	return w, protocol.Null
 }
 
+// WantsNew reports whether the ID at a position is >.
+func (x *GroupRead) WantsNew(i int) bool { return x.after[i] == endOfStream }
+
 // Probe returns a plan that only reads. It fails unless all streams have the group, and otherwise replies with
-// the positions of those for which ReadOne has a reply.
+// the positions of those for which ReadOne has a reply. If there are any, it does not insist on the new entries
+// of an unavailable stream.
 func (x *GroupRead) Probe() Plan {
 	undelivered := collection.UndeliveredCommand(x.Group, 1)
 	p := perKey(x.keys, func(key []byte) *kvv1.Operation { return OnCollection(key, undelivered) }, nil)
 	p.seesRefusals = true // the first stream with any problem decides the error
 	p.reply = func(answers []*kvv1.Answer) protocol.Value {
 		var ready []protocol.Value
+		refusal := protocol.Null
 		for i, a := range answers {
 			if Refused(a) {
-				return failure(a.Error)
+				refusal = failure(a.Error)
+				if IsTransient(refusal) && x.WantsNew(i) {
+					continue
+				}
+				return refusal
 			}
 			switch n := CollectionReply(a); {
 			case n.IsError():
 				return x.explain(x.keys[i], n)
-			case n.Int > 0 || x.after[i] != endOfStream:
+			case n.Int > 0 || !x.WantsNew(i):
 				ready = append(ready, protocol.Int(i))
 			}
+		}
+		if len(ready) == 0 && refusal.IsError() {
+			return refusal
 		}
 		return protocol.Array(ready...)
 	}
@@ -90,6 +103,31 @@ func (x *GroupRead) Probe() Plan {
 func (x *GroupRead) ReadOne(i int) Plan {
 	return single(OnCollection(x.keys[i], x.Command(x.after[i])), func(a *kvv1.Answer) protocol.Value {
 		return withStream(x.keys[i], x.explain(x.keys[i], CollectionReply(a)))
+	})
+}
+
+// StillPending returns a plan that reduces an earlier reply of ReadOne, which has new entries, to those that
+// are pending for the consumer now.
+func (x *GroupRead) StillPending(i int, earlier protocol.Value) Plan {
+	var entries []protocol.Value
+	for _, e := range earlier.Item(1).All() {
+		entries = append(entries, e)
+	}
+	first, last := entries[0].Item(0).Text, entries[len(entries)-1].Item(0).Text
+	list := collection.NewCommand("xpending", x.Group, first, last, decimal(math.MaxInt32), x.Consumer)
+	return single(OnCollection(x.keys[i], list), func(a *kvv1.Answer) protocol.Value {
+		listed, pending := CollectionReply(a), make(map[string]bool)
+		if listed.IsError() {
+			return listed
+		}
+		for _, p := range listed.All() {
+			pending[string(p.Item(0).Text)] = true
+		}
+		kept := slices.DeleteFunc(entries, func(e protocol.Value) bool { return !pending[string(e.Item(0).Text)] })
+		if len(kept) == 0 {
+			return protocol.NullArray
+		}
+		return withStream(x.keys[i], protocol.Array(kept...))
 	})
 }
 
