@@ -83,6 +83,8 @@ const (
 	IdempotencyPerKeyLevel = 6
 	// UnindexLevel is needed to remove the earlier expiration times of a key before they are due.
 	UnindexLevel = 6
+	// LargeMemberLevel is needed for collection.Rules6.
+	LargeMemberLevel = 6
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 6
 )

@@ -1,5 +1,11 @@
 package collection
 
+import (
+	"fmt"
+
+	"github.com/ringfort/ringfort/internal/feature"
+)
+
 // The basic budget. It is that of Rules4, and the unit in which the work of an entry or a batch of reads is
 // bounded. It counts work instead of time, so that all replicas refuse the same commands (CO1).
 const (
@@ -17,7 +23,8 @@ const (
 const (
 	// MaxElementBytes bounds its name and value. It fits a log entry together with the rest of a page.
 	MaxElementBytes = 14 << 20
-	// MaxNameBytes bounds a field or member, which the transaction that moves it has twice.
+	// MaxNameBytes bounds a field or member, which the transaction that moves it has twice. Under Rules6,
+	// sorted sets are exempt, because job queues move the elements of lists into them (ADR 0091).
 	MaxNameBytes = MaxElementBytes / 2
 	// MaxPopBytes bounds the reply of a write. It has room for any element or page.
 	MaxPopBytes = MaxElementBytes + 1<<20
@@ -26,13 +33,26 @@ const (
 )
 
 // allows reports whether an element is small enough to be stored.
-func (r Rules) allows(e Element) bool {
+func (r Rules) allows(t Type, e Element) bool {
 	size := len(e.Name) + len(e.Value)
 	if r < Rules5 {
 		return size <= maxElementBytes4
 	}
-	return size <= MaxElementBytes && len(e.Name) <= MaxNameBytes
+	return size <= MaxElementBytes && (len(e.Name) <= MaxNameBytes || t == SortedSet && r >= Rules6)
 }
+
+// ElementLimits describes these limits to a user.
+var ElementLimits = fmt.Sprintf("an element may have %d MiB, and a field of a hash or member of a set %d MiB, as may that of a sorted set before cluster version %d",
+	MaxElementBytes>>20, MaxNameBytes>>20, feature.LargeMembers.Level)
+
+// elementSizeError is ErrOverBudget for a single element of so many bytes.
+type elementSizeError int
+
+func (n elementSizeError) Error() string {
+	return fmt.Sprintf("an element of %d bytes is too large (%s)", int(n), ElementLimits)
+}
+
+func (elementSizeError) Unwrap() error { return ErrOverBudget }
 
 // Cost is what commands have used of a budget.
 type Cost struct{ Steps, Returned, Changed int }

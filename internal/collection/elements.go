@@ -203,8 +203,8 @@ func (r *run) replace(e Element, old []byte) {
 }
 
 func (r *run) write(e Element) bool {
-	if !r.rules.allows(e) {
-		r.fail(ErrOverBudget)
+	if !r.rules.allows(r.head.Type, e) {
+		r.fail(elementSizeError(len(e.Name) + len(e.Value)))
 	}
 	if !r.note(e) {
 		return false

@@ -9,10 +9,14 @@ type Rules uint8
 const (
 	Rules4 Rules = 0
 	Rules5 Rules = 1
+	Rules6 Rules = 2
 )
 
 // RulesAt returns the rules for new commands at a cluster version.
 func RulesAt(level int) Rules {
+	if feature.LargeMembers.EnabledAt(level) {
+		return Rules6
+	}
 	if feature.LargeCollections.EnabledAt(level) {
 		return Rules5
 	}
@@ -58,7 +62,7 @@ func RulesOfPatch(patch []byte) Rules {
 	if len(patch) > maxElementBytes4 {
 		p, _ := DecodePatch(patch) // whoever applies it reports the error
 		for _, e := range p.Elements {
-			if !Rules4.allows(e) {
+			if !Rules4.allows(p.Type, e) {
 				return Rules5
 			}
 		}
@@ -70,7 +74,7 @@ func RulesOfPatch(patch []byte) Rules {
 // version yet, but a newer head or command proves that all nodes support it.
 func (h *Head) rulesFor(cmd *Command) Rules {
 	if h.sections != (sections{}) {
-		return Rules5
+		return max(cmd.Rules, Rules5)
 	}
 	return max(cmd.Rules, cmd.Spec.Flags.Rules())
 }

@@ -60,6 +60,20 @@ var largeElementCases = map[string]func(c *cluster, s *session, e string){
 		s.wantElement(e, "XREADGROUP GROUP g c STREAMS foo 0", "XAUTOCLAIM foo g d 0 0", "XINFO STREAM foo")
 		s.want("XTRIM foo MAXLEN 1", "1", "DEL foo bar", "2")
 	},
+	"reserved job": func(_ *cluster, s *session, e string) { // as Laravel reserves, retries and finishes it
+		job := func(tries string) string { return `{"data":"\"` + e[100:] + `\"\/","tries":` + tries + `}` }
+		reserve := evalOf("local old = redis.call('LPOP', KEYS[1]) local job = cjson.decode(old) job.tries = job.tries + 1 "+
+			"local new = cjson.encode(job) redis.call('ZADD', KEYS[2], job.tries, new) return {old, new}", "2 foo bar")
+		retry := evalOf("local due = redis.call('ZRANGEBYSCORE', KEYS[2], 0, 1) redis.call('ZREMRANGEBYRANK', KEYS[2], 0, #due - 1) "+
+			"redis.call('RPUSH', KEYS[1], unpack(due)) return due", "2 foo bar")
+		s.wantCode("", "RPUSH foo "+job("0"), "RPUSH foo "+job("5"), "RPUSH foo "+job("7"))
+		s.wantElement(job("1"), reserve)
+		s.wantElement(job("6"), reserve)
+		s.wantElement(job("1"), retry)
+		s.wantElement(job("6"), "ZSCAN bar 0")
+		s.wantCode("", "COPY bar copy", "ZREM bar "+job("6"), "DEL foo")
+		s.wantElement(job("6"), "BZPOPMIN copy 1")
+	},
 	"members": func(_ *cluster, s *session, e string) {
 		member := e[:collection.MaxNameBytes]
 		s.wantCode("TOOLARGE", "SADD foo e"+member)
@@ -111,6 +125,18 @@ func TestTheLimitOfAnElement(t *testing.T) {
 			s.wantElement(e, "LMOVE foo bar LEFT LEFT")
 		})
 	}
+}
+
+func TestTheRefusalOfAMemberNamesItsSize(t *testing.T) {
+	options := nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeMemberLevel - 1 }}
+	withCluster(t, options, func(t *testing.T, c *cluster) {
+		s, e := c.connect(plainPort, 0), strings.Repeat("e", 8_000_000)
+		for _, line := range []string{"ZADD foo 1 " + e, evalOf("redis.call('SADD', KEYS[1], ARGV[1])", "1 foo "+e)} {
+			if reply := s.do(line); reply.Code() != "TOOLARGE" || !strings.Contains(reply.Text, "of 8000000 bytes") {
+				t.Errorf("%.20s: got %v", line, reply)
+			}
+		}
+	})
 }
 
 func TestX5_TheLargestElementSurvivesASnapshotAndALostReply(t *testing.T) {

@@ -106,7 +106,12 @@ func NotAString(key []byte, c *kvv1.Collection) *kverr.Error {
 const notAString = "holds a Redis %v, not a string; read it through the Redis port"
 
 // reason describes the verdict of a refused write.
-func reason(r *state.Result) string {
+func reason(r *state.Result, op *state.Op) string {
+	if r.Verdict == state.OverBudget && collection.FlagsOf(op.Value)&collection.Adds != 0 {
+		if largest, _ := collection.Check(op.Value); largest > collection.MaxNameBytes { // it was checked before
+			return fmt.Sprintf("the command is too large with its argument of %d bytes (%s)", largest, collection.ElementLimits)
+		}
+	}
 	if d := r.Detail; r.Verdict == state.WrongType && d != nil && d.Number != 0 {
 		return fmt.Sprintf("the key "+notAString, collection.Type(d.Number))
 	}

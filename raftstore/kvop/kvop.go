@@ -382,10 +382,10 @@ func refusalText(r *state.Result, op *state.Op) string {
 			branch, leaves = "else", op.Txn.Else
 		}
 		if d.Part <= len(leaves) {
-			return fmt.Sprintf("not applied: operation %d of %q, on %.64q: %s", d.Part, branch, leaves[d.Part-1].Key, reason(r))
+			return fmt.Sprintf("not applied: operation %d of %q, on %.64q: %s", d.Part, branch, leaves[d.Part-1].Key, reason(r, &leaves[d.Part-1]))
 		}
 	}
-	return "not applied: " + reason(r)
+	return "not applied: " + reason(r, op)
 }
 
 // AgeMicros is the age of an answer as the wire has it: rounded up, so that nothing is

@@ -57,3 +57,22 @@ func TestCO1_OnlyNewEntriesHaveTheHigherLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestCO1_OnlyRules6AllowALargeMember(t *testing.T) {
+	add := onList("zadd", []byte("1"), make([]byte, collection.MaxNameBytes+1))
+	for rules, want := range map[Rules]Verdict{Rules5: OverBudget, Rules6: Applied} {
+		l := newListShard(t)
+		_, term := l.m.Applied()
+		entry, err := DecodeEntry((&Entry{Term: term, Rules: rules, Ops: []Op{add}}).AppendTo(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := apply(t, l.m, l.s, entry)[0].Verdict; got != want {
+			t.Errorf("rules %d: the verdict is %q, want %q", rules, got, want)
+		}
+		intent, err := (&Intent{Version: 1, Rules: rules, Txn: Txn{Then: []Op{onList("lpop")}}}).owned()
+		if err != nil || intent.Rules != rules {
+			t.Errorf("rules %d: the stored intent is %v, with the error %v", rules, intent, err)
+		}
+	}
+}

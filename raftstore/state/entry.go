@@ -74,10 +74,10 @@ func DecodeEntry(b []byte) (Entry, error) {
 	if len(b) > MaxEntryBytes {
 		return Entry{}, corrupt("log entry of %d bytes", len(b))
 	}
-	rules := rulesOf(b)
+	rules := rulesIn(b)
 	format := rules.format()
 	setFlag(&format, formatOwners, len(b) > 0 && b[0]&formatOwners != 0)
-	setFlag(&format, formatPrevious, len(b) > 0 && b[0]&formatPrevious != 0)
+	setFlag(&format, formatPrevious, rules >= Rules5 && len(b) > 0 && b[0]&formatPrevious != 0)
 	c, err := open("log entry", b, format)
 	if err != nil {
 		return Entry{}, err

@@ -216,11 +216,10 @@ func (k txnKey) appendTo(dst []byte) []byte {
 // and branch as in a step.
 //
 // An early intent has format 2 and the same fields. The record of a delegated decision has format 2,
-// followed by its completion. An intent that was prepared under Rules5 adds intentRules5 to its format.
+// followed by its completion. The format of an intent includes the bits of the rules of its entry.
 const (
 	intentFormat      = 1
 	earlyIntentFormat = 2
-	intentRules5      = 16
 	txnRecordFormat   = 1
 	decisionFormat    = 2
 )
@@ -231,7 +230,7 @@ func (i *Intent) owned() (*Intent, error) {
 	if i.Early {
 		b[0] = earlyIntentFormat
 	}
-	setFlag(&b[0], intentRules5, i.Rules == Rules5)
+	b[0] |= i.Rules.bits()
 	for _, v := range [...]uint64{uint64(i.Home), i.Version, i.Time} {
 		b = binary.AppendUvarint(b, v)
 	}
@@ -239,15 +238,12 @@ func (i *Intent) owned() (*Intent, error) {
 }
 
 func decodeIntent(id intentID, b []byte) (*Intent, error) {
-	format, rules := byte(intentFormat), Rules4
-	early := len(b) > 0 && b[0]&^intentRules5 == earlyIntentFormat
+	format, rules := byte(intentFormat), rulesIn(b)
+	early := len(b) > 0 && b[0]&^rulesMask == earlyIntentFormat
 	if early {
 		format = earlyIntentFormat
 	}
-	if len(b) > 0 && b[0] == format|intentRules5 {
-		format, rules = b[0], Rules5
-	}
-	c, err := open("stored intent", b, format)
+	c, err := open("stored intent", b, format|rules.bits())
 	if err != nil {
 		return nil, err
 	}

@@ -13,22 +13,33 @@ type Rules uint8
 const (
 	Rules4 = Rules(collection.Rules4) // also those of all earlier versions
 	Rules5 = Rules(collection.Rules5)
+	Rules6 = Rules(collection.Rules6)
 )
 
 // RulesAt returns the rules for new entries at a cluster version.
 func RulesAt(level int) Rules {
+	if feature.LargeMembers.EnabledAt(level) {
+		return Rules6
+	}
 	if feature.FullDisks.EnabledAt(level) {
 		return Rules5
 	}
 	return Rules4
 }
 
-func (r Rules) format() byte { return entryFormat + 16*byte(r) }
+// rulesMask covers what rules add to the format of an entry or an intent. The bit between is formatPrevious.
+const rulesMask = 0x50
 
-// rulesOf returns the rules of an encoded entry, or the newest if its format is unknown.
-func rulesOf(entry []byte) Rules {
-	if len(entry) > 0 && entry[0]&^formatOwners == Rules4.format() {
-		return Rules4
+func (r Rules) bits() byte { return [...]byte{Rules4: 0, Rules5: 0x10, Rules6: 0x50}[r] }
+
+func (r Rules) format() byte { return entryFormat | r.bits() }
+
+// rulesIn returns the rules of an encoded entry or intent. The caller checks the whole format.
+func rulesIn(b []byte) Rules {
+	for r := range Rules6 {
+		if len(b) > 0 && b[0]&rulesMask == r.bits() {
+			return r
+		}
 	}
-	return Rules5
+	return Rules6
 }

@@ -14,8 +14,6 @@ import (
 // This file runs commands on the collections of a view. The commit repeats each command and requires the
 // same reply, so changes to other parts of a collection are no conflict (ADR 0048).
 
-var errOverBudget = TooLarge("%v; nothing was written", collection.ErrOverBudget)
-
 // OnCollection reports whether the plan is a single command on one collection.
 func (p *Plan) OnCollection() bool { return len(p.Ops) == 1 && kvop.IsCommand(p.Ops[0]) }
 
@@ -111,7 +109,7 @@ func (v *View) command(key []byte, cmd *collection.Command, checked bool) collec
 			v.stale = true
 			v.Abort(errStale)
 		case errors.Is(err, collection.ErrOverBudget):
-			v.Abort(errOverBudget)
+			v.Abort(TooLarge("%v; nothing was written", err))
 		default:
 			v.Abort(Failure(err))
 		}
@@ -131,14 +129,13 @@ func (v *View) runCommand(e *entry, cmd *collection.Command, checked bool) (coll
 	if cmd.Spec.Type == collection.Stream {
 		cmd.Time = e.now
 	}
-	before := v.journal.cost
+	before, count := v.journal.cost, e.elements.Head().Count
 	reply, changed, err := v.evaluate(e, cmd)
 	if err != nil {
 		return reply, err
 	}
 	e.elements.TakePatch() // the shard makes its own
-	cost := v.journal.cost.Since(before)
-	v.Reserve(elementCopies * (cost.Returned + cost.Changed))
+	v.Reserve(retainedBy(cmd.Spec, v.journal.cost.Since(before), count-e.elements.Head().Count))
 	if cmd.Expect = collection.AnySuccess; checked || reply.Kind == collection.KindError {
 		cmd.Expect = reply.Digest()
 	}
@@ -187,6 +184,22 @@ func (v *View) runInSlot(e *entry, cmd *collection.Command) (collection.Reply, b
 
 // elementCopies converts the bytes that a budget counts to memory.
 const elementCopies = 2
+
+// removalBytes bounds the tombstones and index pages that a view keeps for one removed element.
+const removalBytes = 64 << 10
+
+// retainedBy estimates the memory that a command leaves in a view. The budget counts a removed member of a
+// sorted set as changed, but only a reply keeps all of it.
+func retainedBy(spec *collection.Spec, cost collection.Cost, removed int64) int {
+	if spec.Type == collection.SortedSet && spec.Flags&collection.Removes != 0 {
+		most := int(removed+1) * removalBytes
+		cost.Changed = min(cost.Changed, most)
+		if spec.Flags&collection.Pops == 0 {
+			cost.Returned = min(cost.Returned, most)
+		}
+	}
+	return elementCopies * (cost.Returned + cost.Changed)
+}
 
 // copyTo gives a key the content and TTL of another. A collection that exceeds the budget aborts the view.
 func (v *View) copyTo(to, from []byte) {

@@ -133,14 +133,20 @@ var luaEscapes = escapes{'"': `\"`, '\\': `\\`, '\n': "\\\n", '\r': `\r`, 0: `\0
 
 func writeQuoted(b *buffer, s string, table *escapes) {
 	b.meter.work(2 * len(s))
-	b.reserve(len(s) + 2)
+	size := len(s) + 2
+	for i := range len(s) {
+		size += max(len(table[s[i]])-1, 0)
+	}
+	b.reserve(size + size/16) // what follows a long string should not make the buffer double
 	b.writeByte('"')
+	written := 0
 	for i := range len(s) {
 		if escape := table[s[i]]; escape != "" {
+			b.write(s[written:i])
 			b.write(escape)
-		} else {
-			b.writeByte(s[i])
+			written = i + 1
 		}
 	}
+	b.write(s[written:])
 	b.writeByte('"')
 }

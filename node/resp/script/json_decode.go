@@ -146,8 +146,19 @@ func (d *jsonDecoder) advance() {
 	}
 }
 
+// quotedLength returns the bytes before the first quote that is not escaped.
+func quotedLength(s string) (n int) {
+	for ; n < len(s) && s[n] != '"'; n++ {
+		if s[n] == '\\' {
+			n++
+		}
+	}
+	return n
+}
+
 func (d *jsonDecoder) scanString() {
 	b := d.newBuffer()
+	b.reserve(quotedLength(d.text[d.start+1:]))
 	for i := d.start + 1; ; {
 		n := strings.IndexAny(d.text[i:], `"\`)
 		if n < 0 {

@@ -28,6 +28,13 @@ const (
 	maxErrorBytes = 4 << 10
 )
 
+// The long strings of a result may exceed maxMemory by this much. A script that has decoded and stored the
+// largest job can then still return both forms of it (ADR 0091).
+const (
+	maxResultExcess = 32 << 20
+	longResult      = 4 << 20
+)
+
 // A run is light until it exceeds one of these allowances, and heavy from then on.
 const (
 	lightSteps    = 100_000

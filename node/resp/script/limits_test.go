@@ -237,3 +237,15 @@ func TestHostileSources(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheResultMayExceedTheMemoryLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEngine()
+		for result, want := range map[string]Reason{"{s, s}": 0, "{s, s, s}": MemoryLimit, "{#s:upper(), #s:lower()}": MemoryLimit} {
+			_, err := e.Run(t.Context(), load(t, e, `local s = ("x"):rep(2^20):rep(25) return `+result), Call{})
+			if reasonOf(err) != want {
+				t.Errorf("%s: got %v", result, err)
+			}
+		}
+	})
+}

@@ -37,6 +37,7 @@ type meter struct {
 	ticks     int
 	nextCheck int
 	memory    int
+	excess    int // see maxResultExcess
 	stopped   error
 }
 
@@ -79,7 +80,7 @@ func (m *meter) work(n int) {
 
 // alloc charges for n bytes.
 func (m *meter) alloc(n int) {
-	if n > maxMemory-m.memory {
+	if n > maxMemory+m.excess-m.memory {
 		m.exceed(MemoryLimit)
 	}
 	if m.memory += n; m.memory > lightMemory && !m.ticket.heavy() {

@@ -71,6 +71,9 @@ func (m *machine) toReply(v lua.LValue, depth int) protocol.Value {
 	m.step(1)
 	switch v := v.(type) {
 	case lua.LString:
+		if len(v) >= longResult {
+			m.excess = min(m.excess+len(v), maxResultExcess)
+		}
 		return protocol.Bulk(m.newBytes(string(v)))
 	case lua.LNumber:
 		return protocol.Int(toInt64(float64(v)))
