@@ -204,6 +204,14 @@ func TestK1_BadOperations(t *testing.T) {
 	}
 }
 
+func TestAD8_AClientCannotCallItsWritePrepaid(t *testing.T) {
+	inBubble(t, nil, func(e *env) {
+		op := put(1, "foo", "x")
+		op.Prepaid = true
+		wantKind(t, e.open().do(op)[1], kverr.Invalid, "only nodes")
+	})
+}
+
 func TestNumberNeedsClient(t *testing.T) {
 	inBubble(t, nil, func(e *env) {
 		c := e.dial()

@@ -147,6 +147,8 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	sizes := s.sizes.Load().Limits
 	key, maxKey := kvop.Key(op), sizes.KeyLimit(op.Kind)
 	switch {
+	case op.Prepaid && !c.port:
+		return kverr.New(kverr.Invalid, "only nodes may set prepaid")
 	case len(key) == 0:
 		return kverr.New(kverr.Invalid, "the key is empty")
 	case len(key) > maxKey && len(database.Key(key)) > maxKey:

@@ -22,7 +22,8 @@ func (s *session) wantCode(code string, lines ...string) {
 	}
 }
 
-func TestAD2_LowDisksAdmitWorkersAndRefuseProducers(t *testing.T) {
+// withFillableDisks has two shards on different leaders, and passes a function that leaves so many bytes free.
+func withFillableDisks(t *testing.T, test func(t *testing.T, c *cluster, fill func(free int64))) {
 	var disks [3]*quotafs.FS
 	options := nodetest.Options{Shards: 2, WrapDisk: func(i int, disk vfs.FS) vfs.FS {
 		var err error
@@ -34,14 +35,54 @@ func TestAD2_LowDisksAdmitWorkersAndRefuseProducers(t *testing.T) {
 	withCluster(t, options, func(t *testing.T, c *cluster) {
 		c.lead(low, 0)
 		c.lead(high, 1)
+		test(t, c, func(free int64) {
+			for _, disk := range disks {
+				disk.FillUp(free)
+			}
+			time.Sleep(2 * time.Second)
+		})
+	})
+}
+
+func TestAD8_AWorkerSavesItsJobOnALowDisk(t *testing.T) {
+	withFillableDisks(t, func(t *testing.T, c *cluster, fill func(int64)) {
+		pops, saves, jobs := c.connect(plainPort, 2), c.connect(plainPort, 2), formatted("%020000d", 5)
+		pops.addAll("LPUSH jobs", jobs)
+		fill(lowDisk)
+		for i, tags := range [][2]string{{low, low}, {low, lower}, {low, high}, {high, low}, {low, high}} {
+			save := func(code, job string) {
+				t.Helper()
+				reply := saves.pipeline("MULTI", "ZADD "+tags[0]+"index 1 tag", "HSET "+tags[1]+"saved tag ["+job+",queue]", "EXEC")[3]
+				if reply.Code() != code {
+					t.Errorf("job %d: got %.200s, want the code %q", i, reply, code)
+				}
+			}
+			save("OOM", jobs[i])
+			pops.wantElement(jobs[i], "BRPOP jobs 1")
+			if i == len(jobs)-1 {
+				fill(criticalDisk)
+				save("OOM", jobs[i])
+				return
+			}
+			save("OOM", jobs[i+1])
+			save("OOM", jobs[i]+jobs[i])
+			saves.want("MULTI", "OK", "LPUSH jobs "+jobs[i], "QUEUED", "EXEC", "OOM")
+			save("", jobs[i])
+			save("OOM", jobs[i])
+			saves.wantElement("["+jobs[i]+",queue]", "HGET "+tags[1]+"saved tag")
+			saves.wantCode("", "DEL "+tags[1]+"saved")
+			pops.wantCode("OOM", "BRPOP jobs 1")
+		}
+	})
+}
+
+func TestAD2_LowDisksAdmitWorkersAndRefuseProducers(t *testing.T) {
+	withFillableDisks(t, func(t *testing.T, c *cluster, fill func(int64)) {
 		s, job := c.connect(plainPort, 2), strings.Repeat("j", 20_000)
 		for _, tag := range []string{low, high} {
 			s.wantCode("", "RPUSH "+tag+"jobs"+strings.Repeat(" "+job, 20), "SET "+tag+"lock token")
 		}
-		for _, disk := range disks {
-			disk.FillUp(50 << 20)
-		}
-		time.Sleep(2 * time.Second)
+		fill(lowDisk)
 		for _, tags := range [][2]string{{low, low}, {low, lower}, {low, high}, {high, low}} {
 			jobs, active := tags[0]+"jobs", tags[1]+"active"
 			keys := "2 " + jobs + " " + active

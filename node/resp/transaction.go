@@ -204,7 +204,7 @@ func (c *conn) stepOf(t *transaction) engine.Command {
 	}
 	cmd := engine.Command{Keys: keys, Bytes: t.bytes, CrossSlot: crossSlot}
 	cmd.Writes = slices.ContainsFunc(plans, func(p command.Plan) bool { return p.Writes() || p.Apply != nil })
-	cmd.Transaction = &engine.Transaction{Plans: plans, Watched: watched}
+	cmd.Transaction = &engine.Transaction{Plans: plans, Watched: watched, Prepay: c.savesPoppedJob}
 	cmd.Plan.Apply = func(v *command.View) protocol.Value {
 		if slices.ContainsFunc(watched, func(w *kvv1.Compare) bool { return v.Version(w.Key) != w.Version }) {
 			return protocol.NullArray

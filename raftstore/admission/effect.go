@@ -42,7 +42,7 @@ func effectOfForm(op *state.Op) Effect {
 	switch {
 	case op.Releases():
 		return Finishes
-	case op.Measured:
+	case op.Measured, op.Prepaid:
 		return Moves
 	}
 	effect := Controls

@@ -76,7 +76,7 @@ func (r *Replica) admitEffects(ops []state.Op) error {
 		return r.errNoSpace()
 	}
 	for i, effect := range effects {
-		if effect == Moves {
+		if effect == Moves && !ops[i].Prepaid {
 			ops[i].Measured = true
 		}
 		if effect >= Copies {

@@ -117,7 +117,7 @@ func Write(op *kvv1.Operation, request state.RequestID) state.Op {
 		o.Kind = state.OpDelete
 	default:
 		o.Kind = stateKind[op.Kind]
-		o.Txn = txnOf(op.Txn)
+		o.Txn, o.Prepaid = txnOf(op.Txn), op.Prepaid
 	}
 	return o
 }

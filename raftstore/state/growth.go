@@ -95,6 +95,9 @@ func (d *decision) elementGrowth(t *keyState) (bytes int, err error) {
 // MayFit reports whether an operation that adds data is worth measuring: it also removes something, or it
 // only replaces strings that it requires to exist. Other writes are refused before they reach the log.
 func (o *Op) MayFit() bool {
+	if o.Prepaid {
+		return true
+	}
 	if o.Kind == OpCollection {
 		return collection.MayRemove(o.Value) || o.OnMetadata() // consumers must be able to join a stream
 	}

@@ -130,6 +130,7 @@ type Op struct {
 	Chained    bool   // if this or the operation before it meets a lock, both are Locked; from cluster version 3 on
 	NewVersion bool   // of a leaf: it and those after it get the next version; from cluster version 4 on
 	Measured   bool   // it is applied only if its Growth fits; from cluster version 5 on
+	Prepaid    bool   // it counts as a move without being Measured (AD8); this is not encoded
 	Section    uint32 // of a leaf in a step; see NumberSections; from cluster version 5 on
 	Key        []byte
 	Value      []byte

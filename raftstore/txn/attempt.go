@@ -28,6 +28,7 @@ type attempt struct {
 	asked   []state.Part // the slots that may have an intent
 	left    leftover     // when the client is answered
 	branch  state.Branch // with onlyLocks
+	prepaid bool         // see state.Op
 	entered bool         // it has passed the gate for commits
 }
 
@@ -71,7 +72,7 @@ func (a *attempt) run(ctx context.Context, home Shard, parallel bool) (Outcome, 
 		}
 		a.opts.Failpoints.Hit(failpoint.TxnPrepared)
 	}
-	if a.plan.grows() { // AD2
+	if !a.prepaid && a.plan.grows() { // AD2
 		return Outcome{}, kverr.New(kverr.NoSpace, "%v", state.NoSpace)
 	}
 	return a.commit(ctx)
@@ -87,6 +88,9 @@ func (a *attempt) begin(ctx context.Context, home Shard, own *fragment, step *st
 	defer cancel()
 	op := own.op(step)
 	op.Request = a.request
+	if a.prepaid { // this step may apply everything, whereas the others only report their growth
+		op.Prepaid, op.Measured = true, false
+	}
 	res, err := home.Apply(ctx, op)
 	for pause := retryPause; err == nil && res.Verdict == state.Committed; pause = min(2*pause, recoverEvery) { // TX4
 		if err = clock.Sleep(ctx, pause); err == nil {

@@ -35,7 +35,7 @@ var fullDisks = []Mutant{
 	{
 		Name:  "summed-growth-is-not-checked",
 		Bug:   "A producer fills a low disk with transactions over several shards (AD2).",
-		Edits: []Edit{{File: "raftstore/txn/attempt.go", Old: "if a.plan.grows() {", New: "if false {"}},
+		Edits: []Edit{{File: "raftstore/txn/attempt.go", Old: "a.plan.grows() {", New: "false {"}},
 		Suite: []string{"low-space"},
 	},
 	{

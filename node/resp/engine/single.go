@@ -29,6 +29,8 @@ var errContention = protocol.Errorf("TRYAGAIN other clients kept changing the ke
 type Transaction struct {
 	Plans   []command.Plan
 	Watched []*kvv1.Compare
+	// Prepay, if set, is asked whether an earlier pop has made room for a commit that a low disk has refused.
+	Prepay func(*kvv1.Txn) bool
 }
 
 // combinable reports whether there is a transaction that may need no view when it runs by itself.
@@ -70,6 +72,9 @@ func (s *Session) runTransaction(c *Command) protocol.Value {
 		}
 	} else if plan, combined := command.Combine(t.Plans, t.Watched); combined {
 		answers := s.forward(plan.Ops)
+		if op := plan.Ops[0]; answers[0].Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_NO_SPACE && t.Prepay != nil && t.Prepay(op.Txn) {
+			answers = s.forward([]*kvv1.Operation{{Kind: op.Kind, Key: op.Key, Txn: op.Txn, Prepaid: true}})
+		}
 		switch answers[0].Error.GetKind() {
 		case kvv1.ErrorKind_ERROR_KIND_NOT_A_NUMBER, kvv1.ErrorKind_ERROR_KIND_OVERFLOW, kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE:
 			// Such a failure aborts all of that transaction, but only its own command in Redis.
