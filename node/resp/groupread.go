@@ -18,8 +18,8 @@ const (
 	// maxStreamReads bounds the reads that one command has in flight. Their replies cannot be refused for
 	// lack of memory.
 	maxStreamReads = 16
-	// streamPatience is how long new entries wait while no other stream answers (CG4).
-	streamPatience = time.Second
+	// streamTimeout is how long new entries wait while no other stream answers (CG4).
+	streamTimeout = time.Second
 )
 
 var errLateRead = protocol.Errorf("TRYAGAIN an earlier XREADGROUP of this consumer is still waiting for the stream's shard")
@@ -101,7 +101,7 @@ func (w *waiter) readStreams(positions []protocol.Value, retries time.Duration) 
 	}
 	replies, running := make([]protocol.Value, len(w.Keys)), make(map[int]bool)
 	results := make(chan streamReply, min(limit, len(positions)))
-	var patience <-chan time.Time
+	var timeout <-chan time.Time
 	for len(positions)+len(running) > 0 {
 		for ; len(positions) > 0 && len(running) < limit; positions = positions[1:] {
 			running[int(positions[0].Int)] = true
@@ -112,10 +112,10 @@ func (w *waiter) readStreams(positions []protocol.Value, retries time.Duration) 
 			delete(running, r.position)
 			replies[r.position] = r.Value
 			w.replyMemory.Adjust(r.Size())
-			if patience != nil || w.GroupRead.WantsNew(r.position) && hasEntries(r.Value) {
-				patience, retries = time.After(streamPatience), attemptRetries
+			if timeout != nil || w.GroupRead.WantsNew(r.position) && hasEntries(r.Value) {
+				timeout, retries = time.After(streamTimeout), attemptRetries
 			}
-		case <-patience:
+		case <-timeout:
 			w.leaveRunning(running, results)
 			return replies
 		}
