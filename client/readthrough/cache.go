@@ -51,13 +51,13 @@ func New[V any](c *client.Client, cfg Config[V]) (*Cache[V], error) {
 // A load that has begun continues after ctx has ended, so that the next caller finds its result.
 func (c *Cache[V]) Get(ctx context.Context, key string) (value V, err error) {
 	l := c.find(ctx, key)
-	if l.kind != kindNotFound {
-		return c.decode(&l)
+	if l.kind == kindNotFound {
+		err = ErrNotFound
+	} else {
+		value, err = c.decode(&l)
 	}
-	if outer := callOf(ctx); outer != nil {
-		outer.sawNotFound.Store(true)
-	}
-	return value, ErrNotFound
+	noteNotFound(ctx, err)
+	return value, err
 }
 
 func (c *Cache[V]) find(ctx context.Context, key string) lookup {
@@ -114,6 +114,7 @@ func (c *Cache[V]) GetMany(ctx context.Context, keys []string) (values map[strin
 			err = failure
 		}
 	}
+	noteNotFound(ctx, err)
 	return values, err
 }
 

@@ -132,7 +132,7 @@ func (c *Cache[V]) loadOne(ctx context.Context, this *call) result {
 	case err == ErrNotFound: // It may be about either key, so it is not cached.
 		return notFound(0)
 	}
-	return result{err: fmt.Errorf("load: %v (from a nested Get; return ErrNotFound unwrapped if this key is missing too)", err)}
+	return result{err: fmt.Errorf("load: %w", err)} // Only the message says which key is missing.
 }
 
 func notFound(ttl time.Duration) result { return result{entry: entry{kind: kindNotFound}, ttl: ttl} }

@@ -2,6 +2,7 @@ package readthrough
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -42,6 +43,16 @@ func withCall(ctx context.Context, c *call) context.Context {
 func callOf(ctx context.Context) *call {
 	c, _ := ctx.Value(callKey{}).(*call)
 	return c
+}
+
+// noteNotFound tells the loader's call, if there is one, when a nested read returns ErrNotFound.
+func noteNotFound(ctx context.Context, err error) {
+	if !errors.Is(err, ErrNotFound) {
+		return
+	}
+	if outer := callOf(ctx); outer != nil {
+		outer.sawNotFound.Store(true)
+	}
 }
 
 // checkCycle fails if the call is part of a load of the key that it wants to read. A batch that contains

@@ -167,7 +167,7 @@ func TestANestedNotFoundIsNotCachedForTheOuterKey(t *testing.T) {
 			orders := w.start()
 			w.value.Store("absent")
 			_, err := orders.Get(w.Context(), "k")
-			if errors.Is(err, readthrough.ErrNotFound) == wrap || strings.Contains(fmt.Sprint(err), "its customer") != wrap {
+			if !errors.Is(err, readthrough.ErrNotFound) || strings.Contains(fmt.Sprint(err), "its customer") != wrap {
 				w.Errorf("wrapped: %v, error: %v", wrap, err)
 			}
 			w.value.Store("new")

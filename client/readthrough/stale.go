@@ -30,7 +30,9 @@ func (c *Cache[V]) sinceFailure(e entry) time.Duration {
 }
 
 // isOriginFailure is false for the errors that a stale value must not hide.
-func isOriginFailure(err error) bool { return !errors.Is(err, ErrCycle) && !errors.Is(err, ErrClosed) }
+func isOriginFailure(err error) bool {
+	return !errors.Is(err, ErrCycle) && !errors.Is(err, ErrClosed) && !errors.Is(err, ErrNotFound)
+}
 
 // reloadOrServeStale resolves lookups that have found expired values. After a failure it reads them again,
 // since they may have been invalidated meanwhile (RT6). It saves a fifth of the caller's time for that.
