@@ -154,6 +154,28 @@ func TestDeadWaitersDelayOthersBriefly(t *testing.T) {
 	})
 }
 
+func TestACopyOfAQueueBlocksNobody(t *testing.T) {
+	bubble(t, func(t *testing.T, s *kvtest.Server) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		c := s.Client()
+		q := newQueue(c, key)
+		if _, err := c.PutMany(ctx, []client.KV{{Key: q.prefix + "0"}, {Key: q.flag()}}); err != nil {
+			t.Fatal(err)
+		}
+		l, err := TryLock(ctx, c, key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		next := enqueue(ctx, s.Client())
+		release(t, l)
+		if l = <-next; l == nil {
+			t.Fatal("the waiter has not got the free lock")
+		}
+		release(t, l)
+	})
+}
+
 // These are the requests of releases up to 0.5.0.
 func TestClientsWithoutAQueueStillExclude(t *testing.T) {
 	bubble(t, func(t *testing.T, s *kvtest.Server) {

@@ -31,14 +31,24 @@ func newQueue(c *client.Client, key string) queue { return queue{c, key, lockque
 // It sorts after all entries.
 func (q queue) flag() string { return q.prefix + "waiting" }
 
-// first returns the first of some keys, or the zero Item.
+// first returns the first of some keys, or the zero Item. It skips entries that are not ephemeral. A copy
+// of a database can have those, and nobody would ever remove them.
 func (q queue) first(ctx context.Context, keys client.Keys, opts ...client.ScanOption) (first client.Item, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
 	for item, scanErr := range q.client.Scan(ctx, keys, append(opts, client.Limit(1), client.KeysOnly())...) {
 		first, err = item, scanErr
 	}
-	return first, err
+	counts := func(item client.Item) bool { return item.Ephemeral || item.Key == q.flag() }
+	if err != nil || first.Key == "" || counts(first) {
+		return first, err
+	}
+	for item, err := range q.client.Scan(ctx, keys, append(opts, client.KeysOnly())...) {
+		if err != nil || counts(item) {
+			return item, err
+		}
+	}
+	return client.Item{}, nil
 }
 
 // clearIfEmpty deletes the flag unless there are entries, and reports whether it has seen one. If it
