@@ -1,6 +1,7 @@
 package readthrough
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -82,11 +83,20 @@ func (c *claim) isHeld() []client.Compare {
 // keepAlive renews the claim until it is lost or stop is called.
 func (c *claim) keepAlive(ctx context.Context) (stop func()) {
 	return spawn(ctx, func(ctx context.Context) {
+		stored := c.mark(nil) // nil while it is unknown
 		for pause(ctx, c.ttl/renewalsPerTTL) {
-			renew := client.OpPut(c.key, c.mark(waits.claimsAwaitedBy(c.id)), client.WithTTL(c.ttl))
 			// After an error, the next renewal may still be in time. The store reports one that lasts.
-			r, err := c.client.Txn().If(c.isHeld()...).Then(renew).Commit(ctx)
-			if err == nil && !r.Succeeded {
+			mark := c.mark(waits.claimsAwaitedBy(c.id))
+			if bytes.Equal(mark, stored) { // Only this form passes a user's rate limit (UL3).
+				r, err := c.client.Txn().If(client.ValueIs(c.key, mark)).Then(client.OpExpire(c.key, c.ttl)).Commit(ctx)
+				if err != nil || r.Succeeded {
+					continue
+				}
+			}
+			r, err := c.client.Txn().If(c.isHeld()...).Then(client.OpPut(c.key, mark, client.WithTTL(c.ttl))).Commit(ctx)
+			if stored = mark; err != nil {
+				stored = nil
+			} else if !r.Succeeded {
 				return
 			}
 		}

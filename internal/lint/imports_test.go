@@ -79,7 +79,7 @@ var testsMay = map[string][]string{
 	"client/kvotel": {"client/kvtest"},
 	"tests":         {"client/kvtest"},
 
-	"node/userlimit":     {"node", "client", "tests", "api/wire"},
+	"node/userlimit":     {"node", "client", "client/readthrough", "tests", "api/wire"},
 	"client/examples":    {"client/kvtest", "internal"},
 	"client/readthrough": {"client/kvtest", "internal"},
 	"cluster/backup":     {"client/kvtest"},

@@ -11,6 +11,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client/lock"
+	"github.com/ringfort/ringfort/client/readthrough"
 )
 
 func TestUL3_ABurstDoesNotCostAUserItsLocks(t *testing.T) {
@@ -34,6 +35,27 @@ func TestUL3_ABurstDoesNotCostAUserItsLocks(t *testing.T) {
 		c.must(lease.Err())
 		c.limit(nil)
 		c.must(lease.Unlock(t.Context()))
+	})
+}
+
+func TestUL3_ARateLimitDoesNotCostACacheItsClaims(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		app := c.client("app")
+		cache, err := readthrough.New(app, readthrough.Config[string]{
+			Prefix: "p/", TTL: time.Minute,
+			Load: func(ctx context.Context, _ string) (string, error) {
+				c.limit(&adminv1.UserLimits{MaxBandwidth: 1 << 10})
+				defer c.limit(nil)
+				_, err := app.Put(ctx, "debt", []byte(large))
+				time.Sleep(3 * time.Second)
+				return "v", err
+			},
+		})
+		c.must(err)
+		defer cache.Close()
+		if _, err := cache.Get(t.Context(), "k"); err != nil || cache.Stats().Discarded > 0 {
+			t.Errorf("%v, %+v", err, cache.Stats())
+		}
 	})
 }
 
