@@ -12,11 +12,12 @@ import (
 
 // The pause after a conflict is random, up to a multiple of the time that the failed run took. That
 // time grows with the queue for the locks, so callers pause longer the more of them compete. The
-// multiple falls to 1 with a caller's own conflicts, which favors those that have lost most often.
+// multiple halves with each of a caller's conflicts, which favors those that have lost most often.
 const (
-	maxPauseRuns  = 4
-	minPauseBound = time.Millisecond
-	maxPauseBound = time.Second
+	maxPauseRuns   = 8
+	maxBacklogRuns = 24 // clients with queues waste fewer attempts if each commits several calls in a row
+	minPauseBound  = time.Millisecond
+	maxPauseBound  = time.Second
 )
 
 // maxTurnKeys bounds the keys of one run for which it takes turns.
@@ -52,15 +53,40 @@ func (u *update) pause(ctx context.Context) error {
 	if u.hasReservation() {
 		return nil
 	}
-	runs := time.Duration(max(maxPauseRuns+1-u.conflicts, 1))
-	bound := min(max(runs*u.lastRun, minPauseBound), maxPauseBound)
-	pause := time.Duration(u.client.random.below(uint64(bound)))
+	run, runs, backlog := u.lastRun, maxPauseRuns, u.ticket.Backlog()
+	if backlog > 0 {
+		run, runs = max(run, u.ticket.Usual().Run), min(runs+2*backlog, maxBacklogRuns)
+	}
+	deadline, _ := ctx.Deadline()
+	bound := min(time.Duration(max(runs>>(u.conflicts-1), 1))*run, maxPauseBound, time.Until(deadline)/4)
+	pause := time.Duration(u.client.random.below(uint64(max(bound, minPauseBound))))
 	if u.ticket.Yield(pause) {
 		return u.awaitTurn(ctx)
 	}
 	paused, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
+	if backlog > 0 {
+		u.awaitQuiet(paused, max(run, minPauseBound))
+		cancel()
+	}
 	return u.await(ctx, paused.Done())
+}
+
+// awaitQuiet returns when the key of the last conflict has stopped changing, so that a queue does not
+// wait for an idle key. It leaves errors to the next run.
+func (u *update) awaitQuiet(ctx context.Context, interval time.Duration) {
+	seen, err := u.read(ctx, unread([]string{u.lastChanged}))
+	for ; err == nil; interval += interval / 2 {
+		before := seen[0].Version
+		slept, cancel := context.WithTimeout(ctx, interval)
+		if err = u.await(ctx, slept.Done()); err == nil {
+			seen, err = u.read(ctx, seen)
+		}
+		cancel()
+		if err == nil && seen[0].Version == before {
+			return
+		}
+	}
 }
 
 // awaitTurn waits in the queue of a key. It asks for more time than admitCommit, or under a lasting
