@@ -83,3 +83,9 @@ func TestACommitAfterTheRoundIsNoProgress(t *testing.T) {
 		}
 	})
 }
+
+func TestTheLowestShareIsThatOfTheWorstRound(t *testing.T) {
+	if got := lowestShare(row{Rounds: []result{{ByCaller: []int{3, 3}}, {ByCaller: []int{11, 31}}}}); got != 0.5 {
+		t.Errorf("got %v, want 0.5", got)
+	}
+}

@@ -40,11 +40,12 @@ func (b *txnBench) contentionTable(ctx context.Context) error {
 		return err
 	}
 	fmt.Printf("\nTransfers among %d accounts by %d callers:\n\n", hotAccounts, hotCallers)
-	printHeader("system", "commits/s", "p50", "p99", "attempts/commit", "fewest commits of a caller in a round", "most", "times etcd")
+	printHeader("system", "commits/s", "p50", "p99", "attempts/commit", "fewest commits of a caller in a round", "most", "lowest share of the mean", "times etcd")
 	for _, r := range rows {
 		fewest, most := commitsPerCaller(r)
 		r.printAs([]string{r.System}, fmt.Sprintf("%.0f", r.median(perSecond)), b.latency(r, p50), b.latency(r, p99),
-			fmt.Sprintf("%.2f", r.median(attempts)), fmt.Sprint(fewest), fmt.Sprint(most), spread(perRound(r, rows[1], perSecond, quotient)))
+			fmt.Sprintf("%.2f", r.median(attempts)), fmt.Sprint(fewest), fmt.Sprint(most), fmt.Sprintf("%.2f", lowestShare(r)),
+			spread(perRound(r, rows[1], perSecond, quotient)))
 	}
 	if fewest, _ := commitsPerCaller(rows[0]); fewest == 0 && rows[0].Error == "" {
 		rows[0].Error = "a caller committed nothing in a whole round"
@@ -66,6 +67,23 @@ func commitsPerCaller(r row) (fewest, most int) {
 		return 0, 0
 	}
 	return max(0, slices.Min(all)-1), max(0, slices.Max(all)-1)
+}
+
+// lowestShare divides the commits of each round's slowest caller by that round's mean, and returns the
+// lowest result. It counts like commitsPerCaller.
+func lowestShare(r row) float64 {
+	lowest := 1.0
+	for _, round := range r.Rounds {
+		total := 0
+		for _, commits := range round.ByCaller {
+			total += max(0, commits-1)
+		}
+		if total == 0 {
+			return 0
+		}
+		lowest = min(lowest, float64(max(0, slices.Min(round.ByCaller)-1)*len(round.ByCaller))/float64(total))
+	}
+	return lowest
 }
 
 // compareTransfers returns the rows of Ringfort, of etcd with equally fresh reads, and of etcd with
