@@ -155,6 +155,7 @@ func (l *liveness) demandProgress() {
 		l.checkDeadOwner()
 	case busyKey:
 		l.updateBusyKey()
+		l.updateInBursts()
 	case backlog, resharding:
 		l.writeEverywhere()
 	}
