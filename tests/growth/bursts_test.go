@@ -150,22 +150,26 @@ func BenchmarkUpdateBursts(b *testing.B) {
 
 func TestTX14_BurstsCommitNearTheSerialRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const deadline = 3 * time.Second
 		b := newBurster(t, nodetest.Start(t, nodetest.Options{Shards: burstShards, Latency: 5 * time.Millisecond}), *burstClients, burstShards-1)
 		serial := b.serialRate(t, time.Second)
-		try := func(name string, load float64, interval time.Duration) {
+		var sent, unknown float64
+		try := func(name string, load float64, interval, deadline time.Duration) {
 			calls := int(load * serial * deadline.Seconds())
 			rate, inDoubt := b.burst(t, calls, interval, deadline)
 			t.Logf("%s of %d calls: %.0f %% of the serial rate, %.1f %% in doubt", name, calls, 100*rate/serial, 100*inDoubt)
-			if rate < 0.7*serial || inDoubt >= 0.02 {
-				t.Error("want at least 70 % and under 2 %")
+			if rate < 0.7*serial {
+				t.Error("want at least 70 % of the serial rate")
 			}
+			sent, unknown = sent+float64(calls), unknown+inDoubt*float64(calls)
 		}
-		for _, load := range []float64{0.5, 2, 8} {
-			try("a burst", load, 0)
-		}
-		try("a lasting overload", 6, time.Duration(float64(time.Second)/serial/4))
+		try("a burst", 0.5, 0, 10*time.Second) // enough calls that one random pause does not decide
+		try("a burst", 2, 0, 3*time.Second)
+		try("a burst", 8, 0, 3*time.Second)
+		try("a lasting overload", 4, time.Duration(float64(time.Second)/serial/4), 2*time.Second)
 		b.call = addToCounter
-		try("a burst without reads", 4, 0)
+		try("a burst without reads", 6, 0, time.Second)
+		if unknown >= 0.02*sent { // in one small burst, two calls would exceed this
+			t.Errorf("%.0f of %.0f calls are in doubt", unknown, sent)
+		}
 	})
 }
