@@ -60,10 +60,10 @@ func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...Writ
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
 	u := update{rounds: rounds{client: c, verb: verbUpdate, trace: &t, session: asked.session}, identity: asked.identity, guards: guards}
-	u.reserveFrom = time.Now().Add(timeBeforeReserving(ctx))
 	deadline, _ := ctx.Deadline()
 	u.ticket, u.timeout = c.turns.NewTicket(), time.Until(deadline)
 	defer u.ticket.Leave()
+	u.reserveFrom = time.Now().Add(u.timeBeforeReserving())
 	for {
 		changed, fnErr, err := u.try(ctx, fn)
 		switch {
@@ -168,19 +168,24 @@ func (u *update) commitIfUnchanged(ctx context.Context, tx *Tx, writes []Op) (ch
 	return u.commitGuarded(ctx, t, u.guards)
 }
 
-func timeBeforeReserving(ctx context.Context) time.Duration {
-	deadline, _ := ctx.Deadline() // withTimeout has set one
-	return min(time.Until(deadline)/4, maxTimeBeforeReserving)
+func (u *update) timeBeforeReserving() time.Duration {
+	return min(u.timeout/4, maxTimeBeforeReserving)
 }
 
-// reserveOrRedeem has a commit use the reservation of the last one, or ask for a new one.
+// reserveOrRedeem has a commit use the reservation of the last one, or ask for a new one. The calls
+// in a queue cannot afford to find out one after another that they need one.
 func (u *update) reserveOrRedeem(t *Txn) {
+	starved := u.conflicts >= conflictsBeforeReserving && time.Now().After(u.reserveFrom)
 	switch {
 	case u.reservation != 0:
 		t.reservation, u.reservation = u.reservation, 0
-	case u.conflicts >= conflictsBeforeReserving && time.Now().After(u.reserveFrom) && len(t.then) > 0:
+		if starved {
+			u.ticket.NoteStarved()
+		}
+	case len(t.then) > 0 && (starved || u.ticket.StarvedWithin(maxTimeBeforeReserving)):
+		run := cmp.Or(u.lastRun, u.ticket.Usual().Run)
 		u.reservation = 1 + u.client.random.below(math.MaxUint64)
-		t.reservation, t.reserveFor = u.reservation, min(2*u.lastRun+reservationMargin, maxReservation)
+		t.reservation, t.reserveFor = u.reservation, min(2*run+reservationMargin, maxReservation)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // multiple halves with each of a caller's conflicts, which favors those that have lost most often.
 const (
 	maxPauseRuns   = 8
-	maxBacklogRuns = 24 // clients with queues waste fewer attempts if each commits several calls in a row
+	maxBacklogRuns = 32 // clients with queues waste fewer attempts if each commits several calls in a row
 	minPauseBound  = time.Millisecond
 	maxPauseBound  = time.Second
 )
@@ -57,8 +57,7 @@ func (u *update) pause(ctx context.Context) error {
 	if backlog > 0 {
 		run, runs = max(run, u.ticket.Usual().Run), min(runs+2*backlog, maxBacklogRuns)
 	}
-	deadline, _ := ctx.Deadline()
-	bound := min(time.Duration(max(runs>>(u.conflicts-1), 1))*run, maxPauseBound, time.Until(deadline)/4)
+	bound := min(time.Duration(max(runs>>(u.conflicts-1), 1))*run, maxPauseBound, u.timeout/4)
 	pause := time.Duration(u.client.random.below(uint64(max(bound, minPauseBound))))
 	if u.ticket.Yield(pause) {
 		return u.awaitTurn(ctx)
@@ -97,7 +96,7 @@ func (u *update) awaitTurn(ctx context.Context) error {
 		return err
 	}
 	if u.conflicts == 0 { // it has not tried without a reservation yet
-		u.reserveFrom = time.Now().Add(timeBeforeReserving(ctx))
+		u.reserveFrom = time.Now().Add(u.timeBeforeReserving())
 	}
 	usual := u.ticket.Usual()
 	return u.requireTime(ctx, min(2*usual.Run+usual.Commit, u.timeout/2))

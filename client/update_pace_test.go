@@ -85,3 +85,22 @@ func TestTX14_AQueueDoesNotWaitForAnIdleKey(t *testing.T) {
 		}
 	})
 }
+
+func TestTX14_AQueueGetsItsTurnsAmongPlainWrites(t *testing.T) {
+	onStage(t, func(t *testing.T, s *stage) {
+		s.Delay(kvtest.Match{Times: kvtest.Forever}, 3*time.Millisecond)
+		var stop atomic.Bool
+		var writer, calls sync.WaitGroup
+		writer.Go(func() {
+			for !stop.Load() {
+				s.set(x, "0")
+			}
+		})
+		for range 40 {
+			calls.Go(func() { s.update(func(tx *client.Tx, _ int) { add(tx, x, 1); time.Sleep(5 * time.Millisecond) }) })
+		}
+		calls.Wait()
+		stop.Store(true)
+		writer.Wait()
+	})
+}

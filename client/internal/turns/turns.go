@@ -27,6 +27,7 @@ type queue struct {
 	holders int
 	waiters list.List // of *Ticket
 	usual   Times
+	starved time.Time   // when a holder last won only through a reservation
 	stall   *time.Timer // runs while there are waiters
 }
 
@@ -116,6 +117,22 @@ func (k *Ticket) Usual() (usual Times) {
 		usual = Times{max(usual.Run, q.usual.Run), max(usual.Commit, q.usual.Commit)}
 	}
 	return usual
+}
+
+// NoteStarved records that the call could not commit without a reservation.
+func (k *Ticket) NoteStarved() {
+	k.table.mu.Lock()
+	defer k.table.mu.Unlock()
+	for _, q := range k.queues {
+		q.starved = time.Now()
+	}
+}
+
+// StarvedWithin reports whether an earlier holder of the call's turns has recently noted that.
+func (k *Ticket) StarvedWithin(d time.Duration) bool {
+	k.table.mu.Lock()
+	defer k.table.mu.Unlock()
+	return slices.ContainsFunc(k.queues, func(q *queue) bool { return time.Since(q.starved) < d })
 }
 
 // Backlog returns how many calls wait for this one's turns.
