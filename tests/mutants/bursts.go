@@ -15,7 +15,7 @@ var bursts = []Mutant{
 		Suite: []string{"outdated"},
 	},
 	{
-		Name:  "outdated-retry-of-a-port-is-refused",
+		Name:  "outdated-port-retry-refused",
 		Bug:   "A command whose answer was lost is refused because of its own writes (TX13).",
 		Edits: []Edit{{File: "node/executor/outdated.go", Old: "op.Txn.RefuseOutdated = false", New: ""}},
 		Suite: []string{"outdated-ports"},
