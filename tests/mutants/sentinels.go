@@ -45,6 +45,12 @@ var sentinels = []Mutant{
 		Suite: []string{"sentinel"},
 	},
 	{
+		Name:  "sentinel-names-loopback",
+		Bug:   "Clients on other machines are sent to a loopback address.",
+		Edits: []Edit{{File: "node/resp/sentinel/view.go", Old: "{v.onLoopback, v.leaving}", New: "{v.leaving}"}},
+		Suite: []string{"sentinel"},
+	},
+	{
 		Name:  "sentinel-keeps-all-names",
 		Bug:   "Clients can fill the memory of all nodes with names.",
 		Edits: []Edit{{File: "node/resp/sentinel/names.go", Old: "len(n.asked) >= maxNames || ", New: ""}},

@@ -64,6 +64,14 @@ func (m *Monitor) check(ctx context.Context) {
 		}
 		return ""
 	})
+	m.replace(ctx, v, "the master has a loopback address", func(group int, old *peerv1.SentinelMaster) shardmap.NodeID {
+		if v.onLoopback(nodeOf(old)) {
+			if next := v.choose(group, ""); !v.onLoopback(next) {
+				return next
+			}
+		}
+		return ""
+	})
 	m.replaceFailed(ctx, v)
 }
 

@@ -25,6 +25,8 @@ type world struct {
 	nodes []*node
 }
 
+const loopbackAddress = "127.0.0.1:7701"
+
 type node struct {
 	*world
 	address string
@@ -37,6 +39,7 @@ type node struct {
 	released bool          // it runs 0.5.0
 	draining string        // according to its map
 	cordoned string
+	loopback bool // its plain port has loopbackAddress
 
 	events                  []string
 	resubscribed, abandoned int
@@ -120,6 +123,9 @@ func (n *node) exchange(ctx context.Context, id shardmap.NodeID, chosen []*peerv
 		}
 	}
 	report := &peerv1.LeadershipsResponse{RedisAddress: to.address}
+	if to.loopback {
+		report.RedisAddress = loopbackAddress
+	}
 	if to.monitor != nil {
 		report.Sentinel = to.monitor.Exchange(chosen)
 	}

@@ -194,3 +194,20 @@ func TestSN1_NodesConvergeAfterRandomFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestALoopbackAddressIsTheLastChoice(t *testing.T) {
+	withNodes(t, func(w *world, a, b, c *node) {
+		want := func(got, address string) {
+			w.t.Helper()
+			if got != strings.Repeat(address, 40) {
+				w.t.Errorf("the masters are %s, want only %s", got, address)
+			}
+		}
+		w.do(func() { a.loopback, b.loopback = true, true })
+		want(w.settled(a, b, c), "c")
+		c.kill()
+		want(w.settled(a, b), loopbackAddress)
+		c.start()
+		want(w.settled(a, b, c), "c")
+	})
+}

@@ -3,6 +3,7 @@ package sentinel
 import (
 	"cmp"
 	"maps"
+	"net"
 	"slices"
 	"strconv"
 
@@ -44,6 +45,12 @@ func (v view) leaving(id shardmap.NodeID) bool {
 	return !member || node.Draining || node.Cordoned()
 }
 
+// onLoopback reports whether only clients on a node's own machine can reach its plain port.
+func (v view) onLoopback(id shardmap.NodeID) bool {
+	host, _, _ := net.SplitHostPort(v.Reports[id].GetRedisAddress())
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
 // resigns reports whether this node should move the clients of a master that is drained or cordoned. That
 // is left to the master if it can do it, so that a peer with an old map changes nothing.
 func (v view) resigns(id shardmap.NodeID) bool {
@@ -75,8 +82,10 @@ func (v view) choose(group int, except shardmap.NodeID) shardmap.NodeID {
 			candidates = append(candidates, id)
 		}
 	}
-	if staying := slices.DeleteFunc(slices.Clone(candidates), v.leaving); len(staying) > 0 {
-		candidates = staying
+	for _, avoid := range []func(shardmap.NodeID) bool{v.onLoopback, v.leaving} {
+		if better := slices.DeleteFunc(slices.Clone(candidates), avoid); len(better) > 0 {
+			candidates = better
+		}
 	}
 	if len(candidates) == 0 {
 		return ""
