@@ -201,3 +201,14 @@ func TestSentinelClientsStayWhenOnlyGossipFails(t *testing.T) {
 		s.want("SET k v", "OK")
 	})
 }
+
+func TestSentinelClientsGetNoEventsFromApplications(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *cluster) {
+		listener, other := c.connect(plainPort, 0), c.connect(plainPort, 0)
+		listener.wantCode("", "SUBSCRIBE +switch-master", "SUBSCRIBE +reboot", "SUBSCRIBE news")
+		other.wantCode("", "SUBSCRIBE +reboot")
+		c.connect(plainPort, 0).wantCode("", "PUBLISH +reboot m", "PUBLISH news m")
+		listener.wantEvent(`["message" "news" "m"]`)
+		other.wantEvent(`["message" "+reboot" "m"]`)
+	})
+}

@@ -24,6 +24,12 @@ var (
 // permission, but receiving a message that an application publishes there does.
 var eventChannels = []string{switchChannel, "+sentinel", "+slave", "+sdown", "-sdown", "+reboot", "+slave-reconf-done", "+replica-reconf-done"}
 
+// imitatesEvent reports whether a Sentinel client would take an application's message for an event. rueidis
+// logs in at the addresses in +reboot and +sentinel. Other subscribers may keep using these channels.
+func (c *conn) imitatesEvent(d pubsub.Delivery) bool {
+	return !d.FromNode && c.pubsub.Has(switchTopic) && slices.Contains(eventChannels, string(d.Channel))
+}
+
 // SentinelClients returns the server's connections for [sentinel.Monitor.Run].
 func (s *Server) SentinelClients() sentinel.Clients { return sentinelClients{s} }
 

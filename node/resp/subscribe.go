@@ -138,6 +138,9 @@ func (c *conn) writeMessage(d pubsub.Delivery) error {
 	if err := c.checkDelivery(d); err != nil {
 		return err
 	}
+	if c.imitatesEvent(d) {
+		return nil
+	}
 	if err := c.usage.Pace(c.life, len(d.Channel)+len(d.Payload)); err != nil {
 		return err
 	}

@@ -72,6 +72,12 @@ func (s *Session) Subscribed() bool {
 	return s != nil && len(s.topics[Channel])+len(s.topics[Pattern])+len(s.topics[ShardChannel]) > 0
 }
 
+// Has reports whether the session has a subscription.
+func (s *Session) Has(t Topic) bool {
+	_, has := s.topics[t.Kind][t.Name]
+	return has
+}
+
 // Subscribe adds a subscription unless the session has it.
 func (s *Session) Subscribe(t Topic) error {
 	if _, has := s.topics[t.Kind][t.Name]; has {

@@ -14,8 +14,8 @@ import (
 	"github.com/ringfort/ringfort/tests/redis/internal/testbed"
 )
 
-// go-redis and ioredis get one address, and have to discover the other nodes. This user may not even
-// subscribe to Sentinel's events.
+// go-redis and ioredis get one address, and have to discover the other nodes. This user has no
+// permission for the channels of Sentinel's events.
 func TestGoRedisWithSentinelTLSAndToken(t *testing.T) {
 	c := testbed.StartRingfort(t, true)
 	config, token := newUser(t, c, "--read", "sentinel:", "--write", "sentinel:")
