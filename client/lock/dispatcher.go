@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -12,6 +13,9 @@ const (
 	maxTurns = 16
 	// watchLag is how long a group waits if its watch says that its own holder has lost the lock.
 	watchLag = 100 * time.Millisecond
+	// turnTimeout is how long a client may fail to take a free lock before it must queue again. The cause
+	// may be its own, such as a rate limit.
+	turnTimeout = 10 * time.Second
 	// These are the times until a client tries again to use the queue.
 	requeueAfterOutage  = 5 * time.Second
 	requeueAfterRefusal = time.Minute
@@ -26,9 +30,11 @@ type dispatcher struct {
 	group  *group
 	random *rand.Rand
 
-	place  *place // nil outside the queue
-	joined bool   // it has had a place
-	turns  int    // that are left for this place
+	place        *place    // nil outside the queue
+	joined       bool      // it has had a place
+	turns        int       // that are left for this place
+	lostRaces    int       // from this place
+	failingSince time.Time // zero unless the last request has failed
 
 	last      Holder        // that was seen
 	handovers int           // seen since the group last had the lock
@@ -68,7 +74,7 @@ func (d *dispatcher) reachFront(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		d.joined = true
+		d.joined, d.lostRaces = true, 0
 	}
 	return d.place.awaitFront(ctx)
 }
@@ -102,7 +108,11 @@ func (d *dispatcher) serve(ctx context.Context, requeue <-chan time.Time) error 
 	}
 	var holder Holder
 	var current turn
+	unchallenged := requeue == nil && d.lostRaces == 0
 	for d.turns > 0 {
+		if unchallenged && d.lostRaces > 0 {
+			return nil // A client that joined at the same time may have got ahead since the queue was read.
+		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -160,16 +170,24 @@ func (d *dispatcher) offer(holder Holder) (_ turn, again <-chan time.Time) {
 		return turn{}, time.After(perWaiter)
 	}
 	began := time.Now()
+	failingSince := cmp.Or(d.failingSince, began)
+	d.failingSince = time.Time{}
 	switch err := c.ask(d.handovers); {
 	case err == nil:
 		d.turns--
 		d.last, d.handovers = Holder{}, 0
 		return turn{began, c.released}, nil
 	case errors.Is(err, ErrHeld):
+		d.lostRaces++
+		return turn{}, nil
+	case time.Since(failingSince) >= turnTimeout:
+		d.turns = 0
 		return turn{}, nil
 	case mustRetry(c.ctx, err):
+		d.failingSince = failingSince
 		return turn{}, time.After(outagePause/2 + time.Duration(d.random.Int64N(int64(outagePause))))
 	}
+	d.failingSince = failingSince
 	return turn{}, time.After(0) // that caller has given up
 }
 

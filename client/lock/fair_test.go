@@ -264,3 +264,29 @@ func TestOverloadKeepsTheLockBusy(t *testing.T) {
 		})
 	}
 }
+
+func TestAWaiterWhoseRequestsFailQueuesAgain(t *testing.T) {
+	bubble(t, func(t *testing.T, s *kvtest.Server) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		c := s.Client()
+		leader := acquire(t, c)
+		refused, next := enqueue(ctx, s.Client()), enqueue(ctx, s.Client())
+		fault := s.FailNext(kvtest.Match{Kind: kvtest.Txn, Key: key, Times: kvtest.Forever}, client.ErrOverloaded)
+		if _, err := c.Delete(ctx, key); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(turnTimeout * 3 / 2)
+		fault.Lift()
+		select {
+		case l := <-next:
+			release(t, l)
+			release(t, <-refused)
+		case l := <-refused:
+			t.Error("the first waiter has kept its place")
+			release(t, l)
+			release(t, <-next)
+		}
+		<-leader.Context().Done()
+	})
+}

@@ -43,7 +43,7 @@ func (a *attempt) wait(ctx context.Context) (*Lease, error) {
 		turn: make(chan int), result: make(chan error, 1), released: make(chan struct{}),
 	}
 	g := enter(a.queue, c, a.random)
-	a.yields = false
+	a.yields, a.waiting = false, true
 	for {
 		select {
 		case <-ctx.Done():

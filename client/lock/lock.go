@@ -95,6 +95,7 @@ type attempt struct {
 
 	queue    queue
 	yields   bool            // requests leave a free lock to the queue
+	waiting  bool            // others may be queued behind its requests
 	dequeued <-chan struct{} // unless nil, closed when the client has left the queue
 
 	tries   int
@@ -151,6 +152,10 @@ func (a *attempt) request(ctx context.Context) (*Lease, error) {
 	self := Holder{Value: a.value, nonce: a.nonce, try: a.tries, handovers: a.handovers}
 	longer, cancel := withGrace(ctx)
 	defer cancel()
+	if a.waiting {
+		longer, cancel = context.WithTimeout(longer, turnTimeout)
+		defer cancel()
+	}
 	txn := a.client.Txn().If(client.KeyAbsent(a.key))
 	if a.yields {
 		txn.If(client.KeyAbsent(a.queue.flag()))
