@@ -30,7 +30,8 @@
 //
 // [Mirror.Err] says whether the copy is stale, and why. A mirror notices an unavailable shard within
 // about eight seconds. It keeps following the other shards, and retries for as long as it takes.
-// Afterwards it reports [ErrBehind] until it has caught up, as it does if changes arrive late.
+// Afterwards it reports [ErrBehind] until it has caught up, as it does if changes arrive late. Once it has
+// given up a replay, it only tries to list its keys for a minute, which needs all shards.
 //
 // An error that retrying cannot fix, such as [client.ErrDenied] or [ErrTooLarge], stops the mirror.
 // Its last snapshot remains readable, and Err, Wait and Updates return an error that matches both the

@@ -63,8 +63,8 @@ with "was: VALUE" or "was absent", or the member previous in JSON.
 With --resync, the watch reads the keys again instead of failing. It prints "reset" (discard what
 you know about the keys), an "item" line with the key and value of each existing key, and "synced",
 which has the token in JSON. --initial starts the watch with the same sequence. In both cases,
-changes made while the keys are being read follow afterwards, so none are missed. Without --since
-or --until, --resync also reads the keys again if the watch is far behind.
+changes made while the keys are being read follow afterwards, so none are missed. Without --since,
+--token or --until, --resync also reads the keys again if the watch is far behind.
 
 --timeout does not apply to a watch. If a shard is unavailable for a few seconds, for example
 because it has no leader, kvctl reports that on standard error, and reports when the shard is back.
@@ -299,7 +299,7 @@ func (w *watching) follow(ctx context.Context) error {
 	} else if w.start != nil {
 		opts = append(opts, w.start)
 	}
-	if w.resync && w.start == nil && w.until == "" {
+	if w.resync && w.start == nil && w.token == "" && w.until == "" {
 		opts = append(opts, client.MaxBacklog(max(client.DefaultMaxBacklog, w.listed)))
 	}
 	for ch, err := range w.client.WatchMany(ctx, w.keys, opts...) {
