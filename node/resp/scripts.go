@@ -19,7 +19,7 @@ var errNoScript = protocol.Errorf("NOSCRIPT No matching script. Please use EVAL.
 // scriptCommands returns EVAL and its variants, which are data commands like any other.
 func (s *Server) scriptCommands() []*command.Command {
 	variant := func(name string, flags command.Flags, find func([]byte) (*script.Script, protocol.Value)) *command.Command {
-		signature := command.Signature{Name: name, Arity: -3, Flags: flags | command.Counted}
+		signature := command.Signature{Name: name, Arity: -3, Flags: flags | command.Counted | command.DeclaresKeys}
 		return &command.Command{Signature: signature, Compile: func(env *command.Env, args [][]byte) command.Plan {
 			if strings.HasPrefix(name, "evalsha") && len(args[1]) != 2*sha1.Size { // Redis checks this first
 				return command.Plan{Result: errNoScript}

@@ -23,6 +23,7 @@ const (
 	Counted                        // its third argument is the number of keys, which follow
 	CountedFirst                   // likewise, but its second argument
 	Streams                        // its keys are the first half of the arguments after STREAMS
+	DeclaresKeys                   // it need not use its keys, so an invalid one is refused only when it is used
 )
 
 // Signature is what COMMAND reports, and what clients route by.
@@ -120,7 +121,8 @@ type Plan struct {
 // Moves reports whether the plan only moves an element between collections, so a lost reply loses no data.
 func (p *Plan) Moves() bool { return p.moves }
 
-// Keys returns the keys that the plan uses, given those of its request. They differ if it names a database.
+// Keys returns the keys that the plan uses, given those of its request. They differ if it names a database,
+// or declares an invalid key.
 func (p *Plan) Keys(named [][]byte) [][]byte {
 	if p.keys != nil {
 		return p.keys
@@ -130,13 +132,20 @@ func (p *Plan) Keys(named [][]byte) [][]byte {
 
 // Plan compiles a request with a valid arity.
 func (c *Command) Plan(env *Env, args [][]byte) Plan {
-	for _, key := range c.Keys(args) {
-		if problem := CheckKey(key); problem.IsError() {
-			return result(problem)
-		}
+	keys := c.Keys(args)
+	invalid := slices.IndexFunc(keys, isInvalidKey)
+	if invalid < 0 {
+		return c.Compile(env, args)
 	}
-	return c.Compile(env, args)
+	if c.Flags&DeclaresKeys == 0 {
+		return result(CheckKey(keys[invalid]))
+	}
+	plan := c.Compile(env, args)
+	plan.keys = slices.DeleteFunc(slices.Clone(keys), isInvalidKey)
+	return plan
 }
+
+func isInvalidKey(key []byte) bool { return CheckKey(key).IsError() }
 
 // CheckKey returns an error reply for a key that cannot be stored, and null otherwise.
 func CheckKey(key []byte) protocol.Value {
