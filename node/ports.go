@@ -207,7 +207,7 @@ func (p *ports) serve() {
 		p.waits = blocking.NewClient(blocking.ClientOptions{Local: p.queues, Dial: n.pool.Ready, Hint: n.kv.Leader, Learn: n.kv.PushLeader})
 		p.redis = resp.Start(resp.Options{
 			Refusals: &p.refusals,
-			Plain:    plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,
+			Plain:    plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.parallelPipelines,
 			Executor: p.executor, ShardTime: shardClock.Now, Self: n.self.ID, Version: n.deps.Version, Seed: n.deps.Clock.WallMicros(), Logger: n.log,
 			Broker: p.broker, Waits: p.waits, Locks: p.locks, SentinelPort: sentinelPort,
 			Directory: p.directory, Sentinel: p.sentinel, SystemMemory: n.deps.Memory, MaxClients: maxClients, RefusedClients: p.refusedRedisClients,

@@ -37,6 +37,10 @@ func subscribeToSettings(n *Node) {
 
 func (n *Node) previousValues() state.PreviousPrefixes { return n.settings.Current().PreviousValues }
 
+func (n *Node) parallelPipelines(user string) bool {
+	return n.settings.Current().ParallelPipelinesFor(user)
+}
+
 func settingsService(n *Node) settings.Service {
 	ask := func(ctx context.Context, req *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode) {
 		return askOthers(ctx, n, adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, req)

@@ -47,6 +47,8 @@ type Config struct {
 	HTTPAllowedOrigins []string
 	// RedisParallelPipelines lets RedisListen keep the order of a pipeline only within each slot.
 	RedisParallelPipelines bool
+	// RedisParallelUsers are the users who get that order in any case.
+	RedisParallelUsers []string
 	// Advertise and AdvertiseGossip are where others reach the two; empty means
 	// where the node listens.
 	Advertise       string

@@ -87,6 +87,10 @@ var settings = []setting{
 		help: "Keep the order of a pipeline on --redis-listen only among the commands of each slot, which is much faster for " +
 			"pipelines that span shards. By default, all commands of a pipeline take effect strictly in order.",
 		set: yesNo(func(c *Config) *bool { return &c.RedisParallelPipelines })},
+	{name: "redis-parallel-users", value: "USER,…", def: "off",
+		help: "Comma-separated users, or * for all clients, whose pipelines keep their order only within each slot, as with " +
+			"--redis-parallel-pipelines. A connection can choose for itself with CLIENT PIPELINE.",
+		set: setParallelUsers, live: parallelUsersText},
 	{name: "redis-cluster-listen", value: "HOST:PORT", def: "off",
 		help: "Address for Redis Cluster clients, or off to disable it. The node redirects each client to the shard's leader, so " +
 			"enable it on all nodes.",

@@ -67,6 +67,7 @@ type conn struct {
 	flushed     time.Time       // when the current replies began to gather
 	transaction transaction
 	tracking    tracking
+	order       pipelineOrder
 	noDatabase  bool // a SELECT was refused (RP6)
 	closing     bool // no further request is served
 
@@ -92,7 +93,7 @@ func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
 		Env:           &c.env,
 		RequestMemory: c.requestMemory,
 		ReplyMemory:   c.replyMemory,
-		OrderBySlot:   cluster || s.opts.ParallelPipelines,
+		OrderBySlot:   c.ordersBySlot,
 		Watch:         c.socket.watch,
 		Scan:          c.keysUntil,
 		Count:         func(tag any, reply protocol.Value, began time.Time) { s.stats.served(tag.(*entry), reply, began) },

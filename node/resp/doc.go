@@ -13,7 +13,7 @@
 //
 //   - RP1 Replies leave in the order of their requests.
 //   - RP2 The commands of a connection that share a slot take effect in order. On the plain port all do,
-//     unless Options.ParallelPipelines is set or their shard splits meanwhile (X2).
+//     unless the connection has parallel pipelines or their shard splits meanwhile (X2).
 //   - RP3 MOVED and TRYAGAIN, which clients retry, mean that the command had no effect.
 //   - RP4 Scripts and transactions run on a private view, outside the apply loop. They take effect
 //     through one conditional transaction, or not at all.

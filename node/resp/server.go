@@ -46,8 +46,9 @@ type Options struct {
 	TLS *tls.Config
 	// RequireAuth says that a client must present a certificate or send AUTH.
 	RequireAuth bool
-	// ParallelPipelines relaxes the order on the plain port to that of the cluster port (RP2).
-	ParallelPipelines bool
+	// ParallelPipelines reports whether a user's connections to the plain port have the order of the cluster
+	// port, unless they choose otherwise (RP2).
+	ParallelPipelines func(user string) bool
 
 	Executor  *executor.Executor
 	ShardTime func() time.Time // see command.Env

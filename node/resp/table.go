@@ -104,6 +104,7 @@ func (s *Server) commandTable() map[string]*entry {
 			define("kill", -3, (*conn).clientKill).needs(access.Operate),
 			define("no-evict", 3, onOrOff),
 			define("no-touch", 3, onOrOff),
+			define("pipeline", -2, (*conn).clientPipeline),
 			define("tracking", -3, (*conn).clientTracking),
 			define("caching", 3, (*conn).clientCaching),
 		),

@@ -117,7 +117,7 @@ var ports = []Mutant{
 		Bug:  "The plain port applies the writes of a pipeline on different shards in any order (RP2).",
 		Edits: []Edit{{
 			File: "node/resp/engine/pipeline.go",
-			Old:  "if s.client.OrderBySlot {",
+			Old:  "if len(commands) > 1 && s.client.OrderBySlot() {",
 			New:  "if true {",
 		}},
 		Suite: []string{"redis"},

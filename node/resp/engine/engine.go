@@ -43,7 +43,7 @@ type Client struct {
 	Env           *command.Env
 	RequestMemory *clientmem.Account // for the pipeline, and the replies that wait in it
 	ReplyMemory   *clientmem.Account // for the values and replies of the running commands
-	OrderBySlot   bool               // only the commands of one slot keep their order (RP2)
+	OrderBySlot   func() bool        // whether only the commands of one slot keep their order (RP2)
 	Watch         CloseWatch
 
 	// Locate returns the address of a leader for MOVED, or "" to forward instead. If it is nil, all is forwarded.

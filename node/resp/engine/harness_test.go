@@ -173,6 +173,7 @@ func (w *world) run(pipeline ...string) string {
 		Env:           w.engine.env,
 		RequestMemory: w.memory.NewRequestAccount(),
 		ReplyMemory:   w.memory.NewRequestAccount(),
+		OrderBySlot:   func() bool { return false },
 		Watch:         neverClosed{},
 		Write:         func(reply protocol.Value) { replies = append(replies, reply) },
 		FlushIfSlow:   func() {},

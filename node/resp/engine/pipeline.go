@@ -129,7 +129,7 @@ func (s *Session) advance(commands []Command) int {
 		return 1
 	}
 	turn, tryJobs := onOneShard, (*Session).tryJob
-	if s.client.OrderBySlot {
+	if len(commands) > 1 && s.client.OrderBySlot() {
 		turn, tryJobs = independent, (*Session).tryJobsByShard
 	}
 	n := max(turn(commands), 1)
