@@ -66,6 +66,7 @@ type conn struct {
 	session     *engine.Session // has the pipeline
 	flushed     time.Time       // when the current replies began to gather
 	transaction transaction
+	watchTurn   watchTurn
 	tracking    tracking
 	order       pipelineOrder
 	noDatabase  bool // a SELECT was refused (RP6)
@@ -134,6 +135,7 @@ func (c *conn) serve() {
 func (c *conn) close() {
 	c.socket.close()
 	c.closePubSub()
+	c.watchTurn.end()
 	c.accounts.release()
 }
 

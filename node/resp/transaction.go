@@ -45,6 +45,7 @@ type queuedRequest struct {
 
 func (c *conn) endTransaction() {
 	c.transaction = transaction{}
+	c.watchTurn.end()
 	c.queueMemory.Release()
 	c.queueWait.Reset()
 }
@@ -130,6 +131,7 @@ func (c *conn) watch(args [][]byte) protocol.Value {
 	if len(keys)+len(t.watched) > txnsize.MaxParts {
 		return command.TooLarge("a connection may watch at most %d keys", txnsize.MaxParts)
 	}
+	c.awaitWatchTurn(keys)
 	answers, problem := c.session.Read(keys, command.Probe, executor.Mode{})
 	if !problem.IsError() {
 		problem = c.retain(args)
@@ -164,7 +166,11 @@ func (c *conn) exec([][]byte) protocol.Value {
 		return protocol.Errorf("EXECABORT Transaction discarded because of previous errors.")
 	}
 	cmd := c.stepOf(&t)
+	body := cmd.Transaction
 	reply := c.session.Run(&cmd)
+	if body != nil && len(t.watched) > 0 {
+		c.watchTurn.note(body.Changed, cmd.Keys[:len(cmd.Keys)-len(t.watched)])
+	}
 	if len(t.watched) > 0 && reply.IsError() && (bytes.HasPrefix(reply.Text, []byte("TRYAGAIN")) || bytes.HasPrefix(reply.Text, []byte("MOVED"))) {
 		return execAbort(reply) // an automatic retry would run without the watches
 	}
@@ -204,9 +210,11 @@ func (c *conn) stepOf(t *transaction) engine.Command {
 	}
 	cmd := engine.Command{Keys: keys, Bytes: t.bytes, CrossSlot: crossSlot}
 	cmd.Writes = slices.ContainsFunc(plans, func(p command.Plan) bool { return p.Writes() || p.Apply != nil })
-	cmd.Transaction = &engine.Transaction{Plans: plans, Watched: watched, Prepay: c.savesPoppedJob}
+	body := &engine.Transaction{Plans: plans, Watched: watched, Prepay: c.savesPoppedJob}
+	cmd.Transaction = body
 	cmd.Plan.Apply = func(v *command.View) protocol.Value {
-		if slices.ContainsFunc(watched, func(w *kvv1.Compare) bool { return v.Version(w.Key) != w.Version }) {
+		if i := slices.IndexFunc(watched, func(w *kvv1.Compare) bool { return v.Version(w.Key) != w.Version }); i >= 0 {
+			body.Changed = watched[i].Key
 			return protocol.NullArray
 		}
 		ctx, stop := timelimit.Start(v.Context(c.life))
@@ -217,7 +225,7 @@ func (c *conn) stepOf(t *transaction) engine.Command {
 	return cmd
 }
 
-// compile returns the plans of a transaction and all keys that it involves.
+// compile returns the plans of a transaction and all keys that it involves, with the watched ones last.
 func (c *conn) compile(t *transaction) (plans []command.Plan, keys [][]byte, problem protocol.Value) {
 	began := time.Now()
 	for _, r := range t.requests {

@@ -35,7 +35,7 @@ type Locks struct {
 	byName map[string]*lock
 }
 
-// lock exists while it has callers. Each node has at most one for a name.
+// lock exists while it has callers.
 type lock struct {
 	held    chan struct{} // capacity 1
 	callers int
@@ -51,9 +51,7 @@ func (ls *Locks) Acquire(name string) (release func()) {
 	host := ls.opts.Host([]byte(name))
 	if host == ls.opts.Self {
 		defer cancel()
-		unlock := sync.OnceFunc(ls.lock(ctx, name))
-		expiry := time.AfterFunc(maxHold, unlock)
-		return func() { expiry.Stop(); unlock() }
+		return ls.AcquireLocal(ctx, name, maxHold)
 	}
 	if conn, err := ls.opts.Dial(ctx, host); err == nil {
 		if call, err := peerv1.NewAdvisoryLocksClient(conn).Hold(ctx, &peerv1.HoldLockRequest{Name: []byte(name)}); err == nil {
@@ -61,6 +59,13 @@ func (ls *Locks) Acquire(name string) (release func()) {
 		}
 	}
 	return cancel
+}
+
+// AcquireLocal returns when the caller has a lock of this node, or ctx has ended. The lock expires after hold.
+func (ls *Locks) AcquireLocal(ctx context.Context, name string, hold time.Duration) (release func()) {
+	unlock := sync.OnceFunc(ls.lock(ctx, name))
+	expiry := time.AfterFunc(hold, unlock)
+	return func() { expiry.Stop(); unlock() }
 }
 
 // Hold serves another node.

@@ -16,7 +16,7 @@ import (
 // leaves return, so a transaction such as GET and DEL, whose values cannot be read again, takes a view too.
 // So does one that returns elements and writes in several slots.
 func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
-	txn := &kvv1.Txn{Compares: watched}
+	txn := &kvv1.Txn{Compares: watched, RefuseOutdated: len(watched) > 0}
 	compound := false // it has a command such as DEL or MSET
 	for _, p := range plans {
 		for _, op := range p.Ops {

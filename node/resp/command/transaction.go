@@ -103,3 +103,18 @@ func shardVersion(a *kvv1.Answer, key []byte) uint64 {
 	}
 	return version
 }
+
+// Outdated reports whether a transaction was refused because one of its comparisons was already false.
+func Outdated(a *kvv1.Answer) bool { return a.Error.GetOutdatedCompare() != 0 }
+
+// ChangedKey returns the key of a comparison that has failed, or nil.
+func ChangedKey(txn *kvv1.Txn, a *kvv1.Answer) []byte {
+	n := a.Error.GetOutdatedCompare()
+	if a.Error == nil && a.Otherwise {
+		n = a.Part
+	}
+	if n == 0 || int(n) > len(txn.Compares) {
+		return nil
+	}
+	return txn.Compares[n-1].Key
+}

@@ -147,7 +147,7 @@ func (v *View) Commit() *kvv1.Operation {
 // Conflict reports whether the transaction of a view had no effect because its keys have changed.
 func Conflict(a *kvv1.Answer) bool {
 	kind := a.Error.GetKind()
-	return a.Error == nil && a.Otherwise || kind == kvv1.ErrorKind_ERROR_KIND_CONDITION_FAILED || kind == wrongType
+	return a.Error == nil && a.Otherwise || Outdated(a) || kind == kvv1.ErrorKind_ERROR_KIND_CONDITION_FAILED || kind == wrongType
 }
 
 // Verify is Commit for a view that may have only read. It returns nil if the replies depend on no key.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/node/resp/command"
 )
 
 // A command waits in the queue of its first key. Commands with different first keys can still all write one
@@ -13,10 +14,7 @@ import (
 // noteConflict counts the key whose comparison has failed, if the transaction would also have written it.
 // Commands that only read a key do not conflict with each other.
 func (e *Engine) noteConflict(txn *kvv1.Txn, a *kvv1.Answer) {
-	if a.Error != nil || a.Part == 0 || int(a.Part) > len(txn.Compares) {
-		return
-	}
-	key := txn.Compares[a.Part-1].Key
+	key := command.ChangedKey(txn, a)
 	if slices.ContainsFunc(txn.Then, func(l *kvv1.Leaf) bool { return bytes.Equal(l.Key, key) }) {
 		e.busy.note([][]byte{key}, false)
 	}

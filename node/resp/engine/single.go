@@ -30,7 +30,8 @@ type Transaction struct {
 	Plans   []command.Plan
 	Watched []*kvv1.Compare
 	// Prepay, if set, is asked whether an earlier pop has made room for a commit that a low disk has refused.
-	Prepay func(*kvv1.Txn) bool
+	Prepay  func(*kvv1.Txn) bool
+	Changed []byte // after a null reply: a watched key that has changed, if that is known
 }
 
 // combinable reports whether there is a transaction that may need no view when it runs by itself.
@@ -74,6 +75,9 @@ func (s *Session) runTransaction(c *Command) protocol.Value {
 		answers := s.forward(plan.Ops)
 		if op := plan.Ops[0]; answers[0].Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_NO_SPACE && t.Prepay != nil && t.Prepay(op.Txn) {
 			answers = s.forward([]*kvv1.Operation{{Kind: op.Kind, Key: op.Key, Txn: op.Txn, Prepaid: true}})
+		}
+		if t.Changed = command.ChangedKey(plan.Ops[0].Txn, answers[0]); t.Changed != nil {
+			return protocol.NullArray
 		}
 		switch answers[0].Error.GetKind() {
 		case kvv1.ErrorKind_ERROR_KIND_NOT_A_NUMBER, kvv1.ErrorKind_ERROR_KIND_OVERFLOW, kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE:
