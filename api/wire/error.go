@@ -32,6 +32,7 @@ func ErrorToProto(err error) *kvv1.Error {
 	}
 	pb := &kvv1.Error{Kind: kvv1.ErrorKind(kindOf(err)), Message: clean(err.Error(), maxMessage)}
 	pb.IncompleteCollection = errors.Is(err, ErrIncompleteCollection)
+	pb.LongReservation = errors.Is(err, kverr.ErrLongReservation)
 	pb.ReusedId = errors.Is(err, ErrReusedID)
 	if o, ok := errors.AsType[*kverr.Outdated](err); ok {
 		pb.OutdatedCompare, pb.OutdatedAt = uint32(o.Compare), o.Version
@@ -86,6 +87,8 @@ func ErrorFromProto(pb *kvv1.Error) error {
 	switch {
 	case pb.GetIncompleteCollection():
 		cause = ErrIncompleteCollection
+	case pb.GetLongReservation():
+		cause = kverr.ErrLongReservation
 	case pb.GetReusedId():
 		cause = ErrReusedID
 	case pb.GetOutdatedCompare() != 0:

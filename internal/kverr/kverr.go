@@ -102,6 +102,9 @@ type Error struct {
 	Err        error         // the cause, if any
 }
 
+// ErrLongReservation is the cause of an Overloaded error for a key whose reservation is being renewed.
+var ErrLongReservation = errors.New("a long Redis script or command has reserved a key until it ends; retry")
+
 // New returns an *Error with a formatted message; %w in the format becomes Err.
 func New(kind Kind, format string, args ...any) *Error {
 	wrapped := fmt.Errorf(format, args...)

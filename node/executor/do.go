@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// Timeout is how long Do keeps trying, except for X5, expensive reads and slow disks. It covers an election.
+	// Timeout is how long Do keeps trying, except for X5, X7, expensive reads and slow disks. It covers an election.
 	Timeout = 5 * time.Second
 
 	// clockMargin extends the lifetime of request ids, since clocks differ.
@@ -47,7 +47,7 @@ type Mode struct {
 	// Unlike a deadline, it therefore causes no unknown outcomes.
 	RetryTimeout time.Duration
 	// Abandoned, if set, is asked before each attempt at a batch with pops. If it returns true, the pops are
-	// given up, and the other writes continue (X6). It may be called concurrently.
+	// given up, and the other writes continue (X6), but without the time of X7. It may be called concurrently.
 	Abandoned func() bool
 	// Waiting, if set, observes the wait for each shard.
 	Waiting WaitFunc

@@ -20,6 +20,7 @@
 //   - X4 An error of any kind but OutcomeUnknown means that no attempt was applied or will be.
 //   - X5 A pop that may have been applied is retried for popTimeout, and its request id stays valid that long.
 //   - X6 No attempt at a pop starts for a caller that is known to have gone. Its other writes continue.
+//   - X7 The wait for a renewed reservation does not count toward Timeout.
 //
 // # Goroutines and locks
 //

@@ -78,6 +78,7 @@ func (l *lane) runBatch(ctx context.Context) error {
 		if err := l.attempt(ctx); err != nil || l.batch == 0 {
 			return err
 		}
+		l.extendForReservation(ctx, numbers)
 		l.extendForPops(numbers)
 		if l.retriesTimedOut() || !l.pause(ctx) {
 			return errTooLate

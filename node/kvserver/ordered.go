@@ -117,6 +117,9 @@ func (s *Server) serveBatch(ctx context.Context, ops []*kvv1.Operation, deadline
 	if p.predatesMerge(ops) {
 		p.redirectAll(ops)
 	}
+	if id := ops[0].RenewsReservation; id != 0 && len(p.shards) > 0 {
+		p.shards[0].group.Locks().Renew(id)
+	}
 	p.admitAll()
 	s.dispatch(p, in)
 	p.reset()

@@ -28,10 +28,10 @@ func TestGC9_ASlowScriptDrainsAQueueBesideProducers(t *testing.T) {
 					c.t.Errorf("the script got %v", drained)
 				}
 				left := -drained.Int
-				for _, stop := range producers {
+				for i, stop := range producers {
 					sent, longest := stop()
 					left += sent
-					if longest > 10*time.Second {
+					if plain := i == 0; longest > 10*time.Second || plain && longest > 5*time.Second {
 						c.t.Errorf("a producer waited for %v", longest)
 					}
 				}
@@ -50,12 +50,54 @@ func TestGC9_ALargeBusyListIsRenamedAcrossSlots(t *testing.T) {
 	})
 }
 
-func TestGC9_WritersOutlastAScriptThatFitsNoReservation(t *testing.T) {
+// The run outlasts the timeout of the writers, their request IDs, and half of a script's time limit.
+func TestGC9_WritersWaitForOneRunOfALongScript(t *testing.T) {
+	const run = 40 * time.Second
 	withFarData(t, func(c *cluster, near, far int) {
-		stop := c.produce(near, "INCR "+high)
-		reply := c.connect(plainPort, far).do(evalOf(lasting(6*time.Second)+"return redis.call('INCR', KEYS[1])", "1 "+high))
-		if _, longest := stop(); longest > 4*time.Second+farTrip || !strings.HasPrefix(reply.Text, "TRYAGAIN") {
-			c.t.Errorf("a writer waited for %v, and the script got %v", longest, reply)
+		chain := "HSET " + high + "chain"
+		for i := range int(run / farTrip) {
+			chain += fmt.Sprintf(" %d %d", i, i+1)
+		}
+		s := c.connect(plainPort, near)
+		s.do(chain)
+		wait := c.connect(plainPort, far).start(evalOf("redis.call('INCR', KEYS[1])"+lasting(run)+"return 1", "1 "+high), "1")
+		time.Sleep(run - time.Second)
+		writers := []func() (int64, time.Duration){
+			c.produce(near, "INCR "+high),
+			c.produce(far, "INCR "+high),
+			c.produce(far, evalOf("redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2])", "2 "+low+" "+high)),
+		}
+		defer func() {
+			total := int64(1)
+			for _, stop := range writers {
+				sent, longest := stop()
+				if total += sent; longest > run+10*time.Second {
+					c.t.Errorf("a writer waited for %v", longest)
+				}
+			}
+			s.want("INCRBY "+high+" 0", fmt.Sprint(total))
+		}()
+		wait()
+	})
+}
+
+func TestGC9_ARenewedReservationEndsWithItsNode(t *testing.T) {
+	const run = 10 * time.Second
+	withFarData(t, func(c *cluster, near, far int) {
+		c.connect(plainPort, far).send(fmt.Sprintf("EVAL %q 1 %s\r\n", lasting(run)+"redis.call('INCR', KEYS[1])", high))
+		time.Sleep(time.Second)
+		s := c.connect(plainPort, near)
+		s.want("INCR "+high, "1")
+		time.Sleep(run + time.Second)
+		impatient := c.connect(plainPort, near) // it may send its write again elsewhere
+		impatient.send("INCR " + high + "\r\n")
+		time.Sleep(5 * time.Second)
+		impatient.raw.Close()
+		c.Servers[far].Crash(0, nil)
+		began := time.Now()
+		s.want("INCR "+high, "2")
+		if waited := time.Since(began); waited < time.Second || waited > 4*time.Second+farTrip {
+			c.t.Errorf("the writer waited for %v", waited)
 		}
 	})
 }

@@ -10,8 +10,8 @@ import (
 // This file lets a transaction whose compares have failed keep its keys for the next try (TX10).
 
 const (
-	// MaxReservation is the longest time for which a key is reserved. The writes that wait must not reach
-	// the five seconds after which the HTTP and Redis ports give up.
+	// MaxReservation is the longest time for which a key is reserved without Renew. The writes that wait
+	// must not reach the five seconds after which the HTTP and Redis ports give up.
 	MaxReservation = 4 * time.Second
 	// briefReservation is the limit for a key that the transaction only reads, since its user may have no
 	// right to disturb the writers. It also applies until an attempt is decided.
@@ -19,12 +19,13 @@ const (
 )
 
 // reservation is the part of a turn that either asks for a reservation or redeems one. It cannot do
-// both, so a reservation is never extended.
+// both, so a client cannot extend a reservation.
 type reservation struct {
 	id      uint64
 	length  time.Duration
 	since   time.Time
 	redeems *Turn
+	renewed bool
 }
 
 func (r *reservation) reserves() bool { return r.length > 0 }
@@ -147,9 +148,10 @@ func (u *Turn) endReservation() {
 }
 
 // rest lets each key that has kept an ordinary request waiting rest for as long as it was reserved.
-// Those requests thus get at least half of the time, whatever the reserving clients do.
+// Those requests thus get at least half of the time, whatever the reserving clients do. A longer
+// rest than MaxReservation would starve the next request that needs a reservation.
 func (u *Turn) rest(claims []*claim) {
-	t, lasted := u.table, time.Since(u.since)
+	t, lasted := u.table, min(time.Since(u.since), MaxReservation)
 	until := time.Now().Add(lasted)
 	var resting []string
 	for _, c := range claims {

@@ -196,7 +196,11 @@ func (u *Turn) limitWait(deadline time.Time) {
 	u.after(min(limit, time.Until(deadline)/8*7), func() {
 		t.monitor.timeouts.Add(1)
 		then, obstacle := u.then, u.oldestObstacle()
-		t.calls = append(t.calls, func() { then(t.refusal(obstacle)) })
+		refuse := func() { then(t.refusal(obstacle)) }
+		if slices.ContainsFunc(u.claims, (*claim).meetsRenewal) {
+			refuse = func() { then(errRenewed) }
+		}
+		t.calls = append(t.calls, refuse)
 		u.keepPlace()
 	})
 }

@@ -175,7 +175,7 @@ func aborted(cause error) error {
 			return refusal // a retry would meet the same fault, or be outdated too
 		}
 		if refusal.Kind == kverr.Overloaded || refusal.Kind == kverr.NoSpace {
-			e.Kind = refusal.Kind
+			e.Kind, e.Err = refusal.Kind, refusal.Err
 		}
 	}
 	return e

@@ -1612,9 +1612,11 @@ type Operation struct {
 	IdempotencyKeyHash uint64 `protobuf:"fixed64,42,opt,name=idempotency_key_hash,json=idempotencyKeyHash,proto3" json:"idempotency_key_hash,omitempty"`
 	// Between nodes only: a pop has just freed the space for this transaction, so a low disk admits it as
 	// a move. An older node ignores this.
-	Prepaid       bool `protobuf:"varint,43,opt,name=prepaid,proto3" json:"prepaid,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Prepaid bool `protobuf:"varint,43,opt,name=prepaid,proto3" json:"prepaid,omitempty"`
+	// Between nodes only: a get renews this reservation in its shard. An older node ignores this.
+	RenewsReservation uint64 `protobuf:"fixed64,50,opt,name=renews_reservation,json=renewsReservation,proto3" json:"renews_reservation,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Operation) Reset() {
@@ -1862,6 +1864,13 @@ func (x *Operation) GetPrepaid() bool {
 		return x.Prepaid
 	}
 	return false
+}
+
+func (x *Operation) GetRenewsReservation() uint64 {
+	if x != nil {
+		return x.RenewsReservation
+	}
+	return 0
 }
 
 // Txn: if all compares hold the leaves of then are applied, otherwise those of
@@ -2230,6 +2239,8 @@ type Error struct {
 	ReusedId bool `protobuf:"varint,77,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`
 	// With COMPACTED: the version after which this replica has all changes of the slots, or 0 if unknown.
 	Floor uint64 `protobuf:"varint,78,opt,name=floor,proto3" json:"floor,omitempty"`
+	// With OVERLOADED: a Redis script or command that is still running has reserved a key.
+	LongReservation bool `protobuf:"varint,80,opt,name=long_reservation,json=longReservation,proto3" json:"long_reservation,omitempty"`
 	// With CONFLICT, after refuse_outdated: a comparison that is false, counted from 1. It need not be the first.
 	OutdatedCompare uint32 `protobuf:"varint,90,opt,name=outdated_compare,json=outdatedCompare,proto3" json:"outdated_compare,omitempty"`
 	// With outdated_compare: a version of the key's shard that shows the change.
@@ -2329,6 +2340,13 @@ func (x *Error) GetFloor() uint64 {
 		return x.Floor
 	}
 	return 0
+}
+
+func (x *Error) GetLongReservation() bool {
+	if x != nil {
+		return x.LongReservation
+	}
+	return false
 }
 
 func (x *Error) GetOutdatedCompare() uint32 {
@@ -5467,7 +5485,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"Collection\x12)\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x15.kv.v1.CollectionTypeR\x04type\x12\x1a\n" +
-	"\belements\x18\x02 \x01(\x04R\belements\"\xd1\a\n" +
+	"\belements\x18\x02 \x01(\x04R\belements\"\x80\b\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
@@ -5509,7 +5527,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bany_type\x18\x1c \x01(\bR\aanyType\x12(\n" +
 	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x120\n" +
 	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12\x18\n" +
-	"\aprepaid\x18+ \x01(\bR\aprepaidJ\x04\b\x1d\x10)\"\x86\x02\n" +
+	"\aprepaid\x18+ \x01(\bR\aprepaid\x12-\n" +
+	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservationJ\x04\b\x1d\x10)\"\x86\x02\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
@@ -5543,7 +5562,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vnew_version\x18\t \x01(\bR\n" +
 	"newVersion\x12\x19\n" +
 	"\bany_type\x18\n" +
-	" \x01(\bR\aanyType\"\x81\x03\n" +
+	" \x01(\bR\aanyType\"\xac\x03\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
@@ -5555,6 +5574,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x15incomplete_collection\x18L \x01(\bR\x14incompleteCollection\x12\x1b\n" +
 	"\treused_id\x18M \x01(\bR\breusedId\x12\x14\n" +
 	"\x05floor\x18N \x01(\x04R\x05floor\x12)\n" +
+	"\x10long_reservation\x18P \x01(\bR\x0flongReservation\x12)\n" +
 	"\x10outdated_compare\x18Z \x01(\rR\x0foutdatedCompare\x12\x1f\n" +
 	"\voutdated_at\x18[ \x01(\x04R\n" +
 	"outdatedAt\"\xfe\a\n" +

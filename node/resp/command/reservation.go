@@ -35,3 +35,10 @@ func Reserving(keys [][]byte, exclusive func(key []byte) bool, length time.Durat
 func Releasing(key []byte, reservation uint64) *kvv1.Operation {
 	return transaction(&kvv1.Txn{Compares: []*kvv1.Compare{Unchanged(key, 0)}, Reservation: reservation})
 }
+
+// Renewing returns a read that renews a reservation in the shard of a key.
+func Renewing(key []byte, reservation uint64) *kvv1.Operation {
+	op := Probe(key)
+	op.RenewsReservation = reservation
+	return op
+}

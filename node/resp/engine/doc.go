@@ -31,7 +31,8 @@
 //   - GC8 A commit that removes elements serves one connection, because it can be retried for minutes (X5).
 //     Only moves, such as LMOVE, share a commit with each other: each would wait as long alone, and none can lose
 //     an element.
-//   - GC9 Plain commands cannot starve a view whose run fits a reservation.
+//   - GC9 Plain commands cannot starve a view, however long it runs, if it can reserve the keys that they change.
+//   - GC10 A burst of commands on one key commits at about the rate that they have one after another.
 //
 // Views read replicas without a quorum (ADR 0061):
 //
@@ -43,5 +44,6 @@
 //
 // # Goroutines and locks
 //
-// The goroutine of a group's first job runs the group while the others wait. Locks are leaves.
+// The goroutine of a group's first job runs the group while the others wait. A second one renews a long
+// reservation. Locks are leaves.
 package engine

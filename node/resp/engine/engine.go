@@ -97,11 +97,11 @@ func (s *Session) do(ops []*kvv1.Operation, mode executor.Mode) []*kvv1.Answer {
 		return nil
 	}
 	mode.Memory = s.client.ReplyMemory
-	pops := slices.ContainsFunc(ops, executor.Pops)
-	if pops {
+	writes := ops[0].Kind != kvv1.OperationKind_OPERATION_KIND_GET // they come first
+	if writes {
 		mode.Abandoned = s.client.Watch.Closed
 	}
-	if pops || len(s.pipeline) > 1 { // a pop may follow
+	if writes || len(s.pipeline) > 1 { // a pop may follow
 		s.client.Watch.Begin()
 		defer s.client.Watch.End()
 	}

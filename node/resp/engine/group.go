@@ -40,6 +40,7 @@ type group struct {
 
 	// These belong to one run and the dry runs before it.
 	runBegan time.Time
+	computed time.Duration // without the first reads and the commit, which contention prolongs
 	reader   reader
 	dry      dryRuns
 
@@ -96,7 +97,9 @@ func (g *group) attempt() (again bool) {
 		g.fail(problem)
 		return false
 	}
+	began := time.Now()
 	view := g.compute()
+	g.computed += time.Since(began)
 	if g.isDry() {
 		g.endDryRun()
 		return true
@@ -126,7 +129,7 @@ func (g *group) attempt() (again bool) {
 // load reads the keys, unless the last attempt has left their answers.
 func (g *group) load() (problem protocol.Value) {
 	switch {
-	case g.alone != nil && g.isLate() && !g.reservation.isHeld():
+	case g.alone != nil && g.isLate() && !g.hasReservedRun():
 		return g.lateReply
 	case len(g.answers) > 0:
 	case g.alone == nil:
@@ -224,6 +227,7 @@ func (g *group) commit(view *command.View, txn *kvv1.Operation) (again bool) {
 // reads have grown too large.
 func (g *group) send(txn *kvv1.Operation) *kvv1.Answer {
 	txn.Txn.Reservation = g.reservation.id
+	txn.Txn.RefuseOutdated = true // the executor withdraws it once an attempt is in doubt
 	mode := executor.Mode{Memory: g.memory, Abandoned: g.abandoned}
 	if g.alone == nil {
 		mode.RetryTimeout = groupTimeout
@@ -262,7 +266,7 @@ func (g *group) loseRace(view *command.View, current []*kvv1.Answer) {
 // restart discards the last view. Only the answers that are kept for the next one remain charged.
 func (g *group) restart(kept ...*kvv1.Answer) {
 	g.answers, g.snapshot = nil, nil
-	g.runBegan, g.dry = time.Now(), dryRuns{}
+	g.runBegan, g.computed, g.dry = time.Now(), 0, dryRuns{}
 	g.reader.baselines, g.reader.ownShard = nil, 0 // LR3: the leaders may have more to tell by now
 	g.chargeOnly(kept, 0)
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/node/resp/timelimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -21,9 +20,11 @@ const (
 	// loses to the scripts of other nodes, which soon pause by themselves.
 	runsBeforeReserving = 2
 	timeBeforeReserving = 100 * time.Millisecond
+	// After a longRun it reserves at once, since its queue would wait for another run in vain.
+	longRun = 2 * time.Second
 	// reservationMargin is added to the expected time of the next run.
 	reservationMargin = 50 * time.Millisecond
-	// maxReservation is the longest that a leader grants.
+	// maxReservation is the longest that a leader grants. One of that length is renewed.
 	maxReservation = 4 * time.Second
 	// worthReleasing is the remaining time from which a reservation is not left to expire.
 	worthReleasing = 200 * time.Millisecond
@@ -37,6 +38,9 @@ type reservation struct {
 	keys   [][]byte
 	length time.Duration
 	until  time.Time // zero unless it was granted, and again after release
+
+	stopRenewing func() // nil unless it is being renewed
+	lastRun      int    // of the job, for which it is renewed
 }
 
 func (r *reservation) isHeld() bool { return time.Now().Before(r.until) }
@@ -45,7 +49,8 @@ func (r *reservation) hasExpired() bool { return !r.until.IsZero() && !r.isHeld(
 
 func (g *group) isStarving(j *job) bool {
 	tried := j.runs >= runsBeforeReserving && (g.queue.family != "" || time.Since(j.began) >= timeBeforeReserving)
-	return tried && slices.ContainsFunc(j.commands, func(c *Command) bool { return c.Writes })
+	tooLongToRepeat := g.computed >= longRun
+	return (tried || tooLongToRepeat) && slices.ContainsFunc(j.commands, func(c *Command) bool { return c.Writes })
 }
 
 // reserve has the leaders hold back other writes of a view's keys during the next run, and reports whether they do.
@@ -67,6 +72,9 @@ func (g *group) reserve(view *command.View) bool {
 		return false
 	}
 	r.until = time.Now().Add(length)
+	if length == maxReservation {
+		g.startRenewing()
+	}
 	return true
 }
 
@@ -79,7 +87,7 @@ func (g *group) nextReservation() time.Duration {
 		return 0
 	case g.alone == nil:
 		return min(estimate, groupTimeout)
-	case g.isLate() && (r.length == maxReservation || time.Since(g.alone.began) >= timelimit.Total):
+	case g.isLate() && r.length == maxReservation:
 		return 0
 	case g.isLate(): // no command gives up before it has tried the longest
 		return maxReservation
@@ -113,17 +121,25 @@ func (g *group) release() {
 	r := &g.reservation
 	remaining := time.Until(r.until)
 	r.until = time.Time{}
+	if r.stopRenewing != nil {
+		r.stopRenewing()
+		r.stopRenewing, remaining = nil, maxReservation
+	}
 	if remaining < worthReleasing {
 		return
 	}
-	var ops []*kvv1.Operation
-	m, covered := g.executor.Map(), make(map[shardmap.ShardID]bool)
-	for _, key := range r.keys {
-		if shard := shardOf(m, key); !covered[shard] {
-			ops, covered[shard] = append(ops, command.Releasing(key, r.id)), true
-		}
-	}
 	ctx, cancel := context.WithTimeout(g.ctx, min(remaining, groupTimeout))
 	defer cancel()
-	g.executor.Do(ctx, ops, executor.Mode{})
+	g.executor.Do(ctx, r.perShard(g.executor.Map(), command.Releasing), executor.Mode{})
+}
+
+// perShard returns one operation for each shard of the reservation.
+func (r *reservation) perShard(m *shardmap.Map, op func(key []byte, id uint64) *kvv1.Operation) (ops []*kvv1.Operation) {
+	covered := make(map[shardmap.ShardID]bool)
+	for _, key := range r.keys {
+		if shard := shardOf(m, key); !covered[shard] {
+			ops, covered[shard] = append(ops, op(key, r.id)), true
+		}
+	}
+	return ops
 }

@@ -1,0 +1,29 @@
+package executor
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ringfort/ringfort/raftstore/locks"
+)
+
+// extendForReservation starts the lane's time anew while a long script holds back one of its writes (X7).
+// The producers of job queues do not retry, so a late reply is better than a refusal.
+func (l *lane) extendForReservation(ctx context.Context, numbers block) {
+	heldBack := func(p pending) bool { return p.last.GetError().GetLongReservation() }
+	if !slices.ContainsFunc(l.pending[:l.batch], heldBack) || time.Since(l.began) > locks.MaxRenewed {
+		return
+	}
+	l.deadline = time.Now().Add(Timeout + l.syncAllowance)
+	if at, ok := ctx.Deadline(); ok && at.Before(l.deadline) {
+		l.deadline = at
+	}
+	if l.mode.Abandoned != nil && l.mode.Abandoned() { // its client has timed out, and may send the write again
+		l.deadline = l.ends
+	}
+	l.until = l.deadline
+	if time.Now().After(l.ends) {
+		l.numbers.setAside(numbers)
+	}
+}
