@@ -17,6 +17,10 @@ import (
 // minAttemptTime is the least time before the deadline in which a retry is still worth sending.
 const minAttemptTime = 10 * time.Millisecond
 
+// busyAttemptTime is the least time that the retry of a write gets on a busy shard. It covers a wait in a lock
+// queue and a commit. If the deadline cut it short, every write that is still waiting would end in doubt.
+const busyAttemptTime = 2 * time.Second
+
 var errTooLate = kverr.New(kverr.Deadline, "an earlier operation on the same shard did not complete in time")
 
 // lane runs the operations of one shard, one batch after another (X2).
@@ -110,7 +114,11 @@ func (l *lane) attempt(ctx context.Context) error {
 		record, _ := l.routedBy.Shard(l.shard)
 		l.ops[0].ArcEpoch = record.ArcEpoch
 	}
-	answers := l.opts.Local.ServeBatch(ctx, l.ops[:l.batch], l.until) // X1
+	until := l.until
+	if kindOf(l.pending[0].last) == kverr.Overloaded && isWrite(l.ops[0]) && time.Until(until) < busyAttemptTime {
+		until = deadlineWithin(ctx, busyAttemptTime)
+	}
+	answers := l.opts.Local.ServeBatch(ctx, l.ops[:l.batch], until) // X1
 	if l.redirects(answers) {
 		for _, p := range l.pending { // later batches must not overtake this one
 			l.answers[p.index] = answers[0]
@@ -126,7 +134,15 @@ func (l *lane) attempt(ctx context.Context) error {
 	if slices.ContainsFunc(l.pending[:l.batch], func(p pending) bool { return !isNotLeader(p.last) }) {
 		return nil
 	}
-	return l.forward(ctx, l.pending[0].last.Record)
+	return l.forward(ctx, l.pending[0].last.Record, until)
+}
+
+// deadlineWithin returns the time after d, or the deadline of ctx if that is earlier.
+func deadlineWithin(ctx context.Context, d time.Duration) time.Time {
+	if at, ok := ctx.Deadline(); ok && time.Until(at) < d {
+		return at
+	}
+	return time.Now().Add(d)
 }
 
 func isNotLeader(a *kvv1.Answer) bool { return kindOf(a) == kverr.NotLeader }
@@ -142,7 +158,7 @@ func (l *lane) redirects(answers []*kvv1.Answer) bool {
 }
 
 // forward sends the current batch to the node that most likely leads its shard.
-func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord) error {
+func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord, until time.Time) error {
 	node := l.search.Next(l.opts.Local.Leader(shardmap.ShardID(record.GetShard())).Node, func() []shardmap.Replica {
 		rec, _ := wire.RecordFromProto(record) // without a descriptor there is nobody to ask
 		return rec.Replicas
@@ -150,7 +166,7 @@ func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord) error {
 	if node == "" {
 		return nil
 	}
-	once, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now())+l.syncAllowance, time.Until(l.until)))
+	once, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now())+l.syncAllowance, time.Until(until)))
 	defer cancel()
 	answers, leader, err := l.opts.Peers.ForwardBatch(once, node, l.ops[:l.batch])
 	if kverr.KindOf(err) == kverr.TooLarge && !isWrite(l.ops[0]) {

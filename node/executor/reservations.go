@@ -15,10 +15,7 @@ func (l *lane) extendForReservation(ctx context.Context, numbers block) {
 	if !slices.ContainsFunc(l.pending[:l.batch], heldBack) || time.Since(l.began) > locks.MaxRenewed {
 		return
 	}
-	l.deadline = time.Now().Add(Timeout + l.syncAllowance)
-	if at, ok := ctx.Deadline(); ok && at.Before(l.deadline) {
-		l.deadline = at
-	}
+	l.deadline = deadlineWithin(ctx, Timeout+l.syncAllowance)
 	if l.mode.Abandoned != nil && l.mode.Abandoned() { // its client has timed out, and may send the write again
 		l.deadline = l.ends
 	}
