@@ -167,6 +167,7 @@ var stages = []Stage{
 	{Name: "pubsub", Package: "./node/resp", Args: []string{"-run=^TestPS|^TestPubSub|^TestChannels"}, Limit: 2 * time.Minute},
 	{Name: "redis", Package: "./node/resp", Args: []string{"-run=^TestRP|^TestGC|AppliedOnce|ACursor"}, Limit: 2 * time.Minute},
 	{Name: "replica-reads", Package: "./node/resp", Args: []string{"-run=^TestLR|^TestGC[49]"}, Limit: 2 * time.Minute},
+	{Name: "redis-contention", Package: "./node/resp", Args: []string{"-run=^TestGC10|^TestGC9_WritersWait|^TestRP2_.*Chooses"}, Limit: 2 * time.Minute},
 	{Name: "redis-views", Package: "./node/resp/command", Args: []string{"-run=^TestRP"}, Limit: time.Minute},
 	{Name: "redis-engine", Package: "./node/resp/engine", Limit: time.Minute},
 	{Name: "supervise", Package: "./cmd/kvctl/internal/supervise", Limit: 3 * time.Minute},
