@@ -4,15 +4,16 @@ import (
 	"context"
 	"slices"
 	"time"
-
-	"github.com/ringfort/ringfort/raftstore/locks"
 )
 
-// extendForReservation starts the lane's time anew while a long script holds back one of its writes (X7).
+// reservationTimeout is how long a write waits for renewed reservations. It covers the longest one.
+const reservationTimeout = 90 * time.Second
+
+// extendForReservation starts the lane's time again while a long script holds back one of its writes (X7).
 // The producers of job queues do not retry, so a late reply is better than a refusal.
 func (l *lane) extendForReservation(ctx context.Context, numbers block) {
 	heldBack := func(p pending) bool { return p.last.GetError().GetLongReservation() }
-	if !slices.ContainsFunc(l.pending[:l.batch], heldBack) || time.Since(l.began) > locks.MaxRenewed {
+	if !slices.ContainsFunc(l.pending[:l.batch], heldBack) || time.Since(l.began) > reservationTimeout {
 		return
 	}
 	l.deadline = deadlineWithin(ctx, Timeout+l.syncAllowance)
