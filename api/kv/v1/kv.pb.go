@@ -1608,11 +1608,11 @@ type Operation struct {
 	AnyType bool `protobuf:"varint,28,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	// With want_lease: no lease is wanted if the key is absent. An older node ignores this.
 	LeaseIfPresent bool `protobuf:"varint,41,opt,name=lease_if_present,json=leaseIfPresent,proto3" json:"lease_if_present,omitempty"`
-	// Between nodes only: identifies the Idempotency-Key of an HTTP request, so that its reuse is refused.
-	IdempotencyKeyHash uint64 `protobuf:"fixed64,42,opt,name=idempotency_key_hash,json=idempotencyKeyHash,proto3" json:"idempotency_key_hash,omitempty"`
 	// Between nodes only: a pop has just freed the space for this transaction, so a low disk admits it as
 	// a move. An older node ignores this.
 	Prepaid bool `protobuf:"varint,43,opt,name=prepaid,proto3" json:"prepaid,omitempty"`
+	// Between nodes only: identifies the Idempotency-Key of an HTTP request, so that its reuse is refused.
+	IdempotencyKeyHash uint64 `protobuf:"fixed64,42,opt,name=idempotency_key_hash,json=idempotencyKeyHash,proto3" json:"idempotency_key_hash,omitempty"`
 	// Between nodes only: a get renews this reservation in its shard. An older node ignores this.
 	RenewsReservation uint64 `protobuf:"fixed64,50,opt,name=renews_reservation,json=renewsReservation,proto3" json:"renews_reservation,omitempty"`
 	unknownFields     protoimpl.UnknownFields
@@ -1852,18 +1852,18 @@ func (x *Operation) GetLeaseIfPresent() bool {
 	return false
 }
 
-func (x *Operation) GetIdempotencyKeyHash() uint64 {
-	if x != nil {
-		return x.IdempotencyKeyHash
-	}
-	return 0
-}
-
 func (x *Operation) GetPrepaid() bool {
 	if x != nil {
 		return x.Prepaid
 	}
 	return false
+}
+
+func (x *Operation) GetIdempotencyKeyHash() uint64 {
+	if x != nil {
+		return x.IdempotencyKeyHash
+	}
+	return 0
 }
 
 func (x *Operation) GetRenewsReservation() uint64 {
@@ -5525,9 +5525,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aexplain\x18\x1a \x01(\bR\aexplain\x12\x14\n" +
 	"\x05owner\x18\x1b \x01(\fR\x05owner\x12\x19\n" +
 	"\bany_type\x18\x1c \x01(\bR\aanyType\x12(\n" +
-	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x120\n" +
-	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12\x18\n" +
-	"\aprepaid\x18+ \x01(\bR\aprepaid\x12-\n" +
+	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x12\x18\n" +
+	"\aprepaid\x18+ \x01(\bR\aprepaid\x120\n" +
+	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12-\n" +
 	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservationJ\x04\b\x1d\x10)\"\x86\x02\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
