@@ -120,7 +120,7 @@ func TestSharedTablesAreReadOnly(t *testing.T) {
 			end
 		end
 		visit(_G)
-		return {count, modified}`, "[10, 0]"}})
+		return {count, modified}`, "[11, 0]"}})
 }
 
 func TestRunsAreIndependent(t *testing.T) {
