@@ -19,7 +19,7 @@
 //     no lock goes as soon as its keys are free. A request that is told to retry keeps its place.
 //   - TX10: a transaction may ask to keep its keys reserved if a compare fails. That lasts at most
 //     [MaxReservation], and leaves other requests at least half of the time. Only a node can renew it,
-//     for a command that is still running (ADR 0086).
+//     for a command that is still running. Other requests can then get less than half (ADR 0086).
 //
 // # Goroutines and locks
 //

@@ -148,7 +148,7 @@ func (u *Turn) endReservation() {
 }
 
 // rest lets each key that has kept an ordinary request waiting rest for as long as it was reserved.
-// Those requests thus get at least half of the time, whatever the reserving clients do. A longer
+// Those requests thus get at least half of the time, unless a node renews the reservation. A longer
 // rest than MaxReservation would starve the next request that needs a reservation.
 func (u *Turn) rest(claims []*claim) {
 	t, lasted := u.table, min(time.Since(u.since), MaxReservation)
