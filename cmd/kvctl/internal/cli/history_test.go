@@ -2,8 +2,11 @@ package cli
 
 import (
 	"bytes"
+	"context"
+	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
@@ -61,4 +64,29 @@ func TestHistorySuggestsATimeEvenIfTheNodesNameNone(t *testing.T) {
 			t.Errorf("retained since %s: exit code %d and the hint %q", retained, code, hint)
 		}
 	}
+}
+
+func TestAnInterruptedReplayIsNoSuccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newRedisSite(t)
+		s.kvctl("put", "k", "v")
+		ctx, interrupt := context.WithCancelCause(t.Context())
+		defer interrupt(nil)
+		code := Run(ctx, System{
+			Args: []string{"watch", "k", "--initial", "--until", "now", "--endpoints", s.cluster.Servers[0].Address()},
+			Dial: s.cluster.Dial, Clock: s.clock, Stdout: interrupter(interrupt), Stderr: io.Discard,
+			Getenv: func(name string) string { return map[string]string{"HOME": s.home}[name] },
+		})
+		if code != exitInterrupted {
+			t.Errorf("the exit code is %d", code)
+		}
+	})
+}
+
+// interrupter interrupts a command at its first output.
+type interrupter context.CancelCauseFunc
+
+func (cancel interrupter) Write(p []byte) (int, error) {
+	cancel(errInterrupted)
+	return len(p), nil
 }

@@ -56,6 +56,7 @@ code 14 means that the changes after the token are no longer available.
 
 --until now stops with exit code 0 after every write that was acknowledged before the command began.
 It needs --since, --token or --initial. The token on standard error continues from there.
+If it is interrupted before that, the exit code is 130.
 
 --previous adds what each key held before, if the setting previous-values covered it: a last column
 with "was: VALUE" or "was absent", or the member previous in JSON.
@@ -264,7 +265,7 @@ func (a *app) watch(ctx context.Context, c *client.Client, f watchFlags, keys []
 	if !w.from.IsZero() {
 		a.note("token: %s", w.from)
 	}
-	if errors.Is(context.Cause(ctx), errInterrupted) {
+	if errors.Is(context.Cause(ctx), errInterrupted) && f.until == "" {
 		return nil
 	}
 	return err
