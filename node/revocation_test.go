@@ -88,6 +88,10 @@ func TestNothingIsServedToADisabledUser(t *testing.T) {
 					write("a/early")
 				}
 			}
+			// The rest of a round may take less virtual time than the readers' first pause.
+			for began := time.Now(); served.Load() == 0 && time.Since(began) < time.Second; {
+				time.Sleep(time.Millisecond)
+			}
 			load.Go(func() {
 				group, _ := leaderOf(c, shardmap.SystemShard).Node().Store().Group(shardmap.SystemShard)
 				if err := group.TransferLeadership(context.Background(), ""); err != nil {

@@ -163,9 +163,9 @@ func TestTX14_BurstsCommitNearTheSerialRate(t *testing.T) {
 			sent, unknown = sent+float64(calls), unknown+inDoubt*float64(calls)
 		}
 		try("a burst", 0.5, 0, 10*time.Second) // enough calls that one random pause does not decide
-		try("a burst", 2, 0, 3*time.Second)
+		try("a burst", 2, 0, 6*time.Second)
 		try("a burst", 8, 0, 3*time.Second)
-		try("a lasting overload", 4, time.Duration(float64(time.Second)/serial/4), 2*time.Second)
+		try("a lasting overload", 16, time.Duration(float64(time.Second)/serial/4), 2*time.Second)
 		b.call = addToCounter
 		try("a burst without reads", 6, 0, time.Second)
 		if unknown >= 0.02*sent { // in one small burst, two calls would exceed this
