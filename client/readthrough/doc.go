@@ -19,7 +19,8 @@
 //   - RT4: no caller starves if loads keep failing or keep being invalidated. After waiting for three of
 //     them, it calls the loader itself.
 //   - RT5: loaders may read any cache with their context, and do not deadlock. A read whose wait would
-//     deadlock loads its key again, despite RT1. A key that needs itself fails with [ErrCycle].
+//     deadlock loads its key again, despite RT1, and so does that of a batch behind a chain of waits.
+//     A key that needs itself fails with [ErrCycle].
 //   - RT6: [Config.StaleIfError] never serves a value that was invalidated before its load failed, or
 //     before the read began.
 //   - RT7: under overload, the loader works for callers that can still use its results.

@@ -100,6 +100,9 @@ var waits = waitGraph{byClaim: make(map[string][]*call)}
 type blockers struct {
 	call   *call
 	claims []string
+	// avoidsChains is set if a batch or a repeated load needs the flight. Batches tie unrelated keys
+	// together, so their chains of waits can pass through every process and outlast LoadTimeout.
+	avoidsChains bool
 }
 
 func (g *waitGraph) begin(c *call, flights []*flight) {
@@ -134,6 +137,9 @@ func (g *waitGraph) awaitFlight(c *call, f *flight) bool {
 		return false
 	}
 	c.awaited[f]++
+	if len(c.keys) > 1 || c.claimID == "" {
+		f.blockers.avoidsChains = true
+	}
 	return true
 }
 
@@ -148,10 +154,14 @@ func (g *waitGraph) leaveFlight(c *call, f *flight) {
 	}
 }
 
-// awaitClaims replaces the claims that a flight waits for, or returns false if one of them waits for it.
+// awaitClaims replaces the claims that a flight waits for, or returns false if one of them waits for it
+// or they form a chain that it avoids.
 func (g *waitGraph) awaitClaims(f *flight, ids []string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if f.blockers.avoidsChains && len(ids) > 1 {
+		return false
+	}
 	var own []*call
 	for _, id := range ids {
 		own = append(own, g.byClaim[id]...)

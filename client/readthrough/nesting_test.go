@@ -139,7 +139,7 @@ func TestRT5_ACycleIsAnError(t *testing.T) {
 func TestRT5_BatchesThatNeedEachOtherAreNoCycle(t *testing.T) {
 	for _, processes := range []int{1, 2, 10} {
 		inWorld(t, func(w *world) {
-			batches := make([][]string, processes)
+			batches, began := make([][]string, processes), time.Now()
 			for i, key := range numbers(100) {
 				batches[i%processes] = append(batches[i%processes], key)
 			}
@@ -147,7 +147,7 @@ func TestRT5_BatchesThatNeedEachOtherAreNoCycle(t *testing.T) {
 				w.startNested(tree(3), nil).expectMany(nil, batch...)
 			}
 			w.callers.Wait()
-			w.Logf("%d processes loaded %d keys", processes, w.loads.Load())
+			w.Logf("%d processes loaded %d keys in %v", processes, w.loads.Load(), time.Since(began))
 		})
 	}
 }
