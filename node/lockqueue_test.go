@@ -77,7 +77,7 @@ func TestLockWaitersKeepTheirOrderThroughCrashes(t *testing.T) {
 // their deadline one after another, on three nodes in this process. Run it with -benchtime 1x.
 func BenchmarkLockBursts(b *testing.B) {
 	const deadline = 2 * time.Second
-	clients := lockClients(b, nodetest.Start(b, nodetest.Options{}), 64)
+	clients := lockClients(b, nodetest.Start(b, nodetest.Options{WrapDisk: nodetest.BenchmarkDisk}), 64)
 	for _, work := range []time.Duration{0, 10 * time.Millisecond} {
 		call := func(c *client.Client, began time.Time) error {
 			ctx, cancel := context.WithDeadline(b.Context(), began.Add(deadline))

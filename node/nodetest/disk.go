@@ -72,6 +72,10 @@ func (s *Server) openDisk() vfs.FS {
 	return fs
 }
 
+// BenchmarkDisk is an Options.WrapDisk for nodes that never restart. The default disk copies a whole file
+// at each sync to simulate crashes, so writes get several times slower as the log grows.
+func BenchmarkDisk(int, vfs.FS) vfs.FS { return vfs.NewMem() }
+
 func (s *Server) powerOff() {
 	s.powered.Store(false)
 	s.cluster.Network.sever(s.Index)

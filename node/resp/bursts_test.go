@@ -161,7 +161,7 @@ func TestGC10_ABurstOnOneKeyCommitsNearTheSerialRate(t *testing.T) {
 
 // BenchmarkBursts runs three nodes in this process, in real time and with round trips of 2 ms. Give it -benchtime 1x.
 func BenchmarkBursts(b *testing.B) {
-	cluster := nodetest.Start(b, withPorts(nodetest.Options{Latency: time.Millisecond}))
+	cluster := nodetest.Start(b, withPorts(nodetest.Options{Latency: time.Millisecond, WrapDisk: nodetest.BenchmarkDisk}))
 	for _, p := range burstPaths {
 		b.Run(p.name, func(b *testing.B) {
 			serial := p.run(b, cluster, 30, 1).rate()

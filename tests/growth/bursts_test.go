@@ -129,7 +129,7 @@ func (b *burster) burst(tb testing.TB, calls int, interval, deadline time.Durati
 // another, to three nodes in this process. The counter is in the first or the last shard. The serial rate
 // is measured before and after each burst. Run it with -benchtime 1x.
 func BenchmarkUpdateBursts(b *testing.B) {
-	cluster := nodetest.Start(b, nodetest.Options{Shards: burstShards})
+	cluster := nodetest.Start(b, nodetest.Options{Shards: burstShards, WrapDisk: nodetest.BenchmarkDisk})
 	for _, shard := range []int{0, burstShards - 1} {
 		bursts := newBurster(b, cluster, *burstClients, shard)
 		for _, load := range []float64{0.5, 2, 8} {
