@@ -239,6 +239,7 @@ func (d *driver) timerFired() {
 	for _, c := range d.calls {
 		switch {
 		case c.finished:
+		case c.waiting && d.tooLateToRetry(c, now):
 		case c.waiting && c.wake <= now:
 			c.waiting = false
 			d.waiting--

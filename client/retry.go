@@ -214,6 +214,12 @@ func (k *Client) hasNewRoute(c *call) bool {
 	return l != nil && l.conn != nil && l.conn != c.try.conn && l.conn.usable(k.now())
 }
 
+// tooLateToRetry reports whether a refused write should wait for its deadline. A retry that the deadline
+// interrupts would turn "not applied" into "outcome unknown" (TX14).
+func (d *driver) tooLateToRetry(c *call, now instant) bool {
+	return c.hasEffect() && !c.inDoubt && d.deadline-now < min((d.deadline-d.began)/10, backoffMax)
+}
+
 // retryNow retries at once, but pauses after maxQuickRetries.
 func (d *driver) retryNow(c *call) {
 	if c.quickRetries++; c.quickRetries > maxQuickRetries {

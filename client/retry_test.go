@@ -262,6 +262,29 @@ func TestOverloadedWaitsAsAsked(t *testing.T) {
 	})
 }
 
+func TestTX14_ARefusedWriteIsNotRetriedJustBeforeItsDeadline(t *testing.T) {
+	for first, want := range map[kvv1.ErrorKind]error{
+		kvv1.ErrorKind_ERROR_KIND_OVERLOADED:      ErrTimeout,
+		kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN: nil, // a write in doubt has nothing to lose
+	} {
+		bubble(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			c := w.open("n1:7400")
+			var refused atomic.Bool
+			w.nodes[0].script(func(_ *fakeSession, op *kvv1.Operation) *kvv1.Answer {
+				if refused.Swap(true) {
+					return &kvv1.Answer{Id: op.GetId(), Version: 7}
+				}
+				time.Sleep(901 * time.Millisecond)
+				return refusal(op, first)
+			})
+			if _, err := c.Put(within(t, time.Second), "a", nil); !errors.Is(err, want) || errors.Is(err, ErrInDoubt) {
+				t.Errorf("after %v: got %v, want %v", first, err, want)
+			}
+		})
+	}
+}
+
 // Clients that were refused together come back one by one, none of them before it
 // was asked to, and none later than its caller has time.
 func TestOverloadedCallersDoNotReturnTogether(t *testing.T) {

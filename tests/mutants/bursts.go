@@ -45,6 +45,12 @@ var bursts = []Mutant{
 		Suite: []string{"update-turns"},
 	},
 	{
+		Name:  "write-is-retried-too-late",
+		Bug:   "A write that was always refused ends in doubt, because its last retry had no time (TX14).",
+		Edits: []Edit{{File: "client/driver.go", Old: "case c.waiting && d.tooLateToRetry(c, now):", New: ""}},
+		Suite: []string{"update-turns"},
+	},
+	{
 		Name:  "update-queue-stands-still",
 		Bug:   "Stuck calls starve the others on their key (TX14).",
 		Edits: []Edit{{File: "client/internal/turns/turns.go", Old: "q.admit(q.holders)", New: "q.admit(1)"}},
