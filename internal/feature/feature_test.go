@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var update = flag.Bool("update", false, "rewrite the list of features in docs/operate/upgrade.md")
+var update = flag.Bool("update", false, "rewrite the list of features in docs/reference/versions.md")
 
 func read(t *testing.T, path string) string {
 	t.Helper()
@@ -65,7 +65,7 @@ func TestAFeatureIsRefusedOnlyBelowItsVersion(t *testing.T) {
 
 func TestTheManualListsAllFeatures(t *testing.T) {
 	const (
-		page   = "../../docs/operate/upgrade.md"
+		page   = "../../docs/reference/versions.md"
 		header = "| Version | Enables |\n|---|---|"
 	)
 	var rows strings.Builder

@@ -36,7 +36,7 @@ var (
 	FastCommits        = row(shardmap.FastCommitLevel, "faster commits on three or more shards", "develop/transactions.md")
 	NewVersions        = row(shardmap.NewVersionLevel, "several versions in one transaction", "redis/guide.md")
 	LeaderLeases       = row(shardmap.LeaderLeaseLevel, "leader leases", "concepts/consistency.md")
-	KeyIndex           = row(shardmap.IndexLevel, "the ordered key index", "operate/disk.md")
+	KeyIndex           = row(shardmap.IndexLevel, "the ordered key index", "reference/storage.md")
 	ScanCursors        = row(shardmap.CursorLevel, "HTTP scan cursors that keep the versions of the first page", "develop/http.md")
 	StreamedBatches    = row(shardmap.StreamedBatchLevel, "forwarding HTTP and Redis requests on a stream", "internals/architecture.md")
 	UserRequestIDs     = row(shardmap.IsolationLevel, "separate request IDs for each user", "operate/access.md")
@@ -47,7 +47,7 @@ var (
 	SlotRanges         = row(shardmap.RangeLevel, "verification and backups by slot range", "operate/backup.md")
 	ShardCount         = row(shardmap.ShardCountLevel, "a number of shards that follows the nodes", "operate/nodes.md")
 	RecordedMoves      = row(shardmap.MoveLevel, "moves that continue on a new controller", "operate/nodes.md")
-	ResumableSnapshots = row(shardmap.SnapshotLevel, "resumable snapshots from any replica", "operate/disk.md")
+	ResumableSnapshots = row(shardmap.SnapshotLevel, "resumable snapshots from any replica", "reference/storage.md")
 	WatchHistory       = row(shardmap.HistoryLevel, "keeping the watch history across restarts", "develop/watch.md")
 	DiscardedHistory   = row(shardmap.HistoryLevel, "resetting watches and backups after a repair that loses writes", "operate/repair.md")
 	RollbackDetection  = row(shardmap.HistoryLevel, "detecting a disk rollback after the intact node has crashed", "operate/divergence.md")
@@ -69,7 +69,7 @@ var (
 // The features of cluster version 6.
 var (
 	LargeMembers      = row(shardmap.LargeMemberLevel, "members of sorted sets above 7 MiB", "reference/limits.md")
-	Unindexing        = row(shardmap.UnindexLevel, "reclaiming the index entries of rewritten TTLs", "operate/maintenance.md")
+	Unindexing        = row(shardmap.UnindexLevel, "reclaiming the index entries of rewritten TTLs", "reference/storage.md")
 	IdempotencyPerKey = row(shardmap.IdempotencyPerKeyLevel, "one idempotency key for writes to different keys", "concepts/consistency.md#reused-identifiers")
 	HistoryPurge      = row(shardmap.HistoryPurgeLevel, "lasting purges of the change history", "operate/security.md")
 )

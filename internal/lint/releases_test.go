@@ -10,7 +10,10 @@ import (
 	"testing"
 )
 
-const upgradePage = "docs/operate/upgrade.md"
+const (
+	upgradePage  = "docs/operate/upgrade.md"
+	versionsPage = "docs/reference/versions.md"
+)
 
 var (
 	releaseRow     = regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \|`)
@@ -47,12 +50,12 @@ func TestOnlyTheUpgradePageNamesOldReleases(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := strings.Join(lines, "\n")
-		historical := page == upgradePage || page == "CHANGELOG.md" || path.Dir(page) == "docs/adr"
+		historical := page == upgradePage || page == versionsPage || page == "CHANGELOG.md" || path.Dir(page) == "docs/adr"
 		if historical || strings.Contains(text, "<!-- Generated") {
 			continue
 		}
 		if names := namedVersions(text, releases); len(names) > 0 {
-			t.Errorf("%s names %q: move that to %s", page, names, upgradePage)
+			t.Errorf("%s names %q: move that to %s or %s", page, names, upgradePage, versionsPage)
 		}
 	}
 

@@ -44,7 +44,7 @@ var topics = []struct{ title, intro, names string }{
 		"Disk", "See [Disk](../operate/disk.md).",
 		"max-log-bytes log-bytes-per-shard max-retained-log-bytes flush-interval low-space ballast-size disk-stall-timeout disk-exit-timeout",
 	},
-	{"Change history", "See [Disk](../operate/disk.md).", "history-keep history-bytes previous-values"},
+	{"Change history", "See [Change history](../operate/history.md).", "history-keep history-bytes previous-values"},
 	{
 		"Splitting, repair and rebalancing",
 		"The cluster uses the values of the node that leads the system shard. See [Nodes and shards](../operate/nodes.md).",

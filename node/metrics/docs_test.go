@@ -120,7 +120,10 @@ func TestDocumentationIsThatOfTheRegistry(t *testing.T) {
 		}
 	}
 	byHand := readPage(t, "../deploy/alerts.yaml")
-	for _, page := range []string{"operate/monitoring", "operate/operations", "operate/disk", "operate/overload", "troubleshooting", "develop/cache"} {
+	for _, page := range []string{
+		"operate/monitoring", "operate/operations", "operate/disk", "operate/overload", "operate/history",
+		"reference/storage", "troubleshooting", "develop/cache",
+	} {
 		byHand += readPage(t, page+".md")
 	}
 	for _, mentioned := range regexp.MustCompile(nameForm).FindAllString(byHand, -1) {
