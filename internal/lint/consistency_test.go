@@ -5,20 +5,32 @@ import (
 	"go/ast"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
 const invariantsPage = "docs/internals/invariants.md"
 
-// named is a test as docs/internals/invariants.md names it: the directory of its package and
-// its function.
-var named = regexp.MustCompile("`(?:([a-z0-9/]+)\\.)?(Test[A-Z]\\w*)`")
+var (
+	// named matches a test in docs/internals/invariants.md: an optional directory and a function.
+	named = regexp.MustCompile("`(?:([a-z0-9/]+)\\.)?(Test[A-Z]\\w*)`")
+	// namedRule matches a rule that stands for the tests with its ID in their names.
+	namedRule = regexp.MustCompile("`([A-Z]+[0-9]+)`")
+	// testedRule matches such an ID in the name of a test.
+	testedRule = regexp.MustCompile(`([A-Z]+[0-9]+)_`)
+)
 
-// unproven finds promises in a page that name no test, and tests that there are not.
-// Promises are the rows of tables with a column called Tests. has reports whether a
-// directory has a test function.
-func unproven(page string, has func(dir, test string) bool) (messages []string) {
+// unproven reports the guarantees and rules on a page that have no test, and the names that match
+// no test or several. Guarantees are the rows of tables with a column called Tests. dirs maps
+// the name of each test to the directories that declare it.
+func unproven(page string, dirs map[string][]string) (messages []string) {
+	tested := map[string]bool{}
+	for test := range dirs {
+		for _, m := range testedRule.FindAllStringSubmatch(test, -1) {
+			tested[m[1]] = true
+		}
+	}
 	for line, columns := range tableRows(page) {
 		tests := named.FindAllStringSubmatch(columns[len(columns)-1], -1)
 		if len(tests) == 0 {
@@ -27,11 +39,16 @@ func unproven(page string, has func(dir, test string) bool) (messages []string) 
 	}
 	for i, line := range strings.Split(page, "\n") {
 		for _, m := range named.FindAllStringSubmatch(line, -1) {
-			switch {
-			case m[1] == "":
-				messages = append(messages, fmt.Sprintf("%s:%d: %s: say in which directory, as in `client.%s`", invariantsPage, i+1, m[2], m[2]))
-			case !has(m[1], m[2]):
-				messages = append(messages, fmt.Sprintf("%s:%d: %s has no test %s: name the one that shows the promise now", invariantsPage, i+1, m[1], m[2]))
+			switch dir, found := m[1], dirs[m[2]]; {
+			case dir == "" && len(found) > 1:
+				messages = append(messages, fmt.Sprintf("%s:%d: %s is in %v: say which, as in `%s.%s`", invariantsPage, i+1, m[2], found, found[0], m[2]))
+			case len(found) == 0 || dir != "" && !slices.Contains(found, dir):
+				messages = append(messages, fmt.Sprintf("%s:%d: there is no test %s: name the one that shows the promise now", invariantsPage, i+1, m[0]))
+			}
+		}
+		for _, m := range namedRule.FindAllStringSubmatch(line, -1) {
+			if !tested[m[1]] {
+				messages = append(messages, fmt.Sprintf("%s:%d: no test has %s in its name", invariantsPage, i+1, m[1]))
 			}
 		}
 	}
@@ -61,17 +78,16 @@ func TestPromisesAreShownByTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tests := map[[2]string]bool{}
+	dirs := map[string][]string{}
 	for _, f := range allFiles(t) {
 		if !f.isTest() {
 			continue
 		}
 		for _, name := range testFunctions(f) {
-			tests[[2]string{f.dir(), name}] = true
+			dirs[name] = append(dirs[name], f.dir())
 		}
 	}
-	has := func(dir, test string) bool { return tests[[2]string{dir, test}] }
-	for _, message := range unproven(string(page), has) {
+	for _, message := range unproven(string(page), dirs) {
 		t.Error(message)
 	}
 	if n := len(tableRows(string(page))); n < 70 {
@@ -80,7 +96,7 @@ func TestPromisesAreShownByTests(t *testing.T) {
 }
 
 func TestUnprovenPromisesAreFound(t *testing.T) {
-	has := func(dir, test string) bool { return dir == "a/b" && test == "TestA" }
+	dirs := map[string][]string{"TestA": {"a/b", "c"}, "TestL1_TX12_C": {"c"}}
 	const head = "| Call | Guarantee | Tests |\n|---|---|---|\n"
 	for _, tc := range []struct {
 		name, page string
@@ -91,11 +107,15 @@ func TestUnprovenPromisesAreFound(t *testing.T) {
 		{"not shown", head + "| put | is put | |\n", 1},
 		{"no such test", head + "| put | is put | `a/b.TestB` |\n", 1},
 		{"elsewhere", head + "| put | is put | `b.TestA` |\n", 1},
-		{"no directory", head + "| put | is put | `TestA` |\n", 1},
+		{"unique name", head + "| put | is put | `TestL1_TX12_C` |\n", 0},
+		{"unknown name", head + "| put | is put | `TestB` |\n", 1},
+		{"tested rules", "Rules: `L1`, `TX12`.\n", 0},
+		{"untested rules", "Rules: `TX1`, `X12`.\n", 2},
+		{"ambiguous name", head + "| put | is put | `TestA` |\n", 1},
 		{"in the text", "See `a/b.TestB`.\n", 1},
 		{"another table", "| word | meaning |\n|---|---|\n| put | is put |\n", 0},
 	} {
-		if got := unproven(tc.page, has); len(got) != tc.wrong {
+		if got := unproven(tc.page, dirs); len(got) != tc.wrong {
 			t.Errorf("%s: got %d messages, want %d: %q", tc.name, len(got), tc.wrong, got)
 		}
 	}
