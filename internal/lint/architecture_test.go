@@ -156,7 +156,7 @@ func brokenLinks(tree fs.FS, page string) (messages []string) {
 
 func manualPages(t *testing.T, tree fs.FS) []string {
 	t.Helper()
-	pages := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}
+	pages := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "internal/README.md", "tests/README.md"}
 	err := fs.WalkDir(tree, "docs", func(name string, _ fs.DirEntry, err error) error {
 		if path.Ext(name) == ".md" {
 			pages = append(pages, name)

@@ -73,4 +73,37 @@
 // and from a node while its timers go on; a node with a long election timeout
 // stands for a leader that has not noticed time passing. Disks hang, freeze and slow
 // down above Pebble (rule M1): before a sync of the log, or before entries are applied.
+//
+// # Liveness
+//
+// During five seconds of ordinary faults, one node crashes, loses links, or gets a full, slow, hung
+// or broken disk, and stays that way. In some scenarios, two other nodes swap their addresses for up
+// to 10 seconds. Every request must then complete within its bound, keys must expire, locks must be
+// released, and an unreachable node's replicas must be replaced. The safety checkers remain on, and
+// the summary shows the longest wait for each demand. The seed modulo 6 selects the pressure:
+//
+//	0  The node fails amid splits, merges and moves.
+//	1  A queue fills the disks, and is drained or deleted. No job may be lost, and puts must resume.
+//	2  A follower with slow compactions falls behind before the other node fails.
+//	3  One lock fences 128 writers, and must not be lost.
+//	4  Transactions keep checking a dead client's ephemeral key.
+//	5  A key changes during each run of an Update. Bursts of Update calls on it follow.
+//
+// # Transactions
+//
+// These plans have four to six shards. About half cut the power of coordinators, and half take backup
+// snapshots, in which the bank's total must be 0. A third read under cache leases, and a fifth have
+// drifting clocks. Locks and records must be gone 15 seconds after the faults. A run without a
+// cross-shard commit fails, and so does a run of 50 or more scenarios without a split, a merge, a
+// move, a snapshot or a kill after each step.
+//
+// # Leases
+//
+// With leader leases, every replica that believes it leads is asked for 16 keys every 4 ms. No answer
+// may be older than what any replica has shown. An ordinary election outlasts a lease, so the plans
+// also force elections while one is valid.
+//
+// With cache leases, monotonic clocks run 9% too fast or too slow, so a node's advances by at most
+// 1.198 s while a client's advances by 1 s. The checkers then extend staleness bounds and allow early
+// expirations. Both make sim KIND=leases N=50 and make leases fail with fewer than a million hits.
 package sim

@@ -32,6 +32,11 @@
 //	cross-lists      lists, likewise
 //	cross-counters   additions to several counters at once, some of which have a TTL
 //
+// Only single operations show whether locks are respected. The bank's total must always be 0, all
+// operations on lists must have one order that agrees with real time, and a retried addition must
+// count once. In the cache workload, a hit is a violation if an operation that ended before it began
+// has shown a later state of its key.
+//
 // Mix has plain operations on single keys, for long runs that look for lost writes. Start runs it, or
 // any other workload, in the background of a test.
 //
@@ -42,6 +47,14 @@
 // A write is recorded as not applied whenever a port says so, so that a false claim is a violation.
 // NewClocks sends the requests to those ports in whose answers one node's wrong clock would show.
 // NewQueues uses lists on the plain Redis port as job queues do.
+//
+// The history must be linearizable across ports, and have no error that no fault explains. A run is
+// incomplete unless each port averages two reads and two writes per second, and completes each
+// special form of write, such as a script. NewPipelines checks the order of a pipeline across shards.
+//
+// A queue must not lose, duplicate or reorder an element, and each way of taking one must succeed. A
+// pop of unknown outcome explains one missing element, if it was sent before that had to be gone. A
+// move of unknown outcome explains none. Package groups is the workload for consumer groups.
 //
 // # Goroutines
 //

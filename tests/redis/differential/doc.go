@@ -7,6 +7,10 @@
 // pipelines. After each round, a session that has the servers to itself compares all keys, values and
 // deadlines and tries the commands that affect every key.
 //
+// The commands cover all types in three databases, with edge values, wrong arguments, type clashes,
+// TTLs, transactions, scripts and collections of up to 300 elements. Each command of Redis that
+// Ringfort lacks must get UNSUPPORTED or be listed in the manual.
+//
 // The seed alone determines the commands. A failure prints it, with the recent history of the keys
 // involved:
 //
