@@ -15,9 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// This file has what kvctl access, user and role have in common, and the first of them.
-
-func (a *app) accessCommand() *cobra.Command {
+func accessCommand(env *Env) *cobra.Command {
 	return parent(&cobra.Command{Use: "access", Short: "Enable or disable access control, and show denied requests",
 		Long: `Enable or disable access control, and show denied requests. Permissions are enforced in a cluster
 that was formed with certificates. To enforce them in an existing cluster, without a restart:
@@ -27,10 +25,10 @@ that was formed with certificates. To enforce them in an existing cluster, witho
   kvctl access enforce      start denying them
 
 The user root, whose certificate kvctl cert create issues, always has all permissions.`},
-		a.accessShowCommand(),
-		a.accessModeCommand(adminv1.AccessMode_ACCESS_MODE_OPEN, "open", "Allow every request from any client that the nodes admit"),
-		a.accessModeCommand(adminv1.AccessMode_ACCESS_MODE_REPORT, "report", "Count and log requests that lack permission, but allow them"),
-		a.accessModeCommand(adminv1.AccessMode_ACCESS_MODE_ENFORCE, "enforce", "Deny requests that lack permission"))
+		accessShowCommand(env),
+		accessModeCommand(env, adminv1.AccessMode_ACCESS_MODE_OPEN, "open", "Allow every request from any client that the nodes admit"),
+		accessModeCommand(env, adminv1.AccessMode_ACCESS_MODE_REPORT, "report", "Count and log requests that lack permission, but allow them"),
+		accessModeCommand(env, adminv1.AccessMode_ACCESS_MODE_ENFORCE, "enforce", "Deny requests that lack permission"))
 }
 
 var modeWords = map[adminv1.AccessMode]string{
@@ -44,7 +42,7 @@ func modeName(mode adminv1.AccessMode) string {
 	return name
 }
 
-func (a *app) accessModeCommand(mode adminv1.AccessMode, name, short string) *cobra.Command {
+func accessModeCommand(env *Env, mode adminv1.AccessMode, name, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: short,
 		Long: short + `.
@@ -54,19 +52,19 @@ lists the nodes that have not confirmed the change, with name, id and reason. Ex
 that the mode cannot be changed in the cluster's current state; the message says why.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var was adminv1.AccessMode
-			behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
+			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				was, t.Mode = t.GetMode(), mode
 				return nil
 			})
 			if err != nil {
 				return err
 			}
-			return a.printAccessDone(behind, object{{"mode", name}, {"was", modeName(was)}}, modeWords[mode])
+			return printAccessDone(env.out, behind, object{{"mode", name}, {"was", modeName(was)}}, modeWords[mode])
 		},
 	}
 }
 
-func (a *app) accessShowCommand() *cobra.Command {
+func accessShowCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "show", Short: "Show the access control mode and recently denied requests",
 		Long: `Show the access control mode and the requests that each node has denied since it started, or would
@@ -76,16 +74,16 @@ recent first.
 -o json prints mode, the numbers of users and roles, and refusals with user, right, key, count,
 last and node.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			held, err := a.askAccess(cmd.Context())
+			held, err := askAccess(cmd.Context(), env)
 			if err != nil {
 				return err
 			}
-			return a.printAccess(held)
+			return printAccess(env.out, held)
 		},
 	}
 }
 
-func (a *app) printAccess(held *adminv1.GetAccessResponse) error {
+func printAccess(out *Printer, held *adminv1.GetAccessResponse) error {
 	table := held.GetTable()
 	slices.SortStableFunc(held.GetRefusals(), func(a, b *adminv1.AccessRefusal) int { return int(int64(b.GetLastUs() - a.GetLastUs())) })
 	refusals := []object{}
@@ -100,18 +98,18 @@ func (a *app) printAccess(held *adminv1.GetAccessResponse) error {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%d\t%s\t%s", user, r.GetRight(), coding{}.shown(string(r.GetKey())), r.GetCount(),
 			last.Format(time.DateTime), r.GetNodeName()))
 	}
-	if a.wantsJSON() {
-		return a.printJSON(object{{"mode", modeName(table.GetMode())}, {"users", len(table.GetUsers())}, {"roles", len(table.GetRoles())}, {"refusals", refusals}})
+	if out.wantsJSON() {
+		return out.printJSON(object{{"mode", modeName(table.GetMode())}, {"users", len(table.GetUsers())}, {"roles", len(table.GetRoles())}, {"refusals", refusals}})
 	}
-	if err := a.println(fmt.Sprintf("%s; %d users, %d roles", modeWords[table.GetMode()], len(table.GetUsers()), len(table.GetRoles()))); err != nil || len(rows) == 0 {
+	if err := out.println(fmt.Sprintf("%s; %d users, %d roles", modeWords[table.GetMode()], len(table.GetUsers()), len(table.GetRoles()))); err != nil || len(rows) == 0 {
 		return err
 	}
-	return a.table("\nUSER\tRIGHT\tNEWEST KEY\tCOUNT\tLAST (UTC)\tNODE", rows)
+	return out.table("\nUSER\tRIGHT\tNEWEST KEY\tCOUNT\tLAST (UTC)\tNODE", rows)
 }
 
 // askAccess reads the table of who may do what.
-func (a *app) askAccess(ctx context.Context) (held *adminv1.GetAccessResponse, err error) {
-	held, err = admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.GetAccess, &adminv1.GetAccessRequest{})
+func askAccess(ctx context.Context, env *Env) (held *adminv1.GetAccessResponse, err error) {
+	held, err = admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.GetAccess, &adminv1.GetAccessRequest{})
 	if err == nil && held.GetTable() == nil {
 		held.Table = new(adminv1.AccessTable)
 	}
@@ -120,11 +118,11 @@ func (a *app) askAccess(ctx context.Context) (held *adminv1.GetAccessResponse, e
 
 // changeAccess has edit change the table, again if somebody else changes it meanwhile, and returns
 // the nodes that have not heard of it.
-func (a *app) changeAccess(ctx context.Context, edit func(*adminv1.AccessTable) error) ([]*adminv1.AccessBehind, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+func changeAccess(ctx context.Context, env *Env, edit func(*adminv1.AccessTable) error) ([]*adminv1.AccessBehind, error) {
+	ctx, cancel := context.WithTimeout(ctx, env.timeout)
 	defer cancel()
 	for {
-		held, err := a.askAccess(ctx)
+		held, err := askAccess(ctx, env)
 		if err != nil {
 			return nil, err
 		}
@@ -132,7 +130,7 @@ func (a *app) changeAccess(ctx context.Context, edit func(*adminv1.AccessTable) 
 			return nil, err
 		}
 		change := &adminv1.SetAccessRequest{Table: held.GetTable(), IfVersion: held.GetVersion()}
-		done, err := admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.SetAccess, change)
+		done, err := admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.SetAccess, change)
 		if !errors.Is(err, kverr.CondFailed) {
 			return done.GetBehind(), err
 		}
@@ -140,13 +138,13 @@ func (a *app) changeAccess(ctx context.Context, edit func(*adminv1.AccessTable) 
 }
 
 // printAccessDone prints what was done, and notes the nodes that have not heard of it.
-func (a *app) printAccessDone(behind []*adminv1.AccessBehind, done object, text string) error {
+func printAccessDone(out *Printer, behind []*adminv1.AccessBehind, done object, text string) error {
 	late := []object{}
 	for _, b := range behind {
 		late = append(late, object{{"name", b.GetNodeName()}, {"id", b.GetNodeId()}, {"reason", b.GetReason()}})
-		a.note("warning: %s has not confirmed the change and uses the previous permissions until it receives it: %s", b.GetNodeName(), b.GetReason())
+		out.note("warning: %s has not confirmed the change and uses the previous permissions until it receives it: %s", b.GetNodeName(), b.GetReason())
 	}
-	return a.answer(append(done, member{"behind", late}), text)
+	return out.answer(append(done, member{"behind", late}), text)
 }
 
 // checkRevoked is the error after rights were taken away that some nodes may still grant.
@@ -161,11 +159,11 @@ func checkRevoked(behind []*adminv1.AccessBehind) error {
 
 // accessChanged ends a command that has changed a user or a role, as kind says. revoked means that
 // something may have been taken away.
-func (a *app) accessChanged(behind []*adminv1.AccessBehind, err error, revoked bool, kind, name, verb, text string) error {
+func accessChanged(out *Printer, behind []*adminv1.AccessBehind, err error, revoked bool, kind, name, verb, text string) error {
 	if err != nil {
 		return err
 	}
-	err = a.printAccessDone(behind, object{{verb, name}}, fmt.Sprintf("%s %s %s", kind, name, text))
+	err = printAccessDone(out, behind, object{{verb, name}}, fmt.Sprintf("%s %s %s", kind, name, text))
 	if err != nil || !revoked {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-func (a *app) addCommand() *cobra.Command {
+func addCommand(env *Env) *cobra.Command {
 	var f coding
 	cmd := &cobra.Command{
 		Use:        "add KEY N",
@@ -40,7 +40,7 @@ later even if a read does not show it yet. Running the command again may therefo
 			if err != nil {
 				return usageErrorf("", "N: %q is not a 64-bit integer", args[1])
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				session := client.NewSession()
 				result, err := c.Add(ctx, key, delta, client.WithSession(session))
 				if errors.Is(err, client.ErrNotANumber) {
@@ -50,7 +50,7 @@ later even if a read does not show it yet. Running the command again may therefo
 					return err
 				}
 				sum := object{f.field("key", key), {"number", result.Value}, {"version", result.Version}, {"token", session.Token().String()}}
-				return applied(a.answer(sum, strconv.FormatInt(result.Value, 10)))
+				return applied(env.out.answer(sum, strconv.FormatInt(result.Value, 10)))
 			})
 		},
 	}

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"strings"
 	"syscall"
@@ -62,7 +63,7 @@ func (emptyCluster) Release(context.Context, []byte, *adminv1.CutShard) {}
 func (emptyCluster) End([]byte) {}
 
 func TestTroubleOfAPlaceSaysWhatToDo(t *testing.T) {
-	a := &app{}
+	env := newTestEnv(io.Discard, io.Discard, nil)
 	for _, c := range []struct {
 		err  error
 		code int
@@ -74,7 +75,7 @@ func TestTroubleOfAPlaceSaysWhatToDo(t *testing.T) {
 	} {
 		place := advising{failingPlace{backup.Dir(t.TempDir()), c.err}, "there"}
 		_, err := backup.Create(t.Context(), emptyCluster{}, place, backup.Options{})
-		if code, hint := exitCode(t.Context(), err), a.hintFor(err); code != c.code || !strings.Contains(hint, c.hint) {
+		if code, hint := exitCode(t.Context(), err), env.hint(err); code != c.code || !strings.Contains(hint, c.hint) {
 			t.Errorf("%v: exit code %d, hint %q", err, code, hint)
 		}
 	}
@@ -83,7 +84,7 @@ func TestTroubleOfAPlaceSaysWhatToDo(t *testing.T) {
 func TestPruneSaysWhichTimesAreLost(t *testing.T) {
 	var said strings.Builder
 	from := time.Date(2026, 12, 25, 10, 0, 0, 0, time.UTC)
-	(&app{stderr: &said}).notePruned(&backup.Pruned{Lost: map[string][]backup.Interval{"c": {{From: from, To: from.Add(time.Hour)}}}}, false)
+	notePruned(&Printer{stderr: &said}, &backup.Pruned{Lost: map[string][]backup.Interval{"c": {{From: from, To: from.Add(time.Hour)}}}}, false)
 	if want := "between 2026-12-25T10:00:00Z and 2026-12-25T11:00:00Z are no longer restorable"; !strings.Contains(said.String(), want) {
 		t.Errorf("got %q, want %q", said.String(), want)
 	}

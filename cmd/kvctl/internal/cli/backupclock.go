@@ -10,27 +10,19 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
-	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // clocksDiffer is the difference between this machine and the cluster that no network delay explains.
 const clocksDiffer = 5 * time.Second
 
-func (a *app) ownClock() clock.Clock {
-	if a.clock != nil {
-		return a.clock
-	}
-	return clock.NewSystem()
-}
-
-func (a *app) ownTime() time.Time { return time.UnixMicro(int64(a.ownClock().WallMicros())) }
+func ownTime(env *Env) time.Time { return time.UnixMicro(int64(env.clock.WallMicros())) }
 
 // clusterTime asks a node for the time. It also returns how far this machine's clock is from that.
-func (a *app) clusterTime(ctx context.Context, limit time.Duration) (_ backup.Reading, off time.Duration, err error) {
-	asked := a.ownTime()
-	answer, err := admin.Call(ctx, a.cluster.AnyUser().Within(limit), admin.Conn.ClusterTime, &adminv1.ClusterTimeRequest{})
-	r, own := backup.Reading{Time: time.UnixMicro(answer.GetUnixUs()), Agreed: answer.GetAgreed()}, a.ownTime()
+func clusterTime(ctx context.Context, env *Env, limit time.Duration) (_ backup.Reading, off time.Duration, err error) {
+	asked := ownTime(env)
+	answer, err := admin.Call(ctx, env.cluster.AnyUser().Within(limit), admin.Conn.ClusterTime, &adminv1.ClusterTimeRequest{})
+	r, own := backup.Reading{Time: time.UnixMicro(answer.GetUnixUs()), Agreed: answer.GetAgreed()}, ownTime(env)
 	if err != nil || !r.Time.Before(asked) && !r.Time.After(own) { // the same time, without the delay
 		r.Time = own
 	}
@@ -42,18 +34,18 @@ func (a *app) clusterTime(ctx context.Context, limit time.Duration) (_ backup.Re
 
 // clusterClock returns the clock for a recording or a restore. Without a majority, it shows the earlier of
 // the node's time and this machine's, which neither expires a key early nor promises changes too soon.
-func (a *app) clusterClock() *backup.Clock {
+func clusterClock(env *Env) *backup.Clock {
 	var first, warning sync.Once
-	return backup.NewClock(a.ownClock(), func(ctx context.Context) backup.Reading {
-		r, off, err := a.clusterTime(ctx, 3*admin.ProbeTimeout)
+	return backup.NewClock(env.clock, func(ctx context.Context) backup.Reading {
+		r, off, err := clusterTime(ctx, env, 3*admin.ProbeTimeout)
 		first.Do(func() { // later, the clock runs on from its last reading
 			if err != nil && ctx.Err() == nil {
-				a.note("warning: using this machine's clock, because the cluster did not tell its time: %v", err)
+				env.out.note("warning: using this machine's clock, because the cluster did not tell its time: %v", err)
 			}
 		})
 		if off.Abs() > clocksDiffer {
 			warning.Do(func() {
-				a.note("warning: the clocks of this machine and of the cluster differ by %s; synchronize them", off.Abs().Round(time.Second))
+				env.out.note("warning: the clocks of this machine and of the cluster differ by %s; synchronize them", off.Abs().Round(time.Second))
 			})
 		}
 		if !r.Agreed && off < 0 {
@@ -64,8 +56,8 @@ func (a *app) clusterClock() *backup.Clock {
 }
 
 // relativeTime resolves a value of --at such as -10m.
-func (a *app) relativeTime(ctx context.Context, text string) (time.Time, error) {
-	r, off, err := a.clusterTime(ctx, a.timeoutOr(importTimeout))
+func relativeTime(ctx context.Context, env *Env, text string) (time.Time, error) {
+	r, off, err := clusterTime(ctx, env, env.timeoutOr(failoverTimeout))
 	if err != nil {
 		return time.Time{}, fmt.Errorf("--at %s: ask the cluster for the time: %w", text, err)
 	}

@@ -16,10 +16,10 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 )
 
-func (a *app) backupCommand() *cobra.Command {
+func backupCommand(env *Env) *cobra.Command {
 	return parent(&cobra.Command{Use: "backup", Short: "Back up and restore the cluster"},
-		a.createBackupCommand(), a.followCommand(), a.restoreCommand(), a.abandonRestoreCommand(), a.scheduleCommand(),
-		offline(a.listBackupsCommand()), offline(a.verifyBackupCommand()), offline(a.pruneBackupsCommand()))
+		createBackupCommand(env), followCommand(env), restoreCommand(env), abandonRestoreCommand(env), scheduleCommand(env),
+		offline(listBackupsCommand(env)), offline(verifyBackupCommand(env)), offline(pruneBackupsCommand(env)))
 }
 
 // storageFlag is the flag that names where backups are.
@@ -36,7 +36,7 @@ func chosenBackup(cmd *cobra.Command, id *string) {
 	refuseEmpty(cmd.Flags(), "id", "omit --id to use the newest backup")
 }
 
-func (a *app) createBackupCommand() *cobra.Command {
+func createBackupCommand(env *Env) *cobra.Command {
 	var flags backupFlags
 	cmd := &cobra.Command{
 		Use:   "create --to DIR",
@@ -56,7 +56,7 @@ By default, a backup is encrypted for the same keys as the cluster's newest back
 
 -o json prints the fields of kvctl backup list, and written_bytes.`,
 		Example: `  kvctl backup create --to /mnt/backups`,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.createBackup(cmd.Context(), flags) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return createBackup(cmd.Context(), env, flags) },
 	}
 	flags.define(cmd)
 	return cmd
@@ -103,8 +103,8 @@ func (k *publicKeys) String() string       { return strings.Join(*k, ",") }
 func (*publicKeys) Type() string           { return "string" }
 
 // backupOptions validates the flags and opens the location.
-func (a *app) backupOptions(ctx context.Context, f backupFlags) (to backup.Storage, o backup.Options, err error) {
-	o = backup.Options{ToKey: f.keys.String(), NoEncryption: f.noEncryption, Note: a.note}
+func backupOptions(ctx context.Context, env *Env, f backupFlags) (to backup.Storage, o backup.Options, err error) {
+	o = backup.Options{ToKey: f.keys.String(), NoEncryption: f.noEncryption, Note: env.out.note}
 	if o.Rate, err = parseBackupRate(f.rate); err != nil {
 		return nil, o, err
 	}
@@ -114,51 +114,51 @@ func (a *app) backupOptions(ctx context.Context, f backupFlags) (to backup.Stora
 	if err := backup.CheckPublicKey(o.ToKey); err != nil {
 		return nil, o, usageErrorf("age-keygen creates a key pair", "--to-key: %w", err)
 	}
-	if err := a.checkMounted(ctx, f); err != nil {
+	if err := checkMounted(ctx, env, f); err != nil {
 		return nil, o, err
 	}
-	to, err = a.createLocation(f.to)
+	to, err = createLocation(env.getenv, f.to)
 	return to, o, err
 }
 
-func (a *app) createBackup(ctx context.Context, flags backupFlags) error {
-	to, options, err := a.backupOptions(ctx, flags)
+func createBackup(ctx context.Context, env *Env, flags backupFlags) error {
+	to, options, err := backupOptions(ctx, env, flags)
 	if err != nil {
 		return err
 	}
-	if err := a.checkBackupEncryption(ctx, flags); err != nil {
+	if err := checkBackupEncryption(ctx, env, flags); err != nil {
 		return err
 	}
-	bar := a.newBar("reading", -1, true)
+	bar := env.out.newBar("reading", -1, true)
 	began := time.Now()
 	options.Progress = bar.add
-	made, err := backup.Create(ctx, newCutCluster(a), to, options)
+	made, err := backup.Create(ctx, newCutCluster(env), to, options)
 	bar.finish()
 	if err != nil {
 		return fmt.Errorf("no backup was created: %w", encryptionError(err))
 	}
 	line := lineOf(made.Manifest)
-	if a.settings.Output == "json" {
+	if env.out.format == "json" {
 		line.Written = &made.Written
-		return a.printJSON(line)
+		return env.out.printJSON(line)
 	}
-	fmt.Fprintln(a.stdout, made.ID)
-	a.note("%s records, %s of keys and values; wrote %s of new packs in %.1f s", humanize.Comma(line.Records),
+	fmt.Fprintln(env.out.stdout, made.ID)
+	env.out.note("%s records, %s of keys and values; wrote %s of new packs in %.1f s", humanize.Comma(line.Records),
 		humanize.IBytes(uint64(line.Bytes)), humanize.IBytes(uint64(made.Written)), time.Since(began).Seconds())
-	a.noteEphemeral("the backup", line.EphemeralKeys)
+	noteEphemeral(env.out, "the backup", line.EphemeralKeys)
 	return nil
 }
 
 // noteEphemeral says how many ephemeral keys a backup or an export leaves out, if any.
-func (a *app) noteEphemeral(what string, keys int64) {
+func noteEphemeral(out *Printer, what string, keys int64) {
 	if keys > 0 {
-		a.note("%s leaves out %s", what, english.Plural(int(keys), "ephemeral key", ""))
+		out.note("%s leaves out %s", what, english.Plural(int(keys), "ephemeral key", ""))
 	}
 }
 
 // findBackup opens the directory and the backup in it.
-func (a *app) findBackup(ctx context.Context, place, id string) (backup.Storage, *backup.Manifest, error) {
-	from, err := a.openBackups(place)
+func findBackup(ctx context.Context, getenv func(string) string, place, id string) (backup.Storage, *backup.Manifest, error) {
+	from, err := openBackups(getenv, place)
 	if err != nil {
 		return nil, nil, err
 	}

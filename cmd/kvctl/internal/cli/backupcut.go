@@ -19,32 +19,32 @@ const killedFor = 70 * time.Second
 // cutCluster implements backup.Cluster over the admin service of every node.
 type cutCluster struct {
 	backup.Remote
-	app       *app
+	env       *Env
 	conns     *admin.Pool
 	forExport bool
 }
 
-func newCutCluster(a *app) *cutCluster {
-	conns := &admin.Pool{Cluster: &a.cluster}
+func newCutCluster(env *Env) *cutCluster {
+	conns := &admin.Pool{Cluster: env.cluster}
 	holder := func(_ context.Context, of *adminv1.CutShard) (adminv1.AdminClient, error) {
 		return conns.Get(of.GetAddress())
 	}
-	return &cutCluster{Remote: holder, app: a, conns: conns}
+	return &cutCluster{Remote: holder, env: env, conns: conns}
 }
 
 // Cut implements backup.Cluster. It waits for the end of a backup that was killed, or of a restore.
 func (c *cutCluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
-	member := c.app.cluster.Member().Within(c.app.timeoutOr(backup.CutTimeout))
+	member := c.env.cluster.Member().Within(c.env.timeoutOr(backup.CutTimeout))
 	for began, told := time.Now(), false; ; told = true {
 		cut, err := admin.Call(ctx, member, admin.Conn.CreateCut, &adminv1.CreateCutRequest{ForExport: c.forExport})
 		if err == nil && cut.Access == nil {
 			cut.Access = c.accessOfOlderNodes(ctx)
 		}
-		if kverr.KindOf(err) != kverr.Conflict || time.Since(began) > c.app.timeoutOr(killedFor) {
+		if kverr.KindOf(err) != kverr.Conflict || time.Since(began) > c.env.timeoutOr(killedFor) {
 			return cut, err
 		}
 		if !told {
-			c.app.note("waiting: %v", err)
+			c.env.out.note("waiting: %v", err)
 		}
 		if clock.Sleep(ctx, time.Second) != nil {
 			return nil, context.Cause(ctx)
@@ -57,12 +57,12 @@ func (c *cutCluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error
 func (c *cutCluster) accessOfOlderNodes(ctx context.Context) (table []byte) {
 	ctx, cancel := context.WithTimeout(ctx, backup.CutTimeout) // the nodes drop an unread cut after a minute
 	defer cancel()
-	held, err := c.app.askAccess(ctx)
+	held, err := askAccess(ctx, c.env)
 	if err == nil {
 		table, err = proto.Marshal(held.GetTable())
 	}
 	if err != nil {
-		c.app.note("warning: this backup will not contain users, roles or tokens, because older nodes did not supply them: %v; "+
+		c.env.out.note("warning: this backup will not contain users, roles or tokens, because older nodes did not supply them: %v; "+
 			"upgrade all nodes, or back up as a user with the grant permission", err)
 	}
 	return table
@@ -70,10 +70,10 @@ func (c *cutCluster) accessOfOlderNodes(ctx context.Context) (table []byte) {
 
 // End implements backup.Cluster.
 func (c *cutCluster) End(cut []byte) {
-	member := c.app.cluster.Member().Within(2 * admin.ProbeTimeout)
+	member := c.env.cluster.Member().Within(2 * admin.ProbeTimeout)
 	_, err := admin.Call(context.Background(), member, admin.Conn.EndCut, &adminv1.EndCutRequest{Cut: cut})
 	if err != nil {
-		c.app.note("cannot release the backup snapshot, so the nodes will keep it for another minute: %v", err)
+		c.env.out.note("cannot release the backup snapshot, so the nodes will keep it for another minute: %v", err)
 	}
 	c.conns.Close()
 }

@@ -15,7 +15,7 @@ import (
 // leastEvery bounds how many objects a follower makes.
 const leastEvery = time.Second
 
-func (a *app) followCommand() *cobra.Command {
+func followCommand(env *Env) *cobra.Command {
 	var flags backupFlags
 	var every time.Duration
 	cmd := &cobra.Command{
@@ -42,7 +42,7 @@ It needs the backup permission and read access to all keys.`,
 			if every < leastEvery {
 				return usageErrorf("", "--every: %s is less than %s", every, leastEvery)
 			}
-			return a.followBackup(cmd.Context(), flags, every)
+			return followBackup(cmd.Context(), env, flags, every)
 		},
 	}
 	flags.define(cmd)
@@ -50,28 +50,28 @@ It needs the backup permission and read access to all keys.`,
 	return cmd
 }
 
-func (a *app) followBackup(ctx context.Context, flags backupFlags, every time.Duration) error {
-	to, options, err := a.backupOptions(ctx, flags)
+func followBackup(ctx context.Context, env *Env, flags backupFlags, every time.Duration) error {
+	to, options, err := backupOptions(ctx, env, flags)
 	if err != nil {
 		return err
 	}
-	status, err := a.cluster.Status(ctx)
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
-	clusterClock := a.clusterClock()
+	clusterClock := clusterClock(env)
 	follow := backup.FollowOptions{Options: options, ClusterID: status.ClusterID, Every: every, Now: clusterClock.Now, Sync: clusterClock.Sync}
 	if !strings.HasPrefix(flags.to, backup.S3Scheme) {
-		if err := a.checkEncryption(ctx, flags, status.ClusterID); err != nil {
+		if err := checkEncryption(ctx, env, flags, status.ClusterID); err != nil {
 			return err
 		}
-		follow.Stored = a.rememberDirectory(flags.to)
+		follow.Stored = rememberDirectory(env, flags.to)
 		if to, err = backup.MarkDirectory(ctx, to); err != nil {
 			return err
 		}
 	}
-	return a.withDatabase(ctx, database.All, func(c *client.Client) error {
-		a.note("recording the changes of cluster %s", status.ClusterID)
-		return damageOf(encryptionError(backup.Follow(ctx, newCutCluster(a), c, to, follow)))
+	return env.withDatabase(ctx, database.All, func(c *client.Client) error {
+		env.out.note("recording the changes of cluster %s", status.ClusterID)
+		return damageOf(encryptionError(backup.Follow(ctx, newCutCluster(env), c, to, follow)))
 	})
 }

@@ -40,14 +40,14 @@ func TestListAndVerifyNameAGapAndSucceed(t *testing.T) {
 }
 
 func TestBS5_FollowWritesNothingToAnEmptyMountPoint(t *testing.T) {
-	for returns, exit := range map[bool]int{true: exitOK, false: exitInterrupted} {
+	for returns, code := range map[bool]int{true: exitOK, false: exitInterrupted} {
 		synctest.Test(t, func(t *testing.T) {
 			s, dir, away := newSite(t, 1), t.TempDir(), filepath.Join(t.TempDir(), "away")
 			ctx, interrupt := context.WithCancelCause(t.Context())
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
-				s.run(ctx, exit, "", "backup", "follow", "--to", dir, "--every", "2s")
+				s.run(ctx, code, "", "backup", "follow", "--to", dir, "--every", "2s")
 			}()
 			time.Sleep(3 * time.Second)
 			synctest.Wait()
@@ -77,5 +77,14 @@ func TestAScheduleDoesNotDenyTheBackupsInAnUnusableLocation(t *testing.T) {
 	shown := describeSchedule(&health.Backups{Continuous: true, Warnings: []health.Problem{{Code: health.BackupLocationUnusable}}})
 	if strings.Contains(shown, "none") || strings.Count(shown, "unknown") != 2 {
 		t.Error(shown)
+	}
+}
+
+func TestAScheduleTakesDays(t *testing.T) {
+	const day = 24 * time.Hour
+	for text, want := range map[string]time.Duration{"24h": day, "1d": day, "2w": 14 * day} {
+		if s, err := (scheduleFlags{to: "/backups", every: text}).parse(); err != nil || s.GetEveryUs() != want.Microseconds() {
+			t.Errorf("--every %s: got %v, %v; want %v", text, s, err, want)
+		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 )
 
-func (a *app) listBackupsCommand() *cobra.Command {
+func listBackupsCommand(env *Env) *cobra.Command {
 	var from string
 	cmd := &cobra.Command{
 		Use:   "list --from DIR",
@@ -28,7 +28,7 @@ changes causes a warning.
 (if encrypted), access (whether it contains users and roles), problem (if it is not restorable),
 changes_problem (if changes recorded after it are damaged) and gap (with from and to, if the recording
 has skipped times before the next backup).`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.listBackups(cmd.Context(), from) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return listBackups(cmd.Context(), env, from) },
 	}
 	storageFlag(cmd, &from, "from")
 	return cmd
@@ -102,8 +102,8 @@ func noBackups(place string) error {
 	return &commandError{code: exitNotFound, err: fmt.Errorf("no backups in %s", place), hint: "check the path; kvctl backup create makes the first backup"}
 }
 
-func (a *app) listBackups(ctx context.Context, place string) error {
-	from, err := a.openBackups(place)
+func listBackups(ctx context.Context, env *Env, place string) error {
+	from, err := openBackups(env.getenv, place)
 	if err != nil {
 		return err
 	}
@@ -115,26 +115,26 @@ func (a *app) listBackups(ctx context.Context, place string) error {
 		return noBackups(place)
 	}
 	entries := catalog.Entries()
-	defer a.warnOfGaps(entries)
+	defer warnOfGaps(env.out, entries)
 	lines := linesOf(entries)
 	if len(lines) == 0 {
-		a.note("no backups in %s", place)
+		env.out.note("no backups in %s", place)
 	}
-	if a.settings.Output == "json" {
-		return a.printJSON(lines)
+	if env.out.format == "json" {
+		return env.out.printJSON(lines)
 	}
-	return a.printBackups(lines)
+	return printBackups(env.out, lines)
 }
 
-func (a *app) warnOfGaps(entries []backup.Entry) {
+func warnOfGaps(out *Printer, entries []backup.Entry) {
 	for _, e := range entries {
 		if !e.Gap.From.IsZero() {
-			a.note("warning: the changes after backup %s have a gap: times %s cannot be restored", e.ID, health.RecordingGap(e.Gap))
+			out.note("warning: the changes after backup %s have a gap: times %s cannot be restored", e.ID, health.RecordingGap(e.Gap))
 		}
 	}
 }
 
-func (a *app) printBackups(lines []backupLine) error {
+func printBackups(out *Printer, lines []backupLine) error {
 	clusters, encrypted := make(map[string]bool), false
 	for _, l := range lines {
 		clusters[l.Cluster], encrypted = true, encrypted || len(l.ToKeys) > 0
@@ -163,5 +163,5 @@ func (a *app) printBackups(lines []backupLine) error {
 		}
 		rows = append(rows, row(l.ID, cmp.Or(l.Cluster, "-"), records, size, l.until(), key, problem))
 	}
-	return a.table(row("ID", "CLUSTER", "RECORDS", "BYTES", "UNTIL", "KEY", "PROBLEM"), rows)
+	return out.table(row("ID", "CLUSTER", "RECORDS", "BYTES", "UNTIL", "KEY", "PROBLEM"), rows)
 }

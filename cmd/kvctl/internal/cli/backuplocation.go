@@ -36,7 +36,7 @@ func checkDirectory(place string) error {
 }
 
 // createLocation opens a backup location for writing, and creates it if it is a directory.
-func (a *app) createLocation(place string) (backup.Storage, error) {
+func createLocation(getenv func(string) string, place string) (backup.Storage, error) {
 	if !strings.HasPrefix(place, backup.S3Scheme) {
 		if err := checkDirectory(place); err != nil {
 			return nil, err
@@ -45,13 +45,13 @@ func (a *app) createLocation(place string) (backup.Storage, error) {
 			return nil, usageErrorf("", "--to: %w", err)
 		}
 	}
-	return a.openBackups(place)
+	return openBackups(getenv, place)
 }
 
 // openBackups opens an existing backup location.
-func (a *app) openBackups(place string) (backup.Storage, error) {
+func openBackups(getenv func(string) string, place string) (backup.Storage, error) {
 	if strings.HasPrefix(place, backup.S3Scheme) {
-		s, err := backup.OpenS3(place, a.getenv, nil)
+		s, err := backup.OpenS3(place, getenv, nil)
 		if err != nil {
 			return nil, usageErrorf("", "%w", err)
 		}

@@ -13,15 +13,15 @@ import (
 
 func TestAnUnknownURLIsNeverADirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
-	a := &app{getenv: func(string) string { return "" }}
+	env := newTestEnv(io.Discard, io.Discard, nil)
 	for _, place := range []string{
 		"gs://backups/x", "S3://b", "s3:/b", "s3:b", "s3//b", "s://b", `s3:\\b`, "http://store.test/b", "file:///b", " s3://b", `"s3://b"`,
 		"~/bk", "$BACKUPS/x", "me@host:/backups", "store10:9000/b", "127.0.0.11:80/b", "backups\r",
 	} {
-		_, writing := a.createLocation(place)
-		_, reading := a.openBackups(place)
+		_, writing := createLocation(env.getenv, place)
+		_, reading := openBackups(env.getenv, place)
 		for _, err := range []error{writing, reading} {
-			if exitCode(t.Context(), err) != exitUsage || !strings.Contains(a.hintFor(err), "s3://BUCKET/PATH") {
+			if exitCode(t.Context(), err) != exitUsage || !strings.Contains(env.hint(err), "s3://BUCKET/PATH") {
 				t.Errorf("%q: got %v, want a usage error that names the supported forms", place, err)
 			}
 		}
@@ -36,8 +36,8 @@ func TestAnUnknownURLIsNeverADirectory(t *testing.T) {
 	}
 }
 
-// withEmptyBucket returns an app whose S3 endpoint is a server on loopback without any object.
-func withEmptyBucket(t *testing.T) *app {
+// withEmptyBucket returns an environment whose S3 endpoint is a server on loopback without any object.
+func withEmptyBucket(t *testing.T) *Env {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet || !r.URL.Query().Has("list-type") {
 			t.Errorf("unexpected request: %s %s", r.Method, r.URL)
@@ -46,17 +46,17 @@ func withEmptyBucket(t *testing.T) *app {
 	}))
 	t.Cleanup(server.Close)
 	env := map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": server.URL}
-	return &app{getenv: func(name string) string { return env[name] }, stdout: io.Discard, stderr: io.Discard}
+	return newTestEnv(io.Discard, io.Discard, env)
 }
 
 func TestAnUnusedS3PathIsNotFound(t *testing.T) {
 	const place = "s3://bucket/typo"
-	a, ctx := withEmptyBucket(t), t.Context()
+	env, ctx := withEmptyBucket(t), t.Context()
 	for command, err := range map[string]error{
-		"list":         a.listBackups(ctx, place),
-		"prune":        a.pruneBackups(ctx, place, backup.Keep{Days: 7}, false),
-		"verify":       a.verifyBackups(ctx, verifyBackupFlags{from: place}),
-		"verify --all": a.verifyBackups(ctx, verifyBackupFlags{from: place, all: true}),
+		"list":         listBackups(ctx, env, place),
+		"prune":        pruneBackups(ctx, env, place, backup.Keep{Days: 7}, false),
+		"verify":       verifyBackups(ctx, env, verifyBackupFlags{from: place}),
+		"verify --all": verifyBackups(ctx, env, verifyBackupFlags{from: place, all: true}),
 	} {
 		if exitCode(ctx, err) != exitNotFound || !strings.Contains(err.Error(), place) {
 			t.Errorf("%s: %v", command, err)

@@ -19,7 +19,7 @@ type pruneFlags struct {
 	dry, noRead, freeNow bool
 }
 
-func (a *app) pruneBackupsCommand() *cobra.Command {
+func pruneBackupsCommand(env *Env) *cobra.Command {
 	var f pruneFlags
 	cmd := &cobra.Command{
 		Use:   "prune --from DIR --keep 7d,4w,6m",
@@ -48,7 +48,7 @@ that can no longer be restored are reported on standard error.`,
 			if err != nil {
 				return err
 			}
-			return a.pruneBackups(cmd.Context(), f.from, keep, f.dry)
+			return pruneBackups(cmd.Context(), env, f.from, keep, f.dry)
 		},
 	}
 	storageFlag(cmd, &f.from, "from")
@@ -84,17 +84,17 @@ func (f *pruneFlags) policy(cmd *cobra.Command) (keep backup.Keep, err error) {
 	return keep, nil
 }
 
-func (a *app) pruneBackups(ctx context.Context, place string, keep backup.Keep, dry bool) error {
-	in, err := a.openBackups(place)
+func pruneBackups(ctx context.Context, env *Env, place string, keep backup.Keep, dry bool) error {
+	in, err := openBackups(env.getenv, place)
 	if err != nil {
 		return err
 	}
-	done, err := backup.PruneAt(ctx, in, keep, dry, a.ownTime())
+	done, err := backup.PruneAt(ctx, in, keep, dry, ownTime(env))
 	if errors.Is(err, backup.ErrNone) {
 		return noBackups(place)
 	}
 	if done != nil { // also if some deletes have failed
-		defer a.notePruned(done, dry)
+		defer notePruned(env.out, done, dry)
 	}
 	if err != nil {
 		return damageOf(err)
@@ -103,36 +103,36 @@ func (a *app) pruneBackups(ctx context.Context, place string, keep backup.Keep, 
 	for _, m := range done.Backups {
 		lines = append(lines, lineOf(m))
 	}
-	if a.settings.Output == "json" {
-		return a.printJSON(lines)
+	if env.out.format == "json" {
+		return env.out.printJSON(lines)
 	}
 	for _, l := range lines {
-		if _, err := a.stdout.Write([]byte(l.ID + "\n")); err != nil {
+		if _, err := env.out.stdout.Write([]byte(l.ID + "\n")); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (a *app) notePruned(done *backup.Pruned, dry bool) {
+func notePruned(out *Printer, done *backup.Pruned, dry bool) {
 	were, are := "were", "are no longer"
 	if dry {
 		were, are = "would be", "would no longer be"
 		for _, name := range done.Packs {
-			a.note("would remove %s", name)
+			out.note("would remove %s", name)
 		}
 	}
-	a.note("%d backups %s removed, along with %s of packs and %d change segments",
+	out.note("%d backups %s removed, along with %s of packs and %d change segments",
 		len(done.Backups), were, humanize.IBytes(uint64(done.Bytes)), len(done.Segments))
 	if done.Deferred > 0 {
-		a.note("%s of unreferenced packs stay, because a backup in progress may use them; prune again after %s, "+
+		out.note("%s of unreferenced packs stay, because a backup in progress may use them; prune again after %s, "+
 			"or with --free-now while nothing writes to the location", humanize.IBytes(uint64(done.Deferred)), done.DeferredUntil.UTC().Format(time.RFC3339))
 	}
 	for _, cluster := range slices.Sorted(maps.Keys(done.Lost)) {
 		for _, lost := range done.Lost[cluster] {
-			a.note("times between %s and %s %s restorable for cluster %s (see --keep-within)",
+			out.note("times between %s and %s %s restorable for cluster %s (see --keep-within)",
 				lost.From.Format(time.RFC3339Nano), lost.To.Format(time.RFC3339Nano), are, cluster)
 		}
 	}
-	a.warnUnrestorable(done.Unrestorable)
+	warnUnrestorable(out, done.Unrestorable)
 }

@@ -22,9 +22,9 @@ import (
 // scheduleTimeout allows all nodes to check a slow location.
 const scheduleTimeout = time.Minute
 
-func (a *app) scheduleCommand() *cobra.Command {
+func scheduleCommand(env *Env) *cobra.Command {
 	return parent(&cobra.Command{Use: "schedule", Short: "Let the cluster back itself up regularly"},
-		a.setScheduleCommand(), a.showScheduleCommand(), a.removeScheduleCommand())
+		setScheduleCommand(env), showScheduleCommand(env), removeScheduleCommand(env))
 }
 
 type scheduleFlags struct {
@@ -32,7 +32,7 @@ type scheduleFlags struct {
 	continuous            bool
 }
 
-func (a *app) setScheduleCommand() *cobra.Command {
+func setScheduleCommand(env *Env) *cobra.Command {
 	var f scheduleFlags
 	cmd := &cobra.Command{
 		Use:   "set --to LOCATION --every 1h --keep 30d",
@@ -55,7 +55,7 @@ It needs the grant permission.`,
 			if err != nil {
 				return err
 			}
-			return a.setSchedule(cmd.Context(), schedule)
+			return setSchedule(cmd.Context(), env, schedule)
 		},
 	}
 	storageFlag(cmd, &f.to, "to")
@@ -88,47 +88,47 @@ func (f scheduleFlags) parse() (*adminv1.BackupSchedule, error) {
 	return s, nil
 }
 
-func (a *app) setSchedule(ctx context.Context, s *adminv1.BackupSchedule) error {
+func setSchedule(ctx context.Context, env *Env, s *adminv1.BackupSchedule) error {
 	var previous health.Backups // only for warnings, which must not prevent the change
-	if status, err := a.cluster.StatusUnless(ctx, func(*health.Report) bool { return true }); err == nil && status.Backups != nil {
+	if status, err := env.cluster.StatusUnless(ctx, func(*health.Report) bool { return true }); err == nil && status.Backups != nil {
 		previous = *status.Backups
 	}
 	request := &adminv1.SetBackupScheduleRequest{Schedule: s}
-	done, err := admin.Call(ctx, a.systemLeader(a.timeoutOr(scheduleTimeout)), admin.Conn.SetBackupSchedule, request)
+	done, err := admin.Call(ctx, env.systemLeader(env.timeoutOr(scheduleTimeout)), admin.Conn.SetBackupSchedule, request)
 	if err != nil {
 		return err
 	}
 	for _, node := range done.GetUnchecked() {
-		a.note("warning: %s did not answer; it will check the location when it returns", node)
+		env.out.note("warning: %s did not answer; it will check the location when it returns", node)
 	}
 	if previous.Continuous && !s.GetContinuous() {
-		a.note("warning: changes are no longer recorded, so point-in-time recovery ends now; to keep it, repeat the command with --continuous")
+		env.out.note("warning: changes are no longer recorded, so point-in-time recovery ends now; to keep it, repeat the command with --continuous")
 	}
 	inherited := previous.Location == s.GetLocation() && previous.Last != nil && previous.Last.Encrypted
 	if !done.GetEncrypted() && !inherited {
-		a.note("backups will not be encrypted, because the nodes have no RINGFORT_BACKUP_TO_KEY (a location that this cluster already encrypts keeps its key)")
+		env.out.note("backups will not be encrypted, because the nodes have no RINGFORT_BACKUP_TO_KEY (a location that this cluster already encrypts keeps its key)")
 	}
 	if s.GetKeepUs() == 0 {
-		a.note("without --keep, no backup is ever removed")
+		env.out.note("without --keep, no backup is ever removed")
 	}
-	return a.answer(object{{"location", s.GetLocation()}, {"unchecked", append([]string{}, done.GetUnchecked()...)}},
+	return env.out.answer(object{{"location", s.GetLocation()}, {"unchecked", append([]string{}, done.GetUnchecked()...)}},
 		fmt.Sprintf("the cluster backs up to %s every %s; kvctl backup schedule show reports the progress", s.GetLocation(), period(float64(s.GetEveryUs())/1e6)))
 }
 
-func (a *app) removeScheduleCommand() *cobra.Command {
+func removeScheduleCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove",
 		Short: "Stop scheduled backups and their pruning",
 		Long: `Remove the backup schedule, and interrupt its backup if one is in progress. Finished backups stay
 in their location. It needs the grant permission.`,
 		Example: `  kvctl backup schedule remove`,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.removeSchedule(cmd.Context()) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return removeSchedule(cmd.Context(), env) },
 	}
 }
 
-func (a *app) removeSchedule(ctx context.Context) error {
+func removeSchedule(ctx context.Context, env *Env) error {
 	request := &adminv1.RemoveBackupScheduleRequest{}
-	done, err := admin.Call(ctx, a.systemLeader(a.timeoutOr(scheduleTimeout)), admin.Conn.RemoveBackupSchedule, request)
+	done, err := admin.Call(ctx, env.systemLeader(env.timeoutOr(scheduleTimeout)), admin.Conn.RemoveBackupSchedule, request)
 	if err != nil {
 		return err
 	}
@@ -136,12 +136,12 @@ func (a *app) removeSchedule(ctx context.Context) error {
 	if s := done.GetRemoved(); s != nil {
 		text = "the backup schedule was removed; its backups remain in " + s.GetLocation()
 	}
-	return a.answer(object{{"removed", done.GetRemoved() != nil}}, text)
+	return env.out.answer(object{{"removed", done.GetRemoved() != nil}}, text)
 }
 
 var errNoSchedule = errors.New("the cluster has no backup schedule")
 
-func (a *app) showScheduleCommand() *cobra.Command {
+func showScheduleCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show",
 		Short: "Show the backup schedule and its last backup",
@@ -149,7 +149,7 @@ func (a *app) showScheduleCommand() *cobra.Command {
 The exit code is 3 if there is no schedule.`,
 		Example: `  kvctl backup schedule show`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			status, err := a.cluster.Status(cmd.Context())
+			status, err := env.cluster.Status(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -163,7 +163,7 @@ The exit code is 3 if there is no schedule.`,
 				loss := status.Backups.Warnings[0]
 				return &commandError{code: exitNotFound, err: fmt.Errorf("%w: %s", errNoSchedule, loss.What), hint: loss.Hint}
 			}
-			return a.answer(status.Backups, describeSchedule(status.Backups))
+			return env.out.answer(status.Backups, describeSchedule(status.Backups))
 		},
 	}
 }
@@ -229,11 +229,11 @@ func period(seconds float64) string {
 
 // remindOfSchedule follows a full restore. The schedule is not restored, because a rehearsal must
 // not start writing to the location of the original cluster.
-func (a *app) remindOfSchedule(ctx context.Context, restored *backup.Manifest) {
+func remindOfSchedule(ctx context.Context, env *Env, restored *backup.Manifest) {
 	if !restored.Salted { // its cluster has had no schedule for this location
 		return
 	}
-	if status, err := a.cluster.Status(ctx); err != nil || status.Backups == nil {
-		a.note("warning: the backup schedule of the original cluster was not restored; to back up this cluster, run kvctl backup schedule set")
+	if status, err := env.cluster.Status(ctx); err != nil || status.Backups == nil {
+		env.out.note("warning: the backup schedule of the original cluster was not restored; to back up this cluster, run kvctl backup schedule set")
 	}
 }

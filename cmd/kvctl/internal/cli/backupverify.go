@@ -17,7 +17,7 @@ type verifyBackupFlags struct {
 	all, read bool
 }
 
-func (a *app) verifyBackupCommand() *cobra.Command {
+func verifyBackupCommand(env *Env) *cobra.Command {
 	var f verifyBackupFlags
 	cmd := &cobra.Command{
 		Use:   "verify --from DIR",
@@ -34,7 +34,7 @@ By default the newest backup is verified, and other backups that are not restora
 			if err := exclusive(cmd, "all", "id"); err != nil {
 				return err
 			}
-			return a.verifyBackups(cmd.Context(), f)
+			return verifyBackups(cmd.Context(), env, f)
 		},
 	}
 	storageFlag(cmd, &f.from, "from")
@@ -44,13 +44,13 @@ By default the newest backup is verified, and other backups that are not restora
 	return cmd
 }
 
-func (a *app) verifyBackups(ctx context.Context, f verifyBackupFlags) (err error) {
+func verifyBackups(ctx context.Context, env *Env, f verifyBackupFlags) (err error) {
 	var from backup.Storage
 	var only *backup.Manifest
 	if f.all {
-		from, err = a.openBackups(f.from)
+		from, err = openBackups(env.getenv, f.from)
 	} else {
-		from, only, err = a.findBackup(ctx, f.from, f.id)
+		from, only, err = findBackup(ctx, env.getenv, f.from, f.id)
 	}
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (a *app) verifyBackups(ctx context.Context, f verifyBackupFlags) (err error
 		chosen = func() []backup.Entry { return []backup.Entry{catalog.Entry(only)} }
 	}
 	if packs := catalog.Packs(chosen()); f.read {
-		err = a.readPacks(ctx, catalog, packs)
+		err = readPacks(ctx, env.out, catalog, packs)
 	} else {
 		err = catalog.Inspect(ctx, packs)
 	}
@@ -75,30 +75,30 @@ func (a *app) verifyBackups(ctx context.Context, f verifyBackupFlags) (err error
 	if len(entries) == 0 {
 		return noBackups(f.from)
 	}
-	err = a.printVerified(entries, f.all)
+	err = printVerified(env.out, entries, f.all)
 	if !f.all {
 		entries = catalog.Entries()
 	}
 	if err == nil {
-		a.warnUnrestorable(entries)
+		warnUnrestorable(env.out, entries)
 	}
-	a.warnOfGaps(entries)
+	warnOfGaps(env.out, entries)
 	return err
 }
 
-func (a *app) readPacks(ctx context.Context, catalog *backup.Catalog, packs []backup.Pack) error {
+func readPacks(ctx context.Context, out *Printer, catalog *backup.Catalog, packs []backup.Pack) error {
 	var total int64
 	for _, p := range packs {
 		total += p.Stored()
 	}
-	bar := a.newBar("comparing", total, true)
+	bar := out.newBar("comparing", total, true)
 	defer bar.finish()
 	return catalog.Read(ctx, packs, bar.add)
 }
 
 // printVerified reports the intact backups and returns the damage of the others.
-func (a *app) printVerified(entries []backup.Entry, all bool) (damage error) {
-	lines, asJSON := linesOf(entries), a.settings.Output == "json"
+func printVerified(out *Printer, entries []backup.Entry, all bool) (damage error) {
+	lines, asJSON := linesOf(entries), out.format == "json"
 	for i, e := range entries {
 		if err := errors.Join(e.Problem, e.ChangesProblem); err != nil {
 			damage = errors.Join(damage, fmt.Errorf("%s: %w", e.ID, err))
@@ -107,23 +107,23 @@ func (a *app) printVerified(entries []backup.Entry, all bool) (damage error) {
 			if !e.Until.IsZero() {
 				followed = ", and all changes until " + e.Until.Format(time.RFC3339)
 			}
-			a.note("%s is complete: %s records, %s%s", e.ID, humanize.Comma(lines[i].Records), humanize.IBytes(uint64(lines[i].Bytes)), followed)
-			a.noteEphemeral(e.ID, lines[i].EphemeralKeys)
+			out.note("%s is complete: %s records, %s%s", e.ID, humanize.Comma(lines[i].Records), humanize.IBytes(uint64(lines[i].Bytes)), followed)
+			noteEphemeral(out, e.ID, lines[i].EphemeralKeys)
 		}
 	}
 	switch {
 	case asJSON && all:
-		damage = errors.Join(damage, a.printJSON(lines))
+		damage = errors.Join(damage, out.printJSON(lines))
 	case asJSON && damage == nil:
-		return a.printJSON(lines[0])
+		return out.printJSON(lines[0])
 	}
 	return damageOf(damage)
 }
 
-func (a *app) warnUnrestorable(entries []backup.Entry) {
+func warnUnrestorable(out *Printer, entries []backup.Entry) {
 	for _, e := range entries {
 		if e.Problem != nil {
-			a.note("warning: backup %s is not restorable: %s", e.ID, firstDamage(e.Problem))
+			out.note("warning: backup %s is not restorable: %s", e.ID, firstDamage(e.Problem))
 		}
 	}
 }

@@ -21,7 +21,7 @@ import (
 // benchCacheBytes limits the cache of each client object with --leases.
 const benchCacheBytes = 64 << 20
 
-func (a *app) benchCommand() *cobra.Command {
+func benchCommand(env *Env) *cobra.Command {
 	var cfg bench.Config
 	var connections int
 	var keepKeys bool
@@ -77,7 +77,7 @@ remain after the run; remove them with kvctl delete-range bench/ --yes.`,
 			if connections < 1 || connections > cfg.Clients {
 				return usageErrorf("", "--connections: %d is not between 1 and --clients", connections)
 			}
-			return a.bench(cmd.Context(), cfg, connections)
+			return runBench(cmd.Context(), env, cfg, connections)
 		},
 	}
 	f := cmd.Flags()
@@ -101,8 +101,8 @@ remain after the run; remove them with kvctl delete-range bench/ --yes.`,
 	return cmd
 }
 
-func (a *app) bench(ctx context.Context, cfg bench.Config, connections int) error {
-	p := &probe{app: a, conns: admin.Pool{Cluster: &a.cluster}}
+func runBench(ctx context.Context, env *Env, cfg bench.Config, connections int) error {
+	p := &probe{out: env.out, conns: admin.Pool{Cluster: env.cluster}}
 	defer p.conns.Close()
 	var opts []client.Option
 	if cfg.Leases {
@@ -110,7 +110,7 @@ func (a *app) bench(ctx context.Context, cfg bench.Config, connections int) erro
 	}
 	var kvs []bench.KV
 	for range connections {
-		c, err := a.openClient(ctx, a.flags.database.Number, opts...)
+		c, err := env.openClient(ctx, env.flags.database.Number, opts...)
 		if err != nil {
 			return err
 		}
@@ -118,11 +118,11 @@ func (a *app) bench(ctx context.Context, cfg bench.Config, connections int) erro
 		p.clients = append(p.clients, c)
 		kvs = append(kvs, store{c})
 	}
-	report, err := bench.Run(ctx, cfg, kvs, p, func(s string) { a.note("%s", s) })
+	report, err := bench.Run(ctx, cfg, kvs, p, func(s string) { env.out.note("%s", s) })
 	if report == nil {
 		return err
 	}
-	if printErr := a.printBench(report); printErr != nil {
+	if printErr := printBench(env.out, report); printErr != nil {
 		return printErr
 	}
 	if err == nil && report.Operations == 0 {
@@ -135,9 +135,9 @@ func (a *app) bench(ctx context.Context, cfg bench.Config, connections int) erro
 	return err
 }
 
-func (a *app) printBench(r *bench.Report) error {
-	if a.wantsJSON() {
-		return a.printJSON(r)
+func printBench(out *Printer, r *bench.Report) error {
+	if out.wantsJSON() {
+		return out.printJSON(r)
 	}
 	var rows []string
 	row := func(name, format string, args ...any) { rows = append(rows, name+"\t"+fmt.Sprintf(format, args...)) }
@@ -175,7 +175,7 @@ func (a *app) printBench(r *bench.Report) error {
 		row("CPU per operation", "%.1f µs in kvctl", r.ClientCPUMicros)
 		row("unrest", "%s, %s", count(int(r.Retries), "retry", "retries"), count(int(r.Redirects), "redirect", ""))
 		row("not counted", "all nodes (no view permission, restarted or unreachable)")
-		return a.table(rows[0], rows[1:])
+		return out.table(rows[0], rows[1:])
 	}
 	row("longest gap", "%.1f ms on shard %d at %.1f s; %.1f ms on all keys",
 		r.LongestGap.Milliseconds, r.LongestGap.Shard, r.LongestGap.AtSeconds, r.OverallGap.Milliseconds)
@@ -187,7 +187,7 @@ func (a *app) printBench(r *bench.Report) error {
 	if len(r.Incomplete) > 0 {
 		row("not counted", "%s (restarted or unreachable)", strings.Join(r.Incomplete, ", "))
 	}
-	return a.table(rows[0], rows[1:])
+	return out.table(rows[0], rows[1:])
 }
 
 func errorList(errors map[string]uint64) string {

@@ -13,7 +13,7 @@ func TestBenchReportUsesSingularAndPlural(t *testing.T) {
 		2: {"put, 2 clients, 2 connections, 2 keys of 2 bytes,", "2 retries, 2 redirects, 2 elections,"},
 	} {
 		var out strings.Builder
-		err := (&app{stdout: &out}).printBench(&bench.Report{
+		err := printBench(&Printer{stdout: &out}, &bench.Report{
 			Load: bench.LoadPut, Clients: n, Conns: n, Keys: n, ValueSize: n,
 			Retries: uint64(n), Redirects: uint64(n), ElectionsWon: uint64(n),
 		})
@@ -33,7 +33,7 @@ func TestBenchErrorsNameTheFlag(t *testing.T) {
 		"load": "x", "distribution": "x", "rate": "-1", "clients": "0", "connections": "0",
 		"duration": "0s", "warmup": "-1s", "value-size": "-1", "keys": "0", "read-ratio": "2",
 	} {
-		cmd := (&app{}).benchCommand()
+		cmd := benchCommand(&Env{})
 		if err := cmd.Flags().Set(flag, value); err != nil {
 			t.Fatal(err)
 		}

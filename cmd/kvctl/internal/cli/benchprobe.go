@@ -17,7 +17,7 @@ import (
 
 // probe implements bench.Probe over the admin service of every node.
 type probe struct {
-	app     *app
+	out     *Printer
 	clients []*client.Client
 	conns   admin.Pool
 	nodes   []health.Node
@@ -25,7 +25,7 @@ type probe struct {
 
 // Shards implements bench.Probe. It also finds out which nodes there are.
 func (p *probe) Shards(ctx context.Context) (map[shardmap.ShardID]shardmap.Arc, error) {
-	status, err := p.app.cluster.Status(ctx)
+	status, err := p.conns.Cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (p *probe) Counters(ctx context.Context) map[string]*adminv1.CountersRespon
 				answers[i], err = conn.Counters(ctx, &adminv1.CountersRequest{})
 			}
 			if err != nil {
-				p.app.note("cannot read the counters of %s: %v", n.Name, wire.ErrorFromStatus(err, wire.Unsent))
+				p.out.note("cannot read the counters of %s: %v", n.Name, wire.ErrorFromStatus(err, wire.Unsent))
 			}
 		})
 	}

@@ -15,7 +15,7 @@ import (
 // maxCacheRows is the most entries of a list that a node returns.
 const maxCacheRows = 1000
 
-func (a *app) cacheCommand() *cobra.Command {
+func cacheCommand(env *Env) *cobra.Command {
 	var limit uint32
 	cmd := &cobra.Command{
 		Use:        "cache",
@@ -47,15 +47,15 @@ code 4 means that the queried node runs a version without cache leases.`,
 			if limit < 1 || limit > maxCacheRows {
 				return usageErrorf("", "--limit: %d is not between 1 and %d", limit, maxCacheRows)
 			}
-			return a.showCache(cmd.Context(), limit)
+			return showCache(cmd.Context(), env, limit)
 		},
 	}
 	cmd.Flags().Uint32Var(&limit, "limit", 20, "maximum number of prefixes, holders and delays to show, up to 1000")
 	return cmd
 }
 
-func (a *app) showCache(ctx context.Context, limit uint32) error {
-	report, err := admin.Call(ctx, a.member(), admin.Conn.CacheLeases, &adminv1.CacheLeasesRequest{Limit: limit})
+func showCache(ctx context.Context, env *Env, limit uint32) error {
+	report, err := admin.Call(ctx, env.member(), admin.Conn.CacheLeases, &adminv1.CacheLeasesRequest{Limit: limit})
 	if kverr.KindOf(err) == kverr.Format {
 		return &commandError{
 			code: exitConflict, err: errors.New("the queried node runs a version without cache leases, so no client holds any"),
@@ -71,10 +71,10 @@ func (a *app) showCache(ctx context.Context, limit uint32) error {
 			missing = append(missing, &adminv1.MissingNode{Name: n.GetName(), Reason: n.GetError()})
 		}
 	}
-	if a.wantsJSON() {
-		err = a.printJSON(cacheJSON(report, missing == nil))
+	if env.out.wantsJSON() {
+		err = env.out.printJSON(cacheJSON(report, missing == nil))
 	} else {
-		err = a.printCache(report, missing == nil)
+		err = printCache(env.out, report, missing == nil)
 	}
 	if err != nil || missing == nil {
 		return err

@@ -50,7 +50,7 @@ func TestCacheCommand(t *testing.T) {
 		"unprintable":      {unprintable, "table", exitOK, []string{`"\x1b[2J\xff"`, `"a\tb\n"`, "<=7", "1.10 s", "--limit"}},
 		"not text in JSON": {unprintable, "json", exitOK, []string{`"prefix_base64": "G1sySv8="`, `"truncated": true`}},
 	} {
-		code, out := runAgainst(t, serveAdmin(t, leasingNode{report: tc.report}), "cache", "-o", tc.output)
+		code, out := inspectProgram.runAgainst(t, serveAdmin(t, leasingNode{report: tc.report}), "cache", "-o", tc.output)
 		if code != tc.code {
 			t.Errorf("%s: exit code %d, want %d:\n%s", name, code, tc.code, out)
 		}

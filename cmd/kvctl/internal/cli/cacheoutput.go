@@ -13,8 +13,8 @@ import (
 
 const leaseClientHeader = "CLIENT\tUSER\tADDRESS\tNODE\t"
 
-func (a *app) printCache(r *adminv1.CacheLeasesResponse, complete bool) error {
-	if err := a.println(cacheHeadline(r, complete)); err != nil {
+func printCache(out *Printer, r *adminv1.CacheLeasesResponse, complete bool) error {
+	if err := out.println(cacheHeadline(r, complete)); err != nil {
 		return err
 	}
 	if len(r.GetPrefixes())+len(r.GetDelays()) == 0 {
@@ -32,13 +32,13 @@ func (a *app) printCache(r *adminv1.CacheLeasesResponse, complete bool) error {
 		if len(t.rows) == 0 {
 			continue
 		}
-		fmt.Fprintf(a.stdout, "\n%s:\n", t.title)
-		if err := a.table(t.header, t.rows); err != nil {
+		fmt.Fprintf(out.stdout, "\n%s:\n", t.title)
+		if err := out.table(t.header, t.rows); err != nil {
 			return err
 		}
 	}
 	if r.GetTruncated() {
-		a.note("only the first rows are shown; --limit shows up to %d", maxCacheRows)
+		out.note("only the first rows are shown; --limit shows up to %d", maxCacheRows)
 	}
 	return nil
 }

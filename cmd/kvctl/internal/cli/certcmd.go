@@ -28,7 +28,7 @@ const firstUser = "root"
 // loopback is in the certificate of every node, for health checks on its machine.
 var loopback = []string{"localhost", "127.0.0.1", "::1"}
 
-func (a *app) certCommand() *cobra.Command {
+func certCommand(env *Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "cert", Short: "Issue, renew and inspect certificates for mutual TLS",
 		Long: `Issue, renew and inspect the node and user certificates for mutual TLS. Start nodes with kvnode
 --certs DIR and connect with kvctl --certs DIR; the nodes then reject unauthenticated clients. To
@@ -38,12 +38,12 @@ set up a three-node cluster:
   kvnode --certs certs/10.0.0.1 --listen 10.0.0.1:7401 …      on each host
   kvctl --certs certs/root cluster init`}
 	var f certFlags
-	making := []*cobra.Command{a.certCreateCommand(&f), a.certNodeCommand(&f), a.certUserCommand(&f), a.certRenewCommand(&f)}
+	making := []*cobra.Command{certCreateCommand(env, &f), certNodeCommand(env, &f), certUserCommand(env, &f), certRenewCommand(env, &f)}
 	for _, c := range making {
 		c.Flags().StringVar(&f.dir, "dir", "certs", "directory that holds the CA and all certificates")
 		c.Flags().StringVar(&f.valid, "valid", "365d", "validity period of new certificates")
 	}
-	return parent(cmd, append(making, a.certShowCommand())...)
+	return parent(cmd, append(making, certShowCommand(env))...)
 }
 
 func (f *certFlags) period() (certs.Period, error) {
@@ -55,34 +55,34 @@ func (f *certFlags) period() (certs.Period, error) {
 }
 
 // openCerts reads the authority that create has made.
-func (a *app) openCerts(f *certFlags) (*certs.Store, certs.Period, error) {
+func openCerts(getenv func(string) string, f *certFlags) (*certs.Store, certs.Period, error) {
 	valid, err := f.period()
 	if err != nil {
 		return nil, valid, err
 	}
 	store, err := certs.Open(f.dir)
 	if err != nil {
-		return nil, valid, a.caError(f.dir, err)
+		return nil, valid, caError(getenv, f.dir, err)
 	}
 	return store, valid, nil
 }
 
 // caError adds the next step to an error from opening the CA in dir.
-func (a *app) caError(dir string, err error) error {
+func caError(getenv func(string) string, dir string, err error) error {
 	var hint string
 	switch {
 	case errors.Is(err, certs.ErrNoCAKey):
 		hint = "put ca.key back; if it is lost, rotate the CA with kvctl cert renew --new-ca (docs/operate/security.md)"
 	case errors.Is(err, fs.ErrNotExist):
 		hint = "kvctl cert create --hosts HOST,… creates a CA, whose key is needed to sign certificates"
-		if c, err := new(localFlags).cluster(a); err == nil && c.Certs() != "" {
+		if c, _, err := findLocal(getenv); err == nil && c.Certs() != "" {
 			hint = "to use the CA of the local cluster, pass --dir " + shellQuote(filepath.Dir(c.Certs()))
 		}
 	}
 	return &commandError{code: exitOther, err: fmt.Errorf("the CA in --dir %s: %w", dir, err), hint: hint}
 }
 
-func (a *app) certCreateCommand(f *certFlags) *cobra.Command {
+func certCreateCommand(env *Env, f *certFlags) *cobra.Command {
 	var hosts []string
 	cmd := &cobra.Command{
 		Use:   "create --hosts HOST,…",
@@ -109,20 +109,20 @@ first put its certificate and key in the directory as ca.crt and ca.key.`,
 			if err != nil {
 				return usageErrorf("", "--hosts: %w", err)
 			}
-			return a.createCerts(f.dir, addresses, valid)
+			return createCerts(env, f.dir, addresses, valid)
 		},
 	}
 	cmd.Flags().StringSliceVar(&hosts, "hosts", nil, "host names or addresses of the nodes, with optional ports")
 	return cmd
 }
 
-func (a *app) createCerts(dir string, addresses []string, valid certs.Period) error {
+func createCerts(env *Env, dir string, addresses []string, valid certs.Period) error {
 	store, made, err := certs.Create(dir, certs.Lasting(time.Now(), certs.AuthorityLife))
 	if err != nil {
-		return a.caError(dir, err)
+		return caError(env.getenv, dir, err)
 	}
 	if !made {
-		a.note("using the existing CA in %s", dir)
+		env.out.note("using the existing CA in %s", dir)
 	}
 	holders := map[certs.Identity][]string{{Kind: certs.User, Name: firstUser}: nil}
 	for _, address := range addresses {
@@ -143,14 +143,14 @@ func (a *app) createCerts(dir string, addresses []string, valid certs.Period) er
 	if err := store.AddEndpoints(addresses); err != nil {
 		return err
 	}
-	if err := a.printCerts([]string{dir}); err != nil {
+	if err := printCerts(env, []string{dir}); err != nil {
 		return err
 	}
-	a.note("copy each node's directory to its host, and keep %s private", filepath.Join(dir, "ca.key"))
+	env.out.note("copy each node's directory to its host, and keep %s private", filepath.Join(dir, "ca.key"))
 	return nil
 }
 
-func (a *app) certNodeCommand(f *certFlags) *cobra.Command {
+func certNodeCommand(env *Env, f *certFlags) *cobra.Command {
 	var hosts []string
 	cmd := &cobra.Command{
 		Use:   "node NAME",
@@ -163,14 +163,14 @@ directory. Without --hosts, NAME is also the node's host name or address.`,
 			if len(hosts) == 0 {
 				hosts = args
 			}
-			return a.issue(f, certs.Identity{Kind: certs.Node, Name: args[0]}, slices.Concat(hosts, loopback))
+			return issue(env, f, certs.Identity{Kind: certs.Node, Name: args[0]}, slices.Concat(hosts, loopback))
 		},
 	}
 	cmd.Flags().StringSliceVar(&hosts, "hosts", nil, "host names and addresses of the node (default NAME)")
 	return cmd
 }
 
-func (a *app) certUserCommand(f *certFlags) *cobra.Command {
+func certUserCommand(env *Env, f *certFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "user NAME",
 		Short: "Issue a certificate for a person or an application",
@@ -180,20 +180,20 @@ user. The user root has all permissions.`,
 		Example: "  kvctl cert user billing",
 		Args:    arguments("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			err := a.issue(f, certs.Identity{Kind: certs.User, Name: args[0]}, nil)
+			err := issue(env, f, certs.Identity{Kind: certs.User, Name: args[0]}, nil)
 			if err == nil && args[0] != firstUser {
-				a.note("the certificate only identifies the user; if the user has no roles yet, run: kvctl user set %s --roles ROLE", args[0])
+				env.out.note("the certificate only identifies the user; if the user has no roles yet, run: kvctl user set %s --roles ROLE", args[0])
 			}
 			return err
 		},
 	}
 }
 
-func (a *app) issue(f *certFlags, holder certs.Identity, hosts []string) error {
+func issue(env *Env, f *certFlags, holder certs.Identity, hosts []string) error {
 	if err := holder.Check(); err != nil {
 		return usageErrorf("", "NAME: %w", err)
 	}
-	store, valid, err := a.openCerts(f)
+	store, valid, err := openCerts(env.getenv, f)
 	if err != nil {
 		return err
 	}
@@ -201,10 +201,10 @@ func (a *app) issue(f *certFlags, holder certs.Identity, hosts []string) error {
 	if err != nil {
 		return err
 	}
-	return a.printCerts([]string{dir})
+	return printCerts(env, []string{dir})
 }
 
-func (a *app) certRenewCommand(f *certFlags) *cobra.Command {
+func certRenewCommand(env *Env, f *certFlags) *cobra.Command {
 	var newCA, dropCA bool
 	cmd := &cobra.Command{
 		Use:   "renew [NAME…]",
@@ -228,11 +228,11 @@ replace a lost one.`,
 			}
 			if newCA {
 				if err := certs.Rotate(f.dir, certs.Lasting(time.Now(), certs.AuthorityLife)); err != nil {
-					return a.caError(f.dir, err)
+					return caError(env.getenv, f.dir, err)
 				}
-				return a.printCerts([]string{f.dir})
+				return printCerts(env, []string{f.dir})
 			}
-			store, valid, err := a.openCerts(f)
+			store, valid, err := openCerts(env.getenv, f)
 			if err != nil {
 				return err
 			}
@@ -244,7 +244,7 @@ replace a lost one.`,
 			if err != nil {
 				return err
 			}
-			return a.printCerts([]string{f.dir})
+			return printCerts(env, []string{f.dir})
 		},
 	}
 	cmd.Flags().BoolVar(&newCA, "new-ca", false, "create a new CA that is trusted alongside the old one")

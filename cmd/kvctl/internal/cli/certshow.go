@@ -26,7 +26,7 @@ type shownCert struct {
 	Signer string    `json:"signed_by"`
 }
 
-func (a *app) certShowCommand() *cobra.Command {
+func certShowCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show [FILE|DIR|HOST:PORT…]",
 		Short: "Show the holders and expiration dates of certificates",
@@ -42,22 +42,22 @@ node. The default is the directory certs.
 			if len(args) == 0 {
 				args = []string{"certs"}
 			}
-			return a.printCerts(args)
+			return printCerts(env, args)
 		},
 	}
 }
 
-func (a *app) printCerts(places []string) error {
+func printCerts(env *Env, places []string) error {
 	all := []shownCert{}
 	for _, place := range places {
-		found, err := a.findCerts(place)
+		found, err := findCerts(env, place)
 		if err != nil {
 			return err
 		}
 		all = append(all, found...)
 	}
-	if a.wantsJSON() {
-		return a.printJSON(all)
+	if env.out.wantsJSON() {
+		return env.out.printJSON(all)
 	}
 	var rows []string
 	for _, c := range all {
@@ -67,18 +67,18 @@ func (a *app) printCerts(places []string) error {
 		}
 		rows = append(rows, fields(c.From, c.Holder, strings.Join(c.Hosts, " "), until, c.Signer))
 	}
-	return a.table("FROM\tHOLDER\tHOSTS\tVALID UNTIL\tSIGNED BY", rows)
+	return env.out.table("FROM\tHOLDER\tHOSTS\tVALID UNTIL\tSIGNED BY", rows)
 }
 
 // findCerts are the certificates in a file or directory, or of a node.
-func (a *app) findCerts(place string) ([]shownCert, error) {
+func findCerts(env *Env, place string) ([]shownCert, error) {
 	info, err := os.Stat(place)
 	switch {
 	case err != nil:
 		if _, _, bad := net.SplitHostPort(place); bad != nil {
 			return nil, usageErrorf("pass a file, a directory or the HOST:PORT of a node", "%w", err)
 		}
-		shown, err := a.shownBy(place)
+		shown, err := shownBy(env, place)
 		if err != nil {
 			return nil, err
 		}
@@ -122,8 +122,8 @@ func certsIn(path string) (all []shownCert, err error) {
 }
 
 // shownBy is the certificate that a node shows to whoever asks.
-func (a *app) shownBy(address string) (*x509.Certificate, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), a.settings.Timeout)
+func shownBy(env *Env, address string) (*x509.Certificate, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), env.timeout)
 	defer cancel()
 	// It is looked at, not trusted, and nothing is sent.
 	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}}}

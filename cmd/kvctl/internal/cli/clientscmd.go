@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-func (a *app) clientsCommand() *cobra.Command {
+func clientsCommand(env *Env) *cobra.Command {
 	var user string
 	var sources bool
 	cmd := &cobra.Command{
@@ -35,7 +35,7 @@ Exit code 5 means that the clients of a node are missing; those of the others ar
 Exit code 4 means that the queried node runs a version that does not count its clients.`,
 		Example: "  kvctl clients\n  kvctl clients --user billing --sources",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			report, err := admin.Call(cmd.Context(), a.member(), admin.Conn.ListClients, &adminv1.ListClientsRequest{})
+			report, err := admin.Call(cmd.Context(), env.member(), admin.Conn.ListClients, &adminv1.ListClientsRequest{})
 			if kverr.KindOf(err) == kverr.Format {
 				return errOlderVersion("the queried node", err)
 			}
@@ -44,9 +44,9 @@ Exit code 4 means that the queried node runs a version that does not count its c
 			}
 			report.Clients = slices.DeleteFunc(report.Clients, func(c *adminv1.ClientUsage) bool { return user != "" && c.GetUser() != user })
 			if user != "" && len(report.Clients) == 0 {
-				a.note("no node reports a client of user %q; kvctl user list shows the names of the users", user)
+				env.out.note("no node reports a client of user %q; kvctl user list shows the names of the users", user)
 			}
-			if err := a.printClients(report, sources); err != nil || len(report.GetMissing()) == 0 {
+			if err := printClients(env.out, report, sources); err != nil || len(report.GetMissing()) == 0 {
 				return err
 			}
 			return errNotIncluded("clients", report.GetMissing())
@@ -57,14 +57,14 @@ Exit code 4 means that the queried node runs a version that does not count its c
 	return cmd
 }
 
-func (a *app) printClients(report *adminv1.ListClientsResponse, sources bool) error {
+func printClients(out *Printer, report *adminv1.ListClientsResponse, sources bool) error {
 	switch {
-	case a.wantsJSON():
+	case out.wantsJSON():
 		clients := []object{}
 		for _, c := range report.GetClients() {
 			clients = append(clients, clientJSON(c))
 		}
-		return a.printJSON(object{{"complete", len(report.GetMissing()) == 0}, {"clients", clients}, missingNodesJSON(report.GetMissing())})
+		return out.printJSON(object{{"complete", len(report.GetMissing()) == 0}, {"clients", clients}, missingNodesJSON(report.GetMissing())})
 	case sources:
 		var rows []string
 		for _, c := range report.GetClients() {
@@ -72,9 +72,9 @@ func (a *app) printClients(report *adminv1.ListClientsResponse, sources bool) er
 				rows = append(rows, fields(userAndNode(c), s.GetHost(), s.GetPort(), s.GetConnections()))
 			}
 		}
-		return a.table("USER\tNODE\tFROM\tPORT\tCONNECTIONS", rows)
+		return out.table("USER\tNODE\tFROM\tPORT\tCONNECTIONS", rows)
 	}
-	return a.table("USER\tNODE\tCONNECTIONS\tWATCHES\tREQUESTS/S\tBYTES/S\tMEMORY\tREFUSED", inWords(report.GetClients(), clientRow))
+	return out.table("USER\tNODE\tCONNECTIONS\tWATCHES\tREQUESTS/S\tBYTES/S\tMEMORY\tREFUSED", inWords(report.GetClients(), clientRow))
 }
 
 func userAndNode(c *adminv1.ClientUsage) string {

@@ -21,15 +21,15 @@ import (
 // otherwise.
 const initTimeout = 60 * time.Second
 
-func (a *app) clusterCommand() *cobra.Command {
+func clusterCommand(env *Env) *cobra.Command {
 	return parent(&cobra.Command{Use: "cluster", Short: "Form, inspect, verify and upgrade a cluster"},
-		a.clusterInitCommand(), a.clusterStatusCommand(), a.clusterNodesCommand(), a.clusterShardsCommand(),
-		a.clusterVerifyCommand(), a.clusterContextCommand(), a.balanceLeadersCommand(), a.moveLeaderCommand(),
-		a.clusterUpgradeCommand(), a.clusterPlanCommand(), a.clusterEventsCommand(), a.replicationFactorCommand(),
-		a.clusterScaleCommand())
+		clusterInitCommand(env), clusterStatusCommand(env), clusterNodesCommand(env), clusterShardsCommand(env),
+		clusterVerifyCommand(env), clusterContextCommand(env), balanceLeadersCommand(env), moveLeaderCommand(env),
+		clusterUpgradeCommand(env), clusterPlanCommand(env), clusterEventsCommand(env), replicationFactorCommand(env),
+		clusterScaleCommand(env))
 }
 
-func (a *app) clusterInitCommand() *cobra.Command {
+func clusterInitCommand(env *Env) *cobra.Command {
 	var request adminv1.InitRequest
 	var wait bool
 	cmd := &cobra.Command{
@@ -53,7 +53,7 @@ never modifies an existing context, whether that has this name or supplied the e
 prints the command that updates the context instead.`,
 		Example: "  kvctl cluster init --shards 12 --replication-factor 3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.clusterInit(cmd.Context(), &request, wait, cmd.Flags().Changed("replication-factor"))
+			return clusterInit(cmd.Context(), env, &request, wait, cmd.Flags().Changed("replication-factor"))
 		},
 	}
 	cmd.Flags().Uint32Var(&request.Shards, "shards", 0, "number of shards, 0 for two per node and at least six")
@@ -67,12 +67,12 @@ const firstLeadersTimeout = 20 * time.Second
 
 // awaitFirstLeaders waits until the new cluster serves every key and its replicas have caught
 // up, so that the command after this one does not fail. That it does not yet is no failure of init.
-func (a *app) awaitFirstLeaders(ctx context.Context) (nodes int) {
+func awaitFirstLeaders(ctx context.Context, env *Env) (nodes int) {
 	ctx, cancel := context.WithTimeout(ctx, firstLeadersTimeout)
 	defer cancel()
 	missing := "no node has reported its status"
 	for {
-		if status, err := a.cluster.Status(ctx); err == nil {
+		if status, err := env.cluster.Status(ctx); err == nil {
 			nodes = len(status.Nodes)
 			if missing = status.Leaderless(); missing == "" && status.Lagging() == "" {
 				return nodes
@@ -80,7 +80,7 @@ func (a *app) awaitFirstLeaders(ctx context.Context) (nodes int) {
 		}
 		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
 			if missing != "" {
-				a.note("warning: the cluster is formed but does not serve all keys yet: %s (check kvctl cluster status)", missing)
+				env.out.note("warning: the cluster is formed but does not serve all keys yet: %s (check kvctl cluster status)", missing)
 			}
 			return nodes
 		}
@@ -90,19 +90,19 @@ func (a *app) awaitFirstLeaders(ctx context.Context) (nodes int) {
 // initPause is between two attempts to form a cluster of nodes that are still starting.
 const initPause = time.Second
 
-func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wait, factorGiven bool) error {
+func clusterInit(ctx context.Context, env *Env, request *adminv1.InitRequest, wait, factorGiven bool) error {
 	if request.GetReplicationFactor() == 0 {
 		return usageErrorf("", "--replication-factor: 0 is not positive")
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.timeoutOr(initTimeout))
+	ctx, cancel := context.WithTimeout(ctx, env.timeoutOr(initTimeout))
 	defer cancel()
 	form := func() (*adminv1.InitResponse, error) {
-		return admin.Call(ctx, a.cluster.Endpoint(wire.MaybeSent), admin.Conn.Init, request)
+		return admin.Call(ctx, env.cluster.Endpoint(wire.MaybeSent), admin.Conn.Init, request)
 	}
 	answer, err := form()
 	for told := ""; wait && errors.Is(err, kverr.Unavailable) && ctx.Err() == nil; {
 		if now := err.Error(); now != told {
-			a.note("waiting: %s", now)
+			env.out.note("waiting: %s", now)
 			told = now
 		}
 		if clock.Sleep(ctx, initPause) == nil {
@@ -110,15 +110,15 @@ func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wai
 		}
 	}
 	if errors.Is(err, kverr.Conflict) {
-		switch status, e := a.cluster.Status(ctx); {
+		switch status, e := env.cluster.Status(ctx); {
 		case e != nil || status.ClusterID == "":
 		case factorGiven && status.Factor != 0 && status.Factor != request.GetReplicationFactor():
 			return otherFactor(err, status.Factor, request.GetReplicationFactor())
 		case wait:
 			if shards := len(status.Shards) - 1; request.GetShards() != 0 && shards != int(request.GetShards()) {
-				a.note("warning: --shards has no effect on a formed cluster, which has %s; see kvctl shard split and merge", shardsOf(shards))
+				env.out.note("warning: --shards has no effect on a formed cluster, which has %s; see kvctl shard split and merge", shardsOf(shards))
 			}
-			return a.println(fmt.Sprintf("cluster %s was already formed", status.ClusterID))
+			return env.out.println(fmt.Sprintf("cluster %s was already formed", status.ClusterID))
 		}
 	}
 	if exitCode(ctx, err) == exitOutcomeUnknown {
@@ -130,23 +130,23 @@ func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wai
 	if err != nil {
 		return err
 	}
-	nodes := max(len(answer.GetNodes()), a.awaitFirstLeaders(ctx)) // some come a moment later
+	nodes := max(len(answer.GetNodes()), awaitFirstLeaders(ctx, env)) // some come a moment later
 	if answer.GetResumed() {
-		a.note("finished an init that had been interrupted")
+		env.out.note("finished an init that had been interrupted")
 	}
-	a.keepNewCluster(answer.GetClusterId(), inWords(answer.GetNodes(), (*kvv1.NodeInfo).GetAddress))
+	keepNewCluster(env, answer.GetClusterId(), inWords(answer.GetNodes(), (*kvv1.NodeInfo).GetAddress))
 	if factorGiven && answer.GetReplicationFactor() != request.GetReplicationFactor() {
 		return otherFactor(errors.New("the cluster was formed with the settings of an earlier init"), answer.GetReplicationFactor(), request.GetReplicationFactor())
 	}
-	if a.wantsJSON() {
+	if env.out.wantsJSON() {
 		members := []health.NodeRef{}
 		for _, n := range answer.GetNodes() {
 			members = append(members, health.RefOf(n))
 		}
-		return a.printJSON(object{{"cluster_id", answer.GetClusterId()}, {"shards", answer.GetShards()},
+		return env.out.printJSON(object{{"cluster_id", answer.GetClusterId()}, {"shards", answer.GetShards()},
 			{"replication_factor", answer.GetReplicationFactor()}, {"resumed", answer.GetResumed()}, {"nodes", members}})
 	}
-	_, err = fmt.Fprintf(a.stdout, "formed cluster %s of %d nodes: %d shards, replication factor %d\n",
+	_, err = fmt.Fprintf(env.out.stdout, "formed cluster %s of %d nodes: %d shards, replication factor %d\n",
 		answer.GetClusterId(), nodes, answer.GetShards(), answer.GetReplicationFactor())
 	return err
 }

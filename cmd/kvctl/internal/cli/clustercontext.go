@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -17,7 +18,7 @@ import (
 // initContext is the name under which init keeps a cluster that it was not given by name.
 const initContext = "ringfort"
 
-func (a *app) clusterContextCommand() *cobra.Command {
+func clusterContextCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "context NAME",
 		Short: "Save the cluster's id and addresses as a named context",
@@ -27,15 +28,15 @@ another cluster takes over one of the addresses.`,
 		Example: `  kvctl --endpoints 10.0.0.1:7401 cluster context prod
   kvctl --context prod cluster status`,
 		Args: arguments("NAME"),
-		RunE: func(cmd *cobra.Command, args []string) error { return a.clusterContext(cmd.Context(), args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error { return clusterContext(cmd.Context(), env, args[0]) },
 	}
 }
 
-func (a *app) clusterContext(ctx context.Context, name string) error {
+func clusterContext(ctx context.Context, env *Env, name string) error {
 	if name == "" || name == config.LocalContext {
 		return usageErrorf("", "NAME: %q is not allowed: the name must not be empty, and %q is reserved for kvctl local", name, config.LocalContext)
 	}
-	status, err := a.cluster.Status(ctx)
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -43,31 +44,31 @@ func (a *app) clusterContext(ctx context.Context, name string) error {
 		return kverr.NotInitialized
 	}
 	addresses := inWords(status.Nodes, func(n health.Node) string { return n.Address })
-	path, err := config.Path(a.getenv)
+	path, err := config.Path(env.getenv)
 	if err != nil {
 		return err
 	}
 	err = config.Update(path, func(file *config.File) bool {
-		setContext(file, name, a.contextOf(status.ClusterID, addresses))
+		setContext(file, name, contextOf(env.cluster, status.ClusterID, addresses))
 		return true
 	})
 	if err == nil {
-		a.noteContext(name)
+		noteContext(env.out, name)
 	}
 	return err
 }
 
-func (a *app) noteContext(name string) {
-	a.note("use kvctl --context %s to connect to this cluster", shellQuote(name))
+func noteContext(out *Printer, name string) {
+	out.note("use kvctl --context %s to connect to this cluster", shellQuote(name))
 }
 
 // keepNewCluster leaves a context with the id of a cluster that was formed. One that there
 // is already is its owner's: then it only says how to change it.
-func (a *app) keepNewCluster(id string, addresses []string) {
-	name := cmp.Or(a.target.Context, initContext)
-	kept := a.contextOf(id, addresses)
+func keepNewCluster(env *Env, id string, addresses []string) {
+	name := cmp.Or(env.cluster.Target.Context, initContext)
+	kept := contextOf(env.cluster, id, addresses)
 	taken := false
-	changed, ok := a.changeContext(func(file *config.File) bool {
+	changed, ok := changeContext(env, func(file *config.File) bool {
 		var old config.Context
 		if old, taken = file.Contexts[name]; taken {
 			taken = old.ClusterID != id
@@ -78,7 +79,7 @@ func (a *app) keepNewCluster(id string, addresses []string) {
 	})
 	switch {
 	case changed:
-		a.noteContext(name)
+		noteContext(env.out, name)
 	case ok && taken:
 		flags := " --endpoints " + shellQuote(strings.Join(kept.Endpoints, ","))
 		if kept.TLSCA != "" {
@@ -87,14 +88,14 @@ func (a *app) keepNewCluster(id string, addresses []string) {
 		if kept.Certs != "" {
 			flags += " --certs " + shellQuote(kept.Certs)
 		}
-		a.note("the context %q does not refer to this cluster; to overwrite it, run: kvctl%s cluster context %s (or choose another name)", name, flags, shellQuote(name))
+		env.out.note("the context %q does not refer to this cluster; to overwrite it, run: kvctl%s cluster context %s (or choose another name)", name, flags, shellQuote(name))
 	}
 }
 
 // replaceEndpoint keeps the context usable after a node is removed, by replacing its address with
 // those of the remaining nodes. Where kvctl cannot do that, it warns.
-func (a *app) replaceEndpoint(removed health.Node, status *health.Report) {
-	if a.target.LocalDir != "" {
+func replaceEndpoint(env *Env, removed health.Node, status *health.Report) {
+	if env.cluster.Target.LocalDir != "" {
 		return // kvctl local maintains its context
 	}
 	var remaining []string
@@ -107,29 +108,29 @@ func (a *app) replaceEndpoint(removed health.Node, status *health.Report) {
 	if len(remaining) == 0 || remains(removed.Address) {
 		return
 	}
-	listed, name := slices.Contains(a.target.Endpoints, removed.Address), a.target.Context
+	listed, name := slices.Contains(env.cluster.Target.Endpoints, removed.Address), env.cluster.Target.Context
 	switch {
 	case listed && name != "":
-		changed, _ := a.changeContext(func(file *config.File) bool {
+		changed, _ := changeContext(env, func(file *config.File) bool {
 			c, found := file.Contexts[name]
 			if found {
-				others := slices.DeleteFunc(slices.Clone(a.target.Endpoints), func(e string) bool { return e == removed.Address || remains(e) })
+				others := slices.DeleteFunc(slices.Clone(env.cluster.Target.Endpoints), func(e string) bool { return e == removed.Address || remains(e) })
 				c.Endpoints = slices.Concat(remaining, others)
 				setContext(file, name, c)
 			}
 			return found
 		})
 		if changed {
-			a.note("context %q now lists the remaining nodes instead of %s", name, removed.Address)
+			env.out.note("context %q now lists the remaining nodes instead of %s", name, removed.Address)
 		}
-	case listed || !slices.ContainsFunc(a.target.Endpoints, remains): // an endpoint may be an alias
-		a.note("warning: the endpoints from %s may lead to the removed node; the remaining nodes are %s",
-			a.target.From, strings.Join(remaining, ","))
+	case listed || !slices.ContainsFunc(env.cluster.Target.Endpoints, remains): // an endpoint may be an alias
+		env.out.note("warning: the endpoints from %s may lead to the removed node; the remaining nodes are %s",
+			env.cluster.Target.From, strings.Join(remaining, ","))
 	}
 }
 
-func (a *app) contextOf(id string, addresses []string) config.Context {
-	kept := config.Context{Endpoints: addresses, ClusterID: id, TLSCA: a.target.TLSCA, Certs: a.target.Certs, TokenFile: a.target.TokenFile}
+func contextOf(cluster *admin.Cluster, id string, addresses []string) config.Context {
+	kept := config.Context{Endpoints: addresses, ClusterID: id, TLSCA: cluster.Target.TLSCA, Certs: cluster.Target.Certs, TokenFile: cluster.Target.TokenFile}
 	for _, path := range []*string{&kept.TLSCA, &kept.Certs, &kept.TokenFile} {
 		if *path == "" || *path == config.SystemCA {
 			continue

@@ -15,7 +15,7 @@ import (
 // eventsPause is how often --watch looks for newer events.
 const eventsPause = time.Second
 
-func (a *app) clusterEventsCommand() *cobra.Command {
+func clusterEventsCommand(env *Env) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:        "events",
@@ -27,20 +27,20 @@ unreachable, restarted, drained, declared dead or removed. The cluster retains a
 -o json prints a list with number, time, kind, shard, node, to, detail and bytes. With --watch or
 -o ndjson, each event is one line.`,
 		Example: "  kvctl cluster events --watch",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.clusterEvents(cmd.Context(), watch) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return clusterEvents(cmd.Context(), env, watch) },
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, "keep printing new events")
 	return cmd
 }
 
-func (a *app) clusterEvents(ctx context.Context, watch bool) error {
-	if watch && a.settings.Output == "json" {
-		a.settings.Output = "ndjson"
+func clusterEvents(ctx context.Context, env *Env, watch bool) error {
+	if watch && env.out.format == "json" {
+		env.out.format = "ndjson"
 	}
 	for last := uint64(0); ; {
-		found, err := a.eventsAfter(ctx, last)
+		found, err := eventsAfter(ctx, env, last)
 		if err == nil {
-			err = a.printEvents(found)
+			err = printEvents(env.out, found)
 		}
 		if err != nil || !watch {
 			return err
@@ -54,28 +54,28 @@ func (a *app) clusterEvents(ctx context.Context, watch bool) error {
 	}
 }
 
-func (a *app) eventsAfter(ctx context.Context, last uint64) ([]events.Event, error) {
-	answer, err := admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.Events, &adminv1.EventsRequest{After: last})
+func eventsAfter(ctx context.Context, env *Env, last uint64) ([]events.Event, error) {
+	answer, err := admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.Events, &adminv1.EventsRequest{After: last})
 	if err != nil || len(answer.GetEvents()) == 0 {
 		return []events.Event{}, err
 	}
 	return events.FromProto(answer.GetEvents()), nil
 }
 
-func (a *app) printEvents(list []events.Event) error {
-	switch a.settings.Output {
+func printEvents(out *Printer, list []events.Event) error {
+	switch out.format {
 	case "json":
-		return a.printJSON(list)
+		return out.printJSON(list)
 	case "ndjson":
 		for _, e := range list {
-			if err := a.printJSON(e); err != nil {
+			if err := out.printJSON(e); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	for _, e := range list {
-		if err := a.println(e.Time.Local().Format(time.DateTime) + "  " + e.String()); err != nil {
+		if err := out.println(e.Time.Local().Format(time.DateTime) + "  " + e.String()); err != nil {
 			return err
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func (a *app) replicationFactorCommand() *cobra.Command {
+func replicationFactorCommand(env *Env) *cobra.Command {
 	var noWait bool
 	cmd := &cobra.Command{
 		Use:        "replication-factor [N]",
@@ -41,63 +41,65 @@ cluster has too few nodes, or that an upgrade has not been finished.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return a.showFactor(cmd.Context())
+				return showFactor(cmd.Context(), env)
 			}
 			factor, err := strconv.ParseUint(args[0], 10, 32)
 			if err != nil {
 				return usageErrorf("usual factors are 1, 3 and 5", "N: %q is not a replication factor", args[0])
 			}
-			return a.setFactor(cmd, uint32(factor), !noWait)
+			return setFactor(env, cmd, uint32(factor), !noWait)
 		},
 	}
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return before the replicas have been added or removed")
 	return cmd
 }
 
-func (a *app) showFactor(ctx context.Context) error {
-	status, err := a.formedStatus(ctx)
+func showFactor(ctx context.Context, env *Env) error {
+	status, err := formedStatus(ctx, env.cluster)
 	if err != nil {
 		return err
 	}
-	return a.answer(object{{"replication_factor", status.Factor}}, fmt.Sprint(status.Factor))
+	return env.out.answer(object{{"replication_factor", status.Factor}}, fmt.Sprint(status.Factor))
 }
 
-func (a *app) setFactor(cmd *cobra.Command, factor uint32, wait bool) error {
-	limit := a.longTimeoutOr(cmd, moveTimeout)
+func setFactor(env *Env, cmd *cobra.Command, factor uint32, wait bool) error {
+	limit := env.longTimeoutOr(cmd, moveTimeout)
 	ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 	defer cancel()
-	if err := a.needSystemQuorum(ctx); err != nil {
+	if err := needSystemQuorum(ctx, env.cluster); err != nil {
 		return err
 	}
 	request := &adminv1.SetReplicationFactorRequest{ReplicationFactor: factor}
-	set, err := admin.Call(ctx, a.systemLeader(limit), admin.Conn.SetReplicationFactor, request)
+	set, err := admin.Call(ctx, env.systemLeader(limit), admin.Conn.SetReplicationFactor, request)
 	if err != nil {
 		return err
 	}
 	switch {
 	case factor == 1:
-		a.note("warning: with replication factor 1, losing one disk loses data")
+		env.out.note("warning: with replication factor 1, losing one disk loses data")
 	case factor%2 == 0:
-		a.note("warning: replication factor %d keeps its quorum through no more failures than %d does", factor, factor-1)
+		env.out.note("warning: replication factor %d keeps its quorum through no more failures than %d does", factor, factor-1)
 	}
 	progress := "kvctl cluster plan shows the progress"
 	if wait {
-		await := func(limit time.Duration) error { return a.awaitFactor(cmd.Context(), factor, set.GetMapEpoch(), limit) }
-		if err := a.whileMoving(cmd, await); err != nil {
+		await := func(limit time.Duration) error {
+			return awaitFactor(cmd.Context(), env, factor, set.GetMapEpoch(), limit)
+		}
+		if err := whileMoving(env, cmd, await); err != nil {
 			return err
 		}
 		progress = "all shards have reached it"
 	}
-	return a.answer(object{{"replication_factor", factor}, {"previous", set.GetPrevious()}},
+	return env.out.answer(object{{"replication_factor", factor}, {"previous", set.GetPrevious()}},
 		fmt.Sprintf("the replication factor is %d (was %d); %s", factor, set.GetPrevious(), progress))
 }
 
 // awaitFactor waits until all shards have reached the factor that was set at a map epoch.
-func (a *app) awaitFactor(ctx context.Context, factor uint32, epoch uint64, limit time.Duration) error {
+func awaitFactor(ctx context.Context, env *Env, factor uint32, epoch uint64, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for told := ""; ; {
-		if status, err := a.cluster.Status(ctx); err == nil && status.MapEpoch >= epoch {
+		if status, err := env.cluster.Status(ctx); err == nil && status.MapEpoch >= epoch {
 			if status.Factor != factor {
 				return kverr.New(kverr.Conflict, "another command has changed the replication factor to %d", status.Factor)
 			}
@@ -106,7 +108,7 @@ func (a *app) awaitFactor(ctx context.Context, factor uint32, epoch uint64, limi
 				return nil
 			}
 			if pending != told {
-				a.note("waiting for %s", pending)
+				env.out.note("waiting for %s", pending)
 				told = pending
 			}
 		}

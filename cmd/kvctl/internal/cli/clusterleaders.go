@@ -18,16 +18,18 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
+// balanceRounds bounds how often the cluster is looked at again after moves: it
+// may have changed meanwhile.
+const balanceRounds = 3
+
 const (
-	// balanceRounds bounds how often the cluster is looked at again after moves: it
-	// may have changed meanwhile.
-	balanceRounds = 3
-	// maxSettle is how long the new leaders may take until all nodes know them.
-	maxSettle   = 5 * time.Second
+	// maxSettle is how long a change may take to reach all nodes.
+	maxSettle = 5 * time.Second
+	// settlePause is the time between two requests for the status.
 	settlePause = 100 * time.Millisecond
 )
 
-func (a *app) balanceLeadersCommand() *cobra.Command {
+func balanceLeadersCommand(env *Env) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:        "balance-leaders",
@@ -52,13 +54,13 @@ transfers are always printed; run the command again to finish.`,
 		Example: `  kvctl cluster balance-leaders --dry-run
   kvctl cluster balance-leaders`,
 		Annotations: map[string]string{outputs: allOutputs},
-		RunE:        func(cmd *cobra.Command, _ []string) error { return a.balanceLeaders(cmd.Context(), dryRun) },
+		RunE:        func(cmd *cobra.Command, _ []string) error { return balanceLeaders(cmd.Context(), env, dryRun) },
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the planned transfers without making them")
 	return cmd
 }
 
-func (a *app) moveLeaderCommand() *cobra.Command {
+func moveLeaderCommand(env *Env) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:        "move-leader SHARD",
@@ -77,7 +79,7 @@ leader, that no replica took over, or that a node other than --to did.`,
   kvctl cluster move-leader 3`,
 		Args: arguments("SHARD"),
 		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
-			return a.moveLeader(cmd.Context(), shard, to)
+			return moveLeader(cmd.Context(), env, shard, to)
 		}),
 	}
 	cmd.Flags().StringVar(&to, "to", "", "new leader, by name, id or address (default any eligible node)")
@@ -85,8 +87,8 @@ leader, that no replica took over, or that a node other than --to did.`,
 }
 
 // handOver asks a shard's leader to hand it over; to is a node's id, or empty.
-func (a *app) handOver(ctx context.Context, shard uint64, leader health.NodeRef, to string) error {
-	route := a.cluster.Node(leader.Address, wire.MaybeSent).Within(a.settings.Timeout)
+func handOver(ctx context.Context, env *Env, shard uint64, leader health.NodeRef, to string) error {
+	route := env.cluster.Node(leader.Address, wire.MaybeSent).Within(env.timeout)
 	request := &adminv1.TransferLeaderRequest{Shard: shard, ToNode: to}
 	_, err := admin.Call(ctx, route, admin.Conn.TransferLeader, request)
 	if err != nil {
@@ -95,22 +97,22 @@ func (a *app) handOver(ctx context.Context, shard uint64, leader health.NodeRef,
 	return nil
 }
 
-func (a *app) balanceLeaders(ctx context.Context, dryRun bool) error {
-	status, err := a.cluster.Status(ctx)
+func balanceLeaders(ctx context.Context, env *Env, dryRun bool) error {
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
 	for _, s := range status.Shards {
 		if s.Leader == nil {
-			a.note("warning: shard %d has no leader and is skipped", s.ID)
+			env.out.note("warning: shard %d has no leader and is skipped", s.ID)
 		}
 	}
 	for _, out := range leftOut(status) {
-		a.note("warning: %s", out)
+		env.out.note("warning: %s", out)
 	}
 	moves, counts := planLeaders(status)
 	if dryRun {
-		return a.printBalance(true, false, moves, counts)
+		return printBalance(env.out, true, false, moves, counts)
 	}
 	had, done, tried := status, []leaderMove(nil), len(moves) > 0
 	var failures error
@@ -118,7 +120,7 @@ func (a *app) balanceLeaders(ctx context.Context, dryRun bool) error {
 		failures = nil
 		var moved []leaderMove
 		for _, m := range moves {
-			if err := a.handOver(ctx, m.Shard, m.From, m.To.ID); err != nil {
+			if err := handOver(ctx, env, m.Shard, m.From, m.To.ID); err != nil {
 				failures = errors.Join(failures, err)
 			} else {
 				moved = append(moved, m)
@@ -128,9 +130,9 @@ func (a *app) balanceLeaders(ctx context.Context, dryRun bool) error {
 			}
 		}
 		done = append(done, moved...)
-		if status, err = a.awaitStatus(ctx, func(s *health.Report) bool { return ledBy(s, moved) }); err != nil {
+		if status, err = awaitStatus(ctx, env, func(s *health.Report) bool { return ledBy(s, moved) }); err != nil {
 			err = fmt.Errorf("cannot determine the current leaders: %w", err)
-			return errors.Join(a.printBalance(false, true, done, nil), failures, err)
+			return errors.Join(printBalance(env.out, false, true, done, nil), failures, err)
 		}
 		moves, _ = planLeaders(status)
 	}
@@ -138,7 +140,7 @@ func (a *app) balanceLeaders(ctx context.Context, dryRun bool) error {
 		failures = nil // somebody else, or a later round, did what had failed
 	}
 	err = unbalanced(had, status, moves)
-	return errors.Join(a.printBalance(false, tried, lasting(done, status), leadersNow(status)), failures, err)
+	return errors.Join(printBalance(env.out, false, tried, lasting(done, status), leadersNow(status)), failures, err)
 }
 
 // lasting leaves out handovers of shards that are led as before, and of those that were
@@ -175,10 +177,10 @@ func unbalanced(had, now *health.Report, left []leaderMove) error {
 // awaitStatus waits until the cluster says what is expected, and returns what it says when
 // the time for that is over: it may never say so of a move, for instance, since another
 // leader was elected.
-func (a *app) awaitStatus(ctx context.Context, expected func(*health.Report) bool) (*health.Report, error) {
-	deadline := time.Now().Add(min(maxSettle, a.settings.Timeout))
+func awaitStatus(ctx context.Context, env *Env, expected func(*health.Report) bool) (*health.Report, error) {
+	deadline := time.Now().Add(min(maxSettle, env.timeout))
 	for {
-		status, err := a.cluster.Status(ctx)
+		status, err := env.cluster.Status(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -205,8 +207,8 @@ func ledBy(s *health.Report, moves []leaderMove) bool {
 
 // printBalance prints handovers, and how many shards each node leads; counts is nil
 // where nobody knows, and tried says that there was something to hand over.
-func (a *app) printBalance(dryRun, tried bool, moves []leaderMove, counts []leaderCount) error {
-	switch a.settings.Output {
+func printBalance(out *Printer, dryRun, tried bool, moves []leaderMove, counts []leaderCount) error {
+	switch out.format {
 	case "json":
 		list, leaders := []object{}, any(nil)
 		for _, m := range moves {
@@ -219,10 +221,10 @@ func (a *app) printBalance(dryRun, tried bool, moves []leaderMove, counts []lead
 			}
 			leaders = all
 		}
-		return a.printJSON(object{{"dry_run", dryRun}, {"moves", list}, {"leaders", leaders}})
+		return out.printJSON(object{{"dry_run", dryRun}, {"moves", list}, {"leaders", leaders}})
 	case "raw":
 		for _, m := range moves {
-			fmt.Fprintln(a.stdout, fields(m.Shard, m.From.Name, m.To.Name))
+			fmt.Fprintln(out.stdout, fields(m.Shard, m.From.Name, m.To.Name))
 		}
 		return nil
 	}
@@ -231,24 +233,24 @@ func (a *app) printBalance(dryRun, tried bool, moves []leaderMove, counts []lead
 		verb = "leadership would be transferred"
 	}
 	for _, m := range moves {
-		fmt.Fprintf(a.stdout, "shard %d: %s from %s to %s\n", m.Shard, verb, m.From.Label(), m.To.Label())
+		fmt.Fprintf(out.stdout, "shard %d: %s from %s to %s\n", m.Shard, verb, m.From.Label(), m.To.Label())
 	}
 	if len(moves) == 0 {
 		word := "no leadership transfer is needed"
 		if tried {
 			word = "no leadership was transferred"
 		}
-		fmt.Fprintln(a.stdout, word)
+		fmt.Fprintln(out.stdout, word)
 	}
 	if counts == nil {
 		return nil
 	}
 	led := inWords(counts, func(c leaderCount) string { return fmt.Sprintf("%s %d", c.Label(), c.Leaders) })
-	return a.println("leaders: " + strings.Join(led, ", "))
+	return out.println("leaders: " + strings.Join(led, ", "))
 }
 
-func (a *app) moveLeader(ctx context.Context, id uint64, named string) error {
-	status, err := a.cluster.Status(ctx)
+func moveLeader(ctx context.Context, env *Env, id uint64, named string) error {
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -269,15 +271,15 @@ func (a *app) moveLeader(ctx context.Context, id uint64, named string) error {
 	}
 	if named == "" {
 		for _, out := range leftOut(status) {
-			a.note("%s", out)
+			env.out.note("%s", out)
 		}
 	}
 	from, moved := *shard.Leader, named == "" || to.ID != shard.Leader.ID
 	if moved {
-		if err := a.handOver(ctx, id, from, to.ID); err != nil {
+		if err := handOver(ctx, env, id, from, to.ID); err != nil {
 			return err
 		}
-		if to.NodeRef, err = a.leaderAfter(ctx, id, from, to.NodeRef); err != nil {
+		if to.NodeRef, err = leaderAfter(ctx, env, id, from, to.NodeRef); err != nil {
 			return err
 		}
 	}
@@ -285,14 +287,14 @@ func (a *app) moveLeader(ctx context.Context, id uint64, named string) error {
 	if !moved {
 		text = fmt.Sprintf("shard %d: %s is already the leader", id, to.Label())
 	}
-	return a.answer(object{{"shard", id}, {"moved", moved}, {"from", from.Name}, {"to", to.Name}}, text)
+	return env.out.answer(object{{"shard", id}, {"moved", moved}, {"from", from.Name}, {"to", to.Name}}, text)
 }
 
 // leaderAfter waits until the cluster knows who leads after from has handed over: to,
 // unless that is nobody.
-func (a *app) leaderAfter(ctx context.Context, id uint64, from, to health.NodeRef) (health.NodeRef, error) {
+func leaderAfter(ctx context.Context, env *Env, id uint64, from, to health.NodeRef) (health.NodeRef, error) {
 	var now *health.NodeRef
-	_, err := a.awaitStatus(ctx, func(status *health.Report) bool {
+	_, err := awaitStatus(ctx, env, func(status *health.Report) bool {
 		now = nil
 		if s := status.Shard(id); s != nil {
 			now = s.Leader

@@ -74,14 +74,10 @@ func obey(f *adminFake, shard uint64, to string) error {
 	return nil
 }
 
-// runOn runs a command against a cluster of which n1 leads everything.
-// What a command is given: brief where it waits for the end of its time, ample where a busy
-// machine must not end it.
-const (
-	brief = "500ms"
-	ample = "30s"
-)
+// brief is the --timeout of a command that waits until its time is over.
+const brief = "500ms"
 
+// runOn runs a command against a cluster of which n1 leads everything.
 func runOn(t *testing.T, timeout string, transfer func(f *adminFake, shard uint64, to string) error, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -99,11 +95,8 @@ func runOn(t *testing.T, timeout string, transfer func(f *adminFake, shard uint6
 	defer serving.Wait()
 	defer s.Stop()
 	var out, errs bytes.Buffer
-	dir := t.TempDir()
-	code = Run(ctx, System{
-		Args: append([]string{"--endpoints", f.address, "--timeout", timeout, "cluster"}, args...), Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs,
-		Getenv: func(name string) string { return map[string]string{"HOME": dir}[name] },
-	})
+	env := newTestEnv(&out, &errs, map[string]string{"HOME": t.TempDir()})
+	code = clusterProgram.run(ctx, env, append([]string{"--endpoints", f.address, "--timeout", timeout, "cluster"}, args...)...)
 	return out.String(), errs.String(), code
 }
 

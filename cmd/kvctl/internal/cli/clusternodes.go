@@ -13,8 +13,8 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func (a *app) clusterNodesCommand() *cobra.Command {
-	return a.showsStatus(&cobra.Command{
+func clusterNodesCommand(env *Env) *cobra.Command {
+	return showsStatus(env, &cobra.Command{
 		Use:        "nodes",
 		SuggestFor: []string{"members", "peers"},
 		Short:      "List the nodes with their state and disk usage",
@@ -41,16 +41,16 @@ the node itself can report are empty or 0. A cordoned node also has cordoned_unt
 -o raw prints one tab-separated line per node, without a header: name, id, address, admin_address,
 zone, state, phase, replicas, leaders, log_bytes, state_bytes, version, uptime_s, space_level,
 free_bytes.`,
-	}, a.printNodes)
+	}, printNodes)
 }
 
-func (a *app) printNodes(s *health.Report) error {
-	switch a.settings.Output {
+func printNodes(out *Printer, s *health.Report) error {
+	switch out.format {
 	case "json":
-		return a.printJSON(object{{"cluster_id", s.ClusterID}, {"nodes", s.Nodes}})
+		return out.printJSON(object{{"cluster_id", s.ClusterID}, {"nodes", s.Nodes}})
 	case "raw":
 		for _, n := range s.Nodes {
-			fmt.Fprintln(a.stdout, fields(n.Name, n.ID, n.Address, n.AdminAddress, n.Zone, nodeState(n), n.Phase, n.Replicas,
+			fmt.Fprintln(out.stdout, fields(n.Name, n.ID, n.Address, n.AdminAddress, n.Zone, nodeState(n), n.Phase, n.Replicas,
 				n.Leaders, n.LogBytes, n.StateBytes, n.Version, n.Uptime, cmp.Or(n.Level, "-"), orDash(n.Free)))
 		}
 		return nil
@@ -66,7 +66,7 @@ func (a *app) printNodes(s *health.Report) error {
 			cmp.Or(n.AdminAddress, "-"), nodeState(n), cmp.Or(n.Phase, "-"), n.Replicas, n.Leaders, disk, diskCells(n.Disk), n.Version, uptime,
 			nodeRemark(n)))
 	}
-	return a.table("NODE\tID\tZONE\tADDRESS\tADMIN\tSTATE\tPHASE\tREPLICAS\tLEADERS\tLOG\tDATA\tSPACE\tFREE\tVERSION\tUPTIME\tNOTE", rows)
+	return out.table("NODE\tID\tZONE\tADDRESS\tADMIN\tSTATE\tPHASE\tREPLICAS\tLEADERS\tLOG\tDATA\tSPACE\tFREE\tVERSION\tUPTIME\tNOTE", rows)
 }
 
 // orDash is a number that may not be known.

@@ -84,7 +84,7 @@ func (s *planStep) progress() string {
 	return text
 }
 
-func (a *app) clusterPlanCommand() *cobra.Command {
+func clusterPlanCommand(env *Env) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:        "plan",
@@ -105,18 +105,18 @@ waits explains why the replicas of an unreachable node are not being replaced ye
 has shard, kind (split, merge), state (running, next) and detail, and a merge also has right. With
 --watch or -o ndjson, each plan is one line.`,
 		Example: "  kvctl cluster plan --watch",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.clusterPlan(cmd.Context(), watch) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return clusterPlan(cmd.Context(), env, watch) },
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, "print the plan every second until no moves remain")
 	return cmd
 }
 
-func (a *app) clusterPlan(ctx context.Context, watch bool) error {
-	if watch && a.settings.Output == "json" {
-		a.settings.Output = "ndjson"
+func clusterPlan(ctx context.Context, env *Env, watch bool) error {
+	if watch && env.out.format == "json" {
+		env.out.format = "ndjson"
 	}
 	for {
-		steps, err := a.showPlan(ctx)
+		steps, err := showPlan(ctx, env)
 		if err != nil || !watch || steps == 0 {
 			return err
 		}
@@ -127,15 +127,15 @@ func (a *app) clusterPlan(ctx context.Context, watch bool) error {
 }
 
 // showPlan prints the plan once, and returns how many steps and splits it has.
-func (a *app) showPlan(ctx context.Context) (int, error) {
-	steps, plan, err := a.askPlan(ctx)
+func showPlan(ctx context.Context, env *Env) (int, error) {
+	steps, plan, err := askPlan(ctx, env)
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kverr.Deadline) {
-		err = cmp.Or(a.needSystemQuorum(ctx), err)
+		err = cmp.Or(needSystemQuorum(ctx, env.cluster), err)
 	}
 	if err != nil {
 		return 0, err
 	}
-	status, err := a.cluster.Status(ctx)
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -147,34 +147,34 @@ func (a *app) showPlan(ctx context.Context) (int, error) {
 	if !slices.ContainsFunc(steps, func(s planStep) bool { return s.State != "stuck" }) { // moves may yet free the space
 		spaceNeeded = status.SpaceNeeded()
 	}
-	if a.wantsJSON() {
-		return len(steps) + splits, a.printJSON(object{{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}, {"shard_changes", changes}})
+	if env.out.wantsJSON() {
+		return len(steps) + splits, env.out.printJSON(object{{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}, {"shard_changes", changes}})
 	}
 	if spaceNeeded != "" {
-		a.note("warning: %s", spaceNeeded)
+		env.out.note("warning: %s", spaceNeeded)
 	}
 	if waits != "" {
-		a.note("%s", waits)
+		env.out.note("%s", waits)
 	}
 	for _, change := range changes {
-		a.note("%s", change)
+		env.out.note("%s", change)
 	}
 	if len(steps) == 0 && splits > 0 {
 		return splits, nil
 	}
 	if len(steps) == 0 {
-		return 0, a.println("nothing has to move")
+		return 0, env.out.println("nothing has to move")
 	}
-	return len(steps), a.printPlan(steps)
+	return len(steps), printPlan(env.out, steps)
 }
 
 // askPlan returns the steps, the one under way first, and the response that they came from.
-func (a *app) askPlan(ctx context.Context) (steps []planStep, plan *adminv1.PlacementPlanResponse, err error) {
-	plan, err = admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
+func askPlan(ctx context.Context, env *Env) (steps []planStep, plan *adminv1.PlacementPlanResponse, err error) {
+	plan, err = admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
 	if err != nil {
 		return nil, nil, err
 	}
-	called, err := a.nodeNames(ctx)
+	called, err := nodeNames(ctx, env.cluster)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -195,7 +195,7 @@ func (a *app) askPlan(ctx context.Context) (steps []planStep, plan *adminv1.Plac
 	return steps, plan, nil
 }
 
-func (a *app) printPlan(steps []planStep) error {
+func printPlan(out *Printer, steps []planStep) error {
 	var rows []string
 	for _, s := range steps {
 		to, why := s.To, events.MoveReason(s.Reason)
@@ -207,12 +207,12 @@ func (a *app) printPlan(steps []planStep) error {
 		}
 		rows = append(rows, fields(s.Shard, cmp.Or(s.From, "-"), cmp.Or(to, "-"), s.State, why, s.progress()))
 	}
-	return a.table("SHARD\tFROM\tTO\tSTATE\tWHY\tSENT", rows)
+	return out.table("SHARD\tFROM\tTO\tSTATE\tWHY\tSENT", rows)
 }
 
 // nodeNames returns what nodes are called by their ids; one that has left is its short id.
-func (a *app) nodeNames(ctx context.Context) (func(id string) string, error) {
-	status, err := a.cluster.Status(ctx)
+func nodeNames(ctx context.Context, cluster *admin.Cluster) (func(id string) string, error) {
+	status, err := cluster.Status(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("look up node names: %w", err)
 	}

@@ -48,9 +48,9 @@ func (s nodeSet) divide(nodes []health.Node) (staying, leaving []health.Node) {
 	return staying, leaving
 }
 
-func (a *app) clusterScaleCommand() *cobra.Command {
+func clusterScaleCommand(env *Env) *cobra.Command {
 	var allowFewerZones bool
-	drain := func(cmd *cobra.Command, set nodeSet) error { return a.prepareScale(cmd, set, allowFewerZones) }
+	drain := func(cmd *cobra.Command, set nodeSet) error { return prepareScale(env, cmd, set, allowFewerZones) }
 	prepare := scaleStep(drain, &cobra.Command{
 		Use:   "prepare COUNT --prefix PREFIX",
 		Short: "Drain the numbered nodes that are about to be stopped",
@@ -64,7 +64,8 @@ too few nodes or zones would remain for the replication factor.`,
 		Example: "  kvctl cluster scale prepare 3 --prefix ringfort-",
 	})
 	prepare.Flags().BoolVar(&allowFewerZones, "allow-fewer-zones", false, "drain even if each shard's replicas would then span fewer zones")
-	finish := scaleStep(a.finishScale, &cobra.Command{
+	remove := func(cmd *cobra.Command, set nodeSet) error { return finishScale(env, cmd, set) }
+	finish := scaleStep(remove, &cobra.Command{
 		Use:   "finish COUNT --prefix PREFIX",
 		Short: "Remove the stopped numbered nodes, and put the others into service",
 		Long: `Wait until the nodes numbered below COUNT have joined, and cancel their drains. Then wait until the
@@ -96,9 +97,9 @@ func scaleStep(run func(*cobra.Command, nodeSet) error, cmd *cobra.Command) *cob
 	return cmd
 }
 
-func (a *app) prepareScale(cmd *cobra.Command, set nodeSet, allowFewerZones bool) error {
+func prepareScale(env *Env, cmd *cobra.Command, set nodeSet, allowFewerZones bool) error {
 	ctx := cmd.Context()
-	status, err := a.cluster.Status(ctx)
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -110,7 +111,7 @@ func (a *app) prepareScale(cmd *cobra.Command, set nodeSet, allowFewerZones bool
 		return &commandError{code: exitNotFound, hint: "correct --prefix",
 			err: fmt.Errorf("no node has a name like %s; the nodes are %s", set.name(0), strings.Join(inWords(status.Nodes, nodeName), ", "))}
 	case len(leaving) == 0:
-		return a.printScaled("drained", nil)
+		return printScaled(env.out, "drained", nil)
 	case remaining < int(status.Factor):
 		return kverr.New(kverr.Conflict, "the replication factor is %d, but the number of nodes would drop to %d, so nothing was changed: "+
 			"keep more nodes, or lower the factor with kvctl cluster replication-factor", status.Factor, remaining)
@@ -119,19 +120,19 @@ func (a *app) prepareScale(cmd *cobra.Command, set nodeSet, allowFewerZones bool
 		return kverr.New(kverr.Conflict, "the replication factor is %d, but the number of zones would drop to %d, so nothing was changed: "+
 			"keep more nodes, or pass --allow-fewer-zones to accept that the loss of one zone may stop shards", status.Factor, left)
 	}
-	if _, err := a.setDraining(ctx, staying, false); err != nil {
+	if _, err := setDraining(ctx, env, staying, false); err != nil {
 		return err
 	}
 	// All are marked before the wait, so that no replica moves from one of them to another.
-	if _, err := a.setDraining(ctx, leaving, true); err != nil {
+	if _, err := setDraining(ctx, env, leaving, true); err != nil {
 		return err
 	}
 	for _, node := range leaving {
-		if err := a.whileMoving(cmd, func(limit time.Duration) error { return a.awaitEmpty(ctx, node, limit) }); err != nil {
+		if err := whileMoving(env, cmd, func(limit time.Duration) error { return awaitEmpty(ctx, env, node, limit) }); err != nil {
 			return err
 		}
 	}
-	return a.printScaled("drained", leaving)
+	return printScaled(env.out, "drained", leaving)
 }
 
 // zonesWithout counts the zones of the nodes that are not leaving.
@@ -147,9 +148,9 @@ func zonesWithout(nodes, leaving []health.Node) int {
 
 // setDraining marks or unmarks those of the nodes that are members, and returns them. The status also
 // lists nodes that only gossip knows.
-func (a *app) setDraining(ctx context.Context, nodes []health.Node, draining bool) (members []health.Node, err error) {
+func setDraining(ctx context.Context, env *Env, nodes []health.Node, draining bool) (members []health.Node, err error) {
 	for _, node := range nodes {
-		if err := a.markDraining(ctx, node, !draining); err == nil {
+		if err := markDraining(ctx, env, node, !draining); err == nil {
 			members = append(members, node)
 		} else if !errors.Is(err, kverr.Invalid) {
 			return nil, err
@@ -158,19 +159,19 @@ func (a *app) setDraining(ctx context.Context, nodes []health.Node, draining boo
 	return members, nil
 }
 
-func (a *app) finishScale(cmd *cobra.Command, set nodeSet) error {
-	ctx, cancel := context.WithTimeout(cmd.Context(), a.longTimeoutOr(cmd, scaleTimeout))
+func finishScale(env *Env, cmd *cobra.Command, set nodeSet) error {
+	ctx, cancel := context.WithTimeout(cmd.Context(), env.longTimeoutOr(cmd, scaleTimeout))
 	defer cancel()
 	for told := ""; ; {
-		removed, err := a.tryFinishScale(ctx, set)
+		removed, err := tryFinishScale(ctx, env, set)
 		if err == nil {
-			return a.printScaled("removed", removed)
+			return printScaled(env.out, "removed", removed)
 		}
 		if exitCode(ctx, err) != exitUnavailable {
 			return err
 		}
 		if now := err.Error(); now != told {
-			a.note("waiting: %s", now)
+			env.out.note("waiting: %s", now)
 			told = now
 		}
 		if clock.Sleep(ctx, scalePause) != nil {
@@ -180,8 +181,8 @@ func (a *app) finishScale(cmd *cobra.Command, set nodeSet) error {
 }
 
 // tryFinishScale fails with kind Unavailable while nodes have yet to start or stop.
-func (a *app) tryFinishScale(ctx context.Context, set nodeSet) (removed []health.Node, err error) {
-	status, err := a.cluster.Status(ctx)
+func tryFinishScale(ctx context.Context, env *Env, set nodeSet) (removed []health.Node, err error) {
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -200,7 +201,7 @@ func (a *app) tryFinishScale(ctx context.Context, set nodeSet) (removed []health
 			return nil, kverr.New(kverr.Unavailable, "%s has not stopped yet", node.Label())
 		}
 	}
-	members, err := a.setDraining(ctx, staying, false)
+	members, err := setDraining(ctx, env, staying, false)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +209,7 @@ func (a *app) tryFinishScale(ctx context.Context, set nodeSet) (removed []health
 		return nil, err
 	}
 	for _, node := range leaving {
-		onLeader := a.cluster.Guard(a.systemLeader(removeTimeout), views.Drained(node.ID))
+		onLeader := env.cluster.Guard(env.systemLeader(removeTimeout), views.Drained(node.ID))
 		err := onLeader(ctx, removeUntilRestart(node.ID))
 		if err != nil {
 			return nil, fmt.Errorf("remove %s: %w", node.Label(), err)
@@ -243,11 +244,11 @@ func removeUntilRestart(id string) admin.Action {
 	}
 }
 
-func (a *app) printScaled(done string, nodes []health.Node) error {
+func printScaled(out *Printer, done string, nodes []health.Node) error {
 	names := inWords(nodes, nodeName)
 	text := done + " " + strings.Join(names, ", ")
 	if len(names) == 0 {
 		text = "no node had to be " + done
 	}
-	return a.answer(object{{done, names}}, text)
+	return out.answer(object{{done, names}}, text)
 }

@@ -46,7 +46,7 @@ func (c *shrinkingCluster) scaleToThree(t *testing.T, flags ...string) (int, str
 	c.cluster = "c"
 	address := serveAdmin(t, c)
 	c.address.Store(address)
-	return runAgainst(t, address, append([]string{"cluster", "scale", "prepare", "3", "--prefix=n"}, flags...)...)
+	return clusterProgram.runAgainst(t, address, append([]string{"cluster", "scale", "prepare", "3", "--prefix=n"}, flags...)...)
 }
 
 func TestScalingDownKeepsZones(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 )
 
-func (a *app) clusterShardsCommand() *cobra.Command {
+func clusterShardsCommand(env *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "shards",
 		Short: "List the shards and their replicas",
@@ -39,20 +39,20 @@ waits_for_shard (0 without a lock).
 -o raw prints one tab-separated line per replica, without a header: shard, from, to, shard state,
 node, replica, role, replica state, term, applied, commit, log_bytes, problem.`,
 	}
-	return a.showsStatus(cmd, func(s *health.Report) error {
-		a.addLoads(cmd.Context(), s)
-		return a.printShards(s)
+	return showsStatus(env, cmd, func(out *Printer, s *health.Report) error {
+		addLoads(cmd.Context(), env, s)
+		return printShards(out, s)
 	})
 }
 
-func (a *app) printShards(s *health.Report) error {
-	switch a.settings.Output {
+func printShards(out *Printer, s *health.Report) error {
+	switch out.format {
 	case "json":
-		return a.printJSON(object{{"cluster_id", s.ClusterID}, {"map_epoch", s.MapEpoch}, {"shards", s.Shards}})
+		return out.printJSON(object{{"cluster_id", s.ClusterID}, {"map_epoch", s.MapEpoch}, {"shards", s.Shards}})
 	case "raw":
 		for _, shard := range s.Shards {
 			for _, r := range shard.Replicas {
-				fmt.Fprintln(a.stdout, fields(shard.ID, shard.From, shard.To, shardState(shard), r.NodeName(), r.ID, r.Role,
+				fmt.Fprintln(out.stdout, fields(shard.ID, shard.From, shard.To, shardState(shard), r.NodeName(), r.ID, r.Role,
 					cmp.Or(r.State, "-"), r.Term, r.Applied, r.Commit, orDash(r.LogBytes), oneLine("", r.Problem)))
 			}
 		}
@@ -67,13 +67,13 @@ func (a *app) printShards(s *health.Report) error {
 			head = "\t\t" // once is enough for people
 		}
 	}
-	if err := a.table("SHARD\tSLOTS\tSTATE\t"+replicaHeader, rows); err != nil {
+	if err := out.table("SHARD\tSLOTS\tSTATE\t"+replicaHeader, rows); err != nil {
 		return err
 	}
-	if err := a.printLoads(s.Shards); err != nil {
+	if err := printLoads(out, s.Shards); err != nil {
 		return err
 	}
-	return a.printLocks(s.Shards)
+	return printLocks(out, s.Shards)
 }
 
 const replicaHeader = "NODE\tREPLICA\tROLE\tRAFT\tTERM\tAPPLIED\tCOMMIT\tLOG\tPROBLEM"

@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 )
 
-func (a *app) clusterStatusCommand() *cobra.Command {
+func clusterStatusCommand(env *Env) *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
 		Use:   "status",
@@ -36,11 +36,11 @@ The change history line says how far back watches can resume in every shard, and
 shards, leaders and history. Problems and warnings have code, severity, nodes, shards, what and hint;
 docs/troubleshooting.md lists the codes. Leaders have shard, name, id and address.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			status, err := a.cluster.Status(cmd.Context())
+			status, err := env.cluster.Status(cmd.Context())
 			if err != nil {
 				return err
 			}
-			if err := a.printStatus(status); err != nil {
+			if err := printStatus(env.out, status); err != nil {
 				return err
 			}
 			if check && !status.Healthy {
@@ -55,14 +55,14 @@ docs/troubleshooting.md lists the codes. Leaders have shard, name, id and addres
 }
 
 // showsStatus completes a command that prints something of the cluster's status.
-func (a *app) showsStatus(cmd *cobra.Command, print func(*health.Report) error) *cobra.Command {
+func showsStatus(env *Env, cmd *cobra.Command, print func(*Printer, *health.Report) error) *cobra.Command {
 	cmd.Annotations = map[string]string{outputs: allOutputs}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		status, err := a.cluster.Status(cmd.Context())
+		status, err := env.cluster.Status(cmd.Context())
 		if err != nil {
 			return err
 		}
-		return print(status)
+		return print(env.out, status)
 	}
 	return cmd
 }

@@ -9,49 +9,49 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func (a *app) printStatus(s *health.Report) error {
-	if a.wantsJSON() {
-		return a.printJSON(s)
+func printStatus(out *Printer, s *health.Report) error {
+	if out.wantsJSON() {
+		return out.printJSON(s)
 	}
 	summary := "healthy"
 	if !s.Healthy {
 		summary = s.Summary()
 	}
-	fmt.Fprintf(a.stdout, "cluster %s: %s\n", cmp.Or(s.ClusterID, "(none)"), summary)
+	fmt.Fprintf(out.stdout, "cluster %s: %s\n", cmp.Or(s.ClusterID, "(none)"), summary)
 	for _, hint := range s.Hints() {
-		fmt.Fprintf(a.stdout, "hint: %s\n", hint)
+		fmt.Fprintf(out.stdout, "hint: %s\n", hint)
 	}
 	for _, line := range warningLines(s.Warnings) {
-		fmt.Fprintln(a.stdout, line)
+		fmt.Fprintln(out.stdout, line)
 	}
 	if s.Upgrading {
-		fmt.Fprintln(a.stdout, "hint: an upgrade is in progress, and newer features are unavailable until it is finished; see kvctl cluster upgrade")
+		fmt.Fprintln(out.stdout, "hint: an upgrade is in progress, and newer features are unavailable until it is finished; see kvctl cluster upgrade")
 	}
 	if indexing := s.Indexing(); indexing != "" {
-		fmt.Fprintf(a.stdout, "note: scans are slower until the key index is built %s\n", indexing)
+		fmt.Fprintf(out.stdout, "note: scans are slower until the key index is built %s\n", indexing)
 	}
-	fmt.Fprintf(a.stdout, "map epoch %d, replication factor %d\n", s.MapEpoch, s.Factor)
+	fmt.Fprintf(out.stdout, "map epoch %d, replication factor %d\n", s.MapEpoch, s.Factor)
 	if s.History != nil {
-		fmt.Fprintf(a.stdout, "change history: %s\n", s.History)
+		fmt.Fprintf(out.stdout, "change history: %s\n", s.History)
 	}
-	fmt.Fprintln(a.stdout)
+	fmt.Fprintln(out.stdout)
 	var rows []string
 	for _, n := range s.Nodes {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s",
 			n.Name, shardmap.NodeID(n.ID).Short(), n.Address, nodeState(n), n.Replicas, n.Leaders, n.Version, nodeRemark(n)))
 	}
-	if err := a.table("NODE\tID\tADDRESS\tSTATE\tREPLICAS\tLEADERS\tVERSION\tNOTE", rows); err != nil {
+	if err := out.table("NODE\tID\tADDRESS\tSTATE\tREPLICAS\tLEADERS\tVERSION\tNOTE", rows); err != nil {
 		return err
 	}
-	fmt.Fprintln(a.stdout)
+	fmt.Fprintln(out.stdout)
 	rows = nil
 	for _, shard := range s.Shards {
 		rows = append(rows, shardRow(shard))
 	}
-	if err := a.table("SHARD\tSLOTS\tLEADER\tTERM\tAPPLIED\tREPLICAS\tSTATE", rows); err != nil {
+	if err := out.table("SHARD\tSLOTS\tLEADER\tTERM\tAPPLIED\tREPLICAS\tSTATE", rows); err != nil {
 		return err
 	}
-	return a.printLocks(s.Shards)
+	return printLocks(out, s.Shards)
 }
 
 // warningLines formats warnings. Consecutive warnings share a hint that they have in common.

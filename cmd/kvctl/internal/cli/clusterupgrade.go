@@ -39,7 +39,7 @@ type upgradeNode struct {
 	Problem string `json:"problem"`      // why the upgrade cannot be finished yet
 }
 
-func (a *app) clusterUpgradeCommand() *cobra.Command {
+func clusterUpgradeCommand(env *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Show the progress of a rolling upgrade, or finish it",
@@ -55,18 +55,18 @@ be rolled back to the older version.
 stored_level and problem.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			status, err := a.askUpgrade(cmd.Context())
+			status, err := askUpgrade(cmd.Context(), env)
 			if err != nil {
 				return err
 			}
-			return a.printUpgrade(status)
+			return printUpgrade(env.out, status)
 		},
 	}
-	cmd.AddCommand(a.finishUpgradeCommand())
+	cmd.AddCommand(finishUpgradeCommand(env))
 	return cmd
 }
 
-func (a *app) finishUpgradeCommand() *cobra.Command {
+func finishUpgradeCommand(env *Env) *cobra.Command {
 	var without []string
 	cmd := &cobra.Command{
 		Use:   "finish",
@@ -82,16 +82,16 @@ The command prints the new level. -o json prints level and was (the previous lev
 means that a node is unreachable or runs an older version; the message lists all such nodes.`,
 		Example: `  kvctl cluster upgrade
   kvctl cluster upgrade finish`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.finishUpgrade(cmd.Context(), without) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return finishUpgrade(cmd.Context(), env, without) },
 	}
 	cmd.Flags().StringSliceVar(&without, "without", nil, "permanently lost node to skip, by name, id or address; may be repeated")
 	return cmd
 }
 
-func (a *app) finishUpgrade(ctx context.Context, without []string) error {
+func finishUpgrade(ctx context.Context, env *Env, without []string) error {
 	var gone []string
 	if len(without) > 0 {
-		status, err := a.cluster.Status(ctx)
+		status, err := env.cluster.Status(ctx)
 		if err != nil {
 			return err
 		}
@@ -103,14 +103,14 @@ func (a *app) finishUpgrade(ctx context.Context, without []string) error {
 			gone = append(gone, node.ID)
 		}
 	}
-	leader := a.systemLeader(a.settings.Timeout)
+	leader := env.systemLeader(env.timeout)
 	if len(gone) > 0 {
-		leader = a.cluster.Guard(leader, views.Skipped(gone))
+		leader = env.cluster.Guard(leader, views.Skipped(gone))
 	}
 	done, err := admin.Call(ctx, leader, admin.Conn.FinishUpgrade, &adminv1.FinishUpgradeRequest{Without: gone})
 	// An older leader of the system shard either lacks the call or finds nothing to do.
 	if unsupported := kverr.KindOf(err) == kverr.Format; unsupported || err == nil && done.GetLevel() == done.GetWas() {
-		status, err := a.askUpgrade(ctx)
+		status, err := askUpgrade(ctx, env)
 		if err != nil {
 			return err
 		}
@@ -121,21 +121,21 @@ func (a *app) finishUpgrade(ctx context.Context, without []string) error {
 	if err != nil {
 		return err
 	}
-	if err := a.awaitStored(ctx, done.GetLevel(), gone); err != nil {
+	if err := awaitStored(ctx, env, done.GetLevel(), gone); err != nil {
 		return err
 	}
 	text := "the upgrade is finished: the cluster has level %d, and older versions can no longer open its data"
 	if done.GetLevel() == done.GetWas() {
 		text = "the upgrade was already finished: the cluster has level %d"
 	}
-	return a.answer(object{{"level", done.GetLevel()}, {"was", done.GetWas()}}, fmt.Sprintf(text, done.GetLevel()))
+	return env.out.answer(object{{"level", done.GetLevel()}, {"was", done.GetWas()}}, fmt.Sprintf(text, done.GetLevel()))
 }
 
 // awaitStored waits until the nodes have written down the level, and names those that
 // have not when the time is over.
-func (a *app) awaitStored(ctx context.Context, level uint32, without []string) error {
-	for deadline := time.Now().Add(min(maxSettle, a.settings.Timeout)); ; {
-		status, err := a.askUpgrade(ctx)
+func awaitStored(ctx context.Context, env *Env, level uint32, without []string) error {
+	for deadline := time.Now().Add(min(maxSettle, env.timeout)); ; {
+		status, err := askUpgrade(ctx, env)
 		if err != nil {
 			return fmt.Errorf("the upgrade is finished, but kvctl could not confirm that all nodes have stored the new level: %w", err)
 		}
@@ -149,7 +149,7 @@ func (a *app) awaitStored(ctx context.Context, level uint32, without []string) e
 			return nil
 		}
 		if time.Now().After(deadline) {
-			a.note("warning: %s has not stored the new level yet: do not start an older version there", strings.Join(late, ", "))
+			env.out.note("warning: %s has not stored the new level yet: do not start an older version there", strings.Join(late, ", "))
 			return nil
 		}
 		if err := clock.Sleep(ctx, settlePause); err != nil {
@@ -160,10 +160,10 @@ func (a *app) awaitStored(ctx context.Context, level uint32, without []string) e
 
 // askUpgrade asks a node of a newer build, if there is one: an older one does not pass on
 // what the others say of levels.
-func (a *app) askUpgrade(ctx context.Context) (*upgradeStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+func askUpgrade(ctx context.Context, env *Env) (*upgradeStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, env.timeout)
 	defer cancel()
-	view, err := a.cluster.Member().View(ctx)
+	view, err := env.cluster.Member().View(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -171,12 +171,12 @@ func (a *app) askUpgrade(ctx context.Context) (*upgradeStatus, error) {
 		if view.Status.GetLevel() > 0 {
 			break
 		}
-		other, err := a.cluster.Node(n.GetNode().GetAddress(), wire.Unsent).View(ctx)
+		other, err := env.cluster.Node(n.GetNode().GetAddress(), wire.Unsent).View(ctx)
 		if err == nil { // otherwise the older view has to do
 			view = other
 		}
 	}
-	return upgradeOf(a.cluster.Network().Combine(ctx, view)), nil
+	return upgradeOf(env.cluster.Network().Combine(ctx, view)), nil
 }
 
 func upgradeOf(answer *adminv1.ClusterStatusResponse) *upgradeStatus {
@@ -219,25 +219,25 @@ func (s *upgradeStatus) waiting() string {
 	return strings.Join(all, ", ")
 }
 
-func (a *app) printUpgrade(s *upgradeStatus) error {
-	if a.wantsJSON() {
-		return a.printJSON(s)
+func printUpgrade(out *Printer, s *upgradeStatus) error {
+	if out.wantsJSON() {
+		return out.printJSON(s)
 	}
 	var rows []string
 	for _, n := range s.Nodes {
 		rows = append(rows, fields(n.Label(), cmp.Or(n.Version, "-"), levelCell(n.Newest), n.Problem))
 	}
-	if err := a.table("NODE\tVERSION\tKNOWS LEVEL\tNOTE", rows); err != nil {
+	if err := out.table("NODE\tVERSION\tKNOWS LEVEL\tNOTE", rows); err != nil {
 		return err
 	}
 	if s.Finished {
-		return a.println(fmt.Sprintf("\nThe cluster has level %d, the highest that its nodes support: no upgrade is in progress.", s.Level))
+		return out.println(fmt.Sprintf("\nThe cluster has level %d, the highest that its nodes support: no upgrade is in progress.", s.Level))
 	}
 	next := "All nodes are ready. To finish the upgrade, which cannot be undone, run: kvctl cluster upgrade finish"
 	if waiting := s.waiting(); waiting != "" {
 		next = "The upgrade cannot be finished yet: " + waiting + "."
 	}
-	return a.println(fmt.Sprintf("\nThe cluster has level %d. Disabled until level %d: %s.\n%s", s.Level, s.Newest, strings.Join(s.Off, ", "), next))
+	return out.println(fmt.Sprintf("\nThe cluster has level %d. Disabled until level %d: %s.\n%s", s.Level, s.Newest, strings.Join(s.Off, ", "), next))
 }
 
 func levelCell(level uint32) string {

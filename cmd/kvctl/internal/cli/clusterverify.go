@@ -24,7 +24,7 @@ const verifyTimeout = 5 * time.Minute
 // recordTimeout bounds the wait for the system shard, which stores the results.
 const recordTimeout = 5 * time.Second
 
-func (a *app) clusterVerifyCommand() *cobra.Command {
+func clusterVerifyCommand(env *Env) *cobra.Command {
 	var shards []uint
 	cmd := &cobra.Command{
 		Use:   "verify",
@@ -54,18 +54,18 @@ replica, hash, keys, bytes, problem.`,
 		Example: `  kvctl cluster verify
   kvctl cluster verify --shard 2 --timeout 1m`,
 		Annotations: map[string]string{outputs: allOutputs},
-		RunE:        func(cmd *cobra.Command, _ []string) error { return a.clusterVerify(cmd.Context(), shards) },
+		RunE:        func(cmd *cobra.Command, _ []string) error { return clusterVerify(cmd.Context(), env, shards) },
 	}
 	cmd.Flags().UintSliceVar(&shards, "shard", nil, "verify only these shards, by id; may be repeated")
 	return cmd
 }
 
-func (a *app) clusterVerify(ctx context.Context, shards []uint) error {
-	cluster, report, err := a.verifyShards(ctx, shards, a.timeoutOr(verifyTimeout), a.settings.TimeoutGiven)
+func clusterVerify(ctx context.Context, env *Env, shards []uint) error {
+	cluster, report, err := verifyShards(ctx, env, shards, env.timeoutOr(verifyTimeout), env.timeoutGiven)
 	if err != nil {
 		return err
 	}
-	if err := a.printVerify(cluster, report); err != nil {
+	if err := printVerify(env.out, cluster, report); err != nil {
 		return err
 	}
 	return verdictOf(report)
@@ -73,17 +73,17 @@ func (a *app) clusterVerify(ctx context.Context, shards []uint) error {
 
 // verifyShards compares replicas and records the results in the cluster, so that its status
 // reports them. An explicit limit applies to the whole verification, and a default one to each range.
-func (a *app) verifyShards(ctx context.Context, shards []uint, limit time.Duration, explicit bool) (id string, report *verify.Report, err error) {
+func verifyShards(ctx context.Context, env *Env, shards []uint, limit time.Duration, explicit bool) (id string, report *verify.Report, err error) {
 	comparing := ctx
 	if explicit {
 		var cancel context.CancelFunc
 		comparing, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
-	cluster := newVerifiedCluster(&a.cluster, shards)
+	cluster := newVerifiedCluster(env.cluster, shards)
 	report, err = verify.RunWhileAdvancing(comparing, cluster, limit, func(r verify.Result) {
-		if a.progress && r.Result != verify.Equal {
-			a.note("shard %d: %s", r.Shard, r.Result)
+		if env.out.progress && r.Result != verify.Equal {
+			env.out.note("shard %d: %s", r.Shard, r.Result)
 		}
 	})
 	if err != nil {
@@ -92,13 +92,13 @@ func (a *app) verifyShards(ctx context.Context, shards []uint, limit time.Durati
 	if cause := context.Cause(ctx); errors.Is(cause, errInterrupted) {
 		return "", nil, cause
 	}
-	if err := a.recordVerifications(ctx, report); err != nil {
-		a.note("the result was not recorded, so kvctl cluster status does not show it: %v", err)
+	if err := recordVerifications(ctx, env, report); err != nil {
+		env.out.note("the result was not recorded, so kvctl cluster status does not show it: %v", err)
 	}
 	return cluster.id, report, nil
 }
 
-func (a *app) recordVerifications(ctx context.Context, report *verify.Report) error {
+func recordVerifications(ctx context.Context, env *Env, report *verify.Report) error {
 	req := new(adminv1.RecordVerificationRequest)
 	for _, shard := range report.Shards {
 		if v := shard.Verification(); v != nil {
@@ -108,7 +108,7 @@ func (a *app) recordVerifications(ctx context.Context, report *verify.Report) er
 	if len(req.Verifications) == 0 {
 		return nil
 	}
-	_, err := admin.Call(ctx, a.systemLeader(recordTimeout), admin.Conn.RecordVerification, req)
+	_, err := admin.Call(ctx, env.systemLeader(recordTimeout), admin.Conn.RecordVerification, req)
 	return err
 }
 
@@ -141,17 +141,17 @@ func verdictOf(report *verify.Report) error {
 	return nil
 }
 
-func (a *app) printVerify(cluster string, report *verify.Report) error {
-	switch a.settings.Output {
+func printVerify(out *Printer, cluster string, report *verify.Report) error {
+	switch out.format {
 	case "json":
-		return a.printJSON(struct {
+		return out.printJSON(struct {
 			ClusterID string `json:"cluster_id"`
 			*verify.Report
 		}{cluster, report})
 	case "raw":
 		for _, s := range report.Shards {
 			for _, r := range s.Replicas {
-				fmt.Fprintln(a.stdout, fields(s.Shard, s.Result, s.Index, r.Node, r.Replica, r.Hash, r.Keys, r.Bytes, oneLine(s.Problem, r.Problem)))
+				fmt.Fprintln(out.stdout, fields(s.Shard, s.Result, s.Index, r.Node, r.Replica, r.Hash, r.Keys, r.Bytes, oneLine(s.Problem, r.Problem)))
 			}
 		}
 		return nil
@@ -171,7 +171,7 @@ func (a *app) printVerify(cluster string, report *verify.Report) error {
 			head = "\t\t"
 		}
 	}
-	return a.table("SHARD\tRESULT\tINDEX\tNODE\tHASH\tENTRIES\tBYTES\tPROBLEM", rows)
+	return out.table("SHARD\tRESULT\tINDEX\tNODE\tHASH\tENTRIES\tBYTES\tPROBLEM", rows)
 }
 
 // oneLine is the more particular of two problems, fit for a cell.

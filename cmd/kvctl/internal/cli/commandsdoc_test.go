@@ -3,6 +3,7 @@ package cli
 import (
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -23,8 +24,15 @@ const (
 		"introduction, see [kvctl.md](../develop/kvctl.md).\n"
 )
 
+// commandTree returns all commands, in an environment where every variable has the given value.
+func commandTree(value string) *cobra.Command {
+	env := newTestEnv(io.Discard, io.Discard, nil)
+	env.getenv = func(string) string { return value }
+	return rootCommand(env)
+}
+
 func TestCommandReferenceIsCurrent(t *testing.T) {
-	want := commandReference((&app{getenv: func(string) string { return "" }}).root())
+	want := commandReference(commandTree(""))
 	if *updateReference {
 		if err := os.WriteFile(referencePage, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -40,11 +48,11 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 }
 
 func TestCommandReferenceIgnoresTheEnvironment(t *testing.T) {
-	want := commandReference((&app{getenv: func(string) string { return "" }}).root())
+	want := commandReference(commandTree(""))
 	for _, name := range []string{"HOME", "USER", "TMPDIR", "XDG_CONFIG_HOME"} {
 		t.Setenv(name, "/elsewhere")
 	}
-	if commandReference((&app{getenv: func(string) string { return "other" }}).root()) != want {
+	if commandReference(commandTree("other")) != want {
 		t.Error("a help text or a flag default depends on the environment")
 	}
 }
@@ -161,7 +169,7 @@ var (
 	helpBlock = regexp.MustCompile(`(?m)^ .*(?:\n+ .*)*|^\S.*(?:\n\S.*)*`)
 	// inlineMarkup matches what markdownText formats or escapes.
 	inlineMarkup = regexp.MustCompile(strings.Join([]string{
-		`\b(?:` + commandPattern((&app{}).root()) + `)\b`,
+		`\b(?:` + commandPattern(commandTree("")) + `)\b`,
 		`\B-o\s(?:table|json|ndjson|raw|csv)\b`,
 		`\B--[a-z][a-z0-9-]*|\B-[a-z]\b`,         // flags
 		`\$?\b[A-Za-z]+(?:_[A-Za-z0-9]+)+\b`,     // variables and JSON fields

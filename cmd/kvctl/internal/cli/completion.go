@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 )
 
-func (a *app) completionCommand() *cobra.Command {
+func completionCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "completion bash|zsh|fish",
 		Short: "Print a shell completion script",
@@ -22,11 +22,11 @@ func (a *app) completionCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch args[0] {
 			case "bash":
-				return cmd.Root().GenBashCompletionV2(a.stdout, true)
+				return cmd.Root().GenBashCompletionV2(env.out.stdout, true)
 			case "zsh":
-				return cmd.Root().GenZshCompletion(a.stdout)
+				return cmd.Root().GenZshCompletion(env.out.stdout)
 			case "fish":
-				return cmd.Root().GenFishCompletion(a.stdout, true)
+				return cmd.Root().GenFishCompletion(env.out.stdout, true)
 			}
 			return usageErrorf("usage: "+cmd.UseLine(), "completion is not available for shell %q", args[0])
 		},
@@ -34,13 +34,13 @@ func (a *app) completionCommand() *cobra.Command {
 }
 
 // completeFlags makes the shell offer values of the shared flags.
-func (a *app) completeFlags(root *cobra.Command) {
+func (e *Env) completeFlags(root *cobra.Command) {
 	// --tls-ca is left to the shell: files.
 	complete(root, "output", config.Outputs)
 	complete(root, "endpoints", nil)
 	complete(root, "timeout", []string{"1s", "10s", "1m"})
 	err := root.RegisterFlagCompletionFunc("context", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return a.contextNames(), cobra.ShellCompDirectiveNoFileComp
+		return contextNames(e.getenv), cobra.ShellCompDirectiveNoFileComp
 	})
 	if err != nil {
 		panic(err) // the flag does not exist: a mistake in this file
@@ -50,12 +50,12 @@ func (a *app) completeFlags(root *cobra.Command) {
 // complete makes the shell offer values of a verb's own flag.
 func complete(cmd *cobra.Command, flag string, values []string) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)); err != nil {
-		panic(err) // the flag does not exist: a mistake in this package
+		panic(err) // the flag does not exist: the caller's mistake
 	}
 }
 
-func (a *app) contextNames() []string {
-	path, err := config.Path(a.getenv)
+func contextNames(getenv func(string) string) []string {
+	path, err := config.Path(getenv)
 	if err != nil {
 		return nil
 	}
@@ -67,9 +67,9 @@ func (a *app) contextNames() []string {
 }
 
 // completeNodes offers the nodes of the local cluster that are not named yet.
-func (a *app) completeNodes(f *localFlags) func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+func completeNodes(getenv func(string) string, f *localFlags) func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		c, err := f.cluster(a)
+		c, err := f.cluster(getenv)
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}

@@ -23,54 +23,54 @@ const refusedTimeout = 2 * time.Second
 
 // openClient opens a client for a database. It gives up early if every endpoint refuses connections,
 // and at once if no cluster was named and none runs at the default endpoint.
-func (a *app) openClient(ctx context.Context, db database.Number, opts ...client.Option) (*client.Client, error) {
-	timeout := a.timeoutOr(refusedTimeout)
-	if a.target.Default {
+func (e *Env) openClient(ctx context.Context, db database.Number, opts ...client.Option) (*client.Client, error) {
+	timeout := e.timeoutOr(refusedTimeout)
+	if e.cluster.Target.Default {
 		timeout = 0
 	}
-	if !a.cluster.Listening(ctx, timeout) {
+	if !e.cluster.Listening(ctx, timeout) {
 		if err := ctx.Err(); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 			return nil, context.Cause(ctx)
 		}
 		return nil, &commandError{
 			code: exitUnavailable,
-			err:  fmt.Errorf("no node at %s: connection refused", strings.Join(a.target.Endpoints, ", ")),
-			hint: a.runningHint(),
+			err:  fmt.Errorf("no node at %s: connection refused", strings.Join(e.cluster.Target.Endpoints, ", ")),
+			hint: advisor{cluster: e.cluster}.runningHint(),
 		}
 	}
-	own := []client.Option{client.WithTimeout(a.settings.Timeout), client.WithClusterID(a.target.ClusterID),
-		client.WithTransportCredentials(a.cluster.Security), client.WithAccessToken(a.cluster.Token)}
-	if a.settings.TimeoutGiven { // who says how long to wait wants to wait
-		own = append(own, client.WithUnreachableTimeout(a.settings.Timeout))
+	own := []client.Option{client.WithTimeout(e.timeout), client.WithClusterID(e.cluster.Target.ClusterID),
+		client.WithTransportCredentials(e.cluster.Security), client.WithAccessToken(e.cluster.Token)}
+	if e.timeoutGiven { // who says how long to wait wants to wait
+		own = append(own, client.WithUnreachableTimeout(e.timeout))
 	}
-	if a.cluster.Dial != nil {
-		own = append(own, client.WithDialer(a.cluster.Dial))
+	if e.cluster.Dial != nil {
+		own = append(own, client.WithDialer(e.cluster.Dial))
 	}
-	return openDatabase(ctx, db, "kv://"+strings.Join(a.target.Endpoints, ","), append(own, opts...))
+	return openDatabase(ctx, db, "kv://"+strings.Join(e.cluster.Target.Endpoints, ","), append(own, opts...))
 }
 
 // timeoutOr is --timeout, or what a verb takes for its default.
-func (a *app) timeoutOr(d time.Duration) time.Duration {
-	if a.settings.TimeoutGiven {
-		return a.settings.Timeout
+func (e *Env) timeoutOr(d time.Duration) time.Duration {
+	if e.timeoutGiven {
+		return e.timeout
 	}
 	return d
 }
 
 // longTimeoutOr is --timeout if it was typed: the environment's is for single calls, and too
 // short for what moves data.
-func (a *app) longTimeoutOr(cmd *cobra.Command, d time.Duration) time.Duration {
+func (e *Env) longTimeoutOr(cmd *cobra.Command, d time.Duration) time.Duration {
 	if cmd.Flags().Changed("timeout") {
-		return a.settings.Timeout
+		return e.timeout
 	}
 	return d
 }
 
 // withClient opens a client for one operation bounded by the timeout.
-func (a *app) withClient(ctx context.Context, do func(context.Context, *client.Client) error) error {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+func (e *Env) withClient(ctx context.Context, do func(context.Context, *client.Client) error) error {
+	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
-	return a.withStream(ctx, func(c *client.Client) error { return do(ctx, c) })
+	return e.withStream(ctx, func(c *client.Client) error { return do(ctx, c) })
 }
 
 // store is a client as the loads of bench see it.
@@ -87,12 +87,12 @@ func (s store) Get(ctx context.Context, key string) ([]byte, error) {
 }
 
 // member leads to any member of the cluster, within --timeout.
-func (a *app) member() admin.Route { return a.cluster.Member().Within(a.settings.Timeout) }
+func (e *Env) member() admin.Route { return e.cluster.Member().Within(e.timeout) }
 
 // systemLeader leads to the leader of the system shard, and adds advice to the errors of the search.
-func (a *app) systemLeader(limit time.Duration) admin.Route {
+func (e *Env) systemLeader(limit time.Duration) admin.Route {
 	return admin.Route(func(ctx context.Context, do admin.Action) error {
-		system, err := a.cluster.OnSystemLeader(ctx, do)
+		system, err := e.cluster.OnSystemLeader(ctx, do)
 		if kverr.KindOf(err) == kverr.Format && system != nil && system.Leader != nil {
 			return errOlderVersion(fmt.Sprintf("%s, which leads shard %d,", system.Leader.Label(), system.ID), err)
 		}

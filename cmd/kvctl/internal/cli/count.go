@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-func (a *app) countCommand() *cobra.Command {
+func countCommand(env *Env) *cobra.Command {
 	var f struct {
 		coding
 		readFlags
@@ -40,19 +40,19 @@ is counted from one consistent snapshot.
 			if err != nil {
 				return err
 			}
-			return a.withStream(cmd.Context(), func(c *client.Client) error {
+			return env.withStream(cmd.Context(), func(c *client.Client) error {
 				var report client.ScanReport
 				count, err := c.Count(cmd.Context(), keys, append(how.scan(), client.WithReport(&report))...)
 				if err != nil {
 					return err
 				}
 				if f.report {
-					a.printReport(report)
+					printReport(env.out, report)
 				}
 				if count == 0 {
-					a.notePattern(f.coding, args, "omit PREFIX to select all keys")
+					notePattern(env.out, f.coding, args, "omit PREFIX to select all keys")
 				}
-				return a.printNumber("count", count)
+				return printNumber(env.out, "count", count)
 			})
 		},
 	}
@@ -63,6 +63,6 @@ is counted from one consistent snapshot.
 	return cmd
 }
 
-func (a *app) printNumber(name string, n uint64) error {
-	return a.answer(object{{name, n}}, strconv.FormatUint(n, 10))
+func printNumber(out *Printer, name string, n uint64) error {
+	return out.answer(object{{name, n}}, strconv.FormatUint(n, 10))
 }

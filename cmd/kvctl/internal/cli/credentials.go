@@ -15,16 +15,16 @@ import (
 
 // loadCredentials loads the target's certificate or token. Nodes ignore the token of a client
 // that presents a certificate, so --token-file leaves only the CA of a configured certificate.
-func (a *app) loadCredentials() (err error) {
-	t := &a.target
-	switch tokenFile := cmp.Or(t.TokenFile, a.getenv(config.EnvTokenFile)); {
-	case t.Certs == "" || a.flags.certs != "":
-	case a.flags.tokenFile != "":
+func (e *Env) loadCredentials() (err error) {
+	t := &e.cluster.Target
+	switch tokenFile := cmp.Or(t.TokenFile, e.getenv(config.EnvTokenFile)); {
+	case t.Certs == "" || e.flags.certs != "":
+	case e.flags.tokenFile != "":
 		t.TLSCA, t.Certs = certs.FilesIn(t.Certs, certs.User).Authorities, ""
 	case tokenFile != "":
-		a.note("warning: the token in %s is ignored in favor of the certificate in %s; pass --token-file to use it", tokenFile, t.Certs)
+		e.out.note("warning: the token in %s is ignored in favor of the certificate in %s; pass --token-file to use it", tokenFile, t.Certs)
 	}
-	if a.cluster.Security, err = a.securityOf(*t); err != nil || t.TokenFile == "" {
+	if e.cluster.Security, err = securityOf(e.out, *t); err != nil || t.TokenFile == "" {
 		return err
 	}
 	token, err := textfile.ReadFile(t.TokenFile)
@@ -34,23 +34,23 @@ func (a *app) loadCredentials() (err error) {
 	if err != nil {
 		return err
 	}
-	a.cluster.Token = strings.TrimSpace(string(token))
-	if _, _, ok := usertoken.Read(a.cluster.Token); !ok {
-		a.note("warning: %s does not contain a token; kvctl user token NAME creates one", t.TokenFile)
+	e.cluster.Token = strings.TrimSpace(string(token))
+	if _, _, ok := usertoken.Read(e.cluster.Token); !ok {
+		e.out.note("warning: %s does not contain a token; kvctl user token NAME creates one", t.TokenFile)
 	}
 	return nil
 }
 
 // warnEmptyCredentials warns if a flag is empty, as with an unset variable, and the command
 // therefore runs as the user of the context or the environment, who may have more rights.
-func (a *app) warnEmptyCredentials(cmd *cobra.Command) {
-	used := cmp.Or(a.target.Certs, a.target.TokenFile)
-	if used == "" || a.flags.certs != "" || a.flags.tokenFile != "" {
+func (e *Env) warnEmptyCredentials(cmd *cobra.Command) {
+	used := cmp.Or(e.cluster.Target.Certs, e.cluster.Target.TokenFile)
+	if used == "" || e.flags.certs != "" || e.flags.tokenFile != "" {
 		return
 	}
 	for _, flag := range []string{"certs", "token-file"} {
 		if cmd.Flags().Changed(flag) {
-			a.note("warning: --%s is empty, so the credentials in %s are used", flag, used)
+			e.out.note("warning: --%s is empty, so the credentials in %s are used", flag, used)
 		}
 	}
 }

@@ -52,19 +52,19 @@ func describeKey(stored string) string {
 }
 
 // inDatabase gives commands the flag --database, which withClient and withStream honor.
-func (a *app) inDatabase(cmds ...*cobra.Command) []*cobra.Command {
+func (e *Env) inDatabase(cmds ...*cobra.Command) []*cobra.Command {
 	for _, cmd := range cmds {
-		cmd.Flags().Var(&a.flags.database, "database", "database `number` from 0 to 15, or all for the stored keys of every database")
+		cmd.Flags().Var(&e.flags.database, "database", "database `number` from 0 to 15, or all for the stored keys of every database")
 	}
 	return cmds
 }
 
 // databaseArgument is what a suggested command needs in order to use the same database.
-func (a *app) databaseArgument() string {
-	if a.flags.database.Number == 0 {
+func databaseArgument(env *Env) string {
+	if env.flags.database.Number == 0 {
 		return ""
 	}
-	return " --database " + a.flags.database.String()
+	return " --database " + env.flags.database.String()
 }
 
 // openDatabase is client.Open for a database. Older nodes would serve database 0 instead, so it first reads
@@ -105,8 +105,8 @@ func (o mapObserver) RecvMsg(message any) error {
 }
 
 // withDatabase is withStream for a given database.
-func (a *app) withDatabase(ctx context.Context, db database.Number, do func(*client.Client) error) error {
-	c, err := a.openClient(ctx, db)
+func (e *Env) withDatabase(ctx context.Context, db database.Number, do func(*client.Client) error) error {
+	c, err := e.openClient(ctx, db)
 	if err != nil {
 		return err
 	}
@@ -115,8 +115,8 @@ func (a *app) withDatabase(ctx context.Context, db database.Number, do func(*cli
 
 // requireExtended refuses a cluster without collections and databases. Its nodes might store the keys of
 // other databases in database 0.
-func (a *app) requireExtended(ctx context.Context) error {
-	err := a.withDatabase(ctx, 1, func(*client.Client) error { return nil })
+func requireExtended(ctx context.Context, env *Env) error {
+	err := env.withDatabase(ctx, 1, func(*client.Client) error { return nil })
 	if errors.Is(err, errDatabaseLevel) {
 		return &commandError{code: exitConflict, err: fmt.Errorf("the data has collections or other databases; %s", feature.Collections.Requirement())}
 	}

@@ -13,11 +13,11 @@ import (
 	"github.com/ringfort/ringfort/internal/version"
 )
 
-func (a *app) debugCommand() *cobra.Command {
-	return parent(&cobra.Command{Use: "debug", Short: "Collect diagnostics for a bug report"}, a.debugBundleCommand())
+func debugCommand(env *Env) *cobra.Command {
+	return parent(&cobra.Command{Use: "debug", Short: "Collect diagnostics for a bug report"}, debugBundleCommand(env))
 }
 
-func (a *app) debugBundleCommand() *cobra.Command {
+func debugBundleCommand(env *Env) *cobra.Command {
 	var cpu time.Duration
 	cmd := &cobra.Command{
 		Use:        "bundle [FILE]",
@@ -52,32 +52,32 @@ Exit code 15 means that the archive was written, but that some of its files are 
 			case cpu < 0 || cpu > time.Minute:
 				return usageErrorf("", "--cpu-profile must be between 0s and 1m, not %v", cpu)
 			}
-			missing, err := a.writeBundle(cmd.Context(), path, bundle.Options{
-				Route: a.cluster.Responsive, Endpoints: a.target.Endpoints, Timeout: a.settings.Timeout, CPUProfile: cpu, Now: now, Version: version.String(),
+			missing, err := writeBundle(cmd.Context(), env, path, bundle.Options{
+				Route: env.cluster.Responsive, Endpoints: env.cluster.Target.Endpoints, Timeout: env.timeout, CPUProfile: cpu, Now: now, Version: version.String(),
 			})
 			if err != nil {
 				return err
 			}
-			return a.printBundle(path, missing)
+			return printBundle(env.out, path, missing)
 		},
 	}
 	durationVar(cmd.Flags(), &cpu, "cpu-profile", 5*time.Second, "how long to profile each node's CPU, at most 1m; 0s for no CPU profile")
 	return cmd
 }
 
-func (a *app) writeBundle(ctx context.Context, path string, o bundle.Options) ([]bundle.Missing, error) {
-	asking, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+func writeBundle(ctx context.Context, env *Env, path string, o bundle.Options) ([]bundle.Missing, error) {
+	asking, cancel := context.WithTimeout(ctx, env.timeout)
 	defer cancel()
-	view, err := a.cluster.Member().View(asking)
+	view, err := env.cluster.Member().View(asking)
 	if err != nil {
 		return nil, err
 	}
-	status := a.cluster.Network().Combine(asking, view)
+	status := env.cluster.Network().Combine(asking, view)
 	file, err := createWhole(path)
 	if err != nil {
 		return nil, err
 	}
-	a.note("collecting diagnostics from the nodes")
+	env.out.note("collecting diagnostics from the nodes")
 	missing, err := bundle.Write(ctx, file, status, o)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("write %s: %w", path, err), file.discard())
@@ -85,11 +85,11 @@ func (a *app) writeBundle(ctx context.Context, path string, o bundle.Options) ([
 	return missing, file.commit()
 }
 
-func (a *app) printBundle(path string, missing []bundle.Missing) error {
+func printBundle(out *Printer, path string, missing []bundle.Missing) error {
 	for _, m := range missing {
-		a.note("missing: %s: %s", m.File, oneLine("", m.Reason))
+		out.note("missing: %s: %s", m.File, oneLine("", m.Reason))
 	}
-	err := a.answer(object{{"file", path}, {"complete", len(missing) == 0}, {"missing", missing}}, "wrote "+path)
+	err := out.answer(object{{"file", path}, {"complete", len(missing) == 0}, {"missing", missing}}, "wrote "+path)
 	if err != nil || len(missing) == 0 {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-func (a *app) delCommand() *cobra.Command {
+func delCommand(env *Env) *cobra.Command {
 	var f struct {
 		coding
 		conditionFlags
@@ -54,9 +54,9 @@ failed; the error reports the key's current version.`,
 			if len(keys) > 1 && len(opts) > 0 {
 				return usageErrorf("delete the keys one at a time", "--prev and conditions require a single KEY, but %d were given", len(keys))
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if len(keys) > 1 {
-					return a.deleteSeveral(ctx, c, f.coding, keys)
+					return deleteSeveral(ctx, env.out, c, f.coding, keys)
 				}
 				key := keys[0]
 				session := client.NewSession()
@@ -64,7 +64,7 @@ failed; the error reports the key's current version.`,
 				if err != nil {
 					return conditionError(err, f.conditionFlags.any())
 				}
-				return applied(a.printWritten(f.coding, written{key: key, version: result.Version, session: session,
+				return applied(printWritten(env.out, f.coding, written{key: key, version: result.Version, session: session,
 					wantsPrevious: f.previous, previous: result.Previous, previousLost: result.PreviousLost}))
 			})
 		},

@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-func (a *app) deleteRangeCommand() *cobra.Command {
+func deleteRangeCommand(env *Env) *cobra.Command {
 	var f struct {
 		coding
 		rangeFlags
@@ -52,7 +52,7 @@ deleted keys is printed to standard error; run the command again to delete the r
 			if err := exclusive(cmd, "yes", "dry-run"); err != nil {
 				return err
 			}
-			if input, is := a.stdin.(*os.File); !f.yes && !f.dryRun && !(is && term.IsTerminal(int(input.Fd()))) {
+			if input, is := env.stdin.(*os.File); !f.yes && !f.dryRun && !(is && term.IsTerminal(int(input.Fd()))) {
 				// A script that forgot --yes would take this for a deletion.
 				return usageErrorf("pass --yes to delete the keys, or --dry-run to count them", "kvctl delete-range needs --yes or --dry-run when standard input is not a terminal")
 			}
@@ -60,28 +60,28 @@ deleted keys is printed to standard error; run the command again to delete the r
 			if err != nil {
 				return err
 			}
-			return a.withStream(cmd.Context(), func(c *client.Client) error {
+			return env.withStream(cmd.Context(), func(c *client.Client) error {
 				if f.yes {
-					deleted, err := a.deleteRange(cmd.Context(), c, keys)
+					deleted, err := deleteRange(cmd.Context(), env.out, c, keys)
 					if err != nil {
 						return err
 					}
 					if deleted == 0 {
-						a.notePattern(f.coding, args, everyKey)
+						notePattern(env.out, f.coding, args, everyKey)
 					}
-					return applied(a.printNumber("deleted", deleted))
+					return applied(printNumber(env.out, "deleted", deleted))
 				}
 				count, err := c.Count(cmd.Context(), keys)
 				if err != nil {
 					return err
 				}
 				if count == 0 {
-					a.notePattern(f.coding, args, everyKey)
+					notePattern(env.out, f.coding, args, everyKey)
 				}
 				if !f.dryRun {
-					a.note("nothing was deleted: pass --yes to delete these keys")
+					env.out.note("nothing was deleted: pass --yes to delete these keys")
 				}
-				return a.printNumber("keys", count)
+				return printNumber(env.out, "keys", count)
 			})
 		},
 	}
@@ -95,9 +95,9 @@ deleted keys is printed to standard error; run the command again to delete the r
 	return cmd
 }
 
-func (a *app) deleteRange(ctx context.Context, c *client.Client, keys client.Keys) (uint64, error) {
+func deleteRange(ctx context.Context, out *Printer, c *client.Client, keys client.Keys) (uint64, error) {
 	const parts = 1000
-	bar := a.newBar("deleting", parts, false)
+	bar := out.newBar("deleting", parts, false)
 	shown := 0
 	deleted, err := c.DeleteRange(ctx, keys, func(p client.DeleteProgress) {
 		now := int(p.Fraction * parts)
@@ -106,7 +106,7 @@ func (a *app) deleteRange(ctx context.Context, c *client.Client, keys client.Key
 	})
 	bar.finish()
 	if err != nil {
-		a.note("%s keys were deleted before the error", humanize.Comma(int64(deleted)))
+		out.note("%s keys were deleted before the error", humanize.Comma(int64(deleted)))
 	}
 	return deleted, err
 }

@@ -78,7 +78,7 @@ func commandWords(line string) (args []string) {
 
 // commandProblem is what does not exist of a command line; empty if all does.
 func commandProblem(args []string) string {
-	root := (&app{getenv: func(string) string { return "" }}).root()
+	root := commandTree("")
 	cmd, _, err := root.Find(args)
 	if err != nil || cmd == root && !strings.HasPrefix(args[0], "-") {
 		return "there is no such command"

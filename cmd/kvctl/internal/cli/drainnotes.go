@@ -18,8 +18,8 @@ const stuckInterval = time.Second
 
 // whyStuck explains why the plan cannot move a node's replicas. It returns "" if it can, or if the
 // plan is unavailable; the drain then asks again.
-func (a *app) whyStuck(ctx context.Context, status *health.Report, node health.Node) string {
-	plan, err := admin.Call(ctx, a.systemLeader(admin.ProbeTimeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
+func whyStuck(ctx context.Context, env *Env, status *health.Report, node health.Node) string {
+	plan, err := admin.Call(ctx, env.systemLeader(admin.ProbeTimeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
 	if err != nil {
 		return ""
 	}
@@ -46,9 +46,9 @@ func (a *app) whyStuck(ctx context.Context, status *health.Report, node health.N
 }
 
 // noteZoneRisks warns of the zones whose failure would stop shards.
-func (a *app) noteZoneRisks(status *health.Report) {
+func noteZoneRisks(out *Printer, status *health.Report) {
 	risks := slices.DeleteFunc(slices.Clone(status.Warnings), func(p health.Problem) bool { return p.Code != health.ZoneQuorum })
 	for _, line := range warningLines(risks) {
-		a.note("%s", line)
+		out.note("%s", line)
 	}
 }

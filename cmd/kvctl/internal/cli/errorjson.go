@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
@@ -65,18 +66,18 @@ func kindOf(err error, code int) string {
 }
 
 // wantsErrorJSON goes by what was asked for, also where settings could not be resolved.
-func (a *app) wantsErrorJSON() bool {
-	output := a.settings.Output
+func (e *Env) wantsErrorJSON() bool {
+	output := e.out.format
 	if output == "" {
-		if output = a.flags.output; output == config.DefaultOutput {
-			output = a.getenv(config.EnvOutput)
+		if output = e.flags.output; output == config.DefaultOutput {
+			output = e.getenv(config.EnvOutput)
 		}
 	}
 	return output == "json" || output == "ndjson"
 }
 
 // complainJSON prints an error as one line.
-func (a *app) complainJSON(err error, code int) {
+func (a advisor) complainJSON(stderr io.Writer, err error, code int) {
 	o := object{{"kind", kindOf(err, code)}, {"message", textOf(err)}}
 	inDoubt := errors.Is(err, client.ErrInDoubt) || errors.Is(err, kverr.OutcomeUnknown)
 	shard, node := uint64(0), ""
@@ -105,16 +106,16 @@ func (a *app) complainJSON(err error, code int) {
 	if hint := a.hintFor(err); hint != "" {
 		o = append(o, member{"hint", hint})
 	}
-	encoder := json.NewEncoder(a.stderr)
+	encoder := json.NewEncoder(stderr)
 	encoder.SetEscapeHTML(false)
 	_ = encoder.Encode(append(o, member{"exit_code", code})) // there is nobody else to tell
 }
 
 // complain prints an error and what to do about it.
-func (a *app) complain(ctx context.Context, err error) {
-	if a.wantsErrorJSON() {
-		a.complainJSON(err, exitCode(ctx, err))
+func (a advisor) complain(ctx context.Context, stderr io.Writer, asJSON bool, err error) {
+	if asJSON {
+		a.complainJSON(stderr, err, exitCode(ctx, err))
 		return
 	}
-	a.complainText(err)
+	a.complainText(stderr, err)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/ringfort/ringfort/api/wire"
@@ -204,8 +205,14 @@ func textOf(err error) string {
 	return strings.Replace(text, told.Error(), renamed.Error(), 1)
 }
 
+// advisor chooses the hint for an error, and prints both.
+type advisor struct {
+	cluster  *admin.Cluster
+	localDir string // the --dir of kvctl local, which suggested commands repeat
+}
+
 // hintFor says what a person could do next; empty if there is nothing to say.
-func (a *app) hintFor(err error) string {
+func (a advisor) hintFor(err error) string {
 	var chosen *commandError
 	var died *local.StartError
 	var notReady *local.NotReadyError
@@ -233,28 +240,28 @@ func (a *app) hintFor(err error) string {
 			"kvctl txn --cross-slot allows keys in any slots"
 	case errors.Is(err, client.ErrNotInitialized), errors.Is(err, kverr.NotInitialized):
 		return "form the cluster with: kvctl cluster init"
-	case errors.Is(err, client.ErrWrongCluster) && a.target.ClusterID == "":
+	case errors.Is(err, client.ErrWrongCluster) && a.cluster.Target.ClusterID == "":
 		return "remove the other cluster's endpoints, then pin the intended cluster's id with: kvctl cluster context NAME"
-	case errors.Is(err, client.ErrWrongCluster), errors.Is(err, kverr.WrongCluster) && a.target.ClusterID != "":
+	case errors.Is(err, client.ErrWrongCluster), errors.Is(err, kverr.WrongCluster) && a.cluster.Target.ClusterID != "":
 		return "another cluster now uses this address: for a local cluster, kvctl local up updates the context; " +
 			"--endpoints bypasses the context"
 	case errors.Is(err, local.ErrNoCluster):
-		return "start one with: " + a.localHint("up")
+		return "start one with: " + localHint(a.localDir, "up")
 	case errors.Is(err, local.ErrNoBinary):
 		return "put kvnode next to kvctl or on the PATH, or pass --node-binary; in the repository, make build builds both"
 	case errors.As(err, &died):
 		return a.startHint(died)
 	case errors.As(err, &notReady):
-		return "check " + a.localHint("status") + " and " + a.localHint("logs")
+		return "check " + localHint(a.localDir, "status") + " and " + localHint(a.localDir, "logs")
 	case errors.Is(err, client.ErrNoSpace), errors.Is(err, kverr.NoSpace):
 		return "kvctl cluster status shows which nodes need disk space; kvctl cluster nodes shows the free space of each"
-	case len(a.target.Endpoints) > 0 && errors.Is(err, kverr.Overloaded):
+	case len(a.cluster.Target.Endpoints) > 0 && errors.Is(err, kverr.Overloaded):
 		return "retry later; kvctl clients shows the usage and limits of each user, and kvctl cluster status the state of the nodes"
-	case len(a.target.Endpoints) > 0 && exitCode(context.Background(), err) == exitUnavailable:
+	case len(a.cluster.Target.Endpoints) > 0 && exitCode(context.Background(), err) == exitUnavailable:
 		return a.unavailableHint(err)
 	case a.nobodyAnswered(err):
 		return fmt.Sprintf("no node responded at %s (from %s): check the address and whether the node is paused or overloaded, "+
-			"or allow more time with --timeout", strings.Join(a.target.Endpoints, ", "), a.target.From)
+			"or allow more time with --timeout", strings.Join(a.cluster.Target.Endpoints, ", "), a.cluster.Target.From)
 	case errors.Is(err, client.ErrTimeout), errors.Is(err, context.DeadlineExceeded):
 		return "allow more time with --timeout"
 	}
@@ -262,12 +269,12 @@ func (a *app) hintFor(err error) string {
 }
 
 // nobodyAnswered: the time ran out before the client had met any node.
-func (a *app) nobodyAnswered(err error) bool {
+func (a advisor) nobodyAnswered(err error) bool {
 	var told *client.Error
-	return errors.As(err, &told) && told.Kind == client.ErrTimeout && told.Attempts == 0 && told.Node == "" && len(a.target.Endpoints) > 0
+	return errors.As(err, &told) && told.Kind == client.ErrTimeout && told.Attempts == 0 && told.Node == "" && len(a.cluster.Target.Endpoints) > 0
 }
 
-func (a *app) unavailableHint(err error) string {
+func (a advisor) unavailableHint(err error) string {
 	if told := (*client.Error)(nil); errors.As(err, &told) && told.Attempts > 0 {
 		return "kvctl cluster status shows which nodes and leaders are missing"
 	}
@@ -280,20 +287,20 @@ func (a *app) unavailableHint(err error) string {
 	return a.runningHint()
 }
 
-func (a *app) runningHint() string {
-	if len(a.target.Others) > 0 {
-		return "start a local cluster with kvctl local up, or select an existing one with --context: " + strings.Join(a.target.Others, ", ")
+func (a advisor) runningHint() string {
+	if len(a.cluster.Target.Others) > 0 {
+		return "start a local cluster with kvctl local up, or select an existing one with --context: " + strings.Join(a.cluster.Target.Others, ", ")
 	}
-	if a.target.Default {
+	if a.cluster.Target.Default {
 		return "start a local cluster with kvctl local up, or connect to an existing one with --endpoints"
 	}
 	return fmt.Sprintf("is the cluster running? The endpoints %s come from %s",
-		strings.Join(a.target.Endpoints, ", "), a.target.From)
+		strings.Join(a.cluster.Target.Endpoints, ", "), a.cluster.Target.From)
 }
 
-func (a *app) startHint(died *local.StartError) string {
+func (a advisor) startHint(died *local.StartError) string {
 	if died.ExitCode == 2 {
-		return "the node rejected its flags; flags after -- are saved until you replace them, and " + a.localHint("up") +
+		return "the node rejected its flags; flags after -- are saved until you replace them, and " + localHint(a.localDir, "up") +
 			" -- with nothing after it clears them"
 	}
 	return startHints[died.ExitCode]
@@ -308,14 +315,14 @@ var startHints = map[int]string{
 
 // complainText prints an error for people. Further lines of it, for instance of
 // several faults, stand below the first.
-func (a *app) complainText(err error) {
-	fmt.Fprintf(a.stderr, "error: %s\n", strings.ReplaceAll(textOf(err), "\n", "\n       "))
+func (a advisor) complainText(stderr io.Writer, err error) {
+	fmt.Fprintf(stderr, "error: %s\n", strings.ReplaceAll(textOf(err), "\n", "\n       "))
 	if hint := a.hintFor(err); hint != "" {
-		fmt.Fprintf(a.stderr, "hint: %s\n", hint)
+		fmt.Fprintf(stderr, "hint: %s\n", hint)
 	}
 }
 
 // note tells a person about the progress of a command.
-func (a *app) note(format string, args ...any) {
-	fmt.Fprintf(a.stderr, format+"\n", args...)
+func (p *Printer) note(format string, args ...any) {
+	fmt.Fprintf(p.stderr, format+"\n", args...)
 }

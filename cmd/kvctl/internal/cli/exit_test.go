@@ -117,28 +117,32 @@ func TestHelpListsEveryExitCode(t *testing.T) {
 	}
 }
 
+func putError(kind error, inDoubt bool, cause error) error {
+	return fmt.Errorf("wrapped: %w", &client.Error{Op: "put", Key: "k", Kind: kind, InDoubt: inDoubt, Err: cause})
+}
+
 func TestHints(t *testing.T) {
-	a := &app{target: config.Target{Endpoints: []string{"h:1"}, From: "the flag"}}
+	a := advisor{cluster: &admin.Cluster{Target: config.Target{Endpoints: []string{"h:1"}, From: "the flag"}}}
 	a.cluster.Dial = func(context.Context, string) (net.Conn, error) { return nil, errors.New("no such host") }
 	sent := &client.Error{Op: "get", Kind: client.ErrUnavailable, Attempts: 3}
 	for _, c := range []struct {
 		err  error
 		want string
 	}{
-		{clientError(client.ErrTimeout, true, nil), "retry the command"},
+		{putError(client.ErrTimeout, true, nil), "retry the command"},
 		{&client.Error{Op: "add", Kind: client.ErrInDoubt, InDoubt: true}, "may apply the command twice"},
-		{clientError(client.ErrCompacted, false, nil), "kvctl scan --report"},
-		{clientError(client.ErrCrossSlot, false, nil), "hash tag"},
-		{clientError(client.ErrNotInitialized, false, nil), "kvctl cluster init"},
-		{clientError(client.ErrUnavailable, false, nil), "h:1 come from the flag"},
+		{putError(client.ErrCompacted, false, nil), "kvctl scan --report"},
+		{putError(client.ErrCrossSlot, false, nil), "hash tag"},
+		{putError(client.ErrNotInitialized, false, nil), "kvctl cluster init"},
+		{putError(client.ErrUnavailable, false, nil), "h:1 come from the flag"},
 		{sent, "kvctl cluster status"},
-		{clientError(client.ErrTimeout, false, nil), "--timeout"},
+		{putError(client.ErrTimeout, false, nil), "--timeout"},
 		{fmt.Errorf("x: %w", local.ErrNoCluster), "kvctl local up"},
 		{fmt.Errorf("x: %w", local.ErrNoBinary), "make build"},
 		{&local.StartError{ExitCode: 3}, "another process uses"},
 		{&local.NotReadyError{}, "kvctl local status"},
 		{&admin.ActionError{Err: kverr.New(kverr.Unavailable, "3 nodes needed, 1 alive")}, "kvctl cluster status shows which nodes"},
-		{clientError(client.ErrTimeout, false, errors.New("x")), "no node responded at h:1 (from the flag)"},
+		{putError(client.ErrTimeout, false, errors.New("x")), "no node responded at h:1 (from the flag)"},
 		{&client.Error{Op: "get", Kind: client.ErrTimeout, Attempts: 1}, "allow more time"},
 		{usageErrorf("do this", "x"), "do this"},
 		{errors.New("x"), ""},
@@ -147,13 +151,12 @@ func TestHints(t *testing.T) {
 			t.Errorf("%v: %q, want %q", c.err, got, c.want)
 		}
 	}
-	a.target = config.Target{Endpoints: []string{"h:1"}, Default: true, Others: []string{"lab", "shop"}}
-	if got := a.hintFor(clientError(client.ErrUnavailable, false, nil)); !strings.Contains(got, "select an existing one with --context: lab, shop") {
+	a.cluster.Target = config.Target{Endpoints: []string{"h:1"}, Default: true, Others: []string{"lab", "shop"}}
+	if got := a.hintFor(putError(client.ErrUnavailable, false, nil)); !strings.Contains(got, "select an existing one with --context: lab, shop") {
 		t.Errorf("contexts that nobody has named: %q", got)
 	}
 	var out bytes.Buffer
-	a.stderr = &out
-	a.complainText(usageErrorf("h", "a\nb"))
+	a.complainText(&out, usageErrorf("h", "a\nb"))
 	if want := "error: a\n       b\nhint: h\n"; out.String() != want {
 		t.Errorf("%q, want %q", out.String(), want)
 	}
@@ -165,14 +168,14 @@ func TestErrorsInJSON(t *testing.T) {
 		err  error
 		want string
 	}{
-		{clientError(client.ErrUnavailable, false, kverr.New(kverr.Overloaded, "a <b>")),
+		{putError(client.ErrUnavailable, false, kverr.New(kverr.Overloaded, "a <b>")),
 			`{"kind":"unavailable","message":"wrapped: put \"k\": unavailable: a <b>","key":"k","in_doubt":false,"exit_code":5}`},
-		{clientError(client.ErrTimeout, true, nil),
+		{putError(client.ErrTimeout, true, nil),
 			`{"kind":"outcome_unknown","message":"wrapped: put \"k\": timed out (outcome unknown: it may or may not have been applied)",` +
 				`"key":"k","in_doubt":true,"hint":"the write may still be applied later, even if a read does not show it yet; you can retry the command, because writing the same value again is safe","exit_code":7}`},
-		{clientError(client.ErrTimeout, false, kverr.New(kverr.Unavailable, "no quorum")),
+		{putError(client.ErrTimeout, false, kverr.New(kverr.Unavailable, "no quorum")),
 			`{"kind":"unavailable","message":"wrapped: put \"k\": unavailable: no quorum","key":"k","in_doubt":false,"hint":"allow more time with --timeout","exit_code":5}`},
-		{clientError(client.ErrTooLarge, false, nil), `{"kind":"too_large","message":"wrapped: put \"k\": too large","key":"k","in_doubt":false,"exit_code":2}`},
+		{putError(client.ErrTooLarge, false, nil), `{"kind":"too_large","message":"wrapped: put \"k\": too large","key":"k","in_doubt":false,"exit_code":2}`},
 		{conditionError(&client.Error{Op: "put", Key: "\xff", Kind: client.ErrConditionFailed, Exists: true, Version: 7, Shard: 3, Node: "n"}, true),
 			`{"kind":"condition_failed","message":"put \"\\xff\": condition failed: the key exists with version 7",` +
 				`"key_base64":"/w==","exists":true,"version":7,"shard":3,"node":"n","in_doubt":false,"exit_code":13}`},
@@ -184,9 +187,8 @@ func TestErrorsInJSON(t *testing.T) {
 		{errors.New("x"), `{"kind":"error","message":"x","in_doubt":false,"exit_code":1}`},
 	} {
 		var out bytes.Buffer
-		a := &app{stderr: &out}
-		a.settings.Output = "json"
-		a.complain(t.Context(), c.err)
+		a := advisor{cluster: &admin.Cluster{}}
+		a.complain(t.Context(), &out, true, c.err)
 		if got := strings.TrimSuffix(out.String(), "\n"); got != c.want {
 			t.Errorf("got  %s\nwant %s", got, c.want)
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-func (a *app) expireCommand() *cobra.Command {
+func expireCommand(env *Env) *cobra.Command {
 	var f coding
 	cmd := &cobra.Command{
 		Use:        "expire KEY DURATION",
@@ -30,14 +30,14 @@ means that the key does not exist.`,
 			if err != nil {
 				return err
 			}
-			return a.setDeadline(cmd.Context(), f, args[0], ttl)
+			return setDeadline(cmd.Context(), env, f, args[0], ttl)
 		},
 	}
 	f.register(cmd)
 	return cmd
 }
 
-func (a *app) persistCommand() *cobra.Command {
+func persistCommand(env *Env) *cobra.Command {
 	var f coding
 	cmd := &cobra.Command{
 		Use:   "persist KEY",
@@ -50,7 +50,7 @@ means that the key does not exist.`,
 		Args:        arguments("KEY"),
 		Annotations: map[string]string{outputs: objectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.setDeadline(cmd.Context(), f, args[0], 0)
+			return setDeadline(cmd.Context(), env, f, args[0], 0)
 		},
 	}
 	f.register(cmd)
@@ -58,12 +58,12 @@ means that the key does not exist.`,
 }
 
 // setDeadline sets a key's deadline, or removes it if ttl is 0.
-func (a *app) setDeadline(ctx context.Context, f coding, keyText string, ttl time.Duration) error {
+func setDeadline(ctx context.Context, env *Env, f coding, keyText string, ttl time.Duration) error {
 	key, err := f.decode("KEY", keyText)
 	if err != nil {
 		return err
 	}
-	return a.withClient(ctx, func(ctx context.Context, c *client.Client) error {
+	return env.withClient(ctx, func(ctx context.Context, c *client.Client) error {
 		session := client.NewSession()
 		var result client.ExpireResult
 		var err error
@@ -75,6 +75,6 @@ func (a *app) setDeadline(ctx context.Context, f coding, keyText string, ttl tim
 		if err != nil {
 			return err
 		}
-		return applied(a.printWritten(f, written{key: key, version: result.Version, session: session}))
+		return applied(printWritten(env.out, f, written{key: key, version: result.Version, session: session}))
 	})
 }

@@ -31,13 +31,13 @@ func (f *explainFlag) register(cmd *cobra.Command) {
 
 // explain reports on a request that has ended with err. It prints the explanation, or returns it as
 // members for the JSON result if there will be one.
-func (a *app) explain(f *explainFlag, write bool, err error) object {
+func explain(out *Printer, f *explainFlag, write bool, err error) object {
 	switch {
 	case !f.wanted:
-	case err == nil && a.wantsJSON():
+	case err == nil && out.wantsJSON():
 		return object{{"explain", explanationJSON(f.found)}}
 	case f.found.Total > 0 || f.found.Attempts > 0: // otherwise the client rejected it as invalid
-		a.note("%s", explanationText(f.found, write))
+		out.note("%s", explanationText(f.found, write))
 	}
 	return nil
 }

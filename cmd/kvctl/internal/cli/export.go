@@ -28,7 +28,7 @@ type exportFlags struct {
 	file            string
 }
 
-func (a *app) exportCommand() *cobra.Command {
+func exportCommand(env *Env) *cobra.Command {
 	var f exportFlags
 	cmd := &cobra.Command{
 		Use:        "export [PREFIX]",
@@ -95,7 +95,7 @@ warns about each shard that has no leader and whose replicas have not applied al
 			} else if bounded && f.database.Number == database.All {
 				return usageErrorf("export each database separately", "--database all cannot be combined with PREFIX, --from or --to")
 			}
-			return a.suggestPartial(cmd.Context(), a.export(cmd.Context(), f, args, keys, how))
+			return suggestPartial(cmd.Context(), env, export(cmd.Context(), env, f, args, keys, how))
 		},
 	}
 	cmd.Flags().StringVar(&f.file, "file", "", "write to this file atomically; names that end in .gz or .zst are compressed")
@@ -111,8 +111,8 @@ warns about each shard that has no leader and whose replicas have not applied al
 	return cmd
 }
 
-func (a *app) export(ctx context.Context, f exportFlags, args []string, keys client.Keys, how levelAndPlace) error {
-	var to destination = a.exportStream(ctx)
+func export(ctx context.Context, env *Env, f exportFlags, args []string, keys client.Keys, how levelAndPlace) error {
+	var to destination = newExportStream(ctx, env.out)
 	if f.file != "" {
 		if info, err := os.Stat(f.file); f.partial && err == nil && info.Size() > 0 {
 			return &commandError{code: exitConflict, hint: "choose another name: the file may hold the last copy of the lost keys",
@@ -122,14 +122,14 @@ func (a *app) export(ctx context.Context, f exportFlags, args []string, keys cli
 		if f.consistent {
 			about = append(about, member{"consistent", true})
 		}
-		file, err := a.exportFile(f.file, about)
+		file, err := createExportFile(f.file, env.cluster.Target.ClusterID, about)
 		if err != nil {
 			return err
 		}
 		to = file
 	}
 	began := time.Now()
-	x := &exporter{app: a, flags: f, to: to}
+	x := &exporter{env: env, flags: f, to: to}
 	var err error
 	if f.consistent {
 		err = x.readCut(ctx, args)
@@ -138,13 +138,13 @@ func (a *app) export(ctx context.Context, f exportFlags, args []string, keys cli
 	}
 	err = to.end(x.records, err)
 	if err == nil && x.records == 0 && x.ephemeral == 0 && len(args) > 0 {
-		a.noteNoExport(f, args[0])
+		noteNoExport(env.out, f, args[0])
 	}
 	if f.level == "any" && (err == nil || isPartial(err)) {
-		a.warnUnapplied(ctx, f.partial)
+		warnUnapplied(ctx, env, f.partial)
 	}
-	a.note("%s records, %s in %.1f s", humanize.Comma(int64(x.records)), humanize.IBytes(uint64(x.size)), time.Since(began).Seconds())
-	a.noteEphemeral("the export", x.ephemeral)
+	env.out.note("%s records, %s in %.1f s", humanize.Comma(int64(x.records)), humanize.IBytes(uint64(x.size)), time.Since(began).Seconds())
+	noteEphemeral(env.out, "the export", x.ephemeral)
 	if err == nil && f.report {
 		x.report()
 	}
@@ -153,7 +153,7 @@ func (a *app) export(ctx context.Context, f exportFlags, args []string, keys cli
 
 // exporter is an export in progress.
 type exporter struct {
-	app   *app
+	env   *Env
 	flags exportFlags
 	to    destination
 
@@ -164,19 +164,19 @@ type exporter struct {
 
 // scan exports each shard at its own moment.
 func (x *exporter) scan(ctx context.Context, keys client.Keys, how levelAndPlace) error {
-	a, f := x.app, &x.flags
+	env, f := x.env, &x.flags
 	var report client.ScanReport
-	x.report = func() { a.printReport(report) }
+	x.report = func() { printReport(env.out, report) }
 	read := func(c *client.Client) error {
-		items := a.scanItems(ctx, c, keys, f.partial, append(how.scan(), collectionclient.WithElements(), client.WithReport(&report))...)
+		items := scanItems(ctx, env.out, c, keys, f.partial, append(how.scan(), collectionclient.WithElements(), client.WithReport(&report))...)
 		left := &lifetimes{ctx: ctx, client: c}
 		return x.write(withoutEphemeral(items, &x.ephemeral), left.of)
 	}
-	err := a.withDatabase(ctx, f.database.Number, read)
+	err := env.withDatabase(ctx, f.database.Number, read)
 	if f.implied && x.records == 0 && errors.Is(err, client.ErrDenied) {
 		f.database.Number = 0
-		if err = a.withDatabase(ctx, 0, read); !errors.Is(err, client.ErrDenied) {
-			a.note("warning: the export has only database 0, because you may not read all databases; --database selects one")
+		if err = env.withDatabase(ctx, 0, read); !errors.Is(err, client.ErrDenied) {
+			env.out.note("warning: the export has only database 0, because you may not read all databases; --database selects one")
 		}
 	}
 	return err
@@ -184,8 +184,8 @@ func (x *exporter) scan(ctx context.Context, keys client.Keys, how levelAndPlace
 
 func (x *exporter) write(items iter.Seq2[client.Item, error], left func(client.Item) time.Duration) (err error) {
 	bar := &bar{}
-	if x.flags.file != "" || !isTerminal(x.app.stdout) { // where the records are seen to go by
-		bar = x.app.newBar("reading", -1, true)
+	if x.flags.file != "" || !isTerminal(x.env.out.stdout) { // where the records are seen to go by
+		bar = x.env.out.newBar("reading", -1, true)
 	}
 	defer bar.finish()
 	lines := exportLines{db: x.flags.database.Number, left: left, progress: bar.add, torn: x.torn}
@@ -195,7 +195,7 @@ func (x *exporter) write(items iter.Seq2[client.Item, error], left func(client.I
 
 func (x *exporter) torn(err error) error {
 	if x.flags.partial {
-		x.app.note("warning: %v", err)
+		x.env.out.note("warning: %v", err)
 		return nil
 	}
 	hint := "retry; if a restore or import of the key was interrupted, first repeat that or delete the key"

@@ -27,20 +27,20 @@ func (x *exporter) readCut(ctx context.Context, args []string) error {
 		return err
 	}
 	// An older node would ignore the purpose of the cut and the selection.
-	if err := x.app.requireFeature(ctx, feature.ConsistentExport, errExportLevel); err != nil {
+	if err := requireFeature(ctx, x.env.cluster, feature.ConsistentExport, errExportLevel); err != nil {
 		return explainCut(ctx, err)
 	}
-	if x.app.stdout == os.Stdout { // a reader such as head must not kill kvctl before it releases the cut
+	if x.env.out.stdout == os.Stdout { // a reader such as head must not kill kvctl before it releases the cut
 		signal.Ignore(syscall.SIGPIPE)
 	}
-	cluster := newCutCluster(x.app)
+	cluster := newCutCluster(x.env)
 	cluster.forExport = true
 	cut, err := cluster.Cut(ctx)
 	if err != nil {
 		return explainCut(ctx, err)
 	}
 	defer cluster.End(cut.GetCut())
-	x.report = func() { x.app.note("token: %s", tokenOfCut(cut)) }
+	x.report = func() { x.env.out.note("token: %s", tokenOfCut(cut)) }
 
 	var moment time.Time // in the time of the shard that is being read
 	items := func(yield func(client.Item, error) bool) {

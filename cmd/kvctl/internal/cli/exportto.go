@@ -29,8 +29,8 @@ type exportStream struct {
 	marked bool
 }
 
-func (a *app) exportStream(ctx context.Context) *exportStream {
-	return &exportStream{bufio.NewWriterSize(a.stdout, 64<<10), ctx, !isTerminal(a.stdout)}
+func newExportStream(ctx context.Context, out *Printer) *exportStream {
+	return &exportStream{bufio.NewWriterSize(out.stdout, 64<<10), ctx, !isTerminal(out.stdout)}
 }
 
 // writeEarlyEnd writes the last line of an incomplete export. The line has no closing brace, so
@@ -63,14 +63,14 @@ func (s *exportStream) end(records int, err error) error {
 // many records it has.
 type exportFile struct{ *wholeFile }
 
-func (a *app) exportFile(name string, keys object) (*exportFile, error) {
+func createExportFile(name, clusterID string, keys object) (*exportFile, error) {
 	file, err := createWhole(name)
 	if err != nil {
 		return nil, usageErrorf("omit --file to write to standard output", "--file: %w", err)
 	}
 	about := object{{"format", exportFormat}, {"time", time.Now().UTC().Format(time.RFC3339)}}
-	if a.target.ClusterID != "" {
-		about = append(about, member{"cluster", a.target.ClusterID})
+	if clusterID != "" {
+		about = append(about, member{"cluster", clusterID})
 	}
 	f := &exportFile{file}
 	if err := f.line(object{{"export", append(about, keys...)}}); err != nil {

@@ -21,10 +21,7 @@ var textDurations = map[string]func(string) (time.Duration, error){
 	"valid":       durations.ParseLifetime,
 	"keep":        backup.ParseWithin,
 	"keep-within": backup.ParseWithin,
-	"every": func(text string) (time.Duration, error) {
-		s, err := scheduleFlags{to: "/backups", every: text}.parse()
-		return time.Duration(s.GetEveryUs()) * time.Microsecond, err
-	},
+	"every":       durations.Parse, // see TestAScheduleTakesDays
 	"since": func(text string) (time.Duration, error) {
 		now := time.Unix(1e9, 0)
 		at, err := parseSince(text, now)
@@ -70,7 +67,7 @@ func TestEveryDurationFlagTakesDays(t *testing.T) {
 			walk(sub)
 		}
 	}
-	walk((&app{getenv: func(string) string { return "" }}).root())
+	walk(commandTree(""))
 	if found < 25 {
 		t.Errorf("found only %d duration flags", found)
 	}

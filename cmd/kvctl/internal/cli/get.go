@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-func (a *app) getCommand() *cobra.Command {
+func getCommand(env *Env) *cobra.Command {
 	var f struct {
 		coding
 		readFlags
@@ -56,12 +56,12 @@ that start with the argument, like kvctl scan.
 				if len(keys) > 1 {
 					return usageErrorf("", "--prefix requires a single prefix, but %d were given", len(keys))
 				}
-				_, err := a.scan(cmd.Context(), scanFlags{coding: f.coding}, client.Prefix(keys[0]), how.scan())
+				_, err := scan(cmd.Context(), env, scanFlags{coding: f.coding}, client.Prefix(keys[0]), how.scan())
 				return err
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if len(keys) > 1 {
-					return a.getSeveral(ctx, c, f.coding, keys, how)
+					return getSeveral(ctx, env.out, c, f.coding, keys, how)
 				}
 				session := client.NewSession()
 				opts := append(how.read(), client.WithSession(session))
@@ -69,11 +69,11 @@ that start with the argument, like kvctl scan.
 					opts = append(opts, client.Explain(&f.explain.found))
 				}
 				item, err := c.Get(ctx, keys[0], opts...)
-				explained := a.explain(&f.explain, false, err)
+				explained := explain(env.out, &f.explain, false, err)
 				if err != nil {
 					return err
 				}
-				return a.printItem(f.coding, item, session.Token(), explained...)
+				return printItem(env.out, f.coding, item, session.Token(), explained...)
 			})
 		},
 	}
@@ -85,11 +85,11 @@ that start with the argument, like kvctl scan.
 }
 
 // printItem prints the result of a read. The extra members appear only in JSON.
-func (a *app) printItem(c coding, item client.Item, seen client.Token, extra ...member) error {
-	if !a.wantsJSON() {
-		return a.printValue(c, item.Value)
+func printItem(out *Printer, c coding, item client.Item, seen client.Token, extra ...member) error {
+	if !out.wantsJSON() {
+		return printValue(out, c, item.Value)
 	}
-	return a.printJSON(append(readObject(c, item, seen), extra...))
+	return out.printJSON(append(readObject(c, item, seen), extra...))
 }
 
 // readObject is an item with how the read was served.

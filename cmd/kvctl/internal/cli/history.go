@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/durations"
 )
 
-func (a *app) historyCommand() *cobra.Command {
+func historyCommand(env *Env) *cobra.Command {
 	var encoding coding
 	var since string
 	var yes, dryRun bool
@@ -42,25 +42,28 @@ Without --yes or --dry-run, "purge" is a key like any other.`,
 		Annotations: map[string]string{outputs: "table json ndjson raw"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if yes || dryRun {
-				return a.purgeHistory(cmd, args[0], dryRun)
+				return purgeHistory(env, cmd, args[0], dryRun)
 			}
 			if args[0] == purgeWord {
-				a.note("warning: this lists the key %q and purges nothing; to purge the history, add --dry-run or --yes", purgeWord)
+				env.out.note("warning: this lists the key %q and purges nothing; to purge the history, add --dry-run or --yes", purgeWord)
 			}
 			key, err := encoding.decode("KEY", args[0])
 			if err != nil {
 				return err
 			}
-			h := &keyHistory{app: a, key: client.Key(key), out: &changes{lines: a.newLines(encoding)}, strict: given(cmd, "since")}
+			h := &keyHistory{
+				printer: env.out, timeout: env.timeout,
+				key: client.Key(key), out: &changes{lines: newLines(env.out, encoding)}, strict: given(cmd, "since"),
+			}
 			if h.strict {
 				err = checkSince(since)
 			}
 			if err != nil {
 				return err
 			}
-			return a.withStream(cmd.Context(), func(c *client.Client) error {
+			return env.withStream(cmd.Context(), func(c *client.Client) error {
 				if h.strict {
-					if h.since, err = a.resolveSince(cmd.Context(), since); err != nil {
+					if h.since, err = resolveSince(cmd.Context(), env, since); err != nil {
 						return err
 					}
 				}
@@ -84,10 +87,10 @@ func checkSince(text string) error {
 }
 
 // resolveSince goes by shard time, because the clock of this machine may be wrong.
-func (a *app) resolveSince(ctx context.Context, text string) (time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+func resolveSince(ctx context.Context, env *Env, text string) (time.Time, error) {
+	ctx, cancel := context.WithTimeout(ctx, env.timeout)
 	defer cancel()
-	now, err := a.cluster.ShardTime(ctx)
+	now, err := env.cluster.ShardTime(ctx)
 	if err != nil {
 		return now, err
 	}
@@ -120,7 +123,8 @@ func retainedSince(err error) time.Time {
 
 // keyHistory is one run of kvctl history.
 type keyHistory struct {
-	*app
+	printer *Printer
+	timeout time.Duration
 	key     client.Keys
 	out     *changes
 	since   time.Time
@@ -143,9 +147,9 @@ func (h *keyHistory) run(ctx context.Context, c *client.Client) error {
 		start = "the cluster was created"
 	}
 	if h.printed {
-		h.note("these are all changes since %s", start)
+		h.printer.note("these are all changes since %s", start)
 	} else {
-		h.note("the key has not changed since %s", start)
+		h.printer.note("the key has not changed since %s", start)
 	}
 	return nil
 }
@@ -183,7 +187,7 @@ func (h *keyHistory) list(ctx context.Context, c *client.Client) error {
 }
 
 func (h *keyHistory) currentVersion(ctx context.Context, c *client.Client) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, h.settings.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, h.timeout)
 	defer cancel()
 	for ch, err := range c.Watch(ctx, h.key, client.KeysOnly()) {
 		return onlyVersion(ch.Token), err

@@ -11,19 +11,20 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
 func TestHistoryAndWatchSince(t *testing.T) {
 	s := kvtest.NewServer(t, kvtest.WithShards(1), kvtest.WithVirtualTime(), kvtest.WithWatchHistory(5), kvtest.WithPreviousValues("k"))
 	endpoint := listen(t, s)
-	run := func(args string, exit int, want string) {
+	run := func(args string, wantCode int, want string) {
 		t.Helper()
 		var out bytes.Buffer
 		code := Run(t.Context(), System{
 			Args: append(strings.Fields(args), "--endpoints", endpoint), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" },
 		})
-		if code != exit || !strings.Contains(out.String(), want) {
-			t.Errorf("%s: exit code %d and\n%s\nwant %d and\n%s", args, code, &out, exit, want)
+		if code != wantCode || !strings.Contains(out.String(), want) {
+			t.Errorf("%s: exit code %d and\n%s\nwant %d and\n%s", args, code, &out, wantCode, want)
 		}
 	}
 	write := func(args string) {
@@ -59,7 +60,7 @@ func TestHistoryAndWatchSince(t *testing.T) {
 func TestHistorySuggestsATimeEvenIfTheNodesNameNone(t *testing.T) {
 	for _, retained := range []time.Time{{}, time.Unix(1, 0)} {
 		err := explainHistory(&client.Error{Kind: client.ErrCompacted, RetainedSince: retained})
-		code, hint := exitCode(t.Context(), err), new(app).hintFor(err)
+		code, hint := exitCode(t.Context(), err), advisor{cluster: &admin.Cluster{}}.hintFor(err)
 		if code != exitCompacted || !strings.Contains(hint, "--since") {
 			t.Errorf("retained since %s: exit code %d and the hint %q", retained, code, hint)
 		}

@@ -19,7 +19,7 @@ func (c *changes) dated(e client.Event, version uint64) error {
 	var steps []string
 	if e.Type == client.EventCollection {
 		var err error
-		steps, err = c.describePatch(e.Value)
+		steps, err = describePatch(c.coding, e.Value)
 		if err != nil {
 			return fmt.Errorf("cannot read the change at %s; a newer kvctl may be needed: %w", at, err)
 		}
@@ -39,14 +39,14 @@ func (c *changes) dated(e client.Event, version uint64) error {
 }
 
 // describePatch says in words what a change did to a collection.
-func (c coding) describePatch(value []byte) (steps []string, _ error) {
+func describePatch(c coding, value []byte) (steps []string, _ error) {
 	source, encoded := collection.CutRename(value)
 	patch, err := collection.DecodePatch(encoded)
 	if err != nil {
 		return nil, err
 	}
 	if len(source) > 0 {
-		steps = append(steps, "rename from "+c.quoted(database.Key(source)))
+		steps = append(steps, "rename from "+quoted(c, database.Key(source)))
 	} else if source != nil {
 		steps = append(steps, "rename from a key that you may not read")
 	}
@@ -54,12 +54,12 @@ func (c coding) describePatch(value []byte) (steps []string, _ error) {
 		steps = append(steps, "create")
 	}
 	for _, e := range patch.Elements {
-		steps = append(steps, c.describeElement(patch.Type, e))
+		steps = append(steps, describeElement(c, patch.Type, e))
 	}
 	return steps, nil
 }
 
-func (c coding) describeElement(t collection.Type, e collection.Element) string {
+func describeElement(c coding, t collection.Type, e collection.Element) string {
 	switch {
 	case t.IsMetadata(e):
 		return "update counters or consumer groups"
@@ -70,21 +70,21 @@ func (c coding) describeElement(t collection.Type, e collection.Element) string 
 	case e.Deleted && t == collection.Stream:
 		return fmt.Sprint("remove ", collection.StreamIDOf(e.Name))
 	case e.Deleted:
-		return "remove " + c.quoted(e.Name)
+		return "remove " + quoted(c, e.Name)
 	case t == collection.List:
-		return "write " + c.quoted(e.Value)
+		return "write " + quoted(c, e.Value)
 	case t == collection.Set:
-		return "add " + c.quoted(e.Name)
+		return "add " + quoted(c, e.Name)
 	case t == collection.Hash:
-		return fmt.Sprintf("set %s to %s", c.quoted(e.Name), c.quoted(e.Value))
+		return fmt.Sprintf("set %s to %s", quoted(c, e.Name), quoted(c, e.Value))
 	case t == collection.SortedSet:
-		return fmt.Sprintf("set %s to %v", c.quoted(e.Name), collection.ScoreOf(e.Value))
+		return fmt.Sprintf("set %s to %v", quoted(c, e.Name), collection.ScoreOf(e.Value))
 	}
 	words := []string{"add", collection.StreamIDOf(e.Name).String()}
 	for _, field := range collection.FieldsOf(e.Value) {
-		words = append(words, c.quoted(field))
+		words = append(words, quoted(c, field))
 	}
 	return strings.Join(words, " ")
 }
 
-func (c coding) quoted(raw []byte) string { return fmt.Sprintf("%q", c.plain(string(raw))) }
+func quoted(c coding, raw []byte) string { return fmt.Sprintf("%q", c.plain(string(raw))) }

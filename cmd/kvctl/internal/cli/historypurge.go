@@ -34,7 +34,7 @@ var (
 	}
 )
 
-func (a *app) purgeHistory(cmd *cobra.Command, word string, dryRun bool) error {
+func purgeHistory(env *Env, cmd *cobra.Command, word string, dryRun bool) error {
 	if word != purgeWord || given(cmd, "since") || given(cmd, "database") {
 		return usageErrorf("kvctl history purge --dry-run explains the effects", "a purge deletes the history of all keys, times and databases, and cannot be limited")
 	}
@@ -42,19 +42,19 @@ func (a *app) purgeHistory(cmd *cobra.Command, word string, dryRun bool) error {
 		return err
 	}
 	if dryRun {
-		return a.printPurge("With --yes, this deletes all past changes of all keys in all databases. Current values stay.", object{{"dry_run", true}}, nil)
+		return printPurge(env.out, "With --yes, this deletes all past changes of all keys in all databases. Current values stay.", object{{"dry_run", true}}, nil)
 	}
-	purge, err := admin.Call(cmd.Context(), a.systemLeader(a.timeoutOr(importTimeout)), admin.Conn.PurgeHistory, &adminv1.PurgeHistoryRequest{})
+	purge, err := admin.Call(cmd.Context(), env.systemLeader(env.timeoutOr(failoverTimeout)), admin.Conn.PurgeHistory, &adminv1.PurgeHistoryRequest{})
 	if err != nil {
 		return err
 	}
-	status, pending := a.awaitPurge(cmd.Context(), purge)
+	status, pending := awaitPurge(cmd.Context(), env, purge)
 	before := instant(time.UnixMicro(int64(purge.GetTimeUs())))
 	summary := fmt.Sprintf("The purge is complete: no node returns a change from before %s.", before)
 	if pending != nil {
 		summary = fmt.Sprintf("The purge of the changes before %s is recorded, but not complete.", before)
 	}
-	err = a.printPurge(summary, object{{"complete", pending == nil}, {"before", before}, missingNodesJSON(status.GetPending())}, status.GetNodesWithCopies())
+	err = printPurge(env.out, summary, object{{"complete", pending == nil}, {"before", before}, missingNodesJSON(status.GetPending())}, status.GetNodesWithCopies())
 	if pending != nil {
 		return &commandError{code: exitUnavailable, err: fmt.Errorf("the purge is not complete: %w", pending),
 			hint: "the purge stays recorded; resolve the cause above, and repeat the command to confirm it (docs/operate/security.md#purge-deleted-values)"}
@@ -63,20 +63,20 @@ func (a *app) purgeHistory(cmd *cobra.Command, word string, dryRun bool) error {
 }
 
 // awaitPurge returns the last status, and what the purge still waits for at the timeout.
-func (a *app) awaitPurge(ctx context.Context, purge *adminv1.PurgeHistoryResponse) (last *adminv1.PurgeStatusResponse, pending error) {
+func awaitPurge(ctx context.Context, env *Env, purge *adminv1.PurgeHistoryResponse) (last *adminv1.PurgeStatusResponse, pending error) {
 	if shards := purge.GetUnavailableShards(); len(shards) > 0 {
 		return nil, fmt.Errorf("the shards %v are unavailable", shards)
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.timeoutOr(purgeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, env.timeoutOr(purgeTimeout))
 	defer cancel()
 	told := make(map[string]bool)
 	for {
-		status, err := admin.Call(ctx, a.cluster.Member(), admin.Conn.PurgeStatus, &adminv1.PurgeStatusRequest{MapEpoch: purge.GetMapEpoch()})
+		status, err := admin.Call(ctx, env.cluster.Member(), admin.Conn.PurgeStatus, &adminv1.PurgeStatusRequest{MapEpoch: purge.GetMapEpoch()})
 		var reasons []string
 		for _, n := range status.GetPending() {
 			reason := nodeLabel(n.GetName(), n.GetNodeId()) + ": " + n.GetReason()
 			if !told[n.GetNodeId()] {
-				a.note("waiting for %s", reason)
+				env.out.note("waiting for %s", reason)
 			}
 			reasons, told[n.GetNodeId()] = append(reasons, reason), true
 		}
@@ -94,14 +94,14 @@ func (a *app) awaitPurge(ctx context.Context, purge *adminv1.PurgeHistoryRespons
 	}
 }
 
-func (a *app) printPurge(summary string, result object, nodesWithCopies []string) error {
+func printPurge(out *Printer, summary string, result object, nodesWithCopies []string) error {
 	copies := purgeCopies
 	if len(nodesWithCopies) > 0 {
 		copies = append([]string{"quarantined or set-aside replicas on " + strings.Join(nodesWithCopies, ", ")}, copies...)
 	}
-	if a.wantsJSON() {
-		return a.printJSON(append(result, member{"costs", purgeCosts}, member{"copies", copies}))
+	if out.wantsJSON() {
+		return out.printJSON(append(result, member{"costs", purgeCosts}, member{"copies", copies}))
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s\n%s\nDeleted values may remain in:\n  %s\n", summary, strings.Join(purgeCosts, "\n"), strings.Join(copies, "\n  "))
+	_, err := fmt.Fprintf(out.stdout, "%s\n%s\nDeleted values may remain in:\n  %s\n", summary, strings.Join(purgeCosts, "\n"), strings.Join(copies, "\n  "))
 	return err
 }

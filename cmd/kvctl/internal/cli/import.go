@@ -18,9 +18,9 @@ import (
 	"github.com/ringfort/ringfort/internal/database"
 )
 
-// importTimeout is how long one record may take, repetitions included, unless
-// --timeout says otherwise: longer than an election or a quick restart.
-const importTimeout = 30 * time.Second
+// failoverTimeout is the default limit of a request that must outlast an election or a quick
+// restart, retries included.
+const failoverTimeout = 30 * time.Second
 
 // notedFirst is how many lines that are passed over are shown, and how many that failed.
 const notedFirst = 20
@@ -35,7 +35,7 @@ type importFlags struct {
 	acks, encoding                             string
 }
 
-func (a *app) importCommand() *cobra.Command {
+func importCommand(env *Env) *cobra.Command {
 	var f importFlags
 	cmd := &cobra.Command{
 		Use:        "import FILE|-",
@@ -58,7 +58,7 @@ Records are written concurrently, but writes to the same key stay in order, so t
 --if-absent writes only keys that do not exist, so the first record wins and the others are counted
 as existing.
 
-Each record is retried for up to ` + importTimeout.String() + ` (or --timeout), so elections and node restarts do not stop the
+Each record is retried for up to ` + failoverTimeout.String() + ` (or --timeout), so elections and node restarts do not stop the
 import. The import stops at the first invalid line, and at the first write that fails or has an
 unknown outcome. --skip-bad continues after invalid lines and --keep-going after such writes; each
 prints the first 20 problems and counts all of them. The import also fails if most lines are
@@ -92,7 +92,7 @@ later record for the same key, which may have been written without being acknowl
 			if err := f.validate(); err != nil {
 				return err
 			}
-			return a.runImport(cmd.Context(), f, args[0])
+			return runImport(cmd.Context(), env, f, args[0])
 		},
 	}
 	flags := cmd.Flags()
@@ -132,43 +132,43 @@ func (f importFlags) validate() error {
 	return nil
 }
 
-func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
-	input, err := a.openText(ctx, name, f.encoding)
+func runImport(ctx context.Context, env *Env, f importFlags, name string) error {
+	input, err := openText(ctx, env.stdin, name, f.encoding)
 	if err != nil {
 		return err
 	}
 	defer input.Close()
 	opts := ndjson.Options{
 		Database: f.database.chosen(), Concurrency: f.concurrency, MaxBytes: f.inFlight, Rate: f.rate,
-		SkipBad: f.skipBad, KeepGoing: f.keepGoing, Timeout: a.timeoutOr(importTimeout),
+		SkipBad: f.skipBad, KeepGoing: f.keepGoing, Timeout: env.timeoutOr(failoverTimeout),
 		AllowPartial: f.allowPartial, AllowEmptyValues: f.allowEmptyValues,
-		Notice: func(text string) { a.note("%s: %s", input.name, text) },
+		Notice: func(text string) { env.out.note("%s: %s", input.name, text) },
 	}
-	skipped := a.noteFirst("further invalid lines are counted but not shown")
+	skipped := noteFirst(env.out, "further invalid lines are counted but not shown")
 	opts.Skipped = func(bad *ndjson.LineError) {
 		note := skipped
 		if errors.Is(bad, ndjson.ErrLease) {
-			note = a.note // their owners must recreate these keys, so all are named
+			note = env.out.note // their owners must recreate these keys, so all are named
 		}
 		note("%s: %v; skipped", input.name, bad)
 	}
 	if f.keepGoing {
-		failed := a.noteFirst("further failed records are counted but not shown")
+		failed := noteFirst(env.out, "further failed records are counted but not shown")
 		opts.Failed = func(bad *ndjson.RecordError) { failed("%s: %v", input.name, bad) }
 	}
 	if input.again && !f.skipBad {
-		err = a.checkFirst(ctx, f, name, func(r io.Reader) (err error) {
+		err = checkFirst(ctx, env, f, name, func(r io.Reader) (err error) {
 			opts.Distinct, err = ndjson.CheckWhole(ctx, r, opts)
 			return err
 		})
 	}
 	if input.again && opts.Database != nil && err == nil {
-		err = a.checkFirst(ctx, f, name, func(r io.Reader) error { return ndjson.CheckDatabase(ctx, r, opts) })
+		err = checkFirst(ctx, env, f, name, func(r io.Reader) error { return ndjson.CheckDatabase(ctx, r, opts) })
 	}
 	if err != nil {
 		return err
 	}
-	c, err := a.openClient(ctx, database.All, client.WithUnreachableTimeout(opts.Timeout))
+	c, err := env.openClient(ctx, database.All, client.WithUnreachableTimeout(opts.Timeout))
 	if err != nil {
 		return err
 	}
@@ -177,26 +177,26 @@ func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
 	if f.verifyOnly {
 		what = "comparing"
 	}
-	bar := a.newBar(what, input.size, true)
+	bar := env.out.newBar(what, input.size, true)
 	opts.Progress = bar.add
 	to := records{
 		target:   backup.ClusterTarget{Client: c, Timeout: opts.Timeout, IfAbsent: f.ifAbsent},
-		extended: sync.OnceValue(func() error { return a.requireExtended(ctx) }),
+		extended: sync.OnceValue(func() error { return requireExtended(ctx, env) }),
 	}
 	if f.verifyOnly {
-		return a.verify(ctx, f, input, to, opts, bar)
+		return verifyImport(ctx, env.out, f, input, to, opts, bar)
 	}
-	return a.load(ctx, f, input, to, opts, bar)
+	return load(ctx, env.out, f, input, to, opts, bar)
 }
 
 // checkFirst reads a file once before anything of it is written or compared.
-func (a *app) checkFirst(ctx context.Context, f importFlags, name string, check func(io.Reader) error) error {
-	input, err := a.openText(ctx, name, f.encoding)
+func checkFirst(ctx context.Context, env *Env, f importFlags, name string, check func(io.Reader) error) error {
+	input, err := openText(ctx, env.stdin, name, f.encoding)
 	if err != nil {
 		return err
 	}
 	defer input.Close()
-	bar := a.newBar("checking", input.size, true)
+	bar := env.out.newBar("checking", input.size, true)
 	defer bar.finish()
 	if err := check(shownReader{input, bar}); err != nil {
 		done := "written"
@@ -221,18 +221,18 @@ func (r shownReader) Read(p []byte) (int, error) {
 }
 
 // noteFirst notes the first lines that are worth it, and then that there are more.
-func (a *app) noteFirst(more string) func(format string, args ...any) {
+func noteFirst(out *Printer, more string) func(format string, args ...any) {
 	noted := 0
 	return func(format string, args ...any) {
 		if noted++; noted <= notedFirst {
-			a.note(format, args...)
+			out.note(format, args...)
 		} else if noted == notedFirst+1 {
-			a.note("%s", more)
+			out.note("%s", more)
 		}
 	}
 }
 
-func (a *app) load(ctx context.Context, f importFlags, input *textInput, to ndjson.Store, opts ndjson.Options, bar *bar) error {
+func load(ctx context.Context, out *Printer, f importFlags, input *textInput, to ndjson.Store, opts ndjson.Options, bar *bar) error {
 	if f.acks != "" {
 		file, err := os.OpenFile(f.acks, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 		if err != nil {
@@ -242,20 +242,20 @@ func (a *app) load(ctx context.Context, f importFlags, input *textInput, to ndjs
 		opts.Acks = ndjson.NewAcks(file)
 	}
 	unfinished := &unfinishedKeys{Store: to}
-	defer a.warnUnfinished(unfinished)
+	defer warnUnfinished(out, unfinished)
 	result, err := ndjson.Load(ctx, input, unfinished, opts)
 	err = inFile(input.name, err)
 	bar.finish()
-	if a.wantsJSON() {
-		if err := a.printJSON(result); err != nil {
+	if out.wantsJSON() {
+		if err := out.printJSON(result); err != nil {
 			return err
 		}
 	}
-	a.note("%s records: %s acknowledged, %d failed, %d in doubt, %d bad lines; %s in %.1f s, %s records/s",
+	out.note("%s records: %s acknowledged, %d failed, %d in doubt, %d bad lines; %s in %.1f s, %s records/s",
 		humanize.Comma(int64(result.Records)), humanize.Comma(int64(result.Acknowledged)), result.Failed, result.InDoubt,
 		result.BadLines, humanize.IBytes(uint64(result.Bytes)), result.Seconds, humanize.Comma(int64(result.PerSecond)))
 	if f.ifAbsent {
-		a.note("existing keys left unchanged: %s", humanize.Comma(int64(result.Existing)))
+		out.note("existing keys left unchanged: %s", humanize.Comma(int64(result.Existing)))
 	}
 	if result.InDoubt > 0 {
 		return &commandError{code: exitOutcomeUnknown, err: err, hint: "run the import again: it is safe to write the same values twice"}
@@ -263,7 +263,7 @@ func (a *app) load(ctx context.Context, f importFlags, input *textInput, to ndjs
 	return importError(f, input, err, result.Records, result.BadLines, result.Exports)
 }
 
-func (a *app) verify(ctx context.Context, f importFlags, input *textInput, from records, opts ndjson.Options, bar *bar) error {
+func verifyImport(ctx context.Context, out *Printer, f importFlags, input *textInput, from records, opts ndjson.Options, bar *bar) error {
 	var acked ndjson.Acked
 	if f.acks != "" {
 		file, err := os.Open(f.acks)
@@ -279,15 +279,15 @@ func (a *app) verify(ctx context.Context, f importFlags, input *textInput, from 
 	found, err := ndjson.Verify(ctx, input, from, acked, opts)
 	err = inFile(input.name, err)
 	bar.finish()
-	if a.wantsJSON() {
-		if err := a.printJSON(found); err != nil {
+	if out.wantsJSON() {
+		if err := out.printJSON(found); err != nil {
 			return err
 		}
 	}
 	for _, p := range found.Examples {
-		a.note("line %d: %s: %s", p.Line, describeKey(p.Key), p.Problem)
+		out.note("line %d: %s: %s", p.Line, describeKey(p.Key), p.Problem)
 	}
-	a.note("%s keys: %s equal, %d missing, %d different, %d unreadable, %d bad lines; %.1f s, %s keys/s",
+	out.note("%s keys: %s equal, %d missing, %d different, %d unreadable, %d bad lines; %.1f s, %s keys/s",
 		humanize.Comma(int64(found.Keys)), humanize.Comma(int64(found.Equal)), found.Missing, found.Different, found.Unreadable,
 		found.BadLines, found.Seconds, humanize.Comma(int64(found.PerSecond)))
 	// A line that ends the reading is told first: what is missing may be behind it.

@@ -45,7 +45,8 @@ func asCondition(err error) error {
 }
 
 func (r records) Get(ctx context.Context, key string) ([]byte, error) {
-	return store{r.target.Client}.Get(ctx, key)
+	item, err := r.target.Client.Get(ctx, key)
+	return item.Value, err
 }
 
 func (r records) Page(ctx context.Context, key string, cursor []byte) (collection.Patch, []byte, error) {
@@ -75,9 +76,9 @@ func (u *unfinishedKeys) Patch(ctx context.Context, key string, patch collection
 	return version, err
 }
 
-func (a *app) warnUnfinished(u *unfinishedKeys) {
+func warnUnfinished(out *Printer, u *unfinishedKeys) {
 	for key := range u.keys.Range {
-		a.note("warning: %s may hold only a part of its collection, and then refuses commands; repeat the import or delete the key",
+		out.note("warning: %s may hold only a part of its collection, and then refuses commands; repeat the import or delete the key",
 			describeKey(key.(string)))
 	}
 }

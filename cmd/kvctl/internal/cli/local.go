@@ -21,7 +21,7 @@ const localTimeout = 60 * time.Second
 // localFlags are shared by the verbs of local.
 type localFlags struct{ dir string }
 
-func (a *app) localCommand() *cobra.Command {
+func localCommand(env *Env) *cobra.Command {
 	var f localFlags
 	cmd := &cobra.Command{
 		Use:   "local",
@@ -38,25 +38,38 @@ it used.`,
 	cmd.PersistentFlags().StringVar(&f.dir, "dir", "", "directory of the local cluster")
 	refuseEmpty(cmd.PersistentFlags(), "dir", "omit --dir to use the cluster that kvctl local status shows")
 	return parent(cmd,
-		a.localUpCommand(&f), a.localDownCommand(&f), a.localStatusCommand(&f), a.localLogsCommand(&f),
-		a.localKillCommand(&f), a.localPauseCommand(&f), a.localResumeCommand(&f), a.localRestartCommand(&f),
+		localUpCommand(env, &f), localDownCommand(env, &f), localStatusCommand(env, &f), localLogsCommand(env, &f),
+		localKillCommand(env, &f), localPauseCommand(env, &f), localResumeCommand(env, &f), localRestartCommand(env, &f),
 	)
 }
 
 // cluster is the local cluster that the flags mean.
-func (f *localFlags) cluster(a *app) (*local.Cluster, error) {
-	c, _, err := f.find(a)
+func (f *localFlags) cluster(getenv func(string) string) (*local.Cluster, error) {
+	c, _, err := f.find(getenv)
 	return c, err
 }
 
 // find is cluster, and says whether it only was the last one that was up.
-func (f *localFlags) find(a *app) (c *local.Cluster, last bool, err error) {
+func (f *localFlags) find(getenv func(string) string) (c *local.Cluster, last bool, err error) {
 	if f.dir != "" {
-		a.localDir = f.dir
 		c, err = local.At(f.dir)
 		return c, false, err
 	}
-	if path, err := config.Path(a.getenv); err == nil {
+	return findLocal(getenv)
+}
+
+// localDirOf returns the --dir of a subcommand of kvctl local, and "" for any other command.
+func localDirOf(cmd *cobra.Command) string {
+	if !cmd.HasParent() || cmd.Parent().Name() != "local" {
+		return ""
+	}
+	return cmd.Flag("dir").Value.String()
+}
+
+// findLocal returns the local cluster that is meant without --dir. last says that it has no context,
+// and is only the most recent one.
+func findLocal(getenv func(string) string) (c *local.Cluster, last bool, err error) {
+	if path, err := config.Path(getenv); err == nil {
 		file, err := config.Load(path)
 		if err != nil { // it may know of a cluster: nobody wants a second one instead
 			return nil, false, usageErrorf("repair or remove the context file, or pass the cluster's directory with --dir", "%w", err)
@@ -80,12 +93,12 @@ func existing(dir string) *local.Cluster {
 	return nil
 }
 
-// localHint is a command line for a hint, about the same cluster.
-func (a *app) localHint(verb string) string {
-	if a.localDir == "" {
+// localHint returns a kvctl local command line for the cluster in dir, which may be empty.
+func localHint(dir, verb string) string {
+	if dir == "" {
 		return "kvctl local " + verb
 	}
-	return "kvctl local " + verb + " --dir " + shellQuote(a.localDir)
+	return "kvctl local " + verb + " --dir " + shellQuote(dir)
 }
 
 // shellQuote makes text one word of a shell, as it is if it is one already.
@@ -101,8 +114,8 @@ func shellQuote(text string) string {
 
 // changeContext applies a change to the context file. That it cannot be written
 // does not undo what was done to the cluster, so it is only noted, and ok is false.
-func (a *app) changeContext(change func(*config.File) bool) (changed, ok bool) {
-	path, err := config.Path(a.getenv)
+func changeContext(env *Env, change func(*config.File) bool) (changed, ok bool) {
+	path, err := config.Path(env.getenv)
 	if err == nil {
 		err = config.Update(path, func(file *config.File) bool {
 			changed = change(file)
@@ -110,7 +123,7 @@ func (a *app) changeContext(change func(*config.File) bool) (changed, ok bool) {
 		})
 	}
 	if err != nil {
-		a.note("warning: the context file was not changed: %v", err)
+		env.out.note("warning: the context file was not changed: %v", err)
 		return false, false
 	}
 	return changed, true

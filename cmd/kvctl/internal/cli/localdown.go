@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 )
 
-func (a *app) localDownCommand(f *localFlags) *cobra.Command {
+func localDownCommand(env *Env, f *localFlags) *cobra.Command {
 	var wipe bool
 	cmd := &cobra.Command{
 		Use:   "down",
@@ -22,20 +22,20 @@ killed. The data is kept for the next kvctl local up, unless you pass --wipe.
 The context "local" then points to the local cluster that was started before this one. If there is
 none, the context is removed and the previous current context is restored.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := f.cluster(a)
+			c, err := f.cluster(env.getenv)
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), a.timeoutOr(localTimeout))
+			ctx, cancel := context.WithTimeout(cmd.Context(), env.timeoutOr(localTimeout))
 			defer cancel()
 			reports, err := c.Down(ctx, wipe)
 			if err == nil || errors.Is(err, local.ErrNoCluster) {
-				a.dropLocalContext(c.Dir(), err == nil && !wipe)
+				dropLocalContext(env, c.Dir(), err == nil && !wipe)
 			}
 			if err != nil {
 				return err
 			}
-			return a.printDown(c, reports, wipe)
+			return printDown(env.out, c, reports, wipe)
 		},
 	}
 	cmd.Flags().BoolVar(&wipe, "wipe", false, "also delete the cluster's data")
@@ -43,9 +43,9 @@ none, the context is removed and the previous current context is restored.`,
 }
 
 // dropLocalContext takes a stopped cluster out of the context file, and says where later commands go.
-func (a *app) dropLocalContext(dir string, kept bool) {
+func dropLocalContext(env *Env, dir string, kept bool) {
 	var before, after, current string
-	_, ok := a.changeContext(func(file *config.File) bool {
+	_, ok := changeContext(env, func(file *config.File) bool {
 		before = file.LocalDir()
 		changed := file.DropLocal(dir, kept, func(dir string) bool { return existing(dir) != nil })
 		after, current = file.LocalDir(), file.Current
@@ -54,32 +54,32 @@ func (a *app) dropLocalContext(dir string, kept bool) {
 	switch {
 	case !ok || after == before:
 	case after != "":
-		a.note("the context %q now points to the cluster in %s", config.LocalContext, after)
+		env.out.note("the context %q now points to the cluster in %s", config.LocalContext, after)
 	case current != "":
-		a.note("removed the context %q; the current context is %q", config.LocalContext, current)
+		env.out.note("removed the context %q; the current context is %q", config.LocalContext, current)
 	default:
-		a.note("removed the context %q; there is no current context", config.LocalContext)
+		env.out.note("removed the context %q; there is no current context", config.LocalContext)
 	}
 }
 
-func (a *app) printDown(c *local.Cluster, reports []local.StopReport, wiped bool) error {
-	if a.wantsJSON() {
-		return a.printJSON(object{{"dir", c.Dir()}, {"wiped", wiped}, {"nodes", reports}})
+func printDown(out *Printer, c *local.Cluster, reports []local.StopReport, wiped bool) error {
+	if out.wantsJSON() {
+		return out.printJSON(object{{"dir", c.Dir()}, {"wiped", wiped}, {"nodes", reports}})
 	}
 	for _, r := range reports {
 		line := fmt.Sprintf("%s %s", r.Name, r.Outcome)
 		if r.Took > 0 {
 			line += fmt.Sprintf(" (%.1f s)", r.Took.Seconds())
 		}
-		fmt.Fprintln(a.stdout, line)
+		fmt.Fprintln(out.stdout, line)
 		if r.Outcome == local.OutcomeKilled {
-			a.note("warning: %s did not stop within %v and was killed; its log is %s", r.Name, local.StopGrace, c.LogPath(r.Name))
+			out.note("warning: %s did not stop within %v and was killed; its log is %s", r.Name, local.StopGrace, c.LogPath(r.Name))
 		}
 	}
 	kept := "kept"
 	if wiped {
 		kept = "removed"
 	}
-	_, err := fmt.Fprintf(a.stdout, "data %s (%s)\n", kept, c.Dir())
+	_, err := fmt.Fprintf(out.stdout, "data %s (%s)\n", kept, c.Dir())
 	return err
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 )
 
-func (a *app) localKillCommand(f *localFlags) *cobra.Command {
-	return a.nodeCommand(f, nodeVerb{
+func localKillCommand(env *Env, f *localFlags) *cobra.Command {
+	return nodeCommand(env, f, nodeVerb{
 		name: "kill", did: "killed", short: "Kill nodes with SIGKILL",
 		long: `Kill nodes with SIGKILL to simulate a crash. Exit code 4 means that one of the nodes was not
 running; the others are still killed. With --all, nodes that are not running are not an error.`,
@@ -23,23 +23,23 @@ running; the others are still killed. With --all, nodes that are not running are
 	})
 }
 
-func (a *app) localPauseCommand(f *localFlags) *cobra.Command {
-	return a.nodeCommand(f, nodeVerb{
+func localPauseCommand(env *Env, f *localFlags) *cobra.Command {
+	return nodeCommand(env, f, nodeVerb{
 		name: "pause", did: "paused", short: "Pause nodes with SIGSTOP",
 		long: "Pause nodes with SIGSTOP. They keep their sockets open but do not respond until they are resumed.",
 		do:   (*local.Cluster).Pause,
 	})
 }
 
-func (a *app) localResumeCommand(f *localFlags) *cobra.Command {
-	return a.nodeCommand(f, nodeVerb{
+func localResumeCommand(env *Env, f *localFlags) *cobra.Command {
+	return nodeCommand(env, f, nodeVerb{
 		name: "resume", did: "resumed", short: "Resume paused nodes with SIGCONT",
 		long: "Resume paused nodes with SIGCONT. Nodes that are already running are reported and left unchanged.",
 		do:   (*local.Cluster).Resume,
 	})
 }
 
-func (a *app) localRestartCommand(f *localFlags) *cobra.Command {
+func localRestartCommand(env *Env, f *localFlags) *cobra.Command {
 	var binary string
 	verb := nodeVerb{
 		name: "restart", did: "restarted", short: "Restart nodes, one at a time",
@@ -54,7 +54,7 @@ nodes are skipped. Every failed or skipped node is reported. --timeout applies p
 		each: true,
 	}
 	verb.do = func(c *local.Cluster, ctx context.Context, names ...string) error {
-		cfg := local.Config{Binary: binary, Note: func(s string) { a.note("%s", s) }}
+		cfg := local.Config{Binary: binary, Note: func(s string) { env.out.note("%s", s) }}
 		restart := c.Restart
 		if len(names) > 1 {
 			restart = c.RollingRestart
@@ -63,14 +63,14 @@ nodes are skipped. Every failed or skipped node is reported. --timeout applies p
 		// Also after a failure: some may have moved to other ports.
 		endpoints, err := c.Endpoints()
 		if err == nil {
-			a.changeContext(func(file *config.File) bool { return file.MoveLocal(c.Dir(), endpoints) })
+			changeContext(env, func(file *config.File) bool { return file.MoveLocal(c.Dir(), endpoints) })
 		}
 		if failed != nil {
 			return failed
 		}
 		return err
 	}
-	cmd := a.nodeCommand(f, verb)
+	cmd := nodeCommand(env, f, verb)
 	cmd.Flags().StringVar(&binary, "node-binary", "", "kvnode binary to run instead of the previous one")
 	return cmd
 }
@@ -82,7 +82,7 @@ type nodeVerb struct {
 	each                   bool // the timeout is that of one node, since they take turns
 }
 
-func (a *app) nodeCommand(f *localFlags, verb nodeVerb) *cobra.Command {
+func nodeCommand(env *Env, f *localFlags, verb nodeVerb) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:     verb.name + " NODE…",
@@ -98,9 +98,9 @@ func (a *app) nodeCommand(f *localFlags, verb nodeVerb) *cobra.Command {
 			}
 			return atLeastOne("NODE")(cmd, args)
 		},
-		ValidArgsFunction: a.completeNodes(f),
+		ValidArgsFunction: completeNodes(env.getenv, f),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := f.cluster(a)
+			c, err := f.cluster(env.getenv)
 			if err != nil {
 				return err
 			}
@@ -110,7 +110,7 @@ func (a *app) nodeCommand(f *localFlags, verb nodeVerb) *cobra.Command {
 					return err
 				}
 			}
-			return a.doToNodes(cmd.Context(), c, verb, distinct(names), all)
+			return doToNodes(cmd.Context(), env, c, verb, distinct(names), all)
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "apply to all nodes")
@@ -129,8 +129,8 @@ func distinct(names []string) []string {
 
 // doToNodes says what was done also when a part of it failed. With --all, nodes
 // that do not run are none of those that were meant.
-func (a *app) doToNodes(ctx context.Context, c *local.Cluster, verb nodeVerb, names []string, all bool) error {
-	timeout := a.timeoutOr(localTimeout)
+func doToNodes(ctx context.Context, env *Env, c *local.Cluster, verb nodeVerb, names []string, all bool) error {
+	timeout := env.timeoutOr(localTimeout)
 	if verb.each {
 		timeout *= time.Duration(max(1, len(names)))
 	}
@@ -159,7 +159,7 @@ func (a *app) doToNodes(ctx context.Context, c *local.Cluster, verb nodeVerb, na
 			failed = append(failed, failures[i])
 		}
 	}
-	if printErr := a.printDid(did); printErr != nil {
+	if printErr := printDid(env.out, did); printErr != nil {
 		return printErr
 	}
 	return errors.Join(failed...)
@@ -174,9 +174,9 @@ type nodesDid struct {
 	Dir        string   `json:"dir"`
 }
 
-func (a *app) printDid(did nodesDid) error {
-	if a.wantsJSON() {
-		return a.printJSON(did)
+func printDid(out *Printer, did nodesDid) error {
+	if out.wantsJSON() {
+		return out.printJSON(did)
 	}
 	var lines string
 	if len(did.Nodes) > 0 {
@@ -188,6 +188,6 @@ func (a *app) printDid(did nodesDid) error {
 	if len(did.WasRunning) > 0 {
 		lines += fmt.Sprintf("%s not paused: running already (%s)\n", strings.Join(did.WasRunning, " "), did.Dir)
 	}
-	_, err := fmt.Fprint(a.stdout, lines)
+	_, err := fmt.Fprint(out.stdout, lines)
 	return err
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/local"
 )
 
-func (a *app) localStatusCommand(f *localFlags) *cobra.Command {
+func localStatusCommand(env *Env, f *localFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show the node processes and their state",
@@ -31,7 +31,7 @@ it, the code.
 
 For shards and leaders, see kvctl cluster status.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := f.cluster(a)
+			c, err := f.cluster(env.getenv)
 			if err != nil {
 				return err
 			}
@@ -43,14 +43,14 @@ For shards and leaders, see kvctl cluster status.`,
 			if err != nil {
 				return err
 			}
-			return a.printLocalStatus(c, nodes, binary, flags)
+			return printLocalStatus(env.out, c, nodes, binary, flags)
 		},
 	}
 }
 
-func (a *app) printLocalStatus(c *local.Cluster, nodes []local.NodeStatus, binary string, flags []string) error {
-	if a.wantsJSON() {
-		return a.printJSON(struct {
+func printLocalStatus(out *Printer, c *local.Cluster, nodes []local.NodeStatus, binary string, flags []string) error {
+	if out.wantsJSON() {
+		return out.printJSON(struct {
 			Dir    string             `json:"dir"`
 			Binary string             `json:"node_binary,omitempty"`
 			Flags  []string           `json:"node_flags"`
@@ -71,7 +71,7 @@ func (a *app) printLocalStatus(c *local.Cluster, nodes []local.NodeStatus, binar
 		}
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, n.State, pid, n.Address, admin, n.Log, phase))
 	}
-	if err := a.table("NODE\tSTATE\tPID\tADDRESS\tADMIN\tLOG\tPHASE", rows); err != nil {
+	if err := out.table("NODE\tSTATE\tPID\tADDRESS\tADMIN\tLOG\tPHASE", rows); err != nil {
 		return err
 	}
 	footer := exitLines(nodes) + "\ndirectory   " + c.Dir() + "\n"
@@ -88,7 +88,7 @@ func (a *app) printLocalStatus(c *local.Cluster, nodes []local.NodeStatus, binar
 	if ports != "" {
 		footer += "\n" + ports
 	}
-	_, err := fmt.Fprint(a.stdout, footer)
+	_, err := fmt.Fprint(out.stdout, footer)
 	return err
 }
 
@@ -123,21 +123,21 @@ func addressLine(label string, nodes []local.NodeStatus, address func(local.Node
 	return fmt.Sprintf("%-13s  %s\n", label, strings.Join(addresses, ","))
 }
 
-func (a *app) localLogsCommand(f *localFlags) *cobra.Command {
+func localLogsCommand(env *Env, f *localFlags) *cobra.Command {
 	var opts local.LogOptions
 	cmd := &cobra.Command{
 		Use:               "logs [NODE…]",
 		Args:              cobra.ArbitraryArgs,
 		Short:             "Print node logs",
 		Example:           "  kvctl local logs -f n2",
-		ValidArgsFunction: a.completeNodes(f),
+		ValidArgsFunction: completeNodes(env.getenv, f),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := f.cluster(a)
+			c, err := f.cluster(env.getenv)
 			if err != nil {
 				return err
 			}
 			opts.Names = slices.Compact(args)
-			return c.Logs(cmd.Context(), a.stdout, opts)
+			return c.Logs(cmd.Context(), env.out.stdout, opts)
 		},
 	}
 	cmd.Flags().BoolVarP(&opts.Follow, "follow", "f", false, "keep printing new lines until interrupted")

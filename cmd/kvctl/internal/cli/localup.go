@@ -21,7 +21,7 @@ type localUpFlags struct {
 	secure                      bool
 }
 
-func (a *app) localUpCommand(f *localFlags) *cobra.Command {
+func localUpCommand(env *Env, f *localFlags) *cobra.Command {
 	var up localUpFlags
 	cmd := &cobra.Command{
 		Use:   "up [-- NODE-FLAG…]",
@@ -49,7 +49,7 @@ the flags, they are not saved, no node starts, and the exit code is 2.`,
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return a.localUp(cmd, f, up, args) },
+		RunE: func(cmd *cobra.Command, args []string) error { return localUp(env, cmd, f, up, args) },
 	}
 	cmd.Flags().IntVar(&up.nodes, "nodes", 0, "number of nodes (default the existing number, or 3 for a new cluster)")
 	cmd.Flags().IntVar(&up.shards, "shards", 0, "number of shards in a new cluster, 0 for the default")
@@ -62,17 +62,17 @@ the flags, they are not saved, no node starts, and the exit code is 2.`,
 	return cmd
 }
 
-func (a *app) localUp(cmd *cobra.Command, f *localFlags, up localUpFlags, nodeFlags []string) error {
-	c, last, err := f.find(a)
+func localUp(env *Env, cmd *cobra.Command, f *localFlags, up localUpFlags, nodeFlags []string) error {
+	c, last, err := f.find(env.getenv)
 	if err != nil {
 		return err
 	}
 	if last {
-		a.note("restarting the most recent cluster, in %s (use --dir to choose another)", c.Dir())
+		env.out.note("restarting the most recent cluster, in %s (use --dir to choose another)", c.Dir())
 	}
 	cfg := local.Config{
 		Nodes: up.nodes, Shards: up.shards, ReplicationFactor: up.factor, Binary: up.binary, FirstPort: up.port, Secure: up.secure,
-		Note: func(s string) { a.note("%s", s) },
+		Note: func(s string) { env.out.note("%s", s) },
 	}
 	if cmd.ArgsLenAtDash() >= 0 {
 		cfg.NodeFlags = append([]string{}, nodeFlags...) // nothing behind -- forgets them
@@ -80,17 +80,17 @@ func (a *app) localUp(cmd *cobra.Command, f *localFlags, up localUpFlags, nodeFl
 	if err := cfg.Validate(); err != nil {
 		return usageErrorf("", "%w", err)
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), a.timeoutOr(localTimeout))
+	ctx, cancel := context.WithTimeout(cmd.Context(), env.timeoutOr(localTimeout))
 	defer cancel()
 	report, err := c.Up(ctx, cfg)
 	if notReady := (*local.NotReadyError)(nil); errors.As(err, &notReady) && errors.Is(context.Cause(ctx), errInterrupted) {
 		return &commandError{exitInterrupted, fmt.Errorf("%w: the nodes that were started keep running", errInterrupted),
-			a.localHint("up") + " continues, and " + a.localHint("down") + " stops them"}
+			localHint(f.dir, "up") + " continues, and " + localHint(f.dir, "down") + " stops them"}
 	}
 	if err != nil {
 		return err
 	}
-	current, ok := a.changeContext(func(file *config.File) bool { return file.SetLocal(c.Dir(), report.ClusterID, report.Endpoints()) })
+	current, ok := changeContext(env, func(file *config.File) bool { return file.SetLocal(c.Dir(), report.ClusterID, report.Endpoints()) })
 	endpoints := "" // what kvctl needs to be told to find the cluster
 	if !ok {
 		endpoints = " --endpoints " + strings.Join(report.Endpoints(), ",")
@@ -98,12 +98,12 @@ func (a *app) localUp(cmd *cobra.Command, f *localFlags, up localUpFlags, nodeFl
 			endpoints += " --certs " + shellQuote(certs)
 		}
 	}
-	return a.printUp(c, report, current, endpoints)
+	return printUp(env, f, c, report, current, endpoints)
 }
 
-func (a *app) printUp(c *local.Cluster, report *local.Report, newContext bool, endpoints string) error {
-	if a.wantsJSON() {
-		return a.printJSON(struct {
+func printUp(env *Env, f *localFlags, c *local.Cluster, report *local.Report, newContext bool, endpoints string) error {
+	if env.out.wantsJSON() {
+		return env.out.printJSON(struct {
 			*local.Report
 			Endpoints []string `json:"endpoints"`
 			Seconds   float64  `json:"seconds"`
@@ -113,14 +113,14 @@ func (a *app) printUp(c *local.Cluster, report *local.Report, newContext bool, e
 	for _, n := range report.Nodes {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", n.Name, n.Listen, n.Outcome, c.LogPath(n.Name)))
 	}
-	if err := a.table("NODE\tADDRESS\tNOW\tLOG", rows); err != nil {
+	if err := env.out.table("NODE\tADDRESS\tNOW\tLOG", rows); err != nil {
 		return err
 	}
 	nodes, err := c.Processes()
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, `
+	_, err = fmt.Fprintf(env.out.stdout, `
 %d shards have leaders (%.1f s)
 
 endpoints  %s
@@ -129,12 +129,12 @@ try        kvctl put hello world%s
            kvctl get hello%s
 %sstop       %s
 `, report.Shards, report.Took.Seconds(), strings.Join(report.Endpoints(), ","), report.Dir,
-		a.localHint("down --wipe"), endpoints, endpoints, clientPortExamples(nodes, c.Certs()), a.localHint("down"))
+		localHint(f.dir, "down --wipe"), endpoints, endpoints, clientPortExamples(nodes, c.Certs()), localHint(f.dir, "down"))
 	switch {
-	case a.getenv(config.EnvEndpoints) != "":
-		a.note("warning: %s is set and takes precedence over this cluster's context", config.EnvEndpoints)
+	case env.getenv(config.EnvEndpoints) != "":
+		env.out.note("warning: %s is set and takes precedence over this cluster's context", config.EnvEndpoints)
 	case newContext:
-		a.note("the current context is now %q, so kvctl connects to this cluster", config.LocalContext)
+		env.out.note("the current context is now %q, so kvctl connects to this cluster", config.LocalContext)
 	}
 	return err
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func (a *app) locateCommand() *cobra.Command {
+func locateCommand(env *Env) *cobra.Command {
 	var f coding
 	cmd := &cobra.Command{
 		Use:        "locate KEY",
@@ -35,15 +35,15 @@ two as in kvctl cluster shards. A replica also has zone if its node has one.`,
 			if keys[0] == "" {
 				return usageErrorf("usage: "+cmd.UseLine(), "the key is empty")
 			}
-			return a.locate(cmd.Context(), f, keys[0])
+			return locate(cmd.Context(), env, f, keys[0])
 		},
 	}
 	f.register(cmd)
 	return cmd
 }
 
-func (a *app) locate(ctx context.Context, c coding, key string) error {
-	status, err := a.cluster.Status(ctx)
+func locate(ctx context.Context, env *Env, c coding, key string) error {
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -57,8 +57,8 @@ func (a *app) locate(ctx context.Context, c coding, key string) error {
 	}
 	shard := status.Shards[i]
 	replicas := withZones(shard.Replicas, status.Nodes)
-	if a.wantsJSON() {
-		return a.printJSON(object{c.field("key", key), {"slot", slot}, {"shard", shard.ID}, {"leader", shard.Leader}, {"replicas", replicas}})
+	if env.out.wantsJSON() {
+		return env.out.printJSON(object{c.field("key", key), {"slot", slot}, {"shard", shard.ID}, {"leader", shard.Leader}, {"replicas", replicas}})
 	}
 	header := "SLOT\tSHARD\tLEADER\tREPLICAS\tSTATE"
 	row := fields(slot, shard.ID, leaderCell(shard), strings.Join(inWords(replicas, zonedReplica.Label), " "), shardCondition(shard))
@@ -66,7 +66,7 @@ func (a *app) locate(ctx context.Context, c coding, key string) error {
 		zones := inWords(replicas, func(r zonedReplica) string { return cmp.Or(r.Zone, "-") })
 		header, row = fields(header, "ZONES"), fields(row, strings.Join(zones, " "))
 	}
-	return a.table(header, []string{row})
+	return env.out.table(header, []string{row})
 }
 
 // zonedReplica is a replica with the zone of its node.

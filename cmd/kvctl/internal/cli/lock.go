@@ -24,7 +24,7 @@ type lockFlags struct {
 	policy           supervise.Policy
 }
 
-func (a *app) lockCommand() *cobra.Command {
+func lockCommand(env *Env) *cobra.Command {
 	var f lockFlags
 	cmd := &cobra.Command{
 		Use:   "lock KEY [flags] -- COMMAND [ARG…]",
@@ -68,8 +68,8 @@ kvctl lock (4), or that the command cannot be executed (126) or found (127).`,
 			if err := checkExecutable(args[1]); err != nil {
 				return err
 			}
-			return a.withStream(cmd.Context(), func(c *client.Client) error {
-				return a.runLocked(cmd.Context(), c, f, args[0], args[1:])
+			return env.withStream(cmd.Context(), func(c *client.Client) error {
+				return runLocked(cmd.Context(), env, c, f, args[0], args[1:])
 			})
 		},
 	}
@@ -100,7 +100,7 @@ func (f lockFlags) check() error {
 }
 
 // acquire takes the lock, and waits for it as long as the flags allow.
-func (a *app) acquire(ctx context.Context, c *client.Client, f lockFlags, key string) (*lock.Lease, error) {
+func acquire(ctx context.Context, env *Env, c *client.Client, f lockFlags, key string) (*lock.Lease, error) {
 	opts := []lock.Option{lock.WithTTL(f.ttl), lock.WithValue(f.value)}
 	waiting := ctx
 	if !f.waitForever {
@@ -113,11 +113,11 @@ func (a *app) acquire(ctx context.Context, c *client.Client, f lockFlags, key st
 	if !contended || errors.Is(err, lock.ErrNotALock) || waiting.Err() != nil {
 		return lease, err
 	}
-	if f.waitForever && a.runsUnderLock(ctx, c, key) {
+	if f.waitForever && runsUnderLock(ctx, env.getenv, c, key) {
 		return nil, fmt.Errorf("lock %q: %w", key, errOwnLock)
 	}
-	if a.progress { // cron would mail this
-		a.note("waiting: %v", err)
+	if env.out.progress { // cron would mail this
+		env.out.note("waiting: %v", err)
 	}
 	lease, err = lock.Lock(waiting, c, key, opts...)
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {

@@ -28,11 +28,11 @@ const (
 
 var errOwnLock = errors.New("an enclosing kvctl lock holds it, so the wait would never end")
 
-func (a *app) lockEnvironment(key string, lease *lock.Lease) []string {
+func lockEnvironment(env *Env, key string, lease *lock.Lease) []string {
 	flags := url.Values{
-		"database": {a.flags.database.String()}, "endpoints": {strings.Join(a.flags.endpoints, ",")}, "context": {a.flags.context},
+		"database": {env.flags.database.String()}, "endpoints": {strings.Join(env.flags.endpoints, ",")}, "context": {env.flags.context},
 	}
-	for name, path := range map[string]string{"tls-ca": a.flags.tlsCA, "certs": a.flags.certs, "token-file": a.flags.tokenFile} {
+	for name, path := range map[string]string{"tls-ca": env.flags.tlsCA, "certs": env.flags.certs, "token-file": env.flags.tokenFile} {
 		isPath := path != "" && (name != "tls-ca" || path != config.SystemCA)
 		if absolute, err := filepath.Abs(path); isPath && err == nil {
 			path = absolute // the command may change its directory
@@ -45,15 +45,18 @@ func (a *app) lockEnvironment(key string, lease *lock.Lease) []string {
 		envLockValue + "=" + value,
 		fmt.Sprint(envLockToken, "=", lease.Token()),
 		envLockFlags + "=" + flags.Encode(),
-		envLockChain + "=" + strings.TrimSpace(a.getenv(envLockChain)+" "+acquisitionID(value)),
+		envLockChain + "=" + strings.TrimSpace(env.getenv(envLockChain)+" "+acquisitionID(value)),
 	}
 }
+
+// lockKey returns the key of the enclosing lock, or "".
+func lockKey(getenv func(string) string) string { return getenv(envLockKey) }
 
 func acquisitionID(value string) string { return value[strings.LastIndexByte(value, ' ')+1:] }
 
 // runsUnderLock reports whether the lock's holder is known to have started this process.
-func (a *app) runsUnderLock(ctx context.Context, c *client.Client, key string) bool {
-	chain := strings.Fields(a.getenv(envLockChain))
+func runsUnderLock(ctx context.Context, getenv func(string) string, c *client.Client, key string) bool {
+	chain := strings.Fields(getenv(envLockChain))
 	if len(chain) == 0 {
 		return false
 	}
@@ -63,14 +66,14 @@ func (a *app) runsUnderLock(ctx context.Context, c *client.Client, key string) b
 
 // inheritLockFlags selects the database of the enclosing lock, and its connection flags unless cmd has
 // any of its own. It must run before the settings are resolved.
-func (a *app) inheritLockFlags(cmd *cobra.Command) error {
-	flags, err := url.ParseQuery(a.getenv(envLockFlags))
+func inheritLockFlags(env *Env, cmd *cobra.Command) error {
+	flags, err := url.ParseQuery(env.getenv(envLockFlags))
 	db := flags.Get("database")
 	switch {
-	case err != nil || db == "" || a.getenv(envLockKey) == "":
+	case err != nil || db == "" || env.getenv(envLockKey) == "":
 		return usageErrorf("run it as part of the command of kvctl lock", "--fenced: the environment describes no lock")
-	case a.flags.database.given && a.flags.database.String() != db:
-		return usageErrorf("keep the lock in the same database as its data", "--fenced: the lock is in database %s, not %s", db, a.flags.database.String())
+	case env.flags.database.given && env.flags.database.String() != db:
+		return usageErrorf("keep the lock in the same database as its data", "--fenced: the lock is in database %s, not %s", db, env.flags.database.String())
 	}
 	names := []string{"endpoints", "context", "tls-ca", "certs", "token-file"}
 	if slices.ContainsFunc(names, cmd.Flags().Changed) {
@@ -87,12 +90,12 @@ func (a *app) inheritLockFlags(cmd *cobra.Command) error {
 }
 
 // fence makes the enclosing lock the last comparison of a transaction.
-func (a *app) fence(t *kvjson.Txn) error {
+func fence(getenv func(string) string, t *kvjson.Txn) error {
 	if slices.ContainsFunc(t.Else, func(op kvjson.Op) bool { return op.Name != "get" }) {
 		return usageErrorf("use a second transaction for those writes", `--fenced: "else" may only read, because it also runs if the lock is lost`)
 	}
-	value := a.getenv(envLockValue)
-	guard, err := kvjson.Compare{Key: a.getenv(envLockKey), Is: "=", Value: &value}.Checked()
+	value := getenv(envLockValue)
+	guard, err := kvjson.Compare{Key: getenv(envLockKey), Is: "=", Value: &value}.Checked()
 	t.If, t.CrossSlot = append(t.If, guard), true
 	return err
 }

@@ -32,26 +32,26 @@ func checkExecutable(name string) error {
 }
 
 // runLocked acquires the lock, runs the command and releases the lock.
-func (a *app) runLocked(ctx context.Context, c *client.Client, f lockFlags, key string, command []string) error {
+func runLocked(ctx context.Context, env *Env, c *client.Client, f lockFlags, key string, command []string) error {
 	// An interrupt that comes too late to cancel the wait must reach the command.
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
 	defer signal.Stop(signals)
-	lease, err := a.acquire(ctx, c, f, key)
+	lease, err := acquire(ctx, env, c, f, key)
 	if err != nil {
 		return f.notAcquired(err)
 	}
 	if ctx.Err() != nil {
-		return f.notAcquired(errors.Join(ctx.Err(), a.release(ctx, lease, f)))
+		return f.notAcquired(errors.Join(ctx.Err(), release(ctx, env, lease, f)))
 	}
 	result, err := supervise.Run(supervise.Command{
-		Args: command, Stdin: a.stdin, Stdout: a.stdout, Stderr: a.stderr, Grace: f.grace, Signals: signals,
-		Policy: f.policy, Env: a.lockEnvironment(key, lease),
+		Args: command, Stdin: env.stdin, Stdout: env.out.stdout, Stderr: env.out.stderr, Grace: f.grace, Signals: signals,
+		Policy: f.policy, Env: lockEnvironment(env, key, lease),
 	}, lease)
 	if err != nil {
 		return &commandError{code: exitOther, err: err, hint: "the lock is left to expire; check that none of the command's processes is still running"}
 	}
-	switch lost := a.release(ctx, lease, f); {
+	switch lost := release(ctx, env, lease, f); {
 	case lost != nil:
 		return lockLost(lost)
 	case result.Expired:
@@ -62,22 +62,22 @@ func (a *app) runLocked(ctx context.Context, c *client.Client, f lockFlags, key 
 		return &commandError{code: exitOther, hint: "have the command wait for its background processes, or pass --leave-running if they need no lock",
 			err: errors.New("the command left processes running, which were stopped, so their work may be incomplete")}
 	case result.Leftovers:
-		a.note("warning: the command left processes running, which were stopped before the lock was released")
+		env.out.note("warning: the command left processes running, which were stopped before the lock was released")
 	}
 	return childExit(result.Code)
 }
 
 // release unlocks, and returns an error only if the lock had been lost. A command that finished under
 // the lock has not failed just because the key remains.
-func (a *app) release(ctx context.Context, lease *lock.Lease, f lockFlags) (lost error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(a.settings.Timeout, f.ttl/3))
+func release(ctx context.Context, env *Env, lease *lock.Lease, f lockFlags) (lost error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(env.timeout, f.ttl/3))
 	defer cancel()
 	lost = lease.Err()
 	switch err := lease.Unlock(ctx); {
 	case errors.Is(err, lock.ErrLost):
 		return err
 	case err != nil && lost == nil:
-		a.note("warning: could not release %v", err)
+		env.out.note("warning: could not release %v", err)
 	}
 	return lost
 }

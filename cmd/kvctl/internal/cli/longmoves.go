@@ -12,28 +12,27 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
-const (
-	// moveTimeout is how long a command waits for moves before it checks that they make progress.
-	moveTimeout = time.Hour
-	// stalledAfter is how long that check watches the moves. It covers the pause after a failed step.
-	stalledAfter = 2 * time.Minute
-)
+// moveTimeout is how long a command waits for moves before it checks that they make progress.
+const moveTimeout = time.Hour
+
+// stalledAfter is how long that check watches the moves. It covers the pause after a failed step.
+const stalledAfter = 2 * time.Minute
 
 // whileMoving calls wait, which waits for moves and may be repeated. An explicit --timeout limits it.
 // Otherwise it is called again after each moveTimeout, for as long as the moves make progress.
-func (a *app) whileMoving(cmd *cobra.Command, wait func(limit time.Duration) error) error {
+func whileMoving(env *Env, cmd *cobra.Command, wait func(limit time.Duration) error) error {
 	if cmd.Flags().Changed("timeout") {
-		return wait(a.settings.Timeout)
+		return wait(env.timeout)
 	}
 	return whileAdvancing(cmd.Context(), wait, func() (*adminv1.PlacementPlanResponse, error) {
-		return admin.Call(cmd.Context(), a.systemLeader(a.settings.Timeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
+		return admin.Call(cmd.Context(), env.systemLeader(env.timeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
 	})
 }
 
 // leaderWhileMoving is systemLeader for a call that waits for moves.
-func (a *app) leaderWhileMoving(cmd *cobra.Command) admin.Route {
+func leaderWhileMoving(env *Env, cmd *cobra.Command) admin.Route {
 	return func(ctx context.Context, do admin.Action) error {
-		return a.whileMoving(cmd, func(limit time.Duration) error { return a.systemLeader(limit)(ctx, do) })
+		return whileMoving(env, cmd, func(limit time.Duration) error { return env.systemLeader(limit)(ctx, do) })
 	}
 }
 

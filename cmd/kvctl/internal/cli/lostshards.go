@@ -7,11 +7,10 @@ import (
 	"slices"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
-
-// This file recognizes shards that the cluster cannot repair, so that commands do not wait for them.
 
 // What a shard has lost. These are also reasons in the output of kvctl cluster plan.
 const (
@@ -56,8 +55,8 @@ func lossError(s health.Shard) error {
 }
 
 // formedStatus returns the status of a cluster that has been formed.
-func (a *app) formedStatus(ctx context.Context) (*health.Report, error) {
-	status, err := a.cluster.Status(ctx)
+func formedStatus(ctx context.Context, cluster *admin.Cluster) (*health.Report, error) {
+	status, err := cluster.Status(ctx)
 	if err == nil && status.Shard(uint64(shardmap.SystemShard)) == nil {
 		err = kverr.New(kverr.NotInitialized, "the node has no shard map: use another endpoint, or form a cluster with kvctl cluster init")
 	}
@@ -65,8 +64,8 @@ func (a *app) formedStatus(ctx context.Context) (*health.Report, error) {
 }
 
 // needSystemQuorum fails if the system shard cannot elect a leader.
-func (a *app) needSystemQuorum(ctx context.Context) error {
-	status, err := a.formedStatus(ctx)
+func needSystemQuorum(ctx context.Context, cluster *admin.Cluster) error {
+	status, err := formedStatus(ctx, cluster)
 	if err != nil {
 		return err
 	}
@@ -87,8 +86,8 @@ func explainSystemLoss(err error, system *health.Shard) error {
 }
 
 // needReplaceable fails if a replica on a node cannot be replaced, because its shard has no quorum.
-func (a *app) needReplaceable(ctx context.Context, node health.Node) error {
-	status, err := a.cluster.Status(ctx)
+func needReplaceable(ctx context.Context, cluster *admin.Cluster, node health.Node) error {
+	status, err := cluster.Status(ctx)
 	if err != nil {
 		return err
 	}

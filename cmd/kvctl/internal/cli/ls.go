@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-func (a *app) lsCommand() *cobra.Command {
+func lsCommand(env *Env) *cobra.Command {
 	f := scanFlags{keysOnly: true, order: "key"}
 	var separator string
 	cmd := &cobra.Command{
@@ -50,22 +50,22 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 			if err != nil {
 				return err
 			}
-			opts, err := f.scanOptions(cmd, a.settings.Output)
+			opts, err := f.scanOptions(cmd, env.out.format)
 			if err == nil {
-				err = f.checkAfter(prefix, a.settings.Output)
+				err = f.checkAfter(prefix, env.out.format)
 			}
 			if err != nil {
 				return err
 			}
 			var report client.ScanReport
-			if err := a.ls(cmd.Context(), f, prefix, separator, append(opts, client.WithReport(&report))); err != nil {
+			if err := ls(cmd.Context(), env, f, prefix, separator, append(opts, client.WithReport(&report))); err != nil {
 				return err
 			}
 			if report.Items == 0 {
-				a.notePattern(f.coding, args, "omit PREFIX to list the top level")
+				notePattern(env.out, f.coding, args, "omit PREFIX to list the top level")
 			}
 			if f.report {
-				a.printReport(report)
+				printReport(env.out, report)
 			}
 			return nil
 		},
@@ -96,15 +96,15 @@ func (f *scanFlags) checkAfter(prefix, output string) error {
 }
 
 // ls prints the entries of a listing.
-func (a *app) ls(ctx context.Context, f scanFlags, prefix, separator string, opts []client.ScanOption) error {
-	out := &items{lines: a.newLines(f.coding), keysOnly: true, spreadsheet: f.spreadsheet}
+func ls(ctx context.Context, env *Env, f scanFlags, prefix, separator string, opts []client.ScanOption) error {
+	out := &items{lines: newLines(env.out, f.coding), keysOnly: true, spreadsheet: f.spreadsheet}
 	if out.output == "csv" {
 		if err := out.row(out.name("key"), "is_prefix", "version", "expires", "ephemeral"); err != nil {
 			return err
 		}
 	}
-	defer a.noteCSV(out)
-	return a.withStream(ctx, func(c *client.Client) error {
+	defer noteCSV(env.out, out)
+	return env.withStream(ctx, func(c *client.Client) error {
 		for entry, err := range c.List(ctx, prefix, separator, opts...) {
 			if err == nil {
 				err = out.entry(entry)

@@ -19,10 +19,10 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func (a *app) nodeGroupCommand() *cobra.Command {
+func nodeGroupCommand(env *Env) *cobra.Command {
 	return parent(&cobra.Command{Use: "node", Short: "Inspect, maintain, drain, remove or replace a node"},
-		a.nodeStatusCommand(), a.nodeReadyCommand(), a.nodeLogLevelCommand(), a.cordonNodeCommand(), a.uncordonNodeCommand(), a.compactNodeCommand(),
-		a.drainNodeCommand(), a.removeNodeCommand(), a.replaceNodeCommand())
+		nodeStatusCommand(env), nodeReadyCommand(env), nodeLogLevelCommand(env), cordonNodeCommand(env), uncordonNodeCommand(env), compactNodeCommand(env),
+		drainNodeCommand(env), removeNodeCommand(env), replaceNodeCommand(env))
 }
 
 // nodeDetail is what -o json prints.
@@ -64,7 +64,7 @@ type memberSummary struct {
 	Alive bool `json:"alive"`
 }
 
-func (a *app) nodeStatusCommand() *cobra.Command {
+func nodeStatusCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status [NAME|ID|ADDRESS]",
 		Short: "Show one node in detail",
@@ -89,24 +89,24 @@ Exit code 3 means that the cluster has no such node.`,
 			}
 			return nil
 		},
-		ValidArgsFunction: a.completeClusterNodes,
+		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			detail, err := a.askNode(cmd.Context(), args)
+			detail, err := askNode(cmd.Context(), env, args)
 			if err != nil {
 				return err
 			}
-			return a.printNode(detail)
+			return printNode(env.out, detail)
 		},
 	}
 }
 
 // askNode asks the named node, or any.
-func (a *app) askNode(ctx context.Context, named []string) (*nodeDetail, error) {
-	to := a.cluster.Endpoint(wire.Unsent)
+func askNode(ctx context.Context, env *Env, named []string) (*nodeDetail, error) {
+	to := env.cluster.Endpoint(wire.Unsent)
 	if len(named) > 0 {
-		to = a.namedNode(named[0], new(health.Node))
+		to = namedNode(env.cluster, named[0], new(health.Node))
 	}
-	answer, err := admin.Call(ctx, to.Within(a.settings.Timeout), admin.Conn.NodeStatus, &adminv1.NodeStatusRequest{})
+	answer, err := admin.Call(ctx, to.Within(env.timeout), admin.Conn.NodeStatus, &adminv1.NodeStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -115,13 +115,13 @@ func (a *app) askNode(ctx context.Context, named []string) (*nodeDetail, error) 
 
 // namedNode leads to the node of this name, id or address, and stores which one that is. The action
 // must be safe to repeat, because its outcome is never reported as unknown.
-func (a *app) namedNode(named string, node *health.Node) admin.Route {
+func namedNode(cluster *admin.Cluster, named string, node *health.Node) admin.Route {
 	return func(ctx context.Context, do admin.Action) (err error) {
-		*node, err = a.findClusterNode(ctx, named)
+		*node, err = findClusterNode(ctx, cluster, named)
 		if err != nil {
 			return err
 		}
-		err = a.cluster.Node(node.Address, wire.Unsent)(ctx, do)
+		err = cluster.Node(node.Address, wire.Unsent)(ctx, do)
 		if admin.Reached(err) {
 			return err
 		}
@@ -192,9 +192,9 @@ func detailOf(answer *adminv1.NodeStatusResponse) *nodeDetail {
 	return d
 }
 
-func (a *app) printNode(d *nodeDetail) error {
-	if a.wantsJSON() {
-		return a.printJSON(d)
+func printNode(out *Printer, d *nodeDetail) error {
+	if out.wantsJSON() {
+		return out.printJSON(d)
 	}
 	names := map[string]string{d.ID: d.Name}
 	var seen []string
@@ -229,15 +229,15 @@ func (a *app) printNode(d *nodeDetail) error {
 	for _, name := range slices.Sorted(maps.Keys(d.Settings)) {
 		rows = append(rows, fields("setting", "--"+name+" "+d.Settings[name]))
 	}
-	if err := a.table("node\t"+d.Name, rows); err != nil {
+	if err := out.table("node\t"+d.Name, rows); err != nil {
 		return err
 	}
-	fmt.Fprintln(a.stdout)
+	fmt.Fprintln(out.stdout)
 	rows = nil
 	for _, r := range d.Replicas {
 		rows = append(rows, r.row(names))
 	}
-	return a.table("SHARD\tREPLICA\tRAFT\tLEADER\tTERM\tAPPLIED\tCOMMIT\tLAST\tLOG\tQUEUED\tREQUESTS\tREADY\tPROBLEM", rows)
+	return out.table("SHARD\tREPLICA\tRAFT\tLEADER\tTERM\tAPPLIED\tCOMMIT\tLAST\tLOG\tQUEUED\tREQUESTS\tREADY\tPROBLEM", rows)
 }
 
 func (r nodeReplica) row(names map[string]string) string {
@@ -259,17 +259,19 @@ func (r nodeReplica) row(names map[string]string) string {
 }
 
 // completeClusterNodes offers the names of the cluster's nodes.
-func (a *app) completeClusterNodes(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 || a.prepare(cmd, args) != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
+func completeClusterNodes(env *Env) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		if len(args) > 0 || env.prepare(cmd, args) != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		ctx, cancel := context.WithTimeout(cmd.Context(), admin.ProbeTimeout)
+		defer cancel()
+		status, err := env.cluster.StatusUnless(ctx, func(*health.Report) bool { return true })
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return inWords(status.Nodes, nodeName), cobra.ShellCompDirectiveNoFileComp
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), admin.ProbeTimeout)
-	defer cancel()
-	status, err := a.cluster.StatusUnless(ctx, func(*health.Report) bool { return true })
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	return inWords(status.Nodes, nodeName), cobra.ShellCompDirectiveNoFileComp
 }
 
 func seconds(micros uint64) float64 { return (time.Duration(micros) * time.Microsecond).Seconds() }

@@ -21,7 +21,7 @@ const (
 	compactSilence = time.Minute
 )
 
-func (a *app) compactNodeCommand() *cobra.Command {
+func compactNodeCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:        "compact NODE",
 		SuggestFor: []string{"defrag", "vacuum", "reclaim", "gc"},
@@ -43,16 +43,16 @@ Exit code 4 means that the node is already being compacted or runs an older vers
 means that its disk is too full to continue.`,
 		Example:           "  for node in n1 n2 n3; do kvctl node compact $node; done",
 		Args:              arguments("NODE"),
-		ValidArgsFunction: a.completeClusterNodes,
+		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var node health.Node
-			onNode := a.namedNode(args[0], &node)
-			if limit := a.longTimeoutOr(cmd, 0); limit > 0 {
+			onNode := namedNode(env.cluster, args[0], &node)
+			if limit := env.longTimeoutOr(cmd, 0); limit > 0 {
 				onNode = onNode.Within(limit)
 			}
 			var result *adminv1.CompactResult
 			err := onNode(cmd.Context(), func(ctx context.Context, conn admin.Conn) (err error) {
-				result, err = a.compact(ctx, conn)
+				result, err = compact(ctx, env.out, conn)
 				return err
 			})
 			if kverr.KindOf(err) == kverr.Format {
@@ -61,13 +61,13 @@ means that its disk is too full to continue.`,
 			if err != nil {
 				return err
 			}
-			return a.printCompaction(node, result)
+			return printCompaction(env.out, node, result)
 		},
 	}
 }
 
 // compact runs a compaction for as long as the node reports on it.
-func (a *app) compact(ctx context.Context, node adminv1.MaintenanceClient) (*adminv1.CompactResult, error) {
+func compact(ctx context.Context, out *Printer, node adminv1.MaintenanceClient) (*adminv1.CompactResult, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silence := time.AfterFunc(compactSilence, cancel)
@@ -85,18 +85,18 @@ func (a *app) compact(ctx context.Context, node adminv1.MaintenanceClient) (*adm
 			return resp.GetResult(), err
 		case time.Since(told) >= compactNoteInterval:
 			told = time.Now()
-			a.note("compacting: about %d%% done", min(99, 100*resp.GetDoneBytes()/max(1, resp.GetTotalBytes())))
+			out.note("compacting: about %d%% done", min(99, 100*resp.GetDoneBytes()/max(1, resp.GetTotalBytes())))
 		}
 	}
 }
 
-func (a *app) printCompaction(node health.Node, r *adminv1.CompactResult) error {
+func printCompaction(out *Printer, node health.Node, r *adminv1.CompactResult) error {
 	for _, warning := range r.GetWarnings() {
-		a.note("warning: %s", warning)
+		out.note("warning: %s", warning)
 	}
 	before, after := r.GetStateBytesBefore()+r.GetLogBytesBefore(), r.GetStateBytesAfter()+r.GetLogBytesAfter()
 	reclaimed := before - min(before, after)
-	return a.answer(object{
+	return out.answer(object{
 		{"name", node.Name}, {"id", node.ID},
 		{"state_bytes_before", r.GetStateBytesBefore()}, {"state_bytes_after", r.GetStateBytesAfter()},
 		{"log_bytes_before", r.GetLogBytesBefore()}, {"log_bytes_after", r.GetLogBytesAfter()},

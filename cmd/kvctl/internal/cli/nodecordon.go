@@ -17,6 +17,9 @@ import (
 // after a failed leadership transfer.
 const cordonWait = time.Minute
 
+// cordonQuiet is how long that wait goes on before kvctl explains it.
+const cordonQuiet = time.Second
+
 // cordonResult is what -o json prints.
 type cordonResult struct {
 	health.NodeRef
@@ -25,7 +28,7 @@ type cordonResult struct {
 	Risk  string    `json:"reason,omitempty"`
 }
 
-func (a *app) cordonNodeCommand() *cobra.Command {
+func cordonNodeCommand(env *Env) *cobra.Command {
 	var length time.Duration
 	var force bool
 	cmd := &cobra.Command{
@@ -47,24 +50,24 @@ was stored stays in force. Exit code 4 means that nothing was changed, because o
 shards are already cordoned or an upgrade is not finished.`,
 		Example:           "  kvctl node cordon n2 --for 1h && ssh n2 sudo reboot",
 		Args:              arguments("NODE"),
-		ValidArgsFunction: a.completeClusterNodes,
+		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if length <= 0 {
 				return usageErrorf("kvctl node uncordon ends a cordon", "--for must be positive, not %v", length)
 			}
-			node, err := a.findClusterNode(cmd.Context(), args[0])
+			node, err := findClusterNode(cmd.Context(), env.cluster, args[0])
 			if err != nil {
 				return err
 			}
 			request := &adminv1.CordonNodeRequest{Node: node.ID, DurationUs: uint64(length.Microseconds()), Force: force}
-			done, err := admin.Call(cmd.Context(), a.systemLeader(a.settings.Timeout), admin.Conn.CordonNode, request)
+			done, err := admin.Call(cmd.Context(), env.systemLeader(env.timeout), admin.Conn.CordonNode, request)
 			if err != nil {
 				return fmt.Errorf("cordon %s: %w", node.Label(), err)
 			}
 			result := cordonResult{NodeRef: node.NodeRef, Until: time.UnixMicro(int64(done.GetUntilUs())).UTC()}
-			result.Risk = a.awaitSafeToStop(cmd.Context(), node, a.longTimeoutOr(cmd, cordonWait))
+			result.Risk = awaitSafeToStop(cmd.Context(), env, node, env.longTimeoutOr(cmd, cordonWait))
 			result.Safe = result.Risk == ""
-			return a.printCordon(result, node.Reachable)
+			return printCordon(env.out, result, node.Reachable)
 		},
 	}
 	durationVar(cmd.Flags(), &length, "for", time.Hour, "how long the cordon lasts, at most 168h")
@@ -73,13 +76,13 @@ shards are already cordoned or an upgrade is not finished.`,
 }
 
 // awaitSafeToStop returns "" as soon as a cordoned node can be stopped, or else the last reason why not.
-func (a *app) awaitSafeToStop(ctx context.Context, node health.Node, limit time.Duration) (risk string) {
+func awaitSafeToStop(ctx context.Context, env *Env, node health.Node, limit time.Duration) (risk string) {
 	for began, told := time.Now(), ""; ; {
-		if risk = a.stopRisk(ctx, node.ID); risk == "" || time.Since(began) >= limit {
+		if risk = stopRisk(ctx, env.cluster, node.ID); risk == "" || time.Since(began) >= limit {
 			return risk
 		}
-		if risk != told && time.Since(began) >= stuckInterval {
-			a.note("waiting for %s: %s", node.Label(), risk)
+		if risk != told && time.Since(began) >= cordonQuiet {
+			env.out.note("waiting for %s: %s", node.Label(), risk)
 			told = risk
 		}
 		if clock.Sleep(ctx, 2*settlePause) != nil {
@@ -88,8 +91,8 @@ func (a *app) awaitSafeToStop(ctx context.Context, node health.Node, limit time.
 	}
 }
 
-func (a *app) stopRisk(ctx context.Context, id string) string {
-	status, err := a.cluster.Status(ctx)
+func stopRisk(ctx context.Context, cluster *admin.Cluster, id string) string {
+	status, err := cluster.Status(ctx)
 	if err != nil {
 		return "the status of the cluster is unknown: " + err.Error()
 	}
@@ -99,7 +102,7 @@ func (a *app) stopRisk(ctx context.Context, id string) string {
 	return status.StopRisk(id)
 }
 
-func (a *app) printCordon(r cordonResult, reachable bool) error {
+func printCordon(out *Printer, r cordonResult, reachable bool) error {
 	text := fmt.Sprintf("%s is cordoned until %s", r.Label(), r.Until.Format(time.RFC3339))
 	switch {
 	case !reachable:
@@ -107,14 +110,14 @@ func (a *app) printCordon(r cordonResult, reachable bool) error {
 	case r.Safe:
 		text += "; it leads no shard and is safe to stop"
 	}
-	if err := a.answer(r, text); err != nil || r.Safe {
+	if err := out.answer(r, text); err != nil || r.Safe {
 		return err
 	}
 	return &commandError{code: exitUnavailable, err: fmt.Errorf("%s is not safe to stop: %s", r.Label(), r.Risk),
 		hint: "check kvctl cluster status and repeat this command, or end the cordon with kvctl node uncordon (docs/operate/maintenance.md)"}
 }
 
-func (a *app) uncordonNodeCommand() *cobra.Command {
+func uncordonNodeCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "uncordon NODE",
 		Short: "End the cordon of a node",
@@ -127,14 +130,14 @@ to replace its replicas as soon as the cordon ends.
 -o json prints name, id and was_cordoned.`,
 		Example:           "  kvctl node ready n2 --caught-up && kvctl node uncordon n2",
 		Args:              arguments("NODE"),
-		ValidArgsFunction: a.completeClusterNodes,
+		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			node, err := a.findClusterNode(cmd.Context(), args[0])
+			node, err := findClusterNode(cmd.Context(), env.cluster, args[0])
 			if err != nil {
 				return err
 			}
 			request := &adminv1.UncordonNodeRequest{Node: node.ID}
-			done, err := admin.Call(cmd.Context(), a.systemLeader(a.settings.Timeout), admin.Conn.UncordonNode, request)
+			done, err := admin.Call(cmd.Context(), env.systemLeader(env.timeout), admin.Conn.UncordonNode, request)
 			if err != nil {
 				return fmt.Errorf("uncordon %s: %w", node.Label(), err)
 			}
@@ -142,9 +145,9 @@ to replace its replicas as soon as the cordon ends.
 			if !done.GetWasCordoned() {
 				text = " was not cordoned"
 			} else if !node.Reachable {
-				a.note("warning: %s is unreachable, so its replicas may now be replaced; kvctl cluster plan shows when", node.Label())
+				env.out.note("warning: %s is unreachable, so its replicas may now be replaced; kvctl cluster plan shows when", node.Label())
 			}
-			return a.answer(object{{"name", node.Name}, {"id", node.ID}, {"was_cordoned", done.GetWasCordoned()}}, node.Label()+text)
+			return env.out.answer(object{{"name", node.Name}, {"id", node.ID}, {"was_cordoned", done.GetWasCordoned()}}, node.Label()+text)
 		},
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-func (a *app) drainNodeCommand() *cobra.Command {
+func drainNodeCommand(env *Env) *cobra.Command {
 	var cancelled bool
 	cmd := &cobra.Command{
 		Use:        "drain NODE",
@@ -35,29 +35,29 @@ Exit code 4 means that too few nodes would remain for the replication factor.`,
 		Example: `  kvctl node drain n1 && kvctl node remove n1
   kvctl node drain n1 --cancel`,
 		Args:              arguments("NODE"),
-		ValidArgsFunction: a.completeClusterNodes,
+		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			node, err := a.findClusterNode(cmd.Context(), args[0])
+			node, err := findClusterNode(cmd.Context(), env.cluster, args[0])
 			if err != nil {
 				return err
 			}
-			if err := a.markDraining(cmd.Context(), node, cancelled); err != nil {
+			if err := markDraining(cmd.Context(), env, node, cancelled); err != nil {
 				return err
 			}
 			said, key := " holds no replicas", "drained"
 			if cancelled {
 				said, key = " can hold replicas again", "undrained"
-			} else if err := a.whileMoving(cmd, func(limit time.Duration) error { return a.awaitEmpty(cmd.Context(), node, limit) }); err != nil {
+			} else if err := whileMoving(env, cmd, func(limit time.Duration) error { return awaitEmpty(cmd.Context(), env, node, limit) }); err != nil {
 				return err
 			}
-			return a.printNodeDone(key, node, said)
+			return printNodeDone(env.out, key, node, said)
 		},
 	}
 	cmd.Flags().BoolVar(&cancelled, "cancel", false, "cancel the drain and allow replicas on the node again")
 	return cmd
 }
 
-func (a *app) replaceNodeCommand() *cobra.Command {
+func replaceNodeCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:        "replace NODE",
 		SuggestFor: []string{"repair", "rebuild"},
@@ -71,9 +71,9 @@ too few nodes remain. Exit code 5 means that one of its shards has no quorum and
 recover or kvctl shard recreate first.`,
 		Example:           "  kvctl node replace n3",
 		Args:              arguments("NODE"),
-		ValidArgsFunction: a.completeClusterNodes,
+		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			status, err := a.cluster.Status(cmd.Context())
+			status, err := env.cluster.Status(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -92,35 +92,35 @@ recover or kvctl shard recreate first.`,
 			if node.Cordoned() {
 				return kverr.New(kverr.Conflict, "%s is cordoned for maintenance and is expected to return: if it is permanently lost, run kvctl node uncordon first", node.Label())
 			}
-			if err := a.needSystemQuorum(cmd.Context()); err != nil {
+			if err := needSystemQuorum(cmd.Context(), env.cluster); err != nil {
 				return err
 			}
-			leader := a.cluster.Guard(a.systemLeader(a.settings.Timeout), views.Stopped(advice, node.ID))
+			leader := env.cluster.Guard(env.systemLeader(env.timeout), views.Stopped(advice, node.ID))
 			if _, err := admin.Call(cmd.Context(), leader, admin.Conn.DrainNode, &adminv1.DrainNodeRequest{Node: node.ID}); err != nil {
 				return fmt.Errorf("replace %s: %w", node.Label(), err)
 			}
-			if err := a.needReplaceable(cmd.Context(), node); err != nil {
+			if err := needReplaceable(cmd.Context(), env.cluster, node); err != nil {
 				return err
 			}
-			if err := a.whileMoving(cmd, func(limit time.Duration) error { return a.awaitEmpty(cmd.Context(), node, limit) }); err != nil {
+			if err := whileMoving(env, cmd, func(limit time.Duration) error { return awaitEmpty(cmd.Context(), env, node, limit) }); err != nil {
 				return err
 			}
-			return a.removeNode(cmd.Context(), node)
+			return removeNode(cmd.Context(), env, node)
 		},
 	}
 }
 
-func (a *app) findClusterNode(ctx context.Context, named string) (health.Node, error) {
-	status, err := a.cluster.Status(ctx)
+func findClusterNode(ctx context.Context, cluster *admin.Cluster, named string) (health.Node, error) {
+	status, err := cluster.Status(ctx)
 	if err != nil {
 		return health.Node{}, err
 	}
 	return findNode(status.Nodes, named)
 }
 
-func (a *app) markDraining(ctx context.Context, node health.Node, cancelled bool) error {
+func markDraining(ctx context.Context, env *Env, node health.Node, cancelled bool) error {
 	request := &adminv1.DrainNodeRequest{Node: node.ID, Cancel: cancelled}
-	_, err := admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.DrainNode, request)
+	_, err := admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.DrainNode, request)
 	if err != nil {
 		return fmt.Errorf("drain %s: %w", node.Label(), err)
 	}
@@ -128,27 +128,27 @@ func (a *app) markDraining(ctx context.Context, node health.Node, cancelled bool
 }
 
 // awaitEmpty waits until no shard has a replica on a node, and says how many have.
-func (a *app) awaitEmpty(ctx context.Context, node health.Node, limit time.Duration) error {
+func awaitEmpty(ctx context.Context, env *Env, node health.Node, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stuck, checked := "", time.Now()
 	for told := 0; ; {
-		status, err := a.cluster.Status(ctx)
+		status, err := env.cluster.Status(ctx)
 		// A node with an empty data directory lists no shards, which says nothing about the drain.
 		if err == nil && len(status.Shards) > 0 {
 			left := replicasOn(status, node)
 			if left == 0 {
-				a.noteZoneRisks(status)
+				noteZoneRisks(env.out, status)
 				return nil
 			}
 			if left != told {
-				a.note("%s still has replicas of %s", node.Label(), shardsOf(left))
+				env.out.note("%s still has replicas of %s", node.Label(), shardsOf(left))
 				told = left
 			}
 			if time.Since(checked) >= stuckInterval {
-				if why := a.whyStuck(ctx, status, node); why != stuck && ctx.Err() == nil {
+				if why := whyStuck(ctx, env, status, node); why != stuck && ctx.Err() == nil {
 					if stuck = why; stuck != "" {
-						a.note("stuck: %s", stuck)
+						env.out.note("stuck: %s", stuck)
 					}
 				}
 				checked = time.Now()
@@ -175,6 +175,6 @@ func replicasOn(status *health.Report, node health.Node) (count int) {
 
 func shardsOf(n int) string { return english.Plural(n, "shard", "") }
 
-func (a *app) printNodeDone(key string, node health.Node, said string) error {
-	return a.answer(object{{key, object{{"name", node.Name}, {"id", node.ID}}}}, node.Label()+said)
+func printNodeDone(out *Printer, key string, node health.Node, said string) error {
+	return out.answer(object{{key, object{{"name", node.Name}, {"id", node.ID}}}}, node.Label()+said)
 }

@@ -22,7 +22,7 @@ type logLevelChange struct {
 	Was   string `json:"was"`
 }
 
-func (a *app) nodeLogLevelCommand() *cobra.Command {
+func nodeLogLevelCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "log-level NAME|ID|ADDRESS [debug|info|warn|error]",
 		Short: "Show or change the log level of a running node",
@@ -52,7 +52,7 @@ Exit code 3 means that the cluster has no such node.`,
 			if len(args) == 1 {
 				return logLevels, cobra.ShellCompDirectiveNoFileComp
 			}
-			return a.completeClusterNodes(cmd, args, typed)
+			return completeClusterNodes(env)(cmd, args, typed)
 		},
 		Annotations: map[string]string{outputs: allOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,25 +61,25 @@ Exit code 3 means that the cluster has no such node.`,
 				request.Level = args[1]
 			}
 			var node health.Node
-			answer, err := admin.Call(cmd.Context(), a.namedNode(args[0], &node).Within(a.settings.Timeout), admin.Conn.LogLevel, request)
+			answer, err := admin.Call(cmd.Context(), namedNode(env.cluster, args[0], &node).Within(env.timeout), admin.Conn.LogLevel, request)
 			if err != nil {
 				return err
 			}
-			return a.printLogLevel(&logLevelChange{NodeRef: node.NodeRef, Level: answer.GetLevel(), Was: answer.GetWas()})
+			return printLogLevel(env.out, &logLevelChange{NodeRef: node.NodeRef, Level: answer.GetLevel(), Was: answer.GetWas()})
 		},
 	}
 }
 
-func (a *app) printLogLevel(c *logLevelChange) error {
+func printLogLevel(out *Printer, c *logLevelChange) error {
 	switch {
-	case a.wantsJSON():
-		return a.printJSON(c)
-	case a.settings.Output == "raw":
-		fmt.Fprintln(a.stdout, c.Level)
+	case out.wantsJSON():
+		return out.printJSON(c)
+	case out.format == "raw":
+		fmt.Fprintln(out.stdout, c.Level)
 	case c.Level == c.Was:
-		fmt.Fprintf(a.stdout, "%s has log level %s\n", c.Name, c.Level)
+		fmt.Fprintf(out.stdout, "%s has log level %s\n", c.Name, c.Level)
 	default:
-		fmt.Fprintf(a.stdout, "%s has log level %s until it restarts (was %s)\n", c.Name, c.Level, c.Was)
+		fmt.Fprintf(out.stdout, "%s has log level %s until it restarts (was %s)\n", c.Name, c.Level, c.Was)
 	}
 	return nil
 }

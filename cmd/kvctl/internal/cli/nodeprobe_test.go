@@ -20,9 +20,7 @@ func TestLocalReadinessNeedsNoCredentials(t *testing.T) {
 			address := server.Listener.Addr().String()
 			env := map[string]string{envAdminListen: address, config.EnvEndpoints: address}
 			var out bytes.Buffer
-			code := Run(t.Context(), System{
-				Args: []string{"node", "ready", "--local"}, Stdout: &out, Stderr: &out, Getenv: func(name string) string { return env[name] },
-			})
+			code := nodeProgram.run(t.Context(), newTestEnv(&out, &out, env), "node", "ready", "--local")
 			server.Close()
 			if code != want || want != exitOK && !strings.Contains(out.String(), "the phase") {
 				t.Errorf("%s answered %d: exit code %d, %s", server.URL, status, code, &out)
@@ -56,9 +54,7 @@ func TestTheLocalProbeForCatchUpAsksShards(t *testing.T) {
 	defer server.Close()
 	env := map[string]string{envAdminListen: server.Listener.Addr().String(), config.EnvEndpoints: server.Listener.Addr().String()}
 	var out bytes.Buffer
-	code := Run(t.Context(), System{
-		Args: []string{"node", "ready", "--local", "--caught-up"}, Stdout: &out, Stderr: &out, Getenv: func(name string) string { return env[name] },
-	})
+	code := nodeProgram.run(t.Context(), newTestEnv(&out, &out, env), "node", "ready", "--local", "--caught-up")
 	if code != exitUnavailable || !strings.Contains(out.String(), "shard 2 is behind") {
 		t.Errorf("exit code %d, %s", code, &out)
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/platform"
@@ -14,7 +15,7 @@ import (
 // phaseServing is what a node says that takes calls.
 const phaseServing = "serving"
 
-func (a *app) nodeReadyCommand() *cobra.Command {
+func nodeReadyCommand(env *Env) *cobra.Command {
 	var local, caughtUp bool
 	cmd := &cobra.Command{
 		Use:   "ready [NAME|ID|ADDRESS]",
@@ -33,13 +34,13 @@ it is ready only when they have caught up, so that the next node of a rolling re
 Together with --local, this queries /shards. Do not use it in a check that restarts the node.`,
 		Example:           "  kvctl node ready\n  until kvctl node ready --local --caught-up; do sleep 1; done",
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: a.completeClusterNodes,
+		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if local && (len(args) > 0 || len(a.flags.endpoints) > 0 || a.flags.context != "") {
+			if local && (len(args) > 0 || len(env.flags.endpoints) > 0 || env.flags.context != "") {
 				return usageErrorf("set "+envAdminListen+" to choose the admin listener", "--local cannot be combined with a node, --endpoints or --context")
 			}
-			if address := localAdminAddress(a.getenv); local && address != "" {
-				ctx, cancel := context.WithTimeout(cmd.Context(), a.settings.Timeout)
+			if address := localAdminAddress(env.getenv); local && address != "" {
+				ctx, cancel := context.WithTimeout(cmd.Context(), env.timeout)
 				defer cancel()
 				path := "/readyz"
 				if caughtUp {
@@ -47,12 +48,12 @@ Together with --local, this queries /shards. Do not use it in a check that resta
 				}
 				switch err := probeReady(ctx, address, path); {
 				case err == nil:
-					return a.answer(object{{"admin_address", address}, {"ready", true}}, "the node at "+address+" is ready")
+					return env.out.answer(object{{"admin_address", address}, {"ready", true}}, "the node at "+address+" is ready")
 				case !platform.IsRefused(err):
 					return &commandError{code: exitUnavailable, err: err, hint: "check the node's log"}
 				}
 			}
-			node, err := a.askNode(cmd.Context(), args)
+			node, err := askNode(cmd.Context(), env, args)
 			if err != nil {
 				return err
 			}
@@ -64,11 +65,11 @@ Together with --local, this queries /shards. Do not use it in a check that resta
 					hint: "check the node's clock and install a valid certificate; kvctl cert renew issues one (docs/operate/security.md)"}
 			}
 			if caughtUp {
-				if err := a.checkCaughtUp(cmd.Context(), node.NodeRef); err != nil {
+				if err := checkCaughtUp(cmd.Context(), env.cluster, node.NodeRef); err != nil {
 					return err
 				}
 			}
-			return a.answer(object{{"name", node.Name}, {"ready", true}}, node.Label()+" is ready")
+			return env.out.answer(object{{"name", node.Name}, {"ready", true}}, node.Label()+" is ready")
 		},
 	}
 	cmd.Flags().BoolVar(&local, "local", false, "query the admin listener on this machine, without credentials")
@@ -78,8 +79,8 @@ Together with --local, this queries /shards. Do not use it in a check that resta
 
 // checkCaughtUp fails while the status has an error that concerns a node, its address or one of its
 // shards.
-func (a *app) checkCaughtUp(ctx context.Context, node health.NodeRef) error {
-	status, err := a.cluster.Status(ctx)
+func checkCaughtUp(ctx context.Context, cluster *admin.Cluster, node health.NodeRef) error {
+	status, err := cluster.Status(ctx)
 	if err != nil {
 		return err
 	}

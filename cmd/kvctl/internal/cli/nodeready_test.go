@@ -23,7 +23,7 @@ func (n *servingNode) NodeStatus(context.Context, *adminv1.NodeStatusRequest) (*
 func TestANodeWithAnInvalidCertificateIsNotReady(t *testing.T) {
 	for problem, want := range map[string]int{"": exitOK, "it lacks clientAuth": exitUnavailable} {
 		address := serveAdmin(t, &servingNode{certificate: &adminv1.Certificate{Problem: problem}})
-		code, out := runAgainst(t, address, "node", "ready")
+		code, out := nodeProgram.runAgainst(t, address, "node", "ready")
 		if code != want || !strings.Contains(out, problem) || strings.Contains(out, "kvctl cert renew") != (problem != "") {
 			t.Errorf("with the problem %q: exit code %d, want %d: %s", problem, code, want, out)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
-func (a *app) removeNodeCommand() *cobra.Command {
+func removeNodeCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:        "remove NODE",
 		SuggestFor: []string{"forget", "delete"},
@@ -32,11 +32,11 @@ while it is cut off from the cluster.`,
 		Example: "  kvctl node drain n1 && kvctl node remove n1",
 		Args:    arguments("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			node, err := a.findClusterNode(cmd.Context(), args[0])
+			node, err := findClusterNode(cmd.Context(), env.cluster, args[0])
 			if err != nil {
 				return err
 			}
-			return a.removeNode(cmd.Context(), node)
+			return removeNode(cmd.Context(), env, node)
 		},
 	}
 }
@@ -45,24 +45,24 @@ while it is cut off from the cluster.`,
 // says otherwise.
 const removeTimeout = 2 * time.Minute
 
-func (a *app) removeNode(ctx context.Context, node health.Node) error {
-	leader := a.cluster.Guard(a.systemLeader(a.timeoutOr(removeTimeout)), views.Drained(node.ID))
+func removeNode(ctx context.Context, env *Env, node health.Node) error {
+	leader := env.cluster.Guard(env.systemLeader(env.timeoutOr(removeTimeout)), views.Drained(node.ID))
 	_, err := admin.Call(ctx, leader, admin.Conn.RemoveNode, &adminv1.RemoveNodeRequest{Node: node.ID})
 	var status *health.Report
 	if err == nil {
-		status, err = a.awaitGone(ctx, node.ID)
+		status, err = awaitGone(ctx, env, node.ID)
 	}
 	if err != nil {
 		return fmt.Errorf("remove %s: %w", node.Label(), err)
 	}
-	a.replaceEndpoint(node, status)
-	return a.printNodeDone("removed", node, " is removed from the cluster")
+	replaceEndpoint(env, node, status)
+	return printNodeDone(env.out, "removed", node, " is removed from the cluster")
 }
 
 // awaitGone waits until the node that is asked for the status knows that another one was
 // removed, or has had the time for it.
-func (a *app) awaitGone(ctx context.Context, id string) (*health.Report, error) {
-	return a.awaitStatus(ctx, func(s *health.Report) bool {
+func awaitGone(ctx context.Context, env *Env, id string) (*health.Report, error) {
+	return awaitStatus(ctx, env, func(s *health.Report) bool {
 		return !slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.ID == id })
 	})
 }

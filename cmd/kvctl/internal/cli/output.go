@@ -4,24 +4,32 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"text/tabwriter"
 	"time"
 )
 
-func (a *app) printJSON(v any) error {
-	encoder := json.NewEncoder(a.stdout)
+// Printer writes results to standard output, and everything else to standard error.
+type Printer struct {
+	stdout, stderr io.Writer
+	format         string // the value of -o
+	progress       bool   // standard error is a terminal, where a progress bar can move
+}
+
+func (p *Printer) printJSON(v any) error {
+	encoder := json.NewEncoder(p.stdout)
 	encoder.SetEscapeHTML(false)
-	if a.settings.Output != "ndjson" {
+	if p.format != "ndjson" {
 		encoder.SetIndent("", "  ")
 	}
 	return encoder.Encode(v)
 }
 
-func (a *app) wantsJSON() bool { return a.settings.Output == "json" || a.settings.Output == "ndjson" }
+func (p *Printer) wantsJSON() bool { return p.format == "json" || p.format == "ndjson" }
 
 // table prints rows with aligned columns. Cells are separated by tabs.
-func (a *app) table(header string, rows []string) error {
-	w := tabwriter.NewWriter(a.stdout, 0, 8, 2, ' ', 0)
+func (p *Printer) table(header string, rows []string) error {
+	w := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, header)
 	for _, row := range rows {
 		fmt.Fprintln(w, row)
@@ -38,17 +46,17 @@ func applied(printing error) error {
 	return fmt.Errorf("the write was applied, but its result could not be printed: %w", printing)
 }
 
-func (a *app) println(text string) error {
-	_, err := fmt.Fprintln(a.stdout, text)
+func (p *Printer) println(text string) error {
+	_, err := fmt.Fprintln(p.stdout, text)
 	return err
 }
 
 // answer prints what was asked for in JSON, or else in words.
-func (a *app) answer(v any, text string) error {
-	if a.wantsJSON() {
-		return a.printJSON(v)
+func (p *Printer) answer(v any, text string) error {
+	if p.wantsJSON() {
+		return p.printJSON(v)
 	}
-	return a.println(text)
+	return p.println(text)
 }
 
 // inWords has a word for every element of a list.
@@ -63,7 +71,9 @@ func inWords[T any](list []T, word func(T) string) []string {
 // object is a JSON object whose members keep their order.
 type object []member
 
-type member struct {
+// member is a name and its value. It is an alias so that go vet accepts {"name", value} in other
+// packages.
+type member = struct {
 	name  string
 	value any
 }

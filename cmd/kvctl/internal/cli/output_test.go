@@ -7,21 +7,20 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 )
 
 // Keys that are not text are shown in base64, not with U+FFFD for what is lost.
 func TestKeysInJSON(t *testing.T) {
 	var out bytes.Buffer
-	a := &app{stdout: &out, settings: config.Settings{Output: "json"}}
+	p := &Printer{stdout: &out, format: "json"}
 	for key, want := range map[string]string{
 		"é":        `"key": "é"`,
 		"\xff\x00": `"key_base64": "/wA="`,
 	} {
 		for what, show := range map[string]func() error{
-			"get": func() error { return a.printItem(coding{}, client.Item{Key: key, Value: []byte("v")}, client.Token{}) },
+			"get": func() error { return printItem(p, coding{}, client.Item{Key: key, Value: []byte("v")}, client.Token{}) },
 			"put": func() error {
-				return a.printWritten(coding{}, written{key: key, version: 1, session: client.NewSession()})
+				return printWritten(p, coding{}, written{key: key, version: 1, session: client.NewSession()})
 			},
 		} {
 			out.Reset()
@@ -94,8 +93,8 @@ func TestK3_AnErrorLeavesTheArrayOpen(t *testing.T) {
 		{0, client.ErrTimeout, ""},
 	} {
 		var out bytes.Buffer
-		a := &app{stdout: &out, settings: config.Settings{Output: "json"}}
-		list, err := a.newItems(coding{}, false)
+		p := &Printer{stdout: &out, format: "json"}
+		list, err := newItems(p, coding{}, false)
 		for range c.items {
 			err = errors.Join(err, list.item(client.Item{Key: "k", Value: []byte("v"), Version: 5}))
 		}
@@ -115,11 +114,11 @@ func TestK3_OnlyTheLastOfAGroupHasAToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	a := &app{stdout: &out, settings: config.Settings{Output: "ndjson"}}
+	p := &Printer{stdout: &out, format: "ndjson"}
 	group := client.Changes{Kind: client.ChangeSet, Version: 5, Token: token, Events: []client.Event{
 		{Type: client.EventPut, Key: "a", Value: []byte{0xff}}, {Type: client.EventDelete, Key: "b"},
 	}}
-	if err := (&changes{lines: a.newLines(coding{})}).group(group); err != nil {
+	if err := (&changes{lines: newLines(p, coding{})}).group(group); err != nil {
 		t.Fatal(err)
 	}
 	want := `{"type":"put","key":"a","value_base64":"/w==","version":5}` + "\n" +

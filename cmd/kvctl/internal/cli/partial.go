@@ -66,14 +66,14 @@ func firstToLast(slots shardmap.Arc) string { return fmt.Sprintf("%d-%d", slots.
 
 // scanItems is Client.Scan. With partial, it skips unavailable shards and then ends with a
 // *partialError, so that every output format treats the result as incomplete.
-func (a *app) scanItems(ctx context.Context, c *client.Client, keys client.Keys, partial bool, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
+func scanItems(ctx context.Context, out *Printer, c *client.Client, keys client.Keys, partial bool, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
 	if !partial {
 		return c.Scan(ctx, keys, opts...)
 	}
 	return func(yield func(client.Item, error) bool) {
 		var skipped []shardmap.Arc
 		skip := client.SkipUnavailable(func(slots shardmap.Arc, cause error) {
-			a.note("warning: skipping slots %s: %s", firstToLast(slots), textOf(cause))
+			out.note("warning: skipping slots %s: %s", firstToLast(slots), textOf(cause))
 			skipped = append(skipped, slots)
 		})
 		for item, err := range c.Scan(ctx, keys, append(opts, skip)...) {
@@ -89,11 +89,11 @@ func (a *app) scanItems(ctx context.Context, c *client.Client, keys client.Keys,
 }
 
 // suggestPartial adds --partial to the hint of a scan that failed at an unavailable shard.
-func (a *app) suggestPartial(ctx context.Context, err error) error {
+func suggestPartial(ctx context.Context, env *Env, err error) error {
 	failed, is := errors.AsType[*client.Error](err)
 	code := exitCode(ctx, err)
 	if !is || failed.Shard == 0 || code != exitUnavailable && code != exitTimeout {
 		return err
 	}
-	return &commandError{code: code, err: err, hint: a.hintFor(err) + "; --partial --level any reads what is still available"}
+	return &commandError{code: code, err: err, hint: env.hint(err) + "; --partial --level any reads what is still available"}
 }

@@ -6,42 +6,42 @@ import (
 )
 
 // notePattern is for a PREFIX that no key has: other stores take patterns there.
-func (a *app) notePattern(c coding, args []string, forAll string) {
+func notePattern(out *Printer, c coding, args []string, forAll string) {
 	if len(args) == 0 || c.hex || c.base64 || !strings.Contains(args[0], "*") {
 		return
 	}
 	before, _, _ := strings.Cut(args[0], "*")
 	if before == "" {
-		a.note("no key starts with %q: PREFIX is literal, not a pattern; %s", args[0], forAll)
+		out.note("no key starts with %q: PREFIX is literal, not a pattern; %s", args[0], forAll)
 		return
 	}
-	a.note("no key starts with %q: PREFIX is literal, not a pattern; did you mean %q?", args[0], before)
+	out.note("no key starts with %q: PREFIX is literal, not a pattern; did you mean %q?", args[0], before)
 }
 
 // noteNoExport is for an export whose PREFIX no key has: it may have been meant as the
 // file to write.
-func (a *app) noteNoExport(f exportFlags, prefix string) {
+func noteNoExport(out *Printer, f exportFlags, prefix string) {
 	switch {
 	case f.file == "" && filepath.Ext(prefix) != "":
-		a.note("no key starts with %q; to write to a file, run: kvctl export --file %s", prefix, prefix)
+		out.note("no key starts with %q; to write to a file, run: kvctl export --file %s", prefix, prefix)
 	case strings.Contains(prefix, "*"):
-		a.notePattern(f.coding, []string{prefix}, "omit PREFIX to select all keys")
+		notePattern(out, f.coding, []string{prefix}, "omit PREFIX to select all keys")
 	default:
-		a.note("no key starts with %q; omit PREFIX to select all keys, and use --file to write to a file", prefix)
+		out.note("no key starts with %q; omit PREFIX to select all keys, and use --file to write to a file", prefix)
 	}
 }
 
 // warnLiteralPrefixes warns about the prefixes of a role that look like a list or a pattern.
 // They are valid, because keys may contain any byte.
-func (a *app) warnLiteralPrefixes(flag string, prefixes []string) {
+func warnLiteralPrefixes(out *Printer, flag string, prefixes []string) {
 	for _, prefix := range prefixes {
 		switch before, _, wildcard := strings.Cut(prefix, "*"); {
 		case strings.ContainsAny(prefix, ", "):
-			a.note("warning: %s %q is one literal prefix; repeat %[1]s to give several", flag, prefix)
+			out.note("warning: %s %q is one literal prefix; repeat %[1]s to give several", flag, prefix)
 		case wildcard && before == "":
-			a.note("warning: %s %q is a literal prefix, not a pattern; use %[1]s-all for all keys", flag, prefix)
+			out.note("warning: %s %q is a literal prefix, not a pattern; use %[1]s-all for all keys", flag, prefix)
 		case wildcard:
-			a.note("warning: %s %q is a literal prefix, not a pattern; did you mean %q?", flag, prefix, before)
+			out.note("warning: %s %q is a literal prefix, not a pattern; did you mean %q?", flag, prefix, before)
 		}
 	}
 }

@@ -14,12 +14,12 @@ type bar struct {
 }
 
 // newBar shows what is done of a size, which is -1 if nobody knows it.
-func (a *app) newBar(what string, size int64, inBytes bool) *bar {
-	if !a.progress {
+func (p *Printer) newBar(what string, size int64, inBytes bool) *bar {
+	if !p.progress {
 		return &bar{}
 	}
 	return &bar{shown: progressbar.NewOptions64(size,
-		progressbar.OptionSetWriter(a.stderr),
+		progressbar.OptionSetWriter(p.stderr),
 		progressbar.OptionSetDescription(what),
 		progressbar.OptionShowBytes(inBytes),
 		progressbar.OptionThrottle(100*time.Millisecond),
@@ -39,5 +39,12 @@ func (b *bar) finish() {
 	if b.shown != nil {
 		b.done.Store(true)
 		_ = b.shown.Clear()
+	}
+}
+
+// describe replaces the text beside the bar.
+func (b *bar) describe(text string) {
+	if b.shown != nil {
+		b.shown.Describe(text)
 	}
 }

@@ -29,7 +29,7 @@ type putFlags struct {
 	explain                explainFlag
 }
 
-func (a *app) putCommand() *cobra.Command {
+func putCommand(env *Env) *cobra.Command {
 	var f putFlags
 	cmd := &cobra.Command{
 		Use:        "put KEY VALUE",
@@ -63,7 +63,7 @@ condition failed; nothing was changed, and the error reports the key's current v
 			if err != nil {
 				return err
 			}
-			value, err := a.valueOf(cmd.Context(), f.coding, args[1])
+			value, err := valueOf(cmd.Context(), env, f.coding, args[1])
 			if err != nil {
 				return err
 			}
@@ -72,15 +72,15 @@ condition failed; nothing was changed, and the error reports the key's current v
 				return usageErrorf(`pass --allow-empty to accept empty input, or write an empty value with kvctl put KEY ""`,
 					"standard input is empty; nothing was written")
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				session := client.NewSession()
 				result, err := c.Put(ctx, key, value, append(opts, client.WithSession(session))...)
-				explained := a.explain(&f.explain, true, err)
+				explained := explain(env.out, &f.explain, true, err)
 				if err != nil {
 					return conditionError(err, f.conditionFlags.any())
 				}
-				a.noteFile(args[0], args[1])
-				return applied(a.printWritten(f.coding, written{key: key, version: result.Version, session: session,
+				noteFile(env, args[0], args[1])
+				return applied(printWritten(env.out, f.coding, written{key: key, version: result.Version, session: session,
 					wantsPrevious: f.wantsPrevious, previous: result.Previous, previousLost: result.PreviousLost, extra: explained}))
 			})
 		},
@@ -97,13 +97,13 @@ condition failed; nothing was changed, and the error reports the key's current v
 }
 
 // noteFile is for those who know @ from other programs, where it is a file's content.
-func (a *app) noteFile(key, value string) {
+func noteFile(env *Env, key, value string) {
 	name, isMarked := strings.CutPrefix(value, "@")
 	if !isMarked || name == "" {
 		return
 	}
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
-		a.note("stored the literal text %q; to store the file's contents, run: kvctl put%s %s - < %s", value, a.databaseArgument(), key, name)
+		env.out.note("stored the literal text %q; to store the file's contents, run: kvctl put%s %s - < %s", value, databaseArgument(env), key, name)
 	}
 }
 
@@ -137,16 +137,16 @@ func (f *putFlags) parse(cmd *cobra.Command, keyText string) (key string, opts [
 }
 
 // valueOf reads the VALUE of an argument, or of standard input for "-".
-func (a *app) valueOf(ctx context.Context, c coding, text string) ([]byte, error) {
+func valueOf(ctx context.Context, env *Env, c coding, text string) ([]byte, error) {
 	if text == "-" {
-		return a.readValue(ctx)
+		return readValue(ctx, env)
 	}
 	value, err := c.decode("VALUE", text)
 	return []byte(value), err
 }
 
-func (a *app) readValue(ctx context.Context) ([]byte, error) {
-	value, err := io.ReadAll(io.LimitReader(interruptible{ctx, a.stdin}, maxStdin+1))
+func readValue(ctx context.Context, env *Env) ([]byte, error) {
+	value, err := io.ReadAll(io.LimitReader(interruptible(ctx, env.stdin), maxStdin+1))
 	if err != nil {
 		return nil, fmt.Errorf("read standard input: %w", err)
 	}
@@ -167,11 +167,11 @@ type written struct {
 	extra         object // appears only in JSON
 }
 
-func (a *app) printWritten(c coding, w written) error {
+func printWritten(out *Printer, c coding, w written) error {
 	if w.wantsPrevious && w.previousLost {
-		a.note("the previous value is unavailable: an earlier attempt applied the write, and the value was too large to keep for retries")
+		out.note("the previous value is unavailable: an earlier attempt applied the write, and the value was too large to keep for retries")
 	}
-	if a.wantsJSON() {
+	if out.wantsJSON() {
 		o := object{c.field("key", w.key), {"version", w.version}}
 		if w.wantsPrevious {
 			o = append(o, member{"previous", previousObject(c, w.previous)})
@@ -180,18 +180,18 @@ func (a *app) printWritten(c coding, w written) error {
 			o = append(o, member{"previous_lost", true})
 		}
 		o = append(o, member{"token", w.session.Token().String()})
-		return a.printJSON(append(o, w.extra...))
+		return out.printJSON(append(o, w.extra...))
 	}
 	switch {
 	case w.wantsPrevious && w.previous != nil:
-		return a.printValue(c, w.previous.Value)
+		return printValue(out, c, w.previous.Value)
 	case w.wantsPrevious && !w.previousLost:
-		a.note("the key had no previous value")
+		out.note("the key had no previous value")
 		return nil
-	case w.wantsPrevious, a.settings.Output == "raw":
+	case w.wantsPrevious, out.format == "raw":
 		return nil
 	}
-	return a.println("OK")
+	return out.println("OK")
 }
 
 // previousObject is null if there was nothing.
@@ -203,12 +203,12 @@ func previousObject(c coding, item *client.Item) any {
 }
 
 // printValue prints a value alone, with a newline unless it is raw.
-func (a *app) printValue(c coding, value []byte) error {
+func printValue(out *Printer, c coding, value []byte) error {
 	text := c.plain(string(value))
-	if a.settings.Output != "raw" {
+	if out.format != "raw" {
 		text += "\n"
 	}
-	_, err := io.WriteString(a.stdout, text)
+	_, err := io.WriteString(out.stdout, text)
 	return err
 }
 

@@ -23,7 +23,7 @@ type registerFlags struct {
 	ifAbsent, noRestore bool
 }
 
-func (a *app) registerCommand() *cobra.Command {
+func registerCommand(env *Env) *cobra.Command {
 	var f registerFlags
 	cmd := &cobra.Command{
 		Use:   "register KEY VALUE",
@@ -51,8 +51,8 @@ it or, with --no-restore, it expired or was deleted. Exit code 13 means that --i
 			if err != nil {
 				return err
 			}
-			return a.withStream(cmd.Context(), func(c *client.Client) error {
-				return a.register(cmd.Context(), c, f, key, []byte(value), ttl)
+			return env.withStream(cmd.Context(), func(c *client.Client) error {
+				return register(cmd.Context(), env, c, f, key, []byte(value), ttl)
 			})
 		},
 	}
@@ -75,7 +75,7 @@ func (f registerFlags) parse(keyText string) (key string, ttl time.Duration, err
 	return key, ttl, err
 }
 
-func (a *app) register(ctx context.Context, c *client.Client, f registerFlags, key string, value []byte, ttl time.Duration) error {
+func register(ctx context.Context, env *Env, c *client.Client, f registerFlags, key string, value []byte, ttl time.Duration) error {
 	restored := make(chan struct{}, 1)
 	opts := []client.RegisterOption{client.OnRestore(func() { wake.Up(restored) })}
 	if f.ifAbsent {
@@ -84,27 +84,27 @@ func (a *app) register(ctx context.Context, c *client.Client, f registerFlags, k
 	if f.noRestore {
 		opts = append(opts, client.WithoutRestore())
 	}
-	writing, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+	writing, cancel := context.WithTimeout(ctx, env.timeout)
 	defer cancel()
 	r, err := c.Register(writing, key, value, ttl, opts...)
 	if err != nil {
 		return conditionError(err, f.ifAbsent)
 	}
-	a.note("registered %s with a TTL of %s; interrupt to delete it", f.shown(key), ttl)
-	a.holdRegistration(ctx, c, r, restored)
+	env.out.note("registered %s with a TTL of %s; interrupt to delete it", f.shown(key), ttl)
+	holdRegistration(ctx, env.out, c, r, restored)
 	if err := r.Err(); err != nil {
 		return &commandError{code: exitLost, err: err, hint: "kvctl get shows the key's current value"}
 	}
-	if err := a.unregister(context.WithoutCancel(ctx), r, f.shown(key)); err != nil {
+	if err := unregister(context.WithoutCancel(ctx), env, r, f.shown(key)); err != nil {
 		return fmt.Errorf("the key may remain until its TTL of %s has passed: %w", ttl, err)
 	}
-	a.note("unregistered %s", f.shown(key))
+	env.out.note("unregistered %s", f.shown(key))
 	return nil
 }
 
 // unregister deletes the key, and says what it is waiting for if that takes long.
-func (a *app) unregister(ctx context.Context, r *client.Registration, shownKey string) error {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+func unregister(ctx context.Context, env *Env, r *client.Registration, shownKey string) error {
+	ctx, cancel := context.WithTimeout(ctx, env.timeout)
 	defer cancel()
 	closed := make(chan error, 1)
 	go func() { closed <- r.Close(ctx) }()
@@ -112,13 +112,13 @@ func (a *app) unregister(ctx context.Context, r *client.Registration, shownKey s
 	case err := <-closed:
 		return err
 	case <-time.After(slowUnregister):
-		a.note("waiting up to %s for the key's shard to delete %s; interrupt again to let the key expire instead", a.settings.Timeout, shownKey)
+		env.out.note("waiting up to %s for the key's shard to delete %s; interrupt again to let the key expire instead", env.timeout, shownKey)
 		return <-closed
 	}
 }
 
 // holdRegistration reports what happens to a registration until it or ctx ends.
-func (a *app) holdRegistration(ctx context.Context, c *client.Client, r *client.Registration, restored <-chan struct{}) {
+func holdRegistration(ctx context.Context, out *Printer, c *client.Client, r *client.Registration, restored <-chan struct{}) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -135,9 +135,9 @@ func (a *app) holdRegistration(ctx context.Context, c *client.Client, r *client.
 	for {
 		select {
 		case note := <-notes:
-			a.note("%s", note)
+			out.note("%s", note)
 		case <-restored:
-			a.note("the key had expired or was deleted, and has been registered again")
+			out.note("the key had expired or was deleted, and has been registered again")
 		case <-r.Done():
 			return
 		case <-ctx.Done():

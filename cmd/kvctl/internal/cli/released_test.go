@@ -26,7 +26,7 @@ func TestVerbsFlagsAndExitCodesAreStillThere(t *testing.T) {
 			walk(sub)
 		}
 	}
-	walk((&app{getenv: func(string) string { return "" }}).root())
+	walk(commandTree(""))
 	for name, code := range map[string]int{
 		"other": exitOther, "usage": exitUsage, "not found": exitNotFound, "conflict": exitConflict, "unavailable": exitUnavailable,
 		"timeout": exitTimeout, "outcome unknown": exitOutcomeUnknown, "unauthenticated": exitUnauthenticated, "unhealthy": exitUnhealthy,

@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/internal/database"
 )
 
-func (a *app) abandonRestoreCommand() *cobra.Command {
+func abandonRestoreCommand(env *Env) *cobra.Command {
 	var deleteKeys, keepKeys bool
 	cmd := &cobra.Command{
 		Use:        "abandon-restore --delete-keys | --keep-keys",
@@ -35,7 +35,7 @@ If no restore is unfinished, nothing is changed and the exit code is 4. -o json 
 				return usageErrorf("--delete-keys empties the cluster for another backup; --keep-keys accepts incomplete data",
 					"choose either --delete-keys or --keep-keys")
 			}
-			return a.abandonRestore(cmd.Context(), deleteKeys)
+			return abandonRestore(cmd.Context(), env, deleteKeys)
 		},
 	}
 	cmd.Flags().BoolVar(&deleteKeys, "delete-keys", false, "delete every key of the cluster")
@@ -43,8 +43,8 @@ If no restore is unfinished, nothing is changed and the exit code is 4. -o json 
 	return cmd
 }
 
-func (a *app) abandonRestore(ctx context.Context, deleteKeys bool) error {
-	mark, err := a.unfinishedRestore(ctx)
+func abandonRestore(ctx context.Context, env *Env, deleteKeys bool) error {
+	mark, err := unfinishedRestore(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -53,23 +53,23 @@ func (a *app) abandonRestore(ctx context.Context, deleteKeys bool) error {
 	}
 	var deleted uint64
 	if deleteKeys { // before the mark goes, so that an interruption leaves the cluster marked
-		err := a.withDatabase(ctx, database.All, func(c *client.Client) (err error) {
-			deleted, err = a.deleteRange(ctx, c, client.All())
+		err := env.withDatabase(ctx, database.All, func(c *client.Client) (err error) {
+			deleted, err = deleteRange(ctx, env.out, c, client.All())
 			return err
 		})
 		if err != nil {
 			return err
 		}
 	}
-	if err := a.markRestore(ctx, mark, true); err != nil {
+	if err := markRestore(ctx, env, mark, true); err != nil {
 		return err
 	}
-	return a.answer(object{{"abandoned", mark}, {"deleted", deleted}}, fmt.Sprintf("abandoned the restore of backup %s; %d keys were deleted", mark, deleted))
+	return env.out.answer(object{{"abandoned", mark}, {"deleted", deleted}}, fmt.Sprintf("abandoned the restore of backup %s; %d keys were deleted", mark, deleted))
 }
 
 // unfinishedRestore returns the mark of the cluster's unfinished restore, or "". It asks the system
 // shard's leader, because another node may not have heard that the restore has ended.
-func (a *app) unfinishedRestore(ctx context.Context) (string, error) {
-	status, err := admin.Call(ctx, a.systemLeader(a.timeoutOr(importTimeout)), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
+func unfinishedRestore(ctx context.Context, env *Env) (string, error) {
+	status, err := admin.Call(ctx, env.systemLeader(env.timeoutOr(failoverTimeout)), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
 	return status.GetRestoring(), err
 }

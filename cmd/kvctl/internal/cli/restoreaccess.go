@@ -81,7 +81,7 @@ func addMissing[E interface {
 }
 
 // restoreAccess loads the users, roles, token hashes and access mode of a backup.
-func (a *app) restoreAccess(ctx context.Context, source *restoreSource) (done *restoredAccess, err error) {
+func restoreAccess(ctx context.Context, env *Env, source *restoreSource) (done *restoredAccess, err error) {
 	if err := source.checkKeys(); err != nil {
 		return nil, err
 	}
@@ -92,53 +92,53 @@ func (a *app) restoreAccess(ctx context.Context, source *restoreSource) (done *r
 	if err != nil {
 		return nil, damageOf(err)
 	}
-	if err := a.dropUnsupportedLimits(ctx, saved); err != nil {
+	if err := dropUnsupportedLimits(ctx, env, saved); err != nil {
 		return nil, err
 	}
 	merge := func(mode adminv1.AccessMode) ([]*adminv1.AccessBehind, error) {
-		return a.changeAccess(ctx, func(table *adminv1.AccessTable) error {
+		return changeAccess(ctx, env, func(table *adminv1.AccessTable) error {
 			done = mergeAccess(table, saved, mode)
 			return nil
 		})
 	}
 	behind, err := merge(saved.GetMode())
 	if errors.Is(err, kverr.Conflict) { // a scratch cluster without certificates cannot enforce permissions
-		a.note("warning: %v", err)
+		env.out.note("warning: %v", err)
 		behind, err = merge(adminv1.AccessMode_ACCESS_MODE_OPEN)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("restore users and roles: %w", err)
 	}
 	if done.Users+done.Roles > 0 {
-		a.note("restored %s and %s as of the backup; revoke again any token or permission that was revoked after it",
+		env.out.note("restored %s and %s as of the backup; revoke again any token or permission that was revoked after it",
 			english.Plural(done.Users, "user", ""), english.Plural(done.Roles, "role", ""))
 	}
 	if len(done.Conflicts) > 0 {
-		a.note("warning: kept the cluster's own definition of %s; to use the backup's, delete it and restore with --access-only", strings.Join(done.Conflicts, ", "))
+		env.out.note("warning: kept the cluster's own definition of %s; to use the backup's, delete it and restore with --access-only", strings.Join(done.Conflicts, ", "))
 	}
 	for _, what := range done.dropped {
-		a.note("warning: restored %s, whose permissions differ from the backup's; kvctl user set --roles grants it", what)
+		env.out.note("warning: restored %s, whose permissions differ from the backup's; kvctl user set --roles grants it", what)
 	}
 	if was := modeName(saved.GetMode()); was != done.Mode {
-		a.note("warning: the access mode is %s, but it was %s in the backup; kvctl access %[2]s changes it", done.Mode, was)
+		env.out.note("warning: the access mode is %s, but it was %s in the backup; kvctl access %[2]s changes it", done.Mode, was)
 	}
 	for _, b := range behind {
-		a.note("warning: %s has not received the users and roles yet: %s", b.GetNodeName(), b.GetReason())
+		env.out.note("warning: %s has not received the users and roles yet: %s", b.GetNodeName(), b.GetReason())
 	}
 	return done, nil
 }
 
 // dropUnsupportedLimits lets a cluster of an older version have the users of a backup without their limits.
-func (a *app) dropUnsupportedLimits(ctx context.Context, saved *adminv1.AccessTable) error {
+func dropUnsupportedLimits(ctx context.Context, env *Env, saved *adminv1.AccessTable) error {
 	if !slices.ContainsFunc(saved.GetUsers(), hasLimits) {
 		return nil
 	}
-	if err := a.checkLimitsLevel(ctx); !errors.Is(err, errLimitsLevel) {
+	if err := checkLimitsLevel(ctx, env.cluster); !errors.Is(err, errLimitsLevel) {
 		return err
 	}
 	for _, user := range saved.GetUsers() {
 		if hasLimits(user) {
-			a.note("warning: the limits of user %s (%s) are not restored: %v", user.GetName(), limitsText(user.GetLimits()), errLimitsLevel)
+			env.out.note("warning: the limits of user %s (%s) are not restored: %v", user.GetName(), limitsText(user.GetLimits()), errLimitsLevel)
 			user.Limits = nil
 		}
 	}
@@ -147,13 +147,13 @@ func (a *app) dropUnsupportedLimits(ctx context.Context, saved *adminv1.AccessTa
 
 // restoreAccessIfPossible is the last step of a full restore. Backups without users and callers
 // without the grant permission could always restore the keys, so they get a warning, not an error.
-func (a *app) restoreAccessIfPossible(ctx context.Context, source *restoreSource) (*restoredAccess, error) {
-	done, err := a.restoreAccess(ctx, source)
+func restoreAccessIfPossible(ctx context.Context, env *Env, source *restoreSource) (*restoredAccess, error) {
+	done, err := restoreAccess(ctx, env, source)
 	switch {
 	case errors.Is(err, backup.ErrNoAccess):
-		a.note("warning: users and roles were not restored: %v", err)
+		env.out.note("warning: users and roles were not restored: %v", err)
 	case errors.Is(err, kverr.Denied):
-		a.note("warning: users and roles were not restored, which needs the grant permission; as root, restore with --id %s --access-only", source.past.ID)
+		env.out.note("warning: users and roles were not restored, which needs the grant permission; as root, restore with --id %s --access-only", source.past.ID)
 	default:
 		return done, err
 	}

@@ -39,7 +39,7 @@ type restoreResult struct {
 	settings map[string]string
 }
 
-func (a *app) restoreCommand() *cobra.Command {
+func restoreCommand(env *Env) *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore --from DIR",
@@ -74,7 +74,7 @@ follow has recorded. If changes are missing, the error names the nearest restora
 shards, a point in time is only as exact as the nodes' clocks. If the time divides a cross-slot
 transaction, the slots that it wrote go back to before it, and kvctl reports by how much.
 
---timeout applies to each key; the default is ` + importTimeout.String() + `. -o json prints id, time (of the restored
+--timeout applies to each key; the default is ` + failoverTimeout.String() + `. -o json prints id, time (of the restored
 state), records (keys written), due (expired keys), existing (keys kept by --if-absent), access
 (users, roles, mode and conflicts; null if they were not restored), settings (if any were restored)
 and, with --at latest, until. If changes were left out to keep transactions whole, it adds omitted
@@ -86,21 +86,19 @@ and, with --at latest, until. If changes were left out to keep transactions whol
   kvctl backup restore --from /mnt/backups --at -10m --prefix user/ --into-prefix old/user/
   kvctl backup restore --from /mnt/backups --at -10m --database 1 --into-database 9`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			for _, other := range []string{"no-access", "database", "prefix", "slots", "if-absent", "resume-ttls"} {
-				if err := exclusive(cmd, "access-only", other); err != nil {
-					return err
-				}
+			if err := f.check(cmd); err != nil {
+				return err
 			}
-			if f.skipped != "" && !f.ifAbsent {
-				return usageErrorf("", "--skipped needs --if-absent")
-			}
-			if f.partialTxns && f.at == "" {
-				return usageErrorf("a backup alone always contains whole transactions", "%s needs --at", partialTxnsFlag)
-			}
-			return a.restore(cmd.Context(), f)
+			return runRestore(cmd.Context(), env, f)
 		},
 	}
 	storageFlag(cmd, &f.from, "from")
+	f.register(cmd)
+	return cmd
+}
+
+// register defines all flags but --from.
+func (f *restoreFlags) register(cmd *cobra.Command) {
 	f.sourceFlags.register(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.prefix, "prefix", "", "restore only the keys with this prefix, into a live cluster")
@@ -123,7 +121,22 @@ and, with --at latest, until. If changes were left out to keep transactions whol
 	flags.BoolVar(&f.noSettings, "no-settings", false, "do not restore the cluster settings or raise size limits")
 	flags.BoolVar(&f.accessOnly, "access-only", false, "restore only users, roles, tokens and the access mode, into a live cluster")
 	flags.BoolVar(&f.partialTxns, "partial-txns", false, "restore every change up to --at, even if the rest of its transaction is missing")
-	return cmd
+}
+
+// check refuses flags that do not go together.
+func (f restoreFlags) check(cmd *cobra.Command) error {
+	for _, other := range []string{"no-access", "database", "prefix", "slots", "if-absent", "resume-ttls"} {
+		if err := exclusive(cmd, "access-only", other); err != nil {
+			return err
+		}
+	}
+	if f.skipped != "" && !f.ifAbsent {
+		return usageErrorf("", "--skipped needs --if-absent")
+	}
+	if f.partialTxns && f.at == "" {
+		return usageErrorf("a backup alone always contains whole transactions", "%s needs --at", partialTxnsFlag)
+	}
+	return nil
 }
 
 func (f restoreFlags) selection() (only backup.Selection, err error) {
@@ -153,7 +166,7 @@ func (f restoreFlags) selection() (only backup.Selection, err error) {
 
 var errBackupLevel = &commandError{code: exitConflict, err: fmt.Errorf("the backup has collections in a newer format; %s", feature.LargeCollections.Requirement())}
 
-func (a *app) restore(ctx context.Context, f restoreFlags) error {
+func runRestore(ctx context.Context, env *Env, f restoreFlags) error {
 	only, err := f.selection()
 	if err != nil {
 		return err
@@ -162,7 +175,7 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	if err != nil {
 		return err
 	}
-	source, err := a.openSource(ctx, f.sourceFlags)
+	source, err := openSource(ctx, env, f.sourceFlags)
 	if err != nil {
 		return err
 	}
@@ -171,12 +184,12 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 		source.past.Now = source.time
 	}
 	if source.past.Extended() && !f.accessOnly {
-		if err := a.requireExtended(ctx); err != nil {
+		if err := requireExtended(ctx, env); err != nil {
 			return err
 		}
 	}
 	if source.past.Extended5() && !f.accessOnly {
-		if err := a.requireFeature(ctx, feature.LargeCollections, errBackupLevel); err != nil {
+		if err := requireFeature(ctx, env.cluster, feature.LargeCollections, errBackupLevel); err != nil {
 			return err
 		}
 	}
@@ -184,16 +197,16 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	switch {
 	case f.accessOnly:
 		source.past = &backup.Past{Manifest: source.past.Manifest} // changes to users are not recorded
-		a.note("restoring the users and roles of %s", source)
-		if done.access, err = a.restoreAccess(ctx, source); err == nil && done.access.weaker {
+		env.out.note("restoring the users and roles of %s", source)
+		if done.access, err = restoreAccess(ctx, env, source); err == nil && done.access.weaker {
 			err = &commandError{code: exitConflict, err: errors.New("users and roles were restored, but their permissions are not enforced"),
 				hint: "retry as root, once all nodes require certificates"}
 		}
 	case only.Database != nil || len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent:
-		done.Restored, err = a.restoreLive(ctx, source, only, f)
+		done.Restored, err = restoreLive(ctx, env, source, only, f)
 	default:
-		if done, err = a.restoreFull(ctx, source, f); err == nil {
-			a.remindOfSchedule(ctx, source.past.Manifest)
+		if done, err = restoreFull(ctx, env, source, f); err == nil {
+			remindOfSchedule(ctx, env, source.past.Manifest)
 		}
 	}
 	if err != nil {
@@ -211,20 +224,20 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 		return &commandError{code: exitNotFound, err: fmt.Errorf("all selected keys of %s have expired", source),
 			hint: "--resume-ttls restores the keys that had not expired at that time"}
 	}
-	return a.printRestored(source, done)
+	return printRestored(env.out, source, done)
 }
 
-func (a *app) printRestored(source *restoreSource, done restoreResult) error {
+func printRestored(out *Printer, source *restoreSource, done restoreResult) error {
 	var until time.Time
 	back := source.wentBack(done.Txns)
 	if source.past.At.Equal(backup.Latest) {
 		until = source.past.Until.Add(-back)
-		a.note("restored with all changes until %s", until.Format(time.RFC3339))
+		out.note("restored with all changes until %s", until.Format(time.RFC3339))
 	}
-	if !a.wantsJSON() {
+	if !out.wantsJSON() {
 		return nil
 	}
-	return a.printJSON(struct {
+	return out.printJSON(struct {
 		ID       string            `json:"id"`
 		Time     time.Time         `json:"time"`
 		Records  int64             `json:"records"`
@@ -240,24 +253,24 @@ func (a *app) printRestored(source *restoreSource, done restoreResult) error {
 
 // restoreLive writes the selected keys into a cluster that may be in use. It deletes nothing and
 // does not mark the cluster, which would stop its backups.
-func (a *app) restoreLive(ctx context.Context, source *restoreSource, only backup.Selection, f restoreFlags) (done backup.Restored, err error) {
+func restoreLive(ctx context.Context, env *Env, source *restoreSource, only backup.Selection, f restoreFlags) (done backup.Restored, err error) {
 	if err := source.verify(ctx, only, false); err != nil {
 		return done, err
 	}
 	if only.Into != nil {
-		if err := a.checkDestination(ctx, only, f.ifAbsent); err != nil {
+		if err := checkDestination(ctx, env, only, f.ifAbsent); err != nil {
 			return done, err
 		}
 	}
-	if err := a.requireLimits(ctx, source, only); err != nil {
+	if err := requireLimits(ctx, env, source, only); err != nil {
 		return done, err
 	}
-	return a.writeLive(ctx, source, only, f.ifAbsent, f.skipped)
+	return writeLive(ctx, env, source, only, f.ifAbsent, f.skipped)
 }
 
 // writeLive is restoreLive for a source that has been verified and fits the size limits.
-func (a *app) writeLive(ctx context.Context, source *restoreSource, only backup.Selection, ifAbsent bool, skippedFile string) (done backup.Restored, err error) {
-	to, err := a.openRestoreTarget(ctx)
+func writeLive(ctx context.Context, env *Env, source *restoreSource, only backup.Selection, ifAbsent bool, skippedFile string) (done backup.Restored, err error) {
+	to, err := openRestoreTarget(ctx, env)
 	if err != nil {
 		return done, err
 	}
@@ -267,9 +280,9 @@ func (a *app) writeLive(ctx context.Context, source *restoreSource, only backup.
 	if err != nil {
 		return done, err
 	}
-	done, err = a.writeKeys(ctx, source, only, skipped, -1)
+	done, err = writeKeys(ctx, env, source, only, skipped, -1)
 	if ifAbsent || done.Existing > 0 {
-		a.noteSkipped(skipped, done.Existing)
+		noteSkipped(env.out, skipped, done.Existing)
 	}
 	if err != nil {
 		err = fmt.Errorf("the restore is incomplete; %s: %w", retryAdvice(source, only, skippedFile), damageOf(err))
@@ -294,36 +307,36 @@ func retryAdvice(source *restoreSource, only backup.Selection, skippedFile strin
 }
 
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
-func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.Selection, to backup.Target, bytes int64) (backup.Restored, error) {
-	a.noteSource(ctx, source)
+func writeKeys(ctx context.Context, env *Env, source *restoreSource, only backup.Selection, to backup.Target, bytes int64) (backup.Restored, error) {
+	noteSource(ctx, env.out, source)
 	if source.past.Now == nil {
-		clusterClock := a.clusterClock()
+		clusterClock := clusterClock(env)
 		clusterClock.Sync(ctx)
 		source.past.Now = clusterClock.Now
 	}
-	bar, began := a.newBar("writing", bytes, true), time.Now()
+	bar, began := env.out.newBar("writing", bytes, true), time.Now()
 	done, err := source.past.RestoreSelected(ctx, source.storage, source.keys, only, to, bar.add)
 	bar.finish()
-	a.note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
+	env.out.note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
 	if errors.Is(err, client.ErrTooLarge) {
 		return done, &commandError{code: exitUsage, err: err, hint: "run kvctl settings set max-value-bytes 8MiB (or max-key-bytes 4096), retry, and then lower the limit again"}
 	}
 	if err == nil {
 		if done.Incomplete > 0 {
-			a.note("warning: a restore or import had not finished %s at that time; such keys refuse commands until they are replaced or deleted",
+			env.out.note("warning: a restore or import had not finished %s at that time; such keys refuse commands until they are replaced or deleted",
 				english.Plural(int(done.Incomplete), "collection", ""))
 		}
-		a.noteTxns(source, done.Txns)
-		a.noteEphemeral("the backup", source.past.EphemeralKeys())
+		noteTxns(env.out, source, done.Txns)
+		noteEphemeral(env.out, "the backup", source.past.EphemeralKeys())
 		if n := done.EphemeralWrites; n > 0 {
-			a.note("the recorded changes leave out %s of ephemeral keys", english.Plural(int(n), "write", ""))
+			env.out.note("the recorded changes leave out %s of ephemeral keys", english.Plural(int(n), "write", ""))
 		}
 	}
 	return done, err
 }
 
-func (a *app) openRestoreTarget(ctx context.Context) (to backup.ClusterTarget, err error) {
-	to.Timeout = a.timeoutOr(importTimeout)
-	to.Client, err = a.openClient(ctx, database.All, client.WithUnreachableTimeout(to.Timeout))
+func openRestoreTarget(ctx context.Context, env *Env) (to backup.ClusterTarget, err error) {
+	to.Timeout = env.timeoutOr(failoverTimeout)
+	to.Client, err = env.openClient(ctx, database.All, client.WithUnreachableTimeout(to.Timeout))
 	return to, err
 }

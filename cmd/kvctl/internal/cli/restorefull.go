@@ -16,12 +16,12 @@ import (
 const abandonHint = "run kvctl backup abandon-restore --delete-keys and restore another backup"
 
 // restoreFull restores everything into an empty cluster, which is marked until that is complete.
-func (a *app) restoreFull(ctx context.Context, source *restoreSource, f restoreFlags) (done restoreResult, err error) {
-	mark, resumed, err := a.planRestore(ctx, source)
+func restoreFull(ctx context.Context, env *Env, source *restoreSource, f restoreFlags) (done restoreResult, err error) {
+	mark, resumed, err := planRestore(ctx, env, source)
 	if err != nil {
 		return done, err
 	}
-	exceeded, err := a.exceededLimits(ctx, source, backup.Selection{})
+	exceeded, err := exceededLimits(ctx, env, source, backup.Selection{})
 	if err != nil {
 		return done, err
 	}
@@ -29,22 +29,22 @@ func (a *app) restoreFull(ctx context.Context, source *restoreSource, f restoreF
 		return done, errLimitsTooLow(exceeded)
 	}
 	marked := false
-	err = a.withRaisedLimits(ctx, exceeded, func() (err error) {
-		if err := a.markRestore(ctx, mark, false); err != nil {
+	err = withRaisedLimits(ctx, env, exceeded, func() (err error) {
+		if err := markRestore(ctx, env, mark, false); err != nil {
 			return err
 		}
 		marked = true
-		done.Restored, err = a.writeAllKeys(ctx, source, resumed)
+		done.Restored, err = writeAllKeys(ctx, env, source, resumed)
 		return err
 	})
 	if !marked {
 		return done, err
 	}
 	if err == nil && !f.noSettings {
-		done.settings, err = a.restoreSettings(ctx, source.past.Settings)
+		done.settings, err = restoreSettings(ctx, env, source.past.Settings)
 	}
 	if err == nil && !f.noAccess { // last, so that applications are refused until their data is complete
-		done.access, err = a.restoreAccessIfPossible(ctx, source)
+		done.access, err = restoreAccessIfPossible(ctx, env, source)
 	}
 	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged {
 		return done, &commandError{code: exitUnhealthy, err: fmt.Errorf("the backup was only partially restored: %w", err),
@@ -53,44 +53,44 @@ func (a *app) restoreFull(ctx context.Context, source *restoreSource, f restoreF
 	if err != nil {
 		return done, fmt.Errorf("the backup was only partially restored; retry with %s: %w", source.pinned(), err)
 	}
-	return done, a.markRestore(ctx, mark, true)
+	return done, markRestore(ctx, env, mark, true)
 }
 
 // writeAllKeys uses a new client, which therefore knows the current size limits.
-func (a *app) writeAllKeys(ctx context.Context, source *restoreSource, resumed bool) (done backup.Restored, err error) {
-	to, err := a.openRestoreTarget(ctx)
+func writeAllKeys(ctx context.Context, env *Env, source *restoreSource, resumed bool) (done backup.Restored, err error) {
+	to, err := openRestoreTarget(ctx, env)
 	if err != nil {
 		return done, err
 	}
 	defer func() { err = errors.Join(err, to.Client.Close()) }()
 	to.Resumed = resumed
 	_, bytes := source.past.Stored()
-	if done, err = a.writeKeys(ctx, source, backup.Selection{}, to, bytes); err != nil {
+	if done, err = writeKeys(ctx, env, source, backup.Selection{}, to, bytes); err != nil {
 		return done, err
 	}
 	return done, checkKeyCount(ctx, to.Client, done)
 }
 
 // planRestore returns the mark for the cluster, which must be empty unless it has a part of this source already.
-func (a *app) planRestore(ctx context.Context, source *restoreSource) (mark string, resumed bool, err error) {
-	if mark, err = a.unfinishedRestore(ctx); err != nil {
+func planRestore(ctx context.Context, env *Env, source *restoreSource) (mark string, resumed bool, err error) {
+	if mark, err = unfinishedRestore(ctx, env); err != nil {
 		return "", false, err
 	}
 	resumed = mark != ""
 	if resumed {
-		err = a.resumeRestore(ctx, source, mark)
+		err = resumeRestore(ctx, env.out, source, mark)
 	}
 	if err == nil {
 		err = source.verify(ctx, backup.Selection{}, false)
 	}
 	if err == nil && !resumed {
-		mark, err = source.mark(), a.requireEmpty(ctx)
+		mark, err = source.mark(), requireEmpty(ctx, env)
 	}
 	return mark, resumed, err
 }
 
-func (a *app) requireEmpty(ctx context.Context) error {
-	to, err := a.openRestoreTarget(ctx)
+func requireEmpty(ctx context.Context, env *Env) error {
+	to, err := openRestoreTarget(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (a *app) requireEmpty(ctx context.Context) error {
 	for item, err := range to.Client.Scan(ctx, client.All(), client.KeysOnly(), client.Limit(1)) {
 		if code := exitCode(ctx, err); code == exitUnavailable {
 			return &commandError{code: code, err: err,
-				hint: a.hintFor(err) + "; to restore a lost shard of this cluster, run kvctl shard recreate SHARD --from LOCATION"}
+				hint: env.hint(err) + "; to restore a lost shard of this cluster, run kvctl shard recreate SHARD --from LOCATION"}
 		}
 		if err != nil {
 			return err
@@ -112,7 +112,7 @@ func (a *app) requireEmpty(ctx context.Context) error {
 // resumeRestore checks that source is what the unfinished restore was writing. For --at latest it
 // returns to the backup which that restore used: a newer one, written over it, would leave the keys
 // that were deleted between the two.
-func (a *app) resumeRestore(ctx context.Context, source *restoreSource, mark string) error {
+func resumeRestore(ctx context.Context, out *Printer, source *restoreSource, mark string) error {
 	id, text, _ := strings.Cut(mark, "@")
 	// Earlier versions stored the time as it was typed.
 	if at, err := time.Parse(time.RFC3339Nano, text); mark == source.mark() || err == nil && markOf(id, at) == source.mark() {
@@ -135,7 +135,7 @@ func (a *app) resumeRestore(ctx context.Context, source *restoreSource, mark str
 		return damageOf(err)
 	}
 	source.past.PartialTxns = partial
-	a.note("resuming with backup %s, which the unfinished restore used, and its changes until %s", id, source.time().Format(time.RFC3339))
+	out.note("resuming with backup %s, which the unfinished restore used, and its changes until %s", id, source.time().Format(time.RFC3339))
 	return nil
 }
 
@@ -149,9 +149,9 @@ func checkKeyCount(ctx context.Context, c *client.Client, done backup.Restored) 
 	return err
 }
 
-func (a *app) markRestore(ctx context.Context, mark string, done bool) error {
+func markRestore(ctx context.Context, env *Env, mark string, done bool) error {
 	request := &adminv1.MarkRestoreRequest{Backup: mark, Done: done}
-	_, err := admin.Call(ctx, a.systemLeader(a.timeoutOr(importTimeout)), admin.Conn.MarkRestore, request)
+	_, err := admin.Call(ctx, env.systemLeader(env.timeoutOr(failoverTimeout)), admin.Conn.MarkRestore, request)
 	return err
 }
 

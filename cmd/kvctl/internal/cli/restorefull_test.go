@@ -16,7 +16,7 @@ func TestARestoreResumesOnlyTheSamePointInTime(t *testing.T) {
 		"b@2026-12-25T10:00:01Z": exitConflict, "a@2026-12-25T10:00:00Z": exitConflict, "b@latest": exitConflict, "b": exitConflict,
 		"b@2026-12-25T10:00:00Z+partial-txns": exitConflict,
 	} {
-		if err := (&app{}).resumeRestore(t.Context(), source, mark); exitCode(t.Context(), err) != want {
+		if err := resumeRestore(t.Context(), &Printer{}, source, mark); exitCode(t.Context(), err) != want {
 			t.Errorf("%s: got %v, want exit code %d", mark, err, want)
 		}
 	}
@@ -38,7 +38,7 @@ func TestARestoreNoticesKeysDeletedMeanwhile(t *testing.T) {
 func TestARestoreWarnsOfABackupWithoutUsers(t *testing.T) {
 	var said strings.Builder
 	source := &restoreSource{past: &backup.Past{Manifest: &backup.Manifest{ID: "b"}}}
-	done, err := (&app{stderr: &said}).restoreAccessIfPossible(t.Context(), source)
+	done, err := restoreAccessIfPossible(t.Context(), &Env{out: &Printer{stderr: &said}}, source)
 	if done != nil || err != nil || !strings.Contains(said.String(), "warning: users and roles were not restored") {
 		t.Errorf("got %v, %v and the message %q", done, err, said.String())
 	}

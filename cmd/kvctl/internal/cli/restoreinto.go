@@ -41,12 +41,12 @@ func (f restoreFlags) destination(only backup.Selection) (*backup.Destination, e
 
 // checkDestination keeps a restore from mixing its keys with live ones, or with those of another time (BK6).
 // It also fails if the cluster does not have the database, or if the user may not read the destination.
-func (a *app) checkDestination(ctx context.Context, only backup.Selection, mayHaveKeys bool) error {
+func checkDestination(ctx context.Context, env *Env, only backup.Selection, mayHaveKeys bool) error {
 	into := only.Into
 	if !bytes.Equal(hashTagPart(only.Prefix), hashTagPart(into.Prefix)) {
-		a.note("--into-prefix changes the hash tags, which decide which of the restored keys share a slot")
+		env.out.note("--into-prefix changes the hash tags, which decide which of the restored keys share a slot")
 	}
-	return a.withDatabase(ctx, into.Database, func(c *client.Client) error {
+	return env.withDatabase(ctx, into.Database, func(c *client.Client) error {
 		for item, err := range c.Scan(ctx, client.Prefix(string(into.Prefix)), client.KeysOnly(), client.AnyType(), client.Limit(1)) {
 			if err != nil {
 				return fmt.Errorf("nothing was written: check the destination: %w", err)

@@ -147,6 +147,7 @@ func TestARestoreCanResumeTTLs(t *testing.T) {
 
 // This follows "Undo FLUSHDB" in docs/operate/restore.md.
 func TestUndoingFLUSHDBBringsBackQueuesThatAreInUse(t *testing.T) {
+	const skippedShown = 5 // keys of each type that a restore names
 	const jobs, batch, counters = 30_000, 1000, 50
 	synctest.Test(t, func(t *testing.T) {
 		s := newRedisSite(t)

@@ -44,11 +44,11 @@ func sizeLimitOf(s *adminv1.Setting) sizeLimit {
 
 // exceededLimits returns the cluster's size limits that are too low for the selected keys. It returns none
 // if the user or the cluster cannot list settings, which must not prevent a restore.
-func (a *app) exceededLimits(ctx context.Context, source *restoreSource, only backup.Selection) (exceeded []sizeLimit, err error) {
+func exceededLimits(ctx context.Context, env *Env, source *restoreSource, only backup.Selection) (exceeded []sizeLimit, err error) {
 	var key, value sizeLimit
-	report, err := a.listSettings(ctx, "")
+	report, err := listSettings(ctx, env, "")
 	if settingRefused(ctx, err) {
-		a.note("the sizes of keys and values cannot be checked in advance: %v", err)
+		env.out.note("the sizes of keys and values cannot be checked in advance: %v", err)
 		return nil, nil
 	} else if err != nil {
 		return nil, err
@@ -61,12 +61,12 @@ func (a *app) exceededLimits(ctx context.Context, source *restoreSource, only ba
 			value = sizeLimitOf(s)
 		}
 	}
-	status, err := a.cluster.StatusUnless(ctx, admin.HasSystemLeader)
+	status, err := env.cluster.StatusUnless(ctx, admin.HasSystemLeader)
 	if err != nil {
 		return nil, err
 	}
 	limits, rules := backup.Sizes{Key: key.lowest, Value: value.lowest}, collection.RulesAt(int(status.Level))
-	bar := a.newBar("checking", -1, true)
+	bar := env.out.newBar("checking", -1, true)
 	required, err := source.past.RequiredLimits(ctx, source.storage, source.keys, only, limits, rules, bar.add)
 	bar.finish()
 	if err != nil {
@@ -83,8 +83,8 @@ func (a *app) exceededLimits(ctx context.Context, source *restoreSource, only ba
 }
 
 // requireLimits checks the size limits of a live cluster. Raising them would also affect its applications.
-func (a *app) requireLimits(ctx context.Context, source *restoreSource, only backup.Selection) error {
-	exceeded, err := a.exceededLimits(ctx, source, only)
+func requireLimits(ctx context.Context, env *Env, source *restoreSource, only backup.Selection) error {
+	exceeded, err := exceededLimits(ctx, env, source, only)
 	if len(exceeded) == 0 {
 		return err
 	}
@@ -109,27 +109,27 @@ func errLimitsTooLow(exceeded []sizeLimit) error {
 }
 
 // withRaisedLimits raises the limits while write runs, and puts them back even after an interruption.
-func (a *app) withRaisedLimits(ctx context.Context, exceeded []sizeLimit, write func() error) (err error) {
+func withRaisedLimits(ctx context.Context, env *Env, exceeded []sizeLimit, write func() error) (err error) {
 	for _, l := range exceeded {
-		set, failure := a.storeSetting(ctx, &adminv1.SetSettingRequest{Name: l.name, Value: strconv.Itoa(l.raised())})
+		set, failure := storeSetting(ctx, env, &adminv1.SetSettingRequest{Name: l.name, Value: strconv.Itoa(l.raised())})
 		if settingRefused(ctx, failure) {
-			a.note("could not raise %s: %v", l.name, failure)
+			env.out.note("could not raise %s: %v", l.name, failure)
 			return errLimitsTooLow(exceeded)
 		} else if failure != nil {
 			return fmt.Errorf("raise %s: %w", l.name, failure)
 		}
-		defer func() { err = errors.Join(err, a.putLimitBack(context.WithoutCancel(ctx), l)) }()
+		defer func() { err = errors.Join(err, putLimitBack(context.WithoutCancel(ctx), env, l)) }()
 		if sizeLimitOf(set.GetSetting()).lowest < l.required { // storeSetting has named the node that ignores it
 			return errLimitsTooLow(exceeded)
 		}
-		a.note("raised %s from %d to %d until the keys are written; applications that write data of this size need it too",
+		env.out.note("raised %s from %d to %d until the keys are written; applications that write data of this size need it too",
 			l.name, l.lowest, l.raised())
 	}
 	return write()
 }
 
-func (a *app) putLimitBack(ctx context.Context, l sizeLimit) error {
-	if _, err := a.storeSetting(ctx, &adminv1.SetSettingRequest{Name: l.name, Value: l.stored, Remove: l.stored == ""}); err != nil {
+func putLimitBack(ctx context.Context, env *Env, l sizeLimit) error {
+	if _, err := storeSetting(ctx, env, &adminv1.SetSettingRequest{Name: l.name, Value: l.stored, Remove: l.stored == ""}); err != nil {
 		return fmt.Errorf("%s is still %d instead of %d: %w", l.name, l.raised(), l.lowest, err)
 	}
 	return nil

@@ -12,37 +12,37 @@ import (
 // restoreSettings adds the saved settings that the cluster has no value for (ADR 0017), and returns
 // those that now equal the backup's. It follows the keys, because a lower limit could reject older
 // values, and disabled splits would slow the restore down.
-func (a *app) restoreSettings(ctx context.Context, saved map[string]string) (map[string]string, error) {
+func restoreSettings(ctx context.Context, env *Env, saved map[string]string) (map[string]string, error) {
 	restored := make(map[string]string)
 	for _, name := range slices.Sorted(maps.Keys(saved)) {
 		value := saved[name]
-		switch stored, err := a.addSetting(ctx, name, value); {
+		switch stored, err := addSetting(ctx, env, name, value); {
 		case settingRefused(ctx, err):
-			a.note("warning: the backup sets %q to %q; use kvctl settings set, because this failed: %v", name, value, err)
+			env.out.note("warning: the backup sets %q to %q; use kvctl settings set, because this failed: %v", name, value, err)
 		case err != nil:
 			return restored, err
 		case stored != value:
-			a.note("warning: kept the cluster's own value of %s, %s; the backup has %q", name, stored, value)
+			env.out.note("warning: kept the cluster's own value of %s, %s; the backup has %q", name, stored, value)
 		default:
 			restored[name] = value
-			a.note("restored the setting %s %s", name, value)
+			env.out.note("restored the setting %s %s", name, value)
 		}
 	}
 	return restored, nil
 }
 
 // addSetting stores a value if the cluster has none, and returns the cluster's value.
-func (a *app) addSetting(ctx context.Context, name, value string) (string, error) {
-	report, err := a.listSettings(ctx, name)
+func addSetting(ctx context.Context, env *Env, name, value string) (string, error) {
+	report, err := listSettings(ctx, env, name)
 	if err == nil {
 		s := report.GetSettings()[0]
 		if s.GetClusterValue() != "" {
 			return s.GetClusterValue(), nil
 		}
 		if slices.ContainsFunc(s.GetNodes(), func(n *adminv1.NodeSetting) bool { return n.GetSource() != "default" && n.GetValue() != value }) {
-			a.note("warning: the backup's %s overrides the nodes' own configuration; kvctl settings reset %[1]s undoes that", name)
+			env.out.note("warning: the backup's %s overrides the nodes' own configuration; kvctl settings reset %[1]s undoes that", name)
 		}
-		_, err = a.storeSetting(ctx, &adminv1.SetSettingRequest{Name: name, Value: value})
+		_, err = storeSetting(ctx, env, &adminv1.SetSettingRequest{Name: name, Value: value})
 	}
 	if err != nil {
 		return "", fmt.Errorf("restore a setting: %w", err)

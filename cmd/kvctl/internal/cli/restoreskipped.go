@@ -87,20 +87,20 @@ func (r *skipRecorder) close(restoring error) error {
 	return nil
 }
 
-func (a *app) noteSkipped(r *skipRecorder, total int64) {
-	a.note("%s keys already existed and were not changed", humanize.Comma(total))
+func noteSkipped(out *Printer, r *skipRecorder, total int64) {
+	out.note("%s keys already existed and were not changed", humanize.Comma(total))
 	unnamed, collections := total, false
 	for _, kind := range slices.Sorted(maps.Keys(r.shown)) {
 		collections = collections || kind != "string"
 		for _, key := range r.shown[kind] {
-			a.note("  skipped the %s %s", kind, describeKey(key))
+			out.note("  skipped the %s %s", kind, describeKey(key))
 			unnamed--
 		}
 	}
 	if unnamed > 0 {
-		a.note("  and %s more; kvctl backup restore --skipped FILE lists all of them", humanize.Comma(unnamed))
+		out.note("  and %s more; kvctl backup restore --skipped FILE lists all of them", humanize.Comma(unnamed))
 	}
 	if collections {
-		a.note("the old elements of a skipped collection are not merged into it; see docs/operate/restore.md#undo-flushdb")
+		out.note("the old elements of a skipped collection are not merged into it; see docs/operate/restore.md#undo-flushdb")
 	}
 }

@@ -32,14 +32,14 @@ type restoreSource struct {
 }
 
 // openSource finds what the flags name. It contacts the cluster only for a relative time.
-func (a *app) openSource(ctx context.Context, f sourceFlags) (_ *restoreSource, err error) {
+func openSource(ctx context.Context, env *Env, f sourceFlags) (_ *restoreSource, err error) {
 	var at time.Time
 	if f.at != "" {
 		if at, err = parseAt(f.at, time.Now()); err != nil {
 			return nil, err
 		}
 	}
-	storage, m, err := a.findBackup(ctx, f.from, f.id)
+	storage, m, err := findBackup(ctx, env.getenv, f.from, f.id)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (a *app) openSource(ctx context.Context, f sourceFlags) (_ *restoreSource, 
 		return s, nil
 	}
 	if strings.HasPrefix(f.at, "-") {
-		if at, err = a.relativeTime(ctx, f.at); err != nil {
+		if at, err = relativeTime(ctx, env, f.at); err != nil {
 			return nil, err
 		}
 	}
@@ -124,17 +124,17 @@ func (s *restoreSource) mark() string {
 func (s *restoreSource) pinned() string { return flagsOfMark(s.mark()) }
 
 // noteSource says what is restored, and warns if that leaves recorded changes out.
-func (a *app) noteSource(ctx context.Context, s *restoreSource) {
-	a.note("restoring %s, of cluster %s", s, s.past.ClusterID)
-	a.noteOmittedChanges(ctx, s)
+func noteSource(ctx context.Context, out *Printer, s *restoreSource) {
+	out.note("restoring %s, of cluster %s", s, s.past.ClusterID)
+	noteOmittedChanges(ctx, out, s)
 }
 
 // usualSpread is more than a recording that keeps up has at its default interval.
 const usualSpread = 2 * time.Minute
 
-func (a *app) noteOmittedChanges(ctx context.Context, s *restoreSource) {
+func noteOmittedChanges(ctx context.Context, out *Printer, s *restoreSource) {
 	if lead, since := s.past.Lead(); lead > 0 {
-		a.note("warning: a shard's versions were at least %s ahead of the time at which they were recorded, so its changes between "+
+		out.note("warning: a shard's versions were at least %s ahead of the time at which they were recorded, so its changes between "+
 			"%s and --at may be missing; --at latest restores all recorded changes", lead.Truncate(time.Second), since.UTC().Format(time.RFC3339))
 	}
 	if spread := s.past.Spread(); spread > usualSpread {
@@ -142,15 +142,15 @@ func (a *app) noteOmittedChanges(ctx context.Context, s *restoreSource) {
 		if !s.past.VersionsAhead() {
 			advice = "; --at " + s.past.Until.UTC().Format(time.RFC3339Nano) + " restores the same time in all"
 		}
-		a.note("warning: some shards may be restored to a time up to %s later than others%s", spread.Round(time.Second), advice)
+		out.note("warning: some shards may be restored to a time up to %s later than others%s", spread.Round(time.Second), advice)
 	}
 	if !s.past.At.IsZero() {
 		return
 	}
 	switch all, until, err := backup.Followed(ctx, s.storage, s.past.Manifest); {
 	case all != nil && all.HasChanges():
-		a.note("warning: changes were recorded until %s and are not restored; --at latest includes them", until.UTC().Format(time.RFC3339))
+		out.note("warning: changes were recorded until %s and are not restored; --at latest includes them", until.UTC().Format(time.RFC3339))
 	case err != nil: // the backup itself does not need them
-		a.note("warning: cannot tell whether changes were recorded after this backup: %v", err)
+		out.note("warning: cannot tell whether changes were recorded after this backup: %v", err)
 	}
 }

@@ -26,20 +26,20 @@ func (s *restoreSource) wentBack(txns backup.TxnReport) time.Duration {
 }
 
 // noteTxns says what a restore did about cross-slot transactions.
-func (a *app) noteTxns(s *restoreSource, txns backup.TxnReport) {
+func noteTxns(out *Printer, s *restoreSource, txns backup.TxnReport) {
 	omitted, earliest := humanize.Comma(txns.Omitted), txns.Earliest.Format(time.RFC3339Nano)
 	back := s.wentBack(txns)
 	if back > 0 {
-		a.note("some slots went back by up to %s to keep transactions whole; changes left out: %s, the earliest from %s", back, omitted, earliest)
+		out.note("some slots went back by up to %s to keep transactions whole; changes left out: %s, the earliest from %s", back, omitted, earliest)
 	} else if txns.Omitted > 0 {
-		a.note("the last transactions were not recorded completely; changes left out: %s, the earliest from %s", omitted, earliest)
+		out.note("the last transactions were not recorded completely; changes left out: %s, the earliest from %s", omitted, earliest)
 	}
 	if back > usualWentBack {
-		a.note("warning: a shard was unavailable at that time, its clock was wrong, or it lost its part of a transaction; "+
+		out.note("warning: a shard was unavailable at that time, its clock was wrong, or it lost its part of a transaction; "+
 			"to restore those changes anyway, add %s", partialTxnsFlag)
 	}
 	if txns.Unchecked {
-		a.note("warning: an older kvctl backup follow recorded changes near this time without their transactions, " +
+		out.note("warning: an older kvctl backup follow recorded changes near this time without their transactions, " +
 			"so the restored keys may contain a part of a cross-slot transaction; a backup without --at does not")
 	}
 }

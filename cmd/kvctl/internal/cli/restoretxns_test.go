@@ -26,7 +26,7 @@ func TestARestoreSaysHowFarItWentBack(t *testing.T) {
 		{at, backup.TxnReport{Unchecked: true}, `^warning: an older kvctl backup follow`},
 	} {
 		var said strings.Builder
-		(&app{stderr: &said}).noteTxns(&restoreSource{past: &backup.Past{At: tc.at, Until: at}}, tc.txns)
+		noteTxns(&Printer{stderr: &said}, &restoreSource{past: &backup.Past{At: tc.at, Until: at}}, tc.txns)
 		if !regexp.MustCompile(tc.want).MatchString(said.String()) {
 			t.Errorf("%+v: %q does not match %q", tc.txns, said.String(), tc.want)
 		}
@@ -41,7 +41,7 @@ func TestARestoreOfPartialTransactionsResumesOnlyAsSuch(t *testing.T) {
 	}
 	for partial, want := range map[bool]int{true: exitOK, false: exitConflict} {
 		source.past.PartialTxns = partial
-		if err := (&app{}).resumeRestore(t.Context(), source, mark); exitCode(t.Context(), err) != want {
+		if err := resumeRestore(t.Context(), &Printer{}, source, mark); exitCode(t.Context(), err) != want {
 			t.Errorf("with the flag %v: got %v, want exit code %d", partial, err, want)
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 )
 
-func (a *app) roleCommand() *cobra.Command {
+func roleCommand(env *Env) *cobra.Command {
 	return parent(&cobra.Command{Use: "role", Short: "Manage roles, which grant permissions on keys and on the cluster"},
-		a.roleListCommand(), a.roleSetCommand(), a.roleDeleteCommand())
+		roleListCommand(env), roleSetCommand(env), roleDeleteCommand(env))
 }
 
 // rightsByName are those of --may.
@@ -95,7 +95,7 @@ func (f *roleFlags) placeRules(role *adminv1.AccessRole) error {
 	return nil
 }
 
-func (a *app) roleSetCommand() *cobra.Command {
+func roleSetCommand(env *Env) *cobra.Command {
 	var f roleFlags
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Create a role or replace its permissions",
@@ -123,15 +123,15 @@ confirmed it; see kvctl user disable --help.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			role, err := f.role(args[0])
 			if err == nil && len(role.Databases) > 0 { // an older node would store the rules without applying them
-				err = a.requireFeature(cmd.Context(), feature.Databases, errDatabaseLevel)
+				err = requireFeature(cmd.Context(), env.cluster, feature.Databases, errDatabaseLevel)
 			}
 			if err != nil {
 				return err
 			}
-			a.warnLiteralPrefixes("--read", f.read)
-			a.warnLiteralPrefixes("--write", f.write)
+			warnLiteralPrefixes(env.out, "--read", f.read)
+			warnLiteralPrefixes(env.out, "--write", f.write)
 			changed := false
-			behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
+			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				i := slices.IndexFunc(t.GetRoles(), func(r *adminv1.AccessRole) bool { return r.GetName() == role.GetName() })
 				if changed = i >= 0; !changed {
 					t.Roles = append(t.Roles, role)
@@ -141,7 +141,7 @@ confirmed it; see kvctl user disable --help.`,
 				return nil
 			})
 			// A changed role may allow less than before.
-			return a.accessChanged(behind, err, changed, "role", role.GetName(), "set", "allows: "+allowed(role))
+			return accessChanged(env.out, behind, err, changed, "role", role.GetName(), "set", "allows: "+allowed(role))
 		},
 	}
 	cmd.Flags().StringArrayVar(&f.read, "read", nil, "allow reading keys with this prefix; may be repeated")
@@ -222,7 +222,7 @@ func rightNames(role *adminv1.AccessRole) []string {
 	return names
 }
 
-func (a *app) roleListCommand() *cobra.Command {
+func roleListCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List roles and their permissions",
 		Long: `List roles and their permissions.
@@ -230,7 +230,7 @@ func (a *app) roleListCommand() *cobra.Command {
 -o json prints a list with name, rules (prefix, read, write) and may. These rules are for
 database 0. A role with rules for others also has databases, a list with database and rules.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			held, err := a.askAccess(cmd.Context())
+			held, err := askAccess(cmd.Context(), env)
 			if err != nil {
 				return err
 			}
@@ -240,22 +240,22 @@ database 0. A role with rules for others also has databases, a list with databas
 				roles = append(roles, roleJSON(role))
 				rows = append(rows, role.GetName()+"\t"+allowed(role))
 			}
-			if a.wantsJSON() {
-				return a.printJSON(roles)
+			if env.out.wantsJSON() {
+				return env.out.printJSON(roles)
 			}
-			return a.table("NAME\tALLOWS", rows)
+			return env.out.table("NAME\tALLOWS", rows)
 		},
 	}
 }
 
-func (a *app) roleDeleteCommand() *cobra.Command {
+func roleDeleteCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete a role and revoke it from all users",
 		Long: `Delete a role and revoke it from all users. Exit code 5 means that the change is saved but some
 nodes have not confirmed it; see kvctl user disable --help.`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
+			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				before := len(t.GetRoles())
 				t.Roles = slices.DeleteFunc(t.GetRoles(), func(r *adminv1.AccessRole) bool { return r.GetName() == args[0] })
 				if len(t.GetRoles()) == before {
@@ -266,7 +266,7 @@ nodes have not confirmed it; see kvctl user disable --help.`,
 				}
 				return nil
 			})
-			return a.accessChanged(behind, err, true, "role", args[0], "deleted", "is deleted")
+			return accessChanged(env.out, behind, err, true, "role", args[0], "deleted", "is deleted")
 		},
 	}
 }

@@ -49,7 +49,7 @@ const (
 // rounding and tabs between.
 const allOutputs = "table json raw"
 
-func (a *app) root() *cobra.Command {
+func rootCommand(env *Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "kvctl",
 		Short: "Use and administer a Ringfort cluster",
@@ -62,28 +62,11 @@ To get started:
   kvctl get hello`,
 		Version:       version.String(),
 		SilenceErrors: true, SilenceUsage: true,
-		PersistentPreRunE: a.prepare,
 	}
-	root.SetIn(a.stdin)
-	root.SetOut(a.stdout)
-	root.SetErr(a.stderr)
+	env.bind(root)
 	root.SetVersionTemplate(versionText() + "\n")
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetFlagErrorFunc(flagError)
-	f := root.PersistentFlags()
-	f.StringSliceVar(&a.flags.endpoints, "endpoints", nil, "gRPC addresses of one or more nodes, as host:port,… ($"+config.EnvEndpoints+")")
-	f.StringVar(&a.flags.context, "context", "", "name of the context to use from the context file ($"+config.EnvContext+")")
-	f.StringVar(&a.flags.certs, "certs", "",
-		"user certificate directory for mutual TLS, created by kvctl cert ($"+config.EnvCerts+")")
-	f.StringVar(&a.flags.tlsCA, "tls-ca", "",
-		"use TLS and verify the nodes against this CA: a PEM file, or system ($"+config.EnvTLSCA+")")
-	f.StringVar(&a.flags.tokenFile, "token-file", "",
-		"file that contains an access token, created by kvctl user token ($"+config.EnvTokenFile+")")
-	durationVar(f, &a.flags.timeout, "timeout", config.DefaultTimeout,
-		"time limit per operation; kvctl help environment lists the commands with longer defaults ($"+config.EnvTimeout+")")
-	f.StringVarP(&a.flags.output, "output", "o", config.DefaultOutput, "output format: table, json, ndjson, raw or csv, depending on the command ($"+config.EnvOutput+")")
-	refuseEmpty(f, "context", "omit --context to use the current context")
-	a.completeFlags(root)
 
 	root.AddGroup(
 		&cobra.Group{ID: "data", Title: "Data commands:"},
@@ -97,12 +80,15 @@ To get started:
 			root.AddCommand(cmd)
 		}
 	}
-	group("data", a.inDatabase(a.putCommand(), a.getCommand(), a.delCommand(), a.addCommand(),
-		a.ttlCommand(), a.expireCommand(), a.persistCommand(), a.registerCommand(), a.lockCommand(), a.txnCommand(), a.locateCommand(),
-		a.scanCommand(), a.lsCommand(), a.countCommand(), a.watchCommand(), a.historyCommand(), a.deleteRangeCommand())...)
-	group("data", a.exportCommand(), a.importCommand())
-	group("clusters", a.clusterCommand(), a.nodeGroupCommand(), a.shardCommand(), a.settingsCommand(), a.topCommand(), a.cacheCommand(), a.slowlogCommand(), a.clientsCommand(), a.backupCommand(), offline(a.certCommand()), a.userCommand(), a.roleCommand(), a.accessCommand(), offline(a.localCommand()))
-	group("other", a.debugCommand(), a.benchCommand(), offline(a.tortureCommand()), offline(a.completionCommand()), a.versionCommand())
+	group("data", env.inDatabase(keyCommands(env)...)...)
+	group("data", env.inDatabase(lockCommand(env), locateCommand(env))...)
+	group("data", exportCommand(env), importCommand(env))
+	group("clusters", clusterCommand(env), nodeGroupCommand(env), shardCommand(env), settingsCommand(env), backupCommand(env))
+	group("clusters", topCommand(env), cacheCommand(env), slowlogCommand(env), clientsCommand(env))
+	group("clusters", accessCommand(env), userCommand(env), roleCommand(env))
+	group("clusters", offline(certCommand(env)), offline(localCommand(env)))
+	group("other", debugCommand(env), benchCommand(env), offline(tortureCommand(env)))
+	group("other", offline(completionCommand(env)), versionCommand(env))
 	root.AddCommand( // without a Run a command is a help topic: kvctl help exit-codes
 		&cobra.Command{Use: "exit-codes", Short: "Exit codes and their meanings", Long: exitCodesHelp},
 		&cobra.Command{Use: "environment", Short: "Environment variables, contexts, credentials and timeouts", Long: environmentHelp},
@@ -111,6 +97,28 @@ To get started:
 	setDefaults(root)
 	strictHelp(root)
 	return root
+}
+
+// bind gives root the streams and the global flags, and resolves the flags before a command runs.
+func (e *Env) bind(root *cobra.Command) {
+	root.PersistentPreRunE = e.prepare
+	root.SetIn(e.stdin)
+	root.SetOut(e.out.stdout)
+	root.SetErr(e.out.stderr)
+	f := root.PersistentFlags()
+	f.StringSliceVar(&e.flags.endpoints, "endpoints", nil, "gRPC addresses of one or more nodes, as host:port,… ($"+config.EnvEndpoints+")")
+	f.StringVar(&e.flags.context, "context", "", "name of the context to use from the context file ($"+config.EnvContext+")")
+	f.StringVar(&e.flags.certs, "certs", "",
+		"user certificate directory for mutual TLS, created by kvctl cert ($"+config.EnvCerts+")")
+	f.StringVar(&e.flags.tlsCA, "tls-ca", "",
+		"use TLS and verify the nodes against this CA: a PEM file, or system ($"+config.EnvTLSCA+")")
+	f.StringVar(&e.flags.tokenFile, "token-file", "",
+		"file that contains an access token, created by kvctl user token ($"+config.EnvTokenFile+")")
+	durationVar(f, &e.flags.timeout, "timeout", config.DefaultTimeout,
+		"time limit per operation; kvctl help environment lists the commands with longer defaults ($"+config.EnvTimeout+")")
+	f.StringVarP(&e.flags.output, "output", "o", config.DefaultOutput, "output format: table, json, ndjson, raw or csv, depending on the command ($"+config.EnvOutput+")")
+	refuseEmpty(f, "context", "omit --context to use the current context")
+	e.completeFlags(root)
 }
 
 // setDefaults is for verbs that do not say otherwise: they need a cluster and take no argument,
@@ -151,43 +159,44 @@ func completeFiles(*cobra.Command, []string, string) ([]string, cobra.ShellCompD
 }
 
 // prepare resolves the settings before a verb runs.
-func (a *app) prepare(cmd *cobra.Command, _ []string) error {
+func (e *Env) prepare(cmd *cobra.Command, _ []string) error {
 	if err := checkEmpty(cmd); err != nil {
 		return err
 	}
 	if err := cmd.ValidateRequiredFlags(); err != nil {
 		return usageErrorf("usage: "+cmd.UseLine(), "%w", err)
 	}
-	flags := config.Flags{Endpoints: a.flags.endpoints, Context: a.flags.context, TLSCA: a.flags.tlsCA, Certs: a.flags.certs, TokenFile: a.flags.tokenFile}
+	flags := config.Flags{Endpoints: e.flags.endpoints, Context: e.flags.context, TLSCA: e.flags.tlsCA, Certs: e.flags.certs, TokenFile: e.flags.tokenFile}
 	if cmd.Flags().Changed("timeout") {
-		flags.Timeout = &a.flags.timeout
+		flags.Timeout = &e.flags.timeout
 	}
 	if cmd.Flags().Changed("output") {
-		flags.Output = &a.flags.output
+		flags.Output = &e.flags.output
 	}
-	var err, targetErr error
-	a.settings, err = config.Resolve(flags, a.getenv)
+	settings, err := config.Resolve(flags, e.getenv)
+	e.timeout, e.timeoutGiven, e.out.format = settings.Timeout, settings.TimeoutGiven, settings.Output
+	var targetErr error
 	if want := cmd.Annotations[needsTarget]; want == required || want == optional {
 		if cmd.Flags().Changed("endpoints") && len(flags.Endpoints) == 0 {
 			// As if it was not there, it would lead to some other cluster.
 			return usageErrorf("kvctl help environment explains where settings come from", "--endpoints is empty")
 		}
-		targetErr = a.resolveTarget(flags)
-		a.cluster.Target, a.cluster.StatusTimeout = a.target, a.settings.Timeout
-		a.warnEmptyCredentials(cmd)
+		targetErr = e.resolveTarget(flags)
+		e.cluster.StatusTimeout = e.timeout
+		e.warnEmptyCredentials(cmd)
 		if want == optional && targetErr != nil {
-			a.note("warning: %v", targetErr)
+			e.out.note("warning: %v", targetErr)
 			targetErr = nil
 		}
 	}
 	if err := errors.Join(err, targetErr); err != nil {
 		return usageErrorf("kvctl help environment explains where settings come from", "%w", err)
 	}
-	return a.checkOutput(cmd)
+	return e.checkOutput(cmd, settings.OutputGiven)
 }
 
-func (a *app) resolveTarget(flags config.Flags) error {
-	if dir := cmp.Or(flags.Certs, a.getenv(config.EnvCerts)); dir != "" {
+func (e *Env) resolveTarget(flags config.Flags) error {
+	if dir := cmp.Or(flags.Certs, e.getenv(config.EnvCerts)); dir != "" {
 		var err error
 		if flags.Known, err = certs.Endpoints(dir); err != nil {
 			return err
@@ -196,51 +205,51 @@ func (a *app) resolveTarget(flags config.Flags) error {
 	file := &config.File{}
 	// A context file that is damaged or has no place matters only to those who
 	// did not name their endpoints.
-	named := len(flags.Endpoints) > 0 || a.getenv(config.EnvEndpoints) != "" ||
-		len(flags.Known) > 0 && (flags.Certs != "" || a.getenv(config.EnvContext) == "")
+	named := len(flags.Endpoints) > 0 || e.getenv(config.EnvEndpoints) != "" ||
+		len(flags.Known) > 0 && (flags.Certs != "" || e.getenv(config.EnvContext) == "")
 	if !named || flags.Context != "" && len(flags.Endpoints) == 0 {
-		path, err := config.Path(a.getenv)
+		path, err := config.Path(e.getenv)
 		if err == nil {
 			if file, err = config.Load(path); err != nil {
 				return err
 			}
-			if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && a.getenv(config.EnvConfig) != "" {
+			if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && e.getenv(config.EnvConfig) != "" {
 				// Whoever names a file does not mean the defaults.
 				return fmt.Errorf("%s: context file %s does not exist; kvctl local up creates it", config.EnvConfig, path)
 			}
-		} else if flags.Context != "" || a.getenv(config.EnvContext) != "" {
+		} else if flags.Context != "" || e.getenv(config.EnvContext) != "" {
 			return err
 		}
 	}
 	var err error
-	if a.target, err = config.ResolveTarget(flags, a.getenv, file); err != nil {
+	if e.cluster.Target, err = config.ResolveTarget(flags, e.getenv, file); err != nil {
 		return err
 	}
-	if a.target.LocalDir != "" && !a.target.TLS() {
-		c, err := local.At(a.target.LocalDir)
+	if e.cluster.Target.LocalDir != "" && !e.cluster.Target.TLS() {
+		c, err := local.At(e.cluster.Target.LocalDir)
 		if err != nil {
 			return err
 		}
-		a.target.Certs = c.Certs()
+		e.cluster.Target.Certs = c.Certs()
 	}
-	return a.loadCredentials()
+	return e.loadCredentials()
 }
 
 // checkOutput refuses a -o that the verb does not have. From the environment it
 // is a wish for all verbs, and those that cannot follow print a table.
-func (a *app) checkOutput(cmd *cobra.Command) error {
+func (e *Env) checkOutput(cmd *cobra.Command, fromFlag bool) error {
 	known := "table json"
 	if own, has := cmd.Annotations[outputs]; has {
 		known = own
 	}
-	if slices.Contains(strings.Fields(known), a.settings.Output) {
+	if slices.Contains(strings.Fields(known), e.out.format) {
 		return nil
 	}
-	if a.settings.OutputGiven {
+	if fromFlag {
 		return usageErrorf("", "%s does not support -o %s; supported formats: %s",
-			cmd.CommandPath(), a.settings.Output, strings.ReplaceAll(known, " ", ", "))
+			cmd.CommandPath(), e.out.format, strings.ReplaceAll(known, " ", ", "))
 	}
-	a.settings.Output = config.DefaultOutput
+	e.out.format = config.DefaultOutput
 	return nil
 }
 
@@ -320,3 +329,13 @@ func wanted(names []string) string {
 }
 
 func countOf(n int) string { return english.Plural(n, "argument", "") }
+
+// keyCommands returns the commands that read and write keys.
+func keyCommands(env *Env) []*cobra.Command {
+	return []*cobra.Command{
+		putCommand(env), getCommand(env), delCommand(env), addCommand(env), txnCommand(env),
+		ttlCommand(env), expireCommand(env), persistCommand(env), registerCommand(env),
+		scanCommand(env), lsCommand(env), countCommand(env), deleteRangeCommand(env),
+		watchCommand(env), historyCommand(env),
+	}
+}

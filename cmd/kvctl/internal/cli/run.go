@@ -17,7 +17,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/durations"
@@ -96,15 +95,19 @@ func heed(interrupts <-chan os.Signal, done <-chan struct{}, first, letGo func()
 
 // Run executes one command and returns its exit code.
 func Run(ctx context.Context, system System) int {
-	a := &app{
-		stdin: system.Stdin, stdout: system.Stdout, stderr: system.Stderr,
-		clock:  system.Clock,
-		getenv: system.Getenv, progress: system.Progress, cluster: admin.Cluster{Dial: system.Dial},
+	env := &Env{
+		stdin: system.Stdin, getenv: system.Getenv, clock: system.Clock,
+		out:     &Printer{stdout: system.Stdout, stderr: system.Stderr, progress: system.Progress},
+		cluster: &admin.Cluster{Dial: system.Dial},
 	}
-	root := a.root()
+	if env.clock == nil {
+		env.clock = clock.NewSystem()
+	}
+	root := rootCommand(env)
 	root.SetArgs(negativeNumber(root, system.Args))
 	cmd, err := root.ExecuteContextC(ctx)
-	code := a.conclude(ctx, err)
+	hints := advisor{cluster: env.cluster, localDir: localDirOf(cmd)}
+	code := hints.conclude(ctx, system.Stderr, env.wantsErrorJSON(), err)
 	// A shell goes on with its script after Ctrl-C, unless the signal has ended the command.
 	if cmd.Name() == "lock" && code == exitInterrupted && ctx.Err() != nil && system.RaiseInterrupt != nil {
 		system.RaiseInterrupt()
@@ -121,17 +124,17 @@ func raiseInterrupt() {
 	}
 }
 
-// conclude reports the error of a command, and returns the exit code.
-func (a *app) conclude(ctx context.Context, err error) int {
+// conclude prints the error of a command, and returns the exit code.
+func (a advisor) conclude(ctx context.Context, stderr io.Writer, asJSON bool, err error) int {
 	if code, ok := errors.AsType[childExit](err); ok {
 		return int(code)
 	}
 	code := exitCode(ctx, err)
 	switch {
 	case code == exitInterrupted && !errors.Is(err, errInterrupted):
-		a.complain(ctx, errors.Join(errInterrupted, err))
+		a.complain(ctx, stderr, asJSON, errors.Join(errInterrupted, err))
 	case err != nil:
-		a.complain(ctx, err)
+		a.complain(ctx, stderr, asJSON, err)
 	}
 	return code
 }
@@ -155,18 +158,20 @@ func negativeNumber(root *cobra.Command, args []string) []string {
 	return args
 }
 
-// app is one run of kvctl.
-type app struct {
-	stdin    io.Reader
-	stdout   io.Writer
-	stderr   io.Writer
-	getenv   func(string) string
-	progress bool
-	clock    clock.Clock // may be nil; see ownClock
+// Env is what a command gets from the program: its input and output, and the way to the cluster.
+// The constructor of a command receives it before the flags are parsed, so a command reads it only
+// when it runs.
+type Env struct {
+	stdin   io.Reader
+	getenv  func(string) string
+	clock   clock.Clock
+	out     *Printer
+	cluster *admin.Cluster // has no target if the command is offline
 
-	flags    flagValues
-	settings config.Settings
-	target   config.Target // of verbs that talk to a cluster
-	cluster  admin.Cluster // reaches the target
-	localDir string        // --dir of a verb of local, for hints
+	flags        flagValues
+	timeout      time.Duration // of one operation
+	timeoutGiven bool          // by the flag or by the environment
 }
+
+// hint returns the advice that kvctl would print for err, so that a command can add to it.
+func (e *Env) hint(err error) string { return advisor{cluster: e.cluster}.hintFor(err) }

@@ -27,7 +27,7 @@ type scanFlags struct {
 	order                     string
 }
 
-func (a *app) scanCommand() *cobra.Command {
+func scanCommand(env *Env) *cobra.Command {
 	var f scanFlags
 	cmd := &cobra.Command{
 		Use:        "scan [PREFIX]",
@@ -74,19 +74,19 @@ from which kvctl watch shows every change that the scan does not include.
 		Args:        atMostOne("PREFIX"),
 		Annotations: map[string]string{outputs: listOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, opts, err := f.parse(cmd, args, a.settings.Output)
+			keys, opts, err := f.parse(cmd, args, env.out.format)
 			if err != nil {
 				return err
 			}
-			report, err := a.scan(cmd.Context(), f, keys, opts)
+			report, err := scan(cmd.Context(), env, f, keys, opts)
 			if err != nil {
-				return a.suggestPartial(cmd.Context(), err)
+				return suggestPartial(cmd.Context(), env, err)
 			}
 			if report.Items == 0 {
-				a.notePattern(f.coding, args, "omit PREFIX to select all keys")
+				notePattern(env.out, f.coding, args, "omit PREFIX to select all keys")
 			}
 			if f.report {
-				a.printReport(report)
+				printReport(env.out, report)
 			}
 			return nil
 		},
@@ -109,14 +109,14 @@ from which kvctl watch shows every change that the scan does not include.
 }
 
 // scan prints the keys that are chosen, and their values.
-func (a *app) scan(ctx context.Context, f scanFlags, keys client.Keys, opts []client.ScanOption) (report client.ScanReport, err error) {
-	out, err := a.newItems(f.coding, f.keysOnly)
+func scan(ctx context.Context, env *Env, f scanFlags, keys client.Keys, opts []client.ScanOption) (report client.ScanReport, err error) {
+	out, err := newItems(env.out, f.coding, f.keysOnly)
 	if err != nil {
 		return report, err
 	}
 	out.spreadsheet = f.spreadsheet
-	err = a.withStream(ctx, func(c *client.Client) error {
-		for item, err := range a.scanItems(ctx, c, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
+	err = env.withStream(ctx, func(c *client.Client) error {
+		for item, err := range scanItems(ctx, env.out, c, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
 			if err == nil {
 				err = out.item(item)
 			}
@@ -126,17 +126,17 @@ func (a *app) scan(ctx context.Context, f scanFlags, keys client.Keys, opts []cl
 		}
 		return out.end(nil)
 	})
-	a.noteCSV(out)
+	noteCSV(env.out, out)
 	return report, err
 }
 
 // noteCSV warns about cells that other programs would misread.
-func (a *app) noteCSV(out *items) {
+func noteCSV(printer *Printer, out *items) {
 	if out.formula != "" {
-		a.note("warning: a spreadsheet would evaluate the key %q or its value as a formula; --spreadsheet writes such cells as text", out.formula)
+		printer.note("warning: a spreadsheet would evaluate the key %q or its value as a formula; --spreadsheet writes such cells as text", out.formula)
 	}
 	if out.noText != "" {
-		a.note("the CSV is not valid UTF-8: the key %q or its value is binary; use --base64 or --hex to encode all keys and values", out.noText)
+		printer.note("the CSV is not valid UTF-8: the key %q or its value is binary; use --base64 or --hex to encode all keys and values", out.noText)
 	}
 }
 
@@ -193,8 +193,8 @@ func (f *scanFlags) afterKey(output string) (string, error) {
 	return f.decode("--after", f.after)
 }
 
-func (a *app) printReport(r client.ScanReport) {
-	a.note("%s keys returned, %s examined, %s seeks, %d streams, %d of them resumed",
+func printReport(out *Printer, r client.ScanReport) {
+	out.note("%s keys returned, %s examined, %s seeks, %d streams, %d of them resumed",
 		humanize.Comma(int64(r.Items)), humanize.Comma(int64(r.Examined)), humanize.Comma(int64(r.Seeks)), r.Streams, r.Resumed)
-	a.note("token: %s", r.Token())
+	out.note("token: %s", r.Token())
 }

@@ -19,10 +19,10 @@ import (
 )
 
 // securityOf is how the nodes of a target are spoken to.
-func (a *app) securityOf(target config.Target) (credentials.TransportCredentials, error) {
+func securityOf(out *Printer, target config.Target) (credentials.TransportCredentials, error) {
 	if target.Certs != "" {
 		if files := certs.FilesIn(target.Certs, certs.User); files.Exposed() {
-			a.note("warning: your private key is readable by all users of this machine; run chmod 600 %s", files.Key)
+			out.note("warning: your private key is readable by all users of this machine; run chmod 600 %s", files.Key)
 		}
 		security, err := client.LoadCertificates(target.Certs)
 		if err != nil {
@@ -53,15 +53,15 @@ const handshakeTimeout = 500 * time.Millisecond
 
 // tlsHint tries the handshake again, with one endpoint after the other, and says what to do
 // about how it ends; empty if it says nothing. Nothing else is sent over these connections.
-func (a *app) tlsHint() string {
+func (a advisor) tlsHint() string {
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
 	security := a.cluster.Security
-	if !a.target.TLS() {
+	if !a.cluster.Target.TLS() {
 		// Who it is does not matter here, and is checked once --certs or --tls-ca is given.
 		security = credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})
 	}
-	for _, address := range a.target.Endpoints {
+	for _, address := range a.cluster.Target.Endpoints {
 		conn, err := a.cluster.Connect(ctx, address)
 		if err != nil {
 			continue
@@ -75,7 +75,7 @@ func (a *app) tlsHint() string {
 	return ""
 }
 
-func (a *app) handshakeHint(err error) string {
+func (a advisor) handshakeHint(err error) string {
 	var (
 		plain     tls.RecordHeaderError
 		name      x509.HostnameError
@@ -83,7 +83,7 @@ func (a *app) handshakeHint(err error) string {
 		invalid   x509.CertificateInvalidError
 	)
 	switch {
-	case !a.target.TLS():
+	case !a.cluster.Target.TLS():
 		if err == nil {
 			return "the nodes require TLS: pass their CA with --tls-ca, or your certificate directory with --certs (see kvctl cert)"
 		}

@@ -18,7 +18,7 @@ func TestAuthoritiesBehindAByteOrderMark(t *testing.T) {
 	if err := os.WriteFile(path, append([]byte("\ufeff"), pem...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := new(app).securityOf(config.Target{TLSCA: path}); err != nil {
+	if _, err := securityOf(&Printer{}, config.Target{TLSCA: path}); err != nil {
 		t.Error(err)
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 const settingJSONHelp = `name, description, default, cluster_value (null if it is not set), nodes (id, name, value and source)`
 
-func (a *app) settingsCommand() *cobra.Command {
+func settingsCommand(env *Env) *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
 		Short: "Show the value and the source of each setting on every node",
@@ -29,7 +29,7 @@ func (a *app) settingsCommand() *cobra.Command {
 ` + settingJSONHelp + `.
 Exit code 5 means that a node did not answer; the others are still shown.`,
 		Example: "  kvctl settings list",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.showSettings(cmd.Context()) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return showSettings(cmd.Context(), env) },
 	}
 	get := &cobra.Command{
 		Use:   "get NAME",
@@ -41,7 +41,7 @@ Nodes that do not answer are named in a warning.
 ` + settingJSONHelp + `.`,
 		Example: "  kvctl settings get repair-after",
 		Args:    arguments("NAME"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return a.showSetting(cmd.Context(), args[0]) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return showSetting(cmd.Context(), env, args[0]) },
 	}
 	set := &cobra.Command{
 		Use:   "set NAME VALUE",
@@ -56,7 +56,7 @@ value is invalid, and 4 that an upgrade has not been finished. In both cases not
 		Args:    arguments("NAME", "VALUE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			value := durations.InGoSyntax(args[1]) // older nodes do not know days or weeks
-			return a.changeSetting(cmd.Context(), &adminv1.SetSettingRequest{Name: args[0], Value: value})
+			return changeSetting(cmd.Context(), env, &adminv1.SetSettingRequest{Name: args[0], Value: value})
 		},
 	}
 	reset := &cobra.Command{
@@ -68,15 +68,15 @@ file or default again. The output and the exit codes are those of kvctl settings
 		Example: "  kvctl settings reset balance",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeSetting(cmd.Context(), &adminv1.SetSettingRequest{Name: args[0], Remove: true})
+			return changeSetting(cmd.Context(), env, &adminv1.SetSettingRequest{Name: args[0], Remove: true})
 		},
 	}
 	return parent(&cobra.Command{Use: "settings", SuggestFor: []string{"config"}, Short: "Show and change cluster settings without a restart"}, list, get, set, reset)
 }
 
 // listSettings asks for one setting, or for all if name is empty.
-func (a *app) listSettings(ctx context.Context, name string) (report *adminv1.ListSettingsResponse, err error) {
-	report, err = admin.Call(ctx, a.member(), admin.Conn.ListSettings, &adminv1.ListSettingsRequest{Name: name})
+func listSettings(ctx context.Context, env *Env, name string) (report *adminv1.ListSettingsResponse, err error) {
+	report, err = admin.Call(ctx, env.member(), admin.Conn.ListSettings, &adminv1.ListSettingsRequest{Name: name})
 	if kverr.KindOf(err) == kverr.Format {
 		return nil, errOlderVersion("the queried node", err)
 	}
@@ -84,36 +84,36 @@ func (a *app) listSettings(ctx context.Context, name string) (report *adminv1.Li
 }
 
 // storeSetting changes a setting, and warns about the nodes that do not use it.
-func (a *app) storeSetting(ctx context.Context, req *adminv1.SetSettingRequest) (set *adminv1.SetSettingResponse, err error) {
-	set, err = admin.Call(ctx, a.systemLeader(a.timeoutOr(importTimeout)), admin.Conn.SetSetting, req)
+func storeSetting(ctx context.Context, env *Env, req *adminv1.SetSettingRequest) (set *adminv1.SetSettingResponse, err error) {
+	set, err = admin.Call(ctx, env.systemLeader(env.timeoutOr(failoverTimeout)), admin.Conn.SetSetting, req)
 	if err != nil {
 		return nil, err
 	}
 	for _, n := range set.GetMissing() {
-		a.note("warning: %s will apply the change when it reaches the cluster again: %s", nodeLabel(n.GetName(), n.GetNodeId()), n.GetReason())
+		env.out.note("warning: %s will apply the change when it reaches the cluster again: %s", nodeLabel(n.GetName(), n.GetNodeId()), n.GetReason())
 	}
 	for _, n := range set.GetSetting().GetNodes() {
 		if set.GetSetting().GetClusterValue() != "" && n.GetSource() != "cluster" {
-			a.note("warning: %s keeps the value %s; restart it without --ignore-cluster-settings %s", n.GetNodeName(), n.GetValue(), req.GetName())
+			env.out.note("warning: %s keeps the value %s; restart it without --ignore-cluster-settings %s", n.GetNodeName(), n.GetValue(), req.GetName())
 		}
 	}
 	return set, nil
 }
 
-func (a *app) showSettings(ctx context.Context) error {
-	report, err := a.listSettings(ctx, "")
+func showSettings(ctx context.Context, env *Env) error {
+	report, err := listSettings(ctx, env, "")
 	if err != nil {
 		return err
 	}
 	missing := report.GetMissing()
-	if a.wantsJSON() {
+	if env.out.wantsJSON() {
 		var settings []object
 		for _, s := range report.GetSettings() {
 			settings = append(settings, settingJSON(s))
 		}
-		err = a.printJSON(object{{"settings", settings}, missingNodesJSON(missing)})
+		err = env.out.printJSON(object{{"settings", settings}, missingNodesJSON(missing)})
 	} else {
-		err = a.printSettings(len(missing) == 0, report.GetSettings()...)
+		err = printSettings(env.out, len(missing) == 0, report.GetSettings()...)
 	}
 	if err != nil || len(missing) == 0 {
 		return err
@@ -124,23 +124,23 @@ func (a *app) showSettings(ctx context.Context) error {
 	}
 }
 
-func (a *app) showSetting(ctx context.Context, name string) error {
+func showSetting(ctx context.Context, env *Env, name string) error {
 	if name == "" {
 		return usageErrorf("kvctl settings list shows all settings", "NAME is empty")
 	}
-	report, err := a.listSettings(ctx, name)
+	report, err := listSettings(ctx, env, name)
 	if err != nil {
 		return err
 	}
 	for _, n := range report.GetMissing() {
-		a.note("warning: %s", settingsUnknown(n))
+		env.out.note("warning: %s", settingsUnknown(n))
 	}
 	s := report.GetSettings()[0]
 	values := slices.Compact(inWords(s.GetNodes(), (*adminv1.NodeSetting).GetValue))
-	if a.wantsJSON() || len(values) == 1 {
-		err = a.answer(append(settingJSON(s), missingNodesJSON(report.GetMissing())), values[0])
+	if env.out.wantsJSON() || len(values) == 1 {
+		err = env.out.answer(append(settingJSON(s), missingNodesJSON(report.GetMissing())), values[0])
 	} else {
-		err = a.printSettings(false, s)
+		err = printSettings(env.out, false, s)
 	}
 	if err != nil || len(values) == 1 {
 		return err
@@ -152,22 +152,22 @@ func (a *app) showSetting(ctx context.Context, name string) error {
 	return &commandError{code: exitConflict, err: fmt.Errorf("the nodes use different values for %s", name), hint: hint}
 }
 
-func (a *app) changeSetting(ctx context.Context, req *adminv1.SetSettingRequest) error {
-	set, err := a.storeSetting(ctx, req)
+func changeSetting(ctx context.Context, env *Env, req *adminv1.SetSettingRequest) error {
+	set, err := storeSetting(ctx, env, req)
 	if err != nil {
 		return err
 	}
 	if n, err := strconv.Atoi(req.GetValue()); err == nil && req.GetName() == "max-value-bytes" && n < 1024 {
-		a.note("warning: values above %d bytes are now rejected; for another unit, write for example 4MiB", n)
+		env.out.note("warning: values above %d bytes are now rejected; for another unit, write for example 4MiB", n)
 	}
-	if a.wantsJSON() {
-		return applied(a.printJSON(append(settingJSON(set.GetSetting()), member{"previous", nullIfEmpty(set.GetPrevious())}, missingNodesJSON(set.GetMissing()))))
+	if env.out.wantsJSON() {
+		return applied(env.out.printJSON(append(settingJSON(set.GetSetting()), member{"previous", nullIfEmpty(set.GetPrevious())}, missingNodesJSON(set.GetMissing()))))
 	}
-	return applied(a.printSettings(len(set.GetMissing()) == 0, set.GetSetting()))
+	return applied(printSettings(env.out, len(set.GetMissing()) == 0, set.GetSetting()))
 }
 
 // printSettings prints one row for each group of nodes that agree. complete says that all answered.
-func (a *app) printSettings(complete bool, settings ...*adminv1.Setting) error {
+func printSettings(out *Printer, complete bool, settings ...*adminv1.Setting) error {
 	var rows []string
 	for _, s := range settings {
 		var groups []string
@@ -186,7 +186,7 @@ func (a *app) printSettings(complete bool, settings ...*adminv1.Setting) error {
 			rows = append(rows, group+"\t"+strings.Join(nodes[group], ", "))
 		}
 	}
-	return a.table("NAME\tVALUE\tSOURCE\tNODES", rows)
+	return out.table("NAME\tVALUE\tSOURCE\tNODES", rows)
 }
 
 func settingsUnknown(n *adminv1.MissingNode) string {

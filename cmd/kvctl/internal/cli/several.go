@@ -10,9 +10,6 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-// Verbs that take one key take several too, and then print a line or an object for each,
-// as scan does, in the order in which they were typed.
-
 // decodeAll reads the KEYs of a command line.
 func (c coding) decodeAll(texts []string) ([]string, error) {
 	keys := make([]string, len(texts))
@@ -29,6 +26,9 @@ func (c coding) decodeAll(texts []string) ([]string, error) {
 	return keys, nil
 }
 
+// Verbs that take one key take several too, and then print a line or an object for each,
+// as scan does, in the order in which they were typed.
+
 func (l *lines) getLine(item client.Item, seen client.Token) error {
 	if l.output == "json" || l.output == "ndjson" {
 		return l.object(readObject(l.coding, item, seen))
@@ -44,10 +44,10 @@ func missing(op string, keys []string) error {
 	return &commandError{code: exitNotFound, err: fmt.Errorf("%s %s: key not found", op, strings.Join(inWords(keys, strconv.Quote), ", "))}
 }
 
-func (a *app) getSeveral(ctx context.Context, c *client.Client, coding coding, keys []string, how levelAndPlace) error {
+func getSeveral(ctx context.Context, printer *Printer, c *client.Client, coding coding, keys []string, how levelAndPlace) error {
 	session := client.NewSession()
 	results, err := c.GetMany(ctx, keys, append(how.read(), client.WithSession(session))...)
-	out := a.newLines(coding)
+	out := newLines(printer, coding)
 	var without []string
 	for i, r := range results {
 		if errors.Is(r.Err, client.ErrNotFound) {
@@ -66,8 +66,8 @@ func (a *app) getSeveral(ctx context.Context, c *client.Client, coding coding, k
 	return missing("get", without)
 }
 
-func (a *app) ttlSeveral(ctx context.Context, c *client.Client, coding coding, keys []string, how levelAndPlace) error {
-	out := a.newLines(coding)
+func ttlSeveral(ctx context.Context, printer *Printer, c *client.Client, coding coding, keys []string, how levelAndPlace) error {
+	out := newLines(printer, coding)
 	var without []string
 	for _, key := range keys {
 		result, err := c.TTL(ctx, key, how.read()...)
@@ -75,10 +75,10 @@ func (a *app) ttlSeveral(ctx context.Context, c *client.Client, coding coding, k
 		case errors.Is(err, client.ErrNotFound):
 			without, err = append(without, key), nil
 		case err != nil:
-		case a.wantsJSON():
+		case printer.wantsJSON():
 			err = out.object(ttlObject(coding, key, result))
 		default:
-			err = out.line(out.cell(key), a.ttlText(result))
+			err = out.line(out.cell(key), ttlText(printer, result))
 		}
 		if err != nil {
 			return out.end(err)
@@ -90,17 +90,17 @@ func (a *app) ttlSeveral(ctx context.Context, c *client.Client, coding coding, k
 	return missing("ttl", without)
 }
 
-func (a *app) deleteSeveral(ctx context.Context, c *client.Client, coding coding, keys []string) error {
+func deleteSeveral(ctx context.Context, printer *Printer, c *client.Client, coding coding, keys []string) error {
 	session := client.NewSession()
 	results, err := c.DeleteMany(ctx, keys, client.WithSession(session))
-	out := a.newLines(coding)
+	out := newLines(printer, coding)
 	deleted := 0
 	for i, r := range results {
 		if r.Err != nil {
 			continue // one of them is err
 		}
 		deleted++
-		if a.wantsJSON() {
+		if printer.wantsJSON() {
 			if err := out.object(object{coding.field("key", keys[i]), {"version", r.Version}, {"token", session.Token().String()}}); err != nil {
 				return applied(err)
 			}
@@ -108,10 +108,10 @@ func (a *app) deleteSeveral(ctx context.Context, c *client.Client, coding coding
 	}
 	switch {
 	case err != nil:
-		a.note("%d of %d keys were deleted", deleted, len(keys))
+		printer.note("%d of %d keys were deleted", deleted, len(keys))
 		return out.end(err)
-	case a.settings.Output == "table":
-		return applied(a.println("OK"))
+	case printer.format == "table":
+		return applied(printer.println("OK"))
 	}
 	return applied(out.end(nil))
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func (a *app) shardCommand() *cobra.Command {
+func shardCommand(env *Env) *cobra.Command {
 	return parent(&cobra.Command{Use: "shard", Short: "Inspect, move, split, merge or repair a shard"},
-		a.showShardCommand(), a.moveReplicaCommand(), a.splitShardCommand(), a.mergeShardCommand(), a.rebuildReplicaCommand(), a.recoverShardCommand(), a.recreateShardCommand(),
-		a.setAsideCommand())
+		showShardCommand(env), moveReplicaCommand(env), splitShardCommand(env), mergeShardCommand(env), rebuildReplicaCommand(env), recoverShardCommand(env), recreateShardCommand(env),
+		setAsideCommand(env))
 }
 
 // onShards is the RunE of a command whose arguments are shard numbers.

@@ -13,18 +13,18 @@ import (
 )
 
 // addLoads measures the shards of a status. The status is still useful if that fails.
-func (a *app) addLoads(ctx context.Context, status *health.Report) {
-	if a.settings.Output == "raw" {
+func addLoads(ctx context.Context, env *Env, status *health.Report) {
+	if env.out.format == "raw" {
 		return
 	}
-	answer, err := admin.Call(ctx, a.member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{})
+	answer, err := admin.Call(ctx, env.member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{})
 	if err != nil && kverr.KindOf(err) != kverr.Format { // older nodes do not have the RPC
-		a.note("warning: shard sizes and request rates are not available: %v", err)
+		env.out.note("warning: shard sizes and request rates are not available: %v", err)
 	}
 	status.AddLoads(answer.GetShards())
 }
 
-func (a *app) printLoads(shards []health.Shard) error {
+func printLoads(out *Printer, shards []health.Shard) error {
 	var rows []string
 	for _, shard := range shards {
 		load := shard.Load
@@ -41,6 +41,6 @@ func (a *app) printLoads(shards []health.Shard) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	fmt.Fprintln(a.stdout)
-	return a.table("SHARD\tON DISK\tKEYS/S\tBUSIEST SLOT", rows)
+	fmt.Fprintln(out.stdout)
+	return out.table("SHARD\tON DISK\tKEYS/S\tBUSIEST SLOT", rows)
 }

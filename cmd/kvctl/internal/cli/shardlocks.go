@@ -11,7 +11,7 @@ const tornTransactions = "warning: a cross-shard transaction may be left partly 
 	"check data that must agree across shards (docs/operate/repair.md)"
 
 // printLocks prints a table of the shards that have unfinished cross-shard transactions, if any do.
-func (a *app) printLocks(shards []health.Shard) error {
+func printLocks(out *Printer, shards []health.Shard) error {
 	var rows []string
 	for _, shard := range shards {
 		l := shard.Locks
@@ -30,6 +30,6 @@ func (a *app) printLocks(shards []health.Shard) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	fmt.Fprintln(a.stdout)
-	return a.table("SHARD\tOPEN TRANSACTIONS\tLOCKED KEYS\tOLDEST LOCK\tWAITS FOR", rows)
+	fmt.Fprintln(out.stdout)
+	return out.table("SHARD\tOPEN TRANSACTIONS\tLOCKED KEYS\tOLDEST LOCK\tWAITS FOR", rows)
 }

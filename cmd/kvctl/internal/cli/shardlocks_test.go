@@ -9,16 +9,16 @@ import (
 )
 
 func TestLocksAreListedOnlyWhileThereAreSome(t *testing.T) {
-	for name, print := range map[string]func(*app, *health.Report) error{"status": (*app).printStatus, "shards": (*app).printShards} {
-		output := func(shards ...health.Shard) string {
+	for name, print := range map[string]func(*Printer, *health.Report) error{"status": printStatus, "shards": printShards} {
+		printed := func(shards ...health.Shard) string {
 			var out bytes.Buffer
-			if err := print(&app{stdout: &out}, &health.Report{Shards: shards}); err != nil {
+			if err := print(&Printer{stdout: &out}, &health.Report{Shards: shards}); err != nil {
 				t.Fatal(err)
 			}
 			return strings.Join(strings.Fields(out.String()), " ")
 		}
-		without := output(health.Shard{ID: 2}, health.Shard{ID: 3}, health.Shard{ID: 4})
-		with := output(health.Shard{ID: 2, Locks: &health.Locks{Transactions: 1}},
+		without := printed(health.Shard{ID: 2}, health.Shard{ID: 3}, health.Shard{ID: 4})
+		with := printed(health.Shard{ID: 2, Locks: &health.Locks{Transactions: 1}},
 			health.Shard{ID: 3, Locks: &health.Locks{Keys: 7, OldestAge: 1.5, WaitsFor: 2}}, health.Shard{ID: 4})
 		if want := without + " SHARD OPEN TRANSACTIONS LOCKED KEYS OLDEST LOCK WAITS FOR 2 1 0 - - 3 0 7 1.500 s shard 2"; with != want {
 			t.Errorf("%s:\ngot  %s\nwant %s", name, with, want)

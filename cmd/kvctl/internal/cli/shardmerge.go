@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
-func (a *app) mergeShardCommand() *cobra.Command {
+func mergeShardCommand(env *Env) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "merge SHARD",
@@ -29,15 +29,15 @@ The command prints the merged shard. -o json prints shard, merged (the neighbour
   kvctl shard merge 2`,
 		Args: arguments("SHARD"),
 		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
-			return a.mergeShard(cmd, shard, dryRun)
+			return mergeShard(env, cmd, shard, dryRun)
 		}),
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check whether the merge is possible without merging")
 	return cmd
 }
 
-func (a *app) mergeShard(cmd *cobra.Command, shard uint64, dryRun bool) error {
-	status, err := a.askNewestStatus(cmd.Context())
+func mergeShard(env *Env, cmd *cobra.Command, shard uint64, dryRun bool) error {
+	status, err := askNewestStatus(cmd.Context(), env)
 	if err != nil {
 		return err
 	}
@@ -51,12 +51,12 @@ func (a *app) mergeShard(cmd *cobra.Command, shard uint64, dryRun bool) error {
 			}
 		}
 	}
-	resp, err := admin.Call(cmd.Context(), a.leaderWhileMoving(cmd), admin.Conn.MergeShard, req)
+	resp, err := admin.Call(cmd.Context(), leaderWhileMoving(env, cmd), admin.Conn.MergeShard, req)
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	if !dryRun {
-		if _, err := a.awaitStatus(cmd.Context(), func(s *health.Report) bool { return s.Shard(req.Right) == nil }); err != nil {
+		if _, err := awaitStatus(cmd.Context(), env, func(s *health.Report) bool { return s.Shard(req.Right) == nil }); err != nil {
 			return err
 		}
 	}
@@ -65,6 +65,6 @@ func (a *app) mergeShard(cmd *cobra.Command, shard uint64, dryRun bool) error {
 	if dryRun {
 		text = "shard %d: could be merged with shard %d, and would own slots %d to %d"
 	}
-	return a.answer(object{{"shard", shard}, {"merged", req.Right}, {"from", arc.GetFrom()}, {"to", arc.GetTo()}, {"dry_run", dryRun}},
+	return env.out.answer(object{{"shard", shard}, {"merged", req.Right}, {"from", arc.GetFrom()}, {"to", arc.GetTo()}, {"dry_run", dryRun}},
 		fmt.Sprintf(text, shard, req.Right, arc.GetFrom(), arc.GetTo()-1))
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
-func (a *app) moveReplicaCommand() *cobra.Command {
+func moveReplicaCommand(env *Env) *cobra.Command {
 	var from, to string
 	cmd := &cobra.Command{
 		Use:        "move SHARD…",
@@ -36,7 +36,7 @@ and left, which describes any cleanup that remains on the old node.`,
 			if from == "" || to == "" {
 				return usageErrorf("kvctl cluster nodes lists the nodes", "--from and --to are required")
 			}
-			return a.moveReplicas(cmd, shards, from, to)
+			return moveReplicas(env, cmd, shards, from, to)
 		}),
 	}
 	cmd.Flags().StringVar(&from, "from", "", "source node, by name, id or address")
@@ -54,8 +54,8 @@ type movedReplica struct {
 	Left  string `json:"left,omitempty"`
 }
 
-func (a *app) moveReplicas(cmd *cobra.Command, shards []uint64, fromNamed, toNamed string) error {
-	status, err := a.askNewestStatus(cmd.Context())
+func moveReplicas(env *Env, cmd *cobra.Command, shards []uint64, fromNamed, toNamed string) error {
+	status, err := askNewestStatus(cmd.Context(), env)
 	if err != nil {
 		return err
 	}
@@ -70,34 +70,34 @@ func (a *app) moveReplicas(cmd *cobra.Command, shards []uint64, fromNamed, toNam
 	moved := []movedReplica{}
 	for _, shard := range shards {
 		request := &adminv1.MoveReplicaRequest{Shard: shard, FromNode: from.ID, ToNode: to.ID}
-		done, moveErr := admin.Call(cmd.Context(), a.leaderWhileMoving(cmd), admin.Conn.MoveReplica, request)
+		done, moveErr := admin.Call(cmd.Context(), leaderWhileMoving(env, cmd), admin.Conn.MoveReplica, request)
 		if moveErr != nil {
 			err = fmt.Errorf("shard %d: %w", shard, moveErr)
 			break
 		}
 		if s := status.Shard(shard); s != nil && !slices.ContainsFunc(s.Replicas, func(r health.Replica) bool { return r.NodeID == from.ID }) {
-			a.note("shard %d was not on %s when this command began: check --from, unless you are retrying a move", shard, from.Label())
+			env.out.note("shard %d was not on %s when this command began: check --from, unless you are retrying a move", shard, from.Label())
 		}
 		moved = append(moved, movedReplica{shard, from.Name, to.Name, done.GetLeft()})
-		if !a.wantsJSON() {
-			if printErr := a.println(fmt.Sprintf("shard %d: moved from %s to %s", shard, from.Label(), to.Label())); printErr != nil {
+		if !env.out.wantsJSON() {
+			if printErr := env.out.println(fmt.Sprintf("shard %d: moved from %s to %s", shard, from.Label(), to.Label())); printErr != nil {
 				return printErr
 			}
 			if left := done.GetLeft(); left != "" {
-				a.note("%s", left)
+				env.out.note("%s", left)
 			}
 		}
 	}
-	if a.wantsJSON() {
-		return errors.Join(a.printJSON(object{{"moved", moved}}), err)
+	if env.out.wantsJSON() {
+		return errors.Join(env.out.printJSON(object{{"moved", moved}}), err)
 	}
 	return err
 }
 
 // askNewestStatus returns the status from the node that leads the system shard: the map of others may be a
 // second behind.
-func (a *app) askNewestStatus(ctx context.Context) (*health.Report, error) {
-	answer, err := admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
+func askNewestStatus(ctx context.Context, env *Env) (*health.Report, error) {
+	answer, err := admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
-func (a *app) rebuildReplicaCommand() *cobra.Command {
+func rebuildReplicaCommand(env *Env) *cobra.Command {
 	var node string
 	var yes bool
 	cmd := &cobra.Command{
@@ -36,7 +36,7 @@ one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all
 			if node == "" {
 				return usageErrorf("kvctl cluster status names the replica that differs", "--node is required")
 			}
-			return a.rebuildReplica(cmd, shard, node, yes)
+			return rebuildReplica(env, cmd, shard, node, yes)
 		}),
 	}
 	cmd.Flags().StringVar(&node, "node", "", "node whose replica is replaced, by name, id or address")
@@ -44,10 +44,10 @@ one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all
 	return cmd
 }
 
-func (a *app) rebuildReplica(cmd *cobra.Command, shard uint64, named string, yes bool) error {
+func rebuildReplica(env *Env, cmd *cobra.Command, shard uint64, named string, yes bool) error {
 	ctx := cmd.Context()
 	premise := views.ReachesReplicas(shard)
-	leader := a.cluster.Guard(a.systemLeader(a.settings.Timeout), premise)
+	leader := env.cluster.Guard(env.systemLeader(env.timeout), premise)
 	// The unprocessed status also has replicas that their shard has removed already.
 	status, err := admin.Call(ctx, leader, admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
 	if err != nil {
@@ -67,21 +67,21 @@ func (a *app) rebuildReplica(cmd *cobra.Command, shard uint64, named string, yes
 			err: fmt.Errorf("the replica of shard %d on %s may hold writes that no other replica has", shard, node.Label())}
 	}
 	req := &adminv1.RebuildReplicaRequest{Shard: shard, Node: node.ID, Replica: old}
-	resp, err := admin.Call(ctx, a.cluster.Guard(a.leaderWhileMoving(cmd), premise), admin.Conn.RebuildReplica, req)
+	resp, err := admin.Call(ctx, env.cluster.Guard(leaderWhileMoving(env, cmd), premise), admin.Conn.RebuildReplica, req)
 	if err != nil {
 		return err
 	}
-	if _, err := a.awaitStatus(ctx, func(s *health.Report) bool {
+	if _, err := awaitStatus(ctx, env, func(s *health.Report) bool {
 		return s.Shard(shard) != nil && s.Shard(shard).MemberEpoch >= resp.GetRecord().GetMemberEpoch()
 	}); err != nil {
 		return err
 	}
-	_, report, err := a.verifyShards(ctx, []uint{uint(shard)}, a.longTimeoutOr(cmd, moveTimeout), cmd.Flags().Changed("timeout"))
+	_, report, err := verifyShards(ctx, env, []uint{uint(shard)}, env.longTimeoutOr(cmd, moveTimeout), cmd.Flags().Changed("timeout"))
 	if err != nil {
 		return fmt.Errorf("the replica was rebuilt, but not verified: %w", err)
 	}
 	result := report.Shards[0].Result
-	if err := a.answer(object{{"shard", shard}, {"node", node.Name}, {"verification", result}},
+	if err := env.out.answer(object{{"shard", shard}, {"node", node.Name}, {"verification", result}},
 		fmt.Sprintf("shard %d: rebuilt the replica on %s; verification: %s", shard, node.Label(), result)); err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ import (
 // otherwise: its log is read again, and an election has to pass.
 const recoverTimeout = time.Minute
 
-func (a *app) recoverShardCommand() *cobra.Command {
+func recoverShardCommand(env *Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:        "recover [SHARD…]",
@@ -55,7 +55,7 @@ cannot be recovered are listed in failed, with shard and error.`,
   kvctl shard recover 3 --yes`,
 		Args: cobra.ArbitraryArgs,
 		RunE: onShards(func(cmd *cobra.Command, shards []uint64) error {
-			return a.recoverShards(cmd.Context(), shards, yes)
+			return recoverShards(cmd.Context(), env, shards, yes)
 		}),
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "perform the recovery and discard writes that only the lost replicas had")
@@ -80,8 +80,8 @@ type leftReplica struct {
 	Applied   uint64 `json:"applied"`
 }
 
-func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) error {
-	status, err := a.formedStatus(ctx)
+func recoverShards(ctx context.Context, env *Env, shards []uint64, yes bool) error {
+	status, err := formedStatus(ctx, env.cluster)
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 				err: fmt.Errorf("no shard was recovered, because every shard has a leader; the fault is in the network: %s", status.Summary())}
 		}
 		if len(shards) == 0 {
-			a.note("every shard has a leader: there is nothing to recover")
+			env.out.note("every shard has a leader: there is nothing to recover")
 		}
 	}
 	slices.Sort(shards) // the system shard first: it decides about the others
@@ -108,7 +108,7 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 		return &commandError{code: exitUnavailable, hint: "run kvctl shard recover without a shard number, which includes the system shard",
 			err: kverr.New(kverr.Unavailable, "shard %d, the system shard, has no leader and is needed to recover the others: recover it too", system.ID)}
 	}
-	a.noteOlderBuilds(status, shards)
+	noteOlderBuilds(env.out, status, shards)
 	failed := []object{}
 	var noSystem error
 	// attempt runs one step for one shard and records a failure, so that the others can continue.
@@ -120,7 +120,7 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 		if problem == nil {
 			return true
 		}
-		if yes && shard == uint64(shardmap.SystemShard) && a.needSystemQuorum(ctx) != nil {
+		if yes && shard == uint64(shardmap.SystemShard) && needSystemQuorum(ctx, env.cluster) != nil {
 			noSystem = errors.New("not recovered, because the system shard must be repaired first")
 		}
 		failed = append(failed, object{{"shard", shard}, {"error", problem.Error()}})
@@ -130,71 +130,71 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 	found := []remains{}
 	for _, shard := range shards {
 		var left *remains
-		if attempt(shard, func() (err error) { left, err = a.remainsOf(ctx, status, shard); return err }) {
+		if attempt(shard, func() (err error) { left, err = remainsOf(ctx, env, status, shard); return err }) {
 			found = append(found, *left)
 		}
 	}
-	if !a.wantsJSON() { // before anything is lost
-		if printing := a.printRemains(found, yes); printing != nil {
+	if !env.out.wantsJSON() { // before anything is lost
+		if printing := printRemains(env.out, found, yes); printing != nil {
 			return errors.Join(printing, err)
 		}
 	}
 	if feature.CrossSlotTxns.EnabledAt(int(status.Level)) && slices.ContainsFunc(found, func(r remains) bool { return r.Shard != uint64(shardmap.SystemShard) }) {
-		a.note(tornTransactions)
+		env.out.note(tornTransactions)
 	}
 	if nodes := status.Unconfirmed(); nodes != "" && len(found) > 0 {
-		a.note("warning: %s may be running behind a network partition; unless they are stopped, a recovery discards all writes that they accept", nodes)
+		env.out.note("warning: %s may be running behind a network partition; unless they are stopped, a recovery discards all writes that they accept", nodes)
 	}
 	done := []remains{}
 	for _, left := range found {
-		if !yes || attempt(left.Shard, func() error { return a.recoverFrom(ctx, left) }) {
+		if !yes || attempt(left.Shard, func() error { return recoverFrom(ctx, env, left) }) {
 			done = append(done, left)
 		}
 	}
 	if yes && err == nil && len(done) > 0 {
-		a.note("next, run kvctl cluster status, and bring back or replace the lost nodes; keep their data directories, " +
+		env.out.note("next, run kvctl cluster status, and bring back or replace the lost nodes; keep their data directories, " +
 			"from which release 0.5.0 or later saves the lost writes (kvctl shard set-aside), whereas earlier releases delete them (docs/operate/repair.md)")
 	}
-	if a.wantsJSON() {
-		return errors.Join(a.printJSON(object{{"recovered", yes}, {"shards", done}, {"failed", failed}}), err)
+	if env.out.wantsJSON() {
+		return errors.Join(env.out.printJSON(object{{"recovered", yes}, {"shards", done}, {"failed", failed}}), err)
 	}
 	if yes && err != nil && len(done) > 0 {
-		a.note("recovered %d of %d shards", len(done), len(shards))
+		env.out.note("recovered %d of %d shards", len(done), len(shards))
 	}
 	return err
 }
 
 // noteOlderBuilds warns of lost nodes that would go on by themselves: builds from before there
 // were changes of members do not ask whether the system shard still names them.
-func (a *app) noteOlderBuilds(status *health.Report, shards []uint64) {
+func noteOlderBuilds(out *Printer, status *health.Report, shards []uint64) {
 	if status.Upgrading && slices.Contains(shards, uint64(shardmap.SystemShard)) {
-		a.note("the upgrade of this cluster is not finished: a lost node that runs the older version would never learn that it was removed from shard %d; "+
+		out.note("the upgrade of this cluster is not finished: a lost node that runs the older version would never learn that it was removed from shard %d; "+
 			"upgrade it or move its data directory aside before you start it again", shardmap.SystemShard)
 	}
 }
 
 // remainsOf looks at what is left of a shard.
-func (a *app) remainsOf(ctx context.Context, status *health.Report, shard uint64) (*remains, error) {
-	member := a.cluster.Guard(a.cluster.Member(), views.ReachesReplicas(shard)).Within(a.timeoutOr(recoverTimeout))
+func remainsOf(ctx context.Context, env *Env, status *health.Report, shard uint64) (*remains, error) {
+	member := env.cluster.Guard(env.cluster.Member(), views.ReachesReplicas(shard)).Within(env.timeoutOr(recoverTimeout))
 	answer, err := admin.Call(ctx, member, admin.Conn.RecoverShard, &adminv1.RecoverShardRequest{Shard: shard, By: whoAmI()})
 	return remainsIn(answer, shard, status.Nodes), err
 }
 
 // recoverFrom has a shard go on as a look at it has found.
-func (a *app) recoverFrom(ctx context.Context, left remains) error {
-	limit := a.timeoutOr(recoverTimeout)
+func recoverFrom(ctx context.Context, env *Env, left remains) error {
+	limit := env.timeoutOr(recoverTimeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	isSystem := left.Shard == uint64(shardmap.SystemShard)
 	address := left.node[left.Best].Address
-	to := a.systemLeader(limit)
+	to := env.systemLeader(limit)
 	if isSystem {
-		to = a.cluster.Node(address, wire.MaybeSent)
+		to = env.cluster.Node(address, wire.MaybeSent)
 	}
 	request := &adminv1.RecoverShardRequest{Shard: left.Shard, Replica: left.Best, By: whoAmI()}
-	_, err := admin.Call(ctx, a.cluster.Guard(to, views.ReachesReplicas(left.Shard)), admin.Conn.RecoverShard, request)
+	_, err := admin.Call(ctx, env.cluster.Guard(to, views.ReachesReplicas(left.Shard)), admin.Conn.RecoverShard, request)
 	if err == nil && isSystem {
-		a.noteSystemState(ctx, address)
+		noteSystemState(ctx, env, address)
 	}
 	return err
 }
@@ -219,7 +219,7 @@ func whoAmI() string {
 	return cmp.Or(os.Getenv("USER"), os.Getenv("USERNAME"), fmt.Sprint("user ", os.Getuid())) + " on " + cmp.Or(host, fmt.Sprint(err))
 }
 
-func (a *app) printRemains(all []remains, yes bool) error {
+func printRemains(out *Printer, all []remains, yes bool) error {
 	if len(all) == 0 {
 		return nil
 	}
@@ -239,11 +239,11 @@ func (a *app) printRemains(all []remains, yes bool) error {
 			rows = append(rows, fields(s.Shard, s.node[r.ID].Label(), end, applied, note))
 		}
 	}
-	if err := a.table("SHARD\tNODE\tLOG ENDS AT\tAPPLIED\tNOTE", rows); err != nil {
+	if err := out.table("SHARD\tNODE\tLOG ENDS AT\tAPPLIED\tNOTE", rows); err != nil {
 		return err
 	}
 	if !yes {
-		a.note("this was a dry run and nothing was changed: add --yes to recover, which discards acknowledged writes that only the lost replicas had")
+		out.note("this was a dry run and nothing was changed: add --yes to recover, which discards acknowledged writes that only the lost replicas had")
 	}
 	return nil
 }

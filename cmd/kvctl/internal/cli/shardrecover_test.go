@@ -21,7 +21,7 @@ func TestRecoveringTheSystemShardInAnUpgradeWarns(t *testing.T) {
 		{false, []uint64{1, 2}, false},
 	} {
 		var said bytes.Buffer
-		(&app{stderr: &said}).noteOlderBuilds(&health.Report{Upgrading: c.upgrading}, c.shards)
+		noteOlderBuilds(&Printer{stderr: &said}, &health.Report{Upgrading: c.upgrading}, c.shards)
 		if got := strings.Contains(said.String(), "move its data directory aside"); got != c.warns {
 			t.Errorf("%+v: %q", c, said.String())
 		}

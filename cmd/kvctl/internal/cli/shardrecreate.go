@@ -31,7 +31,7 @@ type recreateFlags struct {
 
 func (f recreateFlags) system() bool { return f.shard == uint64(shardmap.SystemShard) }
 
-func (a *app) recreateShardCommand() *cobra.Command {
+func recreateShardCommand(env *Env) *cobra.Command {
 	var f recreateFlags
 	cmd := &cobra.Command{
 		Use:   "recreate SHARD",
@@ -68,8 +68,8 @@ a usable replica, or that a node that was taken for lost is running.`,
 			case f.source.from != "" && f.system():
 				return usageErrorf("omit --from", "the system shard is rebuilt from the surviving nodes, not from a backup")
 			}
-			f.limit = a.longTimeoutOr(cmd, recreateTimeout)
-			return a.recreateShard(cmd.Context(), f)
+			f.limit = env.longTimeoutOr(cmd, recreateTimeout)
+			return recreateShard(cmd.Context(), env, f)
 		}),
 	}
 	flags := cmd.Flags()
@@ -82,36 +82,36 @@ a usable replica, or that a node that was taken for lost is running.`,
 	return cmd
 }
 
-func (a *app) recreateShard(ctx context.Context, f recreateFlags) error {
-	plan, err := a.askRecreate(ctx, f, nil)
+func recreateShard(ctx context.Context, env *Env, f recreateFlags) error {
+	plan, err := askRecreate(ctx, env, f, nil)
 	if err != nil {
 		return err
 	}
 	var source *restoreSource
 	if f.source.from != "" {
-		if source, err = a.verifiedSource(ctx, f.source, recreatedSlots(plan)); err != nil {
+		if source, err = verifiedSource(ctx, env, f.source, recreatedSlots(plan)); err != nil {
 			return err
 		}
-		if err := a.requireLimits(ctx, source, recreatedSlots(plan)); err != nil {
+		if err := requireLimits(ctx, env, source, recreatedSlots(plan)); err != nil {
 			return err
 		}
 	}
 	if source != nil && plan.GetAlreadyDone() {
-		if err := a.refuseLaterBackup(ctx, f, source); err != nil {
+		if err := refuseLaterBackup(ctx, env, f, source); err != nil {
 			return err
 		}
 	}
 	if lost := plan.GetUnreachable(); len(lost) > 0 {
-		a.note("not reachable, and assumed to be stopped: %s", strings.Join(inWords(lost, (*kvv1.NodeInfo).GetName), ", "))
+		env.out.note("not reachable, and assumed to be stopped: %s", strings.Join(inWords(lost, (*kvv1.NodeInfo).GetName), ", "))
 	}
 	for _, warning := range plan.GetWarnings() {
-		a.note("warning: %s", warning)
+		env.out.note("warning: %s", warning)
 	}
 	if !f.system() {
-		a.note(tornTransactions)
+		env.out.note(tornTransactions)
 	}
 	if f.yes && !plan.GetAlreadyDone() {
-		if plan, err = a.askRecreate(ctx, f, plan); err != nil {
+		if plan, err = askRecreate(ctx, env, f, plan); err != nil {
 			return err
 		}
 	}
@@ -120,50 +120,50 @@ func (a *app) recreateShard(ctx context.Context, f recreateFlags) error {
 	switch {
 	case source == nil:
 	case !f.yes:
-		a.noteOmittedChanges(ctx, source)
+		noteOmittedChanges(ctx, env.out, source)
 		text += fmt.Sprintf("\nmissing keys in these slots would be restored from %s", source)
 	default:
-		if restored, err = a.writeLive(ctx, source, recreatedSlots(plan), true, ""); err != nil {
+		if restored, err = writeLive(ctx, env, source, recreatedSlots(plan), true, ""); err != nil {
 			return fmt.Errorf("%s, but %w", text, err)
 		}
 		text += fmt.Sprintf("\nrestored %d keys from %s", restored.Records, source)
 	}
-	err = a.answer(object{
+	err = env.out.answer(object{
 		{"shard", f.shard}, {"recreated", plan.GetNewShard() != 0}, {"already_done", plan.GetAlreadyDone()}, {"new_shard", plan.GetNewShard()},
 		{"from", plan.GetSlots().GetFrom()}, {"to", plan.GetSlots().GetTo()}, {"node", plan.GetNode().GetName()},
 		{"unreachable", append([]string{}, inWords(plan.GetUnreachable(), (*kvv1.NodeInfo).GetName)...)},
 		{"warnings", append([]string{}, plan.GetWarnings()...)}, {"restored_keys", restored.Records},
 	}, text)
 	if f.yes && f.system() {
-		a.noteSystemState(ctx, plan.GetNode().GetAddress())
+		noteSystemState(ctx, env, plan.GetNode().GetAddress())
 	}
 	if f.yes {
-		a.note("further replicas are added automatically; kvctl cluster status shows what remains to be repaired")
+		env.out.note("further replicas are added automatically; kvctl cluster status shows what remains to be repaired")
 	} else {
-		a.note("this was a dry run: add --yes to proceed")
+		env.out.note("this was a dry run: add --yes to proceed")
 	}
 	return err
 }
 
 // askRecreate requests a dry run, or with the result of one, the recreation.
-func (a *app) askRecreate(ctx context.Context, f recreateFlags, plan *adminv1.RecreateShardResponse) (answer *adminv1.RecreateShardResponse, err error) {
+func askRecreate(ctx context.Context, env *Env, f recreateFlags, plan *adminv1.RecreateShardResponse) (answer *adminv1.RecreateShardResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, f.limit)
 	defer cancel()
 	call := func(to admin.Route) (*adminv1.RecreateShardResponse, error) {
-		return admin.Call(ctx, a.cluster.Guard(to, views.ReachesAll), admin.Conn.RecreateShard, &adminv1.RecreateShardRequest{
+		return admin.Call(ctx, env.cluster.Guard(to, views.ReachesAll), admin.Conn.RecreateShard, &adminv1.RecreateShardRequest{
 			Shard: f.shard, Confirm: plan != nil, DiscardReplicas: f.discard, MinVersion: f.minVersion, By: whoAmI(),
 		})
 	}
 	switch {
 	case !f.system():
-		if err := a.needSystemQuorum(ctx); err != nil {
+		if err := needSystemQuorum(ctx, env.cluster); err != nil {
 			return nil, err
 		}
-		return call(a.systemLeader(f.limit))
+		return call(env.systemLeader(f.limit))
 	case plan == nil:
-		answer, err = call(a.cluster.Member())
+		answer, err = call(env.cluster.Member())
 	default:
-		answer, err = call(a.cluster.Node(plan.GetNode().GetAddress(), wire.MaybeSent))
+		answer, err = call(env.cluster.Node(plan.GetNode().GetAddress(), wire.MaybeSent))
 	}
 	if kverr.KindOf(err) == kverr.Format {
 		err = &commandError{code: exitConflict, err: &retold{"the node runs an older version that cannot rebuild the system shard", err},
@@ -173,12 +173,12 @@ func (a *app) askRecreate(ctx context.Context, f recreateFlags, plan *adminv1.Re
 }
 
 // verifiedSource opens a backup and reads the selected part, before anything is given up for it.
-func (a *app) verifiedSource(ctx context.Context, f sourceFlags, only backup.Selection) (*restoreSource, error) {
-	source, err := a.openSource(ctx, f)
+func verifiedSource(ctx context.Context, env *Env, f sourceFlags, only backup.Selection) (*restoreSource, error) {
+	source, err := openSource(ctx, env, f)
 	if err != nil {
 		return nil, err
 	}
-	status, err := a.formedStatus(ctx)
+	status, err := formedStatus(ctx, env.cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -192,8 +192,8 @@ func (a *app) verifiedSource(ctx context.Context, f sourceFlags, only backup.Sel
 
 // refuseLaterBackup keeps a repeated command from "restoring" a backup of the emptied slots, which
 // a schedule may have made in the meantime.
-func (a *app) refuseLaterBackup(ctx context.Context, f recreateFlags, source *restoreSource) error {
-	log, err := admin.Call(ctx, a.systemLeader(f.limit), admin.Conn.Events, &adminv1.EventsRequest{})
+func refuseLaterBackup(ctx context.Context, env *Env, f recreateFlags, source *restoreSource) error {
+	log, err := admin.Call(ctx, env.systemLeader(f.limit), admin.Conn.Events, &adminv1.EventsRequest{})
 	for _, e := range log.GetEvents() {
 		if e.GetKind() == "recreated" && e.GetShard() == f.shard && source.past.Time.UnixMicro() > int64(e.GetUnixUs()) {
 			return &commandError{code: exitConflict, hint: "choose an earlier one with --id or --at; see kvctl backup list",

@@ -37,12 +37,12 @@ func (r setAsideReplica) String() string {
 	return fmt.Sprintf("replica %d of shard %d on %s", r.Replica, r.Shard, r.Node.Label())
 }
 
-func (a *app) setAsideCommand() *cobra.Command {
+func setAsideCommand(env *Env) *cobra.Command {
 	return parent(&cobra.Command{Use: "set-aside", Short: "List, export or discard replicas that a repair gave up"},
-		a.listSetAsideCommand(), a.exportSetAsideCommand(), a.discardSetAsideCommand())
+		listSetAsideCommand(env), exportSetAsideCommand(env), discardSetAsideCommand(env))
 }
 
-func (a *app) listSetAsideCommand() *cobra.Command {
+func listSetAsideCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the replicas that nodes have set aside",
@@ -54,32 +54,32 @@ Of two replicas of a shard, the one with the higher version has the later writes
 reason, bytes, version and any warnings.`,
 		Example: "  kvctl shard set-aside list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := a.listSetAside(cmd.Context())
+			all, err := listSetAside(cmd.Context(), env)
 			if err != nil {
 				return err
 			}
-			if a.wantsJSON() || len(all) == 0 {
-				return a.answer(object{{"replicas", all}}, "no reachable node has set aside a replica")
+			if env.out.wantsJSON() || len(all) == 0 {
+				return env.out.answer(object{{"replicas", all}}, "no reachable node has set aside a replica")
 			}
 			var rows []string
 			for _, r := range all {
 				slots := fmt.Sprintf("%d-%d", r.From, max(r.To, 1)-1)
 				rows = append(rows, fields(r.Replica, r.Shard, r.Node.Label(), slots, humanize.IBytes(r.Bytes), r.Version, r.Time.Format(time.RFC3339), r.Reason))
 			}
-			return a.table("REPLICA\tSHARD\tNODE\tSLOTS\tSIZE\tVERSION\tSINCE\tREASON", rows)
+			return env.out.table("REPLICA\tSHARD\tNODE\tSLOTS\tSIZE\tVERSION\tSINCE\tREASON", rows)
 		},
 	}
 }
 
-func (a *app) listSetAside(ctx context.Context) ([]setAsideReplica, error) {
-	status, err := a.cluster.Status(ctx)
+func listSetAside(ctx context.Context, env *Env) ([]setAsideReplica, error) {
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	all := []setAsideReplica{}
 	for _, n := range status.Nodes {
 		if !n.Reachable {
-			a.note("warning: %s is unreachable, and may have further replicas", n.Label())
+			env.out.note("warning: %s is unreachable, and may have further replicas", n.Label())
 		}
 		for _, r := range n.SetAside {
 			all = append(all, setAsideReplica{n.NodeRef, r})
@@ -88,13 +88,13 @@ func (a *app) listSetAside(ctx context.Context) ([]setAsideReplica, error) {
 	return all, nil
 }
 
-func (a *app) findSetAside(ctx context.Context, argument string) (setAsideReplica, error) {
+func findSetAside(ctx context.Context, env *Env, argument string) (setAsideReplica, error) {
 	const hint = "kvctl shard set-aside list shows the replicas"
 	id, err := strconv.ParseUint(argument, 10, 64)
 	if err != nil {
 		return setAsideReplica{}, usageErrorf(hint, "REPLICA: %q is not a replica number", argument)
 	}
-	all, err := a.listSetAside(ctx)
+	all, err := listSetAside(ctx, env)
 	if err != nil {
 		return setAsideReplica{}, err
 	}
@@ -105,7 +105,7 @@ func (a *app) findSetAside(ctx context.Context, argument string) (setAsideReplic
 	return all[at], nil
 }
 
-func (a *app) exportSetAsideCommand() *cobra.Command {
+func exportSetAsideCommand(env *Env) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "export REPLICA",
@@ -125,16 +125,16 @@ the file exists or that the replica is being exported already.`,
 		Annotations: map[string]string{outputs: "ndjson"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			if limit := a.longTimeoutOr(cmd, 0); limit > 0 {
+			if limit := env.longTimeoutOr(cmd, 0); limit > 0 {
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeout(ctx, limit)
 				defer cancel()
 			}
-			r, err := a.findSetAside(ctx, args[0])
+			r, err := findSetAside(ctx, env, args[0])
 			if err != nil {
 				return err
 			}
-			return a.exportSetAside(ctx, r, file)
+			return exportSetAside(ctx, env, r, file)
 		},
 	}
 	cmd.Flags().StringVar(&file, "file", "", "write to this new file atomically; names that end in .gz or .zst are compressed")
@@ -142,20 +142,20 @@ the file exists or that the replica is being exported already.`,
 	return cmd
 }
 
-func (a *app) exportSetAside(ctx context.Context, r setAsideReplica, file string) (err error) {
-	var to destination = a.exportStream(ctx)
+func exportSetAside(ctx context.Context, env *Env, r setAsideReplica, file string) (err error) {
+	var to destination = newExportStream(ctx, env.out)
 	if file != "" {
 		if info, err := os.Stat(file); err == nil && info.Size() > 0 {
 			return &commandError{code: exitConflict, err: fmt.Errorf("%s exists", file),
 				hint: "choose another name: the file may hold the last copy of lost keys"}
 		}
-		to, err = a.exportFile(file, object{{"shard", r.Shard}, {"replica", r.Replica}})
+		to, err = createExportFile(file, env.cluster.Target.ClusterID, object{{"shard", r.Shard}, {"replica", r.Replica}})
 		if err != nil {
 			return err
 		}
 	}
 	records := 0
-	err = a.cluster.Node(r.Node.Address, wire.Unsent)(ctx, func(ctx context.Context, conn admin.Conn) (err error) {
+	err = env.cluster.Node(r.Node.Address, wire.Unsent)(ctx, func(ctx context.Context, conn admin.Conn) (err error) {
 		records, err = receiveSetAside(ctx, conn, r.Replica, to)
 		return err
 	})
@@ -163,9 +163,9 @@ func (a *app) exportSetAside(ctx context.Context, r setAsideReplica, file string
 		return fmt.Errorf("export %s: %w", r, err)
 	}
 	for _, warning := range r.Warnings {
-		a.note("warning: %s: %s", r, warning)
+		env.out.note("warning: %s: %s", r, warning)
 	}
-	a.note("exported %s records from %s; compare them with kvctl import --verify-only, and when you no longer need the replica, "+
+	env.out.note("exported %s records from %s; compare them with kvctl import --verify-only, and when you no longer need the replica, "+
 		"run kvctl shard set-aside discard %d", humanize.Comma(int64(records)), r, r.Replica)
 	return nil
 }
@@ -200,7 +200,7 @@ func receiveSetAside(ctx context.Context, node adminv1.SetAsideClient, replica u
 	}
 }
 
-func (a *app) discardSetAsideCommand() *cobra.Command {
+func discardSetAsideCommand(env *Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "discard REPLICA",
@@ -215,21 +215,21 @@ means that there is no such replica, and 4 that it is being exported.`,
 		Example: "  kvctl shard set-aside discard 5 --yes",
 		Args:    arguments("REPLICA"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := a.findSetAside(cmd.Context(), args[0])
+			r, err := findSetAside(cmd.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
 			result := object{{"discarded", yes}, {"replica", r}}
 			if !yes {
-				a.note("this was a dry run: add --yes to delete what may be the last copy of acknowledged writes")
-				return a.answer(result, r.String()+" would be discarded")
+				env.out.note("this was a dry run: add --yes to delete what may be the last copy of acknowledged writes")
+				return env.out.answer(result, r.String()+" would be discarded")
 			}
-			node := a.cluster.Node(r.Node.Address, wire.MaybeSent).Within(a.timeoutOr(setAsideDiscardTimeout))
+			node := env.cluster.Node(r.Node.Address, wire.MaybeSent).Within(env.timeoutOr(setAsideDiscardTimeout))
 			_, err = admin.Call(cmd.Context(), node, admin.Conn.DiscardSetAside, &adminv1.DiscardSetAsideRequest{Replica: r.Replica})
 			if err != nil {
 				return fmt.Errorf("discard %s: %w", r, err)
 			}
-			return a.answer(result, r.String()+" was discarded")
+			return env.out.answer(result, r.String()+" was discarded")
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "delete the replica")

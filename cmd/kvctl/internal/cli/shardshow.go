@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 )
 
-func (a *app) showShardCommand() *cobra.Command {
+func showShardCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:        "show SHARD",
 		SuggestFor: []string{"describe", "explain"},
@@ -24,13 +24,13 @@ and kvctl cluster events. Exit code 3 means that the shard does not exist.`,
 		Example: "  kvctl shard show 2",
 		Args:    arguments("SHARD"),
 		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
-			return a.showShard(cmd.Context(), shard)
+			return showShard(cmd.Context(), env, shard)
 		}),
 	}
 }
 
-func (a *app) showShard(ctx context.Context, id uint64) error {
-	status, err := a.cluster.Status(ctx)
+func showShard(ctx context.Context, env *Env, id uint64) error {
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -38,32 +38,32 @@ func (a *app) showShard(ctx context.Context, id uint64) error {
 	if shard == nil {
 		return &commandError{code: exitNotFound, err: fmt.Errorf("there is no shard %d", id), hint: "kvctl cluster shards lists the shards"}
 	}
-	steps, _, err := a.askPlan(ctx)
+	steps, _, err := askPlan(ctx, env)
 	if err != nil {
 		return err
 	}
 	steps = slices.DeleteFunc(steps, func(s planStep) bool { return s.Shard != id })
-	history, err := a.eventsAfter(ctx, 0)
+	history, err := eventsAfter(ctx, env, 0)
 	if err != nil {
 		return err
 	}
 	history = slices.DeleteFunc(history, func(e events.Event) bool { return e.Shard != id })
-	a.addLoads(ctx, status)
-	if a.wantsJSON() {
-		return a.printJSON(object{{"shard", shard}, {"steps", steps}, {"events", history}})
+	addLoads(ctx, env, status)
+	if env.out.wantsJSON() {
+		return env.out.printJSON(object{{"shard", shard}, {"steps", steps}, {"events", history}})
 	}
 	status.Shards = []health.Shard{*shard}
-	if err := a.printShards(status); err != nil {
+	if err := printShards(env.out, status); err != nil {
 		return err
 	}
 	if len(steps) > 0 {
-		fmt.Fprintln(a.stdout)
-		if err := a.printPlan(steps); err != nil {
+		fmt.Fprintln(env.out.stdout)
+		if err := printPlan(env.out, steps); err != nil {
 			return err
 		}
 	}
 	if len(history) > 0 {
-		fmt.Fprintln(a.stdout)
+		fmt.Fprintln(env.out.stdout)
 	}
-	return a.printEvents(history)
+	return printEvents(env.out, history)
 }

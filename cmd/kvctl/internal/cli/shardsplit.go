@@ -18,7 +18,7 @@ import (
 // the shard is written to tables first.
 const splitTimeout = time.Minute
 
-func (a *app) splitShardCommand() *cobra.Command {
+func splitShardCommand(env *Env) *cobra.Command {
 	var at string
 	cmd := &cobra.Command{
 		Use:   "split SHARD",
@@ -39,7 +39,7 @@ slot range; to is exclusive).`,
 			if at != "" && (err != nil || slot == 0 || slot >= shardmap.Slots) {
 				return usageErrorf("kvctl cluster shards shows the slot range of each shard", "--at: %q is not a slot number from 1 to %d", at, shardmap.Slots-1)
 			}
-			return a.splitShard(cmd.Context(), shard, uint32(slot), a.longTimeoutOr(cmd, splitTimeout))
+			return splitShard(cmd.Context(), env, shard, uint32(slot), env.longTimeoutOr(cmd, splitTimeout))
 		}),
 	}
 	cmd.Flags().StringVar(&at, "at", "", "first slot of the new shard")
@@ -47,8 +47,8 @@ slot range; to is exclusive).`,
 	return cmd
 }
 
-func (a *app) splitShard(ctx context.Context, shard uint64, at uint32, limit time.Duration) error {
-	status, err := a.askNewestStatus(ctx)
+func splitShard(ctx context.Context, env *Env, shard uint64, at uint32, limit time.Duration) error {
+	status, err := askNewestStatus(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -57,15 +57,15 @@ func (a *app) splitShard(ctx context.Context, shard uint64, at uint32, limit tim
 	if known := status.Shard(shard); known != nil {
 		req.ArcEpoch = known.ArcEpoch
 	}
-	resp, err := admin.Call(ctx, a.systemLeader(limit), admin.Conn.SplitShard, req)
+	resp, err := admin.Call(ctx, env.systemLeader(limit), admin.Conn.SplitShard, req)
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	child := resp.GetChild()
-	if _, err := a.awaitStatus(ctx, func(s *health.Report) bool { return s.Shard(child.GetShard()) != nil }); err != nil {
+	if _, err := awaitStatus(ctx, env, func(s *health.Report) bool { return s.Shard(child.GetShard()) != nil }); err != nil {
 		return err
 	}
 	arc := child.GetArc()
-	return a.answer(object{{"shard", shard}, {"new", child.GetShard()}, {"at", arc.GetFrom()}, {"to", arc.GetTo()}},
+	return env.out.answer(object{{"shard", shard}, {"new", child.GetShard()}, {"at", arc.GetFrom()}, {"to", arc.GetTo()}},
 		fmt.Sprintf("shard %d: split at slot %d; shard %d owns the slots from there to %d", shard, arc.GetFrom(), child.GetShard(), arc.GetTo()-1))
 }

@@ -22,7 +22,7 @@ const (
 	slowKeyBytes = 64
 )
 
-func (a *app) slowlogCommand() *cobra.Command {
+func slowlogCommand(env *Env) *cobra.Command {
 	var f struct {
 		coding
 		limit uint32
@@ -54,7 +54,7 @@ Exit code 4 means that the queried node runs a version without this log.`,
 			if err := exclusive(cmd, "hex", "base64"); err != nil {
 				return err
 			}
-			return a.showSlowlog(cmd.Context(), f.coding, f.limit)
+			return showSlowlog(cmd.Context(), env, f.coding, f.limit)
 		},
 	}
 	f.coding.register(cmd)
@@ -62,8 +62,8 @@ Exit code 4 means that the queried node runs a version without this log.`,
 	return cmd
 }
 
-func (a *app) showSlowlog(ctx context.Context, c coding, limit uint32) error {
-	report, err := admin.Call(ctx, a.member(), admin.Conn.SlowRequests, &adminv1.SlowRequestsRequest{Limit: limit})
+func showSlowlog(ctx context.Context, env *Env, c coding, limit uint32) error {
+	report, err := admin.Call(ctx, env.member(), admin.Conn.SlowRequests, &adminv1.SlowRequestsRequest{Limit: limit})
 	if kverr.KindOf(err) == kverr.Format {
 		return &commandError{
 			code: exitConflict, err: errors.New("the queried node runs a version that keeps no log of slow requests"),
@@ -73,10 +73,10 @@ func (a *app) showSlowlog(ctx context.Context, c coding, limit uint32) error {
 	if err != nil {
 		return err
 	}
-	if a.wantsJSON() {
-		err = a.printJSON(slowlogJSON(c, report))
+	if env.out.wantsJSON() {
+		err = env.out.printJSON(slowlogJSON(c, report))
 	} else {
-		err = a.printSlowlog(c, report)
+		err = printSlowlog(env.out, c, report)
 	}
 	if err != nil || len(report.GetMissing()) == 0 {
 		return err
@@ -84,16 +84,16 @@ func (a *app) showSlowlog(ctx context.Context, c coding, limit uint32) error {
 	return errNotIncluded("requests", report.GetMissing())
 }
 
-func (a *app) printSlowlog(c coding, report *adminv1.SlowRequestsResponse) error {
+func printSlowlog(out *Printer, c coding, report *adminv1.SlowRequestsResponse) error {
 	threshold := time.Duration(report.GetThresholdUs()) * time.Microsecond
 	switch {
 	case len(report.GetRequests()) > 0:
 		rows := inWords(report.GetRequests(), func(r *adminv1.SlowRequest) string { return slowRow(c, r) })
-		return a.table("TIME\tNODE\tSHARD\tOP\tOPS\tTOTAL\tQUEUE\tLEASE\tSYNC\tQUORUM\tAPPLY\tRESULT\tKEY", rows)
+		return out.table("TIME\tNODE\tSHARD\tOP\tOPS\tTOTAL\tQUEUE\tLEASE\tSYNC\tQUORUM\tAPPLY\tRESULT\tKEY", rows)
 	case threshold == 0:
-		return a.println("No slow requests were recorded. The queried node's log is disabled by --slow-request-threshold 0s; kvctl settings set changes that.")
+		return out.println("No slow requests were recorded. The queried node's log is disabled by --slow-request-threshold 0s; kvctl settings set changes that.")
 	}
-	return a.println(fmt.Sprintf("No requests of %v or more were recorded.", threshold))
+	return out.println(fmt.Sprintf("No requests of %v or more were recorded.", threshold))
 }
 
 func slowRow(c coding, r *adminv1.SlowRequest) string {

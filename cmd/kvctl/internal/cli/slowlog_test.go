@@ -48,7 +48,7 @@ func TestSlowlogCommand(t *testing.T) {
 		"partial":         {partial, "table", exitUnavailable, []string{"(hidden)", "n2 are not included: refused"}},
 		"partial in JSON": {partial, "json", exitUnavailable, []string{`"complete": false`}},
 	} {
-		code, out := runAgainst(t, serveAdmin(t, slowNode{memberOf{cluster: "c"}, tc.report}), "slowlog", "-o", tc.output)
+		code, out := inspectProgram.runAgainst(t, serveAdmin(t, slowNode{memberOf{cluster: "c"}, tc.report}), "slowlog", "-o", tc.output)
 		if code != tc.code || strings.Contains(out, "\x1b") {
 			t.Errorf("%s: exit code %d, want %d:\n%q", name, code, tc.code, out)
 		}

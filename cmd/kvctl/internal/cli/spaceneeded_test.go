@@ -29,7 +29,7 @@ func (c *balancedCluster) ClusterStatus(context.Context, *adminv1.ClusterStatusR
 	for i, disk := range []*adminv1.DiskUsage{c.disk, c.disk, c.disk, {SpaceLevel: "ok", StateBytes: c.spare}} {
 		name := fmt.Sprint("n", i+1)
 		status.Nodes = append(status.Nodes, &adminv1.NodeSummary{
-			Node: &kvv1.NodeInfo{Id: name, Name: name, Address: c.address}, Reachable: true, Phase: phaseServing, Disk: disk,
+			Node: &kvv1.NodeInfo{Id: name, Name: name, Address: c.address}, Reachable: true, Phase: "serving", Disk: disk,
 		})
 	}
 	return status, nil
@@ -55,7 +55,7 @@ func TestThePlanOfAFullClusterSaysWhatIsNeeded(t *testing.T) {
 		c := &balancedCluster{memberOf: memberOf{cluster: "c"}, spare: tc.spare,
 			disk: &adminv1.DiskUsage{SpaceLevel: tc.level, FreeBytes: proto.Uint64(gib), LowBytes: 4 * gib, StateBytes: tc.data}}
 		c.address = serveAdmin(t, c)
-		code, out := runAgainst(t, c.address, "cluster", "plan")
+		code, out := clusterProgram.runAgainst(t, c.address, "cluster", "plan")
 		if code != exitOK || !strings.Contains(out, tc.want) || !strings.Contains(out, "nothing has to move") || strings.Contains(out, "short of") != (tc.want != "") {
 			t.Errorf("%+v: exit code %d: %s", tc, code, out)
 		}

@@ -9,7 +9,6 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 )
 
 func statusFixture() *adminv1.ClusterStatusResponse {
@@ -41,10 +40,10 @@ func statusFixture() *adminv1.ClusterStatusResponse {
 
 func TestStatusTable(t *testing.T) {
 	var out bytes.Buffer
-	a := &app{stdout: &out, settings: config.Settings{Output: "table"}}
+	p := &Printer{stdout: &out, format: "table"}
 	answer := statusFixture()
 	answer.Nodes[0].Refused = true
-	if err := a.printStatus(statusOf(answer)); err != nil {
+	if err := printStatus(p, statusOf(answer)); err != nil {
 		t.Fatal(err)
 	}
 	want := `cluster c1: n10 is not reachable; shard 3 has no serving leader
@@ -74,8 +73,8 @@ SHARD       SLOTS       LEADER    TERM  APPLIED  REPLICAS          STATE
 
 func TestStatusJSON(t *testing.T) {
 	var out bytes.Buffer
-	a := &app{stdout: &out, settings: config.Settings{Output: "json"}}
-	if err := a.printStatus(statusOf(statusFixture())); err != nil {
+	p := &Printer{stdout: &out, format: "json"}
+	if err := printStatus(p, statusOf(statusFixture())); err != nil {
 		t.Fatal(err)
 	}
 	var got struct {
@@ -104,7 +103,7 @@ func TestStatusJSON(t *testing.T) {
 	}
 	// Empty lists are lists: scripts walk over them.
 	out.Reset()
-	if err := a.printStatus(statusOf(&adminv1.ClusterStatusResponse{})); err != nil {
+	if err := printStatus(p, statusOf(&adminv1.ClusterStatusResponse{})); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`"nodes": []`, `"shards": []`, `"leaders": []`, `"healthy": false`} {
@@ -181,8 +180,8 @@ func TestStatusShowsTrouble(t *testing.T) {
 			continue
 		}
 		var out bytes.Buffer
-		a := &app{stdout: &out, settings: config.Settings{Output: "table"}}
-		if err := a.printStatus(s); err != nil {
+		p := &Printer{stdout: &out, format: "table"}
+		if err := printStatus(p, s); err != nil {
 			t.Fatal(err)
 		}
 		head, _, _ := strings.Cut(out.String(), "\n")
@@ -217,9 +216,9 @@ func TestK1_GetPrintsTheBareValue(t *testing.T) {
 		{"json", "\xff", "{\n  \"key\": \"k\",\n  \"value_base64\": \"/w==\",\n  \"version\": 5,\n" + how},
 	} {
 		var out bytes.Buffer
-		a := &app{stdout: &out, settings: config.Settings{Output: c.output}}
+		p := &Printer{stdout: &out, format: c.output}
 		item := client.Item{Key: "k", Value: []byte(c.value), Version: 5, Served: served}
-		if err := a.printItem(coding{}, item, client.Token{}); err != nil || out.String() != c.want {
+		if err := printItem(p, coding{}, item, client.Token{}); err != nil || out.String() != c.want {
 			t.Errorf("%s %q: %q, %v", c.output, c.value, out.String(), err)
 		}
 	}
@@ -282,8 +281,8 @@ func TestStatusNamesTheCause(t *testing.T) {
 		}
 		c.spoil(answer)
 		var out bytes.Buffer
-		a := &app{stdout: &out, settings: config.Settings{Output: "table"}}
-		if err := a.printStatus(statusOf(answer)); err != nil {
+		p := &Printer{stdout: &out, format: "table"}
+		if err := printStatus(p, statusOf(answer)); err != nil {
 			t.Fatal(err)
 		}
 		if head, _, _ := strings.Cut(out.String(), "\n"); head != "cluster c1: "+c.what {
@@ -300,8 +299,8 @@ func TestNamesThatOccurTwiceComeWithIDs(t *testing.T) {
 	answer := statusFixture()
 	answer.Nodes[0].Node.Name = "n2"
 	var out bytes.Buffer
-	a := &app{stdout: &out, settings: config.Settings{Output: "table"}}
-	if err := a.printStatus(statusOf(answer)); err != nil {
+	p := &Printer{stdout: &out, format: "table"}
+	if err := printStatus(p, statusOf(answer)); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{": n2 (bbbbbbbb) is not reachable", "bring back n2 (bbbbbbbb)", "  n2 (aaaaaaaa)  ", "n2 (aaaaaaaa) n2 (bbbbbbbb) (learner)"} {

@@ -10,13 +10,15 @@ import (
 
 // interruptible reads from a terminal or a pipe until ctx ends: a read that
 // blocks would sit out the first interrupt.
-type interruptible struct {
+func interruptible(ctx context.Context, from io.Reader) io.Reader { return contextReader{ctx, from} }
+
+type contextReader struct {
 	ctx  context.Context
 	from io.Reader
 }
 
 // Read implements io.Reader. The end of ctx is its cause.
-func (r interruptible) Read(p []byte) (int, error) {
+func (r contextReader) Read(p []byte) (int, error) {
 	if r.ctx.Err() != nil {
 		return 0, context.Cause(r.ctx)
 	}

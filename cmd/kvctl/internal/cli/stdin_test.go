@@ -29,7 +29,7 @@ func TestInterruptEndsReadingOfStdin(t *testing.T) {
 	if code := <-done; code != exitInterrupted {
 		t.Errorf("put: exit code %d", code)
 	}
-	if _, err := (&app{stdin: input}).openText(ctx, "-", ""); !errors.Is(err, errInterrupted) {
+	if _, err := openText(ctx, input, "-", ""); !errors.Is(err, errInterrupted) {
 		t.Errorf("import: %v", err)
 	}
 }
@@ -44,13 +44,13 @@ func TestInterruptibleReadsEverything(t *testing.T) {
 		_, _ = output.WriteString(strings.Repeat("x", 100_000))
 		output.Close()
 	}()
-	all, err := io.ReadAll(interruptible{t.Context(), input})
+	all, err := io.ReadAll(interruptible(t.Context(), input))
 	if err != nil || len(all) != 100_000 {
 		t.Errorf("%d bytes, %v", len(all), err)
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errInterrupted)
-	if _, err := io.ReadAll(interruptible{ctx, strings.NewReader("x")}); !errors.Is(err, errInterrupted) {
+	if _, err := io.ReadAll(interruptible(ctx, strings.NewReader("x"))); !errors.Is(err, errInterrupted) {
 		t.Error(err)
 	}
 }

@@ -15,8 +15,8 @@ import (
 
 // withStream opens a client for something that goes on for as long as it takes:
 // the timeout bounds each silence, not the whole.
-func (a *app) withStream(ctx context.Context, do func(*client.Client) error) error {
-	return a.withDatabase(ctx, a.flags.database.Number, do)
+func (e *Env) withStream(ctx context.Context, do func(*client.Client) error) error {
+	return e.withDatabase(ctx, e.flags.database.Number, do)
 }
 
 // lines writes things to standard output, one a line, in any form.
@@ -28,9 +28,9 @@ type lines struct {
 	begun  bool // of a JSON array
 }
 
-func (a *app) newLines(c coding) *lines {
-	out := bufio.NewWriterSize(a.stdout, 64<<10)
-	return &lines{coding: c, output: a.settings.Output, out: out, csv: csv.NewWriter(out)}
+func newLines(printer *Printer, c coding) *lines {
+	out := bufio.NewWriterSize(printer.stdout, 64<<10)
+	return &lines{coding: c, output: printer.format, out: out, csv: csv.NewWriter(out)}
 }
 
 // object writes one element of a JSON array, or one line of NDJSON.
@@ -119,8 +119,8 @@ type items struct {
 	formula     string // the first key whose row has an unmarked formula
 }
 
-func (a *app) newItems(c coding, keysOnly bool) (*items, error) {
-	i := &items{lines: a.newLines(c), keysOnly: keysOnly}
+func newItems(out *Printer, c coding, keysOnly bool) (*items, error) {
+	i := &items{lines: newLines(out, c), keysOnly: keysOnly}
 	if i.output != "csv" {
 		return i, nil
 	}

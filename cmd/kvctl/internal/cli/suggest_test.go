@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"io"
 	"strings"
 	"testing"
 )
@@ -29,11 +30,11 @@ func TestWhatExistsIsSuggested(t *testing.T) {
 		"put a b -x":             "kvctl put --help lists the flags; put -- before an argument that starts with -",
 		"scan --limits 3 --hexx": "did you mean --limit?",
 	} {
-		a := &app{getenv: func(string) string { return "" }}
-		root := a.root()
+		env := newTestEnv(io.Discard, io.Discard, nil)
+		root := rootCommand(env)
 		root.SetArgs(strings.Fields(typed))
 		err := root.ExecuteContext(t.Context())
-		if got := a.hintFor(err); exitCode(t.Context(), err) != exitUsage || got != want {
+		if got := env.hint(err); exitCode(t.Context(), err) != exitUsage || got != want {
 			t.Errorf("kvctl %s: %v\nhint: %s\nwant: %s", typed, err, got, want)
 		}
 	}

@@ -13,15 +13,15 @@ import (
 
 // noteSystemState follows a repair of the system shard, which may have undone recent changes without
 // a trace. Only the operator knows what the schedule and the settings should be.
-func (a *app) noteSystemState(ctx context.Context, address string) {
-	a.note("the system shard may have lost recent changes, so check the users and roles, and what is now in force:")
-	a.note("backup schedule: %s", a.scheduleInForce(ctx, address))
-	a.note("cluster settings: %s", a.settingsInForce(ctx))
+func noteSystemState(ctx context.Context, env *Env, address string) {
+	env.out.note("the system shard may have lost recent changes, so check the users and roles, and what is now in force:")
+	env.out.note("backup schedule: %s", scheduleInForce(ctx, env, address))
+	env.out.note("cluster settings: %s", settingsInForce(ctx, env))
 }
 
 // scheduleInForce asks only the node that did the repair, since others may still have a lost schedule.
-func (a *app) scheduleInForce(ctx context.Context, address string) string {
-	node := a.cluster.Node(address, wire.Unsent).Within(a.settings.Timeout)
+func scheduleInForce(ctx context.Context, env *Env, address string) string {
+	node := env.cluster.Node(address, wire.Unsent).Within(env.timeout)
 	status, err := admin.Call(ctx, node, admin.Conn.NodeStatus, &adminv1.NodeStatusRequest{})
 	if err != nil {
 		return fmt.Sprintf("unknown (%v); see kvctl backup schedule show", err)
@@ -40,8 +40,8 @@ func (a *app) scheduleInForce(ctx context.Context, address string) string {
 	return text
 }
 
-func (a *app) settingsInForce(ctx context.Context) string {
-	report, err := a.listSettings(ctx, "")
+func settingsInForce(ctx context.Context, env *Env) string {
+	report, err := listSettings(ctx, env, "")
 	if err != nil {
 		return fmt.Sprintf("unknown (%v); see kvctl settings list", err)
 	}

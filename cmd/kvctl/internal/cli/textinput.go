@@ -24,9 +24,9 @@ type textInput struct {
 
 // openText opens a file, or standard input for "-". Every verb that reads text does so
 // here; values are read byte for byte instead.
-func (a *app) openText(ctx context.Context, name, encoding string) (*textInput, error) {
+func openText(ctx context.Context, stdin io.Reader, name, encoding string) (*textInput, error) {
 	in := &textInput{name: name, size: -1, Closer: io.NopCloser(nil)}
-	from := a.stdin
+	from := stdin
 	if name == "-" {
 		in.name = "standard input"
 	} else {
@@ -44,7 +44,7 @@ func (a *app) openText(ctx context.Context, name, encoding string) (*textInput, 
 			in.size = info.Size()
 		}
 	}
-	text, err := textfile.NewReader(interruptible{ctx, from}, encoding)
+	text, err := textfile.NewReader(interruptible(ctx, from), encoding)
 	if err != nil {
 		in.Close()
 		return nil, inputError(inFile(in.name, err), "")

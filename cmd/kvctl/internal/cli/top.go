@@ -26,7 +26,7 @@ const (
 	topPause = 2 * time.Second
 )
 
-func (a *app) topCommand() *cobra.Command {
+func topCommand(env *Env) *cobra.Command {
 	var (
 		f     coding
 		limit int
@@ -60,15 +60,15 @@ means that the queried node runs a version that does not record traffic.`,
 			if _, err := f.decode("", ""); err != nil { // It rejects --hex together with --base64.
 				return err
 			}
-			ask := func() (*topReport, error) { return a.askTop(cmd.Context(), f, limit) }
+			ask := func() (*topReport, error) { return askTop(cmd.Context(), env, f, limit) }
 			report, err := ask()
 			switch {
 			case err != nil:
 				return err
-			case once || a.wantsJSON() || !isTerminal(a.stdout):
-				return a.printTop(report, limit)
+			case once || env.out.wantsJSON() || !isTerminal(env.out.stdout):
+				return printTop(env.out, report, limit)
 			}
-			return refreshTop(cmd.Context(), a.stdout, a.terminalHeight, report, limit, ask)
+			return refreshTop(cmd.Context(), env.out.stdout, env.out.terminalHeight, report, limit, ask)
 		},
 	}
 	f.register(cmd)
@@ -77,17 +77,17 @@ means that the queried node runs a version that does not record traffic.`,
 	return cmd
 }
 
-func (a *app) askTop(ctx context.Context, c coding, limit int) (*topReport, error) {
-	status, err := a.cluster.Status(ctx)
+func askTop(ctx context.Context, env *Env, c coding, limit int) (*topReport, error) {
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if status.ClusterID == "" {
 		return nil, kverr.NotInitialized
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, env.timeout)
 	defer cancel()
-	traffic, err := admin.Call(ctx, a.cluster.Member(), admin.Conn.Traffic, &adminv1.TrafficRequest{Limit: uint32(limit)})
+	traffic, err := admin.Call(ctx, env.cluster.Member(), admin.Conn.Traffic, &adminv1.TrafficRequest{Limit: uint32(limit)})
 	if kverr.KindOf(err) == kverr.Format {
 		return nil, &commandError{
 			code: exitConflict, err: errors.New("the queried node runs an older version that does not record traffic"),
@@ -97,16 +97,16 @@ func (a *app) askTop(ctx context.Context, c coding, limit int) (*topReport, erro
 	if err != nil {
 		return nil, err
 	}
-	loads, _ := admin.Call(ctx, a.cluster.Member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{}) // Unknown sizes are shown as such.
+	loads, _ := admin.Call(ctx, env.cluster.Member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{}) // Unknown sizes are shown as such.
 	status.AddLoads(loads.GetShards())
 	return newTopReport(status, traffic, c), nil
 }
 
-func (a *app) printTop(r *topReport, limit int) (err error) {
-	if a.wantsJSON() {
-		err = a.printJSON(r.json())
+func printTop(out *Printer, r *topReport, limit int) (err error) {
+	if out.wantsJSON() {
+		err = out.printJSON(r.json())
 	} else {
-		_, err = io.WriteString(a.stdout, r.text(limit))
+		_, err = io.WriteString(out.stdout, r.text(limit))
 	}
 	if err != nil || r.missing() == nil {
 		return err
@@ -115,8 +115,8 @@ func (a *app) printTop(r *topReport, limit int) (err error) {
 }
 
 // terminalHeight is the number of lines of the terminal on stdout.
-func (a *app) terminalHeight() int {
-	if file, isFile := a.stdout.(*os.File); isFile {
+func (p *Printer) terminalHeight() int {
+	if file, isFile := p.stdout.(*os.File); isFile {
 		if _, height, err := term.GetSize(int(file.Fd())); err == nil && height > 0 {
 			return height
 		}

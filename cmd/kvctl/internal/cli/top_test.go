@@ -80,7 +80,7 @@ func TestTopAndLocate(t *testing.T) {
 		{nil, "locate foo", exitOK, []string{"ZONES 12182 3 n1 n1", "west"}},
 		{nil, "locate foo -o json", exitOK, []string{`"node": "n1"`, `"zone": "west"`}},
 	} {
-		code, out := runAgainst(t, serveAdmin(t, busyNode{memberOf{cluster: "c"}, tc.traffic}), strings.Fields(tc.args)...)
+		code, out := inspectProgram.runAgainst(t, serveAdmin(t, busyNode{memberOf{cluster: "c"}, tc.traffic}), strings.Fields(tc.args)...)
 		if code != tc.code || strings.Contains(out, "\x1b") {
 			t.Errorf("%s: exit code %d, want %d and no escape sequences:\n%q", tc.args, code, tc.code, out)
 		}

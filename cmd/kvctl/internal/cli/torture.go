@@ -28,7 +28,7 @@ type tortureFlags struct {
 	dir, report, problems, workloads, via string
 }
 
-func (a *app) tortureCommand() *cobra.Command {
+func tortureCommand(env *Env) *cobra.Command {
 	var f tortureFlags
 	cmd := &cobra.Command{
 		Use:   "torture",
@@ -80,7 +80,7 @@ completed or was inconclusive.`,
   kvctl torture --workloads cross-bank,cross-lists,cross-counters
   kvctl torture --via grpc,http,redis,redis-cluster
   kvctl torture --leases --duration 5m --min-hits 1000000`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.torture(cmd.Context(), f) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runTorture(cmd.Context(), env, f) },
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&f.Nodes, "nodes", 5, "number of nodes, 3 to 9")
@@ -124,7 +124,7 @@ func wrap(intro string, words []string) string {
 	return b.String()
 }
 
-func (a *app) torture(ctx context.Context, f tortureFlags) (err error) {
+func runTorture(ctx context.Context, env *Env, f tortureFlags) (err error) {
 	if err := local.Supported(); err != nil {
 		return err
 	}
@@ -145,14 +145,16 @@ func (a *app) torture(ctx context.Context, f tortureFlags) (err error) {
 	if o.Dir, err = tortureDir(f.dir); err != nil {
 		return err
 	}
-	o.Note = func(s string) { a.note("%s", s) }
-	o.Verify = a.verifyAt
-	progress := a.tortureProgress(o.Duration)
+	o.Note = func(s string) { env.out.note("%s", s) }
+	o.Verify = func(ctx context.Context, endpoints []string, certs string) error {
+		return verifyAt(ctx, env, endpoints, certs)
+	}
+	progress := tortureProgress(env.out, o.Duration)
 	o.Progress = progress.show
 	if err := o.Validate(); err != nil {
 		return errors.Join(usageErrorf("", "%w", err), os.Remove(o.Dir))
 	}
-	a.note("seed %d, run directory %s", o.Seed, o.Dir)
+	env.out.note("seed %d, run directory %s", o.Seed, o.Dir)
 	nodes, err := local.At(filepath.Join(o.Dir, "cluster"))
 	if err != nil {
 		return err
@@ -183,7 +185,7 @@ func (a *app) torture(ctx context.Context, f tortureFlags) (err error) {
 			page = ""
 		}
 	}
-	return errors.Join(a.printTorture(report, page, dir), err)
+	return errors.Join(printTorture(env.out, report, page, dir), err)
 }
 
 // killAtSecondInterrupt has a second interrupt, which ends kvctl at once, kill the nodes
@@ -263,9 +265,9 @@ func writePage(path string, report *torture.Report) error {
 
 // verifyAt compares all replicas of the cluster at these endpoints, which wants a user's
 // certificate unless certs is empty.
-func (a *app) verifyAt(ctx context.Context, endpoints []string, certs string) (err error) {
-	there := &admin.Cluster{Target: config.Target{Endpoints: endpoints, Certs: certs}, Dial: a.cluster.Dial, StatusTimeout: verifyAskTimeout}
-	there.Security, err = a.securityOf(there.Target)
+func verifyAt(ctx context.Context, env *Env, endpoints []string, certs string) (err error) {
+	there := &admin.Cluster{Target: config.Target{Endpoints: endpoints, Certs: certs}, Dial: env.cluster.Dial, StatusTimeout: verifyAskTimeout}
+	there.Security, err = securityOf(env.out, there.Target)
 	if err != nil {
 		return err
 	}
@@ -286,7 +288,7 @@ const verifyAskTimeout = 5 * time.Second
 // tortureBar shows how a run goes on: a bar on a terminal, a line now and then
 // elsewhere.
 type tortureBar struct {
-	app  *app
+	out  *Printer
 	bar  *bar
 	last torture.Progress
 }
@@ -294,8 +296,8 @@ type tortureBar struct {
 // linesEvery is how often a line is written where no bar can move.
 const linesEvery = 10 * time.Second
 
-func (a *app) tortureProgress(d time.Duration) *tortureBar {
-	return &tortureBar{app: a, bar: a.newBar("torture", int64(d/time.Second), false)}
+func tortureProgress(out *Printer, d time.Duration) *tortureBar {
+	return &tortureBar{out: out, bar: out.newBar("torture", int64(d/time.Second), false)}
 }
 
 func (t *tortureBar) show(p torture.Progress) {
@@ -313,19 +315,19 @@ func (t *tortureBar) show(p torture.Progress) {
 	if len(p.Down) > 0 {
 		text += fmt.Sprintf(", %d shards unavailable", len(p.Down))
 	}
-	if t.bar.shown != nil {
-		t.bar.shown.Describe(text)
+	if t.out.progress {
+		t.bar.describe(text)
 		t.bar.add(int((p.Elapsed - t.last.Elapsed) / time.Second))
 		t.last = p
 		return
 	}
 	if p.Phase != t.last.Phase || p.Elapsed-t.last.Elapsed >= linesEvery {
-		t.app.note("%s  %s", p.Elapsed.Round(time.Second), text)
+		t.out.note("%s  %s", p.Elapsed.Round(time.Second), text)
 		t.last = p
 	}
 }
 
-func (a *app) printTorture(r *torture.Report, page, dir string) error {
+func printTorture(out *Printer, r *torture.Report, page, dir string) error {
 	verdict := func() error {
 		hint := "the report is " + page + "; data, logs and histories are in " + dir
 		if dir == "" {
@@ -340,8 +342,8 @@ func (a *app) printTorture(r *torture.Report, page, dir string) error {
 		}
 		return &commandError{code: exitUnverified, err: fmt.Errorf("the run is inconclusive: %s", strings.Join(r.Trouble, "; ")), hint: hint}
 	}()
-	if a.wantsJSON() {
-		return errors.Join(a.printJSON(r), verdict)
+	if out.wantsJSON() {
+		return errors.Join(out.printJSON(r), verdict)
 	}
 	var rows []string
 	row := func(name, format string, args ...any) { rows = append(rows, name+"\t"+fmt.Sprintf(format, args...)) }
@@ -384,5 +386,5 @@ func (a *app) printTorture(r *torture.Report, page, dir string) error {
 		page = "none; a clean or interrupted run keeps its report only with --report or --dir"
 	}
 	row("report", "%s", page)
-	return errors.Join(a.table(rows[0], rows[1:]), verdict)
+	return errors.Join(out.table(rows[0], rows[1:]), verdict)
 }

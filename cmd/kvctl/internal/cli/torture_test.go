@@ -12,10 +12,8 @@ import (
 func TestTortureLooksWhereItsReportGoes(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var stderr bytes.Buffer
-	code := Run(t.Context(), System{
-		Args:   []string{"torture", "--node-binary", "/nonexistent/kvnode", "--report", filepath.Join(t.TempDir(), "missing", "torture.html")},
-		Stdout: &stderr, Stderr: &stderr, Stdin: strings.NewReader(""), Getenv: func(string) string { return "" },
-	})
+	code := program{tortureCommand}.run(t.Context(), newTestEnv(&stderr, &stderr, nil),
+		"torture", "--node-binary", "/nonexistent/kvnode", "--report", filepath.Join(t.TempDir(), "missing", "torture.html"))
 	if code != exitUsage || !strings.Contains(stderr.String(), "--report: open") {
 		t.Errorf("exit code %d: %s", code, &stderr)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-func (a *app) ttlCommand() *cobra.Command {
+func ttlCommand(env *Env) *cobra.Command {
 	var f struct {
 		coding
 		readFlags
@@ -39,15 +39,15 @@ is accurate to within the clock skew between the machines.`,
 			if err != nil {
 				return err
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if len(keys) > 1 {
-					return a.ttlSeveral(ctx, c, f.coding, keys, how)
+					return ttlSeveral(ctx, env.out, c, f.coding, keys, how)
 				}
 				result, err := c.TTL(ctx, keys[0], how.read()...)
 				if err != nil {
 					return err
 				}
-				return a.answer(ttlObject(f.coding, keys[0], result), a.ttlText(result))
+				return env.out.answer(ttlObject(f.coding, keys[0], result), ttlText(env.out, result))
 			})
 		},
 	}
@@ -64,8 +64,8 @@ func ttlObject(c coding, key string, r client.TTLResult) object {
 	return object{c.field("key", key), {"ttl_ms", left}, {"expires", instant(r.Expires)}, {"version", r.Version}}
 }
 
-func (a *app) ttlText(r client.TTLResult) string {
-	raw := a.settings.Output == "raw"
+func ttlText(out *Printer, r client.TTLResult) string {
+	raw := out.format == "raw"
 	switch {
 	case raw && r.Limited:
 		return strconv.FormatInt(r.Left.Milliseconds(), 10)

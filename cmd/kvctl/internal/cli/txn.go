@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
-func (a *app) txnCommand() *cobra.Command {
+func txnCommand(env *Env) *cobra.Command {
 	var f coding
 	var encoding string
 	var crossSlot, fenced bool
@@ -90,23 +90,23 @@ Exit code 13 means that a comparison failed and "else" was applied; the error sa
 		Annotations:       map[string]string{outputs: "table json ndjson"},
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			if fenced {
-				if err := a.inheritLockFlags(cmd); err != nil {
+				if err := inheritLockFlags(env, cmd); err != nil {
 					return err
 				}
 			}
-			return a.prepare(cmd, args)
+			return env.prepare(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t, err := a.readTxn(cmd.Context(), f, append(args, "-")[0], encoding)
+			t, err := readTxn(cmd.Context(), env, f, append(args, "-")[0], encoding)
 			if err == nil && fenced {
-				err = a.fence(&t)
+				err = fence(env.getenv, &t)
 			}
 			if err != nil {
 				return err
 			}
 			t.CrossSlot = t.CrossSlot || crossSlot
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				return a.commit(ctx, c, f, t, fenced)
+			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				return commit(ctx, env, c, f, t, fenced)
 			})
 		},
 	}
@@ -117,8 +117,8 @@ Exit code 13 means that a comparison failed and "else" was applied; the error sa
 	return cmd
 }
 
-func (a *app) readTxn(ctx context.Context, c coding, name, encoding string) (t kvjson.Txn, err error) {
-	input, err := a.openText(ctx, name, encoding)
+func readTxn(ctx context.Context, env *Env, c coding, name, encoding string) (t kvjson.Txn, err error) {
+	input, err := openText(ctx, env.stdin, name, encoding)
 	if err != nil {
 		return t, err
 	}
@@ -151,7 +151,7 @@ func (a *app) readTxn(ctx context.Context, c coding, name, encoding string) (t k
 	return t, usageErrorf(forms, "%s: %w", input.name, err)
 }
 
-func (a *app) commit(ctx context.Context, c *client.Client, f coding, t kvjson.Txn, fenced bool) error {
+func commit(ctx context.Context, env *Env, c *client.Client, f coding, t kvjson.Txn, fenced bool) error {
 	session := client.NewSession()
 	opts := []client.WriteOption{client.WithSession(session)}
 	if t.CrossSlot {
@@ -168,7 +168,7 @@ func (a *app) commit(ctx context.Context, c *client.Client, f coding, t kvjson.T
 	if !result.Succeeded {
 		list = t.Else
 	}
-	if err := a.printTxn(f, list, result, session); err != nil {
+	if err := printTxn(env.out, f, list, result, session); err != nil {
 		return applied(err)
 	}
 	if result.Succeeded {
@@ -176,7 +176,7 @@ func (a *app) commit(ctx context.Context, c *client.Client, f coding, t kvjson.T
 	}
 	why, then := "", `"else" was applied`
 	if fenced && result.FailedCompare == len(t.If) {
-		why = fmt.Sprintf("the lock %q is no longer held: ", a.getenv(envLockKey))
+		why = fmt.Sprintf("the lock %q is no longer held: ", lockKey(env.getenv))
 	} else if result.FailedCompare > 0 {
 		why = fmt.Sprintf("comparison %d of %d is false: ", result.FailedCompare, len(t.If))
 	}
@@ -186,19 +186,19 @@ func (a *app) commit(ctx context.Context, c *client.Client, f coding, t kvjson.T
 	return &commandError{code: exitCondition, err: fmt.Errorf("txn: condition failed: %s%s", why, then)}
 }
 
-func (a *app) printTxn(f coding, applied []kvjson.Op, r client.TxnResult, session *client.Session) error {
+func printTxn(out *Printer, f coding, applied []kvjson.Op, r client.TxnResult, session *client.Session) error {
 	if r.ResultsLost {
-		a.note("the results are unavailable: an earlier attempt applied the transaction, and the results were too large to keep for retries")
+		out.note("the results are unavailable: an earlier attempt applied the transaction, and the results were too large to keep for retries")
 	}
-	if !a.wantsJSON() {
+	if !out.wantsJSON() {
 		for i, result := range r.Results {
-			if err := a.println(strings.Join([]string{applied[i].Name, f.shown(result.Key), resultText(f, applied[i], result)}, "\t")); err != nil {
+			if err := out.println(strings.Join([]string{applied[i].Name, f.shown(result.Key), resultText(f, applied[i], result)}, "\t")); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	return a.printJSON(txnResultJSON(f, applied, r, session.Token()))
+	return out.printJSON(txnResultJSON(f, applied, r, session.Token()))
 }
 
 func resultText(f coding, op kvjson.Op, r client.OpResult) string {

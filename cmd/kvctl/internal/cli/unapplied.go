@@ -12,23 +12,23 @@ import (
 // warnUnapplied warns about the writes that a read at level any cannot see although a surviving
 // replica has them. A replica without a quorum cannot apply its log, and after a crash that is
 // everything since its last flush.
-func (a *app) warnUnapplied(ctx context.Context, rescue bool) {
-	status, err := a.cluster.Status(ctx)
+func warnUnapplied(ctx context.Context, env *Env, rescue bool) {
+	status, err := env.cluster.Status(ctx)
 	if err != nil {
 		if rescue { // other readers may not be allowed to ask
-			a.note("warning: could not check whether the replicas have applied their logs: %s", textOf(err))
+			env.out.note("warning: could not check whether the replicas have applied their logs: %s", textOf(err))
 		}
 		return
 	}
 	var found bool
 	for _, shard := range status.Shards {
 		if text := unapplied(shard); text != "" {
-			a.note("warning: %s", text)
+			env.out.note("warning: %s", text)
 			found = true
 		}
 	}
 	if found {
-		a.note("hint: keep the data directories; bring the other nodes back or run kvctl shard recover, which applies the logs, then export again (docs/operate/repair.md)")
+		env.out.note("hint: keep the data directories; bring the other nodes back or run kvctl shard recover, which applies the logs, then export again (docs/operate/repair.md)")
 	}
 }
 

@@ -12,7 +12,7 @@ const notEmpty = "not-empty"
 
 func refuseEmpty(flags *pflag.FlagSet, name, hint string) {
 	if err := flags.SetAnnotation(name, notEmpty, []string{hint}); err != nil {
-		panic(err) // the flag does not exist: a mistake in this package
+		panic(err) // the flag does not exist: the caller's mistake
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/usertoken"
 )
 
-func (a *app) userCommand() *cobra.Command {
+func userCommand(env *Env) *cobra.Command {
 	return parent(&cobra.Command{Use: "user", Short: "Manage users, their roles, limits and access tokens",
 		Long: `Manage users, their roles, limits and access tokens. A user is a person or an application that
 authenticates with a certificate (kvctl cert user NAME) or a token (kvctl user token NAME).
@@ -23,7 +23,7 @@ authenticates with a certificate (kvctl cert user NAME) or a token (kvctl user t
   kvctl role set invoices --read invoices/ --write invoices/
   kvctl user set billing --roles invoices
   kvctl user token billing > billing.token`},
-		a.userListCommand(), a.userShowCommand(), a.userSetCommand(), a.userTokenCommand(), a.userAbleCommand(true), a.userAbleCommand(false), a.userDeleteCommand())
+		userListCommand(env), userShowCommand(env), userSetCommand(env), userTokenCommand(env), userAbleCommand(env, true), userAbleCommand(env, false), userDeleteCommand(env))
 }
 
 func findUser(t *adminv1.AccessTable, name string) (*adminv1.AccessUser, error) {
@@ -34,7 +34,7 @@ func findUser(t *adminv1.AccessTable, name string) (*adminv1.AccessUser, error) 
 	return t.GetUsers()[i], nil
 }
 
-func (a *app) userListCommand() *cobra.Command {
+func userListCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List users and their roles",
 		Long: `List users and their roles. The user root is not listed: its certificate grants all permissions.
@@ -42,7 +42,7 @@ func (a *app) userListCommand() *cobra.Command {
 -o json prints a list with name, roles, disabled, tokens and limits, as kvctl user show does. The
 table has a column for limits if any user has them.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			held, err := a.askAccess(cmd.Context())
+			held, err := askAccess(cmd.Context(), env)
 			if err != nil {
 				return err
 			}
@@ -59,10 +59,10 @@ table has a column for limits if any user has them.`,
 				}
 				users, rows = append(users, userJSON(u)), append(rows, row)
 			}
-			if a.wantsJSON() {
-				return a.printJSON(users)
+			if env.out.wantsJSON() {
+				return env.out.printJSON(users)
 			}
-			return a.table(header, rows)
+			return env.out.table(header, rows)
 		},
 	}
 }
@@ -86,7 +86,7 @@ func userJSON(u *adminv1.AccessUser) object {
 	return user
 }
 
-func (a *app) userShowCommand() *cobra.Command {
+func userShowCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Show a user's roles and limits",
 		Long: `Show a user's roles and limits. kvctl clients shows how much of them it uses.
@@ -96,7 +96,7 @@ limits are max_connections, max_watches, max_rate, max_bandwidth and max_memory,
 The field is omitted for a user without any limit.`,
 		Args: arguments("NAME"), Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			held, err := a.askAccess(cmd.Context())
+			held, err := askAccess(cmd.Context(), env)
 			if err != nil {
 				return err
 			}
@@ -104,13 +104,13 @@ The field is omitted for a user without any limit.`,
 			if err != nil {
 				return err
 			}
-			return a.answer(userJSON(u), fmt.Sprintf("name    %s\nstate   %s\nroles   %s\ntokens  %d\nlimits  %s",
+			return env.out.answer(userJSON(u), fmt.Sprintf("name    %s\nstate   %s\nroles   %s\ntokens  %d\nlimits  %s",
 				u.GetName(), userState(u), cmp.Or(strings.Join(u.GetRoles(), ","), "none"), len(u.GetTokens()), limitsText(u.GetLimits())))
 		},
 	}
 }
 
-func (a *app) userSetCommand() *cobra.Command {
+func userSetCommand(env *Env) *cobra.Command {
 	var roles []string
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Create a user, or change its roles or limits",
@@ -137,7 +137,7 @@ confirmed it; see kvctl user disable --help.`,
 			if !change.setRoles && len(limits) == 0 {
 				return usageErrorf("kvctl role list shows the roles; use --roles '' for a user without roles", "--roles is required unless you change a limit")
 			}
-			return a.setUser(cmd.Context(), change)
+			return setUser(cmd.Context(), env, change)
 		},
 	}
 	cmd.Flags().StringSliceVar(&roles, "roles", nil, "complete list of the user's roles")
@@ -153,10 +153,10 @@ type userChange struct {
 	limits   limitChanges
 }
 
-func (a *app) setUser(ctx context.Context, c userChange) error {
+func setUser(ctx context.Context, env *Env, c userChange) error {
 	var user *adminv1.AccessUser
 	fewer := false
-	behind, err := a.changeAccess(ctx, func(t *adminv1.AccessTable) (err error) {
+	behind, err := changeAccess(ctx, env, func(t *adminv1.AccessTable) (err error) {
 		if user, err = findUser(t, c.name); err != nil {
 			if !c.setRoles && c.name != "root" { // probably a misspelled name; the node explains why root is refused
 				return err
@@ -169,7 +169,7 @@ func (a *app) setUser(ctx context.Context, c userChange) error {
 			user.Roles = c.roles
 		}
 		if c.limits.apply(user); len(c.limits) > 0 && hasLimits(user) {
-			return a.checkLimitsLevel(ctx)
+			return checkLimitsLevel(ctx, env.cluster)
 		}
 		return nil
 	})
@@ -180,10 +180,10 @@ func (a *app) setUser(ctx context.Context, c userChange) error {
 	if len(c.limits) > 0 {
 		has = append(has, "these limits on each node: "+limitsText(user.GetLimits()))
 	}
-	return a.accessChanged(behind, err, fewer, "user", c.name, "set", "has "+strings.Join(has, " and "))
+	return accessChanged(env.out, behind, err, fewer, "user", c.name, "set", "has "+strings.Join(has, " and "))
 }
 
-func (a *app) userAbleCommand(disable bool) *cobra.Command {
+func userAbleCommand(env *Env, disable bool) *cobra.Command {
 	verb, text, about := "enable", "is enabled", "Restore the permissions of a disabled user"
 	if disable {
 		verb, text, about = "disable", "is disabled", "Revoke a user's access immediately, but keep its roles"
@@ -193,7 +193,7 @@ func (a *app) userAbleCommand(disable bool) *cobra.Command {
 		Long: about + ".",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			mode := adminv1.AccessMode_ACCESS_MODE_ENFORCE
-			behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
+			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				user, err := findUser(t, args[0])
 				if err == nil {
 					user.Disabled, mode = disable, t.GetMode()
@@ -201,9 +201,9 @@ func (a *app) userAbleCommand(disable bool) *cobra.Command {
 				return err
 			})
 			if err == nil && mode != adminv1.AccessMode_ACCESS_MODE_ENFORCE {
-				a.note("warning: this has no effect until permissions are enforced; run kvctl access enforce")
+				env.out.note("warning: this has no effect until permissions are enforced; run kvctl access enforce")
 			}
-			return a.accessChanged(behind, err, disable, "user", args[0], verb+"d", text)
+			return accessChanged(env.out, behind, err, disable, "user", args[0], verb+"d", text)
 		},
 	}
 	if disable {
@@ -218,24 +218,24 @@ is down or disconnected may serve the user until it receives the change from ano
 	return cmd
 }
 
-func (a *app) userDeleteCommand() *cobra.Command {
+func userDeleteCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete a user, its role assignments and its tokens",
 		Long: `Delete a user, its role assignments and its tokens. Exit code 5 means that the change is saved but
 some nodes have not confirmed it; see kvctl user disable --help.`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
+			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				_, err := findUser(t, args[0])
 				t.Users = slices.DeleteFunc(t.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetName() == args[0] })
 				return err
 			})
-			return a.accessChanged(behind, err, true, "user", args[0], "deleted", "is deleted")
+			return accessChanged(env.out, behind, err, true, "user", args[0], "deleted", "is deleted")
 		},
 	}
 }
 
-func (a *app) userTokenCommand() *cobra.Command {
+func userTokenCommand(env *Env) *cobra.Command {
 	var dropOlder, dropAll bool
 	cmd := &cobra.Command{
 		Use: "token NAME", Short: "Create or revoke a user's access tokens",
@@ -258,9 +258,9 @@ the change is saved but some nodes have not confirmed it; see kvctl user disable
 				return err
 			}
 			if dropOlder || dropAll {
-				return a.dropTokens(cmd, args[0], dropAll)
+				return dropTokens(env, cmd, args[0], dropAll)
 			}
-			return a.makeToken(cmd, args[0])
+			return makeToken(env, cmd, args[0])
 		},
 	}
 	cmd.Flags().BoolVar(&dropOlder, "drop-older", false, "revoke all tokens except the newest, instead of creating one")
@@ -268,9 +268,9 @@ the change is saved but some nodes have not confirmed it; see kvctl user disable
 	return cmd
 }
 
-func (a *app) dropTokens(cmd *cobra.Command, name string, all bool) error {
+func dropTokens(env *Env, cmd *cobra.Command, name string, all bool) error {
 	left := 0
-	behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
+	behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 		user, err := findUser(t, name)
 		if err != nil {
 			return err
@@ -281,15 +281,15 @@ func (a *app) dropTokens(cmd *cobra.Command, name string, all bool) error {
 		user.Tokens = user.GetTokens()[len(user.GetTokens())-left:] // the newest is the last
 		return nil
 	})
-	return a.accessChanged(behind, err, true, "user", name, "dropped", fmt.Sprintf("has %d tokens", left))
+	return accessChanged(env.out, behind, err, true, "user", name, "dropped", fmt.Sprintf("has %d tokens", left))
 }
 
-func (a *app) makeToken(cmd *cobra.Command, name string) error {
+func makeToken(env *Env, cmd *cobra.Command, name string) error {
 	token, sum, err := usertoken.New(rand.Reader, name)
 	if err != nil {
 		return err
 	}
-	behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
+	behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 		user, err := findUser(t, name)
 		if err != nil {
 			return err
@@ -308,5 +308,5 @@ func (a *app) makeToken(cmd *cobra.Command, name string) error {
 	if err != nil {
 		return err
 	}
-	return a.printAccessDone(behind, object{{"user", name}, {"token", token}}, token)
+	return printAccessDone(env.out, behind, object{{"user", name}, {"token", token}}, token)
 }

@@ -90,13 +90,13 @@ func (c limitChanges) apply(user *adminv1.AccessUser) {
 var errLimitsLevel = &commandError{code: exitConflict, err: errors.New(feature.UserLimits.Requirement())}
 
 // checkLimitsLevel is needed because a node of an older release would store limits without enforcing them.
-func (a *app) checkLimitsLevel(ctx context.Context) error {
-	return a.requireFeature(ctx, feature.UserLimits, errLimitsLevel)
+func checkLimitsLevel(ctx context.Context, cluster *admin.Cluster) error {
+	return requireFeature(ctx, cluster, feature.UserLimits, errLimitsLevel)
 }
 
 // requireFeature returns refusal if the cluster version is lower than level.
-func (a *app) requireFeature(ctx context.Context, f feature.Feature, refusal error) error {
-	status, err := a.cluster.StatusUnless(ctx, admin.HasSystemLeader)
+func requireFeature(ctx context.Context, cluster *admin.Cluster, f feature.Feature, refusal error) error {
+	status, err := cluster.StatusUnless(ctx, admin.HasSystemLeader)
 	if err == nil && !f.EnabledAt(int(status.Level)) {
 		return refusal
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/version"
 )
 
@@ -20,7 +21,7 @@ type serverVersion struct {
 	Problem string `json:"problem,omitempty"` // why there is no version
 }
 
-func (a *app) versionCommand() *cobra.Command {
+func versionCommand(env *Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the versions of kvctl and the nodes",
@@ -28,32 +29,32 @@ func (a *app) versionCommand() *cobra.Command {
 not cause an error.`,
 		Annotations: map[string]string{needsTarget: optional},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			servers := a.askVersions(cmd.Context())
-			if a.wantsJSON() {
-				return a.printJSON(struct {
+			servers := askVersions(cmd.Context(), env.cluster)
+			if env.out.wantsJSON() {
+				return env.out.printJSON(struct {
 					version.Info
 					Servers []serverVersion `json:"servers"`
 				}{version.Get(), servers})
 			}
-			fmt.Fprintln(a.stdout, versionText())
+			fmt.Fprintln(env.out.stdout, versionText())
 			for _, s := range servers {
 				if s.Problem != "" {
-					a.note("%s is unreachable: %s", s.Address, s.Problem)
+					env.out.note("%s is unreachable: %s", s.Address, s.Problem)
 					continue
 				}
-				fmt.Fprintf(a.stdout, "%s %s (%s)\n", s.Name, s.Version, s.Address)
+				fmt.Fprintf(env.out.stdout, "%s %s (%s)\n", s.Name, s.Version, s.Address)
 			}
 			return nil
 		},
 	}
 }
 
-func (a *app) askVersions(ctx context.Context) []serverVersion {
-	servers := make([]serverVersion, len(a.target.Endpoints))
+func askVersions(ctx context.Context, cluster *admin.Cluster) []serverVersion {
+	servers := make([]serverVersion, len(cluster.Target.Endpoints))
 	var wait sync.WaitGroup
-	for i, address := range a.target.Endpoints {
+	for i, address := range cluster.Target.Endpoints {
 		wait.Go(func() {
-			status, err := a.cluster.Identify(ctx, address)
+			status, err := cluster.Identify(ctx, address)
 			servers[i] = serverVersion{Address: address, Name: status.GetNode().GetName(), Version: status.GetVersion()}
 			if err != nil {
 				servers[i].Problem = err.Error()

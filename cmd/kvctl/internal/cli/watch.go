@@ -27,7 +27,7 @@ type watchFlags struct {
 	start           client.WatchOption // what since means, or nil
 }
 
-func (a *app) watchCommand() *cobra.Command {
+func watchCommand(env *Env) *cobra.Command {
 	var f watchFlags
 	cmd := &cobra.Command{
 		Use:        "watch KEY... | [PREFIX...] --prefix",
@@ -88,17 +88,17 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 				return err
 			}
 			if !f.prefix {
-				a.noteExactKeys(args)
+				noteExactKeys(env.out, args)
 			}
-			return a.withStream(cmd.Context(), func(c *client.Client) error {
+			return env.withStream(cmd.Context(), func(c *client.Client) error {
 				if given(cmd, "since") {
-					at, err := a.resolveSince(cmd.Context(), f.since)
+					at, err := resolveSince(cmd.Context(), env, f.since)
 					if err != nil {
 						return err
 					}
 					f.start = client.Since(at)
 				}
-				return a.watch(cmd.Context(), c, f, keys, opts)
+				return watch(cmd.Context(), env.out, c, f, keys, opts)
 			})
 		},
 	}
@@ -120,12 +120,12 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 }
 
 // noteExactKeys points out --prefix for a single key, and among several for those that look like prefixes.
-func (a *app) noteExactKeys(keys []string) {
+func noteExactKeys(out *Printer, keys []string) {
 	for _, key := range keys {
 		if len(keys) == 1 {
-			a.note("watching only the key %q; --prefix watches all keys that start with it", key)
+			out.note("watching only the key %q; --prefix watches all keys that start with it", key)
 		} else if strings.HasSuffix(key, "/") {
-			a.note("%q is watched as a single key; --prefix watches all keys that start with it", key)
+			out.note("%q is watched as a single key; --prefix watches all keys that start with it", key)
 		}
 	}
 }
@@ -239,20 +239,20 @@ func (f *watchFlags) checkUntil() error {
 
 // watching is one run of kvctl watch.
 type watching struct {
-	*app
 	watchFlags
-	client *client.Client
-	keys   []client.Keys
-	opts   []client.WatchOption // but where to begin
-	out    *changes
-	from   client.Token // everything before it has been printed
-	seen   int          // changes, and items of a reset
-	listed int64        // about the bytes of the last reset
-	ready  bool         // standard error has been told that the watch is set up
+	printer *Printer
+	client  *client.Client
+	keys    []client.Keys
+	opts    []client.WatchOption // but where to begin
+	out     *changes
+	from    client.Token // everything before it has been printed
+	seen    int          // changes, and items of a reset
+	listed  int64        // about the bytes of the last reset
+	ready   bool         // standard error has been told that the watch is set up
 }
 
-func (a *app) watch(ctx context.Context, c *client.Client, f watchFlags, keys []client.Keys, opts []client.WatchOption) error {
-	w := &watching{app: a, watchFlags: f, client: c, keys: keys, opts: opts, out: &changes{a.newLines(f.coding), f.keysOnly}}
+func watch(ctx context.Context, out *Printer, c *client.Client, f watchFlags, keys []client.Keys, opts []client.WatchOption) error {
+	w := &watching{printer: out, watchFlags: f, client: c, keys: keys, opts: opts, out: &changes{newLines(out, f.coding), f.keysOnly}}
 	var err error
 	if w.from, err = client.ParseToken(f.token); err != nil {
 		return err
@@ -263,7 +263,7 @@ func (a *app) watch(ctx context.Context, c *client.Client, f watchFlags, keys []
 		err = flushed
 	}
 	if !w.from.IsZero() {
-		a.note("token: %s", w.from)
+		out.note("token: %s", w.from)
 	}
 	if errors.Is(context.Cause(ctx), errInterrupted) && f.until == "" {
 		return nil
@@ -282,7 +282,7 @@ func (w *watching) run(ctx context.Context) error {
 		if err == nil || !w.resync || !errors.Is(err, client.ErrCompacted) {
 			return err
 		}
-		w.note("some changes are no longer available; reading the keys again: %v", err)
+		w.printer.note("some changes are no longer available; reading the keys again: %v", err)
 		if err := w.reset(ctx); err != nil {
 			return err
 		}
@@ -325,13 +325,13 @@ func (w *watching) show(ch client.Changes) error {
 	case ch.Kind == client.ChangeSet:
 		return w.out.group(ch)
 	case ch.Kind == client.Stalled:
-		w.note("%s; retrying for up to a minute", stallText(ch.Err))
+		w.printer.note("%s; retrying for up to a minute", stallText(ch.Err))
 	case ch.Kind == client.Resumed:
-		w.note("shard %d is available again", ch.Shard)
+		w.printer.note("shard %d is available again", ch.Shard)
 	case !w.ready:
 		w.ready = true
-		w.note("watching; token: %s", ch.Token)
-	case w.marks && w.wantsJSON():
+		w.printer.note("watching; token: %s", ch.Token)
+	case w.marks && w.printer.wantsJSON():
 		return w.out.mark("progress", ch.Token)
 	}
 	return nil

@@ -86,7 +86,7 @@ func TestInterruptedWatchEndsWithAWholeLine(t *testing.T) {
 // With --resync, a shard may return after a repair has discarded some of its writes.
 func TestWatchDoesNotPromiseThatAReturningShardLostNothing(t *testing.T) {
 	var stderr bytes.Buffer
-	w := &watching{app: &app{stderr: &stderr}}
+	w := &watching{printer: &Printer{stderr: &stderr}}
 	if err := w.show(client.Changes{Kind: client.Resumed, Shard: 4}); err != nil || stderr.String() != "shard 4 is available again\n" {
 		t.Errorf("%q, %v", &stderr, err)
 	}

@@ -130,7 +130,7 @@ func TestAFailedExportLeavesTheLastBackup(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f.gz")
 	export := func(records int, err error) error {
 		t.Helper()
-		f, createErr := (&app{}).exportFile(path, nil)
+		f, createErr := createExportFile(path, "", nil)
 		if createErr != nil {
 			t.Fatal(createErr)
 		}
@@ -165,7 +165,7 @@ func TestAnExportThatEndsEarlyShowsIt(t *testing.T) {
 		{interrupted, context.Canceled, "{\"export ended early\":\"interrupted\"\n"},
 	} {
 		var out bytes.Buffer
-		stream := (&app{stdout: &out}).exportStream(c.ctx)
+		stream := newExportStream(c.ctx, &Printer{stdout: &out})
 		const record = "{\"key\":\"a\",\"value\":\"1\"}\n"
 		if _, err := io.WriteString(stream, record); err != nil {
 			t.Fatal(err)
