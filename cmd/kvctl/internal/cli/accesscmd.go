@@ -12,11 +12,15 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-func accessCommand(env *Env) *cobra.Command {
-	return parent(&cobra.Command{Use: "access", Short: "Enable or disable access control, and show denied requests",
+func accessCommand(env *cmdenv.Env) *cobra.Command {
+	return cmdline.Parent(&cobra.Command{Use: "access", Short: "Enable or disable access control, and show denied requests",
 		Long: `Enable or disable access control, and show denied requests. Permissions are enforced in a cluster
 that was formed with certificates. To enforce them in an existing cluster, without a restart:
 
@@ -42,7 +46,7 @@ func modeName(mode adminv1.AccessMode) string {
 	return name
 }
 
-func accessModeCommand(env *Env, mode adminv1.AccessMode, name, short string) *cobra.Command {
+func accessModeCommand(env *cmdenv.Env, mode adminv1.AccessMode, name, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: short,
 		Long: short + `.
@@ -59,12 +63,12 @@ that the mode cannot be changed in the cluster's current state; the message says
 			if err != nil {
 				return err
 			}
-			return printAccessDone(env.out, behind, object{{"mode", name}, {"was", modeName(was)}}, modeWords[mode])
+			return printAccessDone(env.Out, behind, output.Object{{"mode", name}, {"was", modeName(was)}}, modeWords[mode])
 		},
 	}
 }
 
-func accessShowCommand(env *Env) *cobra.Command {
+func accessShowCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "show", Short: "Show the access control mode and recently denied requests",
 		Long: `Show the access control mode and the requests that each node has denied since it started, or would
@@ -78,38 +82,38 @@ last and node.`,
 			if err != nil {
 				return err
 			}
-			return printAccess(env.out, held)
+			return printAccess(env.Out, held)
 		},
 	}
 }
 
-func printAccess(out *Printer, held *adminv1.GetAccessResponse) error {
+func printAccess(out *output.Printer, held *adminv1.GetAccessResponse) error {
 	table := held.GetTable()
 	slices.SortStableFunc(held.GetRefusals(), func(a, b *adminv1.AccessRefusal) int { return int(int64(b.GetLastUs() - a.GetLastUs())) })
-	refusals := []object{}
+	refusals := []output.Object{}
 	var rows []string
 	for _, r := range held.GetRefusals() {
 		user, last := r.GetUser(), time.UnixMicro(int64(r.GetLastUs())).UTC()
-		refusals = append(refusals, object{{"user", user}, {"right", r.GetRight()}, coding{}.field("key", string(r.GetKey())),
-			{"count", r.GetCount()}, {"last", instant(last)}, {"node", r.GetNodeName()}})
+		refusals = append(refusals, output.Object{{"user", user}, {"right", r.GetRight()}, output.Coding{}.Field("key", string(r.GetKey())),
+			{"count", r.GetCount()}, {"last", output.Instant(last)}, {"node", r.GetNodeName()}})
 		if user == "" {
 			user = "(nobody)"
 		}
-		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%d\t%s\t%s", user, r.GetRight(), coding{}.shown(string(r.GetKey())), r.GetCount(),
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%d\t%s\t%s", user, r.GetRight(), output.Coding{}.Printable(string(r.GetKey())), r.GetCount(),
 			last.Format(time.DateTime), r.GetNodeName()))
 	}
-	if out.wantsJSON() {
-		return out.printJSON(object{{"mode", modeName(table.GetMode())}, {"users", len(table.GetUsers())}, {"roles", len(table.GetRoles())}, {"refusals", refusals}})
+	if out.WantsJSON() {
+		return out.JSON(output.Object{{"mode", modeName(table.GetMode())}, {"users", len(table.GetUsers())}, {"roles", len(table.GetRoles())}, {"refusals", refusals}})
 	}
-	if err := out.println(fmt.Sprintf("%s; %d users, %d roles", modeWords[table.GetMode()], len(table.GetUsers()), len(table.GetRoles()))); err != nil || len(rows) == 0 {
+	if err := out.Println(fmt.Sprintf("%s; %d users, %d roles", modeWords[table.GetMode()], len(table.GetUsers()), len(table.GetRoles()))); err != nil || len(rows) == 0 {
 		return err
 	}
-	return out.table("\nUSER\tRIGHT\tNEWEST KEY\tCOUNT\tLAST (UTC)\tNODE", rows)
+	return out.Table("\nUSER\tRIGHT\tNEWEST KEY\tCOUNT\tLAST (UTC)\tNODE", rows)
 }
 
 // askAccess reads the table of who may do what.
-func askAccess(ctx context.Context, env *Env) (held *adminv1.GetAccessResponse, err error) {
-	held, err = admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.GetAccess, &adminv1.GetAccessRequest{})
+func askAccess(ctx context.Context, env *cmdenv.Env) (held *adminv1.GetAccessResponse, err error) {
+	held, err = admin.Call(ctx, env.SystemLeader(env.Timeout), admin.Conn.GetAccess, &adminv1.GetAccessRequest{})
 	if err == nil && held.GetTable() == nil {
 		held.Table = new(adminv1.AccessTable)
 	}
@@ -118,8 +122,8 @@ func askAccess(ctx context.Context, env *Env) (held *adminv1.GetAccessResponse, 
 
 // changeAccess has edit change the table, again if somebody else changes it meanwhile, and returns
 // the nodes that have not heard of it.
-func changeAccess(ctx context.Context, env *Env, edit func(*adminv1.AccessTable) error) ([]*adminv1.AccessBehind, error) {
-	ctx, cancel := context.WithTimeout(ctx, env.timeout)
+func changeAccess(ctx context.Context, env *cmdenv.Env, edit func(*adminv1.AccessTable) error) ([]*adminv1.AccessBehind, error) {
+	ctx, cancel := context.WithTimeout(ctx, env.Timeout)
 	defer cancel()
 	for {
 		held, err := askAccess(ctx, env)
@@ -130,7 +134,7 @@ func changeAccess(ctx context.Context, env *Env, edit func(*adminv1.AccessTable)
 			return nil, err
 		}
 		change := &adminv1.SetAccessRequest{Table: held.GetTable(), IfVersion: held.GetVersion()}
-		done, err := admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.SetAccess, change)
+		done, err := admin.Call(ctx, env.SystemLeader(env.Timeout), admin.Conn.SetAccess, change)
 		if !errors.Is(err, kverr.CondFailed) {
 			return done.GetBehind(), err
 		}
@@ -138,13 +142,13 @@ func changeAccess(ctx context.Context, env *Env, edit func(*adminv1.AccessTable)
 }
 
 // printAccessDone prints what was done, and notes the nodes that have not heard of it.
-func printAccessDone(out *Printer, behind []*adminv1.AccessBehind, done object, text string) error {
-	late := []object{}
+func printAccessDone(out *output.Printer, behind []*adminv1.AccessBehind, done output.Object, text string) error {
+	late := []output.Object{}
 	for _, b := range behind {
-		late = append(late, object{{"name", b.GetNodeName()}, {"id", b.GetNodeId()}, {"reason", b.GetReason()}})
-		out.note("warning: %s has not confirmed the change and uses the previous permissions until it receives it: %s", b.GetNodeName(), b.GetReason())
+		late = append(late, output.Object{{"name", b.GetNodeName()}, {"id", b.GetNodeId()}, {"reason", b.GetReason()}})
+		out.Note("warning: %s has not confirmed the change and uses the previous permissions until it receives it: %s", b.GetNodeName(), b.GetReason())
 	}
-	return out.answer(append(done, member{"behind", late}), text)
+	return out.Result(append(done, output.Member{"behind", late}), text)
 }
 
 // checkRevoked is the error after rights were taken away that some nodes may still grant.
@@ -152,18 +156,18 @@ func checkRevoked(behind []*adminv1.AccessBehind) error {
 	if len(behind) == 0 {
 		return nil
 	}
-	names := strings.Join(inWords(behind, (*adminv1.AccessBehind).GetNodeName), ", ")
-	return &commandError{code: exitUnavailable, err: fmt.Errorf("the change is saved, but %s may not have received it yet", names),
-		hint: "run the command again when the node is back, or remove the node with kvctl node remove"}
+	names := strings.Join(output.Strings(behind, (*adminv1.AccessBehind).GetNodeName), ", ")
+	return &exit.Error{Code: exit.Unavailable, Err: fmt.Errorf("the change is saved, but %s may not have received it yet", names),
+		Hint: "run the command again when the node is back, or remove the node with kvctl node remove"}
 }
 
 // accessChanged ends a command that has changed a user or a role, as kind says. revoked means that
 // something may have been taken away.
-func accessChanged(out *Printer, behind []*adminv1.AccessBehind, err error, revoked bool, kind, name, verb, text string) error {
+func accessChanged(out *output.Printer, behind []*adminv1.AccessBehind, err error, revoked bool, kind, name, verb, text string) error {
 	if err != nil {
 		return err
 	}
-	err = printAccessDone(out, behind, object{{verb, name}}, fmt.Sprintf("%s %s %s", kind, name, text))
+	err = printAccessDone(out, behind, output.Object{{verb, name}}, fmt.Sprintf("%s %s %s", kind, name, text))
 	if err != nil || !revoked {
 		return err
 	}

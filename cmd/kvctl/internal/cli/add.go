@@ -10,10 +10,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func addCommand(env *Env) *cobra.Command {
-	var f coding
+func addCommand(env *cmdenv.Env) *cobra.Command {
+	var f output.Coding
 	cmd := &cobra.Command{
 		Use:        "add KEY N",
 		SuggestFor: []string{"incr", "incrby", "decr", "increment"},
@@ -29,18 +33,18 @@ is unchanged. Exit code 7 means that the addition may have been applied, or may 
 later even if a read does not show it yet. Running the command again may therefore add twice.`,
 		Example: `  kvctl add visits 1
   kvctl add stock -3`,
-		Args:        arguments("KEY", "N"),
-		Annotations: map[string]string{outputs: objectOutputs},
+		Args:        cmdline.Arguments("KEY", "N"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			key, err := f.decode("KEY", args[0])
+			key, err := f.Decode("KEY", args[0])
 			if err != nil {
 				return err
 			}
 			delta, err := strconv.ParseInt(args[1], 10, 64)
 			if err != nil {
-				return usageErrorf("", "N: %q is not a 64-bit integer", args[1])
+				return exit.Usagef("", "N: %q is not a 64-bit integer", args[1])
 			}
-			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				session := client.NewSession()
 				result, err := c.Add(ctx, key, delta, client.WithSession(session))
 				if errors.Is(err, client.ErrNotANumber) {
@@ -49,12 +53,12 @@ later even if a read does not show it yet. Running the command again may therefo
 				if err != nil {
 					return err
 				}
-				sum := object{f.field("key", key), {"number", result.Value}, {"version", result.Version}, {"token", session.Token().String()}}
-				return applied(env.out.answer(sum, strconv.FormatInt(result.Value, 10)))
+				sum := output.Object{f.Field("key", key), {"number", result.Value}, {"version", result.Version}, {"token", session.Token().String()}}
+				return output.Applied(env.Out.Result(sum, strconv.FormatInt(result.Value, 10)))
 			})
 		},
 	}
-	f.register(cmd)
+	f.Register(cmd)
 	return cmd
 }
 
@@ -73,5 +77,5 @@ func notANumber(ctx context.Context, c *client.Client, key string, err error) er
 	if strings.HasSuffix(value, "\n") {
 		hint += ": echo adds a newline after the number; use printf instead"
 	}
-	return &commandError{code: exitConflict, err: err, hint: hint}
+	return &exit.Error{Code: exit.Conflict, Err: err, Hint: hint}
 }

@@ -15,6 +15,9 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -63,19 +66,19 @@ func (emptyCluster) Release(context.Context, []byte, *adminv1.CutShard) {}
 func (emptyCluster) End([]byte) {}
 
 func TestTroubleOfAPlaceSaysWhatToDo(t *testing.T) {
-	env := newTestEnv(io.Discard, io.Discard, nil)
+	env := cmdtest.NewEnv(io.Discard, io.Discard, nil)
 	for _, c := range []struct {
 		err  error
 		code int
 		hint string
 	}{
-		{&fs.PathError{Op: "write", Path: "x", Err: syscall.ENOSPC}, exitNoSpace, "free up space in there"},
-		{kverr.New(kverr.Unavailable, "the store does not answer"), exitUnavailable, "there is reachable"},
-		{context.DeadlineExceeded, exitTimeout, "there is reachable"},
+		{&fs.PathError{Op: "write", Path: "x", Err: syscall.ENOSPC}, exit.NoSpace, "free up space in there"},
+		{kverr.New(kverr.Unavailable, "the store does not answer"), exit.Unavailable, "there is reachable"},
+		{context.DeadlineExceeded, exit.Timeout, "there is reachable"},
 	} {
 		place := advising{failingPlace{backup.Dir(t.TempDir()), c.err}, "there"}
 		_, err := backup.Create(t.Context(), emptyCluster{}, place, backup.Options{})
-		if code, hint := exitCode(t.Context(), err), env.hint(err); code != c.code || !strings.Contains(hint, c.hint) {
+		if code, hint := exit.Code(t.Context(), err), env.Hint(err); code != c.code || !strings.Contains(hint, c.hint) {
 			t.Errorf("%v: exit code %d, hint %q", err, code, hint)
 		}
 	}
@@ -84,7 +87,7 @@ func TestTroubleOfAPlaceSaysWhatToDo(t *testing.T) {
 func TestPruneSaysWhichTimesAreLost(t *testing.T) {
 	var said strings.Builder
 	from := time.Date(2026, 12, 25, 10, 0, 0, 0, time.UTC)
-	notePruned(&Printer{stderr: &said}, &backup.Pruned{Lost: map[string][]backup.Interval{"c": {{From: from, To: from.Add(time.Hour)}}}}, false)
+	notePruned(&output.Printer{Stderr: &said}, &backup.Pruned{Lost: map[string][]backup.Interval{"c": {{From: from, To: from.Add(time.Hour)}}}}, false)
 	if want := "between 2026-12-25T10:00:00Z and 2026-12-25T11:00:00Z are no longer restorable"; !strings.Contains(said.String(), want) {
 		t.Errorf("got %q, want %q", said.String(), want)
 	}

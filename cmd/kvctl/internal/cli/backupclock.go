@@ -10,18 +10,20 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // clocksDiffer is the difference between this machine and the cluster that no network delay explains.
 const clocksDiffer = 5 * time.Second
 
-func ownTime(env *Env) time.Time { return time.UnixMicro(int64(env.clock.WallMicros())) }
+func ownTime(env *cmdenv.Env) time.Time { return time.UnixMicro(int64(env.Clock.WallMicros())) }
 
 // clusterTime asks a node for the time. It also returns how far this machine's clock is from that.
-func clusterTime(ctx context.Context, env *Env, limit time.Duration) (_ backup.Reading, off time.Duration, err error) {
+func clusterTime(ctx context.Context, env *cmdenv.Env, limit time.Duration) (_ backup.Reading, off time.Duration, err error) {
 	asked := ownTime(env)
-	answer, err := admin.Call(ctx, env.cluster.AnyUser().Within(limit), admin.Conn.ClusterTime, &adminv1.ClusterTimeRequest{})
+	answer, err := admin.Call(ctx, env.Cluster.AnyUser().Within(limit), admin.Conn.ClusterTime, &adminv1.ClusterTimeRequest{})
 	r, own := backup.Reading{Time: time.UnixMicro(answer.GetUnixUs()), Agreed: answer.GetAgreed()}, ownTime(env)
 	if err != nil || !r.Time.Before(asked) && !r.Time.After(own) { // the same time, without the delay
 		r.Time = own
@@ -34,18 +36,18 @@ func clusterTime(ctx context.Context, env *Env, limit time.Duration) (_ backup.R
 
 // clusterClock returns the clock for a recording or a restore. Without a majority, it shows the earlier of
 // the node's time and this machine's, which neither expires a key early nor promises changes too soon.
-func clusterClock(env *Env) *backup.Clock {
+func clusterClock(env *cmdenv.Env) *backup.Clock {
 	var first, warning sync.Once
-	return backup.NewClock(env.clock, func(ctx context.Context) backup.Reading {
+	return backup.NewClock(env.Clock, func(ctx context.Context) backup.Reading {
 		r, off, err := clusterTime(ctx, env, 3*admin.ProbeTimeout)
 		first.Do(func() { // later, the clock runs on from its last reading
 			if err != nil && ctx.Err() == nil {
-				env.out.note("warning: using this machine's clock, because the cluster did not tell its time: %v", err)
+				env.Out.Note("warning: using this machine's clock, because the cluster did not tell its time: %v", err)
 			}
 		})
 		if off.Abs() > clocksDiffer {
 			warning.Do(func() {
-				env.out.note("warning: the clocks of this machine and of the cluster differ by %s; synchronize them", off.Abs().Round(time.Second))
+				env.Out.Note("warning: the clocks of this machine and of the cluster differ by %s; synchronize them", off.Abs().Round(time.Second))
 			})
 		}
 		if !r.Agreed && off < 0 {
@@ -56,13 +58,13 @@ func clusterClock(env *Env) *backup.Clock {
 }
 
 // relativeTime resolves a value of --at such as -10m.
-func relativeTime(ctx context.Context, env *Env, text string) (time.Time, error) {
-	r, off, err := clusterTime(ctx, env, env.timeoutOr(failoverTimeout))
+func relativeTime(ctx context.Context, env *cmdenv.Env, text string) (time.Time, error) {
+	r, off, err := clusterTime(ctx, env, env.TimeoutOr(cmdenv.FailoverTimeout))
 	if err != nil {
 		return time.Time{}, fmt.Errorf("--at %s: ask the cluster for the time: %w", text, err)
 	}
 	if !r.Agreed && off.Abs() > clocksDiffer {
-		return time.Time{}, usageErrorf("correct the wrong clock, or pass an absolute time",
+		return time.Time{}, exit.Usagef("correct the wrong clock, or pass an absolute time",
 			"--at %s is ambiguous: the clocks of this machine and of the node differ by %s", text, off.Abs().Round(time.Second))
 	}
 	return parseAt(text, r.Time)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
@@ -32,7 +33,7 @@ func restoreWithWrongClock(t *testing.T, index int, by time.Duration) {
 	s, dir := siteOf(t, nodetest.Options{Shards: 2, Clock: skews.Clock}), t.TempDir()
 	s.clock = skews.Clock(kvctlClock)
 	skews.Set(index, by)
-	stop := s.follow(exitOK, dir)
+	stop := s.follow(exit.OK, dir)
 	rng := rand.New(rand.NewPCG(uint64(by), uint64(index)))
 	state := func(prefix string) (text string) {
 		for item, err := range s.kv.Scan(t.Context(), client.Prefix(prefix)) {
@@ -63,7 +64,7 @@ func restoreWithWrongClock(t *testing.T, index int, by time.Duration) {
 			t.Errorf("--at %s restored\n%swant\n%s", text, got, states[i])
 		}
 	}
-	s.run(t.Context(), exitNotFound, "", "backup", "restore", "--from", dir, "--at", time.Now().Add(5*time.Second).Format(time.RFC3339), "--prefix", "k/")
+	s.run(t.Context(), exit.NotFound, "", "backup", "restore", "--from", dir, "--at", time.Now().Add(5*time.Second).Format(time.RFC3339), "--prefix", "k/")
 	if removed := s.kvctl("backup", "prune", "--from", dir, "--keep-within", "1h"); removed != "" {
 		t.Errorf("--keep-within removed %s", removed)
 	}
@@ -86,7 +87,7 @@ func TestBS9_TwoClocksThatDisagreeResolveNoRelativeTime(t *testing.T) {
 		skews.Set(kvctlClock, 24*time.Hour)
 		s.kvctl("put", "k", "v", "--ttl", "1h")
 		s.kvctl("backup", "create", "--to", dir)
-		s.run(t.Context(), exitUsage, "", "backup", "restore", "--from", dir, "--at", "-1s", "--prefix", "k")
+		s.run(t.Context(), exit.Usage, "", "backup", "restore", "--from", dir, "--at", "-1s", "--prefix", "k")
 		s.kvctl("backup", "restore", "--from", dir, "--prefix", "k", "--into-prefix", "copy")
 		s.kvctl("get", "copy")
 	})

@@ -14,18 +14,22 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func backupCommand(env *Env) *cobra.Command {
-	return parent(&cobra.Command{Use: "backup", Short: "Back up and restore the cluster"},
+func backupCommand(env *cmdenv.Env) *cobra.Command {
+	return cmdline.Parent(&cobra.Command{Use: "backup", Short: "Back up and restore the cluster"},
 		createBackupCommand(env), followCommand(env), restoreCommand(env), abandonRestoreCommand(env), scheduleCommand(env),
-		offline(listBackupsCommand(env)), offline(verifyBackupCommand(env)), offline(pruneBackupsCommand(env)))
+		cmdline.Offline(listBackupsCommand(env)), cmdline.Offline(verifyBackupCommand(env)), cmdline.Offline(pruneBackupsCommand(env)))
 }
 
 // storageFlag is the flag that names where backups are.
 func storageFlag(cmd *cobra.Command, place *string, name string) {
 	cmd.Flags().StringVar(place, name, "", "backup location: a directory or s3://BUCKET/PATH")
-	refuseEmpty(cmd.Flags(), name, "specify a directory or s3://BUCKET/PATH")
+	cmdline.RefuseEmpty(cmd.Flags(), name, "specify a directory or s3://BUCKET/PATH")
 	if err := cmd.MarkFlagRequired(name); err != nil {
 		panic(err) // it was defined above
 	}
@@ -33,10 +37,10 @@ func storageFlag(cmd *cobra.Command, place *string, name string) {
 
 func chosenBackup(cmd *cobra.Command, id *string) {
 	cmd.Flags().StringVar(id, "id", "", "backup id or id prefix (default the newest backup, if all belong to one cluster)")
-	refuseEmpty(cmd.Flags(), "id", "omit --id to use the newest backup")
+	cmdline.RefuseEmpty(cmd.Flags(), "id", "omit --id to use the newest backup")
 }
 
-func createBackupCommand(env *Env) *cobra.Command {
+func createBackupCommand(env *cmdenv.Env) *cobra.Command {
 	var flags backupFlags
 	cmd := &cobra.Command{
 		Use:   "create --to DIR",
@@ -74,7 +78,7 @@ func (f *backupFlags) define(cmd *cobra.Command) {
 	storageFlag(cmd, &f.to, "to")
 	rateFlag(cmd, &f.rate)
 	cmd.Flags().Var(&f.keys, "to-key", "age public key to encrypt for; may be repeated (default the keys of the newest backup)")
-	refuseEmpty(cmd.Flags(), "to-key", "pass a public key, or --no-encryption")
+	cmdline.RefuseEmpty(cmd.Flags(), "to-key", "pass a public key, or --no-encryption")
 	cmd.Flags().BoolVar(&f.noEncryption, "no-encryption", false, "write unencrypted data even if earlier backups are encrypted")
 	cmd.Flags().BoolVar(&f.newLocation, "new-location", false, "start again in an empty directory whose file system is no longer mounted")
 }
@@ -89,7 +93,7 @@ func parseBackupRate(rate string) (int64, error) {
 	}
 	perSecond, err := humanize.ParseBytes(strings.TrimSuffix(rate, "/s"))
 	if err != nil || perSecond > math.MaxInt64 {
-		return 0, usageErrorf("", "--rate: %q is not a size such as 32MiB", rate)
+		return 0, exit.Usagef("", "--rate: %q is not a size such as 32MiB", rate)
 	}
 	return int64(perSecond), nil
 }
@@ -103,25 +107,25 @@ func (k *publicKeys) String() string       { return strings.Join(*k, ",") }
 func (*publicKeys) Type() string           { return "string" }
 
 // backupOptions validates the flags and opens the location.
-func backupOptions(ctx context.Context, env *Env, f backupFlags) (to backup.Storage, o backup.Options, err error) {
-	o = backup.Options{ToKey: f.keys.String(), NoEncryption: f.noEncryption, Note: env.out.note}
+func backupOptions(ctx context.Context, env *cmdenv.Env, f backupFlags) (to backup.Storage, o backup.Options, err error) {
+	o = backup.Options{ToKey: f.keys.String(), NoEncryption: f.noEncryption, Note: env.Out.Note}
 	if o.Rate, err = parseBackupRate(f.rate); err != nil {
 		return nil, o, err
 	}
 	if o.ToKey != "" && o.NoEncryption {
-		return nil, o, usageErrorf("", "--to-key and --no-encryption cannot be combined")
+		return nil, o, exit.Usagef("", "--to-key and --no-encryption cannot be combined")
 	}
 	if err := backup.CheckPublicKey(o.ToKey); err != nil {
-		return nil, o, usageErrorf("age-keygen creates a key pair", "--to-key: %w", err)
+		return nil, o, exit.Usagef("age-keygen creates a key pair", "--to-key: %w", err)
 	}
 	if err := checkMounted(ctx, env, f); err != nil {
 		return nil, o, err
 	}
-	to, err = createLocation(env.getenv, f.to)
+	to, err = createLocation(env.Getenv, f.to)
 	return to, o, err
 }
 
-func createBackup(ctx context.Context, env *Env, flags backupFlags) error {
+func createBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags) error {
 	to, options, err := backupOptions(ctx, env, flags)
 	if err != nil {
 		return err
@@ -129,30 +133,30 @@ func createBackup(ctx context.Context, env *Env, flags backupFlags) error {
 	if err := checkBackupEncryption(ctx, env, flags); err != nil {
 		return err
 	}
-	bar := env.out.newBar("reading", -1, true)
+	bar := env.Out.NewBar("reading", -1, true)
 	began := time.Now()
-	options.Progress = bar.add
+	options.Progress = bar.Add
 	made, err := backup.Create(ctx, newCutCluster(env), to, options)
-	bar.finish()
+	bar.Finish()
 	if err != nil {
 		return fmt.Errorf("no backup was created: %w", encryptionError(err))
 	}
 	line := lineOf(made.Manifest)
-	if env.out.format == "json" {
+	if env.Out.Format == "json" {
 		line.Written = &made.Written
-		return env.out.printJSON(line)
+		return env.Out.JSON(line)
 	}
-	fmt.Fprintln(env.out.stdout, made.ID)
-	env.out.note("%s records, %s of keys and values; wrote %s of new packs in %.1f s", humanize.Comma(line.Records),
+	fmt.Fprintln(env.Out.Stdout, made.ID)
+	env.Out.Note("%s records, %s of keys and values; wrote %s of new packs in %.1f s", humanize.Comma(line.Records),
 		humanize.IBytes(uint64(line.Bytes)), humanize.IBytes(uint64(made.Written)), time.Since(began).Seconds())
-	noteEphemeral(env.out, "the backup", line.EphemeralKeys)
+	noteEphemeral(env.Out, "the backup", line.EphemeralKeys)
 	return nil
 }
 
 // noteEphemeral says how many ephemeral keys a backup or an export leaves out, if any.
-func noteEphemeral(out *Printer, what string, keys int64) {
+func noteEphemeral(out *output.Printer, what string, keys int64) {
 	if keys > 0 {
-		out.note("%s leaves out %s", what, english.Plural(int(keys), "ephemeral key", ""))
+		out.Note("%s leaves out %s", what, english.Plural(int(keys), "ephemeral key", ""))
 	}
 }
 
@@ -164,10 +168,10 @@ func findBackup(ctx context.Context, getenv func(string) string, place, id strin
 	}
 	m, err := backup.Find(ctx, from, id)
 	if several := (*backup.SeveralError)(nil); errors.As(err, &several) {
-		return nil, nil, usageErrorf("choose one with --id; kvctl backup list --from "+place+" lists all backups", "%s: %w", place, err)
+		return nil, nil, exit.Usagef("choose one with --id; kvctl backup list --from "+place+" lists all backups", "%s: %w", place, err)
 	}
 	if errors.Is(err, backup.ErrNone) || errors.Is(err, fs.ErrNotExist) {
-		err = &commandError{code: exitNotFound, err: fmt.Errorf("%s: %w", place, err), hint: "kvctl backup list --from " + place + " lists the available backups"}
+		err = &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s: %w", place, err), Hint: "kvctl backup list --from " + place + " lists the available backups"}
 	}
 	return from, m, damageOf(err)
 }
@@ -182,18 +186,18 @@ func damageOf(err error) error {
 	if bad.InPack() {
 		hint = "remove the damaged packs if they are corrupt, so that they are not reused, and create a new backup"
 	}
-	return &commandError{code: exitUnhealthy, err: fmt.Errorf("the backup is damaged: %w", err),
-		hint: "kvctl backup list shows other backups to choose with --id; " + hint}
+	return &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup is damaged: %w", err),
+		Hint: "kvctl backup list shows other backups to choose with --id; " + hint}
 }
 
 // encryptionError adds the exit code and next step to errors about the choice of key.
 func encryptionError(err error) error {
 	if errors.Is(err, backup.ErrKeyNeeded) {
-		return usageErrorf("pass --to-key or --no-encryption; kvctl backup list -o json shows the keys in use", "%w", err)
+		return exit.Usagef("pass --to-key or --no-encryption; kvctl backup list -o json shows the keys in use", "%w", err)
 	}
 	if _, is := errors.AsType[*backup.KeyConflictError](err); is {
-		return &commandError{code: exitConflict, err: err,
-			hint: "restart with that key, or without --to-key and --no-encryption to always use the key of the newest backup"}
+		return &exit.Error{Code: exit.Conflict, Err: err,
+			Hint: "restart with that key, or without --to-key and --no-encryption to always use the key of the newest backup"}
 	}
 	return err
 }

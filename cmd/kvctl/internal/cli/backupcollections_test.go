@@ -23,6 +23,8 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
@@ -48,7 +50,7 @@ func newSite(t *testing.T, shards int) site {
 func siteOf(t *testing.T, o nodetest.Options) site {
 	s := site{T: t, cluster: nodetest.Start(t, o), home: t.TempDir()}
 	var err error
-	s.kv, err = openDatabase(t.Context(), database.All, s.cluster.Servers[0].Address(), []client.Option{client.WithDialer(s.cluster.Dial)})
+	s.kv, err = cmdenv.OpenDatabase(t.Context(), database.All, s.cluster.Servers[0].Address(), []client.Option{client.WithDialer(s.cluster.Dial)})
 	s.must(nil, err)
 	t.Cleanup(func() { s.kv.Close() })
 	return s
@@ -83,7 +85,7 @@ func (s site) outputs(ctx context.Context, code int, stdin string, args ...strin
 
 func (s site) kvctl(args ...string) string {
 	s.Helper()
-	return s.run(s.Context(), exitOK, "", args...)
+	return s.run(s.Context(), exit.OK, "", args...)
 }
 
 func (s site) load(code int, lines string, flags ...string) {
@@ -137,12 +139,12 @@ func longList(key string, n int) string {
 func TestCollectionsAndDatabasesRoundTripThroughExportsAndDumps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to := newSite(t, 1), newSite(t, 2)
-		from.load(exitOK, everyType)
+		from.load(exit.OK, everyType)
 		from.wantLines(everyType)
 		if got := from.kvctl("export", "s", "--database", "1") + from.kvctl("export", "tr"); strings.Count(got, "\n") != 2 || !strings.HasPrefix(got, `{"db":1,`) {
 			t.Errorf("two prefixes have %s", got)
 		}
-		from.load(exitOK, longList("long", 400))
+		from.load(exit.OK, longList("long", 400))
 		file := filepath.Join(t.TempDir(), "all.ndjson")
 		from.kvctl("export", "--file", file)
 		to.kvctl("import", file)
@@ -155,7 +157,7 @@ func TestCollectionsAndDatabasesRoundTripThroughExportsAndDumps(t *testing.T) {
 		to.wantLines(dumped.String())
 
 		to.must(to.redis("lset long 0 other"))
-		to.run(t.Context(), exitUnhealthy, "", "import", "--verify-only", file)
+		to.run(t.Context(), exit.Unhealthy, "", "import", "--verify-only", file)
 	})
 }
 
@@ -163,17 +165,17 @@ func TestBK3_APartOfACollectionNeverPassesForTheWhole(t *testing.T) {
 	const first, second = `{"key":"q","list":["a"],"more":true}` + "\n", `{"key":"q","list":["b"],"offset":1}` + "\n"
 	synctest.Test(t, func(t *testing.T) {
 		s, dir := newSite(t, 1), t.TempDir()
-		s.load(exitUsage, second)
-		s.load(exitUsage, first)
+		s.load(exit.Usage, second)
+		s.load(exit.Usage, first)
 		s.kvctl("backup", "create", "--to", dir)
 		s.kvctl("del", "q")
 		s.kvctl("backup", "restore", "--from", dir)
 		if _, err := s.redis("lpop q"); !errors.Is(err, client.ErrWrongType) {
 			t.Errorf("a pop from half a list: %v", err)
 		}
-		s.run(t.Context(), exitConflict, "", "export")
-		s.load(exitOK, first+first+second, "--if-absent")
-		s.load(exitOK, longList("q", 200), "--if-absent")
+		s.run(t.Context(), exit.Conflict, "", "export")
+		s.load(exit.OK, first+first+second, "--if-absent")
+		s.load(exit.OK, longList("q", 200), "--if-absent")
 		s.wantLines(`{"key":"q","list":["a","b"]}` + "\n")
 
 		to := backup.ClusterTarget{Client: s.kv, Timeout: time.Minute}
@@ -193,11 +195,11 @@ func TestBK3_CollectionsAreRestoredToEveryPointInTime(t *testing.T) {
 		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 		key, err := agekeys.GenerateX25519Identity()
 		from.must(nil, errors.Join(err, os.WriteFile(keyFile, []byte(key.String()), 0o600)))
-		from.load(exitOK, everyType+longList("long", 700))
+		from.load(exit.OK, everyType+longList("long", 700))
 		from.kvctl("backup", "create", "--to", dir, "--to-key", key.Recipient().String())
 		following, interrupt := context.WithCancelCause(t.Context())
 		var follower sync.WaitGroup
-		follower.Go(func() { from.run(following, exitOK, "", "backup", "follow", "--to", dir, "--every", "1s") })
+		follower.Go(func() { from.run(following, exit.OK, "", "backup", "follow", "--to", dir, "--every", "1s") })
 		var times, states []string
 		remember := func() {
 			time.Sleep(2 * time.Second)
@@ -209,7 +211,7 @@ func TestBK3_CollectionsAreRestoredToEveryPointInTime(t *testing.T) {
 		from.must(from.redis("rpush long new"))
 		from.kvctl("expire", "z", "1h")
 		from.kvctl("persist", "h")
-		from.load(exitOK, longList("s", 200), "--database", "1")
+		from.load(exit.OK, longList("s", 200), "--database", "1")
 		remember()
 		from.must(from.redis("xdel x 1-0", "hset h g v")) // the stream's counters need the next format
 		remember()
@@ -218,7 +220,7 @@ func TestBK3_CollectionsAreRestoredToEveryPointInTime(t *testing.T) {
 		from.kvctl("expire", "long", "1s")
 		from.kvctl("del", "x")
 		remember()
-		interrupt(errInterrupted)
+		interrupt(exit.ErrInterrupted)
 		follower.Wait()
 		from.kvctl("backup", "verify", "--from", dir, "--read")
 		segments, _ := filepath.Glob(filepath.Join(dir, "changes", "*"))
@@ -239,12 +241,12 @@ func TestBK3_CollectionsAreRestoredToEveryPointInTime(t *testing.T) {
 		}
 		to.kvctl(append(restore, "--database", "1")...)
 		to.wantLines(`{"db":1,"key":"s","value":"one"}` + "\n")
-		to.run(t.Context(), exitConflict, "", restore...) // it is not empty
+		to.run(t.Context(), exit.Conflict, "", restore...) // it is not empty
 		to.kvctl(append(restore, "--if-absent")...)
 		to.wantLines(states[0])
 
 		old := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.DatabaseLevel - 1 }})
-		old.run(t.Context(), exitConflict, "", restore...)
+		old.run(t.Context(), exit.Conflict, "", restore...)
 		old.wantLines("")
 	})
 }
@@ -259,7 +261,7 @@ func TestBK4_OlderToolsFailOnlyWithCollectionsOrDatabases(t *testing.T) {
 			watch, err := kvv1.NewKVClient(conn).Watch(ctx, &kvv1.WatchRequest{Shard: 2, Slots: &kvv1.Arc{To: shardmap.Slots}, FromNow: true})
 			s.must(nil, err)
 			s.must(watch.Recv())
-			s.load(exitOK, line)
+			s.load(exit.OK, line)
 			s.kvctl("put", "later", "")
 			var frame *kvv1.WatchFrame
 			for err == nil && len(frame.GetSets()) == 0 {
@@ -299,7 +301,7 @@ func TestBK4_AnOlderExportOmitsNothing(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s, ctx := newSite(t, 1), t.Context()
-			s.load(exitOK, tc.line)
+			s.load(exit.OK, tc.line)
 			conn := s.cluster.Conn(0)
 			defer conn.Close()
 			scan, err := kvv1.NewKVClient(conn).Scan(ctx, &kvv1.ScanRequest{Shard: 2, Slots: &kvv1.Arc{To: shardmap.Slots}, Order: kvv1.ScanOrder_SCAN_ORDER_SLOT})
@@ -327,7 +329,7 @@ func TestAnImportNamesTheCollectionsThatItLeavesIncomplete(t *testing.T) {
 {"key":"half","list":["a"],"more":true}
 {"key":"half","li`
 	synctest.Test(t, func(t *testing.T) {
-		_, stderr := newSite(t, 1).outputs(t.Context(), exitUsage, lines, "import", "-")
+		_, stderr := newSite(t, 1).outputs(t.Context(), exit.Usage, lines, "import", "-")
 		if !regexp.MustCompile(`warning: .?half`).MatchString(stderr) || strings.Count(stderr, "warning") != 1 {
 			t.Errorf("want a warning about one key:\n%s", stderr)
 		}
@@ -338,10 +340,10 @@ func TestAnImportStaysInTheChosenDatabase(t *testing.T) {
 	const live = `{"key":"k","value":"live"}` + "\n"
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 1)
-		s.load(exitOK, live)
-		s.load(exitUsage, `{"db":0,"key":"k","ttl":-1,"type":"set","value":["a"],"size":1}`, "--database", "2")
-		s.load(exitUsage, `{"db":1,"key":"k","value":"v"}`, "--database", "0")
-		s.load(exitOK, `{"db":2,"key":"k","value":"v"}`, "--database", "2")
+		s.load(exit.OK, live)
+		s.load(exit.Usage, `{"db":0,"key":"k","ttl":-1,"type":"set","value":["a"],"size":1}`, "--database", "2")
+		s.load(exit.Usage, `{"db":1,"key":"k","value":"v"}`, "--database", "0")
+		s.load(exit.OK, `{"db":2,"key":"k","value":"v"}`, "--database", "2")
 		both := filepath.Join(t.TempDir(), "both.ndjson")
 		s.kvctl("export", "--file", both)
 		plain := filepath.Join(t.TempDir(), "plain.ndjson")
@@ -349,8 +351,8 @@ func TestAnImportStaysInTheChosenDatabase(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, file := range []string{both, plain} {
-			s.run(t.Context(), exitUsage, "", "import", file, "--database", "2")
-			s.run(t.Context(), exitUsage, "", "import", file, "--database", "2", "--skip-bad")
+			s.run(t.Context(), exit.Usage, "", "import", file, "--database", "2")
+			s.run(t.Context(), exit.Usage, "", "import", file, "--database", "2", "--skip-bad")
 		}
 		s.wantLines(live + `{"db":2,"key":"k","value":"v"}` + "\n")
 	})
@@ -361,7 +363,7 @@ type interrupted struct{ backup.ClusterTarget }
 
 func (i interrupted) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
 	if !patch.Replace {
-		return 0, errInterrupted
+		return 0, exit.ErrInterrupted
 	}
 	return i.ClusterTarget.Patch(ctx, key, patch, ttl, version)
 }
@@ -369,12 +371,12 @@ func (i interrupted) Patch(ctx context.Context, key string, patch collection.Pat
 func TestBK3_AnInterruptedRestoreIsCompletedByAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx, dir := newSite(t, 1), t.Context(), t.TempDir()
-		s.load(exitOK, longList("q", 300))
+		s.load(exit.OK, longList("q", 300))
 		want, id := s.kvctl("export"), strings.TrimSpace(s.kvctl("backup", "create", "--to", dir))
 		manifest, err := backup.Load(ctx, backup.Dir(dir), id)
 		s.must(nil, err)
 		to := interrupted{backup.ClusterTarget{Client: s.kv, Timeout: time.Minute}}
-		if _, err := manifest.Restore(ctx, backup.Dir(dir), nil, to, func(int) {}); !errors.Is(err, errInterrupted) {
+		if _, err := manifest.Restore(ctx, backup.Dir(dir), nil, to, func(int) {}); !errors.Is(err, exit.ErrInterrupted) {
 			t.Fatalf("the restore returns %v", err)
 		}
 		if _, err := s.redis("rpush q new"); !errors.Is(err, client.ErrWrongType) {

@@ -9,6 +9,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -19,13 +20,13 @@ const killedFor = 70 * time.Second
 // cutCluster implements backup.Cluster over the admin service of every node.
 type cutCluster struct {
 	backup.Remote
-	env       *Env
+	env       *cmdenv.Env
 	conns     *admin.Pool
 	forExport bool
 }
 
-func newCutCluster(env *Env) *cutCluster {
-	conns := &admin.Pool{Cluster: env.cluster}
+func newCutCluster(env *cmdenv.Env) *cutCluster {
+	conns := &admin.Pool{Cluster: env.Cluster}
 	holder := func(_ context.Context, of *adminv1.CutShard) (adminv1.AdminClient, error) {
 		return conns.Get(of.GetAddress())
 	}
@@ -34,17 +35,17 @@ func newCutCluster(env *Env) *cutCluster {
 
 // Cut implements backup.Cluster. It waits for the end of a backup that was killed, or of a restore.
 func (c *cutCluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
-	member := c.env.cluster.Member().Within(c.env.timeoutOr(backup.CutTimeout))
+	member := c.env.Cluster.Member().Within(c.env.TimeoutOr(backup.CutTimeout))
 	for began, told := time.Now(), false; ; told = true {
 		cut, err := admin.Call(ctx, member, admin.Conn.CreateCut, &adminv1.CreateCutRequest{ForExport: c.forExport})
 		if err == nil && cut.Access == nil {
 			cut.Access = c.accessOfOlderNodes(ctx)
 		}
-		if kverr.KindOf(err) != kverr.Conflict || time.Since(began) > c.env.timeoutOr(killedFor) {
+		if kverr.KindOf(err) != kverr.Conflict || time.Since(began) > c.env.TimeoutOr(killedFor) {
 			return cut, err
 		}
 		if !told {
-			c.env.out.note("waiting: %v", err)
+			c.env.Out.Note("waiting: %v", err)
 		}
 		if clock.Sleep(ctx, time.Second) != nil {
 			return nil, context.Cause(ctx)
@@ -62,7 +63,7 @@ func (c *cutCluster) accessOfOlderNodes(ctx context.Context) (table []byte) {
 		table, err = proto.Marshal(held.GetTable())
 	}
 	if err != nil {
-		c.env.out.note("warning: this backup will not contain users, roles or tokens, because older nodes did not supply them: %v; "+
+		c.env.Out.Note("warning: this backup will not contain users, roles or tokens, because older nodes did not supply them: %v; "+
 			"upgrade all nodes, or back up as a user with the grant permission", err)
 	}
 	return table
@@ -70,10 +71,10 @@ func (c *cutCluster) accessOfOlderNodes(ctx context.Context) (table []byte) {
 
 // End implements backup.Cluster.
 func (c *cutCluster) End(cut []byte) {
-	member := c.env.cluster.Member().Within(2 * admin.ProbeTimeout)
+	member := c.env.Cluster.Member().Within(2 * admin.ProbeTimeout)
 	_, err := admin.Call(context.Background(), member, admin.Conn.EndCut, &adminv1.EndCutRequest{Cut: cut})
 	if err != nil {
-		c.env.out.note("cannot release the backup snapshot, so the nodes will keep it for another minute: %v", err)
+		c.env.Out.Note("cannot release the backup snapshot, so the nodes will keep it for another minute: %v", err)
 	}
 	c.conns.Close()
 }

@@ -9,13 +9,16 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/database"
 )
 
 // leastEvery bounds how many objects a follower makes.
 const leastEvery = time.Second
 
-func followCommand(env *Env) *cobra.Command {
+func followCommand(env *cmdenv.Env) *cobra.Command {
 	var flags backupFlags
 	var every time.Duration
 	cmd := &cobra.Command{
@@ -40,22 +43,22 @@ It needs the backup permission and read access to all keys.`,
 		Example: `  kvctl backup follow --to /mnt/backups`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if every < leastEvery {
-				return usageErrorf("", "--every: %s is less than %s", every, leastEvery)
+				return exit.Usagef("", "--every: %s is less than %s", every, leastEvery)
 			}
 			return followBackup(cmd.Context(), env, flags, every)
 		},
 	}
 	flags.define(cmd)
-	durationVar(cmd.Flags(), &every, "every", time.Minute, "how often to save changes; unsaved changes are lost if both the cluster and this machine fail")
+	cmdline.DurationVar(cmd.Flags(), &every, "every", time.Minute, "how often to save changes; unsaved changes are lost if both the cluster and this machine fail")
 	return cmd
 }
 
-func followBackup(ctx context.Context, env *Env, flags backupFlags, every time.Duration) error {
+func followBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags, every time.Duration) error {
 	to, options, err := backupOptions(ctx, env, flags)
 	if err != nil {
 		return err
 	}
-	status, err := env.cluster.Status(ctx)
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -70,8 +73,8 @@ func followBackup(ctx context.Context, env *Env, flags backupFlags, every time.D
 			return err
 		}
 	}
-	return env.withDatabase(ctx, database.All, func(c *client.Client) error {
-		env.out.note("recording the changes of cluster %s", status.ClusterID)
+	return env.WithDatabase(ctx, database.All, func(c *client.Client) error {
+		env.Out.Note("recording the changes of cluster %s", status.ClusterID)
 		return damageOf(encryptionError(backup.Follow(ctx, newCutCluster(env), c, to, follow)))
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	agekeys "filippo.io/age"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/followed"
 )
 
@@ -26,7 +27,7 @@ func (s site) follow(code int, dir string, flags ...string) (stop func() string)
 	}()
 	time.Sleep(3 * time.Second)
 	return func() string {
-		interrupt(errInterrupted)
+		interrupt(exit.ErrInterrupted)
 		return <-said
 	}
 }
@@ -44,7 +45,7 @@ func TestBS10_FollowNoticesWritesThatTheClusterHasLost(t *testing.T) {
 				image := node.Image()
 				s.must(nil, node.Start())
 				s.must(nil, s.cluster.AwaitLeaders(t.Context()))
-				stop := s.follow(exitOK, dir)
+				stop := s.follow(exit.OK, dir)
 				s.kvctl("put", "{k}", "lost")
 				time.Sleep(5 * time.Second)
 				if !c.keepsRunning {
@@ -60,7 +61,7 @@ func TestBS10_FollowNoticesWritesThatTheClusterHasLost(t *testing.T) {
 					s.kvctl("put", "{k}2", "new")
 				}
 				if !c.keepsRunning {
-					stop = s.follow(exitOK, dir)
+					stop = s.follow(exit.OK, dir)
 				}
 				time.Sleep(15 * time.Second)
 				if said := stop(); strings.Contains(said, "has a gap") != c.rollsBack {
@@ -86,15 +87,15 @@ func TestBS5_FollowKeepsEncryptingInAnEmptiedDirectory(t *testing.T) {
 		key, err := agekeys.GenerateX25519Identity()
 		s.must(nil, err)
 		s.kvctl("backup", "create", "--to", dir, "--to-key", key.Recipient().String())
-		s.follow(exitOK, dir)()
+		s.follow(exit.OK, dir)()
 		s.must(nil, os.RemoveAll(dir))
-		if said := s.follow(exitUsage, dir)(); !strings.Contains(said, "--no-encryption") {
+		if said := s.follow(exit.Usage, dir)(); !strings.Contains(said, "--no-encryption") {
 			t.Error(said)
 		}
-		s.run(t.Context(), exitUsage, "", "backup", "create", "--to", dir)
-		s.follow(exitOK, dir, "--no-encryption")()
+		s.run(t.Context(), exit.Usage, "", "backup", "create", "--to", dir)
+		s.follow(exit.OK, dir, "--no-encryption")()
 		s.must(nil, os.RemoveAll(dir))
-		if said := s.follow(exitOK, dir)(); !strings.Contains(said, "new location without encryption") {
+		if said := s.follow(exit.OK, dir)(); !strings.Contains(said, "new location without encryption") {
 			t.Error(said)
 		}
 	})
@@ -108,7 +109,7 @@ func TestACopyWithoutItsNewestPackNamesATimeThatWorks(t *testing.T) {
 			s.must(nil, err)
 			return names
 		}
-		stop := s.follow(exitOK, dir)
+		stop := s.follow(exit.OK, dir)
 		s.kvctl("put", "k", "copied")
 		time.Sleep(10 * time.Second)
 		copied := packs()
@@ -119,7 +120,7 @@ func TestACopyWithoutItsNewestPackNamesATimeThatWorks(t *testing.T) {
 				s.must(nil, os.Remove(name))
 			}
 		}
-		_, said := s.outputs(t.Context(), exitUnhealthy, "", "backup", "restore", "--from", dir, "--at", "latest", "--prefix", "k")
+		_, said := s.outputs(t.Context(), exit.Unhealthy, "", "backup", "restore", "--from", dir, "--at", "latest", "--prefix", "k")
 		_, advice, found := strings.Cut(said, "--at ")
 		if !found || strings.Contains(said, "new backup") {
 			t.Fatal(said)
@@ -138,17 +139,17 @@ func TestBS5_NothingStartsOnAnEmptyMountPoint(t *testing.T) {
 		dir := filepath.Join(mountPoint, "shop")
 		earlier := followed.Registry{Getenv: func(string) string { return s.home + "/config.json" }}
 		s.must(nil, earlier.Save(dir, followed.Directory{MountPoint: mountPoint}))
-		s.follow(exitConflict, dir)()
-		s.run(t.Context(), exitConflict, "", "backup", "create", "--to", dir)
+		s.follow(exit.Conflict, dir)()
+		s.run(t.Context(), exit.Conflict, "", "backup", "create", "--to", dir)
 		link := filepath.Join(t.TempDir(), "link")
 		s.must(nil, os.Symlink(mountPoint, link))
-		s.run(t.Context(), exitConflict, "", "backup", "create", "--to", filepath.Join(link, "shop"))
+		s.run(t.Context(), exit.Conflict, "", "backup", "create", "--to", filepath.Join(link, "shop"))
 		s.must(nil, earlier.Save(link, followed.Directory{MountPoint: mountPoint}))
-		s.run(t.Context(), exitConflict, "", "backup", "create", "--to", mountPoint)
+		s.run(t.Context(), exit.Conflict, "", "backup", "create", "--to", mountPoint)
 		if entries, err := os.ReadDir(mountPoint); err != nil || len(entries) > 0 {
 			t.Errorf("the mount point has %v (%v)", entries, err)
 		}
 		s.kvctl("backup", "create", "--to", dir, "--new-location")
-		s.follow(exitOK, dir)()
+		s.follow(exit.OK, dir)()
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
@@ -18,8 +19,8 @@ func TestListAndVerifyNameAGapAndSucceed(t *testing.T) {
 		s, dir := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, NewestLevel: func(int) int { return 4 }}), t.TempDir()
 		follow := func() {
 			ctx, interrupt := context.WithCancelCause(t.Context())
-			time.AfterFunc(10*time.Second, func() { interrupt(errInterrupted) })
-			s.run(ctx, exitOK, "", "backup", "follow", "--to", dir)
+			time.AfterFunc(10*time.Second, func() { interrupt(exit.ErrInterrupted) })
+			s.run(ctx, exit.OK, "", "backup", "follow", "--to", dir)
 		}
 		follow()
 		for range 12 { // more than the history in memory holds
@@ -28,7 +29,7 @@ func TestListAndVerifyNameAGapAndSucceed(t *testing.T) {
 		}
 		follow()
 		for _, command := range []string{"list", "verify", "verify --all --read"} {
-			stdout, stderr := s.outputs(t.Context(), exitOK, "", append(strings.Fields("backup "+command), "--from", dir)...)
+			stdout, stderr := s.outputs(t.Context(), exit.OK, "", append(strings.Fields("backup "+command), "--from", dir)...)
 			if strings.Count(stderr, "have a gap: times between 20") != 1 || strings.Contains(stdout, "gap") {
 				t.Errorf("%s printed:\n%s\n%s", command, stdout, stderr)
 			}
@@ -40,7 +41,7 @@ func TestListAndVerifyNameAGapAndSucceed(t *testing.T) {
 }
 
 func TestBS5_FollowWritesNothingToAnEmptyMountPoint(t *testing.T) {
-	for returns, code := range map[bool]int{true: exitOK, false: exitInterrupted} {
+	for returns, code := range map[bool]int{true: exit.OK, false: exit.Interrupted} {
 		synctest.Test(t, func(t *testing.T) {
 			s, dir, away := newSite(t, 1), t.TempDir(), filepath.Join(t.TempDir(), "away")
 			ctx, interrupt := context.WithCancelCause(t.Context())
@@ -63,7 +64,7 @@ func TestBS5_FollowWritesNothingToAnEmptyMountPoint(t *testing.T) {
 				s.must(nil, os.RemoveAll(dir))
 				s.must(nil, os.Rename(away, dir))
 			}
-			interrupt(errInterrupted)
+			interrupt(exit.ErrInterrupted)
 			<-done
 			if returns {
 				s.kvctl("backup", "restore", "--from", dir, "--at", "latest", "--prefix", "k", "--into-prefix", "copy")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -35,32 +36,32 @@ func longPendingList() string {
 func TestGroupsAreExportedAndImported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to, file := newSite(t, 1), newSite(t, 1), filepath.Join(t.TempDir(), "export")
-		from.load(exitOK, streamWithGroup)
+		from.load(exit.OK, streamWithGroup)
 		for _, mistake := range [][2]string{{"seen_ms", "seen"}, {`"deliveries":2`, `"deliveries":-2`}, {"20-0", "x"}, {`"seen_ms":6`, `"seen_ms":6,"x":1`}} {
-			from.load(exitUsage, strings.Replace(streamWithGroup, mistake[0], mistake[1], 1))
+			from.load(exit.Usage, strings.Replace(streamWithGroup, mistake[0], mistake[1], 1))
 		}
-		from.load(exitUsage, `{"key":"s","set":["a"],"metadata":[]}`)
+		from.load(exit.Usage, `{"key":"s","set":["a"],"metadata":[]}`)
 		from.wantLines(streamWithGroup)
 
-		from.load(exitOK, longPendingList())
+		from.load(exit.OK, longPendingList())
 		exported := from.kvctl("export")
 		to.must(nil, os.WriteFile(file, []byte(exported), 0o600))
 		to.kvctl("import", file)
 		to.wantLines(exported)
 		to.kvctl("import", "--verify-only", file)
 		to.must(to.redis("xack long g 2500"))
-		to.run(t.Context(), exitUnhealthy, "", "import", "--verify-only", file)
+		to.run(t.Context(), exit.Unhealthy, "", "import", "--verify-only", file)
 	})
 }
 
 func TestBK4_GroupsAreRestoredAndHaveANewFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, dir := newSite(t, 2), t.TempDir()
-		from.load(exitOK, streamWithGroup+longPendingList())
+		from.load(exit.OK, streamWithGroup+longPendingList())
 		from.kvctl("backup", "create", "--to", dir)
 		following, interrupt := context.WithCancelCause(t.Context())
 		var follower sync.WaitGroup
-		follower.Go(func() { from.run(following, exitOK, "", "backup", "follow", "--to", dir, "--every", "1s") })
+		follower.Go(func() { from.run(following, exit.OK, "", "backup", "follow", "--to", dir, "--every", "1s") })
 		var times, states []string
 		for _, commands := range [][]string{
 			{"xlen x"},
@@ -72,7 +73,7 @@ func TestBK4_GroupsAreRestoredAndHaveANewFormat(t *testing.T) {
 			times, states = append(times, time.Now().Format(time.RFC3339Nano)), append(states, from.kvctl("export"))
 			time.Sleep(2 * time.Second)
 		}
-		interrupt(errInterrupted)
+		interrupt(exit.ErrInterrupted)
 		follower.Wait()
 		for kind, format := range map[string]string{"backups": "5", "changes": "6"} {
 			files, _ := filepath.Glob(filepath.Join(dir, kind, "*"))
@@ -91,7 +92,7 @@ func TestBK4_GroupsAreRestoredAndHaveANewFormat(t *testing.T) {
 			to.must(to.kv.DeleteRange(t.Context(), client.All(), nil))
 		}
 		old := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeCollectionLevel - 1 }})
-		old.run(t.Context(), exitConflict, "", "backup", "restore", "--from", dir)
+		old.run(t.Context(), exit.Conflict, "", "backup", "restore", "--from", dir)
 		old.wantLines("")
 	})
 }

@@ -12,9 +12,12 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func listBackupsCommand(env *Env) *cobra.Command {
+func listBackupsCommand(env *cmdenv.Env) *cobra.Command {
 	var from string
 	cmd := &cobra.Command{
 		Use:   "list --from DIR",
@@ -99,11 +102,11 @@ func firstDamage(err error) string {
 }
 
 func noBackups(place string) error {
-	return &commandError{code: exitNotFound, err: fmt.Errorf("no backups in %s", place), hint: "check the path; kvctl backup create makes the first backup"}
+	return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("no backups in %s", place), Hint: "check the path; kvctl backup create makes the first backup"}
 }
 
-func listBackups(ctx context.Context, env *Env, place string) error {
-	from, err := openBackups(env.getenv, place)
+func listBackups(ctx context.Context, env *cmdenv.Env, place string) error {
+	from, err := openBackups(env.Getenv, place)
 	if err != nil {
 		return err
 	}
@@ -115,26 +118,26 @@ func listBackups(ctx context.Context, env *Env, place string) error {
 		return noBackups(place)
 	}
 	entries := catalog.Entries()
-	defer warnOfGaps(env.out, entries)
+	defer warnOfGaps(env.Out, entries)
 	lines := linesOf(entries)
 	if len(lines) == 0 {
-		env.out.note("no backups in %s", place)
+		env.Out.Note("no backups in %s", place)
 	}
-	if env.out.format == "json" {
-		return env.out.printJSON(lines)
+	if env.Out.Format == "json" {
+		return env.Out.JSON(lines)
 	}
-	return printBackups(env.out, lines)
+	return printBackups(env.Out, lines)
 }
 
-func warnOfGaps(out *Printer, entries []backup.Entry) {
+func warnOfGaps(out *output.Printer, entries []backup.Entry) {
 	for _, e := range entries {
 		if !e.Gap.From.IsZero() {
-			out.note("warning: the changes after backup %s have a gap: times %s cannot be restored", e.ID, health.RecordingGap(e.Gap))
+			out.Note("warning: the changes after backup %s have a gap: times %s cannot be restored", e.ID, health.RecordingGap(e.Gap))
 		}
 	}
 }
 
-func printBackups(out *Printer, lines []backupLine) error {
+func printBackups(out *output.Printer, lines []backupLine) error {
 	clusters, encrypted := make(map[string]bool), false
 	for _, l := range lines {
 		clusters[l.Cluster], encrypted = true, encrypted || len(l.ToKeys) > 0
@@ -148,7 +151,7 @@ func printBackups(out *Printer, lines []backupLine) error {
 		if cells = append(cells, records, size, until); encrypted {
 			cells = append(cells, key)
 		}
-		return fields(append(cells, problem)...)
+		return output.Fields(append(cells, problem)...)
 	}
 	var rows []string
 	for _, l := range lines {
@@ -157,11 +160,11 @@ func printBackups(out *Printer, lines []backupLine) error {
 			key = cmp.Or(backup.AbbreviateKeys(strings.Join(l.ToKeys, ","), 16), "unencrypted")
 		}
 		if l.Problem != "" {
-			records, size, problem = "-", "-", oneLine("", "not restorable: "+l.Problem)
+			records, size, problem = "-", "-", output.OneLine("", "not restorable: "+l.Problem)
 		} else if l.ChangesProblem != "" {
-			problem = oneLine("", "later changes: "+l.ChangesProblem)
+			problem = output.OneLine("", "later changes: "+l.ChangesProblem)
 		}
 		rows = append(rows, row(l.ID, cmp.Or(l.Cluster, "-"), records, size, l.until(), key, problem))
 	}
-	return out.table(row("ID", "CLUSTER", "RECORDS", "BYTES", "UNTIL", "KEY", "PROBLEM"), rows)
+	return out.Table(row("ID", "CLUSTER", "RECORDS", "BYTES", "UNTIL", "KEY", "PROBLEM"), rows)
 }

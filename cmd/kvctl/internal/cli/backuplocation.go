@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 var (
@@ -26,11 +27,11 @@ func checkDirectory(place string) error {
 	shown := urlSecrets.ReplaceAllString(place, "$1$3***$2")
 	switch {
 	case strings.TrimSpace(place) != place && !strings.HasPrefix(place, "./"):
-		return usageErrorf(forms, "backup location %q starts or ends with white space", shown)
+		return exit.Usagef(forms, "backup location %q starts or ends with white space", shown)
 	case remoteLocation.MatchString(localColon.ReplaceAllString(place, "/")):
-		return usageErrorf(forms, "backup location %q is not a supported URL", shown)
+		return exit.Usagef(forms, "backup location %q is not a supported URL", shown)
 	case strings.HasPrefix(place, "~"), strings.HasPrefix(place, "$"):
-		return usageErrorf("write the full path; "+forms, "backup location %q starts with a %c that no shell has expanded", shown, place[0])
+		return exit.Usagef("write the full path; "+forms, "backup location %q starts with a %c that no shell has expanded", shown, place[0])
 	}
 	return nil
 }
@@ -42,7 +43,7 @@ func createLocation(getenv func(string) string, place string) (backup.Storage, e
 			return nil, err
 		}
 		if err := os.MkdirAll(place, 0o700); err != nil {
-			return nil, usageErrorf("", "--to: %w", err)
+			return nil, exit.Usagef("", "--to: %w", err)
 		}
 	}
 	return openBackups(getenv, place)
@@ -53,7 +54,7 @@ func openBackups(getenv func(string) string, place string) (backup.Storage, erro
 	if strings.HasPrefix(place, backup.S3Scheme) {
 		s, err := backup.OpenS3(place, getenv, nil)
 		if err != nil {
-			return nil, usageErrorf("", "%w", err)
+			return nil, exit.Usagef("", "%w", err)
 		}
 		return advising{s, place}, nil
 	}
@@ -62,7 +63,7 @@ func openBackups(getenv func(string) string, place string) (backup.Storage, erro
 	}
 	dir, err := backup.OpenDir(place)
 	if err != nil {
-		return nil, &commandError{code: exitNotFound, err: fmt.Errorf("no backups: %w", err)}
+		return nil, &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("no backups: %w", err)}
 	}
 	return advising{dir, place}, nil
 }

@@ -9,19 +9,22 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 func TestAnUnknownURLIsNeverADirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
-	env := newTestEnv(io.Discard, io.Discard, nil)
+	env := cmdtest.NewEnv(io.Discard, io.Discard, nil)
 	for _, place := range []string{
 		"gs://backups/x", "S3://b", "s3:/b", "s3:b", "s3//b", "s://b", `s3:\\b`, "http://store.test/b", "file:///b", " s3://b", `"s3://b"`,
 		"~/bk", "$BACKUPS/x", "me@host:/backups", "store10:9000/b", "127.0.0.11:80/b", "backups\r",
 	} {
-		_, writing := createLocation(env.getenv, place)
-		_, reading := openBackups(env.getenv, place)
+		_, writing := createLocation(env.Getenv, place)
+		_, reading := openBackups(env.Getenv, place)
 		for _, err := range []error{writing, reading} {
-			if exitCode(t.Context(), err) != exitUsage || !strings.Contains(env.hint(err), "s3://BUCKET/PATH") {
+			if exit.Code(t.Context(), err) != exit.Usage || !strings.Contains(env.Hint(err), "s3://BUCKET/PATH") {
 				t.Errorf("%q: got %v, want a usage error that names the supported forms", place, err)
 			}
 		}
@@ -37,7 +40,7 @@ func TestAnUnknownURLIsNeverADirectory(t *testing.T) {
 }
 
 // withEmptyBucket returns an environment whose S3 endpoint is a server on loopback without any object.
-func withEmptyBucket(t *testing.T) *Env {
+func withEmptyBucket(t *testing.T) *cmdenv.Env {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet || !r.URL.Query().Has("list-type") {
 			t.Errorf("unexpected request: %s %s", r.Method, r.URL)
@@ -46,7 +49,7 @@ func withEmptyBucket(t *testing.T) *Env {
 	}))
 	t.Cleanup(server.Close)
 	env := map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": server.URL}
-	return newTestEnv(io.Discard, io.Discard, env)
+	return cmdtest.NewEnv(io.Discard, io.Discard, env)
 }
 
 func TestAnUnusedS3PathIsNotFound(t *testing.T) {
@@ -58,7 +61,7 @@ func TestAnUnusedS3PathIsNotFound(t *testing.T) {
 		"verify":       verifyBackups(ctx, env, verifyBackupFlags{from: place}),
 		"verify --all": verifyBackups(ctx, env, verifyBackupFlags{from: place, all: true}),
 	} {
-		if exitCode(ctx, err) != exitNotFound || !strings.Contains(err.Error(), place) {
+		if exit.Code(ctx, err) != exit.NotFound || !strings.Contains(err.Error(), place) {
 			t.Errorf("%s: %v", command, err)
 		}
 	}

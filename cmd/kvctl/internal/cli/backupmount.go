@@ -8,23 +8,25 @@ import (
 	"strings"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/followed"
 )
 
 // recallDirectory returns the zero value if nothing is known.
-func recallDirectory(env *Env, dir string) followed.Directory {
-	was, err := followed.Registry{Getenv: env.getenv}.Load(dir)
+func recallDirectory(env *cmdenv.Env, dir string) followed.Directory {
+	was, err := followed.Registry{Getenv: env.Getenv}.Load(dir)
 	if err != nil {
-		env.out.note("warning: cannot tell whether %s has had backups before: %v", dir, err)
+		env.Out.Note("warning: cannot tell whether %s has had backups before: %v", dir, err)
 	}
 	return was
 }
 
 // rememberDirectory returns a function for backup.FollowOptions.Stored.
-func rememberDirectory(env *Env, dir string) func(*backup.Segment) {
+func rememberDirectory(env *cmdenv.Env, dir string) func(*backup.Segment) {
 	var saved followed.Directory
-	registry, mountPoint := followed.Registry{Getenv: env.getenv}, followed.MountPoint(dir)
+	registry, mountPoint := followed.Registry{Getenv: env.Getenv}, followed.MountPoint(dir)
 	return func(s *backup.Segment) {
 		now := followed.Directory{MountPoint: mountPoint, ClusterID: s.ClusterID, Encrypted: s.ToKey != ""}
 		if now == saved {
@@ -32,7 +34,7 @@ func rememberDirectory(env *Env, dir string) func(*backup.Segment) {
 		}
 		saved = now
 		if err := registry.Save(dir, now); err != nil {
-			env.out.note("warning: a later start will not notice if %s is not mounted: %v; set %s to a writable path", dir, err, config.EnvConfig)
+			env.Out.Note("warning: a later start will not notice if %s is not mounted: %v; set %s to a writable path", dir, err, config.EnvConfig)
 		}
 	}
 }
@@ -47,36 +49,36 @@ func isUnused(ctx context.Context, place string) bool {
 }
 
 // checkMounted refuses an empty directory whose file system has gone since the last recording.
-func checkMounted(ctx context.Context, env *Env, f backupFlags) error {
+func checkMounted(ctx context.Context, env *cmdenv.Env, f backupFlags) error {
 	if f.newLocation || !isUnused(ctx, f.to) {
 		return nil
 	}
 	if was := recallDirectory(env, f.to); was.Unmounted(f.to) {
-		return &commandError{code: exitConflict, err: fmt.Errorf("%s has no backups, and the file system that held them is not mounted at %s", f.to, was.MountPoint),
-			hint: "mount it and retry, or pass --new-location to start again on the file system that is there now"}
+		return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("%s has no backups, and the file system that held them is not mounted at %s", f.to, was.MountPoint),
+			Hint: "mount it and retry, or pass --new-location to start again on the file system that is there now"}
 	}
 	return nil
 }
 
 // checkEncryption keeps a recording from losing its encryption with the backups that it inherited it from.
-func checkEncryption(ctx context.Context, env *Env, f backupFlags, cluster string) error {
+func checkEncryption(ctx context.Context, env *cmdenv.Env, f backupFlags, cluster string) error {
 	if len(f.keys) > 0 || f.noEncryption || !isUnused(ctx, f.to) {
 		return nil
 	}
 	if was := recallDirectory(env, f.to); was.Encrypted && was.ClusterID == cluster {
-		return usageErrorf("check that it is mounted; to start again, pass --to-key or --no-encryption",
+		return exit.Usagef("check that it is mounted; to start again, pass --to-key or --no-encryption",
 			"%s has no backup to inherit a key from, but the last recording there was encrypted", f.to)
 	}
-	env.out.note("%s has no backups: starting a new location without encryption", f.to)
+	env.Out.Note("%s has no backups: starting a new location without encryption", f.to)
 	return nil
 }
 
 // checkBackupEncryption is checkEncryption for a backup, from which the recording would inherit no key.
-func checkBackupEncryption(ctx context.Context, env *Env, f backupFlags) error {
+func checkBackupEncryption(ctx context.Context, env *cmdenv.Env, f backupFlags) error {
 	if !isUnused(ctx, f.to) || !recallDirectory(env, f.to).Encrypted {
 		return nil
 	}
-	status, err := env.cluster.Status(ctx)
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/platform"
 )
 
@@ -36,12 +37,12 @@ func (s advising) Delete(ctx context.Context, name string) error {
 }
 
 func (s advising) advise(err error) error {
-	switch code := exitCode(context.Background(), err); {
+	switch code := exit.Code(context.Background(), err); {
 	case platform.IsNoSpace(err):
-		return &commandError{code: exitNoSpace, err: err,
-			hint: "free up space in " + s.place + ", for example with kvctl backup prune, and retry; the data already written is reused"}
-	case code == exitUnavailable, code == exitTimeout:
-		return &commandError{code: code, err: err, hint: "check that " + s.place + " is reachable (AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_REGION) and retry"}
+		return &exit.Error{Code: exit.NoSpace, Err: err,
+			Hint: "free up space in " + s.place + ", for example with kvctl backup prune, and retry; the data already written is reused"}
+	case code == exit.Unavailable, code == exit.Timeout:
+		return &exit.Error{Code: code, Err: err, Hint: "check that " + s.place + " is reachable (AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_REGION) and retry"}
 	}
 	return err
 }

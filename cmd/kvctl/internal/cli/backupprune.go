@@ -11,6 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 type pruneFlags struct {
@@ -19,7 +23,7 @@ type pruneFlags struct {
 	dry, noRead, freeNow bool
 }
 
-func pruneBackupsCommand(env *Env) *cobra.Command {
+func pruneBackupsCommand(env *cmdenv.Env) *cobra.Command {
 	var f pruneFlags
 	cmd := &cobra.Command{
 		Use:   "prune --from DIR --keep 7d,4w,6m",
@@ -62,30 +66,30 @@ that can no longer be restored are reported on standard error.`,
 }
 
 func (f *pruneFlags) policy(cmd *cobra.Command) (keep backup.Keep, err error) {
-	if given(cmd, "keep") {
+	if cmdline.Given(cmd, "keep") {
 		if keep, err = backup.ParseKeep(f.keep); err != nil {
-			return keep, usageErrorf("--keep-last 7 keeps the 7 newest backups; --keep-within 7d keeps every point of the last 7 days", "--keep: %w", err)
+			return keep, exit.Usagef("--keep-last 7 keeps the 7 newest backups; --keep-within 7d keeps every point of the last 7 days", "--keep: %w", err)
 		}
 	}
-	if given(cmd, "keep-within") {
+	if cmdline.Given(cmd, "keep-within") {
 		within, err := backup.ParseWithin(f.within)
 		if err != nil {
-			return keep, usageErrorf("", "--keep-within: %w", err)
+			return keep, exit.Usagef("", "--keep-within: %w", err)
 		}
 		keep.Within = max(keep.Within, within)
 	}
-	if keep.Last = f.last; given(cmd, "keep-last") && f.last < 1 {
-		return keep, usageErrorf("", "--keep-last must be at least 1")
+	if keep.Last = f.last; cmdline.Given(cmd, "keep-last") && f.last < 1 {
+		return keep, exit.Usagef("", "--keep-last must be at least 1")
 	}
 	if keep == (backup.Keep{}) {
-		return keep, usageErrorf("", "one of --keep, --keep-within and --keep-last is required")
+		return keep, exit.Usagef("", "one of --keep, --keep-within and --keep-last is required")
 	}
 	keep.NoRead, keep.FreeNow = f.noRead, f.freeNow
 	return keep, nil
 }
 
-func pruneBackups(ctx context.Context, env *Env, place string, keep backup.Keep, dry bool) error {
-	in, err := openBackups(env.getenv, place)
+func pruneBackups(ctx context.Context, env *cmdenv.Env, place string, keep backup.Keep, dry bool) error {
+	in, err := openBackups(env.Getenv, place)
 	if err != nil {
 		return err
 	}
@@ -94,7 +98,7 @@ func pruneBackups(ctx context.Context, env *Env, place string, keep backup.Keep,
 		return noBackups(place)
 	}
 	if done != nil { // also if some deletes have failed
-		defer notePruned(env.out, done, dry)
+		defer notePruned(env.Out, done, dry)
 	}
 	if err != nil {
 		return damageOf(err)
@@ -103,34 +107,34 @@ func pruneBackups(ctx context.Context, env *Env, place string, keep backup.Keep,
 	for _, m := range done.Backups {
 		lines = append(lines, lineOf(m))
 	}
-	if env.out.format == "json" {
-		return env.out.printJSON(lines)
+	if env.Out.Format == "json" {
+		return env.Out.JSON(lines)
 	}
 	for _, l := range lines {
-		if _, err := env.out.stdout.Write([]byte(l.ID + "\n")); err != nil {
+		if _, err := env.Out.Stdout.Write([]byte(l.ID + "\n")); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func notePruned(out *Printer, done *backup.Pruned, dry bool) {
+func notePruned(out *output.Printer, done *backup.Pruned, dry bool) {
 	were, are := "were", "are no longer"
 	if dry {
 		were, are = "would be", "would no longer be"
 		for _, name := range done.Packs {
-			out.note("would remove %s", name)
+			out.Note("would remove %s", name)
 		}
 	}
-	out.note("%d backups %s removed, along with %s of packs and %d change segments",
+	out.Note("%d backups %s removed, along with %s of packs and %d change segments",
 		len(done.Backups), were, humanize.IBytes(uint64(done.Bytes)), len(done.Segments))
 	if done.Deferred > 0 {
-		out.note("%s of unreferenced packs stay, because a backup in progress may use them; prune again after %s, "+
+		out.Note("%s of unreferenced packs stay, because a backup in progress may use them; prune again after %s, "+
 			"or with --free-now while nothing writes to the location", humanize.IBytes(uint64(done.Deferred)), done.DeferredUntil.UTC().Format(time.RFC3339))
 	}
 	for _, cluster := range slices.Sorted(maps.Keys(done.Lost)) {
 		for _, lost := range done.Lost[cluster] {
-			out.note("times between %s and %s %s restorable for cluster %s (see --keep-within)",
+			out.Note("times between %s and %s %s restorable for cluster %s (see --keep-within)",
 				lost.From.Format(time.RFC3339Nano), lost.To.Format(time.RFC3339Nano), are, cluster)
 		}
 	}

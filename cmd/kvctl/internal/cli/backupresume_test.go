@@ -5,13 +5,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 func TestBS10_MaintenanceIsNoRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, dir := newSite(t, 2), t.TempDir()
 		for _, command := range []string{"shard split 2", "shard merge 2", "history purge --yes"} {
-			stop := s.follow(exitOK, dir)
+			stop := s.follow(exit.OK, dir)
 			for _, key := range strings.Fields("a b c d e f") {
 				s.kvctl("put", key, command)
 			}
@@ -22,7 +24,7 @@ func TestBS10_MaintenanceIsNoRollback(t *testing.T) {
 			stop()
 			s.kvctl(strings.Fields(command)...)
 			s.kvctl("backup", "create", "--to", dir)
-			if said := s.follow(exitOK, dir)(); strings.Contains(said, "gap") || strings.Contains(said, "warning") {
+			if said := s.follow(exit.OK, dir)(); strings.Contains(said, "gap") || strings.Contains(said, "warning") {
 				t.Errorf("after %s, follow said:\n%s", command, said)
 			}
 		}

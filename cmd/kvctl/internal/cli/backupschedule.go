@@ -15,6 +15,10 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -22,8 +26,8 @@ import (
 // scheduleTimeout allows all nodes to check a slow location.
 const scheduleTimeout = time.Minute
 
-func scheduleCommand(env *Env) *cobra.Command {
-	return parent(&cobra.Command{Use: "schedule", Short: "Let the cluster back itself up regularly"},
+func scheduleCommand(env *cmdenv.Env) *cobra.Command {
+	return cmdline.Parent(&cobra.Command{Use: "schedule", Short: "Let the cluster back itself up regularly"},
 		setScheduleCommand(env), showScheduleCommand(env), removeScheduleCommand(env))
 }
 
@@ -32,7 +36,7 @@ type scheduleFlags struct {
 	continuous            bool
 }
 
-func setScheduleCommand(env *Env) *cobra.Command {
+func setScheduleCommand(env *cmdenv.Env) *cobra.Command {
 	var f scheduleFlags
 	cmd := &cobra.Command{
 		Use:   "set --to LOCATION --every 1h --keep 30d",
@@ -70,12 +74,12 @@ It needs the grant permission.`,
 func (f scheduleFlags) parse() (*adminv1.BackupSchedule, error) {
 	every, err := durations.Parse(f.every)
 	if err != nil {
-		return nil, usageErrorf("", "--every: %q is not a duration such as 15m, 6h or 1d", f.every)
+		return nil, exit.Usagef("", "--every: %q is not a duration such as 15m, 6h or 1d", f.every)
 	}
 	var keep time.Duration
 	if f.keep != "" {
 		if keep, err = backup.ParseWithin(f.keep); err != nil {
-			return nil, usageErrorf("", "--keep: %w", err)
+			return nil, exit.Usagef("", "--keep: %w", err)
 		}
 	}
 	s := &adminv1.BackupSchedule{Location: f.to, EveryUs: every.Microseconds(), KeepUs: keep.Microseconds(), Continuous: f.continuous}
@@ -83,39 +87,39 @@ func (f scheduleFlags) parse() (*adminv1.BackupSchedule, error) {
 		return nil, err
 	}
 	if err := backup.CheckSchedule(s); err != nil {
-		return nil, usageErrorf("", "%w", err)
+		return nil, exit.Usagef("", "%w", err)
 	}
 	return s, nil
 }
 
-func setSchedule(ctx context.Context, env *Env, s *adminv1.BackupSchedule) error {
+func setSchedule(ctx context.Context, env *cmdenv.Env, s *adminv1.BackupSchedule) error {
 	var previous health.Backups // only for warnings, which must not prevent the change
-	if status, err := env.cluster.StatusUnless(ctx, func(*health.Report) bool { return true }); err == nil && status.Backups != nil {
+	if status, err := env.Cluster.StatusUnless(ctx, func(*health.Report) bool { return true }); err == nil && status.Backups != nil {
 		previous = *status.Backups
 	}
 	request := &adminv1.SetBackupScheduleRequest{Schedule: s}
-	done, err := admin.Call(ctx, env.systemLeader(env.timeoutOr(scheduleTimeout)), admin.Conn.SetBackupSchedule, request)
+	done, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(scheduleTimeout)), admin.Conn.SetBackupSchedule, request)
 	if err != nil {
 		return err
 	}
 	for _, node := range done.GetUnchecked() {
-		env.out.note("warning: %s did not answer; it will check the location when it returns", node)
+		env.Out.Note("warning: %s did not answer; it will check the location when it returns", node)
 	}
 	if previous.Continuous && !s.GetContinuous() {
-		env.out.note("warning: changes are no longer recorded, so point-in-time recovery ends now; to keep it, repeat the command with --continuous")
+		env.Out.Note("warning: changes are no longer recorded, so point-in-time recovery ends now; to keep it, repeat the command with --continuous")
 	}
 	inherited := previous.Location == s.GetLocation() && previous.Last != nil && previous.Last.Encrypted
 	if !done.GetEncrypted() && !inherited {
-		env.out.note("backups will not be encrypted, because the nodes have no RINGFORT_BACKUP_TO_KEY (a location that this cluster already encrypts keeps its key)")
+		env.Out.Note("backups will not be encrypted, because the nodes have no RINGFORT_BACKUP_TO_KEY (a location that this cluster already encrypts keeps its key)")
 	}
 	if s.GetKeepUs() == 0 {
-		env.out.note("without --keep, no backup is ever removed")
+		env.Out.Note("without --keep, no backup is ever removed")
 	}
-	return env.out.answer(object{{"location", s.GetLocation()}, {"unchecked", append([]string{}, done.GetUnchecked()...)}},
-		fmt.Sprintf("the cluster backs up to %s every %s; kvctl backup schedule show reports the progress", s.GetLocation(), period(float64(s.GetEveryUs())/1e6)))
+	return env.Out.Result(output.Object{{"location", s.GetLocation()}, {"unchecked", append([]string{}, done.GetUnchecked()...)}},
+		fmt.Sprintf("the cluster backs up to %s every %s; kvctl backup schedule show reports the progress", s.GetLocation(), output.Period(float64(s.GetEveryUs())/1e6)))
 }
 
-func removeScheduleCommand(env *Env) *cobra.Command {
+func removeScheduleCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove",
 		Short: "Stop scheduled backups and their pruning",
@@ -126,9 +130,9 @@ in their location. It needs the grant permission.`,
 	}
 }
 
-func removeSchedule(ctx context.Context, env *Env) error {
+func removeSchedule(ctx context.Context, env *cmdenv.Env) error {
 	request := &adminv1.RemoveBackupScheduleRequest{}
-	done, err := admin.Call(ctx, env.systemLeader(env.timeoutOr(scheduleTimeout)), admin.Conn.RemoveBackupSchedule, request)
+	done, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(scheduleTimeout)), admin.Conn.RemoveBackupSchedule, request)
 	if err != nil {
 		return err
 	}
@@ -136,12 +140,12 @@ func removeSchedule(ctx context.Context, env *Env) error {
 	if s := done.GetRemoved(); s != nil {
 		text = "the backup schedule was removed; its backups remain in " + s.GetLocation()
 	}
-	return env.out.answer(object{{"removed", done.GetRemoved() != nil}}, text)
+	return env.Out.Result(output.Object{{"removed", done.GetRemoved() != nil}}, text)
 }
 
 var errNoSchedule = errors.New("the cluster has no backup schedule")
 
-func showScheduleCommand(env *Env) *cobra.Command {
+func showScheduleCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show",
 		Short: "Show the backup schedule and its last backup",
@@ -149,7 +153,7 @@ func showScheduleCommand(env *Env) *cobra.Command {
 The exit code is 3 if there is no schedule.`,
 		Example: `  kvctl backup schedule show`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			status, err := env.cluster.Status(cmd.Context())
+			status, err := env.Cluster.Status(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -157,13 +161,13 @@ The exit code is 3 if there is no schedule.`,
 				return kverr.New(kverr.Unavailable, "no endpoint belongs to a formed cluster, so the schedule is unknown: see kvctl cluster status")
 			}
 			if status.Backups == nil {
-				return &commandError{code: exitNotFound, err: errNoSchedule, hint: "create one with kvctl backup schedule set"}
+				return &exit.Error{Code: exit.NotFound, Err: errNoSchedule, Hint: "create one with kvctl backup schedule set"}
 			}
 			if status.Backups.Lost {
 				loss := status.Backups.Warnings[0]
-				return &commandError{code: exitNotFound, err: fmt.Errorf("%w: %s", errNoSchedule, loss.What), hint: loss.Hint}
+				return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%w: %s", errNoSchedule, loss.What), Hint: loss.Hint}
 			}
-			return env.out.answer(status.Backups, describeSchedule(status.Backups))
+			return env.Out.Result(status.Backups, describeSchedule(status.Backups))
 		},
 	}
 }
@@ -171,7 +175,7 @@ The exit code is 3 if there is no schedule.`,
 func describeSchedule(b *health.Backups) string {
 	keep, rate, runner, last, changes := "forever", "unlimited", "no node at present", "none", "not recorded"
 	if b.Keep > 0 {
-		keep = period(b.Keep)
+		keep = output.Period(b.Keep)
 	}
 	if b.Rate > 0 {
 		rate = humanize.IBytes(uint64(b.Rate)) + "/s"
@@ -189,7 +193,7 @@ func describeSchedule(b *health.Backups) string {
 		if l.Encrypted {
 			encryption = "encrypted"
 		}
-		last = fmt.Sprintf("%s (%s old, %s %s, %s, %s)", l.ID, period(b.Age), humanize.Comma(l.Records),
+		last = fmt.Sprintf("%s (%s old, %s %s, %s, %s)", l.ID, output.Period(b.Age), humanize.Comma(l.Records),
 			english.PluralWord(int(l.Records), "record", ""), humanize.IBytes(uint64(l.Bytes)), encryption)
 	}
 	if b.Continuous {
@@ -204,36 +208,22 @@ func describeSchedule(b *health.Backups) string {
 	}
 	return strings.Join(append([]string{
 		"location     " + b.Location,
-		"every        " + period(b.Every),
+		"every        " + output.Period(b.Every),
 		"keep         " + keep,
 		"rate         " + rate,
 		"run by       " + runner,
 		"last backup  " + last,
 		"changes      " + changes,
-	}, warningLines(b.Warnings)...), "\n")
-}
-
-// period formats seconds in the largest unit that divides them, as the flags take them.
-func period(seconds float64) string {
-	switch d := time.Duration(seconds) * time.Second; {
-	case d == 0 || d%time.Minute != 0:
-		return d.String()
-	case d%time.Hour != 0:
-		return fmt.Sprintf("%dm", d/time.Minute)
-	case d%(24*time.Hour) != 0:
-		return fmt.Sprintf("%dh", d/time.Hour)
-	default:
-		return fmt.Sprintf("%dd", d/(24*time.Hour))
-	}
+	}, output.WarningLines(b.Warnings)...), "\n")
 }
 
 // remindOfSchedule follows a full restore. The schedule is not restored, because a rehearsal must
 // not start writing to the location of the original cluster.
-func remindOfSchedule(ctx context.Context, env *Env, restored *backup.Manifest) {
+func remindOfSchedule(ctx context.Context, env *cmdenv.Env, restored *backup.Manifest) {
 	if !restored.Salted { // its cluster has had no schedule for this location
 		return
 	}
-	if status, err := env.cluster.Status(ctx); err != nil || status.Backups == nil {
-		env.out.note("warning: the backup schedule of the original cluster was not restored; to back up this cluster, run kvctl backup schedule set")
+	if status, err := env.Cluster.Status(ctx); err != nil || status.Backups == nil {
+		env.Out.Note("warning: the backup schedule of the original cluster was not restored; to back up this cluster, run kvctl backup schedule set")
 	}
 }

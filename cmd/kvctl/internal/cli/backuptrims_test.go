@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 func TestCO6_LargeTrimsAreExportedAndRestored(t *testing.T) {
@@ -24,18 +26,18 @@ func TestCO6_LargeTrimsAreExportedAndRestored(t *testing.T) {
 `
 	synctest.Test(t, func(t *testing.T) {
 		from, to, dir := newSite(t, 2), newSite(t, 1), t.TempDir()
-		from.load(exitOK, line("l", "list", `"%d"`)+line("z", "zset", `["%d",%[1]d]`)+line("x", "stream", `["%d-0","f","v"]`))
+		from.load(exit.OK, line("l", "list", `"%d"`)+line("z", "zset", `["%d",%[1]d]`)+line("x", "stream", `["%d-0","f","v"]`))
 		from.kvctl("backup", "create", "--to", dir)
 		following, interrupt := context.WithCancelCause(t.Context())
 		var follower sync.WaitGroup
-		follower.Go(func() { from.run(following, exitOK, "", "backup", "follow", "--to", dir, "--every", "1s") })
+		follower.Go(func() { from.run(following, exit.OK, "", "backup", "follow", "--to", dir, "--every", "1s") })
 		time.Sleep(2 * time.Second)
 		from.must(from.redis("ltrim l -1 -1", "lpush l new", "zremrangebyrank z 1 -2", "zadd z 7 7", "xtrim x maxlen 1"))
 		from.wantLines(want)
 		time.Sleep(2 * time.Second)
 		at := time.Now().Format(time.RFC3339Nano)
 		time.Sleep(2 * time.Second)
-		interrupt(errInterrupted)
+		interrupt(exit.ErrInterrupted)
 		follower.Wait()
 		from.kvctl("backup", "verify", "--from", dir, "--read")
 		to.kvctl("backup", "restore", "--from", dir, "--at", at)

@@ -10,6 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 type verifyBackupFlags struct {
@@ -17,7 +20,7 @@ type verifyBackupFlags struct {
 	all, read bool
 }
 
-func verifyBackupCommand(env *Env) *cobra.Command {
+func verifyBackupCommand(env *cmdenv.Env) *cobra.Command {
 	var f verifyBackupFlags
 	cmd := &cobra.Command{
 		Use:   "verify --from DIR",
@@ -31,7 +34,7 @@ By default the newest backup is verified, and other backups that are not restora
 --all verifies every backup. -o json prints the fields of kvctl backup list, as an array with --all.`,
 		Example: `  kvctl backup verify --from /mnt/backups --all --read`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := exclusive(cmd, "all", "id"); err != nil {
+			if err := cmdline.Exclusive(cmd, "all", "id"); err != nil {
 				return err
 			}
 			return verifyBackups(cmd.Context(), env, f)
@@ -44,13 +47,13 @@ By default the newest backup is verified, and other backups that are not restora
 	return cmd
 }
 
-func verifyBackups(ctx context.Context, env *Env, f verifyBackupFlags) (err error) {
+func verifyBackups(ctx context.Context, env *cmdenv.Env, f verifyBackupFlags) (err error) {
 	var from backup.Storage
 	var only *backup.Manifest
 	if f.all {
-		from, err = openBackups(env.getenv, f.from)
+		from, err = openBackups(env.Getenv, f.from)
 	} else {
-		from, only, err = findBackup(ctx, env.getenv, f.from, f.id)
+		from, only, err = findBackup(ctx, env.Getenv, f.from, f.id)
 	}
 	if err != nil {
 		return err
@@ -64,7 +67,7 @@ func verifyBackups(ctx context.Context, env *Env, f verifyBackupFlags) (err erro
 		chosen = func() []backup.Entry { return []backup.Entry{catalog.Entry(only)} }
 	}
 	if packs := catalog.Packs(chosen()); f.read {
-		err = readPacks(ctx, env.out, catalog, packs)
+		err = readPacks(ctx, env.Out, catalog, packs)
 	} else {
 		err = catalog.Inspect(ctx, packs)
 	}
@@ -75,30 +78,30 @@ func verifyBackups(ctx context.Context, env *Env, f verifyBackupFlags) (err erro
 	if len(entries) == 0 {
 		return noBackups(f.from)
 	}
-	err = printVerified(env.out, entries, f.all)
+	err = printVerified(env.Out, entries, f.all)
 	if !f.all {
 		entries = catalog.Entries()
 	}
 	if err == nil {
-		warnUnrestorable(env.out, entries)
+		warnUnrestorable(env.Out, entries)
 	}
-	warnOfGaps(env.out, entries)
+	warnOfGaps(env.Out, entries)
 	return err
 }
 
-func readPacks(ctx context.Context, out *Printer, catalog *backup.Catalog, packs []backup.Pack) error {
+func readPacks(ctx context.Context, out *output.Printer, catalog *backup.Catalog, packs []backup.Pack) error {
 	var total int64
 	for _, p := range packs {
 		total += p.Stored()
 	}
-	bar := out.newBar("comparing", total, true)
-	defer bar.finish()
-	return catalog.Read(ctx, packs, bar.add)
+	bar := out.NewBar("comparing", total, true)
+	defer bar.Finish()
+	return catalog.Read(ctx, packs, bar.Add)
 }
 
 // printVerified reports the intact backups and returns the damage of the others.
-func printVerified(out *Printer, entries []backup.Entry, all bool) (damage error) {
-	lines, asJSON := linesOf(entries), out.format == "json"
+func printVerified(out *output.Printer, entries []backup.Entry, all bool) (damage error) {
+	lines, asJSON := linesOf(entries), out.Format == "json"
 	for i, e := range entries {
 		if err := errors.Join(e.Problem, e.ChangesProblem); err != nil {
 			damage = errors.Join(damage, fmt.Errorf("%s: %w", e.ID, err))
@@ -107,23 +110,23 @@ func printVerified(out *Printer, entries []backup.Entry, all bool) (damage error
 			if !e.Until.IsZero() {
 				followed = ", and all changes until " + e.Until.Format(time.RFC3339)
 			}
-			out.note("%s is complete: %s records, %s%s", e.ID, humanize.Comma(lines[i].Records), humanize.IBytes(uint64(lines[i].Bytes)), followed)
+			out.Note("%s is complete: %s records, %s%s", e.ID, humanize.Comma(lines[i].Records), humanize.IBytes(uint64(lines[i].Bytes)), followed)
 			noteEphemeral(out, e.ID, lines[i].EphemeralKeys)
 		}
 	}
 	switch {
 	case asJSON && all:
-		damage = errors.Join(damage, out.printJSON(lines))
+		damage = errors.Join(damage, out.JSON(lines))
 	case asJSON && damage == nil:
-		return out.printJSON(lines[0])
+		return out.JSON(lines[0])
 	}
 	return damageOf(damage)
 }
 
-func warnUnrestorable(out *Printer, entries []backup.Entry) {
+func warnUnrestorable(out *output.Printer, entries []backup.Entry) {
 	for _, e := range entries {
 		if e.Problem != nil {
-			out.note("warning: backup %s is not restorable: %s", e.ID, firstDamage(e.Problem))
+			out.Note("warning: backup %s is not restorable: %s", e.ID, firstDamage(e.Problem))
 		}
 	}
 }

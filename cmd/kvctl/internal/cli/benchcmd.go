@@ -15,13 +15,17 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/bench"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/workload"
 )
 
 // benchCacheBytes limits the cache of each client object with --leases.
 const benchCacheBytes = 64 << 20
 
-func benchCommand(env *Env) *cobra.Command {
+func benchCommand(env *cmdenv.Env) *cobra.Command {
 	var cfg bench.Config
 	var connections int
 	var keepKeys bool
@@ -72,10 +76,10 @@ remain after the run; remove them with kvctl delete-range bench/ --yes.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Preload = !keepKeys
 			if err := cfg.Validate(); err != nil {
-				return usageErrorf("", "%w", err)
+				return exit.Usagef("", "%w", err)
 			}
 			if connections < 1 || connections > cfg.Clients {
-				return usageErrorf("", "--connections: %d is not between 1 and --clients", connections)
+				return exit.Usagef("", "--connections: %d is not between 1 and --clients", connections)
 			}
 			return runBench(cmd.Context(), env, cfg, connections)
 		},
@@ -86,23 +90,23 @@ remain after the run; remove them with kvctl delete-range bench/ --yes.`,
 	f.Float64Var(&cfg.Rate, "rate", 0, "total operations per second across all clients; 0 means a closed loop")
 	f.IntVar(&cfg.Clients, "clients", 64, "number of concurrent clients, each with one operation in flight")
 	f.IntVar(&connections, "connections", 1, "number of client objects, each with its own connections to the nodes")
-	durationVar(f, &cfg.Duration, "duration", 10*time.Second, "duration of the measurement")
-	durationVar(f, &cfg.Warmup, "warmup", time.Second, "how long to run the load before measuring")
+	cmdline.DurationVar(f, &cfg.Duration, "duration", 10*time.Second, "duration of the measurement")
+	cmdline.DurationVar(f, &cfg.Warmup, "warmup", time.Second, "how long to run the load before measuring")
 	f.IntVar(&cfg.ValueSize, "value-size", 256, "size of each value in bytes")
 	f.IntVar(&cfg.Keys, "keys", 10_000, "number of keys")
 	f.Float64Var(&cfg.ReadRatio, "read-ratio", 0.5, "fraction of operations that are reads, with --load mixed")
 	f.StringVar(&cfg.Prefix, "key-prefix", "bench/", "prefix of the generated keys")
-	refuseEmpty(f, "key-prefix", "omit --key-prefix to use bench/; without a prefix the benchmark could overwrite application keys")
+	cmdline.RefuseEmpty(f, "key-prefix", "omit --key-prefix to use bench/; without a prefix the benchmark could overwrite application keys")
 	f.BoolVar(&cfg.Leases, "leases", false, "serve reads from client caches, under cache leases on --key-prefix")
 	f.Uint64Var(&cfg.Seed, "seed", 1, "random seed for choosing keys and operations")
-	complete(cmd, "load", []string{bench.LoadPut, bench.LoadGet, bench.LoadMixed, "ycsb-a", "ycsb-b", "ycsb-c", "ycsb-f"})
-	complete(cmd, "distribution", []string{string(workload.Uniform), string(workload.Zipfian)})
+	cmdline.Complete(cmd, "load", []string{bench.LoadPut, bench.LoadGet, bench.LoadMixed, "ycsb-a", "ycsb-b", "ycsb-c", "ycsb-f"})
+	cmdline.Complete(cmd, "distribution", []string{string(workload.Uniform), string(workload.Zipfian)})
 	f.BoolVar(&keepKeys, "no-preload", false, "do not write the keys first; reuse those of an earlier run")
 	return cmd
 }
 
-func runBench(ctx context.Context, env *Env, cfg bench.Config, connections int) error {
-	p := &probe{out: env.out, conns: admin.Pool{Cluster: env.cluster}}
+func runBench(ctx context.Context, env *cmdenv.Env, cfg bench.Config, connections int) error {
+	p := &probe{out: env.Out, conns: admin.Pool{Cluster: env.Cluster}}
 	defer p.conns.Close()
 	var opts []client.Option
 	if cfg.Leases {
@@ -110,7 +114,7 @@ func runBench(ctx context.Context, env *Env, cfg bench.Config, connections int) 
 	}
 	var kvs []bench.KV
 	for range connections {
-		c, err := env.openClient(ctx, env.flags.database.Number, opts...)
+		c, err := env.OpenClient(ctx, env.Flags.Database.Number, opts...)
 		if err != nil {
 			return err
 		}
@@ -118,26 +122,26 @@ func runBench(ctx context.Context, env *Env, cfg bench.Config, connections int) 
 		p.clients = append(p.clients, c)
 		kvs = append(kvs, store{c})
 	}
-	report, err := bench.Run(ctx, cfg, kvs, p, func(s string) { env.out.note("%s", s) })
+	report, err := bench.Run(ctx, cfg, kvs, p, func(s string) { env.Out.Note("%s", s) })
 	if report == nil {
 		return err
 	}
-	if printErr := printBench(env.out, report); printErr != nil {
+	if printErr := printBench(env.Out, report); printErr != nil {
 		return printErr
 	}
 	if err == nil && report.Operations == 0 {
-		failed := &commandError{code: exitUnavailable, err: fmt.Errorf("no operation succeeded: %s", errorList(report.Errors))}
+		failed := &exit.Error{Code: exit.Unavailable, Err: fmt.Errorf("no operation succeeded: %s", errorList(report.Errors))}
 		if report.Errors["not_found"] > 0 && len(report.Errors) == 1 {
-			failed.hint = "omit --no-preload, or pass the --key-prefix and --keys of an earlier run"
+			failed.Hint = "omit --no-preload, or pass the --key-prefix and --keys of an earlier run"
 		}
 		return failed
 	}
 	return err
 }
 
-func printBench(out *Printer, r *bench.Report) error {
-	if out.wantsJSON() {
-		return out.printJSON(r)
+func printBench(out *output.Printer, r *bench.Report) error {
+	if out.WantsJSON() {
+		return out.JSON(r)
 	}
 	var rows []string
 	row := func(name, format string, args ...any) { rows = append(rows, name+"\t"+fmt.Sprintf(format, args...)) }
@@ -161,7 +165,7 @@ func printBench(out *Printer, r *bench.Report) error {
 	}{{"get", r.GetLatency}, {"put", r.PutLatency}, {"read-modify-write", r.RMWLatency}} {
 		if l.Count > 0 {
 			row(l.name+" latency", "p50 %s  p95 %s  p99 %s  p99.9 %s  max %s",
-				micros(l.P50), micros(l.P95), micros(l.P99), micros(l.P999), micros(l.Max))
+				output.Micros(l.P50), output.Micros(l.P95), output.Micros(l.P99), output.Micros(l.P999), output.Micros(l.Max))
 		}
 	}
 	if l := r.Leases; l != nil {
@@ -175,7 +179,7 @@ func printBench(out *Printer, r *bench.Report) error {
 		row("CPU per operation", "%.1f µs in kvctl", r.ClientCPUMicros)
 		row("unrest", "%s, %s", count(int(r.Retries), "retry", "retries"), count(int(r.Redirects), "redirect", ""))
 		row("not counted", "all nodes (no view permission, restarted or unreachable)")
-		return out.table(rows[0], rows[1:])
+		return out.Table(rows[0], rows[1:])
 	}
 	row("longest gap", "%.1f ms on shard %d at %.1f s; %.1f ms on all keys",
 		r.LongestGap.Milliseconds, r.LongestGap.Shard, r.LongestGap.AtSeconds, r.OverallGap.Milliseconds)
@@ -187,7 +191,7 @@ func printBench(out *Printer, r *bench.Report) error {
 	if len(r.Incomplete) > 0 {
 		row("not counted", "%s (restarted or unreachable)", strings.Join(r.Incomplete, ", "))
 	}
-	return out.table(rows[0], rows[1:])
+	return out.Table(rows[0], rows[1:])
 }
 
 func errorList(errors map[string]uint64) string {
@@ -199,11 +203,4 @@ func errorList(errors map[string]uint64) string {
 		return "none"
 	}
 	return strings.Join(parts, ", ")
-}
-
-func micros(us int64) string {
-	if us < 1000 {
-		return fmt.Sprintf("%d µs", us)
-	}
-	return fmt.Sprintf("%.2f ms", float64(us)/1000)
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/bench"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 func TestBenchReportUsesSingularAndPlural(t *testing.T) {
@@ -13,7 +15,7 @@ func TestBenchReportUsesSingularAndPlural(t *testing.T) {
 		2: {"put, 2 clients, 2 connections, 2 keys of 2 bytes,", "2 retries, 2 redirects, 2 elections,"},
 	} {
 		var out strings.Builder
-		err := printBench(&Printer{stdout: &out}, &bench.Report{
+		err := printBench(&output.Printer{Stdout: &out}, &bench.Report{
 			Load: bench.LoadPut, Clients: n, Conns: n, Keys: n, ValueSize: n,
 			Retries: uint64(n), Redirects: uint64(n), ElectionsWon: uint64(n),
 		})
@@ -33,7 +35,7 @@ func TestBenchErrorsNameTheFlag(t *testing.T) {
 		"load": "x", "distribution": "x", "rate": "-1", "clients": "0", "connections": "0",
 		"duration": "0s", "warmup": "-1s", "value-size": "-1", "keys": "0", "read-ratio": "2",
 	} {
-		cmd := benchCommand(&Env{})
+		cmd := benchCommand(&cmdenv.Env{})
 		if err := cmd.Flags().Set(flag, value); err != nil {
 			t.Fatal(err)
 		}

@@ -11,13 +11,14 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // probe implements bench.Probe over the admin service of every node.
 type probe struct {
-	out     *Printer
+	out     *output.Printer
 	clients []*client.Client
 	conns   admin.Pool
 	nodes   []health.Node
@@ -55,7 +56,7 @@ func (p *probe) Counters(ctx context.Context) map[string]*adminv1.CountersRespon
 				answers[i], err = conn.Counters(ctx, &adminv1.CountersRequest{})
 			}
 			if err != nil {
-				p.out.note("cannot read the counters of %s: %v", n.Name, wire.ErrorFromStatus(err, wire.Unsent))
+				p.out.Note("cannot read the counters of %s: %v", n.Name, wire.ErrorFromStatus(err, wire.Unsent))
 			}
 		})
 	}

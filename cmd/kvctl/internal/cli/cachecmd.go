@@ -8,6 +8,9 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -15,7 +18,7 @@ import (
 // maxCacheRows is the most entries of a list that a node returns.
 const maxCacheRows = 1000
 
-func cacheCommand(env *Env) *cobra.Command {
+func cacheCommand(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	cmd := &cobra.Command{
 		Use:        "cache",
@@ -45,7 +48,7 @@ code 4 means that the queried node runs a version without cache leases.`,
 		Example: "  kvctl cache\n  kvctl cache --limit 1000 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 || limit > maxCacheRows {
-				return usageErrorf("", "--limit: %d is not between 1 and %d", limit, maxCacheRows)
+				return exit.Usagef("", "--limit: %d is not between 1 and %d", limit, maxCacheRows)
 			}
 			return showCache(cmd.Context(), env, limit)
 		},
@@ -54,12 +57,12 @@ code 4 means that the queried node runs a version without cache leases.`,
 	return cmd
 }
 
-func showCache(ctx context.Context, env *Env, limit uint32) error {
-	report, err := admin.Call(ctx, env.member(), admin.Conn.CacheLeases, &adminv1.CacheLeasesRequest{Limit: limit})
+func showCache(ctx context.Context, env *cmdenv.Env, limit uint32) error {
+	report, err := admin.Call(ctx, env.Member(), admin.Conn.CacheLeases, &adminv1.CacheLeasesRequest{Limit: limit})
 	if kverr.KindOf(err) == kverr.Format {
-		return &commandError{
-			code: exitConflict, err: errors.New("the queried node runs a version without cache leases, so no client holds any"),
-			hint: feature.CacheLeases.Requirement(),
+		return &exit.Error{
+			Code: exit.Conflict, Err: errors.New("the queried node runs a version without cache leases, so no client holds any"),
+			Hint: feature.CacheLeases.Requirement(),
 		}
 	}
 	if err != nil {
@@ -71,13 +74,13 @@ func showCache(ctx context.Context, env *Env, limit uint32) error {
 			missing = append(missing, &adminv1.MissingNode{Name: n.GetName(), Reason: n.GetError()})
 		}
 	}
-	if env.out.wantsJSON() {
-		err = env.out.printJSON(cacheJSON(report, missing == nil))
+	if env.Out.WantsJSON() {
+		err = env.Out.JSON(cacheJSON(report, missing == nil))
 	} else {
-		err = printCache(env.out, report, missing == nil)
+		err = printCache(env.Out, report, missing == nil)
 	}
 	if err != nil || missing == nil {
 		return err
 	}
-	return errNotIncluded("leases", missing)
+	return advice.NotIncluded("leases", missing)
 }

@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 // leasingNode is a member of a cluster that returns a fixed report. Without one it lacks the RPC.
@@ -41,16 +43,16 @@ func TestCacheCommand(t *testing.T) {
 		code   int
 		want   []string
 	}{
-		"none":             {&adminv1.CacheLeasesResponse{Enabled: true}, "table", exitOK, []string{"No client holds a cache lease.\n"}},
-		"none in JSON":     {&adminv1.CacheLeasesResponse{Enabled: true}, "json", exitOK, []string{`"complete": true`, `"holders": []`}},
-		"older cluster":    {&adminv1.CacheLeasesResponse{}, "table", exitOK, []string{"disabled until kvctl cluster upgrade finish"}},
-		"older node":       {nil, "table", exitConflict, []string{"a version without cache leases"}},
-		"partial":          {partial, "table", exitUnavailable, []string{"on the nodes that responded", "n2 are not included: refused"}},
-		"partial in JSON":  {partial, "json", exitUnavailable, []string{`"complete": false`, `"error": "refused"`}},
-		"unprintable":      {unprintable, "table", exitOK, []string{`"\x1b[2J\xff"`, `"a\tb\n"`, "<=7", "1.10 s", "--limit"}},
-		"not text in JSON": {unprintable, "json", exitOK, []string{`"prefix_base64": "G1sySv8="`, `"truncated": true`}},
+		"none":             {&adminv1.CacheLeasesResponse{Enabled: true}, "table", exit.OK, []string{"No client holds a cache lease.\n"}},
+		"none in JSON":     {&adminv1.CacheLeasesResponse{Enabled: true}, "json", exit.OK, []string{`"complete": true`, `"holders": []`}},
+		"older cluster":    {&adminv1.CacheLeasesResponse{}, "table", exit.OK, []string{"disabled until kvctl cluster upgrade finish"}},
+		"older node":       {nil, "table", exit.Conflict, []string{"a version without cache leases"}},
+		"partial":          {partial, "table", exit.Unavailable, []string{"on the nodes that responded", "n2 are not included: refused"}},
+		"partial in JSON":  {partial, "json", exit.Unavailable, []string{`"complete": false`, `"error": "refused"`}},
+		"unprintable":      {unprintable, "table", exit.OK, []string{`"\x1b[2J\xff"`, `"a\tb\n"`, "<=7", "1.10 s", "--limit"}},
+		"not text in JSON": {unprintable, "json", exit.OK, []string{`"prefix_base64": "G1sySv8="`, `"truncated": true`}},
 	} {
-		code, out := inspectProgram.runAgainst(t, serveAdmin(t, leasingNode{report: tc.report}), "cache", "-o", tc.output)
+		code, out := inspectProgram.RunAgainst(t, cmdtest.ServeAdmin(t, leasingNode{report: tc.report}), "cache", "-o", tc.output)
 		if code != tc.code {
 			t.Errorf("%s: exit code %d, want %d:\n%s", name, code, tc.code, out)
 		}

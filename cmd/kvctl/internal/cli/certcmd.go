@@ -12,6 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/endpoints"
@@ -28,7 +32,7 @@ const firstUser = "root"
 // loopback is in the certificate of every node, for health checks on its machine.
 var loopback = []string{"localhost", "127.0.0.1", "::1"}
 
-func certCommand(env *Env) *cobra.Command {
+func certCommand(env *cmdenv.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "cert", Short: "Issue, renew and inspect certificates for mutual TLS",
 		Long: `Issue, renew and inspect the node and user certificates for mutual TLS. Start nodes with kvnode
 --certs DIR and connect with kvctl --certs DIR; the nodes then reject unauthenticated clients. To
@@ -43,13 +47,13 @@ set up a three-node cluster:
 		c.Flags().StringVar(&f.dir, "dir", "certs", "directory that holds the CA and all certificates")
 		c.Flags().StringVar(&f.valid, "valid", "365d", "validity period of new certificates")
 	}
-	return parent(cmd, append(making, certShowCommand(env))...)
+	return cmdline.Parent(cmd, append(making, certShowCommand(env))...)
 }
 
 func (f *certFlags) period() (certs.Period, error) {
 	d, err := durations.ParseLifetime(f.valid)
 	if err != nil || d <= 0 {
-		return certs.Period{}, usageErrorf("", "--valid: %q is not a duration such as 365d", f.valid)
+		return certs.Period{}, exit.Usagef("", "--valid: %q is not a duration such as 365d", f.valid)
 	}
 	return certs.Lasting(time.Now(), d), nil
 }
@@ -76,13 +80,13 @@ func caError(getenv func(string) string, dir string, err error) error {
 	case errors.Is(err, fs.ErrNotExist):
 		hint = "kvctl cert create --hosts HOST,… creates a CA, whose key is needed to sign certificates"
 		if c, _, err := findLocal(getenv); err == nil && c.Certs() != "" {
-			hint = "to use the CA of the local cluster, pass --dir " + shellQuote(filepath.Dir(c.Certs()))
+			hint = "to use the CA of the local cluster, pass --dir " + output.ShellQuote(filepath.Dir(c.Certs()))
 		}
 	}
-	return &commandError{code: exitOther, err: fmt.Errorf("the CA in --dir %s: %w", dir, err), hint: hint}
+	return &exit.Error{Code: exit.Other, Err: fmt.Errorf("the CA in --dir %s: %w", dir, err), Hint: hint}
 }
 
-func certCreateCommand(env *Env, f *certFlags) *cobra.Command {
+func certCreateCommand(env *cmdenv.Env, f *certFlags) *cobra.Command {
 	var hosts []string
 	cmd := &cobra.Command{
 		Use:   "create --hosts HOST,…",
@@ -103,11 +107,11 @@ first put its certificate and key in the directory as ca.crt and ca.key.`,
 				return err
 			}
 			if len(hosts) == 0 {
-				return usageErrorf("usage: "+cmd.UseLine(), "--hosts is required")
+				return exit.Usagef("usage: "+cmd.UseLine(), "--hosts is required")
 			}
 			addresses, err := endpoints.Parse(strings.Join(hosts, ","))
 			if err != nil {
-				return usageErrorf("", "--hosts: %w", err)
+				return exit.Usagef("", "--hosts: %w", err)
 			}
 			return createCerts(env, f.dir, addresses, valid)
 		},
@@ -116,13 +120,13 @@ first put its certificate and key in the directory as ca.crt and ca.key.`,
 	return cmd
 }
 
-func createCerts(env *Env, dir string, addresses []string, valid certs.Period) error {
+func createCerts(env *cmdenv.Env, dir string, addresses []string, valid certs.Period) error {
 	store, made, err := certs.Create(dir, certs.Lasting(time.Now(), certs.AuthorityLife))
 	if err != nil {
-		return caError(env.getenv, dir, err)
+		return caError(env.Getenv, dir, err)
 	}
 	if !made {
-		env.out.note("using the existing CA in %s", dir)
+		env.Out.Note("using the existing CA in %s", dir)
 	}
 	holders := map[certs.Identity][]string{{Kind: certs.User, Name: firstUser}: nil}
 	for _, address := range addresses {
@@ -146,11 +150,11 @@ func createCerts(env *Env, dir string, addresses []string, valid certs.Period) e
 	if err := printCerts(env, []string{dir}); err != nil {
 		return err
 	}
-	env.out.note("copy each node's directory to its host, and keep %s private", filepath.Join(dir, "ca.key"))
+	env.Out.Note("copy each node's directory to its host, and keep %s private", filepath.Join(dir, "ca.key"))
 	return nil
 }
 
-func certNodeCommand(env *Env, f *certFlags) *cobra.Command {
+func certNodeCommand(env *cmdenv.Env, f *certFlags) *cobra.Command {
 	var hosts []string
 	cmd := &cobra.Command{
 		Use:   "node NAME",
@@ -158,7 +162,7 @@ func certNodeCommand(env *Env, f *certFlags) *cobra.Command {
 		Long: `Issue a certificate for a node, in a directory named NAME. It replaces any certificate in that
 directory. Without --hosts, NAME is also the node's host name or address.`,
 		Example: "  kvctl cert node 10.0.0.4\n  kvctl cert node n4 --hosts 10.0.0.4,n4.example.com",
-		Args:    arguments("NAME"),
+		Args:    cmdline.Arguments("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(hosts) == 0 {
 				hosts = args
@@ -170,7 +174,7 @@ directory. Without --hosts, NAME is also the node's host name or address.`,
 	return cmd
 }
 
-func certUserCommand(env *Env, f *certFlags) *cobra.Command {
+func certUserCommand(env *cmdenv.Env, f *certFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "user NAME",
 		Short: "Issue a certificate for a person or an application",
@@ -178,22 +182,22 @@ func certUserCommand(env *Env, f *certFlags) *cobra.Command {
 directory. A certificate only identifies the user; grant permissions with kvctl role and kvctl
 user. The user root has all permissions.`,
 		Example: "  kvctl cert user billing",
-		Args:    arguments("NAME"),
+		Args:    cmdline.Arguments("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			err := issue(env, f, certs.Identity{Kind: certs.User, Name: args[0]}, nil)
 			if err == nil && args[0] != firstUser {
-				env.out.note("the certificate only identifies the user; if the user has no roles yet, run: kvctl user set %s --roles ROLE", args[0])
+				env.Out.Note("the certificate only identifies the user; if the user has no roles yet, run: kvctl user set %s --roles ROLE", args[0])
 			}
 			return err
 		},
 	}
 }
 
-func issue(env *Env, f *certFlags, holder certs.Identity, hosts []string) error {
+func issue(env *cmdenv.Env, f *certFlags, holder certs.Identity, hosts []string) error {
 	if err := holder.Check(); err != nil {
-		return usageErrorf("", "NAME: %w", err)
+		return exit.Usagef("", "NAME: %w", err)
 	}
-	store, valid, err := openCerts(env.getenv, f)
+	store, valid, err := openCerts(env.Getenv, f)
 	if err != nil {
 		return err
 	}
@@ -204,7 +208,7 @@ func issue(env *Env, f *certFlags, holder certs.Identity, hosts []string) error 
 	return printCerts(env, []string{dir})
 }
 
-func certRenewCommand(env *Env, f *certFlags) *cobra.Command {
+func certRenewCommand(env *cmdenv.Env, f *certFlags) *cobra.Command {
 	var newCA, dropCA bool
 	cmd := &cobra.Command{
 		Use:   "renew [NAME…]",
@@ -224,15 +228,15 @@ replace a lost one.`,
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if newCA && dropCA || (newCA || dropCA) && len(args) > 0 {
-				return usageErrorf("", "--new-ca and --drop-old-ca are separate steps that apply to all nodes and users, so they cannot be used together or with a NAME")
+				return exit.Usagef("", "--new-ca and --drop-old-ca are separate steps that apply to all nodes and users, so they cannot be used together or with a NAME")
 			}
 			if newCA {
 				if err := certs.Rotate(f.dir, certs.Lasting(time.Now(), certs.AuthorityLife)); err != nil {
-					return caError(env.getenv, f.dir, err)
+					return caError(env.Getenv, f.dir, err)
 				}
 				return printCerts(env, []string{f.dir})
 			}
-			store, valid, err := openCerts(env.getenv, f)
+			store, valid, err := openCerts(env.Getenv, f)
 			if err != nil {
 				return err
 			}
@@ -261,10 +265,10 @@ func renew(store *certs.Store, names []string, valid certs.Period) error {
 	if err != nil {
 		return err
 	}
-	known := inWords(holders, func(h certs.Holder) string { return h.Name })
+	known := output.Strings(holders, func(h certs.Holder) string { return h.Name })
 	for _, name := range names {
 		if !slices.Contains(known, name) {
-			return &commandError{code: exitNotFound, err: fmt.Errorf("%q has no certificate; certificates exist for %s", name, strings.Join(known, ", "))}
+			return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%q has no certificate; certificates exist for %s", name, strings.Join(known, ", "))}
 		}
 	}
 	for _, holder := range holders {

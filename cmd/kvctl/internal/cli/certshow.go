@@ -13,6 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/certs"
 )
@@ -26,7 +30,7 @@ type shownCert struct {
 	Signer string    `json:"signed_by"`
 }
 
-func certShowCommand(env *Env) *cobra.Command {
+func certShowCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show [FILE|DIR|HOST:PORT…]",
 		Short: "Show the holders and expiration dates of certificates",
@@ -37,7 +41,7 @@ node. The default is the directory certs.
 -o json prints from, holder, hosts, valid_until and signed_by for each certificate.`,
 		Example:           "  kvctl cert show\n  kvctl cert show certs/root 10.0.0.1:7401",
 		Args:              cobra.ArbitraryArgs,
-		ValidArgsFunction: completeFiles,
+		ValidArgsFunction: cmdline.CompleteFiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				args = []string{"certs"}
@@ -47,7 +51,7 @@ node. The default is the directory certs.
 	}
 }
 
-func printCerts(env *Env, places []string) error {
+func printCerts(env *cmdenv.Env, places []string) error {
 	all := []shownCert{}
 	for _, place := range places {
 		found, err := findCerts(env, place)
@@ -56,8 +60,8 @@ func printCerts(env *Env, places []string) error {
 		}
 		all = append(all, found...)
 	}
-	if env.out.wantsJSON() {
-		return env.out.printJSON(all)
+	if env.Out.WantsJSON() {
+		return env.Out.JSON(all)
 	}
 	var rows []string
 	for _, c := range all {
@@ -65,18 +69,18 @@ func printCerts(env *Env, places []string) error {
 		if time.Now().After(c.Until) {
 			until += " (expired)"
 		}
-		rows = append(rows, fields(c.From, c.Holder, strings.Join(c.Hosts, " "), until, c.Signer))
+		rows = append(rows, output.Fields(c.From, c.Holder, strings.Join(c.Hosts, " "), until, c.Signer))
 	}
-	return env.out.table("FROM\tHOLDER\tHOSTS\tVALID UNTIL\tSIGNED BY", rows)
+	return env.Out.Table("FROM\tHOLDER\tHOSTS\tVALID UNTIL\tSIGNED BY", rows)
 }
 
 // findCerts are the certificates in a file or directory, or of a node.
-func findCerts(env *Env, place string) ([]shownCert, error) {
+func findCerts(env *cmdenv.Env, place string) ([]shownCert, error) {
 	info, err := os.Stat(place)
 	switch {
 	case err != nil:
 		if _, _, bad := net.SplitHostPort(place); bad != nil {
-			return nil, usageErrorf("pass a file, a directory or the HOST:PORT of a node", "%w", err)
+			return nil, exit.Usagef("pass a file, a directory or the HOST:PORT of a node", "%w", err)
 		}
 		shown, err := shownBy(env, place)
 		if err != nil {
@@ -101,7 +105,7 @@ func findCerts(env *Env, place string) ([]shownCert, error) {
 		}
 	}
 	if len(all) == 0 {
-		return nil, usageErrorf("kvctl cert create issues certificates", "%s contains no certificates", place)
+		return nil, exit.Usagef("kvctl cert create issues certificates", "%s contains no certificates", place)
 	}
 	return all, nil
 }
@@ -113,7 +117,7 @@ func certsIn(path string) (all []shownCert, err error) {
 	}
 	found, err := certs.ReadCertificates(text)
 	if err != nil {
-		return nil, usageErrorf("", "%s %w", path, err)
+		return nil, exit.Usagef("", "%s %w", path, err)
 	}
 	for _, cert := range found {
 		all = append(all, describe(path, cert))
@@ -122,14 +126,14 @@ func certsIn(path string) (all []shownCert, err error) {
 }
 
 // shownBy is the certificate that a node shows to whoever asks.
-func shownBy(env *Env, address string) (*x509.Certificate, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), env.timeout)
+func shownBy(env *cmdenv.Env, address string) (*x509.Certificate, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), env.Timeout)
 	defer cancel()
 	// It is looked at, not trusted, and nothing is sent.
 	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}}}
 	conn, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
-		return nil, &commandError{code: exitUnavailable, err: fmt.Errorf("%s: %w", address, err), hint: "check that a node is listening at this address and uses TLS"}
+		return nil, &exit.Error{Code: exit.Unavailable, Err: fmt.Errorf("%s: %w", address, err), Hint: "check that a node is listening at this address and uses TLS"}
 	}
 	defer conn.Close()
 	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0], nil

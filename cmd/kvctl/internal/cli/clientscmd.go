@@ -11,10 +11,13 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-func clientsCommand(env *Env) *cobra.Command {
+func clientsCommand(env *cmdenv.Env) *cobra.Command {
 	var user string
 	var sources bool
 	cmd := &cobra.Command{
@@ -35,21 +38,21 @@ Exit code 5 means that the clients of a node are missing; those of the others ar
 Exit code 4 means that the queried node runs a version that does not count its clients.`,
 		Example: "  kvctl clients\n  kvctl clients --user billing --sources",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			report, err := admin.Call(cmd.Context(), env.member(), admin.Conn.ListClients, &adminv1.ListClientsRequest{})
+			report, err := admin.Call(cmd.Context(), env.Member(), admin.Conn.ListClients, &adminv1.ListClientsRequest{})
 			if kverr.KindOf(err) == kverr.Format {
-				return errOlderVersion("the queried node", err)
+				return advice.OlderVersion("the queried node", err)
 			}
 			if err != nil {
 				return err
 			}
 			report.Clients = slices.DeleteFunc(report.Clients, func(c *adminv1.ClientUsage) bool { return user != "" && c.GetUser() != user })
 			if user != "" && len(report.Clients) == 0 {
-				env.out.note("no node reports a client of user %q; kvctl user list shows the names of the users", user)
+				env.Out.Note("no node reports a client of user %q; kvctl user list shows the names of the users", user)
 			}
-			if err := printClients(env.out, report, sources); err != nil || len(report.GetMissing()) == 0 {
+			if err := printClients(env.Out, report, sources); err != nil || len(report.GetMissing()) == 0 {
 				return err
 			}
-			return errNotIncluded("clients", report.GetMissing())
+			return advice.NotIncluded("clients", report.GetMissing())
 		},
 	}
 	cmd.Flags().StringVar(&user, "user", "", "show only the user with this `name`")
@@ -57,28 +60,28 @@ Exit code 4 means that the queried node runs a version that does not count its c
 	return cmd
 }
 
-func printClients(out *Printer, report *adminv1.ListClientsResponse, sources bool) error {
+func printClients(out *output.Printer, report *adminv1.ListClientsResponse, sources bool) error {
 	switch {
-	case out.wantsJSON():
-		clients := []object{}
+	case out.WantsJSON():
+		clients := []output.Object{}
 		for _, c := range report.GetClients() {
 			clients = append(clients, clientJSON(c))
 		}
-		return out.printJSON(object{{"complete", len(report.GetMissing()) == 0}, {"clients", clients}, missingNodesJSON(report.GetMissing())})
+		return out.JSON(output.Object{{"complete", len(report.GetMissing()) == 0}, {"clients", clients}, output.MissingNodesJSON(report.GetMissing())})
 	case sources:
 		var rows []string
 		for _, c := range report.GetClients() {
 			for _, s := range c.GetSources() {
-				rows = append(rows, fields(userAndNode(c), s.GetHost(), s.GetPort(), s.GetConnections()))
+				rows = append(rows, output.Fields(userAndNode(c), s.GetHost(), s.GetPort(), s.GetConnections()))
 			}
 		}
-		return out.table("USER\tNODE\tFROM\tPORT\tCONNECTIONS", rows)
+		return out.Table("USER\tNODE\tFROM\tPORT\tCONNECTIONS", rows)
 	}
-	return out.table("USER\tNODE\tCONNECTIONS\tWATCHES\tREQUESTS/S\tBYTES/S\tMEMORY\tREFUSED", inWords(report.GetClients(), clientRow))
+	return out.Table("USER\tNODE\tCONNECTIONS\tWATCHES\tREQUESTS/S\tBYTES/S\tMEMORY\tREFUSED", output.Strings(report.GetClients(), clientRow))
 }
 
 func userAndNode(c *adminv1.ClientUsage) string {
-	return fields(cmp.Or(c.GetUser(), "(anonymous)"), nodeLabel(c.GetNodeName(), c.GetNodeId()))
+	return output.Fields(cmp.Or(c.GetUser(), "(anonymous)"), output.NodeLabel(c.GetNodeName(), c.GetNodeId()))
 }
 
 func clientRow(c *adminv1.ClientUsage) string {
@@ -100,12 +103,12 @@ func clientRow(c *adminv1.ClientUsage) string {
 	return row + "\t" + cmp.Or(strings.Join(refused, ","), "-")
 }
 
-func clientJSON(c *adminv1.ClientUsage) object {
-	sources := []object{}
+func clientJSON(c *adminv1.ClientUsage) output.Object {
+	sources := []output.Object{}
 	for _, s := range c.GetSources() {
-		sources = append(sources, object{{"host", s.GetHost()}, {"port", s.GetPort()}, {"connections", s.GetConnections()}})
+		sources = append(sources, output.Object{{"host", s.GetHost()}, {"port", s.GetPort()}, {"connections", s.GetConnections()}})
 	}
-	return object{
+	return output.Object{
 		{"user", c.GetUser()}, {"node", c.GetNodeId()}, {"node_name", c.GetNodeName()},
 		{"connections", c.GetConnections()}, {"watches", c.GetWatches()}, {"memory_bytes", c.GetMemoryBytes()},
 		{"requests_per_second", c.GetRequestsPerSecond()}, {"bytes_per_second", c.GetBytesPerSecond()}, {"refusals_per_second", c.GetRefusalsPerSecond()},

@@ -13,6 +13,10 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -21,15 +25,15 @@ import (
 // otherwise.
 const initTimeout = 60 * time.Second
 
-func clusterCommand(env *Env) *cobra.Command {
-	return parent(&cobra.Command{Use: "cluster", Short: "Form, inspect, verify and upgrade a cluster"},
+func clusterCommand(env *cmdenv.Env) *cobra.Command {
+	return cmdline.Parent(&cobra.Command{Use: "cluster", Short: "Form, inspect, verify and upgrade a cluster"},
 		clusterInitCommand(env), clusterStatusCommand(env), clusterNodesCommand(env), clusterShardsCommand(env),
 		clusterVerifyCommand(env), clusterContextCommand(env), balanceLeadersCommand(env), moveLeaderCommand(env),
 		clusterUpgradeCommand(env), clusterPlanCommand(env), clusterEventsCommand(env), replicationFactorCommand(env),
 		clusterScaleCommand(env))
 }
 
-func clusterInitCommand(env *Env) *cobra.Command {
+func clusterInitCommand(env *cmdenv.Env) *cobra.Command {
 	var request adminv1.InitRequest
 	var wait bool
 	cmd := &cobra.Command{
@@ -67,12 +71,12 @@ const firstLeadersTimeout = 20 * time.Second
 
 // awaitFirstLeaders waits until the new cluster serves every key and its replicas have caught
 // up, so that the command after this one does not fail. That it does not yet is no failure of init.
-func awaitFirstLeaders(ctx context.Context, env *Env) (nodes int) {
+func awaitFirstLeaders(ctx context.Context, env *cmdenv.Env) (nodes int) {
 	ctx, cancel := context.WithTimeout(ctx, firstLeadersTimeout)
 	defer cancel()
 	missing := "no node has reported its status"
 	for {
-		if status, err := env.cluster.Status(ctx); err == nil {
+		if status, err := env.Cluster.Status(ctx); err == nil {
 			nodes = len(status.Nodes)
 			if missing = status.Leaderless(); missing == "" && status.Lagging() == "" {
 				return nodes
@@ -80,7 +84,7 @@ func awaitFirstLeaders(ctx context.Context, env *Env) (nodes int) {
 		}
 		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
 			if missing != "" {
-				env.out.note("warning: the cluster is formed but does not serve all keys yet: %s (check kvctl cluster status)", missing)
+				env.Out.Note("warning: the cluster is formed but does not serve all keys yet: %s (check kvctl cluster status)", missing)
 			}
 			return nodes
 		}
@@ -90,19 +94,19 @@ func awaitFirstLeaders(ctx context.Context, env *Env) (nodes int) {
 // initPause is between two attempts to form a cluster of nodes that are still starting.
 const initPause = time.Second
 
-func clusterInit(ctx context.Context, env *Env, request *adminv1.InitRequest, wait, factorGiven bool) error {
+func clusterInit(ctx context.Context, env *cmdenv.Env, request *adminv1.InitRequest, wait, factorGiven bool) error {
 	if request.GetReplicationFactor() == 0 {
-		return usageErrorf("", "--replication-factor: 0 is not positive")
+		return exit.Usagef("", "--replication-factor: 0 is not positive")
 	}
-	ctx, cancel := context.WithTimeout(ctx, env.timeoutOr(initTimeout))
+	ctx, cancel := context.WithTimeout(ctx, env.TimeoutOr(initTimeout))
 	defer cancel()
 	form := func() (*adminv1.InitResponse, error) {
-		return admin.Call(ctx, env.cluster.Endpoint(wire.MaybeSent), admin.Conn.Init, request)
+		return admin.Call(ctx, env.Cluster.Endpoint(wire.MaybeSent), admin.Conn.Init, request)
 	}
 	answer, err := form()
 	for told := ""; wait && errors.Is(err, kverr.Unavailable) && ctx.Err() == nil; {
 		if now := err.Error(); now != told {
-			env.out.note("waiting: %s", now)
+			env.Out.Note("waiting: %s", now)
 			told = now
 		}
 		if clock.Sleep(ctx, initPause) == nil {
@@ -110,49 +114,49 @@ func clusterInit(ctx context.Context, env *Env, request *adminv1.InitRequest, wa
 		}
 	}
 	if errors.Is(err, kverr.Conflict) {
-		switch status, e := env.cluster.Status(ctx); {
+		switch status, e := env.Cluster.Status(ctx); {
 		case e != nil || status.ClusterID == "":
 		case factorGiven && status.Factor != 0 && status.Factor != request.GetReplicationFactor():
 			return otherFactor(err, status.Factor, request.GetReplicationFactor())
 		case wait:
 			if shards := len(status.Shards) - 1; request.GetShards() != 0 && shards != int(request.GetShards()) {
-				env.out.note("warning: --shards has no effect on a formed cluster, which has %s; see kvctl shard split and merge", shardsOf(shards))
+				env.Out.Note("warning: --shards has no effect on a formed cluster, which has %s; see kvctl shard split and merge", output.ShardCount(shards))
 			}
-			return env.out.println(fmt.Sprintf("cluster %s was already formed", status.ClusterID))
+			return env.Out.Println(fmt.Sprintf("cluster %s was already formed", status.ClusterID))
 		}
 	}
-	if exitCode(ctx, err) == exitOutcomeUnknown {
-		return &commandError{code: exitOutcomeUnknown, err: err, hint: "run the command again to finish the interrupted init"}
+	if exit.Code(ctx, err) == exit.OutcomeUnknown {
+		return &exit.Error{Code: exit.OutcomeUnknown, Err: err, Hint: "run the command again to finish the interrupted init"}
 	}
 	if errors.Is(err, kverr.Conflict) {
-		return &commandError{code: exitConflict, err: err, hint: "kvctl cluster status shows the existing cluster"}
+		return &exit.Error{Code: exit.Conflict, Err: err, Hint: "kvctl cluster status shows the existing cluster"}
 	}
 	if err != nil {
 		return err
 	}
 	nodes := max(len(answer.GetNodes()), awaitFirstLeaders(ctx, env)) // some come a moment later
 	if answer.GetResumed() {
-		env.out.note("finished an init that had been interrupted")
+		env.Out.Note("finished an init that had been interrupted")
 	}
-	keepNewCluster(env, answer.GetClusterId(), inWords(answer.GetNodes(), (*kvv1.NodeInfo).GetAddress))
+	keepNewCluster(env, answer.GetClusterId(), output.Strings(answer.GetNodes(), (*kvv1.NodeInfo).GetAddress))
 	if factorGiven && answer.GetReplicationFactor() != request.GetReplicationFactor() {
 		return otherFactor(errors.New("the cluster was formed with the settings of an earlier init"), answer.GetReplicationFactor(), request.GetReplicationFactor())
 	}
-	if env.out.wantsJSON() {
+	if env.Out.WantsJSON() {
 		members := []health.NodeRef{}
 		for _, n := range answer.GetNodes() {
 			members = append(members, health.RefOf(n))
 		}
-		return env.out.printJSON(object{{"cluster_id", answer.GetClusterId()}, {"shards", answer.GetShards()},
+		return env.Out.JSON(output.Object{{"cluster_id", answer.GetClusterId()}, {"shards", answer.GetShards()},
 			{"replication_factor", answer.GetReplicationFactor()}, {"resumed", answer.GetResumed()}, {"nodes", members}})
 	}
-	_, err = fmt.Fprintf(env.out.stdout, "formed cluster %s of %d nodes: %d shards, replication factor %d\n",
+	_, err = fmt.Fprintf(env.Out.Stdout, "formed cluster %s of %d nodes: %d shards, replication factor %d\n",
 		answer.GetClusterId(), nodes, answer.GetShards(), answer.GetReplicationFactor())
 	return err
 }
 
 // otherFactor is the error of an init that did not result in the requested replication factor.
 func otherFactor(cause error, has, requested uint32) error {
-	return &commandError{code: exitConflict, err: fmt.Errorf("%w: the replication factor is %d, not %d", cause, has, requested),
-		hint: fmt.Sprintf("kvctl cluster replication-factor %d changes it", requested)}
+	return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("%w: the replication factor is %d, not %d", cause, has, requested),
+		Hint: fmt.Sprintf("kvctl cluster replication-factor %d changes it", requested)}
 }

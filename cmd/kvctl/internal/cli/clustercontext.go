@@ -11,14 +11,18 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // initContext is the name under which init keeps a cluster that it was not given by name.
 const initContext = "ringfort"
 
-func clusterContextCommand(env *Env) *cobra.Command {
+func clusterContextCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "context NAME",
 		Short: "Save the cluster's id and addresses as a named context",
@@ -27,46 +31,46 @@ name. With --context NAME or RINGFORT_CONTEXT, kvctl then connects only to this 
 another cluster takes over one of the addresses.`,
 		Example: `  kvctl --endpoints 10.0.0.1:7401 cluster context prod
   kvctl --context prod cluster status`,
-		Args: arguments("NAME"),
+		Args: cmdline.Arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error { return clusterContext(cmd.Context(), env, args[0]) },
 	}
 }
 
-func clusterContext(ctx context.Context, env *Env, name string) error {
+func clusterContext(ctx context.Context, env *cmdenv.Env, name string) error {
 	if name == "" || name == config.LocalContext {
-		return usageErrorf("", "NAME: %q is not allowed: the name must not be empty, and %q is reserved for kvctl local", name, config.LocalContext)
+		return exit.Usagef("", "NAME: %q is not allowed: the name must not be empty, and %q is reserved for kvctl local", name, config.LocalContext)
 	}
-	status, err := env.cluster.Status(ctx)
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
 	if status.ClusterID == "" {
 		return kverr.NotInitialized
 	}
-	addresses := inWords(status.Nodes, func(n health.Node) string { return n.Address })
-	path, err := config.Path(env.getenv)
+	addresses := output.Strings(status.Nodes, func(n health.Node) string { return n.Address })
+	path, err := config.Path(env.Getenv)
 	if err != nil {
 		return err
 	}
 	err = config.Update(path, func(file *config.File) bool {
-		setContext(file, name, contextOf(env.cluster, status.ClusterID, addresses))
+		setContext(file, name, contextOf(env.Cluster, status.ClusterID, addresses))
 		return true
 	})
 	if err == nil {
-		noteContext(env.out, name)
+		noteContext(env.Out, name)
 	}
 	return err
 }
 
-func noteContext(out *Printer, name string) {
-	out.note("use kvctl --context %s to connect to this cluster", shellQuote(name))
+func noteContext(out *output.Printer, name string) {
+	out.Note("use kvctl --context %s to connect to this cluster", output.ShellQuote(name))
 }
 
 // keepNewCluster leaves a context with the id of a cluster that was formed. One that there
 // is already is its owner's: then it only says how to change it.
-func keepNewCluster(env *Env, id string, addresses []string) {
-	name := cmp.Or(env.cluster.Target.Context, initContext)
-	kept := contextOf(env.cluster, id, addresses)
+func keepNewCluster(env *cmdenv.Env, id string, addresses []string) {
+	name := cmp.Or(env.Cluster.Target.Context, initContext)
+	kept := contextOf(env.Cluster, id, addresses)
 	taken := false
 	changed, ok := changeContext(env, func(file *config.File) bool {
 		var old config.Context
@@ -79,23 +83,23 @@ func keepNewCluster(env *Env, id string, addresses []string) {
 	})
 	switch {
 	case changed:
-		noteContext(env.out, name)
+		noteContext(env.Out, name)
 	case ok && taken:
-		flags := " --endpoints " + shellQuote(strings.Join(kept.Endpoints, ","))
+		flags := " --endpoints " + output.ShellQuote(strings.Join(kept.Endpoints, ","))
 		if kept.TLSCA != "" {
-			flags += " --tls-ca " + shellQuote(kept.TLSCA)
+			flags += " --tls-ca " + output.ShellQuote(kept.TLSCA)
 		}
 		if kept.Certs != "" {
-			flags += " --certs " + shellQuote(kept.Certs)
+			flags += " --certs " + output.ShellQuote(kept.Certs)
 		}
-		env.out.note("the context %q does not refer to this cluster; to overwrite it, run: kvctl%s cluster context %s (or choose another name)", name, flags, shellQuote(name))
+		env.Out.Note("the context %q does not refer to this cluster; to overwrite it, run: kvctl%s cluster context %s (or choose another name)", name, flags, output.ShellQuote(name))
 	}
 }
 
 // replaceEndpoint keeps the context usable after a node is removed, by replacing its address with
 // those of the remaining nodes. Where kvctl cannot do that, it warns.
-func replaceEndpoint(env *Env, removed health.Node, status *health.Report) {
-	if env.cluster.Target.LocalDir != "" {
+func replaceEndpoint(env *cmdenv.Env, removed health.Node, status *health.Report) {
+	if env.Cluster.Target.LocalDir != "" {
 		return // kvctl local maintains its context
 	}
 	var remaining []string
@@ -108,24 +112,24 @@ func replaceEndpoint(env *Env, removed health.Node, status *health.Report) {
 	if len(remaining) == 0 || remains(removed.Address) {
 		return
 	}
-	listed, name := slices.Contains(env.cluster.Target.Endpoints, removed.Address), env.cluster.Target.Context
+	listed, name := slices.Contains(env.Cluster.Target.Endpoints, removed.Address), env.Cluster.Target.Context
 	switch {
 	case listed && name != "":
 		changed, _ := changeContext(env, func(file *config.File) bool {
 			c, found := file.Contexts[name]
 			if found {
-				others := slices.DeleteFunc(slices.Clone(env.cluster.Target.Endpoints), func(e string) bool { return e == removed.Address || remains(e) })
+				others := slices.DeleteFunc(slices.Clone(env.Cluster.Target.Endpoints), func(e string) bool { return e == removed.Address || remains(e) })
 				c.Endpoints = slices.Concat(remaining, others)
 				setContext(file, name, c)
 			}
 			return found
 		})
 		if changed {
-			env.out.note("context %q now lists the remaining nodes instead of %s", name, removed.Address)
+			env.Out.Note("context %q now lists the remaining nodes instead of %s", name, removed.Address)
 		}
-	case listed || !slices.ContainsFunc(env.cluster.Target.Endpoints, remains): // an endpoint may be an alias
-		env.out.note("warning: the endpoints from %s may lead to the removed node; the remaining nodes are %s",
-			env.cluster.Target.From, strings.Join(remaining, ","))
+	case listed || !slices.ContainsFunc(env.Cluster.Target.Endpoints, remains): // an endpoint may be an alias
+		env.Out.Note("warning: the endpoints from %s may lead to the removed node; the remaining nodes are %s",
+			env.Cluster.Target.From, strings.Join(remaining, ","))
 	}
 }
 

@@ -9,13 +9,15 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/events"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
 // eventsPause is how often --watch looks for newer events.
 const eventsPause = time.Second
 
-func clusterEventsCommand(env *Env) *cobra.Command {
+func clusterEventsCommand(env *cmdenv.Env) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:        "events",
@@ -33,14 +35,14 @@ unreachable, restarted, drained, declared dead or removed. The cluster retains a
 	return cmd
 }
 
-func clusterEvents(ctx context.Context, env *Env, watch bool) error {
-	if watch && env.out.format == "json" {
-		env.out.format = "ndjson"
+func clusterEvents(ctx context.Context, env *cmdenv.Env, watch bool) error {
+	if watch && env.Out.Format == "json" {
+		env.Out.Format = "ndjson"
 	}
 	for last := uint64(0); ; {
 		found, err := eventsAfter(ctx, env, last)
 		if err == nil {
-			err = printEvents(env.out, found)
+			err = printEvents(env.Out, found)
 		}
 		if err != nil || !watch {
 			return err
@@ -54,28 +56,28 @@ func clusterEvents(ctx context.Context, env *Env, watch bool) error {
 	}
 }
 
-func eventsAfter(ctx context.Context, env *Env, last uint64) ([]events.Event, error) {
-	answer, err := admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.Events, &adminv1.EventsRequest{After: last})
+func eventsAfter(ctx context.Context, env *cmdenv.Env, last uint64) ([]events.Event, error) {
+	answer, err := admin.Call(ctx, env.SystemLeader(env.Timeout), admin.Conn.Events, &adminv1.EventsRequest{After: last})
 	if err != nil || len(answer.GetEvents()) == 0 {
 		return []events.Event{}, err
 	}
 	return events.FromProto(answer.GetEvents()), nil
 }
 
-func printEvents(out *Printer, list []events.Event) error {
-	switch out.format {
+func printEvents(out *output.Printer, list []events.Event) error {
+	switch out.Format {
 	case "json":
-		return out.printJSON(list)
+		return out.JSON(list)
 	case "ndjson":
 		for _, e := range list {
-			if err := out.printJSON(e); err != nil {
+			if err := out.JSON(e); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	for _, e := range list {
-		if err := out.println(e.Time.Local().Format(time.DateTime) + "  " + e.String()); err != nil {
+		if err := out.Println(e.Time.Local().Format(time.DateTime) + "  " + e.String()); err != nil {
 			return err
 		}
 	}

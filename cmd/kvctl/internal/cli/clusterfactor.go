@@ -12,12 +12,16 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func replicationFactorCommand(env *Env) *cobra.Command {
+func replicationFactorCommand(env *cmdenv.Env) *cobra.Command {
 	var noWait bool
 	cmd := &cobra.Command{
 		Use:        "replication-factor [N]",
@@ -37,7 +41,7 @@ cluster has too few nodes, or that an upgrade has not been finished.`,
 			if len(args) == 0 {
 				return nil
 			}
-			return arguments("N")(cmd, args)
+			return cmdline.Arguments("N")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -45,7 +49,7 @@ cluster has too few nodes, or that an upgrade has not been finished.`,
 			}
 			factor, err := strconv.ParseUint(args[0], 10, 32)
 			if err != nil {
-				return usageErrorf("usual factors are 1, 3 and 5", "N: %q is not a replication factor", args[0])
+				return exit.Usagef("usual factors are 1, 3 and 5", "N: %q is not a replication factor", args[0])
 			}
 			return setFactor(env, cmd, uint32(factor), !noWait)
 		},
@@ -54,31 +58,31 @@ cluster has too few nodes, or that an upgrade has not been finished.`,
 	return cmd
 }
 
-func showFactor(ctx context.Context, env *Env) error {
-	status, err := formedStatus(ctx, env.cluster)
+func showFactor(ctx context.Context, env *cmdenv.Env) error {
+	status, err := formedStatus(ctx, env.Cluster)
 	if err != nil {
 		return err
 	}
-	return env.out.answer(object{{"replication_factor", status.Factor}}, fmt.Sprint(status.Factor))
+	return env.Out.Result(output.Object{{"replication_factor", status.Factor}}, fmt.Sprint(status.Factor))
 }
 
-func setFactor(env *Env, cmd *cobra.Command, factor uint32, wait bool) error {
-	limit := env.longTimeoutOr(cmd, moveTimeout)
+func setFactor(env *cmdenv.Env, cmd *cobra.Command, factor uint32, wait bool) error {
+	limit := env.LongTimeoutOr(cmd, moveTimeout)
 	ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 	defer cancel()
-	if err := needSystemQuorum(ctx, env.cluster); err != nil {
+	if err := needSystemQuorum(ctx, env.Cluster); err != nil {
 		return err
 	}
 	request := &adminv1.SetReplicationFactorRequest{ReplicationFactor: factor}
-	set, err := admin.Call(ctx, env.systemLeader(limit), admin.Conn.SetReplicationFactor, request)
+	set, err := admin.Call(ctx, env.SystemLeader(limit), admin.Conn.SetReplicationFactor, request)
 	if err != nil {
 		return err
 	}
 	switch {
 	case factor == 1:
-		env.out.note("warning: with replication factor 1, losing one disk loses data")
+		env.Out.Note("warning: with replication factor 1, losing one disk loses data")
 	case factor%2 == 0:
-		env.out.note("warning: replication factor %d keeps its quorum through no more failures than %d does", factor, factor-1)
+		env.Out.Note("warning: replication factor %d keeps its quorum through no more failures than %d does", factor, factor-1)
 	}
 	progress := "kvctl cluster plan shows the progress"
 	if wait {
@@ -90,16 +94,16 @@ func setFactor(env *Env, cmd *cobra.Command, factor uint32, wait bool) error {
 		}
 		progress = "all shards have reached it"
 	}
-	return env.out.answer(object{{"replication_factor", factor}, {"previous", set.GetPrevious()}},
+	return env.Out.Result(output.Object{{"replication_factor", factor}, {"previous", set.GetPrevious()}},
 		fmt.Sprintf("the replication factor is %d (was %d); %s", factor, set.GetPrevious(), progress))
 }
 
 // awaitFactor waits until all shards have reached the factor that was set at a map epoch.
-func awaitFactor(ctx context.Context, env *Env, factor uint32, epoch uint64, limit time.Duration) error {
+func awaitFactor(ctx context.Context, env *cmdenv.Env, factor uint32, epoch uint64, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for told := ""; ; {
-		if status, err := env.cluster.Status(ctx); err == nil && status.MapEpoch >= epoch {
+		if status, err := env.Cluster.Status(ctx); err == nil && status.MapEpoch >= epoch {
 			if status.Factor != factor {
 				return kverr.New(kverr.Conflict, "another command has changed the replication factor to %d", status.Factor)
 			}
@@ -108,7 +112,7 @@ func awaitFactor(ctx context.Context, env *Env, factor uint32, epoch uint64, lim
 				return nil
 			}
 			if pending != told {
-				env.out.note("waiting for %s", pending)
+				env.Out.Note("waiting for %s", pending)
 				told = pending
 			}
 		}
@@ -122,7 +126,7 @@ func awaitFactor(ctx context.Context, env *Env, factor uint32, epoch uint64, lim
 func pendingShards(status *health.Report) string {
 	pending, why := 0, ""
 	for _, s := range status.Shards {
-		unfinished := slices.ContainsFunc(s.Replicas, func(r health.Replica) bool { return r.Role != shardmap.Voter.String() || !isRunning(r) })
+		unfinished := slices.ContainsFunc(s.Replicas, func(r health.Replica) bool { return r.Role != shardmap.Voter.String() || !admin.IsRunning(r) })
 		if unfinished || !s.Ready || len(s.Replicas) != int(status.Factor) {
 			pending++
 		}
@@ -135,5 +139,5 @@ func pendingShards(status *health.Report) string {
 			why += "; " + n.Label() + " is not reachable"
 		}
 	}
-	return shardsOf(pending) + why
+	return output.ShardCount(pending) + why
 }

@@ -14,6 +14,10 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -29,7 +33,7 @@ const (
 	settlePause = 100 * time.Millisecond
 )
 
-func balanceLeadersCommand(env *Env) *cobra.Command {
+func balanceLeadersCommand(env *cmdenv.Env) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:        "balance-leaders",
@@ -53,14 +57,14 @@ means that the leaders are not balanced yet, or that a shard has lost its leader
 transfers are always printed; run the command again to finish.`,
 		Example: `  kvctl cluster balance-leaders --dry-run
   kvctl cluster balance-leaders`,
-		Annotations: map[string]string{outputs: allOutputs},
+		Annotations: map[string]string{cmdline.Outputs: cmdline.AllOutputs},
 		RunE:        func(cmd *cobra.Command, _ []string) error { return balanceLeaders(cmd.Context(), env, dryRun) },
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the planned transfers without making them")
 	return cmd
 }
 
-func moveLeaderCommand(env *Env) *cobra.Command {
+func moveLeaderCommand(env *cmdenv.Env) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:        "move-leader SHARD",
@@ -77,8 +81,8 @@ Exit code 3 means that the shard or node does not exist. Exit code 5 means that 
 leader, that no replica took over, or that a node other than --to did.`,
 		Example: `  kvctl cluster move-leader 3 --to n2
   kvctl cluster move-leader 3`,
-		Args: arguments("SHARD"),
-		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
+		Args: cmdline.Arguments("SHARD"),
+		RunE: cmdline.OnShard(func(cmd *cobra.Command, shard uint64) error {
 			return moveLeader(cmd.Context(), env, shard, to)
 		}),
 	}
@@ -87,8 +91,8 @@ leader, that no replica took over, or that a node other than --to did.`,
 }
 
 // handOver asks a shard's leader to hand it over; to is a node's id, or empty.
-func handOver(ctx context.Context, env *Env, shard uint64, leader health.NodeRef, to string) error {
-	route := env.cluster.Node(leader.Address, wire.MaybeSent).Within(env.timeout)
+func handOver(ctx context.Context, env *cmdenv.Env, shard uint64, leader health.NodeRef, to string) error {
+	route := env.Cluster.Node(leader.Address, wire.MaybeSent).Within(env.Timeout)
 	request := &adminv1.TransferLeaderRequest{Shard: shard, ToNode: to}
 	_, err := admin.Call(ctx, route, admin.Conn.TransferLeader, request)
 	if err != nil {
@@ -97,22 +101,22 @@ func handOver(ctx context.Context, env *Env, shard uint64, leader health.NodeRef
 	return nil
 }
 
-func balanceLeaders(ctx context.Context, env *Env, dryRun bool) error {
-	status, err := env.cluster.Status(ctx)
+func balanceLeaders(ctx context.Context, env *cmdenv.Env, dryRun bool) error {
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
 	for _, s := range status.Shards {
 		if s.Leader == nil {
-			env.out.note("warning: shard %d has no leader and is skipped", s.ID)
+			env.Out.Note("warning: shard %d has no leader and is skipped", s.ID)
 		}
 	}
 	for _, out := range leftOut(status) {
-		env.out.note("warning: %s", out)
+		env.Out.Note("warning: %s", out)
 	}
 	moves, counts := planLeaders(status)
 	if dryRun {
-		return printBalance(env.out, true, false, moves, counts)
+		return printBalance(env.Out, true, false, moves, counts)
 	}
 	had, done, tried := status, []leaderMove(nil), len(moves) > 0
 	var failures error
@@ -132,7 +136,7 @@ func balanceLeaders(ctx context.Context, env *Env, dryRun bool) error {
 		done = append(done, moved...)
 		if status, err = awaitStatus(ctx, env, func(s *health.Report) bool { return ledBy(s, moved) }); err != nil {
 			err = fmt.Errorf("cannot determine the current leaders: %w", err)
-			return errors.Join(printBalance(env.out, false, true, done, nil), failures, err)
+			return errors.Join(printBalance(env.Out, false, true, done, nil), failures, err)
 		}
 		moves, _ = planLeaders(status)
 	}
@@ -140,7 +144,7 @@ func balanceLeaders(ctx context.Context, env *Env, dryRun bool) error {
 		failures = nil // somebody else, or a later round, did what had failed
 	}
 	err = unbalanced(had, status, moves)
-	return errors.Join(printBalance(env.out, false, tried, lasting(done, status), leadersNow(status)), failures, err)
+	return errors.Join(printBalance(env.Out, false, tried, lasting(done, status), leadersNow(status)), failures, err)
 }
 
 // lasting leaves out handovers of shards that are led as before, and of those that were
@@ -177,10 +181,10 @@ func unbalanced(had, now *health.Report, left []leaderMove) error {
 // awaitStatus waits until the cluster says what is expected, and returns what it says when
 // the time for that is over: it may never say so of a move, for instance, since another
 // leader was elected.
-func awaitStatus(ctx context.Context, env *Env, expected func(*health.Report) bool) (*health.Report, error) {
-	deadline := time.Now().Add(min(maxSettle, env.timeout))
+func awaitStatus(ctx context.Context, env *cmdenv.Env, expected func(*health.Report) bool) (*health.Report, error) {
+	deadline := time.Now().Add(min(maxSettle, env.Timeout))
 	for {
-		status, err := env.cluster.Status(ctx)
+		status, err := env.Cluster.Status(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -207,24 +211,24 @@ func ledBy(s *health.Report, moves []leaderMove) bool {
 
 // printBalance prints handovers, and how many shards each node leads; counts is nil
 // where nobody knows, and tried says that there was something to hand over.
-func printBalance(out *Printer, dryRun, tried bool, moves []leaderMove, counts []leaderCount) error {
-	switch out.format {
+func printBalance(out *output.Printer, dryRun, tried bool, moves []leaderMove, counts []leaderCount) error {
+	switch out.Format {
 	case "json":
-		list, leaders := []object{}, any(nil)
+		list, leaders := []output.Object{}, any(nil)
 		for _, m := range moves {
-			list = append(list, object{{"shard", m.Shard}, {"from", m.From.Name}, {"to", m.To.Name}})
+			list = append(list, output.Object{{"shard", m.Shard}, {"from", m.From.Name}, {"to", m.To.Name}})
 		}
 		if counts != nil {
-			all := []object{}
+			all := []output.Object{}
 			for _, c := range counts {
-				all = append(all, object{{"name", c.Name}, {"id", c.ID}, {"address", c.Address}, {"leaders", c.Leaders}})
+				all = append(all, output.Object{{"name", c.Name}, {"id", c.ID}, {"address", c.Address}, {"leaders", c.Leaders}})
 			}
 			leaders = all
 		}
-		return out.printJSON(object{{"dry_run", dryRun}, {"moves", list}, {"leaders", leaders}})
+		return out.JSON(output.Object{{"dry_run", dryRun}, {"moves", list}, {"leaders", leaders}})
 	case "raw":
 		for _, m := range moves {
-			fmt.Fprintln(out.stdout, fields(m.Shard, m.From.Name, m.To.Name))
+			fmt.Fprintln(out.Stdout, output.Fields(m.Shard, m.From.Name, m.To.Name))
 		}
 		return nil
 	}
@@ -233,24 +237,24 @@ func printBalance(out *Printer, dryRun, tried bool, moves []leaderMove, counts [
 		verb = "leadership would be transferred"
 	}
 	for _, m := range moves {
-		fmt.Fprintf(out.stdout, "shard %d: %s from %s to %s\n", m.Shard, verb, m.From.Label(), m.To.Label())
+		fmt.Fprintf(out.Stdout, "shard %d: %s from %s to %s\n", m.Shard, verb, m.From.Label(), m.To.Label())
 	}
 	if len(moves) == 0 {
 		word := "no leadership transfer is needed"
 		if tried {
 			word = "no leadership was transferred"
 		}
-		fmt.Fprintln(out.stdout, word)
+		fmt.Fprintln(out.Stdout, word)
 	}
 	if counts == nil {
 		return nil
 	}
-	led := inWords(counts, func(c leaderCount) string { return fmt.Sprintf("%s %d", c.Label(), c.Leaders) })
-	return out.println("leaders: " + strings.Join(led, ", "))
+	led := output.Strings(counts, func(c leaderCount) string { return fmt.Sprintf("%s %d", c.Label(), c.Leaders) })
+	return out.Println("leaders: " + strings.Join(led, ", "))
 }
 
-func moveLeader(ctx context.Context, env *Env, id uint64, named string) error {
-	status, err := env.cluster.Status(ctx)
+func moveLeader(ctx context.Context, env *cmdenv.Env, id uint64, named string) error {
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -263,7 +267,7 @@ func moveLeader(ctx context.Context, env *Env, id uint64, named string) error {
 	shard := status.Shard(id)
 	switch {
 	case shard == nil:
-		return &commandError{code: exitNotFound, err: fmt.Errorf("the cluster has no shard %d", id), hint: "kvctl cluster shards lists the shards"}
+		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("the cluster has no shard %d", id), Hint: "kvctl cluster shards lists the shards"}
 	case to.Cordoned():
 		return kverr.New(kverr.Conflict, "%s is cordoned, so the leadership would move away again: choose another node, or run kvctl node uncordon", to.Label())
 	case shard.Leader == nil:
@@ -271,7 +275,7 @@ func moveLeader(ctx context.Context, env *Env, id uint64, named string) error {
 	}
 	if named == "" {
 		for _, out := range leftOut(status) {
-			env.out.note("%s", out)
+			env.Out.Note("%s", out)
 		}
 	}
 	from, moved := *shard.Leader, named == "" || to.ID != shard.Leader.ID
@@ -287,12 +291,12 @@ func moveLeader(ctx context.Context, env *Env, id uint64, named string) error {
 	if !moved {
 		text = fmt.Sprintf("shard %d: %s is already the leader", id, to.Label())
 	}
-	return env.out.answer(object{{"shard", id}, {"moved", moved}, {"from", from.Name}, {"to", to.Name}}, text)
+	return env.Out.Result(output.Object{{"shard", id}, {"moved", moved}, {"from", from.Name}, {"to", to.Name}}, text)
 }
 
 // leaderAfter waits until the cluster knows who leads after from has handed over: to,
 // unless that is nobody.
-func leaderAfter(ctx context.Context, env *Env, id uint64, from, to health.NodeRef) (health.NodeRef, error) {
+func leaderAfter(ctx context.Context, env *cmdenv.Env, id uint64, from, to health.NodeRef) (health.NodeRef, error) {
 	var now *health.NodeRef
 	_, err := awaitStatus(ctx, env, func(status *health.Report) bool {
 		now = nil

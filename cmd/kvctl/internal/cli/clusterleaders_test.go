@@ -13,6 +13,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -95,8 +97,8 @@ func runOn(t *testing.T, timeout string, transfer func(f *adminFake, shard uint6
 	defer serving.Wait()
 	defer s.Stop()
 	var out, errs bytes.Buffer
-	env := newTestEnv(&out, &errs, map[string]string{"HOME": t.TempDir()})
-	code = clusterProgram.run(ctx, env, append([]string{"--endpoints", f.address, "--timeout", timeout, "cluster"}, args...)...)
+	env := cmdtest.NewEnv(&out, &errs, map[string]string{"HOME": t.TempDir()})
+	code = clusterProgram.Run(ctx, env, append([]string{"--endpoints", f.address, "--timeout", timeout, "cluster"}, args...)...)
 	return out.String(), errs.String(), code
 }
 
@@ -107,28 +109,28 @@ func TestBalanceLeadersPrintsWhatCameOfIt(t *testing.T) {
 		code             int
 		timeout          string
 	}{
-		"as planned": {obey, "shard 1: leadership transferred from n1 to n2\nshard 2: leadership transferred from n1 to n2\nleaders: n1 2, n2 2\n", "", exitOK, ample},
+		"as planned": {obey, "shard 1: leadership transferred from n1 to n2\nshard 2: leadership transferred from n1 to n2\nleaders: n1 2, n2 2\n", "", exit.OK, cmdtest.LongTimeout},
 		"a shard loses its leader": {func(f *adminFake, shard uint64, to string) error {
 			if shard == 2 {
 				to = ""
 			}
 			return obey(f, shard, to)
-		}, "shard 1: leadership transferred from n1 to n2\nshard 2: leadership transferred from n1 to n2\nleaders: n1 2, n2 1\n", "shard 2 has lost its leader", exitUnavailable, brief},
+		}, "shard 1: leadership transferred from n1 to n2\nshard 2: leadership transferred from n1 to n2\nleaders: n1 2, n2 1\n", "shard 2 has lost its leader", exit.Unavailable, brief},
 		"nobody takes over": {func(*adminFake, uint64, string) error { return nil },
-			"no leadership was transferred\nleaders: n1 4, n2 0\n", "2 leadership transfers remain", exitUnavailable, brief},
+			"no leadership was transferred\nleaders: n1 4, n2 0\n", "2 leadership transfers remain", exit.Unavailable, brief},
 		"interrupted": {func(f *adminFake, shard uint64, to string) error {
 			if f.transfers == 2 {
-				f.interrupt(errInterrupted)
+				f.interrupt(exit.ErrInterrupted)
 				return kverr.New(kverr.Unavailable, "not now")
 			}
 			return obey(f, shard, to)
-		}, "shard 1: leadership transferred from n1 to n2\n", "", exitInterrupted, ample},
+		}, "shard 1: leadership transferred from n1 to n2\n", "", exit.Interrupted, cmdtest.LongTimeout},
 		"all refuse": {func(*adminFake, uint64, string) error { return kverr.New(kverr.Unavailable, "not now") },
-			"no leadership was transferred\nleaders: n1 4, n2 0\n", "not now", exitUnavailable, ample},
+			"no leadership was transferred\nleaders: n1 4, n2 0\n", "not now", exit.Unavailable, cmdtest.LongTimeout},
 		"then nobody answers": {func(f *adminFake, shard uint64, to string) error {
 			f.silent = f.transfers == 2
 			return obey(f, shard, to)
-		}, "shard 1: leadership transferred from n1 to n2\nshard 2: leadership transferred from n1 to n2\n", "ask later", exitUnavailable, ample},
+		}, "shard 1: leadership transferred from n1 to n2\nshard 2: leadership transferred from n1 to n2\n", "ask later", exit.Unavailable, cmdtest.LongTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, stderr, code := runOn(t, c.timeout, c.transfer, "balance-leaders")
@@ -147,15 +149,15 @@ func TestMoveLeaderLooksWhoLeads(t *testing.T) {
 		code             int
 		timeout          string
 	}{
-		"as told": {obey, []string{"--to", "n2"}, "shard 3: leadership transferred from n1 to n2\n", "", exitOK, ample},
+		"as told": {obey, []string{"--to", "n2"}, "shard 3: leadership transferred from n1 to n2\n", "", exit.OK, cmdtest.LongTimeout},
 		"another took over": {func(f *adminFake, shard uint64, _ string) error { return obey(f, shard, "n3") },
-			[]string{"--to", "n2"}, "", "the new leader is n3, not n2", exitUnavailable, brief},
+			[]string{"--to", "n2"}, "", "the new leader is n3, not n2", exit.Unavailable, brief},
 		"it stayed": {func(*adminFake, uint64, string) error { return nil },
-			[]string{"--to", "n2"}, "", "n1 started a leadership transfer, but is still the leader or was re-elected", exitUnavailable, brief},
+			[]string{"--to", "n2"}, "", "n1 started a leadership transfer, but is still the leader or was re-elected", exit.Unavailable, brief},
 		"nobody leads": {func(f *adminFake, shard uint64, _ string) error { return obey(f, shard, "") },
-			[]string{"--to", "n2"}, "", "no new leader is known yet", exitUnavailable, brief},
+			[]string{"--to", "n2"}, "", "no new leader is known yet", exit.Unavailable, brief},
 		"to anybody": {func(f *adminFake, shard uint64, _ string) error { return obey(f, shard, "n2") },
-			nil, "shard 3: leadership transferred from n1 to n2\n", "", exitOK, ample},
+			nil, "shard 3: leadership transferred from n1 to n2\n", "", exit.OK, cmdtest.LongTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, stderr, code := runOn(t, c.timeout, c.transfer, append([]string{"move-leader", "3"}, c.to...)...)

@@ -3,17 +3,17 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"strings"
-	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func clusterNodesCommand(env *Env) *cobra.Command {
+func clusterNodesCommand(env *cmdenv.Env) *cobra.Command {
 	return showsStatus(env, &cobra.Command{
 		Use:        "nodes",
 		SuggestFor: []string{"members", "peers"},
@@ -44,14 +44,14 @@ free_bytes.`,
 	}, printNodes)
 }
 
-func printNodes(out *Printer, s *health.Report) error {
-	switch out.format {
+func printNodes(out *output.Printer, s *health.Report) error {
+	switch out.Format {
 	case "json":
-		return out.printJSON(object{{"cluster_id", s.ClusterID}, {"nodes", s.Nodes}})
+		return out.JSON(output.Object{{"cluster_id", s.ClusterID}, {"nodes", s.Nodes}})
 	case "raw":
 		for _, n := range s.Nodes {
-			fmt.Fprintln(out.stdout, fields(n.Name, n.ID, n.Address, n.AdminAddress, n.Zone, nodeState(n), n.Phase, n.Replicas,
-				n.Leaders, n.LogBytes, n.StateBytes, n.Version, n.Uptime, cmp.Or(n.Level, "-"), orDash(n.Free)))
+			fmt.Fprintln(out.Stdout, output.Fields(n.Name, n.ID, n.Address, n.AdminAddress, n.Zone, nodeState(n), n.Phase, n.Replicas,
+				n.Leaders, n.LogBytes, n.StateBytes, n.Version, n.Uptime, cmp.Or(n.Level, "-"), output.OrDash(n.Free)))
 		}
 		return nil
 	}
@@ -60,53 +60,18 @@ func printNodes(out *Printer, s *health.Report) error {
 		disk, uptime := "-\t-", "-"
 		if n.Reachable {
 			disk = humanize.IBytes(n.LogBytes) + "\t" + humanize.IBytes(n.StateBytes)
-			uptime = age(n.Uptime)
+			uptime = output.Age(n.Uptime)
 		}
-		rows = append(rows, fields(n.Name, shardmap.NodeID(n.ID).Short(), cmp.Or(n.Zone, "-"), n.Address,
+		rows = append(rows, output.Fields(n.Name, shardmap.NodeID(n.ID).Short(), cmp.Or(n.Zone, "-"), n.Address,
 			cmp.Or(n.AdminAddress, "-"), nodeState(n), cmp.Or(n.Phase, "-"), n.Replicas, n.Leaders, disk, diskCells(n.Disk), n.Version, uptime,
 			nodeRemark(n)))
 	}
-	return out.table("NODE\tID\tZONE\tADDRESS\tADMIN\tSTATE\tPHASE\tREPLICAS\tLEADERS\tLOG\tDATA\tSPACE\tFREE\tVERSION\tUPTIME\tNOTE", rows)
-}
-
-// orDash is a number that may not be known.
-func orDash(n *uint64) string {
-	if n == nil {
-		return "-"
-	}
-	return fmt.Sprint(*n)
-}
-
-// sizeOrDash is a number of bytes that may not be known, for people.
-func sizeOrDash(n *uint64) string {
-	if n == nil {
-		return "-"
-	}
-	return humanize.IBytes(*n)
-}
-
-// fields joins the cells of a line.
-func fields(cells ...any) string {
-	return strings.Join(inWords(cells, func(c any) string { return fmt.Sprint(c) }), "\t")
-}
-
-// age is a time in seconds for people.
-func age(seconds float64) string {
-	d := time.Duration(seconds * float64(time.Second))
-	switch {
-	case d < time.Minute:
-		return fmt.Sprintf("%.0fs", d.Seconds())
-	case d < time.Hour:
-		return fmt.Sprintf("%dm%02ds", int(d.Minutes()), int(d.Seconds())%60)
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
-	}
-	return fmt.Sprintf("%dd%02dh", int(d.Hours())/24, int(d.Hours())%24)
+	return out.Table("NODE\tID\tZONE\tADDRESS\tADMIN\tSTATE\tPHASE\tREPLICAS\tLEADERS\tLOG\tDATA\tSPACE\tFREE\tVERSION\tUPTIME\tNOTE", rows)
 }
 
 // diskCells are how tables show it: the level and what is free.
 func diskCells(d health.Disk) string {
-	return fields(cmp.Or(d.Level, "-"), sizeOrDash(d.Free))
+	return output.Fields(cmp.Or(d.Level, "-"), output.SizeOrDash(d.Free))
 }
 
 // diskSentence is diskCells for somebody who has room to read.

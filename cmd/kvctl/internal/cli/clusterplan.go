@@ -14,6 +14,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/events"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -84,7 +86,7 @@ func (s *planStep) progress() string {
 	return text
 }
 
-func clusterPlanCommand(env *Env) *cobra.Command {
+func clusterPlanCommand(env *cmdenv.Env) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:        "plan",
@@ -111,9 +113,9 @@ has shard, kind (split, merge), state (running, next) and detail, and a merge al
 	return cmd
 }
 
-func clusterPlan(ctx context.Context, env *Env, watch bool) error {
-	if watch && env.out.format == "json" {
-		env.out.format = "ndjson"
+func clusterPlan(ctx context.Context, env *cmdenv.Env, watch bool) error {
+	if watch && env.Out.Format == "json" {
+		env.Out.Format = "ndjson"
 	}
 	for {
 		steps, err := showPlan(ctx, env)
@@ -127,15 +129,15 @@ func clusterPlan(ctx context.Context, env *Env, watch bool) error {
 }
 
 // showPlan prints the plan once, and returns how many steps and splits it has.
-func showPlan(ctx context.Context, env *Env) (int, error) {
+func showPlan(ctx context.Context, env *cmdenv.Env) (int, error) {
 	steps, plan, err := askPlan(ctx, env)
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kverr.Deadline) {
-		err = cmp.Or(needSystemQuorum(ctx, env.cluster), err)
+		err = cmp.Or(needSystemQuorum(ctx, env.Cluster), err)
 	}
 	if err != nil {
 		return 0, err
 	}
-	status, err := env.cluster.Status(ctx)
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -147,34 +149,34 @@ func showPlan(ctx context.Context, env *Env) (int, error) {
 	if !slices.ContainsFunc(steps, func(s planStep) bool { return s.State != "stuck" }) { // moves may yet free the space
 		spaceNeeded = status.SpaceNeeded()
 	}
-	if env.out.wantsJSON() {
-		return len(steps) + splits, env.out.printJSON(object{{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}, {"shard_changes", changes}})
+	if env.Out.WantsJSON() {
+		return len(steps) + splits, env.Out.JSON(output.Object{{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}, {"shard_changes", changes}})
 	}
 	if spaceNeeded != "" {
-		env.out.note("warning: %s", spaceNeeded)
+		env.Out.Note("warning: %s", spaceNeeded)
 	}
 	if waits != "" {
-		env.out.note("%s", waits)
+		env.Out.Note("%s", waits)
 	}
 	for _, change := range changes {
-		env.out.note("%s", change)
+		env.Out.Note("%s", change)
 	}
 	if len(steps) == 0 && splits > 0 {
 		return splits, nil
 	}
 	if len(steps) == 0 {
-		return 0, env.out.println("nothing has to move")
+		return 0, env.Out.Println("nothing has to move")
 	}
-	return len(steps), printPlan(env.out, steps)
+	return len(steps), printPlan(env.Out, steps)
 }
 
 // askPlan returns the steps, the one under way first, and the response that they came from.
-func askPlan(ctx context.Context, env *Env) (steps []planStep, plan *adminv1.PlacementPlanResponse, err error) {
-	plan, err = admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
+func askPlan(ctx context.Context, env *cmdenv.Env) (steps []planStep, plan *adminv1.PlacementPlanResponse, err error) {
+	plan, err = admin.Call(ctx, env.SystemLeader(env.Timeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
 	if err != nil {
 		return nil, nil, err
 	}
-	called, err := nodeNames(ctx, env.cluster)
+	called, err := nodeNames(ctx, env.Cluster)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -195,19 +197,19 @@ func askPlan(ctx context.Context, env *Env) (steps []planStep, plan *adminv1.Pla
 	return steps, plan, nil
 }
 
-func printPlan(out *Printer, steps []planStep) error {
+func printPlan(out *output.Printer, steps []planStep) error {
 	var rows []string
 	for _, s := range steps {
 		to, why := s.To, events.MoveReason(s.Reason)
 		switch {
-		case s.State == "stuck" && s.Reason != lostQuorum && s.Reason != lostReplicas:
+		case s.State == "stuck" && s.Reason != admin.LostQuorum && s.Reason != admin.LostReplicas:
 			to = "no node can take it"
 		case s.Reason == "finish" && s.To == "":
 			why = "the shard does not need this replica"
 		}
-		rows = append(rows, fields(s.Shard, cmp.Or(s.From, "-"), cmp.Or(to, "-"), s.State, why, s.progress()))
+		rows = append(rows, output.Fields(s.Shard, cmp.Or(s.From, "-"), cmp.Or(to, "-"), s.State, why, s.progress()))
 	}
-	return out.table("SHARD\tFROM\tTO\tSTATE\tWHY\tSENT", rows)
+	return out.Table("SHARD\tFROM\tTO\tSTATE\tWHY\tSENT", rows)
 }
 
 // nodeNames returns what nodes are called by their ids; one that has left is its short id.

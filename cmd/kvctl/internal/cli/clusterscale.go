@@ -15,6 +15,10 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -48,7 +52,7 @@ func (s nodeSet) divide(nodes []health.Node) (staying, leaving []health.Node) {
 	return staying, leaving
 }
 
-func clusterScaleCommand(env *Env) *cobra.Command {
+func clusterScaleCommand(env *cmdenv.Env) *cobra.Command {
 	var allowFewerZones bool
 	drain := func(cmd *cobra.Command, set nodeSet) error { return prepareScale(env, cmd, set, allowFewerZones) }
 	prepare := scaleStep(drain, &cobra.Command{
@@ -77,29 +81,29 @@ minutes, and is safe to repeat. With the previous COUNT, it undoes kvctl cluster
 replicas.`,
 		Example: "  kvctl cluster scale finish 3 --prefix ringfort-",
 	})
-	return parent(&cobra.Command{Use: "scale", Short: "Resize a set of numbered nodes, such as a StatefulSet"}, prepare, finish)
+	return cmdline.Parent(&cobra.Command{Use: "scale", Short: "Resize a set of numbered nodes, such as a StatefulSet"}, prepare, finish)
 }
 
 // scaleStep adds the arguments that both steps take.
 func scaleStep(run func(*cobra.Command, nodeSet) error, cmd *cobra.Command) *cobra.Command {
 	prefix := cmd.Flags().String("prefix", "", "the part of the nodes' names before their numbers")
-	cmd.Args = arguments("COUNT")
+	cmd.Args = cmdline.Arguments("COUNT")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		count, err := strconv.Atoi(args[0])
 		if err != nil || count < 1 {
-			return usageErrorf("", "COUNT: %q is not a positive number", args[0])
+			return exit.Usagef("", "COUNT: %q is not a positive number", args[0])
 		}
 		if *prefix == "" {
-			return usageErrorf("for nodes named ringfort-0, ringfort-1 and so on, pass --prefix ringfort-", "--prefix is required")
+			return exit.Usagef("for nodes named ringfort-0, ringfort-1 and so on, pass --prefix ringfort-", "--prefix is required")
 		}
 		return run(cmd, nodeSet{*prefix, count})
 	}
 	return cmd
 }
 
-func prepareScale(env *Env, cmd *cobra.Command, set nodeSet, allowFewerZones bool) error {
+func prepareScale(env *cmdenv.Env, cmd *cobra.Command, set nodeSet, allowFewerZones bool) error {
 	ctx := cmd.Context()
-	status, err := env.cluster.Status(ctx)
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -108,10 +112,10 @@ func prepareScale(env *Env, cmd *cobra.Command, set nodeSet, allowFewerZones boo
 	case len(status.Shards) == 0:
 		return kverr.New(kverr.Unavailable, "no endpoint belongs to a formed cluster, so the nodes to drain are unknown")
 	case len(staying)+len(leaving) == 0:
-		return &commandError{code: exitNotFound, hint: "correct --prefix",
-			err: fmt.Errorf("no node has a name like %s; the nodes are %s", set.name(0), strings.Join(inWords(status.Nodes, nodeName), ", "))}
+		return &exit.Error{Code: exit.NotFound, Hint: "correct --prefix",
+			Err: fmt.Errorf("no node has a name like %s; the nodes are %s", set.name(0), strings.Join(output.Strings(status.Nodes, admin.NodeName), ", "))}
 	case len(leaving) == 0:
-		return printScaled(env.out, "drained", nil)
+		return printScaled(env.Out, "drained", nil)
 	case remaining < int(status.Factor):
 		return kverr.New(kverr.Conflict, "the replication factor is %d, but the number of nodes would drop to %d, so nothing was changed: "+
 			"keep more nodes, or lower the factor with kvctl cluster replication-factor", status.Factor, remaining)
@@ -132,7 +136,7 @@ func prepareScale(env *Env, cmd *cobra.Command, set nodeSet, allowFewerZones boo
 			return err
 		}
 	}
-	return printScaled(env.out, "drained", leaving)
+	return printScaled(env.Out, "drained", leaving)
 }
 
 // zonesWithout counts the zones of the nodes that are not leaving.
@@ -148,7 +152,7 @@ func zonesWithout(nodes, leaving []health.Node) int {
 
 // setDraining marks or unmarks those of the nodes that are members, and returns them. The status also
 // lists nodes that only gossip knows.
-func setDraining(ctx context.Context, env *Env, nodes []health.Node, draining bool) (members []health.Node, err error) {
+func setDraining(ctx context.Context, env *cmdenv.Env, nodes []health.Node, draining bool) (members []health.Node, err error) {
 	for _, node := range nodes {
 		if err := markDraining(ctx, env, node, !draining); err == nil {
 			members = append(members, node)
@@ -159,19 +163,19 @@ func setDraining(ctx context.Context, env *Env, nodes []health.Node, draining bo
 	return members, nil
 }
 
-func finishScale(env *Env, cmd *cobra.Command, set nodeSet) error {
-	ctx, cancel := context.WithTimeout(cmd.Context(), env.longTimeoutOr(cmd, scaleTimeout))
+func finishScale(env *cmdenv.Env, cmd *cobra.Command, set nodeSet) error {
+	ctx, cancel := context.WithTimeout(cmd.Context(), env.LongTimeoutOr(cmd, scaleTimeout))
 	defer cancel()
 	for told := ""; ; {
 		removed, err := tryFinishScale(ctx, env, set)
 		if err == nil {
-			return printScaled(env.out, "removed", removed)
+			return printScaled(env.Out, "removed", removed)
 		}
-		if exitCode(ctx, err) != exitUnavailable {
+		if exit.Code(ctx, err) != exit.Unavailable {
 			return err
 		}
 		if now := err.Error(); now != told {
-			env.out.note("waiting: %s", now)
+			env.Out.Note("waiting: %s", now)
 			told = now
 		}
 		if clock.Sleep(ctx, scalePause) != nil {
@@ -181,8 +185,8 @@ func finishScale(env *Env, cmd *cobra.Command, set nodeSet) error {
 }
 
 // tryFinishScale fails with kind Unavailable while nodes have yet to start or stop.
-func tryFinishScale(ctx context.Context, env *Env, set nodeSet) (removed []health.Node, err error) {
-	status, err := env.cluster.Status(ctx)
+func tryFinishScale(ctx context.Context, env *cmdenv.Env, set nodeSet) (removed []health.Node, err error) {
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -194,7 +198,7 @@ func tryFinishScale(ctx context.Context, env *Env, set nodeSet) (removed []healt
 		return nil, err
 	}
 	for _, node := range leaving {
-		if replicasOn(status, node) > 0 {
+		if admin.ReplicasOn(status, node) > 0 {
 			return nil, kverr.New(kverr.Conflict, "%s still holds replicas: keep its data, start it if it is stopped, and run kvctl cluster scale prepare", node.Label())
 		}
 		if node.Reachable {
@@ -209,7 +213,7 @@ func tryFinishScale(ctx context.Context, env *Env, set nodeSet) (removed []healt
 		return nil, err
 	}
 	for _, node := range leaving {
-		onLeader := env.cluster.Guard(env.systemLeader(removeTimeout), views.Drained(node.ID))
+		onLeader := env.Cluster.Guard(env.SystemLeader(removeTimeout), views.Drained(node.ID))
 		err := onLeader(ctx, removeUntilRestart(node.ID))
 		if err != nil {
 			return nil, fmt.Errorf("remove %s: %w", node.Label(), err)
@@ -220,7 +224,7 @@ func tryFinishScale(ctx context.Context, env *Env, set nodeSet) (removed []healt
 
 // checkJoined fails unless nodes has a node for each number of the set.
 func (s nodeSet) checkJoined(nodes []health.Node) error {
-	names := inWords(nodes, nodeName)
+	names := output.Strings(nodes, admin.NodeName)
 	for number := range s.count {
 		if !slices.Contains(names, s.name(number)) {
 			return kverr.New(kverr.Unavailable, "%s has not joined the cluster yet", s.name(number))
@@ -244,11 +248,11 @@ func removeUntilRestart(id string) admin.Action {
 	}
 }
 
-func printScaled(out *Printer, done string, nodes []health.Node) error {
-	names := inWords(nodes, nodeName)
+func printScaled(out *output.Printer, done string, nodes []health.Node) error {
+	names := output.Strings(nodes, admin.NodeName)
 	text := done + " " + strings.Join(names, ", ")
 	if len(names) == 0 {
 		text = "no node had to be " + done
 	}
-	return out.answer(object{{done, names}}, text)
+	return out.Result(output.Object{{done, names}}, text)
 }

@@ -9,11 +9,13 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 // shrinkingCluster has the nodes n0, n1 and so on, one for each letter of zones. Only n0 has a replica.
 type shrinkingCluster struct {
-	memberOf
+	cmdtest.Member
 	zones    string
 	address  atomic.Value
 	draining atomic.Bool
@@ -24,7 +26,7 @@ func (c *shrinkingCluster) ClusterStatus(context.Context, *adminv1.ClusterStatus
 	if c.draining.Load() && c.blanks.Add(-1) >= 0 {
 		return &adminv1.ClusterStatusResponse{}, nil
 	}
-	status := &adminv1.ClusterStatusResponse{ClusterId: c.cluster, ReplicationFactor: 3, Shards: []*adminv1.ShardSummary{{
+	status := &adminv1.ClusterStatusResponse{ClusterId: c.Cluster, ReplicationFactor: 3, Shards: []*adminv1.ShardSummary{{
 		LeaderNode: "n0", Ready: true,
 		Record:   &kvv1.ShardRecord{Shard: 1, Replicas: []*kvv1.Replica{{Id: 1, NodeId: "n0", Role: kvv1.Role_ROLE_VOTER}}},
 		Replicas: []*adminv1.ReplicaStatus{{Replica: 1, NodeId: "n0", Ready: true}},
@@ -43,10 +45,10 @@ func (c *shrinkingCluster) DrainNode(_ context.Context, r *adminv1.DrainNodeRequ
 }
 
 func (c *shrinkingCluster) scaleToThree(t *testing.T, flags ...string) (int, string) {
-	c.cluster = "c"
-	address := serveAdmin(t, c)
+	c.Cluster = "c"
+	address := cmdtest.ServeAdmin(t, c)
 	c.address.Store(address)
-	return clusterProgram.runAgainst(t, address, append([]string{"cluster", "scale", "prepare", "3", "--prefix=n"}, flags...)...)
+	return clusterProgram.RunAgainst(t, address, append([]string{"cluster", "scale", "prepare", "3", "--prefix=n"}, flags...)...)
 }
 
 func TestScalingDownKeepsZones(t *testing.T) {
@@ -54,13 +56,13 @@ func TestScalingDownKeepsZones(t *testing.T) {
 		zones, flags string
 		code         int
 	}{
-		{"aabc", "", exitConflict},
-		{"aabc", "--allow-fewer-zones", exitOK},
-		{"abcd", "", exitOK},
-		{"aabb", "", exitOK},
+		{"aabc", "", exit.Conflict},
+		{"aabc", "--allow-fewer-zones", exit.OK},
+		{"abcd", "", exit.OK},
+		{"aabb", "", exit.OK},
 	} {
 		c := &shrinkingCluster{zones: tc.zones}
-		if code, out := c.scaleToThree(t, strings.Fields(tc.flags)...); code != tc.code || c.draining.Load() != (code == exitOK) {
+		if code, out := c.scaleToThree(t, strings.Fields(tc.flags)...); code != tc.code || c.draining.Load() != (code == exit.OK) {
 			t.Errorf("%+v: exit code %d, draining %t: %s", tc, code, c.draining.Load(), out)
 		}
 	}
@@ -69,7 +71,7 @@ func TestScalingDownKeepsZones(t *testing.T) {
 func TestAnEmptyNodeDoesNotEndADrain(t *testing.T) {
 	c := &shrinkingCluster{zones: "aaaa"}
 	c.blanks.Store(2)
-	if code, out := c.scaleToThree(t); code != exitOK || c.blanks.Load() >= 0 {
+	if code, out := c.scaleToThree(t); code != exit.OK || c.blanks.Load() >= 0 {
 		t.Errorf("the drain did not wait for a member's answer: exit code %d: %s", code, out)
 	}
 }

@@ -7,9 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func clusterShardsCommand(env *Env) *cobra.Command {
+func clusterShardsCommand(env *cmdenv.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "shards",
 		Short: "List the shards and their replicas",
@@ -39,21 +41,21 @@ waits_for_shard (0 without a lock).
 -o raw prints one tab-separated line per replica, without a header: shard, from, to, shard state,
 node, replica, role, replica state, term, applied, commit, log_bytes, problem.`,
 	}
-	return showsStatus(env, cmd, func(out *Printer, s *health.Report) error {
+	return showsStatus(env, cmd, func(out *output.Printer, s *health.Report) error {
 		addLoads(cmd.Context(), env, s)
 		return printShards(out, s)
 	})
 }
 
-func printShards(out *Printer, s *health.Report) error {
-	switch out.format {
+func printShards(out *output.Printer, s *health.Report) error {
+	switch out.Format {
 	case "json":
-		return out.printJSON(object{{"cluster_id", s.ClusterID}, {"map_epoch", s.MapEpoch}, {"shards", s.Shards}})
+		return out.JSON(output.Object{{"cluster_id", s.ClusterID}, {"map_epoch", s.MapEpoch}, {"shards", s.Shards}})
 	case "raw":
 		for _, shard := range s.Shards {
 			for _, r := range shard.Replicas {
-				fmt.Fprintln(out.stdout, fields(shard.ID, shard.From, shard.To, shardState(shard), r.NodeName(), r.ID, r.Role,
-					cmp.Or(r.State, "-"), r.Term, r.Applied, r.Commit, orDash(r.LogBytes), oneLine("", r.Problem)))
+				fmt.Fprintln(out.Stdout, output.Fields(shard.ID, shard.From, shard.To, shardState(shard), r.NodeName(), r.ID, r.Role,
+					cmp.Or(r.State, "-"), r.Term, r.Applied, r.Commit, output.OrDash(r.LogBytes), output.OneLine("", r.Problem)))
 			}
 		}
 		return nil
@@ -61,13 +63,13 @@ func printShards(out *Printer, s *health.Report) error {
 	var rows []string
 	for _, shard := range s.Shards {
 		name, slots := shardCells(shard)
-		head := fields(name, slots, shardCondition(shard))
+		head := output.Fields(name, slots, shardCondition(shard))
 		for _, r := range shard.Replicas {
 			rows = append(rows, head+"\t"+replicaRow(r))
 			head = "\t\t" // once is enough for people
 		}
 	}
-	if err := out.table("SHARD\tSLOTS\tSTATE\t"+replicaHeader, rows); err != nil {
+	if err := out.Table("SHARD\tSLOTS\tSTATE\t"+replicaHeader, rows); err != nil {
 		return err
 	}
 	if err := printLoads(out, s.Shards); err != nil {
@@ -80,7 +82,7 @@ const replicaHeader = "NODE\tREPLICA\tROLE\tRAFT\tTERM\tAPPLIED\tCOMMIT\tLOG\tPR
 
 func replicaRow(r health.Replica) string {
 	if r.State == "" || r.State == health.StateQuarantined { // nothing is known of it, or to be had
-		return fields(r.Label(), r.ID, r.Role, cmp.Or(r.State, "-"), "-", "-", "-", "-", oneLine("", r.Problem))
+		return output.Fields(r.Label(), r.ID, r.Role, cmp.Or(r.State, "-"), "-", "-", "-", "-", output.OneLine("", r.Problem))
 	}
-	return fields(r.Label(), r.ID, r.Role, r.State, r.Term, r.Applied, r.Commit, sizeOrDash(r.LogBytes), oneLine("", r.Problem))
+	return output.Fields(r.Label(), r.ID, r.Role, r.State, r.Term, r.Applied, r.Commit, output.SizeOrDash(r.LogBytes), output.OneLine("", r.Problem))
 }

@@ -3,15 +3,17 @@ package cli
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func clusterStatusCommand(env *Env) *cobra.Command {
+func clusterStatusCommand(env *cmdenv.Env) *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
 		Use:   "status",
@@ -36,16 +38,16 @@ The change history line says how far back watches can resume in every shard, and
 shards, leaders and history. Problems and warnings have code, severity, nodes, shards, what and hint;
 docs/troubleshooting.md lists the codes. Leaders have shard, name, id and address.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			status, err := env.cluster.Status(cmd.Context())
+			status, err := env.Cluster.Status(cmd.Context())
 			if err != nil {
 				return err
 			}
-			if err := printStatus(env.out, status); err != nil {
+			if err := printStatus(env.Out, status); err != nil {
 				return err
 			}
 			if check && !status.Healthy {
-				return &commandError{code: exitUnhealthy, err: fmt.Errorf("the cluster is not healthy: %s", status.Summary()),
-					hint: strings.Join(status.Hints(), "; ")}
+				return &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the cluster is not healthy: %s", status.Summary()),
+					Hint: strings.Join(status.Hints(), "; ")}
 			}
 			return nil
 		},
@@ -55,18 +57,14 @@ docs/troubleshooting.md lists the codes. Leaders have shard, name, id and addres
 }
 
 // showsStatus completes a command that prints something of the cluster's status.
-func showsStatus(env *Env, cmd *cobra.Command, print func(*Printer, *health.Report) error) *cobra.Command {
-	cmd.Annotations = map[string]string{outputs: allOutputs}
+func showsStatus(env *cmdenv.Env, cmd *cobra.Command, print func(*output.Printer, *health.Report) error) *cobra.Command {
+	cmd.Annotations = map[string]string{cmdline.Outputs: cmdline.AllOutputs}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		status, err := env.cluster.Status(cmd.Context())
+		status, err := env.Cluster.Status(cmd.Context())
 		if err != nil {
 			return err
 		}
-		return print(env.out, status)
+		return print(env.Out, status)
 	}
 	return cmd
-}
-
-func statusOf(answer *adminv1.ClusterStatusResponse) *health.Report {
-	return health.Diagnose(answer, time.Now())
 }

@@ -6,63 +6,53 @@ import (
 	"strings"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func printStatus(out *Printer, s *health.Report) error {
-	if out.wantsJSON() {
-		return out.printJSON(s)
+func printStatus(out *output.Printer, s *health.Report) error {
+	if out.WantsJSON() {
+		return out.JSON(s)
 	}
 	summary := "healthy"
 	if !s.Healthy {
 		summary = s.Summary()
 	}
-	fmt.Fprintf(out.stdout, "cluster %s: %s\n", cmp.Or(s.ClusterID, "(none)"), summary)
+	fmt.Fprintf(out.Stdout, "cluster %s: %s\n", cmp.Or(s.ClusterID, "(none)"), summary)
 	for _, hint := range s.Hints() {
-		fmt.Fprintf(out.stdout, "hint: %s\n", hint)
+		fmt.Fprintf(out.Stdout, "hint: %s\n", hint)
 	}
-	for _, line := range warningLines(s.Warnings) {
-		fmt.Fprintln(out.stdout, line)
+	for _, line := range output.WarningLines(s.Warnings) {
+		fmt.Fprintln(out.Stdout, line)
 	}
 	if s.Upgrading {
-		fmt.Fprintln(out.stdout, "hint: an upgrade is in progress, and newer features are unavailable until it is finished; see kvctl cluster upgrade")
+		fmt.Fprintln(out.Stdout, "hint: an upgrade is in progress, and newer features are unavailable until it is finished; see kvctl cluster upgrade")
 	}
 	if indexing := s.Indexing(); indexing != "" {
-		fmt.Fprintf(out.stdout, "note: scans are slower until the key index is built %s\n", indexing)
+		fmt.Fprintf(out.Stdout, "note: scans are slower until the key index is built %s\n", indexing)
 	}
-	fmt.Fprintf(out.stdout, "map epoch %d, replication factor %d\n", s.MapEpoch, s.Factor)
+	fmt.Fprintf(out.Stdout, "map epoch %d, replication factor %d\n", s.MapEpoch, s.Factor)
 	if s.History != nil {
-		fmt.Fprintf(out.stdout, "change history: %s\n", s.History)
+		fmt.Fprintf(out.Stdout, "change history: %s\n", s.History)
 	}
-	fmt.Fprintln(out.stdout)
+	fmt.Fprintln(out.Stdout)
 	var rows []string
 	for _, n := range s.Nodes {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s",
 			n.Name, shardmap.NodeID(n.ID).Short(), n.Address, nodeState(n), n.Replicas, n.Leaders, n.Version, nodeRemark(n)))
 	}
-	if err := out.table("NODE\tID\tADDRESS\tSTATE\tREPLICAS\tLEADERS\tVERSION\tNOTE", rows); err != nil {
+	if err := out.Table("NODE\tID\tADDRESS\tSTATE\tREPLICAS\tLEADERS\tVERSION\tNOTE", rows); err != nil {
 		return err
 	}
-	fmt.Fprintln(out.stdout)
+	fmt.Fprintln(out.Stdout)
 	rows = nil
 	for _, shard := range s.Shards {
 		rows = append(rows, shardRow(shard))
 	}
-	if err := out.table("SHARD\tSLOTS\tLEADER\tTERM\tAPPLIED\tREPLICAS\tSTATE", rows); err != nil {
+	if err := out.Table("SHARD\tSLOTS\tLEADER\tTERM\tAPPLIED\tREPLICAS\tSTATE", rows); err != nil {
 		return err
 	}
 	return printLocks(out, s.Shards)
-}
-
-// warningLines formats warnings. Consecutive warnings share a hint that they have in common.
-func warningLines(warnings []health.Problem) (lines []string) {
-	for i, w := range warnings {
-		lines = append(lines, "warning: "+w.What)
-		if i+1 == len(warnings) || warnings[i+1].Hint != w.Hint {
-			lines = append(lines, "hint: "+w.Hint)
-		}
-	}
-	return lines
 }
 
 // nodeRemark is the note, with why the node does not answer.
@@ -70,7 +60,7 @@ func nodeRemark(n health.Node) string {
 	if n.Unreachable == "" {
 		return n.Note
 	}
-	return cmp.Or(n.Note, "does not answer") + ": " + oneLine("", n.Unreachable)
+	return cmp.Or(n.Note, "does not answer") + ": " + output.OneLine("", n.Unreachable)
 }
 
 func nodeState(n health.Node) string {

@@ -15,6 +15,8 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -39,7 +41,7 @@ type upgradeNode struct {
 	Problem string `json:"problem"`      // why the upgrade cannot be finished yet
 }
 
-func clusterUpgradeCommand(env *Env) *cobra.Command {
+func clusterUpgradeCommand(env *cmdenv.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Show the progress of a rolling upgrade, or finish it",
@@ -59,14 +61,14 @@ stored_level and problem.`,
 			if err != nil {
 				return err
 			}
-			return printUpgrade(env.out, status)
+			return printUpgrade(env.Out, status)
 		},
 	}
 	cmd.AddCommand(finishUpgradeCommand(env))
 	return cmd
 }
 
-func finishUpgradeCommand(env *Env) *cobra.Command {
+func finishUpgradeCommand(env *cmdenv.Env) *cobra.Command {
 	var without []string
 	cmd := &cobra.Command{
 		Use:   "finish",
@@ -88,10 +90,10 @@ means that a node is unreachable or runs an older version; the message lists all
 	return cmd
 }
 
-func finishUpgrade(ctx context.Context, env *Env, without []string) error {
+func finishUpgrade(ctx context.Context, env *cmdenv.Env, without []string) error {
 	var gone []string
 	if len(without) > 0 {
-		status, err := env.cluster.Status(ctx)
+		status, err := env.Cluster.Status(ctx)
 		if err != nil {
 			return err
 		}
@@ -103,9 +105,9 @@ func finishUpgrade(ctx context.Context, env *Env, without []string) error {
 			gone = append(gone, node.ID)
 		}
 	}
-	leader := env.systemLeader(env.timeout)
+	leader := env.SystemLeader(env.Timeout)
 	if len(gone) > 0 {
-		leader = env.cluster.Guard(leader, views.Skipped(gone))
+		leader = env.Cluster.Guard(leader, views.Skipped(gone))
 	}
 	done, err := admin.Call(ctx, leader, admin.Conn.FinishUpgrade, &adminv1.FinishUpgradeRequest{Without: gone})
 	// An older leader of the system shard either lacks the call or finds nothing to do.
@@ -128,13 +130,13 @@ func finishUpgrade(ctx context.Context, env *Env, without []string) error {
 	if done.GetLevel() == done.GetWas() {
 		text = "the upgrade was already finished: the cluster has level %d"
 	}
-	return env.out.answer(object{{"level", done.GetLevel()}, {"was", done.GetWas()}}, fmt.Sprintf(text, done.GetLevel()))
+	return env.Out.Result(output.Object{{"level", done.GetLevel()}, {"was", done.GetWas()}}, fmt.Sprintf(text, done.GetLevel()))
 }
 
 // awaitStored waits until the nodes have written down the level, and names those that
 // have not when the time is over.
-func awaitStored(ctx context.Context, env *Env, level uint32, without []string) error {
-	for deadline := time.Now().Add(min(maxSettle, env.timeout)); ; {
+func awaitStored(ctx context.Context, env *cmdenv.Env, level uint32, without []string) error {
+	for deadline := time.Now().Add(min(maxSettle, env.Timeout)); ; {
 		status, err := askUpgrade(ctx, env)
 		if err != nil {
 			return fmt.Errorf("the upgrade is finished, but kvctl could not confirm that all nodes have stored the new level: %w", err)
@@ -149,7 +151,7 @@ func awaitStored(ctx context.Context, env *Env, level uint32, without []string) 
 			return nil
 		}
 		if time.Now().After(deadline) {
-			env.out.note("warning: %s has not stored the new level yet: do not start an older version there", strings.Join(late, ", "))
+			env.Out.Note("warning: %s has not stored the new level yet: do not start an older version there", strings.Join(late, ", "))
 			return nil
 		}
 		if err := clock.Sleep(ctx, settlePause); err != nil {
@@ -160,10 +162,10 @@ func awaitStored(ctx context.Context, env *Env, level uint32, without []string) 
 
 // askUpgrade asks a node of a newer build, if there is one: an older one does not pass on
 // what the others say of levels.
-func askUpgrade(ctx context.Context, env *Env) (*upgradeStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, env.timeout)
+func askUpgrade(ctx context.Context, env *cmdenv.Env) (*upgradeStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, env.Timeout)
 	defer cancel()
-	view, err := env.cluster.Member().View(ctx)
+	view, err := env.Cluster.Member().View(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -171,12 +173,12 @@ func askUpgrade(ctx context.Context, env *Env) (*upgradeStatus, error) {
 		if view.Status.GetLevel() > 0 {
 			break
 		}
-		other, err := env.cluster.Node(n.GetNode().GetAddress(), wire.Unsent).View(ctx)
+		other, err := env.Cluster.Node(n.GetNode().GetAddress(), wire.Unsent).View(ctx)
 		if err == nil { // otherwise the older view has to do
 			view = other
 		}
 	}
-	return upgradeOf(env.cluster.Network().Combine(ctx, view)), nil
+	return upgradeOf(env.Cluster.Network().Combine(ctx, view)), nil
 }
 
 func upgradeOf(answer *adminv1.ClusterStatusResponse) *upgradeStatus {
@@ -219,25 +221,25 @@ func (s *upgradeStatus) waiting() string {
 	return strings.Join(all, ", ")
 }
 
-func printUpgrade(out *Printer, s *upgradeStatus) error {
-	if out.wantsJSON() {
-		return out.printJSON(s)
+func printUpgrade(out *output.Printer, s *upgradeStatus) error {
+	if out.WantsJSON() {
+		return out.JSON(s)
 	}
 	var rows []string
 	for _, n := range s.Nodes {
-		rows = append(rows, fields(n.Label(), cmp.Or(n.Version, "-"), levelCell(n.Newest), n.Problem))
+		rows = append(rows, output.Fields(n.Label(), cmp.Or(n.Version, "-"), levelCell(n.Newest), n.Problem))
 	}
-	if err := out.table("NODE\tVERSION\tKNOWS LEVEL\tNOTE", rows); err != nil {
+	if err := out.Table("NODE\tVERSION\tKNOWS LEVEL\tNOTE", rows); err != nil {
 		return err
 	}
 	if s.Finished {
-		return out.println(fmt.Sprintf("\nThe cluster has level %d, the highest that its nodes support: no upgrade is in progress.", s.Level))
+		return out.Println(fmt.Sprintf("\nThe cluster has level %d, the highest that its nodes support: no upgrade is in progress.", s.Level))
 	}
 	next := "All nodes are ready. To finish the upgrade, which cannot be undone, run: kvctl cluster upgrade finish"
 	if waiting := s.waiting(); waiting != "" {
 		next = "The upgrade cannot be finished yet: " + waiting + "."
 	}
-	return out.println(fmt.Sprintf("\nThe cluster has level %d. Disabled until level %d: %s.\n%s", s.Level, s.Newest, strings.Join(s.Off, ", "), next))
+	return out.Println(fmt.Sprintf("\nThe cluster has level %d. Disabled until level %d: %s.\n%s", s.Level, s.Newest, strings.Join(s.Off, ", "), next))
 }
 
 func levelCell(level uint32) string {

@@ -6,6 +6,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
 func TestUpgradeStatus(t *testing.T) {
@@ -27,7 +28,7 @@ func TestUpgradeStatus(t *testing.T) {
 	} {
 		answer := &adminv1.ClusterStatusResponse{Level: tc.level, Nodes: tc.nodes}
 		s := upgradeOf(answer)
-		if s.Finished != tc.finished || s.waiting() != tc.waiting || statusOf(answer).Upgrading == tc.finished {
+		if s.Finished != tc.finished || s.waiting() != tc.waiting || admin.Diagnose(answer).Upgrading == tc.finished {
 			t.Errorf("%s: finished %t, waiting for %q", name, s.Finished, s.waiting())
 		}
 		if off := slices.Contains(s.Off, "splitting shards"); off != (tc.level == 1) {

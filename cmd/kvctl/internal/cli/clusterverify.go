@@ -14,6 +14,10 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/verify"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -24,7 +28,7 @@ const verifyTimeout = 5 * time.Minute
 // recordTimeout bounds the wait for the system shard, which stores the results.
 const recordTimeout = 5 * time.Second
 
-func clusterVerifyCommand(env *Env) *cobra.Command {
+func clusterVerifyCommand(env *cmdenv.Env) *cobra.Command {
 	var shards []uint
 	cmd := &cobra.Command{
 		Use:   "verify",
@@ -38,8 +42,8 @@ it is damaged. That does not affect the result or the exit code.
 Transient failures are retried. The command gives up after five minutes without progress, or when
 an explicit --timeout has expired.
 
-Exit code 0 means that all replicas are equal, and ` + fmt.Sprint(exitDiffer) + ` that the replicas of
-a shard differ. Exit code ` + fmt.Sprint(exitUnverified) + ` means that no difference was found but
+Exit code 0 means that all replicas are equal, and ` + fmt.Sprint(exit.Differ) + ` that the replicas of
+a shard differ. Exit code ` + fmt.Sprint(exit.Unverified) + ` means that no difference was found but
 some replicas could not be compared, because a node is unreachable, a shard has no leader, or the
 timeout expired.
 
@@ -53,19 +57,19 @@ expiration entries and shard metadata. To count only keys, use kvctl count.
 replica, hash, keys, bytes, problem.`,
 		Example: `  kvctl cluster verify
   kvctl cluster verify --shard 2 --timeout 1m`,
-		Annotations: map[string]string{outputs: allOutputs},
+		Annotations: map[string]string{cmdline.Outputs: cmdline.AllOutputs},
 		RunE:        func(cmd *cobra.Command, _ []string) error { return clusterVerify(cmd.Context(), env, shards) },
 	}
 	cmd.Flags().UintSliceVar(&shards, "shard", nil, "verify only these shards, by id; may be repeated")
 	return cmd
 }
 
-func clusterVerify(ctx context.Context, env *Env, shards []uint) error {
-	cluster, report, err := verifyShards(ctx, env, shards, env.timeoutOr(verifyTimeout), env.timeoutGiven)
+func clusterVerify(ctx context.Context, env *cmdenv.Env, shards []uint) error {
+	cluster, report, err := verifyShards(ctx, env, shards, env.TimeoutOr(verifyTimeout), env.TimeoutGiven)
 	if err != nil {
 		return err
 	}
-	if err := printVerify(env.out, cluster, report); err != nil {
+	if err := printVerify(env.Out, cluster, report); err != nil {
 		return err
 	}
 	return verdictOf(report)
@@ -73,32 +77,32 @@ func clusterVerify(ctx context.Context, env *Env, shards []uint) error {
 
 // verifyShards compares replicas and records the results in the cluster, so that its status
 // reports them. An explicit limit applies to the whole verification, and a default one to each range.
-func verifyShards(ctx context.Context, env *Env, shards []uint, limit time.Duration, explicit bool) (id string, report *verify.Report, err error) {
+func verifyShards(ctx context.Context, env *cmdenv.Env, shards []uint, limit time.Duration, explicit bool) (id string, report *verify.Report, err error) {
 	comparing := ctx
 	if explicit {
 		var cancel context.CancelFunc
 		comparing, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
-	cluster := newVerifiedCluster(env.cluster, shards)
+	cluster := newVerifiedCluster(env.Cluster, shards)
 	report, err = verify.RunWhileAdvancing(comparing, cluster, limit, func(r verify.Result) {
-		if env.out.progress && r.Result != verify.Equal {
-			env.out.note("shard %d: %s", r.Shard, r.Result)
+		if env.Out.Progress && r.Result != verify.Equal {
+			env.Out.Note("shard %d: %s", r.Shard, r.Result)
 		}
 	})
 	if err != nil {
 		return "", nil, err
 	}
-	if cause := context.Cause(ctx); errors.Is(cause, errInterrupted) {
+	if cause := context.Cause(ctx); errors.Is(cause, exit.ErrInterrupted) {
 		return "", nil, cause
 	}
 	if err := recordVerifications(ctx, env, report); err != nil {
-		env.out.note("the result was not recorded, so kvctl cluster status does not show it: %v", err)
+		env.Out.Note("the result was not recorded, so kvctl cluster status does not show it: %v", err)
 	}
 	return cluster.id, report, nil
 }
 
-func recordVerifications(ctx context.Context, env *Env, report *verify.Report) error {
+func recordVerifications(ctx context.Context, env *cmdenv.Env, report *verify.Report) error {
 	req := new(adminv1.RecordVerificationRequest)
 	for _, shard := range report.Shards {
 		if v := shard.Verification(); v != nil {
@@ -108,7 +112,7 @@ func recordVerifications(ctx context.Context, env *Env, report *verify.Report) e
 	if len(req.Verifications) == 0 {
 		return nil
 	}
-	_, err := admin.Call(ctx, env.systemLeader(recordTimeout), admin.Conn.RecordVerification, req)
+	_, err := admin.Call(ctx, env.SystemLeader(recordTimeout), admin.Conn.RecordVerification, req)
 	return err
 }
 
@@ -126,43 +130,43 @@ func verdictOf(report *verify.Report) error {
 	}
 	switch {
 	case !report.Agree:
-		return &commandError{
-			code: exitDiffer,
-			err:  fmt.Errorf("replicas differ: shard %s", shardsWith(func(r verify.Result) bool { return r.Result == verify.Different })),
-			hint: "keep the nodes' data directories and logs: one of the nodes has lost data, or this is a bug; see docs/operate/divergence.md and kvctl shard rebuild --help",
+		return &exit.Error{
+			Code: exit.Differ,
+			Err:  fmt.Errorf("replicas differ: shard %s", shardsWith(func(r verify.Result) bool { return r.Result == verify.Different })),
+			Hint: "keep the nodes' data directories and logs: one of the nodes has lost data, or this is a bug; see docs/operate/divergence.md and kvctl shard rebuild --help",
 		}
 	case !report.Complete:
-		return &commandError{
-			code: exitUnverified,
-			err:  fmt.Errorf("not all replicas could be compared: shard %s", shardsWith(func(r verify.Result) bool { return r.Result != verify.Equal })),
-			hint: "kvctl cluster status shows which nodes and leaders are missing, and which disks are full",
+		return &exit.Error{
+			Code: exit.Unverified,
+			Err:  fmt.Errorf("not all replicas could be compared: shard %s", shardsWith(func(r verify.Result) bool { return r.Result != verify.Equal })),
+			Hint: "kvctl cluster status shows which nodes and leaders are missing, and which disks are full",
 		}
 	}
 	return nil
 }
 
-func printVerify(out *Printer, cluster string, report *verify.Report) error {
-	switch out.format {
+func printVerify(out *output.Printer, cluster string, report *verify.Report) error {
+	switch out.Format {
 	case "json":
-		return out.printJSON(struct {
+		return out.JSON(struct {
 			ClusterID string `json:"cluster_id"`
 			*verify.Report
 		}{cluster, report})
 	case "raw":
 		for _, s := range report.Shards {
 			for _, r := range s.Replicas {
-				fmt.Fprintln(out.stdout, fields(s.Shard, s.Result, s.Index, r.Node, r.Replica, r.Hash, r.Keys, r.Bytes, oneLine(s.Problem, r.Problem)))
+				fmt.Fprintln(out.Stdout, output.Fields(s.Shard, s.Result, s.Index, r.Node, r.Replica, r.Hash, r.Keys, r.Bytes, output.OneLine(s.Problem, r.Problem)))
 			}
 		}
 		return nil
 	}
 	var rows []string
 	for _, s := range report.Shards {
-		head := fields(s.Shard, s.Result, s.Index)
+		head := output.Fields(s.Shard, s.Result, s.Index)
 		for _, r := range s.Replicas {
-			row := fields(r.Node, "-", "-", "-", oneLine(s.Problem, r.Problem))
+			row := output.Fields(r.Node, "-", "-", "-", output.OneLine(s.Problem, r.Problem))
 			if r.Hash != "" {
-				row = fields(r.Node, r.Hash, r.Keys, humanize.IBytes(r.Bytes), "")
+				row = output.Fields(r.Node, r.Hash, r.Keys, humanize.IBytes(r.Bytes), "")
 			}
 			if r.IndexDamaged {
 				row += "the key index was damaged and is being rebuilt"
@@ -171,15 +175,7 @@ func printVerify(out *Printer, cluster string, report *verify.Report) error {
 			head = "\t\t"
 		}
 	}
-	return out.table("SHARD\tRESULT\tINDEX\tNODE\tHASH\tENTRIES\tBYTES\tPROBLEM", rows)
-}
-
-// oneLine is the more particular of two problems, fit for a cell.
-func oneLine(shard, replica string) string {
-	if replica == "" {
-		replica = shard
-	}
-	return strings.NewReplacer("\n", "; ", "\t", " ").Replace(replica)
+	return out.Table("SHARD\tRESULT\tINDEX\tNODE\tHASH\tENTRIES\tBYTES\tPROBLEM", rows)
 }
 
 // verifiedCluster implements verify.Cluster over the admin service of every node.
@@ -229,8 +225,8 @@ func (c *verifiedCluster) Shards(ctx context.Context) ([]verify.Shard, error) {
 	}
 	for _, id := range c.only {
 		if c.chosen == nil && !slices.ContainsFunc(shards, func(s verify.Shard) bool { return s.ID == uint64(id) }) {
-			return nil, &commandError{code: exitNotFound, err: fmt.Errorf("the cluster has no shard %d", id),
-				hint: "kvctl cluster shards lists the shards"}
+			return nil, &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("the cluster has no shard %d", id),
+				Hint: "kvctl cluster shards lists the shards"}
 		}
 	}
 	if len(shards) == 0 {

@@ -4,13 +4,14 @@ import (
 	"fmt"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // This file has what scans and watches print in place of the value of a collection.
 
-func collectionMembers(c *client.Collection) object {
-	return object{{"collection", c.Type}, {"elements", c.Elements}}
+func collectionMembers(c *client.Collection) output.Object {
+	return output.Object{{"collection", c.Type}, {"elements", c.Elements}}
 }
 
 // collectionCells returns two cells. No string looks like them, because a tab in a value is quoted.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
 )
 
 var updateReference = flag.Bool("update", false, "rewrite docs/reference/commands.md")
@@ -26,8 +28,8 @@ const (
 
 // commandTree returns all commands, in an environment where every variable has the given value.
 func commandTree(value string) *cobra.Command {
-	env := newTestEnv(io.Discard, io.Discard, nil)
-	env.getenv = func(string) string { return value }
+	env := cmdtest.NewEnv(io.Discard, io.Discard, nil)
+	env.Getenv = func(string) string { return value }
 	return rootCommand(env)
 }
 

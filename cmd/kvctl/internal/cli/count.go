@@ -6,11 +6,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func countCommand(env *Env) *cobra.Command {
+func countCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
-		coding
+		output.Coding
 		readFlags
 		rangeFlags
 		report bool
@@ -29,10 +32,10 @@ is counted from one consistent snapshot.
 		Example: `  kvctl count
   kvctl count user/
   kvctl count --from a --to b`,
-		Args:        atMostOne("PREFIX"),
-		Annotations: map[string]string{outputs: objectOutputs},
+		Args:        cmdline.AtMostOne("PREFIX"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := f.rangeFlags.keys(cmd, f.coding, args)
+			keys, err := f.rangeFlags.keys(cmd, f.Coding, args)
 			if err != nil {
 				return err
 			}
@@ -40,29 +43,29 @@ is counted from one consistent snapshot.
 			if err != nil {
 				return err
 			}
-			return env.withStream(cmd.Context(), func(c *client.Client) error {
+			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				var report client.ScanReport
 				count, err := c.Count(cmd.Context(), keys, append(how.scan(), client.WithReport(&report))...)
 				if err != nil {
 					return err
 				}
 				if f.report {
-					printReport(env.out, report)
+					printReport(env.Out, report)
 				}
 				if count == 0 {
-					notePattern(env.out, f.coding, args, "omit PREFIX to select all keys")
+					notePattern(env.Out, f.Coding, args, "omit PREFIX to select all keys")
 				}
-				return printNumber(env.out, "count", count)
+				return printNumber(env.Out, "count", count)
 			})
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	f.rangeFlags.register(cmd)
 	f.readFlags.register(cmd)
 	cmd.Flags().BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
 	return cmd
 }
 
-func printNumber(out *Printer, name string, n uint64) error {
-	return out.answer(object{{name, n}}, strconv.FormatUint(n, 10))
+func printNumber(out *output.Printer, name string, n uint64) error {
+	return out.Result(output.Object{{name, n}}, strconv.FormatUint(n, 10))
 }

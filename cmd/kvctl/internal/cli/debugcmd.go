@@ -10,14 +10,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/bundle"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/version"
 )
 
-func debugCommand(env *Env) *cobra.Command {
-	return parent(&cobra.Command{Use: "debug", Short: "Collect diagnostics for a bug report"}, debugBundleCommand(env))
+func debugCommand(env *cmdenv.Env) *cobra.Command {
+	return cmdline.Parent(&cobra.Command{Use: "debug", Short: "Collect diagnostics for a bug report"}, debugBundleCommand(env))
 }
 
-func debugBundleCommand(env *Env) *cobra.Command {
+func debugBundleCommand(env *cmdenv.Env) *cobra.Command {
 	var cpu time.Duration
 	cmd := &cobra.Command{
 		Use:        "bundle [FILE]",
@@ -39,7 +43,7 @@ in manifest.json.
 Exit code 15 means that the archive was written, but that some of its files are missing.`,
 		Example:           "  kvctl debug bundle\n  kvctl debug bundle incident.tar.gz --cpu-profile 30s",
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: completeFiles,
+		ValidArgsFunction: cmdline.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			now := time.Now().UTC()
 			path := bundle.Name(now) + ".tar.gz"
@@ -48,50 +52,50 @@ Exit code 15 means that the archive was written, but that some of its files are 
 			}
 			switch {
 			case !strings.HasSuffix(path, ".tar.gz") && !strings.HasSuffix(path, ".tar.zst"):
-				return usageErrorf("usage: "+cmd.UseLine(), "FILE must end in .tar.gz or .tar.zst, but is %q", path)
+				return exit.Usagef("usage: "+cmd.UseLine(), "FILE must end in .tar.gz or .tar.zst, but is %q", path)
 			case cpu < 0 || cpu > time.Minute:
-				return usageErrorf("", "--cpu-profile must be between 0s and 1m, not %v", cpu)
+				return exit.Usagef("", "--cpu-profile must be between 0s and 1m, not %v", cpu)
 			}
 			missing, err := writeBundle(cmd.Context(), env, path, bundle.Options{
-				Route: env.cluster.Responsive, Endpoints: env.cluster.Target.Endpoints, Timeout: env.timeout, CPUProfile: cpu, Now: now, Version: version.String(),
+				Route: env.Cluster.Responsive, Endpoints: env.Cluster.Target.Endpoints, Timeout: env.Timeout, CPUProfile: cpu, Now: now, Version: version.String(),
 			})
 			if err != nil {
 				return err
 			}
-			return printBundle(env.out, path, missing)
+			return printBundle(env.Out, path, missing)
 		},
 	}
-	durationVar(cmd.Flags(), &cpu, "cpu-profile", 5*time.Second, "how long to profile each node's CPU, at most 1m; 0s for no CPU profile")
+	cmdline.DurationVar(cmd.Flags(), &cpu, "cpu-profile", 5*time.Second, "how long to profile each node's CPU, at most 1m; 0s for no CPU profile")
 	return cmd
 }
 
-func writeBundle(ctx context.Context, env *Env, path string, o bundle.Options) ([]bundle.Missing, error) {
-	asking, cancel := context.WithTimeout(ctx, env.timeout)
+func writeBundle(ctx context.Context, env *cmdenv.Env, path string, o bundle.Options) ([]bundle.Missing, error) {
+	asking, cancel := context.WithTimeout(ctx, env.Timeout)
 	defer cancel()
-	view, err := env.cluster.Member().View(asking)
+	view, err := env.Cluster.Member().View(asking)
 	if err != nil {
 		return nil, err
 	}
-	status := env.cluster.Network().Combine(asking, view)
-	file, err := createWhole(path)
+	status := env.Cluster.Network().Combine(asking, view)
+	file, err := output.CreateFile(path)
 	if err != nil {
 		return nil, err
 	}
-	env.out.note("collecting diagnostics from the nodes")
+	env.Out.Note("collecting diagnostics from the nodes")
 	missing, err := bundle.Write(ctx, file, status, o)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("write %s: %w", path, err), file.discard())
+		return nil, errors.Join(fmt.Errorf("write %s: %w", path, err), file.Discard())
 	}
-	return missing, file.commit()
+	return missing, file.Commit()
 }
 
-func printBundle(out *Printer, path string, missing []bundle.Missing) error {
+func printBundle(out *output.Printer, path string, missing []bundle.Missing) error {
 	for _, m := range missing {
-		out.note("missing: %s: %s", m.File, oneLine("", m.Reason))
+		out.Note("missing: %s: %s", m.File, output.OneLine("", m.Reason))
 	}
-	err := out.answer(object{{"file", path}, {"complete", len(missing) == 0}, {"missing", missing}}, "wrote "+path)
+	err := out.Result(output.Object{{"file", path}, {"complete", len(missing) == 0}, {"missing", missing}}, "wrote "+path)
 	if err != nil || len(missing) == 0 {
 		return err
 	}
-	return &commandError{code: exitPartial, err: fmt.Errorf("%s is incomplete", path), hint: "the archive is still usable, and its manifest.json lists what is missing"}
+	return &exit.Error{Code: exit.Partial, Err: fmt.Errorf("%s is incomplete", path), Hint: "the archive is still usable, and its manifest.json lists what is missing"}
 }

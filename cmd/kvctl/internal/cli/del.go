@@ -6,11 +6,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func delCommand(env *Env) *cobra.Command {
+func delCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
-		coding
+		output.Coding
 		conditionFlags
 		previous bool
 	}
@@ -37,10 +42,10 @@ failed; the error reports the key's current version.`,
 		Example: `  kvctl del hello
   kvctl del lock --if-version 1764518399000123    # only if it has not changed
   kvctl del job --if-present --prev`,
-		Args:        atLeastOne("KEY"),
-		Annotations: map[string]string{outputs: objectOutputs},
+		Args:        cmdline.AtLeastOne("KEY"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := f.decodeAll(args)
+			keys, err := f.DecodeAll(args)
 			if err != nil {
 				return err
 			}
@@ -52,24 +57,24 @@ failed; the error reports the key's current version.`,
 				opts = append(opts, client.WithPrevious())
 			}
 			if len(keys) > 1 && len(opts) > 0 {
-				return usageErrorf("delete the keys one at a time", "--prev and conditions require a single KEY, but %d were given", len(keys))
+				return exit.Usagef("delete the keys one at a time", "--prev and conditions require a single KEY, but %d were given", len(keys))
 			}
-			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if len(keys) > 1 {
-					return deleteSeveral(ctx, env.out, c, f.coding, keys)
+					return deleteSeveral(ctx, env.Out, c, f.Coding, keys)
 				}
 				key := keys[0]
 				session := client.NewSession()
 				result, err := c.Delete(ctx, key, append(opts, client.WithSession(session))...)
 				if err != nil {
-					return conditionError(err, f.conditionFlags.any())
+					return advice.ConditionError(err, f.conditionFlags.any())
 				}
-				return applied(printWritten(env.out, f.coding, written{key: key, version: result.Version, session: session,
+				return output.Applied(printWritten(env.Out, f.Coding, written{key: key, version: result.Version, session: session,
 					wantsPrevious: f.previous, previous: result.Previous, previousLost: result.PreviousLost}))
 			})
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	f.conditionFlags.register(cmd)
 	cmd.Flags().BoolVar(&f.previous, "prev", false, "print the previous value")
 	return cmd

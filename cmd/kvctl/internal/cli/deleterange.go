@@ -9,11 +9,15 @@ import (
 	"golang.org/x/term"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func deleteRangeCommand(env *Env) *cobra.Command {
+func deleteRangeCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
-		coding
+		output.Coding
 		rangeFlags
 		all, yes, dryRun bool
 	}
@@ -35,78 +39,78 @@ deleted keys is printed to standard error; run the command again to delete the r
   kvctl delete-range user/17/ --yes
   kvctl delete-range --from log/2025 --to log/2026 --yes
   kvctl delete-range --all --yes`,
-		Args:                  atMostOne("PREFIX"),
+		Args:                  cmdline.AtMostOne("PREFIX"),
 		DisableFlagsInUseLine: true,
-		Annotations:           map[string]string{outputs: objectOutputs},
+		Annotations:           map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			const everyKey = "use --all to select all keys"
-			ranged := given(cmd, "from") || given(cmd, "to")
+			ranged := cmdline.Given(cmd, "from") || cmdline.Given(cmd, "to")
 			switch {
 			case f.all && (len(args) > 0 || ranged):
-				return usageErrorf("", "--all cannot be combined with PREFIX, --from or --to")
+				return exit.Usagef("", "--all cannot be combined with PREFIX, --from or --to")
 			case !f.all && !ranged && (len(args) == 0 || args[0] == ""):
 				// An empty PREFIX is more often a variable that is not set than the wish
 				// to delete everything.
-				return usageErrorf("--all deletes every key", "kvctl delete-range needs a non-empty PREFIX, --from, --to or --all")
+				return exit.Usagef("--all deletes every key", "kvctl delete-range needs a non-empty PREFIX, --from, --to or --all")
 			}
-			if err := exclusive(cmd, "yes", "dry-run"); err != nil {
+			if err := cmdline.Exclusive(cmd, "yes", "dry-run"); err != nil {
 				return err
 			}
-			if input, is := env.stdin.(*os.File); !f.yes && !f.dryRun && !(is && term.IsTerminal(int(input.Fd()))) {
+			if input, is := env.Stdin.(*os.File); !f.yes && !f.dryRun && !(is && term.IsTerminal(int(input.Fd()))) {
 				// A script that forgot --yes would take this for a deletion.
-				return usageErrorf("pass --yes to delete the keys, or --dry-run to count them", "kvctl delete-range needs --yes or --dry-run when standard input is not a terminal")
+				return exit.Usagef("pass --yes to delete the keys, or --dry-run to count them", "kvctl delete-range needs --yes or --dry-run when standard input is not a terminal")
 			}
-			keys, err := f.rangeFlags.keys(cmd, f.coding, args)
+			keys, err := f.rangeFlags.keys(cmd, f.Coding, args)
 			if err != nil {
 				return err
 			}
-			return env.withStream(cmd.Context(), func(c *client.Client) error {
+			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				if f.yes {
-					deleted, err := deleteRange(cmd.Context(), env.out, c, keys)
+					deleted, err := deleteRange(cmd.Context(), env.Out, c, keys)
 					if err != nil {
 						return err
 					}
 					if deleted == 0 {
-						notePattern(env.out, f.coding, args, everyKey)
+						notePattern(env.Out, f.Coding, args, everyKey)
 					}
-					return applied(printNumber(env.out, "deleted", deleted))
+					return output.Applied(printNumber(env.Out, "deleted", deleted))
 				}
 				count, err := c.Count(cmd.Context(), keys)
 				if err != nil {
 					return err
 				}
 				if count == 0 {
-					notePattern(env.out, f.coding, args, everyKey)
+					notePattern(env.Out, f.Coding, args, everyKey)
 				}
 				if !f.dryRun {
-					env.out.note("nothing was deleted: pass --yes to delete these keys")
+					env.Out.Note("nothing was deleted: pass --yes to delete these keys")
 				}
-				return printNumber(env.out, "keys", count)
+				return printNumber(env.Out, "keys", count)
 			})
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	f.rangeFlags.register(cmd)
-	refuseEmpty(cmd.Flags(), "from", "omit --from to start at the first key")
-	refuseEmpty(cmd.Flags(), "to", "omit --to to continue to the last key")
+	cmdline.RefuseEmpty(cmd.Flags(), "from", "omit --from to start at the first key")
+	cmdline.RefuseEmpty(cmd.Flags(), "to", "omit --to to continue to the last key")
 	cmd.Flags().BoolVar(&f.all, "all", false, "select all keys of the database")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "confirm the deletion")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count the keys (the default at a terminal)")
 	return cmd
 }
 
-func deleteRange(ctx context.Context, out *Printer, c *client.Client, keys client.Keys) (uint64, error) {
+func deleteRange(ctx context.Context, out *output.Printer, c *client.Client, keys client.Keys) (uint64, error) {
 	const parts = 1000
-	bar := out.newBar("deleting", parts, false)
+	bar := out.NewBar("deleting", parts, false)
 	shown := 0
 	deleted, err := c.DeleteRange(ctx, keys, func(p client.DeleteProgress) {
 		now := int(p.Fraction * parts)
-		bar.add(now - shown)
+		bar.Add(now - shown)
 		shown = now
 	})
-	bar.finish()
+	bar.Finish()
 	if err != nil {
-		out.note("%s keys were deleted before the error", humanize.Comma(int64(deleted)))
+		out.Note("%s keys were deleted before the error", humanize.Comma(int64(deleted)))
 	}
 	return deleted, err
 }

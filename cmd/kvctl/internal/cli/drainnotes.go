@@ -10,6 +10,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -18,8 +20,8 @@ const stuckInterval = time.Second
 
 // whyStuck explains why the plan cannot move a node's replicas. It returns "" if it can, or if the
 // plan is unavailable; the drain then asks again.
-func whyStuck(ctx context.Context, env *Env, status *health.Report, node health.Node) string {
-	plan, err := admin.Call(ctx, env.systemLeader(admin.ProbeTimeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
+func whyStuck(ctx context.Context, env *cmdenv.Env, status *health.Report, node health.Node) string {
+	plan, err := admin.Call(ctx, env.SystemLeader(admin.ProbeTimeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
 	if err != nil {
 		return ""
 	}
@@ -46,9 +48,9 @@ func whyStuck(ctx context.Context, env *Env, status *health.Report, node health.
 }
 
 // noteZoneRisks warns of the zones whose failure would stop shards.
-func noteZoneRisks(out *Printer, status *health.Report) {
+func noteZoneRisks(out *output.Printer, status *health.Report) {
 	risks := slices.DeleteFunc(slices.Clone(status.Warnings), func(p health.Problem) bool { return p.Code != health.ZoneQuorum })
-	for _, line := range warningLines(risks) {
-		out.note("%s", line)
+	for _, line := range output.WarningLines(risks) {
+		out.Note("%s", line)
 	}
 }

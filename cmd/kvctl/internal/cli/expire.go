@@ -7,10 +7,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func expireCommand(env *Env) *cobra.Command {
-	var f coding
+func expireCommand(env *cmdenv.Env) *cobra.Command {
+	var f output.Coding
 	cmd := &cobra.Command{
 		Use:        "expire KEY DURATION",
 		SuggestFor: []string{"pexpire", "touch"},
@@ -23,8 +26,8 @@ The command prints OK. -o json prints key, version and token, and -o raw prints 
 means that the key does not exist.`,
 		Example: `  kvctl expire session/17 30m
   kvctl expire session/17 1500ms`,
-		Args:        arguments("KEY", "DURATION"),
-		Annotations: map[string]string{outputs: objectOutputs},
+		Args:        cmdline.Arguments("KEY", "DURATION"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ttl, err := parseTTL("DURATION", args[1])
 			if err != nil {
@@ -33,12 +36,12 @@ means that the key does not exist.`,
 			return setDeadline(cmd.Context(), env, f, args[0], ttl)
 		},
 	}
-	f.register(cmd)
+	f.Register(cmd)
 	return cmd
 }
 
-func persistCommand(env *Env) *cobra.Command {
-	var f coding
+func persistCommand(env *cmdenv.Env) *cobra.Command {
+	var f output.Coding
 	cmd := &cobra.Command{
 		Use:   "persist KEY",
 		Short: "Remove the TTL of a key",
@@ -47,23 +50,23 @@ func persistCommand(env *Env) *cobra.Command {
 The command prints OK. -o json prints key, version and token, and -o raw prints nothing. Exit code 3
 means that the key does not exist.`,
 		Example:     "  kvctl persist session/17",
-		Args:        arguments("KEY"),
-		Annotations: map[string]string{outputs: objectOutputs},
+		Args:        cmdline.Arguments("KEY"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return setDeadline(cmd.Context(), env, f, args[0], 0)
 		},
 	}
-	f.register(cmd)
+	f.Register(cmd)
 	return cmd
 }
 
 // setDeadline sets a key's deadline, or removes it if ttl is 0.
-func setDeadline(ctx context.Context, env *Env, f coding, keyText string, ttl time.Duration) error {
-	key, err := f.decode("KEY", keyText)
+func setDeadline(ctx context.Context, env *cmdenv.Env, f output.Coding, keyText string, ttl time.Duration) error {
+	key, err := f.Decode("KEY", keyText)
 	if err != nil {
 		return err
 	}
-	return env.withClient(ctx, func(ctx context.Context, c *client.Client) error {
+	return env.WithClient(ctx, func(ctx context.Context, c *client.Client) error {
 		session := client.NewSession()
 		var result client.ExpireResult
 		var err error
@@ -75,6 +78,6 @@ func setDeadline(ctx context.Context, env *Env, f coding, keyText string, ttl ti
 		if err != nil {
 			return err
 		}
-		return applied(printWritten(env.out, f, written{key: key, version: result.Version, session: session}))
+		return output.Applied(printWritten(env.Out, f, written{key: key, version: result.Version, session: session}))
 	})
 }

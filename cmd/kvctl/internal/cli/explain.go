@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -10,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 const explainHelp = `--explain prints the route of the request and the time of each stage on standard error, also if the
@@ -31,13 +30,13 @@ func (f *explainFlag) register(cmd *cobra.Command) {
 
 // explain reports on a request that has ended with err. It prints the explanation, or returns it as
 // members for the JSON result if there will be one.
-func explain(out *Printer, f *explainFlag, write bool, err error) object {
+func explain(out *output.Printer, f *explainFlag, write bool, err error) output.Object {
 	switch {
 	case !f.wanted:
-	case err == nil && out.wantsJSON():
-		return object{{"explain", explanationJSON(f.found)}}
+	case err == nil && out.WantsJSON():
+		return output.Object{{"explain", explanationJSON(f.found)}}
 	case f.found.Total > 0 || f.found.Attempts > 0: // otherwise the client rejected it as invalid
-		out.note("%s", explanationText(f.found, write))
+		out.Note("%s", explanationText(f.found, write))
 	}
 	return nil
 }
@@ -51,23 +50,16 @@ func outsideNode(e client.Explanation) (inClient, network time.Duration) {
 	return max(e.Total-e.RoundTrip, 0), network
 }
 
-func explanationJSON(e client.Explanation) object {
+func explanationJSON(e client.Explanation) output.Object {
 	var stages any
 	if e.Stages != nil {
-		stages = stagesJSON(*e.Stages)
+		stages = output.StagesJSON(*e.Stages)
 	}
 	inClient, network := outsideNode(e)
-	return object{
+	return output.Object{
 		{"slot", e.Slot}, {"shard", e.Shard}, {"node", e.Node}, {"node_name", e.NodeName}, {"served_by", e.By.String()},
 		{"attempts", e.Attempts}, {"total_us", e.Total.Microseconds()}, {"client_us", inClient.Microseconds()},
 		{"network_us", network.Microseconds()}, {"stages", stages},
-	}
-}
-
-func stagesJSON(s client.Stages) object {
-	return object{
-		{"total_us", s.Total().Microseconds()}, {"queue_us", s.Queue.Microseconds()}, {"lease_us", s.Lease.Microseconds()},
-		{"sync_us", s.Sync.Microseconds()}, {"quorum_us", s.Quorum.Microseconds()}, {"apply_us", s.Apply.Microseconds()},
 	}
 }
 
@@ -110,7 +102,7 @@ func routeText(e client.Explanation) string {
 		parts = append(parts, fmt.Sprint("shard ", e.Shard))
 	}
 	if e.Node != "" {
-		parts = append(parts, "node "+nodeLabel(e.NodeName, e.Node))
+		parts = append(parts, "node "+output.NodeLabel(e.NodeName, e.Node))
 	}
 	if e.By != client.ServedUnknown {
 		parts = append(parts, "served by "+e.By.String())
@@ -118,8 +110,4 @@ func routeText(e client.Explanation) string {
 	return strings.Join(append(parts, english.Plural(e.Attempts, "attempt", "")), ", ")
 }
 
-func nodeLabel(name, id string) string {
-	return coding{}.shown(cmp.Or(name, shardmap.NodeID(id).Short()))
-}
-
-func durationOrDash(d time.Duration) string { return waitOrDash(uint64(d.Microseconds())) }
+func durationOrDash(d time.Duration) string { return output.WaitOrDash(uint64(d.Microseconds())) }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 func TestExplainLeavesStandardOutputAlone(t *testing.T) {
@@ -15,7 +17,7 @@ func TestExplainLeavesStandardOutputAlone(t *testing.T) {
 	run := func(args string) (code int, stdout, stderr string) {
 		var out, errOut bytes.Buffer
 		code = Run(t.Context(), System{
-			Args:   append(strings.Fields(args), "--explain", "--endpoints", endpoint, "--timeout", ample),
+			Args:   append(strings.Fields(args), "--explain", "--endpoints", endpoint, "--timeout", cmdtest.LongTimeout),
 			Stdout: &out, Stderr: &errOut, Getenv: func(string) string { return "" },
 		})
 		return code, out.String(), errOut.String()
@@ -25,13 +27,13 @@ func TestExplainLeavesStandardOutputAlone(t *testing.T) {
 		code           int
 		stdout, stderr string
 	}{
-		{"put k v", exitOK, "OK\n", "\n  sync "},
-		{"get k", exitOK, "v\n", "served by leader, 1 attempt\n"},
-		{"get k -o raw", exitOK, "v", "Route: slot "},
-		{"get none -o json", exitNotFound, "", "\n  quorum "},
-		{"put k v --if-absent", exitCondition, "", "\n  apply "},
-		{"get a b", exitUsage, "", "requires a single key"},
-		{"get a --prefix", exitUsage, "", "requires a single key"},
+		{"put k v", exit.OK, "OK\n", "\n  sync "},
+		{"get k", exit.OK, "v\n", "served by leader, 1 attempt\n"},
+		{"get k -o raw", exit.OK, "v", "Route: slot "},
+		{"get none -o json", exit.NotFound, "", "\n  quorum "},
+		{"put k v --if-absent", exit.Condition, "", "\n  apply "},
+		{"get a b", exit.Usage, "", "requires a single key"},
+		{"get a --prefix", exit.Usage, "", "requires a single key"},
 	} {
 		if code, stdout, stderr := run(tc.args); code != tc.code || stdout != tc.stdout || !strings.Contains(stderr, tc.stderr) {
 			t.Errorf("%s: exit code %d, output %q, and on standard error:\n%s", tc.args, code, stdout, stderr)

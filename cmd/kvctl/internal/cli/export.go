@@ -13,14 +13,18 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/database"
 )
 
 type exportFlags struct {
-	coding
+	output.Coding
 	readFlags
 	rangeFlags
-	database databaseFlag
+	database cmdline.DatabaseFlag
 	// implied says that all databases are selected only because nothing else is.
 	implied         bool
 	report, partial bool
@@ -28,7 +32,7 @@ type exportFlags struct {
 	file            string
 }
 
-func exportCommand(env *Env) *cobra.Command {
+func exportCommand(env *cmdenv.Env) *cobra.Command {
 	var f exportFlags
 	cmd := &cobra.Command{
 		Use:        "export [PREFIX]",
@@ -73,15 +77,15 @@ warns about each shard that has no leader and whose replicas have not applied al
   kvctl export --partial --level any --file rescued.ndjson
   kvctl export user/ | jq -r .key
   kvctl export --context old --file all.ndjson && kvctl import all.ndjson --context new`,
-		Args:        atMostOne("PREFIX"),
-		Annotations: map[string]string{outputs: "ndjson"},
+		Args:        cmdline.AtMostOne("PREFIX"),
+		Annotations: map[string]string{cmdline.Outputs: "ndjson"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, other := range []string{"partial", "level", "token", "max-age", "from-follower", "nearest"} {
-				if err := exclusive(cmd, "consistent", other); err != nil && f.consistent {
+				if err := cmdline.Exclusive(cmd, "consistent", other); err != nil && f.consistent {
 					return err
 				}
 			}
-			keys, err := f.rangeFlags.keys(cmd, f.coding, args)
+			keys, err := f.rangeFlags.keys(cmd, f.Coding, args)
 			if err != nil {
 				return err
 			}
@@ -90,18 +94,18 @@ warns about each shard that has no leader and whose replicas have not applied al
 				return err
 			}
 			bounded := len(f.described(args)) > 0
-			if f.implied = !bounded && !f.database.given; f.implied {
+			if f.implied = !bounded && !f.database.Given; f.implied {
 				f.database.Number = database.All
 			} else if bounded && f.database.Number == database.All {
-				return usageErrorf("export each database separately", "--database all cannot be combined with PREFIX, --from or --to")
+				return exit.Usagef("export each database separately", "--database all cannot be combined with PREFIX, --from or --to")
 			}
 			return suggestPartial(cmd.Context(), env, export(cmd.Context(), env, f, args, keys, how))
 		},
 	}
 	cmd.Flags().StringVar(&f.file, "file", "", "write to this file atomically; names that end in .gz or .zst are compressed")
-	refuseEmpty(cmd.Flags(), "file", "omit --file to write to standard output")
-	cmd.Flags().BoolVar(&f.hex, "hex", false, "PREFIX, --from and --to are hexadecimal")
-	cmd.Flags().BoolVar(&f.base64, "base64", false, "PREFIX, --from and --to are base64")
+	cmdline.RefuseEmpty(cmd.Flags(), "file", "omit --file to write to standard output")
+	cmd.Flags().BoolVar(&f.Hex, "hex", false, "PREFIX, --from and --to are hexadecimal")
+	cmd.Flags().BoolVar(&f.Base64, "base64", false, "PREFIX, --from and --to are base64")
 	cmd.Flags().BoolVar(&f.consistent, "consistent", false, "export all shards as of one moment; needs the backup permission")
 	cmd.Flags().BoolVar(&f.partial, "partial", false, partialUsage)
 	cmd.Flags().Var(&f.database, "database", "export only this database `number`; the default is all, or 0 with PREFIX, --from or --to")
@@ -111,18 +115,18 @@ warns about each shard that has no leader and whose replicas have not applied al
 	return cmd
 }
 
-func export(ctx context.Context, env *Env, f exportFlags, args []string, keys client.Keys, how levelAndPlace) error {
-	var to destination = newExportStream(ctx, env.out)
+func export(ctx context.Context, env *cmdenv.Env, f exportFlags, args []string, keys client.Keys, how levelAndPlace) error {
+	var to output.Export = output.NewExportStream(ctx, env.Out)
 	if f.file != "" {
 		if info, err := os.Stat(f.file); f.partial && err == nil && info.Size() > 0 {
-			return &commandError{code: exitConflict, hint: "choose another name: the file may hold the last copy of the lost keys",
-				err: fmt.Errorf("%s exists, and --partial does not replace a file", f.file)}
+			return &exit.Error{Code: exit.Conflict, Hint: "choose another name: the file may hold the last copy of the lost keys",
+				Err: fmt.Errorf("%s exists, and --partial does not replace a file", f.file)}
 		}
 		about := f.described(args)
 		if f.consistent {
-			about = append(about, member{"consistent", true})
+			about = append(about, output.Member{"consistent", true})
 		}
-		file, err := createExportFile(f.file, env.cluster.Target.ClusterID, about)
+		file, err := output.CreateExportFile(f.file, env.Cluster.Target.ClusterID, about)
 		if err != nil {
 			return err
 		}
@@ -136,15 +140,15 @@ func export(ctx context.Context, env *Env, f exportFlags, args []string, keys cl
 	} else {
 		err = x.scan(ctx, keys, how)
 	}
-	err = to.end(x.records, err)
+	err = to.End(x.records, err)
 	if err == nil && x.records == 0 && x.ephemeral == 0 && len(args) > 0 {
-		noteNoExport(env.out, f, args[0])
+		noteNoExport(env.Out, f, args[0])
 	}
-	if f.level == "any" && (err == nil || isPartial(err)) {
+	if f.level == "any" && (err == nil || output.IsPartial(err)) {
 		warnUnapplied(ctx, env, f.partial)
 	}
-	env.out.note("%s records, %s in %.1f s", humanize.Comma(int64(x.records)), humanize.IBytes(uint64(x.size)), time.Since(began).Seconds())
-	noteEphemeral(env.out, "the export", x.ephemeral)
+	env.Out.Note("%s records, %s in %.1f s", humanize.Comma(int64(x.records)), humanize.IBytes(uint64(x.size)), time.Since(began).Seconds())
+	noteEphemeral(env.Out, "the export", x.ephemeral)
 	if err == nil && f.report {
 		x.report()
 	}
@@ -153,9 +157,9 @@ func export(ctx context.Context, env *Env, f exportFlags, args []string, keys cl
 
 // exporter is an export in progress.
 type exporter struct {
-	env   *Env
+	env   *cmdenv.Env
 	flags exportFlags
-	to    destination
+	to    output.Export
 
 	records         int
 	size, ephemeral int64
@@ -166,43 +170,43 @@ type exporter struct {
 func (x *exporter) scan(ctx context.Context, keys client.Keys, how levelAndPlace) error {
 	env, f := x.env, &x.flags
 	var report client.ScanReport
-	x.report = func() { printReport(env.out, report) }
+	x.report = func() { printReport(env.Out, report) }
 	read := func(c *client.Client) error {
-		items := scanItems(ctx, env.out, c, keys, f.partial, append(how.scan(), collectionclient.WithElements(), client.WithReport(&report))...)
+		items := scanItems(ctx, env.Out, c, keys, f.partial, append(how.scan(), collectionclient.WithElements(), client.WithReport(&report))...)
 		left := &lifetimes{ctx: ctx, client: c}
 		return x.write(withoutEphemeral(items, &x.ephemeral), left.of)
 	}
-	err := env.withDatabase(ctx, f.database.Number, read)
+	err := env.WithDatabase(ctx, f.database.Number, read)
 	if f.implied && x.records == 0 && errors.Is(err, client.ErrDenied) {
 		f.database.Number = 0
-		if err = env.withDatabase(ctx, 0, read); !errors.Is(err, client.ErrDenied) {
-			env.out.note("warning: the export has only database 0, because you may not read all databases; --database selects one")
+		if err = env.WithDatabase(ctx, 0, read); !errors.Is(err, client.ErrDenied) {
+			env.Out.Note("warning: the export has only database 0, because you may not read all databases; --database selects one")
 		}
 	}
 	return err
 }
 
 func (x *exporter) write(items iter.Seq2[client.Item, error], left func(client.Item) time.Duration) (err error) {
-	bar := &bar{}
-	if x.flags.file != "" || !isTerminal(x.env.out.stdout) { // where the records are seen to go by
-		bar = x.env.out.newBar("reading", -1, true)
+	bar := &output.Bar{}
+	if x.flags.file != "" || !output.IsTerminal(x.env.Out.Stdout) { // where the records are seen to go by
+		bar = x.env.Out.NewBar("reading", -1, true)
 	}
-	defer bar.finish()
-	lines := exportLines{db: x.flags.database.Number, left: left, progress: bar.add, torn: x.torn}
+	defer bar.Finish()
+	lines := exportLines{db: x.flags.database.Number, left: left, progress: bar.Add, torn: x.torn}
 	x.records, x.size, err = lines.write(x.to, items)
 	return err
 }
 
 func (x *exporter) torn(err error) error {
 	if x.flags.partial {
-		x.env.out.note("warning: %v", err)
+		x.env.Out.Note("warning: %v", err)
 		return nil
 	}
 	hint := "retry; if a restore or import of the key was interrupted, first repeat that or delete the key"
 	if !x.flags.consistent {
 		hint += ", or use --partial"
 	}
-	return &commandError{code: exitConflict, err: err, hint: hint}
+	return &exit.Error{Code: exit.Conflict, Err: err, Hint: hint}
 }
 
 // withoutEphemeral drops the ephemeral keys from a scan and counts them.
@@ -219,14 +223,14 @@ func withoutEphemeral(items iter.Seq2[client.Item, error], dropped *int64) iter.
 }
 
 // described is the choice of keys as the first line of a file has it.
-func (f exportFlags) described(args []string) (o object) {
-	texts := []member{{"from", f.from}, {"to", f.to}}
+func (f exportFlags) described(args []string) (o output.Object) {
+	texts := []output.Member{{"from", f.from}, {"to", f.to}}
 	if len(args) > 0 {
-		texts = []member{{"prefix", args[0]}}
+		texts = []output.Member{{"prefix", args[0]}}
 	}
 	for _, m := range texts {
-		if raw, err := f.decode(m.name, m.value.(string)); err == nil && raw != "" {
-			o = append(o, coding{}.field(m.name, raw))
+		if raw, err := f.Decode(m.Name, m.Value.(string)); err == nil && raw != "" {
+			o = append(o, output.Coding{}.Field(m.Name, raw))
 		}
 	}
 	return o

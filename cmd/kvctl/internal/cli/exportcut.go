@@ -11,6 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/feature"
@@ -18,7 +19,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var errExportLevel = &commandError{code: exitConflict, err: errors.New(feature.ConsistentExport.Requirement())}
+var errExportLevel = &exit.Error{Code: exit.Conflict, Err: errors.New(feature.ConsistentExport.Requirement())}
 
 // readCut exports all shards at one moment, from a cut like that of a backup (BK5).
 func (x *exporter) readCut(ctx context.Context, args []string) error {
@@ -27,10 +28,10 @@ func (x *exporter) readCut(ctx context.Context, args []string) error {
 		return err
 	}
 	// An older node would ignore the purpose of the cut and the selection.
-	if err := requireFeature(ctx, x.env.cluster, feature.ConsistentExport, errExportLevel); err != nil {
+	if err := requireFeature(ctx, x.env.Cluster, feature.ConsistentExport, errExportLevel); err != nil {
 		return explainCut(ctx, err)
 	}
-	if x.env.out.stdout == os.Stdout { // a reader such as head must not kill kvctl before it releases the cut
+	if x.env.Out.Stdout == os.Stdout { // a reader such as head must not kill kvctl before it releases the cut
 		signal.Ignore(syscall.SIGPIPE)
 	}
 	cluster := newCutCluster(x.env)
@@ -40,7 +41,7 @@ func (x *exporter) readCut(ctx context.Context, args []string) error {
 		return explainCut(ctx, err)
 	}
 	defer cluster.End(cut.GetCut())
-	x.report = func() { x.env.out.note("token: %s", tokenOfCut(cut)) }
+	x.report = func() { x.env.Out.Note("token: %s", tokenOfCut(cut)) }
 
 	var moment time.Time // in the time of the shard that is being read
 	items := func(yield func(client.Item, error) bool) {
@@ -66,10 +67,10 @@ func (f exportFlags) cutKeys(args []string) (*adminv1.CutKeys, error) {
 	if f.database.Number == database.All {
 		return nil, nil
 	}
-	from, badFrom := f.decode("--from", f.from)
-	to, badTo := f.decode("--to", f.to)
+	from, badFrom := f.Decode("--from", f.from)
+	to, badTo := f.Decode("--to", f.to)
 	if len(args) > 0 {
-		from, badFrom = f.decode("PREFIX", args[0])
+		from, badFrom = f.Decode("PREFIX", args[0])
 		to = database.PrefixEnd(from)
 	}
 	return &adminv1.CutKeys{Database: uint32(f.database.Number), From: []byte(from), To: []byte(to)}, cmp.Or(badFrom, badTo)
@@ -108,5 +109,5 @@ func explainCut(ctx context.Context, err error) error {
 	default:
 		return err
 	}
-	return &commandError{code: exitCode(ctx, err), err: err, hint: hint}
+	return &exit.Error{Code: exit.Code(ctx, err), Err: err, Hint: hint}
 }

@@ -19,6 +19,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/config"
@@ -92,8 +93,8 @@ func TestBK5_TheSumsOfABankHoldInConsistentExports(t *testing.T) {
 func TestAConsistentExportHasTheRecordsOfAnOrdinaryOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, other := newSite(t, 3), newSite(t, 1)
-		s.load(exitOK, everyType)
-		s.load(exitOK, longList("long", 700), "--database", "1") // more than one response
+		s.load(exit.OK, everyType)
+		s.load(exit.OK, longList("long", 700), "--database", "1") // more than one response
 		for _, selection := range []string{"", "s", "none", "~", "--from i --to t", "--from t", "--database 0", "--database 1", "lo --database 1", "ff --hex --database 15"} {
 			export := func(flag string) string {
 				return remainingTTL.ReplaceAllString(s.kvctl(strings.Fields("export "+flag+selection)...), "hour")
@@ -103,7 +104,7 @@ func TestAConsistentExportHasTheRecordsOfAnOrdinaryOne(t *testing.T) {
 			}
 		}
 		file := filepath.Join(t.TempDir(), "all.ndjson.gz")
-		_, report := s.outputs(t.Context(), exitOK, "", "export", "--consistent", "--report", "--file", file)
+		_, report := s.outputs(t.Context(), exit.OK, "", "export", "--consistent", "--report", "--file", file)
 		other.kvctl("import", file)
 		other.wantLines(s.kvctl("export"))
 
@@ -125,16 +126,16 @@ func TestAConsistentExportHasTheRecordsOfAnOrdinaryOne(t *testing.T) {
 
 		s.must(s.kv.Put(t.Context(), "expired", nil, client.WithTTL(time.Millisecond)))
 		time.Sleep(2 * time.Millisecond) // but not yet deleted
-		s.wantStderr(exitOK, "no key starts with", "export", "--consistent", "expired")
-		s.wantStderr(exitUsage, "cannot be used together", "export", "--consistent", "--partial")
-		s.load(exitUsage, `{"key":"half","list":["a"],"more":true}`)
-		s.wantStderr(exitConflict, `"half"`, "export", "--consistent")
+		s.wantStderr(exit.OK, "no key starts with", "export", "--consistent", "expired")
+		s.wantStderr(exit.Usage, "cannot be used together", "export", "--consistent", "--partial")
+		s.load(exit.Usage, `{"key":"half","list":["a"],"more":true}`)
+		s.wantStderr(exit.Conflict, `"half"`, "export", "--consistent")
 	})
 }
 
 // stallExport starts a consistent export of two shards, whose reader pauses within the first. finish reads the rest.
 func (s site) stallExport() (finish func(code int) string) {
-	s.load(exitOK, longList("{bar}first", 100)+`{"key":"{foo}last","value":"old","ttl_ms":3600000}`)
+	s.load(exit.OK, longList("{bar}first", 100)+`{"key":"{foo}last","value":"old","ttl_ms":3600000}`)
 	r, w := io.Pipe()
 	var stderr bytes.Buffer
 	exit := make(chan int, 1)
@@ -166,8 +167,8 @@ func TestBK5_ASlowExportKeepsItsMomentAndDelaysNoBackup(t *testing.T) {
 		if status, _ := s.cluster.Backups(); status.GetProgress().GetLast() == nil || len(status.GetProgress().GetFailures()) > 0 {
 			t.Errorf("the schedule during an export: %v", status)
 		}
-		s.wantStderr(exitConflict, "only one consistent export", "export", "--consistent", "--timeout", "5s")
-		if got := remainingTTL.ReplaceAllString(finish(exitOK), "hour"); !strings.HasSuffix(got, `"value":"old",hour`+"\n") {
+		s.wantStderr(exit.Conflict, "only one consistent export", "export", "--consistent", "--timeout", "5s")
+		if got := remainingTTL.ReplaceAllString(finish(exit.OK), "hour"); !strings.HasSuffix(got, `"value":"old",hour`+"\n") {
 			t.Errorf("the export ends with %s", got[len(got)-100:])
 		}
 	})
@@ -216,22 +217,22 @@ func TestBK5_AnExportThatLosesItsSnapshotFails(t *testing.T) {
 		finish := s.stallExport()
 		s.must(nil, s.cluster.Servers[0].Stop())
 		s.must(nil, s.cluster.Servers[0].Start())
-		s.load(exitUsage, finish(exitUnavailable))
+		s.load(exit.Usage, finish(exit.Unavailable))
 
 		finish = s.stallExport()
 		disk.FillUp(12 << 20)
 		time.Sleep(30 * time.Second)
-		if !strings.Contains(finish(exitUnavailable), "snapshot was released") {
+		if !strings.Contains(finish(exit.Unavailable), "snapshot was released") {
 			t.Error("a stalled export kept its snapshot on a low disk")
 		}
-		s.wantStderr(exitNoSpace, "omit --consistent", "export", "--consistent")
+		s.wantStderr(exit.NoSpace, "omit --consistent", "export", "--consistent")
 	})
 }
 
 func TestAConsistentExportNeedsItsClusterVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.ConsistentExportLevel - 1 }})
-		s.wantStderr(exitConflict, "upgrade finish", "export", "--consistent")
+		s.wantStderr(exit.Conflict, "upgrade finish", "export", "--consistent")
 	})
 }
 
@@ -246,14 +247,14 @@ func TestPermissionsOfConsistentExportsAndRestoresUnderAnotherName(t *testing.T)
 			s.kvctl(as(nodetest.Root, command)...)
 		}
 		s.kvctl(as(nodetest.Root, "backup create --to", dir)...)
-		s.wantStderr(exitUnauthenticated, "nothing was written", as("ann", "backup restore --prefix a/ --into-prefix b/ --from", dir)...)
-		s.wantStderr(exitOK, "1 records", as("ann", "backup restore --prefix a/ --into-prefix old/ --from", dir)...)
+		s.wantStderr(exit.Unauthenticated, "nothing was written", as("ann", "backup restore --prefix a/ --into-prefix b/ --from", dir)...)
+		s.wantStderr(exit.OK, "1 records", as("ann", "backup restore --prefix a/ --into-prefix old/ --from", dir)...)
 
 		export := as("ann", "export --consistent old/")
-		s.wantStderr(exitUnauthenticated, "--may backup", export...)
+		s.wantStderr(exit.Unauthenticated, "--may backup", export...)
 		s.kvctl(as(nodetest.Root, "role set r --may view --read-all")...)
-		s.wantStderr(exitUnauthenticated, "--may backup", export...)
+		s.wantStderr(exit.Unauthenticated, "--may backup", export...)
 		s.kvctl(as(nodetest.Root, "role set r --may backup")...)
-		s.wantStderr(exitOK, "1 records", export...)
+		s.wantStderr(exit.OK, "1 records", export...)
 	})
 }

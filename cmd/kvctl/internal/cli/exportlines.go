@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/exportline"
@@ -75,5 +76,5 @@ func (x *exportLines) turnTo(key string) error {
 	if x.open = ""; open == "" || open == key {
 		return nil
 	}
-	return x.torn(fmt.Errorf("only a part of the collection %s could be read", describeKey(open)))
+	return x.torn(fmt.Errorf("only a part of the collection %s could be read", output.DescribeKey(open)))
 }

@@ -6,32 +6,13 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
-
-// given reports whether a flag asks for something.
-func given(cmd *cobra.Command, name string) bool {
-	flag := cmd.Flags().Lookup(name)
-	return flag.Changed && !(flag.Value.Type() == "bool" && flag.Value.String() == "false")
-}
-
-// exclusive refuses more than one of some flags.
-func exclusive(cmd *cobra.Command, names ...string) error {
-	var found []string
-	for _, name := range names {
-		if given(cmd, name) {
-			found = append(found, "--"+name)
-		}
-	}
-	if len(found) < 2 {
-		return nil
-	}
-	return usageErrorf("", "%s cannot be used together", strings.Join(found, " and "))
-}
 
 // conditionFlags are what a write asks of the key as it is.
 type conditionFlags struct {
@@ -48,7 +29,7 @@ func (f *conditionFlags) register(cmd *cobra.Command) {
 func (f *conditionFlags) any() bool { return f.absent || f.present || f.version != 0 }
 
 func (f *conditionFlags) options(cmd *cobra.Command) ([]client.WriteOption, error) {
-	if err := exclusive(cmd, "if-absent", "if-present", "if-version"); err != nil {
+	if err := cmdline.Exclusive(cmd, "if-absent", "if-present", "if-version"); err != nil {
 		return nil, err
 	}
 	switch {
@@ -56,37 +37,22 @@ func (f *conditionFlags) options(cmd *cobra.Command) ([]client.WriteOption, erro
 		return []client.WriteOption{client.IfAbsent()}, nil
 	case f.present:
 		return []client.WriteOption{client.IfPresent()}, nil
-	case !given(cmd, "if-version"):
+	case !cmdline.Given(cmd, "if-version"):
 		return nil, nil
 	case f.version == 0:
-		return nil, usageErrorf("use --if-absent to require that the key does not exist", "--if-version: 0 is not a valid version")
+		return nil, exit.Usagef("use --if-absent to require that the key does not exist", "--if-version: 0 is not a valid version")
 	}
 	return []client.WriteOption{client.IfVersion(f.version)}, nil
 }
-
-// durationVar is flags.DurationVar with the grammar of package durations.
-func durationVar(flags *pflag.FlagSet, d *time.Duration, name string, value time.Duration, usage string) {
-	flags.DurationVar(d, name, value, usage)
-	flag := flags.Lookup(name)
-	flag.Value = durationValue{flag.Value}
-	if value == 0 {
-		flag.DefValue = "0" // pflag omits this default from the help, but would show 0s
-	}
-}
-
-type durationValue struct{ pflag.Value }
-
-// Set implements pflag.Value.
-func (v durationValue) Set(text string) error { return v.Value.Set(durations.InGoSyntax(text)) }
 
 // parseTTL reads a time to live.
 func parseTTL(what, text string) (time.Duration, error) {
 	d, err := kvjson.ParseTTL(what, text)
 	switch {
 	case errors.Is(err, kvjson.ErrNotPositive):
-		return 0, usageErrorf("use kvctl del to delete a key, or kvctl persist to remove its TTL", "%w", err)
+		return 0, exit.Usagef("use kvctl del to delete a key, or kvctl persist to remove its TTL", "%w", err)
 	case err != nil:
-		return 0, usageErrorf("", "%w", err)
+		return 0, exit.Usagef("", "%w", err)
 	}
 	return d, nil
 }
@@ -106,10 +72,10 @@ func (f *readFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.level, "level", "", "consistency level: linearizable (the default), session (with --token), bounded (with --max-age) or any")
 	flags.StringVar(&f.token, "token", "", "read data at least as recent as this session token, which reads and writes print with -o json")
-	durationVar(flags, &f.maxAge, "max-age", 0, "maximum staleness: see every write that was acknowledged at least this long ago")
+	cmdline.DurationVar(flags, &f.maxAge, "max-age", 0, "maximum staleness: see every write that was acknowledged at least this long ago")
 	flags.BoolVar(&f.follower, "from-follower", false, "read from a follower, at the same consistency level")
 	flags.BoolVar(&f.nearest, "nearest", false, "read from the replica with the lowest latency, at the same consistency level")
-	complete(cmd, "level", levels)
+	cmdline.Complete(cmd, "level", levels)
 }
 
 const levelHelp = `--level sets the consistency level, which determines what a read is guaranteed to see:
@@ -125,31 +91,31 @@ type levelAndPlace struct {
 }
 
 func (f *readFlags) options(cmd *cobra.Command) (o levelAndPlace, err error) {
-	if err := exclusive(cmd, "from-follower", "nearest"); err != nil {
+	if err := cmdline.Exclusive(cmd, "from-follower", "nearest"); err != nil {
 		return o, err
 	}
-	if err := exclusive(cmd, "token", "max-age"); err != nil {
+	if err := cmdline.Exclusive(cmd, "token", "max-age"); err != nil {
 		return o, err
 	}
 	level := f.level
 	switch {
 	case level != "":
-	case given(cmd, "token"):
+	case cmdline.Given(cmd, "token"):
 		level = "session"
-	case given(cmd, "max-age"):
+	case cmdline.Given(cmd, "max-age"):
 		level = "bounded"
 	}
-	if level != "session" && given(cmd, "token") {
-		return o, usageErrorf("", "--token requires --level session, not %s", level)
+	if level != "session" && cmdline.Given(cmd, "token") {
+		return o, exit.Usagef("", "--token requires --level session, not %s", level)
 	}
-	if level != "bounded" && given(cmd, "max-age") {
-		return o, usageErrorf("", "--max-age requires --level bounded, not %s", level)
+	if level != "bounded" && cmdline.Given(cmd, "max-age") {
+		return o, exit.Usagef("", "--max-age requires --level bounded, not %s", level)
 	}
 	switch level {
 	case "", "linearizable":
 	case "session":
 		if f.token == "" {
-			return o, usageErrorf("kvctl put -o json and kvctl get -o json print a token", "--level session requires --token")
+			return o, exit.Usagef("kvctl put -o json and kvctl get -o json print a token", "--level session requires --token")
 		}
 		token, err := client.ParseToken(f.token)
 		if err != nil {
@@ -158,13 +124,13 @@ func (f *readFlags) options(cmd *cobra.Command) (o levelAndPlace, err error) {
 		o.level = append(o.level, client.AtLeast(token))
 	case "bounded":
 		if f.maxAge <= 0 {
-			return o, usageErrorf("", "--level bounded requires a positive --max-age")
+			return o, exit.Usagef("", "--level bounded requires a positive --max-age")
 		}
 		o.level = append(o.level, client.BoundedStale(f.maxAge))
 	case "any":
 		o.level = append(o.level, client.Any())
 	default:
-		return o, usageErrorf("", "--level: %q is not one of %s", level, strings.Join(levels, ", "))
+		return o, exit.Usagef("", "--level: %q is not one of %s", level, strings.Join(levels, ", "))
 	}
 	switch {
 	case f.follower:
@@ -209,40 +175,30 @@ func (f *rangeFlags) register(cmd *cobra.Command) {
 }
 
 // keys is the choice of keys: args holds a prefix or nothing.
-func (f *rangeFlags) keys(cmd *cobra.Command, c coding, args []string) (client.Keys, error) {
-	ranged := given(cmd, "from") || given(cmd, "to")
+func (f *rangeFlags) keys(cmd *cobra.Command, c output.Coding, args []string) (client.Keys, error) {
+	ranged := cmdline.Given(cmd, "from") || cmdline.Given(cmd, "to")
 	switch {
 	case f.prefix && ranged:
-		return client.Keys{}, usageErrorf("", "--prefix cannot be used with --from or --to")
+		return client.Keys{}, exit.Usagef("", "--prefix cannot be used with --from or --to")
 	case len(args) > 0 && ranged:
-		return client.Keys{}, usageErrorf("", "a PREFIX cannot be used with --from or --to")
+		return client.Keys{}, exit.Usagef("", "a PREFIX cannot be used with --from or --to")
 	case len(args) > 0:
-		prefix, err := c.decode("PREFIX", args[0])
+		prefix, err := c.Decode("PREFIX", args[0])
 		return client.Prefix(prefix), err
 	case !ranged:
-		_, err := c.decode("", "")
+		_, err := c.Decode("", "")
 		return client.All(), err
 	}
-	from, err := c.decode("--from", f.from)
+	from, err := c.Decode("--from", f.from)
 	if err != nil {
 		return client.Keys{}, err
 	}
-	to, err := c.decode("--to", f.to)
+	to, err := c.Decode("--to", f.to)
 	if err != nil {
 		return client.Keys{}, err
 	}
 	if to != "" && from > to {
-		return client.Keys{}, usageErrorf("to scan backward, keep the bounds in ascending order and add --reverse", "--from sorts after --to")
+		return client.Keys{}, exit.Usagef("to scan backward, keep the bounds in ascending order and add --reverse", "--from sorts after --to")
 	}
 	return client.Range(from, to), nil
-}
-
-// atMostOne wants no argument or one.
-func atMostOne(name string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) <= 1 {
-			return nil
-		}
-		return usageErrorf("usage: "+cmd.UseLine(), "%s takes at most one %s, not %s", cmd.CommandPath(), name, countOf(len(args)))
-	}
 }

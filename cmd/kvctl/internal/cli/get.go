@@ -6,11 +6,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func getCommand(env *Env) *cobra.Command {
+func getCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
-		coding
+		output.Coding
 		readFlags
 		prefix  bool
 		explain explainFlag
@@ -38,10 +42,10 @@ that start with the argument, like kvctl scan.
   kvctl get hello --explain
   kvctl get hello --max-age 5s --from-follower
   kvctl get hello --token "$(kvctl put hello world -o json | jq -r .token)" --nearest`,
-		Args:        atLeastOne("KEY"),
-		Annotations: map[string]string{outputs: objectOutputs},
+		Args:        cmdline.AtLeastOne("KEY"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := f.decodeAll(args)
+			keys, err := f.DecodeAll(args)
 			if err != nil {
 				return err
 			}
@@ -50,18 +54,18 @@ that start with the argument, like kvctl scan.
 				return err
 			}
 			if f.explain.wanted && (f.prefix || len(keys) > 1) {
-				return usageErrorf("", "--explain requires a single key and cannot be used with --prefix")
+				return exit.Usagef("", "--explain requires a single key and cannot be used with --prefix")
 			}
 			if f.prefix {
 				if len(keys) > 1 {
-					return usageErrorf("", "--prefix requires a single prefix, but %d were given", len(keys))
+					return exit.Usagef("", "--prefix requires a single prefix, but %d were given", len(keys))
 				}
-				_, err := scan(cmd.Context(), env, scanFlags{coding: f.coding}, client.Prefix(keys[0]), how.scan())
+				_, err := scan(cmd.Context(), env, scanFlags{Coding: f.Coding}, client.Prefix(keys[0]), how.scan())
 				return err
 			}
-			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if len(keys) > 1 {
-					return getSeveral(ctx, env.out, c, f.coding, keys, how)
+					return getSeveral(ctx, env.Out, c, f.Coding, keys, how)
 				}
 				session := client.NewSession()
 				opts := append(how.read(), client.WithSession(session))
@@ -69,15 +73,15 @@ that start with the argument, like kvctl scan.
 					opts = append(opts, client.Explain(&f.explain.found))
 				}
 				item, err := c.Get(ctx, keys[0], opts...)
-				explained := explain(env.out, &f.explain, false, err)
+				explained := explain(env.Out, &f.explain, false, err)
 				if err != nil {
 					return err
 				}
-				return printItem(env.out, f.coding, item, session.Token(), explained...)
+				return printItem(env.Out, f.Coding, item, session.Token(), explained...)
 			})
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	f.readFlags.register(cmd)
 	f.explain.register(cmd)
 	cmd.Flags().BoolVar(&f.prefix, "prefix", false, "read all keys that start with the argument")
@@ -85,32 +89,32 @@ that start with the argument, like kvctl scan.
 }
 
 // printItem prints the result of a read. The extra members appear only in JSON.
-func printItem(out *Printer, c coding, item client.Item, seen client.Token, extra ...member) error {
-	if !out.wantsJSON() {
+func printItem(out *output.Printer, c output.Coding, item client.Item, seen client.Token, extra ...output.Member) error {
+	if !out.WantsJSON() {
 		return printValue(out, c, item.Value)
 	}
-	return out.printJSON(append(readObject(c, item, seen), extra...))
+	return out.JSON(append(readObject(c, item, seen), extra...))
 }
 
 // readObject is an item with how the read was served.
-func readObject(c coding, item client.Item, seen client.Token) object {
-	served := object{{"by", item.Served.By.String()}, {"node", item.Served.Node}, {"shard_version", item.Served.ShardVersion}}
-	return append(itemObject(c, item, false), member{"served", served}, member{"token", seen.String()})
+func readObject(c output.Coding, item client.Item, seen client.Token) output.Object {
+	served := output.Object{{"by", item.Served.By.String()}, {"node", item.Served.Node}, {"shard_version", item.Served.ShardVersion}}
+	return append(itemObject(c, item, false), output.Member{"served", served}, output.Member{"token", seen.String()})
 }
 
-func itemObject(c coding, item client.Item, keyOnly bool) object {
-	o := object{c.field("key", item.Key)}
+func itemObject(c output.Coding, item client.Item, keyOnly bool) output.Object {
+	o := output.Object{c.Field("key", item.Key)}
 	if item.Collection != nil {
 		o = append(o, collectionMembers(item.Collection)...)
 	} else if !keyOnly {
-		o = append(o, c.field("value", string(item.Value)))
+		o = append(o, c.Field("value", string(item.Value)))
 	}
-	o = append(o, member{"version", item.Version})
+	o = append(o, output.Member{"version", item.Version})
 	if !item.Expires.IsZero() {
-		o = append(o, member{"expires", instant(item.Expires)})
+		o = append(o, output.Member{"expires", output.Instant(item.Expires)})
 	}
 	if item.Ephemeral {
-		o = append(o, member{"ephemeral", true})
+		o = append(o, output.Member{"ephemeral", true})
 	}
 	return o
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 )
 
@@ -18,7 +19,7 @@ func strictHelp(root *cobra.Command) {
 		cmd.RunE = func(_ *cobra.Command, args []string) error {
 			about, rest, err := root.Find(args)
 			if err == nil && len(rest) > 0 && about.HasSubCommands() {
-				return unknownVerb(about, rest[0])
+				return cmdline.UnknownCommand(about, rest[0])
 			}
 			if err != nil {
 				return err

@@ -9,11 +9,16 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/durations"
 )
 
-func historyCommand(env *Env) *cobra.Command {
-	var encoding coding
+func historyCommand(env *cmdenv.Env) *cobra.Command {
+	var encoding output.Coding
 	var since string
 	var yes, dryRun bool
 	cmd := &cobra.Command{
@@ -38,22 +43,22 @@ Without --yes or --dry-run, "purge" is a key like any other.`,
   kvctl history jobs --database 1
   kvctl history purge --dry-run
   kvctl history purge --yes`,
-		Args:        arguments("KEY"),
-		Annotations: map[string]string{outputs: "table json ndjson raw"},
+		Args:        cmdline.Arguments("KEY"),
+		Annotations: map[string]string{cmdline.Outputs: "table json ndjson raw"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if yes || dryRun {
 				return purgeHistory(env, cmd, args[0], dryRun)
 			}
 			if args[0] == purgeWord {
-				env.out.note("warning: this lists the key %q and purges nothing; to purge the history, add --dry-run or --yes", purgeWord)
+				env.Out.Note("warning: this lists the key %q and purges nothing; to purge the history, add --dry-run or --yes", purgeWord)
 			}
-			key, err := encoding.decode("KEY", args[0])
+			key, err := encoding.Decode("KEY", args[0])
 			if err != nil {
 				return err
 			}
 			h := &keyHistory{
-				printer: env.out, timeout: env.timeout,
-				key: client.Key(key), out: &changes{lines: newLines(env.out, encoding)}, strict: given(cmd, "since"),
+				printer: env.Out, timeout: env.Timeout,
+				key: client.Key(key), out: &changes{lines: newLines(env.Out, encoding)}, strict: cmdline.Given(cmd, "since"),
 			}
 			if h.strict {
 				err = checkSince(since)
@@ -61,7 +66,7 @@ Without --yes or --dry-run, "purge" is a key like any other.`,
 			if err != nil {
 				return err
 			}
-			return env.withStream(cmd.Context(), func(c *client.Client) error {
+			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				if h.strict {
 					if h.since, err = resolveSince(cmd.Context(), env, since); err != nil {
 						return err
@@ -71,7 +76,7 @@ Without --yes or --dry-run, "purge" is a key like any other.`,
 			})
 		},
 	}
-	encoding.register(cmd)
+	encoding.Register(cmd)
 	cmd.Flags().StringVar(&since, "since", "", sinceUsage)
 	cmd.Flags().BoolVar(&yes, "yes", false, "with purge: delete the history of all keys")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with purge: only explain the effects")
@@ -87,10 +92,10 @@ func checkSince(text string) error {
 }
 
 // resolveSince goes by shard time, because the clock of this machine may be wrong.
-func resolveSince(ctx context.Context, env *Env, text string) (time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, env.timeout)
+func resolveSince(ctx context.Context, env *cmdenv.Env, text string) (time.Time, error) {
+	ctx, cancel := context.WithTimeout(ctx, env.Timeout)
 	defer cancel()
-	now, err := env.cluster.ShardTime(ctx)
+	now, err := env.Cluster.ShardTime(ctx)
 	if err != nil {
 		return now, err
 	}
@@ -107,23 +112,15 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	}
 	at, err := parseAt(text, now)
 	if err != nil || at.After(now) {
-		return at, usageErrorf("use a duration (2h), a time with Z or an offset (2026-12-23T09:30:00Z), or Unix seconds",
+		return at, exit.Usagef("use a duration (2h), a time with Z or an offset (2026-12-23T09:30:00Z), or Unix seconds",
 			"--since: %q is not a duration, or a past time with a time zone", text)
 	}
 	return at, nil
 }
 
-// retainedSince returns how far back the history reaches, if err refuses an earlier time, or else zero.
-func retainedSince(err error) time.Time {
-	if e, ok := errors.AsType[*client.Error](err); ok {
-		return e.RetainedSince
-	}
-	return time.Time{}
-}
-
 // keyHistory is one run of kvctl history.
 type keyHistory struct {
-	printer *Printer
+	printer *output.Printer
 	timeout time.Duration
 	key     client.Keys
 	out     *changes
@@ -135,32 +132,32 @@ type keyHistory struct {
 func (h *keyHistory) run(ctx context.Context, c *client.Client) error {
 	err := h.list(ctx, c)
 	// The history of a busy shard shrinks between two attempts, so each starts further from its edge.
-	for margin := time.Duration(0); !h.strict && !h.printed && !retainedSince(err).IsZero(); margin = 4*margin + time.Millisecond {
-		h.since = retainedSince(err).Add(margin)
+	for margin := time.Duration(0); !h.strict && !h.printed && !advice.RetainedSince(err).IsZero(); margin = 4*margin + time.Millisecond {
+		h.since = advice.RetainedSince(err).Add(margin)
 		err = h.list(ctx, c)
 	}
 	if err := h.out.end(err); err != nil {
 		return explainHistory(err)
 	}
-	start := instant(h.since)
+	start := output.Instant(h.since)
 	if h.since.IsZero() {
 		start = "the cluster was created"
 	}
 	if h.printed {
-		h.printer.note("these are all changes since %s", start)
+		h.printer.Note("these are all changes since %s", start)
 	} else {
-		h.printer.note("the key has not changed since %s", start)
+		h.printer.Note("the key has not changed since %s", start)
 	}
 	return nil
 }
 
 // explainHistory replaces the hint for a watch that has lost its position, which would not help here.
 func explainHistory(err error) error {
-	if !errors.Is(err, client.ErrCompacted) || !retainedSince(err).IsZero() {
+	if !errors.Is(err, client.ErrCompacted) || !advice.RetainedSince(err).IsZero() {
 		return err
 	}
-	return &commandError{code: exitCompacted, err: err,
-		hint: "try a recent time, such as --since 1m; older nodes do not report how far back their history reaches"}
+	return &exit.Error{Code: exit.Compacted, Err: err,
+		Hint: "try a recent time, such as --since 1m; older nodes do not report how far back their history reaches"}
 }
 
 // list prints the changes up to the shard's current version.

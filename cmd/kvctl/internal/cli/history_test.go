@@ -12,6 +12,8 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 func TestHistoryAndWatchSince(t *testing.T) {
@@ -29,39 +31,39 @@ func TestHistoryAndWatchSince(t *testing.T) {
 	}
 	write := func(args string) {
 		s.Advance(time.Second)
-		run(args, exitOK, "")
+		run(args, exit.OK, "")
 	}
-	run("history k -o json", exitOK, "[]\nthe key has not changed since the cluster was created\n")
+	run("history k -o json", exit.OK, "[]\nthe key has not changed since the cluster was created\n")
 	write("put k one")
 	write("put k two")
 	write("del k")
-	run("history k", exitOK, "2000-01-01T00:00:01.000000Z\tput\tone\twas absent\n2000-01-01T00:00:02.000000Z\tput\ttwo\twas: one\n"+
+	run("history k", exit.OK, "2000-01-01T00:00:01.000000Z\tput\tone\twas absent\n2000-01-01T00:00:02.000000Z\tput\ttwo\twas: one\n"+
 		"2000-01-01T00:00:03.000000Z\tdelete\t\twas: two\nthese are all changes since the cluster was created\n")
-	run("history k -o ndjson", exitOK, `"type":"delete","key":"k","previous":{"found":true,"value":"two","version":946684802000000}`)
-	run("watch k --since 2000-01-01T00:00:02Z --previous --limit 1", exitOK, "put\tk\ttwo\twas: one\n")
-	run("watch k --since 2000-01-01T00:00:02Z --until now", exitOK, "put\tk\ttwo\ndelete\tk\ntoken: ")
-	run("watch k --initial --until now", exitOK, "reset\nsynced\ntoken: ")
-	run("watch k --until now", exitUsage, "needs a start in the past")
-	run("watch k --since 1h --until 1m", exitUsage, "--until now")
+	run("history k -o ndjson", exit.OK, `"type":"delete","key":"k","previous":{"found":true,"value":"two","version":946684802000000}`)
+	run("watch k --since 2000-01-01T00:00:02Z --previous --limit 1", exit.OK, "put\tk\ttwo\twas: one\n")
+	run("watch k --since 2000-01-01T00:00:02Z --until now", exit.OK, "put\tk\ttwo\ndelete\tk\ntoken: ")
+	run("watch k --initial --until now", exit.OK, "reset\nsynced\ntoken: ")
+	run("watch k --until now", exit.Usage, "needs a start in the past")
+	run("watch k --since 1h --until 1m", exit.Usage, "--until now")
 	write("put k other --database 1")
-	run("history k --database 1", exitOK, "04.000000Z\tput\tother\twas absent\n")
+	run("history k --database 1", exit.OK, "04.000000Z\tput\tother\twas absent\n")
 	s.SetHashField("h", "f", "v")
-	run("history h", exitOK, "\tcollection\thash: create, set \"f\" to \"v\"\n")
+	run("history h", exit.OK, "\tcollection\thash: create, set \"f\" to \"v\"\n")
 	write("put unrelated v")
-	run("history k", exitOK, "was: two\nthese are all changes since 2000-01-01T00:00:01.000001Z\n")
+	run("history k", exit.OK, "was: two\nthese are all changes since 2000-01-01T00:00:01.000001Z\n")
 	for _, command := range []string{"history k", "watch k"} {
-		run(command+" --since 2000-01-01T00:00:00Z", exitCompacted, "reaches back only to 2000-01-01T00:00:01.000001Z")
-		run(command+" --since latest", exitUsage, "--since")
-		run(command+" --since 2000-01-01T00:00", exitUsage, "time zone")
+		run(command+" --since 2000-01-01T00:00:00Z", exit.Compacted, "reaches back only to 2000-01-01T00:00:01.000001Z")
+		run(command+" --since latest", exit.Usage, "--since")
+		run(command+" --since 2000-01-01T00:00", exit.Usage, "time zone")
 	}
-	run("watch k --since 1h --initial", exitUsage, "cannot be used together")
+	run("watch k --since 1h --initial", exit.Usage, "cannot be used together")
 }
 
 func TestHistorySuggestsATimeEvenIfTheNodesNameNone(t *testing.T) {
 	for _, retained := range []time.Time{{}, time.Unix(1, 0)} {
 		err := explainHistory(&client.Error{Kind: client.ErrCompacted, RetainedSince: retained})
-		code, hint := exitCode(t.Context(), err), advisor{cluster: &admin.Cluster{}}.hintFor(err)
-		if code != exitCompacted || !strings.Contains(hint, "--since") {
+		code, hint := exit.Code(t.Context(), err), advice.Advisor{Cluster: &admin.Cluster{}}.Hint(err)
+		if code != exit.Compacted || !strings.Contains(hint, "--since") {
 			t.Errorf("retained since %s: exit code %d and the hint %q", retained, code, hint)
 		}
 	}
@@ -78,7 +80,7 @@ func TestAnInterruptedReplayIsNoSuccess(t *testing.T) {
 			Dial: s.cluster.Dial, Clock: s.clock, Stdout: interrupter(interrupt), Stderr: io.Discard,
 			Getenv: func(name string) string { return map[string]string{"HOME": s.home}[name] },
 		})
-		if code != exitInterrupted {
+		if code != exit.Interrupted {
 			t.Errorf("the exit code is %d", code)
 		}
 	})
@@ -88,6 +90,6 @@ func TestAnInterruptedReplayIsNoSuccess(t *testing.T) {
 type interrupter context.CancelCauseFunc
 
 func (cancel interrupter) Write(p []byte) (int, error) {
-	cancel(errInterrupted)
+	cancel(exit.ErrInterrupted)
 	return len(p), nil
 }

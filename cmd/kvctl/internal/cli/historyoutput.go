@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 )
@@ -19,15 +20,15 @@ func (c *changes) dated(e client.Event, version uint64) error {
 	var steps []string
 	if e.Type == client.EventCollection {
 		var err error
-		steps, err = describePatch(c.coding, e.Value)
+		steps, err = describePatch(c.Coding, e.Value)
 		if err != nil {
 			return fmt.Errorf("cannot read the change at %s; a newer kvctl may be needed: %w", at, err)
 		}
 	}
 	if c.output == "json" || c.output == "ndjson" {
-		o := append(object{{"time", at}}, c.eventObject(e, version)...)
+		o := append(output.Object{{"time", at}}, c.eventObject(e, version)...)
 		if steps != nil {
-			o = append(o, member{"description", steps})
+			o = append(o, output.Member{"description", steps})
 		}
 		return c.object(o)
 	}
@@ -39,7 +40,7 @@ func (c *changes) dated(e client.Event, version uint64) error {
 }
 
 // describePatch says in words what a change did to a collection.
-func describePatch(c coding, value []byte) (steps []string, _ error) {
+func describePatch(c output.Coding, value []byte) (steps []string, _ error) {
 	source, encoded := collection.CutRename(value)
 	patch, err := collection.DecodePatch(encoded)
 	if err != nil {
@@ -59,7 +60,7 @@ func describePatch(c coding, value []byte) (steps []string, _ error) {
 	return steps, nil
 }
 
-func describeElement(c coding, t collection.Type, e collection.Element) string {
+func describeElement(c output.Coding, t collection.Type, e collection.Element) string {
 	switch {
 	case t.IsMetadata(e):
 		return "update counters or consumer groups"
@@ -87,4 +88,4 @@ func describeElement(c coding, t collection.Type, e collection.Element) string {
 	return strings.Join(words, " ")
 }
 
-func quoted(c coding, raw []byte) string { return fmt.Sprintf("%q", c.plain(string(raw))) }
+func quoted(c output.Coding, raw []byte) string { return fmt.Sprintf("%q", c.Encode(string(raw))) }

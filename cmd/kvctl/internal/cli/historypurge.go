@@ -10,6 +10,10 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
@@ -34,49 +38,49 @@ var (
 	}
 )
 
-func purgeHistory(env *Env, cmd *cobra.Command, word string, dryRun bool) error {
-	if word != purgeWord || given(cmd, "since") || given(cmd, "database") {
-		return usageErrorf("kvctl history purge --dry-run explains the effects", "a purge deletes the history of all keys, times and databases, and cannot be limited")
+func purgeHistory(env *cmdenv.Env, cmd *cobra.Command, word string, dryRun bool) error {
+	if word != purgeWord || cmdline.Given(cmd, "since") || cmdline.Given(cmd, "database") {
+		return exit.Usagef("kvctl history purge --dry-run explains the effects", "a purge deletes the history of all keys, times and databases, and cannot be limited")
 	}
-	if err := exclusive(cmd, "yes", "dry-run"); err != nil {
+	if err := cmdline.Exclusive(cmd, "yes", "dry-run"); err != nil {
 		return err
 	}
 	if dryRun {
-		return printPurge(env.out, "With --yes, this deletes all past changes of all keys in all databases. Current values stay.", object{{"dry_run", true}}, nil)
+		return printPurge(env.Out, "With --yes, this deletes all past changes of all keys in all databases. Current values stay.", output.Object{{"dry_run", true}}, nil)
 	}
-	purge, err := admin.Call(cmd.Context(), env.systemLeader(env.timeoutOr(failoverTimeout)), admin.Conn.PurgeHistory, &adminv1.PurgeHistoryRequest{})
+	purge, err := admin.Call(cmd.Context(), env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.PurgeHistory, &adminv1.PurgeHistoryRequest{})
 	if err != nil {
 		return err
 	}
 	status, pending := awaitPurge(cmd.Context(), env, purge)
-	before := instant(time.UnixMicro(int64(purge.GetTimeUs())))
+	before := output.Instant(time.UnixMicro(int64(purge.GetTimeUs())))
 	summary := fmt.Sprintf("The purge is complete: no node returns a change from before %s.", before)
 	if pending != nil {
 		summary = fmt.Sprintf("The purge of the changes before %s is recorded, but not complete.", before)
 	}
-	err = printPurge(env.out, summary, object{{"complete", pending == nil}, {"before", before}, missingNodesJSON(status.GetPending())}, status.GetNodesWithCopies())
+	err = printPurge(env.Out, summary, output.Object{{"complete", pending == nil}, {"before", before}, output.MissingNodesJSON(status.GetPending())}, status.GetNodesWithCopies())
 	if pending != nil {
-		return &commandError{code: exitUnavailable, err: fmt.Errorf("the purge is not complete: %w", pending),
-			hint: "the purge stays recorded; resolve the cause above, and repeat the command to confirm it (docs/operate/security.md#purge-deleted-values)"}
+		return &exit.Error{Code: exit.Unavailable, Err: fmt.Errorf("the purge is not complete: %w", pending),
+			Hint: "the purge stays recorded; resolve the cause above, and repeat the command to confirm it (docs/operate/security.md#purge-deleted-values)"}
 	}
-	return applied(err)
+	return output.Applied(err)
 }
 
 // awaitPurge returns the last status, and what the purge still waits for at the timeout.
-func awaitPurge(ctx context.Context, env *Env, purge *adminv1.PurgeHistoryResponse) (last *adminv1.PurgeStatusResponse, pending error) {
+func awaitPurge(ctx context.Context, env *cmdenv.Env, purge *adminv1.PurgeHistoryResponse) (last *adminv1.PurgeStatusResponse, pending error) {
 	if shards := purge.GetUnavailableShards(); len(shards) > 0 {
 		return nil, fmt.Errorf("the shards %v are unavailable", shards)
 	}
-	ctx, cancel := context.WithTimeout(ctx, env.timeoutOr(purgeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, env.TimeoutOr(purgeTimeout))
 	defer cancel()
 	told := make(map[string]bool)
 	for {
-		status, err := admin.Call(ctx, env.cluster.Member(), admin.Conn.PurgeStatus, &adminv1.PurgeStatusRequest{MapEpoch: purge.GetMapEpoch()})
+		status, err := admin.Call(ctx, env.Cluster.Member(), admin.Conn.PurgeStatus, &adminv1.PurgeStatusRequest{MapEpoch: purge.GetMapEpoch()})
 		var reasons []string
 		for _, n := range status.GetPending() {
-			reason := nodeLabel(n.GetName(), n.GetNodeId()) + ": " + n.GetReason()
+			reason := output.NodeLabel(n.GetName(), n.GetNodeId()) + ": " + n.GetReason()
 			if !told[n.GetNodeId()] {
-				env.out.note("waiting for %s", reason)
+				env.Out.Note("waiting for %s", reason)
 			}
 			reasons, told[n.GetNodeId()] = append(reasons, reason), true
 		}
@@ -94,14 +98,14 @@ func awaitPurge(ctx context.Context, env *Env, purge *adminv1.PurgeHistoryRespon
 	}
 }
 
-func printPurge(out *Printer, summary string, result object, nodesWithCopies []string) error {
+func printPurge(out *output.Printer, summary string, result output.Object, nodesWithCopies []string) error {
 	copies := purgeCopies
 	if len(nodesWithCopies) > 0 {
 		copies = append([]string{"quarantined or set-aside replicas on " + strings.Join(nodesWithCopies, ", ")}, copies...)
 	}
-	if out.wantsJSON() {
-		return out.printJSON(append(result, member{"costs", purgeCosts}, member{"copies", copies}))
+	if out.WantsJSON() {
+		return out.JSON(append(result, output.Member{"costs", purgeCosts}, output.Member{"copies", copies}))
 	}
-	_, err := fmt.Fprintf(out.stdout, "%s\n%s\nDeleted values may remain in:\n  %s\n", summary, strings.Join(purgeCosts, "\n"), strings.Join(copies, "\n  "))
+	_, err := fmt.Fprintf(out.Stdout, "%s\n%s\nDeleted values may remain in:\n  %s\n", summary, strings.Join(purgeCosts, "\n"), strings.Join(copies, "\n  "))
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
@@ -21,19 +22,19 @@ func TestHF10_OnlyAConfirmedPurgeDeletesTheHistory(t *testing.T) {
 		s := siteOf(t, nodetest.Options{})
 		s.kvctl("put", "purge", "hunter2")
 		s.kvctl("del", "purge")
-		s.wantHistoryOutput("history purge", exitOK, "purges nothing")
-		s.wantHistoryOutput("history purge --dry-run", exitOK, "backup recording")
+		s.wantHistoryOutput("history purge", exit.OK, "purges nothing")
+		s.wantHistoryOutput("history purge --dry-run", exit.OK, "backup recording")
 		for _, limited := range []string{"key", "purge --since 1h", "purge --database 1"} {
-			s.wantHistoryOutput("history --yes "+limited, exitUsage, "cannot be limited")
+			s.wantHistoryOutput("history --yes "+limited, exit.Usage, "cannot be limited")
 		}
-		s.wantHistoryOutput("history purge", exitOK, "hunter2")
+		s.wantHistoryOutput("history purge", exit.OK, "hunter2")
 
 		s.must(nil, s.cluster.Servers[2].Stop())
-		s.wantHistoryOutput("history purge --yes --timeout 10s", exitUnavailable, "not complete: waiting for n3")
+		s.wantHistoryOutput("history purge --yes --timeout 10s", exit.Unavailable, "not complete: waiting for n3")
 		s.must(nil, s.cluster.Servers[2].Start())
-		s.wantHistoryOutput("history purge --yes -o json", exitOK, `"complete": true`)
-		s.wantHistoryOutput("history purge", exitOK, "the key has not changed since 2000")
-		s.wantHistoryOutput("cluster events", exitOK, "history was purged")
+		s.wantHistoryOutput("history purge --yes -o json", exit.OK, `"complete": true`)
+		s.wantHistoryOutput("history purge", exit.OK, "the key has not changed since 2000")
+		s.wantHistoryOutput("cluster events", exit.OK, "history was purged")
 	})
 }
 

@@ -7,26 +7,25 @@ import (
 	"io"
 	"os"
 	"sync"
-	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/ndjson"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/database"
 )
-
-// failoverTimeout is the default limit of a request that must outlast an election or a quick
-// restart, retries included.
-const failoverTimeout = 30 * time.Second
 
 // notedFirst is how many lines that are passed over are shown, and how many that failed.
 const notedFirst = 20
 
 type importFlags struct {
-	database                                   databaseFlag
+	database                                   cmdline.DatabaseFlag
 	verifyOnly, skipBad, keepGoing, allowEmpty bool
 	ifAbsent, allowPartial, allowEmptyValues   bool
 	concurrency                                int
@@ -35,7 +34,7 @@ type importFlags struct {
 	acks, encoding                             string
 }
 
-func importCommand(env *Env) *cobra.Command {
+func importCommand(env *cmdenv.Env) *cobra.Command {
 	var f importFlags
 	cmd := &cobra.Command{
 		Use:        "import FILE|-",
@@ -58,7 +57,7 @@ Records are written concurrently, but writes to the same key stay in order, so t
 --if-absent writes only keys that do not exist, so the first record wins and the others are counted
 as existing.
 
-Each record is retried for up to ` + failoverTimeout.String() + ` (or --timeout), so elections and node restarts do not stop the
+Each record is retried for up to ` + cmdenv.FailoverTimeout.String() + ` (or --timeout), so elections and node restarts do not stop the
 import. The import stops at the first invalid line, and at the first write that fails or has an
 unknown outcome. --skip-bad continues after invalid lines and --keep-going after such writes; each
 prints the first 20 problems and counts all of them. The import also fails if most lines are
@@ -83,10 +82,10 @@ later record for the same key, which may have been written without being acknowl
   kvctl import prices.csv --encoding windows-1252
   kvctl export --context old --file all.ndjson && kvctl import all.ndjson --context new
   kvctl import --verify-only all.ndjson.gz`,
-		Args:              arguments("FILE"),
-		ValidArgsFunction: completeFiles,
+		Args:              cmdline.Arguments("FILE"),
+		ValidArgsFunction: cmdline.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := exclusive(cmd, "if-absent", "verify-only"); err != nil {
+			if err := cmdline.Exclusive(cmd, "if-absent", "verify-only"); err != nil {
 				return err
 			}
 			if err := f.validate(); err != nil {
@@ -127,33 +126,33 @@ func (f importFlags) validate() error {
 		problems = append(problems, fmt.Errorf("--rate: %v is negative", f.rate))
 	}
 	if err := errors.Join(problems...); err != nil {
-		return usageErrorf("", "%w", err)
+		return exit.Usagef("", "%w", err)
 	}
 	return nil
 }
 
-func runImport(ctx context.Context, env *Env, f importFlags, name string) error {
-	input, err := openText(ctx, env.stdin, name, f.encoding)
+func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string) error {
+	input, err := openText(ctx, env.Stdin, name, f.encoding)
 	if err != nil {
 		return err
 	}
 	defer input.Close()
 	opts := ndjson.Options{
-		Database: f.database.chosen(), Concurrency: f.concurrency, MaxBytes: f.inFlight, Rate: f.rate,
-		SkipBad: f.skipBad, KeepGoing: f.keepGoing, Timeout: env.timeoutOr(failoverTimeout),
+		Database: f.database.Chosen(), Concurrency: f.concurrency, MaxBytes: f.inFlight, Rate: f.rate,
+		SkipBad: f.skipBad, KeepGoing: f.keepGoing, Timeout: env.TimeoutOr(cmdenv.FailoverTimeout),
 		AllowPartial: f.allowPartial, AllowEmptyValues: f.allowEmptyValues,
-		Notice: func(text string) { env.out.note("%s: %s", input.name, text) },
+		Notice: func(text string) { env.Out.Note("%s: %s", input.name, text) },
 	}
-	skipped := noteFirst(env.out, "further invalid lines are counted but not shown")
+	skipped := noteFirst(env.Out, "further invalid lines are counted but not shown")
 	opts.Skipped = func(bad *ndjson.LineError) {
 		note := skipped
 		if errors.Is(bad, ndjson.ErrLease) {
-			note = env.out.note // their owners must recreate these keys, so all are named
+			note = env.Out.Note // their owners must recreate these keys, so all are named
 		}
 		note("%s: %v; skipped", input.name, bad)
 	}
 	if f.keepGoing {
-		failed := noteFirst(env.out, "further failed records are counted but not shown")
+		failed := noteFirst(env.Out, "further failed records are counted but not shown")
 		opts.Failed = func(bad *ndjson.RecordError) { failed("%s: %v", input.name, bad) }
 	}
 	if input.again && !f.skipBad {
@@ -168,7 +167,7 @@ func runImport(ctx context.Context, env *Env, f importFlags, name string) error 
 	if err != nil {
 		return err
 	}
-	c, err := env.openClient(ctx, database.All, client.WithUnreachableTimeout(opts.Timeout))
+	c, err := env.OpenClient(ctx, database.All, client.WithUnreachableTimeout(opts.Timeout))
 	if err != nil {
 		return err
 	}
@@ -177,27 +176,27 @@ func runImport(ctx context.Context, env *Env, f importFlags, name string) error 
 	if f.verifyOnly {
 		what = "comparing"
 	}
-	bar := env.out.newBar(what, input.size, true)
-	opts.Progress = bar.add
+	bar := env.Out.NewBar(what, input.size, true)
+	opts.Progress = bar.Add
 	to := records{
 		target:   backup.ClusterTarget{Client: c, Timeout: opts.Timeout, IfAbsent: f.ifAbsent},
 		extended: sync.OnceValue(func() error { return requireExtended(ctx, env) }),
 	}
 	if f.verifyOnly {
-		return verifyImport(ctx, env.out, f, input, to, opts, bar)
+		return verifyImport(ctx, env.Out, f, input, to, opts, bar)
 	}
-	return load(ctx, env.out, f, input, to, opts, bar)
+	return load(ctx, env.Out, f, input, to, opts, bar)
 }
 
 // checkFirst reads a file once before anything of it is written or compared.
-func checkFirst(ctx context.Context, env *Env, f importFlags, name string, check func(io.Reader) error) error {
-	input, err := openText(ctx, env.stdin, name, f.encoding)
+func checkFirst(ctx context.Context, env *cmdenv.Env, f importFlags, name string, check func(io.Reader) error) error {
+	input, err := openText(ctx, env.Stdin, name, f.encoding)
 	if err != nil {
 		return err
 	}
 	defer input.Close()
-	bar := env.out.newBar("checking", input.size, true)
-	defer bar.finish()
+	bar := env.Out.NewBar("checking", input.size, true)
+	defer bar.Finish()
 	if err := check(shownReader{input, bar}); err != nil {
 		done := "written"
 		if f.verifyOnly {
@@ -211,32 +210,32 @@ func checkFirst(ctx context.Context, env *Env, f importFlags, name string, check
 // shownReader moves a progress bar.
 type shownReader struct {
 	from io.Reader
-	bar  *bar
+	bar  *output.Bar
 }
 
 func (r shownReader) Read(p []byte) (int, error) {
 	n, err := r.from.Read(p)
-	r.bar.add(n)
+	r.bar.Add(n)
 	return n, err
 }
 
 // noteFirst notes the first lines that are worth it, and then that there are more.
-func noteFirst(out *Printer, more string) func(format string, args ...any) {
+func noteFirst(out *output.Printer, more string) func(format string, args ...any) {
 	noted := 0
 	return func(format string, args ...any) {
 		if noted++; noted <= notedFirst {
-			out.note(format, args...)
+			out.Note(format, args...)
 		} else if noted == notedFirst+1 {
-			out.note("%s", more)
+			out.Note("%s", more)
 		}
 	}
 }
 
-func load(ctx context.Context, out *Printer, f importFlags, input *textInput, to ndjson.Store, opts ndjson.Options, bar *bar) error {
+func load(ctx context.Context, out *output.Printer, f importFlags, input *textInput, to ndjson.Store, opts ndjson.Options, bar *output.Bar) error {
 	if f.acks != "" {
 		file, err := os.OpenFile(f.acks, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 		if err != nil {
-			return usageErrorf("", "%w", err)
+			return exit.Usagef("", "%w", err)
 		}
 		defer file.Close()
 		opts.Acks = ndjson.NewAcks(file)
@@ -245,58 +244,58 @@ func load(ctx context.Context, out *Printer, f importFlags, input *textInput, to
 	defer warnUnfinished(out, unfinished)
 	result, err := ndjson.Load(ctx, input, unfinished, opts)
 	err = inFile(input.name, err)
-	bar.finish()
-	if out.wantsJSON() {
-		if err := out.printJSON(result); err != nil {
+	bar.Finish()
+	if out.WantsJSON() {
+		if err := out.JSON(result); err != nil {
 			return err
 		}
 	}
-	out.note("%s records: %s acknowledged, %d failed, %d in doubt, %d bad lines; %s in %.1f s, %s records/s",
+	out.Note("%s records: %s acknowledged, %d failed, %d in doubt, %d bad lines; %s in %.1f s, %s records/s",
 		humanize.Comma(int64(result.Records)), humanize.Comma(int64(result.Acknowledged)), result.Failed, result.InDoubt,
 		result.BadLines, humanize.IBytes(uint64(result.Bytes)), result.Seconds, humanize.Comma(int64(result.PerSecond)))
 	if f.ifAbsent {
-		out.note("existing keys left unchanged: %s", humanize.Comma(int64(result.Existing)))
+		out.Note("existing keys left unchanged: %s", humanize.Comma(int64(result.Existing)))
 	}
 	if result.InDoubt > 0 {
-		return &commandError{code: exitOutcomeUnknown, err: err, hint: "run the import again: it is safe to write the same values twice"}
+		return &exit.Error{Code: exit.OutcomeUnknown, Err: err, Hint: "run the import again: it is safe to write the same values twice"}
 	}
 	return importError(f, input, err, result.Records, result.BadLines, result.Exports)
 }
 
-func verifyImport(ctx context.Context, out *Printer, f importFlags, input *textInput, from records, opts ndjson.Options, bar *bar) error {
+func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input *textInput, from records, opts ndjson.Options, bar *output.Bar) error {
 	var acked ndjson.Acked
 	if f.acks != "" {
 		file, err := os.Open(f.acks)
 		if err != nil {
-			return usageErrorf("", "%w", err)
+			return exit.Usagef("", "%w", err)
 		}
 		acked, err = ndjson.ReadAcks(file)
 		file.Close()
 		if err != nil {
-			return usageErrorf("pass a file that was written by kvctl import --acks", "%s: %w", f.acks, err)
+			return exit.Usagef("pass a file that was written by kvctl import --acks", "%s: %w", f.acks, err)
 		}
 	}
 	found, err := ndjson.Verify(ctx, input, from, acked, opts)
 	err = inFile(input.name, err)
-	bar.finish()
-	if out.wantsJSON() {
-		if err := out.printJSON(found); err != nil {
+	bar.Finish()
+	if out.WantsJSON() {
+		if err := out.JSON(found); err != nil {
 			return err
 		}
 	}
 	for _, p := range found.Examples {
-		out.note("line %d: %s: %s", p.Line, describeKey(p.Key), p.Problem)
+		out.Note("line %d: %s: %s", p.Line, output.DescribeKey(p.Key), p.Problem)
 	}
-	out.note("%s keys: %s equal, %d missing, %d different, %d unreadable, %d bad lines; %.1f s, %s keys/s",
+	out.Note("%s keys: %s equal, %d missing, %d different, %d unreadable, %d bad lines; %.1f s, %s keys/s",
 		humanize.Comma(int64(found.Keys)), humanize.Comma(int64(found.Equal)), found.Missing, found.Different, found.Unreadable,
 		found.BadLines, found.Seconds, humanize.Comma(int64(found.PerSecond)))
 	// A line that ends the reading is told first: what is missing may be behind it.
 	if found.Missing+found.Different > 0 && (f.skipBad || !isInputError(err)) {
-		return &commandError{code: exitUnhealthy, err: errors.Join(
+		return &exit.Error{Code: exit.Unhealthy, Err: errors.Join(
 			fmt.Errorf("%d keys are missing and %d have a different value", found.Missing, found.Different), err)}
 	}
 	if err == nil && acked != nil && found.Keys < len(acked) {
-		return usageErrorf("pass the file that was imported", "%d acknowledged keys are not in the input", len(acked)-found.Keys)
+		return exit.Usagef("pass the file that was imported", "%d acknowledged keys are not in the input", len(acked)-found.Keys)
 	}
 	return importError(f, input, err, found.Records, found.BadLines, found.Exports)
 }
@@ -319,9 +318,9 @@ func importError(f importFlags, input *textInput, err error, records, badLines, 
 	case err != nil:
 		return inputError(err, "")
 	case badLines > records:
-		return usageErrorf(forms, "%s: only %d of %d lines were valid records", input.name, records, records+badLines)
+		return exit.Usagef(forms, "%s: only %d of %d lines were valid records", input.name, records, records+badLines)
 	case records+exports == 0 && !f.allowEmpty:
-		return usageErrorf("pass --allow-empty to accept empty input", "%s: no records found", input.name)
+		return exit.Usagef("pass --allow-empty to accept empty input", "%s: no records found", input.name)
 	}
 	return nil
 }

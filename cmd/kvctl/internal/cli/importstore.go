@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/ndjson"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 )
@@ -76,9 +77,9 @@ func (u *unfinishedKeys) Patch(ctx context.Context, key string, patch collection
 	return version, err
 }
 
-func warnUnfinished(out *Printer, u *unfinishedKeys) {
+func warnUnfinished(out *output.Printer, u *unfinishedKeys) {
 	for key := range u.keys.Range {
-		out.note("warning: %s may hold only a part of its collection, and then refuses commands; repeat the import or delete the key",
-			describeKey(key.(string)))
+		out.Note("warning: %s may hold only a part of its collection, and then refuses commands; repeat the import or delete the key",
+			output.DescribeKey(key.(string)))
 	}
 }

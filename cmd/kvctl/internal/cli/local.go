@@ -1,14 +1,15 @@
 package cli
 
 import (
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 // defaultLocalDir is where a local cluster lives that nobody chose a place for.
@@ -21,7 +22,7 @@ const localTimeout = 60 * time.Second
 // localFlags are shared by the verbs of local.
 type localFlags struct{ dir string }
 
-func localCommand(env *Env) *cobra.Command {
+func localCommand(env *cmdenv.Env) *cobra.Command {
 	var f localFlags
 	cmd := &cobra.Command{
 		Use:   "local",
@@ -36,8 +37,8 @@ was kept, or ` + defaultLocalDir + ` in the current directory. Every command pri
 it used.`,
 	}
 	cmd.PersistentFlags().StringVar(&f.dir, "dir", "", "directory of the local cluster")
-	refuseEmpty(cmd.PersistentFlags(), "dir", "omit --dir to use the cluster that kvctl local status shows")
-	return parent(cmd,
+	cmdline.RefuseEmpty(cmd.PersistentFlags(), "dir", "omit --dir to use the cluster that kvctl local status shows")
+	return cmdline.Parent(cmd,
 		localUpCommand(env, &f), localDownCommand(env, &f), localStatusCommand(env, &f), localLogsCommand(env, &f),
 		localKillCommand(env, &f), localPauseCommand(env, &f), localResumeCommand(env, &f), localRestartCommand(env, &f),
 	)
@@ -72,7 +73,7 @@ func findLocal(getenv func(string) string) (c *local.Cluster, last bool, err err
 	if path, err := config.Path(getenv); err == nil {
 		file, err := config.Load(path)
 		if err != nil { // it may know of a cluster: nobody wants a second one instead
-			return nil, false, usageErrorf("repair or remove the context file, or pass the cluster's directory with --dir", "%w", err)
+			return nil, false, exit.Usagef("repair or remove the context file, or pass the cluster's directory with --dir", "%w", err)
 		}
 		if c := existing(file.LocalDir()); c != nil {
 			return c, false, nil
@@ -93,29 +94,10 @@ func existing(dir string) *local.Cluster {
 	return nil
 }
 
-// localHint returns a kvctl local command line for the cluster in dir, which may be empty.
-func localHint(dir, verb string) string {
-	if dir == "" {
-		return "kvctl local " + verb
-	}
-	return "kvctl local " + verb + " --dir " + shellQuote(dir)
-}
-
-// shellQuote makes text one word of a shell, as it is if it is one already.
-func shellQuote(text string) string {
-	plain := func(r rune) bool {
-		return r < 0x80 && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("/._-+,:=@%", r))
-	}
-	if text != "" && strings.IndexFunc(text, func(r rune) bool { return !plain(r) }) < 0 {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-}
-
 // changeContext applies a change to the context file. That it cannot be written
 // does not undo what was done to the cluster, so it is only noted, and ok is false.
-func changeContext(env *Env, change func(*config.File) bool) (changed, ok bool) {
-	path, err := config.Path(env.getenv)
+func changeContext(env *cmdenv.Env, change func(*config.File) bool) (changed, ok bool) {
+	path, err := config.Path(env.Getenv)
 	if err == nil {
 		err = config.Update(path, func(file *config.File) bool {
 			changed = change(file)
@@ -123,7 +105,7 @@ func changeContext(env *Env, change func(*config.File) bool) (changed, ok bool) 
 		})
 	}
 	if err != nil {
-		env.out.note("warning: the context file was not changed: %v", err)
+		env.Out.Note("warning: the context file was not changed: %v", err)
 		return false, false
 	}
 	return changed, true

@@ -8,10 +8,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func localDownCommand(env *Env, f *localFlags) *cobra.Command {
+func localDownCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
 	var wipe bool
 	cmd := &cobra.Command{
 		Use:   "down",
@@ -22,11 +24,11 @@ killed. The data is kept for the next kvctl local up, unless you pass --wipe.
 The context "local" then points to the local cluster that was started before this one. If there is
 none, the context is removed and the previous current context is restored.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := f.cluster(env.getenv)
+			c, err := f.cluster(env.Getenv)
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), env.timeoutOr(localTimeout))
+			ctx, cancel := context.WithTimeout(cmd.Context(), env.TimeoutOr(localTimeout))
 			defer cancel()
 			reports, err := c.Down(ctx, wipe)
 			if err == nil || errors.Is(err, local.ErrNoCluster) {
@@ -35,7 +37,7 @@ none, the context is removed and the previous current context is restored.`,
 			if err != nil {
 				return err
 			}
-			return printDown(env.out, c, reports, wipe)
+			return printDown(env.Out, c, reports, wipe)
 		},
 	}
 	cmd.Flags().BoolVar(&wipe, "wipe", false, "also delete the cluster's data")
@@ -43,7 +45,7 @@ none, the context is removed and the previous current context is restored.`,
 }
 
 // dropLocalContext takes a stopped cluster out of the context file, and says where later commands go.
-func dropLocalContext(env *Env, dir string, kept bool) {
+func dropLocalContext(env *cmdenv.Env, dir string, kept bool) {
 	var before, after, current string
 	_, ok := changeContext(env, func(file *config.File) bool {
 		before = file.LocalDir()
@@ -54,32 +56,32 @@ func dropLocalContext(env *Env, dir string, kept bool) {
 	switch {
 	case !ok || after == before:
 	case after != "":
-		env.out.note("the context %q now points to the cluster in %s", config.LocalContext, after)
+		env.Out.Note("the context %q now points to the cluster in %s", config.LocalContext, after)
 	case current != "":
-		env.out.note("removed the context %q; the current context is %q", config.LocalContext, current)
+		env.Out.Note("removed the context %q; the current context is %q", config.LocalContext, current)
 	default:
-		env.out.note("removed the context %q; there is no current context", config.LocalContext)
+		env.Out.Note("removed the context %q; there is no current context", config.LocalContext)
 	}
 }
 
-func printDown(out *Printer, c *local.Cluster, reports []local.StopReport, wiped bool) error {
-	if out.wantsJSON() {
-		return out.printJSON(object{{"dir", c.Dir()}, {"wiped", wiped}, {"nodes", reports}})
+func printDown(out *output.Printer, c *local.Cluster, reports []local.StopReport, wiped bool) error {
+	if out.WantsJSON() {
+		return out.JSON(output.Object{{"dir", c.Dir()}, {"wiped", wiped}, {"nodes", reports}})
 	}
 	for _, r := range reports {
 		line := fmt.Sprintf("%s %s", r.Name, r.Outcome)
 		if r.Took > 0 {
 			line += fmt.Sprintf(" (%.1f s)", r.Took.Seconds())
 		}
-		fmt.Fprintln(out.stdout, line)
+		fmt.Fprintln(out.Stdout, line)
 		if r.Outcome == local.OutcomeKilled {
-			out.note("warning: %s did not stop within %v and was killed; its log is %s", r.Name, local.StopGrace, c.LogPath(r.Name))
+			out.Note("warning: %s did not stop within %v and was killed; its log is %s", r.Name, local.StopGrace, c.LogPath(r.Name))
 		}
 	}
 	kept := "kept"
 	if wiped {
 		kept = "removed"
 	}
-	_, err := fmt.Fprintf(out.stdout, "data %s (%s)\n", kept, c.Dir())
+	_, err := fmt.Fprintf(out.Stdout, "data %s (%s)\n", kept, c.Dir())
 	return err
 }

@@ -11,10 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func localKillCommand(env *Env, f *localFlags) *cobra.Command {
+func localKillCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
 	return nodeCommand(env, f, nodeVerb{
 		name: "kill", did: "killed", short: "Kill nodes with SIGKILL",
 		long: `Kill nodes with SIGKILL to simulate a crash. Exit code 4 means that one of the nodes was not
@@ -23,7 +27,7 @@ running; the others are still killed. With --all, nodes that are not running are
 	})
 }
 
-func localPauseCommand(env *Env, f *localFlags) *cobra.Command {
+func localPauseCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
 	return nodeCommand(env, f, nodeVerb{
 		name: "pause", did: "paused", short: "Pause nodes with SIGSTOP",
 		long: "Pause nodes with SIGSTOP. They keep their sockets open but do not respond until they are resumed.",
@@ -31,7 +35,7 @@ func localPauseCommand(env *Env, f *localFlags) *cobra.Command {
 	})
 }
 
-func localResumeCommand(env *Env, f *localFlags) *cobra.Command {
+func localResumeCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
 	return nodeCommand(env, f, nodeVerb{
 		name: "resume", did: "resumed", short: "Resume paused nodes with SIGCONT",
 		long: "Resume paused nodes with SIGCONT. Nodes that are already running are reported and left unchanged.",
@@ -39,7 +43,7 @@ func localResumeCommand(env *Env, f *localFlags) *cobra.Command {
 	})
 }
 
-func localRestartCommand(env *Env, f *localFlags) *cobra.Command {
+func localRestartCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
 	var binary string
 	verb := nodeVerb{
 		name: "restart", did: "restarted", short: "Restart nodes, one at a time",
@@ -54,7 +58,7 @@ nodes are skipped. Every failed or skipped node is reported. --timeout applies p
 		each: true,
 	}
 	verb.do = func(c *local.Cluster, ctx context.Context, names ...string) error {
-		cfg := local.Config{Binary: binary, Note: func(s string) { env.out.note("%s", s) }}
+		cfg := local.Config{Binary: binary, Note: func(s string) { env.Out.Note("%s", s) }}
 		restart := c.Restart
 		if len(names) > 1 {
 			restart = c.RollingRestart
@@ -82,7 +86,7 @@ type nodeVerb struct {
 	each                   bool // the timeout is that of one node, since they take turns
 }
 
-func nodeCommand(env *Env, f *localFlags, verb nodeVerb) *cobra.Command {
+func nodeCommand(env *cmdenv.Env, f *localFlags, verb nodeVerb) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:     verb.name + " NODE…",
@@ -91,16 +95,16 @@ func nodeCommand(env *Env, f *localFlags, verb nodeVerb) *cobra.Command {
 		Example: fmt.Sprintf("  kvctl local %s n1", verb.name),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if all && len(args) > 0 {
-				return usageErrorf("", "%s takes nodes or --all, not both", cmd.CommandPath())
+				return exit.Usagef("", "%s takes nodes or --all, not both", cmd.CommandPath())
 			}
 			if all {
 				return nil
 			}
-			return atLeastOne("NODE")(cmd, args)
+			return cmdline.AtLeastOne("NODE")(cmd, args)
 		},
-		ValidArgsFunction: completeNodes(env.getenv, f),
+		ValidArgsFunction: completeNodes(env.Getenv, f),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := f.cluster(env.getenv)
+			c, err := f.cluster(env.Getenv)
 			if err != nil {
 				return err
 			}
@@ -129,8 +133,8 @@ func distinct(names []string) []string {
 
 // doToNodes says what was done also when a part of it failed. With --all, nodes
 // that do not run are none of those that were meant.
-func doToNodes(ctx context.Context, env *Env, c *local.Cluster, verb nodeVerb, names []string, all bool) error {
-	timeout := env.timeoutOr(localTimeout)
+func doToNodes(ctx context.Context, env *cmdenv.Env, c *local.Cluster, verb nodeVerb, names []string, all bool) error {
+	timeout := env.TimeoutOr(localTimeout)
 	if verb.each {
 		timeout *= time.Duration(max(1, len(names)))
 	}
@@ -159,7 +163,7 @@ func doToNodes(ctx context.Context, env *Env, c *local.Cluster, verb nodeVerb, n
 			failed = append(failed, failures[i])
 		}
 	}
-	if printErr := printDid(env.out, did); printErr != nil {
+	if printErr := printDid(env.Out, did); printErr != nil {
 		return printErr
 	}
 	return errors.Join(failed...)
@@ -174,9 +178,9 @@ type nodesDid struct {
 	Dir        string   `json:"dir"`
 }
 
-func printDid(out *Printer, did nodesDid) error {
-	if out.wantsJSON() {
-		return out.printJSON(did)
+func printDid(out *output.Printer, did nodesDid) error {
+	if out.WantsJSON() {
+		return out.JSON(did)
 	}
 	var lines string
 	if len(did.Nodes) > 0 {
@@ -188,6 +192,6 @@ func printDid(out *Printer, did nodesDid) error {
 	if len(did.WasRunning) > 0 {
 		lines += fmt.Sprintf("%s not paused: running already (%s)\n", strings.Join(did.WasRunning, " "), did.Dir)
 	}
-	_, err := fmt.Fprint(out.stdout, lines)
+	_, err := fmt.Fprint(out.Stdout, lines)
 	return err
 }

@@ -9,9 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func localStatusCommand(env *Env, f *localFlags) *cobra.Command {
+func localStatusCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show the node processes and their state",
@@ -31,7 +33,7 @@ it, the code.
 
 For shards and leaders, see kvctl cluster status.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := f.cluster(env.getenv)
+			c, err := f.cluster(env.Getenv)
 			if err != nil {
 				return err
 			}
@@ -43,14 +45,14 @@ For shards and leaders, see kvctl cluster status.`,
 			if err != nil {
 				return err
 			}
-			return printLocalStatus(env.out, c, nodes, binary, flags)
+			return printLocalStatus(env.Out, c, nodes, binary, flags)
 		},
 	}
 }
 
-func printLocalStatus(out *Printer, c *local.Cluster, nodes []local.NodeStatus, binary string, flags []string) error {
-	if out.wantsJSON() {
-		return out.printJSON(struct {
+func printLocalStatus(out *output.Printer, c *local.Cluster, nodes []local.NodeStatus, binary string, flags []string) error {
+	if out.WantsJSON() {
+		return out.JSON(struct {
 			Dir    string             `json:"dir"`
 			Binary string             `json:"node_binary,omitempty"`
 			Flags  []string           `json:"node_flags"`
@@ -71,7 +73,7 @@ func printLocalStatus(out *Printer, c *local.Cluster, nodes []local.NodeStatus, 
 		}
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, n.State, pid, n.Address, admin, n.Log, phase))
 	}
-	if err := out.table("NODE\tSTATE\tPID\tADDRESS\tADMIN\tLOG\tPHASE", rows); err != nil {
+	if err := out.Table("NODE\tSTATE\tPID\tADDRESS\tADMIN\tLOG\tPHASE", rows); err != nil {
 		return err
 	}
 	footer := exitLines(nodes) + "\ndirectory   " + c.Dir() + "\n"
@@ -79,7 +81,7 @@ func printLocalStatus(out *Printer, c *local.Cluster, nodes []local.NodeStatus, 
 		footer += "kvnode      " + binary + "\n"
 	}
 	if len(flags) > 0 {
-		footer += "node flags  " + strings.Join(inWords(flags, shellQuote), " ") + "\n"
+		footer += "node flags  " + strings.Join(output.Strings(flags, output.ShellQuote), " ") + "\n"
 	}
 	ports := addressLine("http", nodes, func(n local.NodeStatus) string { return n.HTTPAddress })
 	ports += addressLine("redis", nodes, func(n local.NodeStatus) string { return n.RedisAddress })
@@ -88,7 +90,7 @@ func printLocalStatus(out *Printer, c *local.Cluster, nodes []local.NodeStatus, 
 	if ports != "" {
 		footer += "\n" + ports
 	}
-	_, err := fmt.Fprint(out.stdout, footer)
+	_, err := fmt.Fprint(out.Stdout, footer)
 	return err
 }
 
@@ -123,21 +125,21 @@ func addressLine(label string, nodes []local.NodeStatus, address func(local.Node
 	return fmt.Sprintf("%-13s  %s\n", label, strings.Join(addresses, ","))
 }
 
-func localLogsCommand(env *Env, f *localFlags) *cobra.Command {
+func localLogsCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
 	var opts local.LogOptions
 	cmd := &cobra.Command{
 		Use:               "logs [NODE…]",
 		Args:              cobra.ArbitraryArgs,
 		Short:             "Print node logs",
 		Example:           "  kvctl local logs -f n2",
-		ValidArgsFunction: completeNodes(env.getenv, f),
+		ValidArgsFunction: completeNodes(env.Getenv, f),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := f.cluster(env.getenv)
+			c, err := f.cluster(env.Getenv)
 			if err != nil {
 				return err
 			}
 			opts.Names = slices.Compact(args)
-			return c.Logs(cmd.Context(), env.out.stdout, opts)
+			return c.Logs(cmd.Context(), env.Out.Stdout, opts)
 		},
 	}
 	cmd.Flags().BoolVarP(&opts.Follow, "follow", "f", false, "keep printing new lines until interrupted")

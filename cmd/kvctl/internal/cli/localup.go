@@ -12,7 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 type localUpFlags struct {
@@ -21,7 +25,7 @@ type localUpFlags struct {
 	secure                      bool
 }
 
-func localUpCommand(env *Env, f *localFlags) *cobra.Command {
+func localUpCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
 	var up localUpFlags
 	cmd := &cobra.Command{
 		Use:   "up [-- NODE-FLAG…]",
@@ -45,7 +49,7 @@ the flags, they are not saved, no node starts, and the exit code is 2.`,
   kvctl local up --nodes 5 --dir /tmp/five -- --log-level debug`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if n := cmd.ArgsLenAtDash(); len(args) > 0 && n != 0 {
-				return usageErrorf("put node flags after --", "%s takes no arguments", cmd.CommandPath())
+				return exit.Usagef("put node flags after --", "%s takes no arguments", cmd.CommandPath())
 			}
 			return nil
 		},
@@ -62,30 +66,30 @@ the flags, they are not saved, no node starts, and the exit code is 2.`,
 	return cmd
 }
 
-func localUp(env *Env, cmd *cobra.Command, f *localFlags, up localUpFlags, nodeFlags []string) error {
-	c, last, err := f.find(env.getenv)
+func localUp(env *cmdenv.Env, cmd *cobra.Command, f *localFlags, up localUpFlags, nodeFlags []string) error {
+	c, last, err := f.find(env.Getenv)
 	if err != nil {
 		return err
 	}
 	if last {
-		env.out.note("restarting the most recent cluster, in %s (use --dir to choose another)", c.Dir())
+		env.Out.Note("restarting the most recent cluster, in %s (use --dir to choose another)", c.Dir())
 	}
 	cfg := local.Config{
 		Nodes: up.nodes, Shards: up.shards, ReplicationFactor: up.factor, Binary: up.binary, FirstPort: up.port, Secure: up.secure,
-		Note: func(s string) { env.out.note("%s", s) },
+		Note: func(s string) { env.Out.Note("%s", s) },
 	}
 	if cmd.ArgsLenAtDash() >= 0 {
 		cfg.NodeFlags = append([]string{}, nodeFlags...) // nothing behind -- forgets them
 	}
 	if err := cfg.Validate(); err != nil {
-		return usageErrorf("", "%w", err)
+		return exit.Usagef("", "%w", err)
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), env.timeoutOr(localTimeout))
+	ctx, cancel := context.WithTimeout(cmd.Context(), env.TimeoutOr(localTimeout))
 	defer cancel()
 	report, err := c.Up(ctx, cfg)
-	if notReady := (*local.NotReadyError)(nil); errors.As(err, &notReady) && errors.Is(context.Cause(ctx), errInterrupted) {
-		return &commandError{exitInterrupted, fmt.Errorf("%w: the nodes that were started keep running", errInterrupted),
-			localHint(f.dir, "up") + " continues, and " + localHint(f.dir, "down") + " stops them"}
+	if notReady := (*local.NotReadyError)(nil); errors.As(err, &notReady) && errors.Is(context.Cause(ctx), exit.ErrInterrupted) {
+		return &exit.Error{Code: exit.Interrupted, Err: fmt.Errorf("%w: the nodes that were started keep running", exit.ErrInterrupted),
+			Hint: advice.LocalCommand(f.dir, "up") + " continues, and " + advice.LocalCommand(f.dir, "down") + " stops them"}
 	}
 	if err != nil {
 		return err
@@ -95,15 +99,15 @@ func localUp(env *Env, cmd *cobra.Command, f *localFlags, up localUpFlags, nodeF
 	if !ok {
 		endpoints = " --endpoints " + strings.Join(report.Endpoints(), ",")
 		if certs := c.Certs(); certs != "" {
-			endpoints += " --certs " + shellQuote(certs)
+			endpoints += " --certs " + output.ShellQuote(certs)
 		}
 	}
 	return printUp(env, f, c, report, current, endpoints)
 }
 
-func printUp(env *Env, f *localFlags, c *local.Cluster, report *local.Report, newContext bool, endpoints string) error {
-	if env.out.wantsJSON() {
-		return env.out.printJSON(struct {
+func printUp(env *cmdenv.Env, f *localFlags, c *local.Cluster, report *local.Report, newContext bool, endpoints string) error {
+	if env.Out.WantsJSON() {
+		return env.Out.JSON(struct {
 			*local.Report
 			Endpoints []string `json:"endpoints"`
 			Seconds   float64  `json:"seconds"`
@@ -113,14 +117,14 @@ func printUp(env *Env, f *localFlags, c *local.Cluster, report *local.Report, ne
 	for _, n := range report.Nodes {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", n.Name, n.Listen, n.Outcome, c.LogPath(n.Name)))
 	}
-	if err := env.out.table("NODE\tADDRESS\tNOW\tLOG", rows); err != nil {
+	if err := env.Out.Table("NODE\tADDRESS\tNOW\tLOG", rows); err != nil {
 		return err
 	}
 	nodes, err := c.Processes()
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(env.out.stdout, `
+	_, err = fmt.Fprintf(env.Out.Stdout, `
 %d shards have leaders (%.1f s)
 
 endpoints  %s
@@ -129,12 +133,12 @@ try        kvctl put hello world%s
            kvctl get hello%s
 %sstop       %s
 `, report.Shards, report.Took.Seconds(), strings.Join(report.Endpoints(), ","), report.Dir,
-		localHint(f.dir, "down --wipe"), endpoints, endpoints, clientPortExamples(nodes, c.Certs()), localHint(f.dir, "down"))
+		advice.LocalCommand(f.dir, "down --wipe"), endpoints, endpoints, clientPortExamples(nodes, c.Certs()), advice.LocalCommand(f.dir, "down"))
 	switch {
-	case env.getenv(config.EnvEndpoints) != "":
-		env.out.note("warning: %s is set and takes precedence over this cluster's context", config.EnvEndpoints)
+	case env.Getenv(config.EnvEndpoints) != "":
+		env.Out.Note("warning: %s is set and takes precedence over this cluster's context", config.EnvEndpoints)
 	case newContext:
-		env.out.note("the current context is now %q, so kvctl connects to this cluster", config.LocalContext)
+		env.Out.Note("the current context is now %q, so kvctl connects to this cluster", config.LocalContext)
 	}
 	return err
 }
@@ -145,7 +149,7 @@ try        kvctl put hello world%s
 func clientPortExamples(nodes []local.NodeStatus, certs string) string {
 	scheme, curlTLS, redisTLS := "http", "", ""
 	if certs != "" {
-		file := func(name string) string { return shellQuote(filepath.Join(certs, name)) }
+		file := func(name string) string { return output.ShellQuote(filepath.Join(certs, name)) }
 		files := fmt.Sprintf(" --cacert %s --cert %s --key %s", file("ca.crt"), file("user.crt"), file("user.key"))
 		scheme, curlTLS, redisTLS = "https", files, " --tls"+files
 	}
@@ -153,11 +157,11 @@ func clientPortExamples(nodes []local.NodeStatus, certs string) string {
 	if i := slices.IndexFunc(nodes, func(n local.NodeStatus) bool { return n.HTTPAddress != "" }); i >= 0 {
 		origin := scheme + "://" + nodes[i].HTTPAddress
 		lines += fmt.Sprintf("console    %s/ui/\n", origin)
-		lines += fmt.Sprintf("http       curl%s -X PUT -d world %s\n", curlTLS, shellQuote(origin+"/v1/kv/hello"))
+		lines += fmt.Sprintf("http       curl%s -X PUT -d world %s\n", curlTLS, output.ShellQuote(origin+"/v1/kv/hello"))
 	}
 	if i := slices.IndexFunc(nodes, func(n local.NodeStatus) bool { return n.RedisAddress != "" }); i >= 0 {
 		host, port, _ := net.SplitHostPort(nodes[i].RedisAddress) // the node listens there, so it is valid
-		lines += fmt.Sprintf("redis      redis-cli%s -h %s -p %s GET hello\n", redisTLS, shellQuote(host), port)
+		lines += fmt.Sprintf("redis      redis-cli%s -h %s -p %s GET hello\n", redisTLS, output.ShellQuote(host), port)
 	}
 	return lines
 }

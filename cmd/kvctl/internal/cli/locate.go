@@ -9,12 +9,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func locateCommand(env *Env) *cobra.Command {
-	var f coding
+func locateCommand(env *cmdenv.Env) *cobra.Command {
+	var f output.Coding
 	cmd := &cobra.Command{
 		Use:        "locate KEY",
 		SuggestFor: []string{"keyslot", "where"},
@@ -26,24 +30,24 @@ not have to exist and is not sent to the cluster. The command needs the view per
 -o json prints key, slot, shard, leader (null when none is known) and replicas, the last
 two as in kvctl cluster shards. A replica also has zone if its node has one.`,
 		Example: "  kvctl locate '{user17}/cart'",
-		Args:    arguments("KEY"),
+		Args:    cmdline.Arguments("KEY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := f.decodeAll(args)
+			keys, err := f.DecodeAll(args)
 			if err != nil {
 				return err
 			}
 			if keys[0] == "" {
-				return usageErrorf("usage: "+cmd.UseLine(), "the key is empty")
+				return exit.Usagef("usage: "+cmd.UseLine(), "the key is empty")
 			}
 			return locate(cmd.Context(), env, f, keys[0])
 		},
 	}
-	f.register(cmd)
+	f.Register(cmd)
 	return cmd
 }
 
-func locate(ctx context.Context, env *Env, c coding, key string) error {
-	status, err := env.cluster.Status(ctx)
+func locate(ctx context.Context, env *cmdenv.Env, c output.Coding, key string) error {
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -57,16 +61,16 @@ func locate(ctx context.Context, env *Env, c coding, key string) error {
 	}
 	shard := status.Shards[i]
 	replicas := withZones(shard.Replicas, status.Nodes)
-	if env.out.wantsJSON() {
-		return env.out.printJSON(object{c.field("key", key), {"slot", slot}, {"shard", shard.ID}, {"leader", shard.Leader}, {"replicas", replicas}})
+	if env.Out.WantsJSON() {
+		return env.Out.JSON(output.Object{c.Field("key", key), {"slot", slot}, {"shard", shard.ID}, {"leader", shard.Leader}, {"replicas", replicas}})
 	}
 	header := "SLOT\tSHARD\tLEADER\tREPLICAS\tSTATE"
-	row := fields(slot, shard.ID, leaderCell(shard), strings.Join(inWords(replicas, zonedReplica.Label), " "), shardCondition(shard))
+	row := output.Fields(slot, shard.ID, leaderCell(shard), strings.Join(output.Strings(replicas, zonedReplica.Label), " "), shardCondition(shard))
 	if slices.ContainsFunc(replicas, func(r zonedReplica) bool { return r.Zone != "" }) {
-		zones := inWords(replicas, func(r zonedReplica) string { return cmp.Or(r.Zone, "-") })
-		header, row = fields(header, "ZONES"), fields(row, strings.Join(zones, " "))
+		zones := output.Strings(replicas, func(r zonedReplica) string { return cmp.Or(r.Zone, "-") })
+		header, row = output.Fields(header, "ZONES"), output.Fields(row, strings.Join(zones, " "))
 	}
-	return env.out.table(header, []string{row})
+	return env.Out.Table(header, []string{row})
 }
 
 // zonedReplica is a replica with the zone of its node.

@@ -10,6 +10,9 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/lock"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
 )
 
@@ -24,7 +27,7 @@ type lockFlags struct {
 	policy           supervise.Policy
 }
 
-func lockCommand(env *Env) *cobra.Command {
+func lockCommand(env *cmdenv.Env) *cobra.Command {
 	var f lockFlags
 	cmd := &cobra.Command{
 		Use:   "lock KEY [flags] -- COMMAND [ARG…]",
@@ -52,11 +55,11 @@ kvctl lock (4), or that the command cannot be executed (126) or found (127).`,
   kvctl lock locks/report --wait 0 --held-exit-code 0 -- ./report.sh   # skip if it is running`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
-				return usageErrorf("usage: "+cmd.UseLine(), "kvctl lock takes one KEY, then --, then a command")
+				return exit.Usagef("usage: "+cmd.UseLine(), "kvctl lock takes one KEY, then --, then a command")
 			}
 			return nil
 		},
-		ValidArgsFunction: completeFiles,
+		ValidArgsFunction: cmdline.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.waitForever = !cmd.Flags().Changed("wait")
 			if !cmd.Flags().Changed("grace") {
@@ -68,39 +71,39 @@ kvctl lock (4), or that the command cannot be executed (126) or found (127).`,
 			if err := checkExecutable(args[1]); err != nil {
 				return err
 			}
-			return env.withStream(cmd.Context(), func(c *client.Client) error {
+			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				return runLocked(cmd.Context(), env, c, f, args[0], args[1:])
 			})
 		},
 	}
-	durationVar(cmd.Flags(), &f.ttl, "ttl", 15*time.Second, "free the lock this long after its last renewal; at least 2s")
-	durationVar(cmd.Flags(), &f.wait, "wait", 0, "give up if the lock is still held after this time; 0 tries once (default: no limit)")
-	durationVar(cmd.Flags(), &f.grace, "grace", 0, "time between SIGTERM and SIGKILL, up to a third of the TTL (default: a fifth)")
+	cmdline.DurationVar(cmd.Flags(), &f.ttl, "ttl", 15*time.Second, "free the lock this long after its last renewal; at least 2s")
+	cmdline.DurationVar(cmd.Flags(), &f.wait, "wait", 0, "give up if the lock is still held after this time; 0 tries once (default: no limit)")
+	cmdline.DurationVar(cmd.Flags(), &f.grace, "grace", 0, "time between SIGTERM and SIGKILL, up to a third of the TTL (default: a fifth)")
 	cmd.Flags().StringVar(&f.value, "value", "", "description of the holder that others see (default: host name and process ID)")
-	cmd.Flags().IntVar(&f.heldCode, "held-exit-code", exitCondition, "exit `code` if the lock is still held after --wait; 0 also omits the error")
+	cmd.Flags().IntVar(&f.heldCode, "held-exit-code", exit.Condition, "exit `code` if the lock is still held after --wait; 0 also omits the error")
 	cmd.Flags().BoolVar(&f.policy.Graceful, "graceful", false, "forward SIGTERM, SIGINT and SIGQUIT only to the command, which stops its own children")
 	cmd.Flags().BoolVar(&f.policy.LeaveRunning, "leave-running", false, "let processes such as ssh-agent continue without the lock after the command has finished")
-	complete(cmd, "ttl", []string{"10s", "1m"})
+	cmdline.Complete(cmd, "ttl", []string{"10s", "1m"})
 	return cmd
 }
 
 func (f lockFlags) check() error {
 	switch {
 	case f.ttl < minLockTTL:
-		return usageErrorf("", "--ttl: %s is less than %s", f.ttl, minLockTTL)
+		return exit.Usagef("", "--ttl: %s is less than %s", f.ttl, minLockTTL)
 	case f.grace <= 0 || f.grace > f.ttl/3:
-		return usageErrorf("the command must stop before the lock expires, so a longer --grace needs a longer --ttl",
+		return exit.Usagef("the command must stop before the lock expires, so a longer --grace needs a longer --ttl",
 			"--grace: %s must be positive and at most a third of the TTL of %s", f.grace, f.ttl)
 	case f.wait < 0:
-		return usageErrorf("omit --wait to wait without a limit", "--wait: %s is negative", f.wait)
+		return exit.Usagef("omit --wait to wait without a limit", "--wait: %s is negative", f.wait)
 	case f.heldCode < 0 || f.heldCode > 255:
-		return usageErrorf("", "--held-exit-code: %d is not between 0 and 255", f.heldCode)
+		return exit.Usagef("", "--held-exit-code: %d is not between 0 and 255", f.heldCode)
 	}
 	return nil
 }
 
 // acquire takes the lock, and waits for it as long as the flags allow.
-func acquire(ctx context.Context, env *Env, c *client.Client, f lockFlags, key string) (*lock.Lease, error) {
+func acquire(ctx context.Context, env *cmdenv.Env, c *client.Client, f lockFlags, key string) (*lock.Lease, error) {
 	opts := []lock.Option{lock.WithTTL(f.ttl), lock.WithValue(f.value)}
 	waiting := ctx
 	if !f.waitForever {
@@ -113,11 +116,11 @@ func acquire(ctx context.Context, env *Env, c *client.Client, f lockFlags, key s
 	if !contended || errors.Is(err, lock.ErrNotALock) || waiting.Err() != nil {
 		return lease, err
 	}
-	if f.waitForever && runsUnderLock(ctx, env.getenv, c, key) {
+	if f.waitForever && runsUnderLock(ctx, env.Getenv, c, key) {
 		return nil, fmt.Errorf("lock %q: %w", key, errOwnLock)
 	}
-	if env.out.progress { // cron would mail this
-		env.out.note("waiting: %v", err)
+	if env.Out.Progress { // cron would mail this
+		env.Out.Note("waiting: %v", err)
 	}
 	lease, err = lock.Lock(waiting, c, key, opts...)
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
@@ -131,15 +134,15 @@ func (f lockFlags) notAcquired(err error) error {
 	err = fmt.Errorf("the command was not run: %w", err)
 	switch {
 	case errors.Is(err, errOwnLock):
-		return &commandError{code: exitConflict, err: err, hint: "locks are not reentrant; run the command directly, or pass --wait to wait anyway"}
+		return &exit.Error{Code: exit.Conflict, Err: err, Hint: "locks are not reentrant; run the command directly, or pass --wait to wait anyway"}
 	case errors.Is(err, lock.ErrNotALock):
-		return &commandError{code: exitConflict, err: err, hint: "give the lock a key of its own, such as locks/NAME"}
-	case errors.Is(err, lock.ErrHeld) && f.heldCode == exitOK:
+		return &exit.Error{Code: exit.Conflict, Err: err, Hint: "give the lock a key of its own, such as locks/NAME"}
+	case errors.Is(err, lock.ErrHeld) && f.heldCode == exit.OK:
 		return nil
 	case errors.Is(err, lock.ErrHeld):
-		return &commandError{code: f.heldCode, err: err, hint: "allow more time with --wait"}
+		return &exit.Error{Code: f.heldCode, Err: err, Hint: "allow more time with --wait"}
 	case errors.Is(err, client.ErrInDoubt):
-		return &commandError{code: exitOutcomeUnknown, err: err, hint: "it is safe to try again"}
+		return &exit.Error{Code: exit.OutcomeUnknown, Err: err, Hint: "it is safe to try again"}
 	case errors.Is(err, lock.ErrLost):
 		return lockLost(err)
 	}

@@ -13,7 +13,9 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/lock"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
@@ -28,11 +30,11 @@ const (
 
 var errOwnLock = errors.New("an enclosing kvctl lock holds it, so the wait would never end")
 
-func lockEnvironment(env *Env, key string, lease *lock.Lease) []string {
+func lockEnvironment(env *cmdenv.Env, key string, lease *lock.Lease) []string {
 	flags := url.Values{
-		"database": {env.flags.database.String()}, "endpoints": {strings.Join(env.flags.endpoints, ",")}, "context": {env.flags.context},
+		"database": {env.Flags.Database.String()}, "endpoints": {strings.Join(env.Flags.Endpoints, ",")}, "context": {env.Flags.Context},
 	}
-	for name, path := range map[string]string{"tls-ca": env.flags.tlsCA, "certs": env.flags.certs, "token-file": env.flags.tokenFile} {
+	for name, path := range map[string]string{"tls-ca": env.Flags.TLSCA, "certs": env.Flags.Certs, "token-file": env.Flags.TokenFile} {
 		isPath := path != "" && (name != "tls-ca" || path != config.SystemCA)
 		if absolute, err := filepath.Abs(path); isPath && err == nil {
 			path = absolute // the command may change its directory
@@ -45,7 +47,7 @@ func lockEnvironment(env *Env, key string, lease *lock.Lease) []string {
 		envLockValue + "=" + value,
 		fmt.Sprint(envLockToken, "=", lease.Token()),
 		envLockFlags + "=" + flags.Encode(),
-		envLockChain + "=" + strings.TrimSpace(env.getenv(envLockChain)+" "+acquisitionID(value)),
+		envLockChain + "=" + strings.TrimSpace(env.Getenv(envLockChain)+" "+acquisitionID(value)),
 	}
 }
 
@@ -66,14 +68,14 @@ func runsUnderLock(ctx context.Context, getenv func(string) string, c *client.Cl
 
 // inheritLockFlags selects the database of the enclosing lock, and its connection flags unless cmd has
 // any of its own. It must run before the settings are resolved.
-func inheritLockFlags(env *Env, cmd *cobra.Command) error {
-	flags, err := url.ParseQuery(env.getenv(envLockFlags))
+func inheritLockFlags(env *cmdenv.Env, cmd *cobra.Command) error {
+	flags, err := url.ParseQuery(env.Getenv(envLockFlags))
 	db := flags.Get("database")
 	switch {
-	case err != nil || db == "" || env.getenv(envLockKey) == "":
-		return usageErrorf("run it as part of the command of kvctl lock", "--fenced: the environment describes no lock")
-	case env.flags.database.given && env.flags.database.String() != db:
-		return usageErrorf("keep the lock in the same database as its data", "--fenced: the lock is in database %s, not %s", db, env.flags.database.String())
+	case err != nil || db == "" || env.Getenv(envLockKey) == "":
+		return exit.Usagef("run it as part of the command of kvctl lock", "--fenced: the environment describes no lock")
+	case env.Flags.Database.Given && env.Flags.Database.String() != db:
+		return exit.Usagef("keep the lock in the same database as its data", "--fenced: the lock is in database %s, not %s", db, env.Flags.Database.String())
 	}
 	names := []string{"endpoints", "context", "tls-ca", "certs", "token-file"}
 	if slices.ContainsFunc(names, cmd.Flags().Changed) {
@@ -82,7 +84,7 @@ func inheritLockFlags(env *Env, cmd *cobra.Command) error {
 	for _, name := range append(names, "database") {
 		if value := flags.Get(name); value != "" {
 			if err := cmd.Flags().Set(name, value); err != nil {
-				return usageErrorf("", "%s: %w", envLockFlags, err)
+				return exit.Usagef("", "%s: %w", envLockFlags, err)
 			}
 		}
 	}
@@ -92,7 +94,7 @@ func inheritLockFlags(env *Env, cmd *cobra.Command) error {
 // fence makes the enclosing lock the last comparison of a transaction.
 func fence(getenv func(string) string, t *kvjson.Txn) error {
 	if slices.ContainsFunc(t.Else, func(op kvjson.Op) bool { return op.Name != "get" }) {
-		return usageErrorf("use a second transaction for those writes", `--fenced: "else" may only read, because it also runs if the lock is lost`)
+		return exit.Usagef("use a second transaction for those writes", `--fenced: "else" may only read, because it also runs if the lock is lost`)
 	}
 	value := getenv(envLockValue)
 	guard, err := kvjson.Compare{Key: getenv(envLockKey), Is: "=", Value: &value}.Checked()

@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
@@ -20,19 +21,19 @@ const stalledAfter = 2 * time.Minute
 
 // whileMoving calls wait, which waits for moves and may be repeated. An explicit --timeout limits it.
 // Otherwise it is called again after each moveTimeout, for as long as the moves make progress.
-func whileMoving(env *Env, cmd *cobra.Command, wait func(limit time.Duration) error) error {
+func whileMoving(env *cmdenv.Env, cmd *cobra.Command, wait func(limit time.Duration) error) error {
 	if cmd.Flags().Changed("timeout") {
-		return wait(env.timeout)
+		return wait(env.Timeout)
 	}
 	return whileAdvancing(cmd.Context(), wait, func() (*adminv1.PlacementPlanResponse, error) {
-		return admin.Call(cmd.Context(), env.systemLeader(env.timeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
+		return admin.Call(cmd.Context(), env.SystemLeader(env.Timeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
 	})
 }
 
-// leaderWhileMoving is systemLeader for a call that waits for moves.
-func leaderWhileMoving(env *Env, cmd *cobra.Command) admin.Route {
+// leaderWhileMoving is SystemLeader for a call that waits for moves.
+func leaderWhileMoving(env *cmdenv.Env, cmd *cobra.Command) admin.Route {
 	return func(ctx context.Context, do admin.Action) error {
-		return whileMoving(env, cmd, func(limit time.Duration) error { return env.systemLeader(limit)(ctx, do) })
+		return whileMoving(env, cmd, func(limit time.Duration) error { return env.SystemLeader(limit)(ctx, do) })
 	}
 }
 

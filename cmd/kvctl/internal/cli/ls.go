@@ -9,9 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func lsCommand(env *Env) *cobra.Command {
+func lsCommand(env *cmdenv.Env) *cobra.Command {
 	f := scanFlags{keysOnly: true, order: "key"}
 	var separator string
 	cmd := &cobra.Command{
@@ -40,19 +44,19 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
   kvctl ls config/
   kvctl ls user: --separator :
   kvctl ls logs/ --limit 100 --after "$LAST"    # the next page`,
-		Args:        atMostOne("PREFIX"),
-		Annotations: map[string]string{outputs: listOutputs},
+		Args:        cmdline.AtMostOne("PREFIX"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ListOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			prefix, err := f.decode("PREFIX", strings.Join(args, ""))
-			if err == nil && given(cmd, "separator") {
-				separator, err = f.decode("--separator", separator)
+			prefix, err := f.Decode("PREFIX", strings.Join(args, ""))
+			if err == nil && cmdline.Given(cmd, "separator") {
+				separator, err = f.Decode("--separator", separator)
 			}
 			if err != nil {
 				return err
 			}
-			opts, err := f.scanOptions(cmd, env.out.format)
+			opts, err := f.scanOptions(cmd, env.Out.Format)
 			if err == nil {
-				err = f.checkAfter(prefix, env.out.format)
+				err = f.checkAfter(prefix, env.Out.Format)
 			}
 			if err != nil {
 				return err
@@ -62,20 +66,20 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 				return err
 			}
 			if report.Items == 0 {
-				notePattern(env.out, f.coding, args, "omit PREFIX to list the top level")
+				notePattern(env.Out, f.Coding, args, "omit PREFIX to list the top level")
 			}
 			if f.report {
-				printReport(env.out, report)
+				printReport(env.Out, report)
 			}
 			return nil
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&separator, "separator", "/", "the text that ends the name of a folder")
-	refuseEmpty(flags, "separator", "kvctl scan --keys-only lists keys without grouping them")
+	cmdline.RefuseEmpty(flags, "separator", "kvctl scan --keys-only lists keys without grouping them")
 	flags.StringVar(&f.after, "after", "", "start after the key or folder with this full name; it does not have to exist")
-	refuseEmpty(flags, "after", "omit --after for the first page")
+	cmdline.RefuseEmpty(flags, "after", "omit --after for the first page")
 	flags.IntVar(&f.limit, "limit", 0, "stop after this many keys and folders")
 	flags.BoolVar(&f.reverse, "reverse", false, "list in descending order")
 	flags.BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
@@ -91,20 +95,20 @@ func (f *scanFlags) checkAfter(prefix, output string) error {
 	if err != nil || after == "" || strings.HasPrefix(after, prefix) {
 		return err
 	}
-	return usageErrorf(fmt.Sprintf("--after takes a full name; did you mean %q?", f.plain(prefix+after)),
-		"--after: %q does not start with PREFIX %q", f.plain(after), f.plain(prefix))
+	return exit.Usagef(fmt.Sprintf("--after takes a full name; did you mean %q?", f.Encode(prefix+after)),
+		"--after: %q does not start with PREFIX %q", f.Encode(after), f.Encode(prefix))
 }
 
 // ls prints the entries of a listing.
-func ls(ctx context.Context, env *Env, f scanFlags, prefix, separator string, opts []client.ScanOption) error {
-	out := &items{lines: newLines(env.out, f.coding), keysOnly: true, spreadsheet: f.spreadsheet}
+func ls(ctx context.Context, env *cmdenv.Env, f scanFlags, prefix, separator string, opts []client.ScanOption) error {
+	out := &items{lines: newLines(env.Out, f.Coding), keysOnly: true, spreadsheet: f.spreadsheet}
 	if out.output == "csv" {
-		if err := out.row(out.name("key"), "is_prefix", "version", "expires", "ephemeral"); err != nil {
+		if err := out.row(out.Name("key"), "is_prefix", "version", "expires", "ephemeral"); err != nil {
 			return err
 		}
 	}
-	defer noteCSV(env.out, out)
-	return env.withStream(ctx, func(c *client.Client) error {
+	defer noteCSV(env.Out, out)
+	return env.WithStream(ctx, func(c *client.Client) error {
 		for entry, err := range c.List(ctx, prefix, separator, opts...) {
 			if err == nil {
 				err = out.entry(entry)
@@ -126,7 +130,7 @@ func (i *items) entry(e client.Entry) error {
 		}
 		return i.row(key, "false", version, expires, strconv.FormatBool(e.Ephemeral))
 	case e.IsPrefix && (i.output == "json" || i.output == "ndjson"):
-		return i.object(object{i.field("key", e.Key), {"is_prefix", true}})
+		return i.object(output.Object{i.Field("key", e.Key), {"is_prefix", true}})
 	}
 	return i.item(e.Item)
 }

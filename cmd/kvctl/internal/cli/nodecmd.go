@@ -16,11 +16,15 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func nodeGroupCommand(env *Env) *cobra.Command {
-	return parent(&cobra.Command{Use: "node", Short: "Inspect, maintain, drain, remove or replace a node"},
+func nodeGroupCommand(env *cmdenv.Env) *cobra.Command {
+	return cmdline.Parent(&cobra.Command{Use: "node", Short: "Inspect, maintain, drain, remove or replace a node"},
 		nodeStatusCommand(env), nodeReadyCommand(env), nodeLogLevelCommand(env), cordonNodeCommand(env), uncordonNodeCommand(env), compactNodeCommand(env),
 		drainNodeCommand(env), removeNodeCommand(env), replaceNodeCommand(env))
 }
@@ -64,7 +68,7 @@ type memberSummary struct {
 	Alive bool `json:"alive"`
 }
 
-func nodeStatusCommand(env *Env) *cobra.Command {
+func nodeStatusCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status [NAME|ID|ADDRESS]",
 		Short: "Show one node in detail",
@@ -85,7 +89,7 @@ Exit code 3 means that the cluster has no such node.`,
 		Example: "  kvctl node status n1",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return usageErrorf("usage: "+cmd.UseLine(), "%s takes at most one node", cmd.CommandPath())
+				return exit.Usagef("usage: "+cmd.UseLine(), "%s takes at most one node", cmd.CommandPath())
 			}
 			return nil
 		},
@@ -95,18 +99,18 @@ Exit code 3 means that the cluster has no such node.`,
 			if err != nil {
 				return err
 			}
-			return printNode(env.out, detail)
+			return printNode(env.Out, detail)
 		},
 	}
 }
 
 // askNode asks the named node, or any.
-func askNode(ctx context.Context, env *Env, named []string) (*nodeDetail, error) {
-	to := env.cluster.Endpoint(wire.Unsent)
+func askNode(ctx context.Context, env *cmdenv.Env, named []string) (*nodeDetail, error) {
+	to := env.Cluster.Endpoint(wire.Unsent)
 	if len(named) > 0 {
-		to = namedNode(env.cluster, named[0], new(health.Node))
+		to = namedNode(env.Cluster, named[0], new(health.Node))
 	}
-	answer, err := admin.Call(ctx, to.Within(env.timeout), admin.Conn.NodeStatus, &adminv1.NodeStatusRequest{})
+	answer, err := admin.Call(ctx, to.Within(env.Timeout), admin.Conn.NodeStatus, &adminv1.NodeStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -127,8 +131,8 @@ func namedNode(cluster *admin.Cluster, named string, node *health.Node) admin.Ro
 		}
 		// The cluster is running, since another node has listed this one.
 		err = fmt.Errorf("node %s is unreachable: %w", node.Name, err)
-		return &commandError{code: exitCode(ctx, err), err: err,
-			hint: fmt.Sprintf("check that %s is running and reachable from this machine; kvctl cluster nodes shows whether other nodes can reach it", node.Name)}
+		return &exit.Error{Code: exit.Code(ctx, err), Err: err,
+			Hint: fmt.Sprintf("check that %s is running and reachable from this machine; kvctl cluster nodes shows whether other nodes can reach it", node.Name)}
 	}
 }
 
@@ -146,10 +150,10 @@ func findNode(nodes []health.Node, named string) (health.Node, error) {
 		case 1:
 			return found[0], nil
 		}
-		return health.Node{}, usageErrorf("identify the node by its id", "%d nodes match %q", len(found), named)
+		return health.Node{}, exit.Usagef("identify the node by its id", "%d nodes match %q", len(found), named)
 	}
-	return health.Node{}, &commandError{code: exitNotFound,
-		err: fmt.Errorf("the cluster has no node %q; its nodes are %s", named, strings.Join(inWords(nodes, nodeName), ", "))}
+	return health.Node{}, &exit.Error{Code: exit.NotFound,
+		Err: fmt.Errorf("the cluster has no node %q; its nodes are %s", named, strings.Join(output.Strings(nodes, admin.NodeName), ", "))}
 }
 
 func detailOf(answer *adminv1.NodeStatusResponse) *nodeDetail {
@@ -192,9 +196,9 @@ func detailOf(answer *adminv1.NodeStatusResponse) *nodeDetail {
 	return d
 }
 
-func printNode(out *Printer, d *nodeDetail) error {
-	if out.wantsJSON() {
-		return out.printJSON(d)
+func printNode(out *output.Printer, d *nodeDetail) error {
+	if out.WantsJSON() {
+		return out.JSON(d)
 	}
 	names := map[string]string{d.ID: d.Name}
 	var seen []string
@@ -203,48 +207,48 @@ func printNode(out *Printer, d *nodeDetail) error {
 		seen = append(seen, cmp.Or(m.Name, shardmap.NodeID(m.ID).Short()))
 	}
 	rows := []string{
-		fields("id", d.ID), fields("cluster", cmp.Or(d.ClusterID, "-")), fields("phase", d.Phase),
-		fields("address", d.Address), fields("admin", cmp.Or(d.AdminAddress, "-")), fields("gossip", cmp.Or(d.GossipAddress, "-")),
-		fields("zone", cmp.Or(d.Zone, "-")), fields("version", d.Version), fields("uptime", age(d.Uptime)),
-		fields("map epoch", d.MapEpoch),
-		fields("on disk", fmt.Sprintf("%s logs, %s data", humanize.IBytes(d.LogBytes), humanize.IBytes(d.StateBytes))),
-		fields("space", diskSentence(d.Disk)), fields("directory", cmp.Or(d.Dir, "-")),
-		fields("sees", cmp.Or(strings.Join(seen, " "), "nobody")),
+		output.Fields("id", d.ID), output.Fields("cluster", cmp.Or(d.ClusterID, "-")), output.Fields("phase", d.Phase),
+		output.Fields("address", d.Address), output.Fields("admin", cmp.Or(d.AdminAddress, "-")), output.Fields("gossip", cmp.Or(d.GossipAddress, "-")),
+		output.Fields("zone", cmp.Or(d.Zone, "-")), output.Fields("version", d.Version), output.Fields("uptime", output.Age(d.Uptime)),
+		output.Fields("map epoch", d.MapEpoch),
+		output.Fields("on disk", fmt.Sprintf("%s logs, %s data", humanize.IBytes(d.LogBytes), humanize.IBytes(d.StateBytes))),
+		output.Fields("space", diskSentence(d.Disk)), output.Fields("directory", cmp.Or(d.Dir, "-")),
+		output.Fields("sees", cmp.Or(strings.Join(seen, " "), "nobody")),
 	}
 	if d.IndexBytes > 0 {
-		rows = append(rows, fields("key index", humanize.IBytes(d.IndexBytes)+" of the data"))
+		rows = append(rows, output.Fields("key index", humanize.IBytes(d.IndexBytes)+" of the data"))
 	}
 	if d.History != nil {
-		rows = append(rows, fields("history", d.History))
+		rows = append(rows, output.Fields("history", d.History))
 	}
 	if others := int(d.Links) + len(d.Broken); others > 0 {
-		rows = append(rows, fields("connected", fmt.Sprintf("to %d of %d other nodes", d.Links, others)))
+		rows = append(rows, output.Fields("connected", fmt.Sprintf("to %d of %d other nodes", d.Links, others)))
 	}
 	for _, l := range d.Broken {
-		rows = append(rows, fields("not to", cmp.Or(l.Node, shardmap.NodeID(l.NodeID).Short())+": "+cmp.Or(oneLine("", l.Cause), "not tried yet")))
+		rows = append(rows, output.Fields("not to", cmp.Or(l.Node, shardmap.NodeID(l.NodeID).Short())+": "+cmp.Or(output.OneLine("", l.Cause), "not tried yet")))
 	}
 	if d.CertificateProblem != "" {
-		rows = append(rows, fields("certificate", d.CertificateProblem))
+		rows = append(rows, output.Fields("certificate", d.CertificateProblem))
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.Settings)) {
-		rows = append(rows, fields("setting", "--"+name+" "+d.Settings[name]))
+		rows = append(rows, output.Fields("setting", "--"+name+" "+d.Settings[name]))
 	}
-	if err := out.table("node\t"+d.Name, rows); err != nil {
+	if err := out.Table("node\t"+d.Name, rows); err != nil {
 		return err
 	}
-	fmt.Fprintln(out.stdout)
+	fmt.Fprintln(out.Stdout)
 	rows = nil
 	for _, r := range d.Replicas {
 		rows = append(rows, r.row(names))
 	}
-	return out.table("SHARD\tREPLICA\tRAFT\tLEADER\tTERM\tAPPLIED\tCOMMIT\tLAST\tLOG\tQUEUED\tREQUESTS\tREADY\tPROBLEM", rows)
+	return out.Table("SHARD\tREPLICA\tRAFT\tLEADER\tTERM\tAPPLIED\tCOMMIT\tLAST\tLOG\tQUEUED\tREQUESTS\tREADY\tPROBLEM", rows)
 }
 
 func (r nodeReplica) row(names map[string]string) string {
 	ready := "yes"
 	switch {
 	case r.State == health.StateQuarantined:
-		return fields(r.Shard, r.ID, r.State, "-", "-", "-", "-", "-", "-", "-", "-", "no", oneLine("", r.Problem))
+		return output.Fields(r.Shard, r.ID, r.State, "-", "-", "-", "-", "-", "-", "-", "-", "no", output.OneLine("", r.Problem))
 	case r.NoQuorum > 0:
 		ready = fmt.Sprintf("no quorum for %.1f s", r.NoQuorum)
 	case !r.Ready:
@@ -254,26 +258,24 @@ func (r nodeReplica) row(names map[string]string) string {
 	if r.Leader != "" {
 		leader = cmp.Or(names[r.Leader], shardmap.NodeID(r.Leader).Short())
 	}
-	return fields(r.Shard, r.ID, r.State, leader, r.Term, r.Applied, r.Commit, r.LastIndex, sizeOrDash(r.LogBytes),
-		fmt.Sprintf("%d (%s)", r.Queued, humanize.IBytes(r.QueuedSize)), r.Requests, ready, oneLine("", r.Problem))
+	return output.Fields(r.Shard, r.ID, r.State, leader, r.Term, r.Applied, r.Commit, r.LastIndex, output.SizeOrDash(r.LogBytes),
+		fmt.Sprintf("%d (%s)", r.Queued, humanize.IBytes(r.QueuedSize)), r.Requests, ready, output.OneLine("", r.Problem))
 }
 
 // completeClusterNodes offers the names of the cluster's nodes.
-func completeClusterNodes(env *Env) cobra.CompletionFunc {
+func completeClusterNodes(env *cmdenv.Env) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 0 || env.prepare(cmd, args) != nil {
+		if len(args) > 0 || env.Prepare(cmd, args) != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), admin.ProbeTimeout)
 		defer cancel()
-		status, err := env.cluster.StatusUnless(ctx, func(*health.Report) bool { return true })
+		status, err := env.Cluster.StatusUnless(ctx, func(*health.Report) bool { return true })
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return inWords(status.Nodes, nodeName), cobra.ShellCompDirectiveNoFileComp
+		return output.Strings(status.Nodes, admin.NodeName), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
 func seconds(micros uint64) float64 { return (time.Duration(micros) * time.Microsecond).Seconds() }
-
-func nodeName(n health.Node) string { return n.Name }

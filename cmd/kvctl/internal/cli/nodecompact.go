@@ -11,6 +11,10 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -21,7 +25,7 @@ const (
 	compactSilence = time.Minute
 )
 
-func compactNodeCommand(env *Env) *cobra.Command {
+func compactNodeCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:        "compact NODE",
 		SuggestFor: []string{"defrag", "vacuum", "reclaim", "gc"},
@@ -42,32 +46,32 @@ reclaimed_bytes and warnings, which say why some space may remain in use.
 Exit code 4 means that the node is already being compacted or runs an older version. Exit code 12
 means that its disk is too full to continue.`,
 		Example:           "  for node in n1 n2 n3; do kvctl node compact $node; done",
-		Args:              arguments("NODE"),
+		Args:              cmdline.Arguments("NODE"),
 		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var node health.Node
-			onNode := namedNode(env.cluster, args[0], &node)
-			if limit := env.longTimeoutOr(cmd, 0); limit > 0 {
+			onNode := namedNode(env.Cluster, args[0], &node)
+			if limit := env.LongTimeoutOr(cmd, 0); limit > 0 {
 				onNode = onNode.Within(limit)
 			}
 			var result *adminv1.CompactResult
 			err := onNode(cmd.Context(), func(ctx context.Context, conn admin.Conn) (err error) {
-				result, err = compact(ctx, env.out, conn)
+				result, err = compact(ctx, env.Out, conn)
 				return err
 			})
 			if kverr.KindOf(err) == kverr.Format {
-				return errOlderVersion(args[0], err)
+				return advice.OlderVersion(args[0], err)
 			}
 			if err != nil {
 				return err
 			}
-			return printCompaction(env.out, node, result)
+			return printCompaction(env.Out, node, result)
 		},
 	}
 }
 
 // compact runs a compaction for as long as the node reports on it.
-func compact(ctx context.Context, out *Printer, node adminv1.MaintenanceClient) (*adminv1.CompactResult, error) {
+func compact(ctx context.Context, out *output.Printer, node adminv1.MaintenanceClient) (*adminv1.CompactResult, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silence := time.AfterFunc(compactSilence, cancel)
@@ -85,18 +89,18 @@ func compact(ctx context.Context, out *Printer, node adminv1.MaintenanceClient) 
 			return resp.GetResult(), err
 		case time.Since(told) >= compactNoteInterval:
 			told = time.Now()
-			out.note("compacting: about %d%% done", min(99, 100*resp.GetDoneBytes()/max(1, resp.GetTotalBytes())))
+			out.Note("compacting: about %d%% done", min(99, 100*resp.GetDoneBytes()/max(1, resp.GetTotalBytes())))
 		}
 	}
 }
 
-func printCompaction(out *Printer, node health.Node, r *adminv1.CompactResult) error {
+func printCompaction(out *output.Printer, node health.Node, r *adminv1.CompactResult) error {
 	for _, warning := range r.GetWarnings() {
-		out.note("warning: %s", warning)
+		out.Note("warning: %s", warning)
 	}
 	before, after := r.GetStateBytesBefore()+r.GetLogBytesBefore(), r.GetStateBytesAfter()+r.GetLogBytesAfter()
 	reclaimed := before - min(before, after)
-	return out.answer(object{
+	return out.Result(output.Object{
 		{"name", node.Name}, {"id", node.ID},
 		{"state_bytes_before", r.GetStateBytesBefore()}, {"state_bytes_after", r.GetStateBytesAfter()},
 		{"log_bytes_before", r.GetLogBytesBefore()}, {"log_bytes_after", r.GetLogBytesAfter()},

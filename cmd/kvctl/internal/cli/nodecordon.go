@@ -10,6 +10,10 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
@@ -28,7 +32,7 @@ type cordonResult struct {
 	Risk  string    `json:"reason,omitempty"`
 }
 
-func cordonNodeCommand(env *Env) *cobra.Command {
+func cordonNodeCommand(env *cmdenv.Env) *cobra.Command {
 	var length time.Duration
 	var force bool
 	cmd := &cobra.Command{
@@ -49,40 +53,40 @@ Stop the node only after exit code 0. Exit code 5 means that it is not safe to s
 was stored stays in force. Exit code 4 means that nothing was changed, because other nodes of its
 shards are already cordoned or an upgrade is not finished.`,
 		Example:           "  kvctl node cordon n2 --for 1h && ssh n2 sudo reboot",
-		Args:              arguments("NODE"),
+		Args:              cmdline.Arguments("NODE"),
 		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if length <= 0 {
-				return usageErrorf("kvctl node uncordon ends a cordon", "--for must be positive, not %v", length)
+				return exit.Usagef("kvctl node uncordon ends a cordon", "--for must be positive, not %v", length)
 			}
-			node, err := findClusterNode(cmd.Context(), env.cluster, args[0])
+			node, err := findClusterNode(cmd.Context(), env.Cluster, args[0])
 			if err != nil {
 				return err
 			}
 			request := &adminv1.CordonNodeRequest{Node: node.ID, DurationUs: uint64(length.Microseconds()), Force: force}
-			done, err := admin.Call(cmd.Context(), env.systemLeader(env.timeout), admin.Conn.CordonNode, request)
+			done, err := admin.Call(cmd.Context(), env.SystemLeader(env.Timeout), admin.Conn.CordonNode, request)
 			if err != nil {
 				return fmt.Errorf("cordon %s: %w", node.Label(), err)
 			}
 			result := cordonResult{NodeRef: node.NodeRef, Until: time.UnixMicro(int64(done.GetUntilUs())).UTC()}
-			result.Risk = awaitSafeToStop(cmd.Context(), env, node, env.longTimeoutOr(cmd, cordonWait))
+			result.Risk = awaitSafeToStop(cmd.Context(), env, node, env.LongTimeoutOr(cmd, cordonWait))
 			result.Safe = result.Risk == ""
-			return printCordon(env.out, result, node.Reachable)
+			return printCordon(env.Out, result, node.Reachable)
 		},
 	}
-	durationVar(cmd.Flags(), &length, "for", time.Hour, "how long the cordon lasts, at most 168h")
+	cmdline.DurationVar(cmd.Flags(), &length, "for", time.Hour, "how long the cordon lasts, at most 168h")
 	cmd.Flags().BoolVar(&force, "force", false, "cordon the node even if a shard has no quorum without the cordoned nodes")
 	return cmd
 }
 
 // awaitSafeToStop returns "" as soon as a cordoned node can be stopped, or else the last reason why not.
-func awaitSafeToStop(ctx context.Context, env *Env, node health.Node, limit time.Duration) (risk string) {
+func awaitSafeToStop(ctx context.Context, env *cmdenv.Env, node health.Node, limit time.Duration) (risk string) {
 	for began, told := time.Now(), ""; ; {
-		if risk = stopRisk(ctx, env.cluster, node.ID); risk == "" || time.Since(began) >= limit {
+		if risk = stopRisk(ctx, env.Cluster, node.ID); risk == "" || time.Since(began) >= limit {
 			return risk
 		}
 		if risk != told && time.Since(began) >= cordonQuiet {
-			env.out.note("waiting for %s: %s", node.Label(), risk)
+			env.Out.Note("waiting for %s: %s", node.Label(), risk)
 			told = risk
 		}
 		if clock.Sleep(ctx, 2*settlePause) != nil {
@@ -102,7 +106,7 @@ func stopRisk(ctx context.Context, cluster *admin.Cluster, id string) string {
 	return status.StopRisk(id)
 }
 
-func printCordon(out *Printer, r cordonResult, reachable bool) error {
+func printCordon(out *output.Printer, r cordonResult, reachable bool) error {
 	text := fmt.Sprintf("%s is cordoned until %s", r.Label(), r.Until.Format(time.RFC3339))
 	switch {
 	case !reachable:
@@ -110,14 +114,14 @@ func printCordon(out *Printer, r cordonResult, reachable bool) error {
 	case r.Safe:
 		text += "; it leads no shard and is safe to stop"
 	}
-	if err := out.answer(r, text); err != nil || r.Safe {
+	if err := out.Result(r, text); err != nil || r.Safe {
 		return err
 	}
-	return &commandError{code: exitUnavailable, err: fmt.Errorf("%s is not safe to stop: %s", r.Label(), r.Risk),
-		hint: "check kvctl cluster status and repeat this command, or end the cordon with kvctl node uncordon (docs/operate/maintenance.md)"}
+	return &exit.Error{Code: exit.Unavailable, Err: fmt.Errorf("%s is not safe to stop: %s", r.Label(), r.Risk),
+		Hint: "check kvctl cluster status and repeat this command, or end the cordon with kvctl node uncordon (docs/operate/maintenance.md)"}
 }
 
-func uncordonNodeCommand(env *Env) *cobra.Command {
+func uncordonNodeCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "uncordon NODE",
 		Short: "End the cordon of a node",
@@ -129,15 +133,15 @@ to replace its replicas as soon as the cordon ends.
 
 -o json prints name, id and was_cordoned.`,
 		Example:           "  kvctl node ready n2 --caught-up && kvctl node uncordon n2",
-		Args:              arguments("NODE"),
+		Args:              cmdline.Arguments("NODE"),
 		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			node, err := findClusterNode(cmd.Context(), env.cluster, args[0])
+			node, err := findClusterNode(cmd.Context(), env.Cluster, args[0])
 			if err != nil {
 				return err
 			}
 			request := &adminv1.UncordonNodeRequest{Node: node.ID}
-			done, err := admin.Call(cmd.Context(), env.systemLeader(env.timeout), admin.Conn.UncordonNode, request)
+			done, err := admin.Call(cmd.Context(), env.SystemLeader(env.Timeout), admin.Conn.UncordonNode, request)
 			if err != nil {
 				return fmt.Errorf("uncordon %s: %w", node.Label(), err)
 			}
@@ -145,9 +149,9 @@ to replace its replicas as soon as the cordon ends.
 			if !done.GetWasCordoned() {
 				text = " was not cordoned"
 			} else if !node.Reachable {
-				env.out.note("warning: %s is unreachable, so its replicas may now be replaced; kvctl cluster plan shows when", node.Label())
+				env.Out.Note("warning: %s is unreachable, so its replicas may now be replaced; kvctl cluster plan shows when", node.Label())
 			}
-			return env.out.answer(object{{"name", node.Name}, {"id", node.ID}, {"was_cordoned", done.GetWasCordoned()}}, node.Label()+text)
+			return env.Out.Result(output.Object{{"name", node.Name}, {"id", node.ID}, {"was_cordoned", done.GetWasCordoned()}}, node.Label()+text)
 		},
 	}
 }

@@ -3,21 +3,22 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-func drainNodeCommand(env *Env) *cobra.Command {
+func drainNodeCommand(env *cmdenv.Env) *cobra.Command {
 	var cancelled bool
 	cmd := &cobra.Command{
 		Use:        "drain NODE",
@@ -34,10 +35,10 @@ one zone would leave shards without quorum.
 Exit code 4 means that too few nodes would remain for the replication factor.`,
 		Example: `  kvctl node drain n1 && kvctl node remove n1
   kvctl node drain n1 --cancel`,
-		Args:              arguments("NODE"),
+		Args:              cmdline.Arguments("NODE"),
 		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			node, err := findClusterNode(cmd.Context(), env.cluster, args[0])
+			node, err := findClusterNode(cmd.Context(), env.Cluster, args[0])
 			if err != nil {
 				return err
 			}
@@ -50,14 +51,14 @@ Exit code 4 means that too few nodes would remain for the replication factor.`,
 			} else if err := whileMoving(env, cmd, func(limit time.Duration) error { return awaitEmpty(cmd.Context(), env, node, limit) }); err != nil {
 				return err
 			}
-			return printNodeDone(env.out, key, node, said)
+			return printNodeDone(env.Out, key, node, said)
 		},
 	}
 	cmd.Flags().BoolVar(&cancelled, "cancel", false, "cancel the drain and allow replicas on the node again")
 	return cmd
 }
 
-func replaceNodeCommand(env *Env) *cobra.Command {
+func replaceNodeCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:        "replace NODE",
 		SuggestFor: []string{"repair", "rebuild"},
@@ -70,10 +71,10 @@ Exit code 4 means that the node responds to kvctl or to any other node, that it 
 too few nodes remain. Exit code 5 means that one of its shards has no quorum and needs kvctl shard
 recover or kvctl shard recreate first.`,
 		Example:           "  kvctl node replace n3",
-		Args:              arguments("NODE"),
+		Args:              cmdline.Arguments("NODE"),
 		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			status, err := env.cluster.Status(cmd.Context())
+			status, err := env.Cluster.Status(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -92,14 +93,14 @@ recover or kvctl shard recreate first.`,
 			if node.Cordoned() {
 				return kverr.New(kverr.Conflict, "%s is cordoned for maintenance and is expected to return: if it is permanently lost, run kvctl node uncordon first", node.Label())
 			}
-			if err := needSystemQuorum(cmd.Context(), env.cluster); err != nil {
+			if err := needSystemQuorum(cmd.Context(), env.Cluster); err != nil {
 				return err
 			}
-			leader := env.cluster.Guard(env.systemLeader(env.timeout), views.Stopped(advice, node.ID))
+			leader := env.Cluster.Guard(env.SystemLeader(env.Timeout), views.Stopped(advice, node.ID))
 			if _, err := admin.Call(cmd.Context(), leader, admin.Conn.DrainNode, &adminv1.DrainNodeRequest{Node: node.ID}); err != nil {
 				return fmt.Errorf("replace %s: %w", node.Label(), err)
 			}
-			if err := needReplaceable(cmd.Context(), env.cluster, node); err != nil {
+			if err := needReplaceable(cmd.Context(), env.Cluster, node); err != nil {
 				return err
 			}
 			if err := whileMoving(env, cmd, func(limit time.Duration) error { return awaitEmpty(cmd.Context(), env, node, limit) }); err != nil {
@@ -118,9 +119,9 @@ func findClusterNode(ctx context.Context, cluster *admin.Cluster, named string) 
 	return findNode(status.Nodes, named)
 }
 
-func markDraining(ctx context.Context, env *Env, node health.Node, cancelled bool) error {
+func markDraining(ctx context.Context, env *cmdenv.Env, node health.Node, cancelled bool) error {
 	request := &adminv1.DrainNodeRequest{Node: node.ID, Cancel: cancelled}
-	_, err := admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.DrainNode, request)
+	_, err := admin.Call(ctx, env.SystemLeader(env.Timeout), admin.Conn.DrainNode, request)
 	if err != nil {
 		return fmt.Errorf("drain %s: %w", node.Label(), err)
 	}
@@ -128,27 +129,27 @@ func markDraining(ctx context.Context, env *Env, node health.Node, cancelled boo
 }
 
 // awaitEmpty waits until no shard has a replica on a node, and says how many have.
-func awaitEmpty(ctx context.Context, env *Env, node health.Node, limit time.Duration) error {
+func awaitEmpty(ctx context.Context, env *cmdenv.Env, node health.Node, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stuck, checked := "", time.Now()
 	for told := 0; ; {
-		status, err := env.cluster.Status(ctx)
+		status, err := env.Cluster.Status(ctx)
 		// A node with an empty data directory lists no shards, which says nothing about the drain.
 		if err == nil && len(status.Shards) > 0 {
-			left := replicasOn(status, node)
+			left := admin.ReplicasOn(status, node)
 			if left == 0 {
-				noteZoneRisks(env.out, status)
+				noteZoneRisks(env.Out, status)
 				return nil
 			}
 			if left != told {
-				env.out.note("%s still has replicas of %s", node.Label(), shardsOf(left))
+				env.Out.Note("%s still has replicas of %s", node.Label(), output.ShardCount(left))
 				told = left
 			}
 			if time.Since(checked) >= stuckInterval {
 				if why := whyStuck(ctx, env, status, node); why != stuck && ctx.Err() == nil {
 					if stuck = why; stuck != "" {
-						env.out.note("stuck: %s", stuck)
+						env.Out.Note("stuck: %s", stuck)
 					}
 				}
 				checked = time.Now()
@@ -163,18 +164,6 @@ func awaitEmpty(ctx context.Context, env *Env, node health.Node, limit time.Dura
 	}
 }
 
-// replicasOn counts the shards that list a replica on a node, whether or not the node is running.
-func replicasOn(status *health.Report, node health.Node) (count int) {
-	for _, s := range status.Shards {
-		if slices.ContainsFunc(s.Replicas, func(r health.Replica) bool { return r.NodeID == node.ID }) {
-			count++
-		}
-	}
-	return count
-}
-
-func shardsOf(n int) string { return english.Plural(n, "shard", "") }
-
-func printNodeDone(out *Printer, key string, node health.Node, said string) error {
-	return out.answer(object{{key, object{{"name", node.Name}, {"id", node.ID}}}}, node.Label()+said)
+func printNodeDone(out *output.Printer, key string, node health.Node, said string) error {
+	return out.Result(output.Object{{key, output.Object{{"name", node.Name}, {"id", node.ID}}}}, node.Label()+said)
 }

@@ -10,6 +10,10 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // logLevels are offered for completion; the node decides.
@@ -22,7 +26,7 @@ type logLevelChange struct {
 	Was   string `json:"was"`
 }
 
-func nodeLogLevelCommand(env *Env) *cobra.Command {
+func nodeLogLevelCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "log-level NAME|ID|ADDRESS [debug|info|warn|error]",
 		Short: "Show or change the log level of a running node",
@@ -40,11 +44,11 @@ Exit code 3 means that the cluster has no such node.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 0:
-				return usageErrorf("usage: "+cmd.UseLine(), "%s needs a node", cmd.CommandPath())
+				return exit.Usagef("usage: "+cmd.UseLine(), "%s needs a node", cmd.CommandPath())
 			case len(args) > 2:
-				return usageErrorf("usage: "+cmd.UseLine(), "%s takes one node and one level", cmd.CommandPath())
+				return exit.Usagef("usage: "+cmd.UseLine(), "%s takes one node and one level", cmd.CommandPath())
 			case len(args) == 2 && !slices.Contains(logLevels, strings.ToLower(args[1])):
-				return usageErrorf("usage: "+cmd.UseLine(), "%q is not a log level: choose debug, info, warn or error", args[1])
+				return exit.Usagef("usage: "+cmd.UseLine(), "%q is not a log level: choose debug, info, warn or error", args[1])
 			}
 			return nil
 		},
@@ -54,32 +58,32 @@ Exit code 3 means that the cluster has no such node.`,
 			}
 			return completeClusterNodes(env)(cmd, args, typed)
 		},
-		Annotations: map[string]string{outputs: allOutputs},
+		Annotations: map[string]string{cmdline.Outputs: cmdline.AllOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request := &adminv1.LogLevelRequest{} // without a level, it only asks
 			if len(args) == 2 {
 				request.Level = args[1]
 			}
 			var node health.Node
-			answer, err := admin.Call(cmd.Context(), namedNode(env.cluster, args[0], &node).Within(env.timeout), admin.Conn.LogLevel, request)
+			answer, err := admin.Call(cmd.Context(), namedNode(env.Cluster, args[0], &node).Within(env.Timeout), admin.Conn.LogLevel, request)
 			if err != nil {
 				return err
 			}
-			return printLogLevel(env.out, &logLevelChange{NodeRef: node.NodeRef, Level: answer.GetLevel(), Was: answer.GetWas()})
+			return printLogLevel(env.Out, &logLevelChange{NodeRef: node.NodeRef, Level: answer.GetLevel(), Was: answer.GetWas()})
 		},
 	}
 }
 
-func printLogLevel(out *Printer, c *logLevelChange) error {
+func printLogLevel(out *output.Printer, c *logLevelChange) error {
 	switch {
-	case out.wantsJSON():
-		return out.printJSON(c)
-	case out.format == "raw":
-		fmt.Fprintln(out.stdout, c.Level)
+	case out.WantsJSON():
+		return out.JSON(c)
+	case out.Format == "raw":
+		fmt.Fprintln(out.Stdout, c.Level)
 	case c.Level == c.Was:
-		fmt.Fprintf(out.stdout, "%s has log level %s\n", c.Name, c.Level)
+		fmt.Fprintf(out.Stdout, "%s has log level %s\n", c.Name, c.Level)
 	default:
-		fmt.Fprintf(out.stdout, "%s has log level %s until it restarts (was %s)\n", c.Name, c.Level, c.Was)
+		fmt.Fprintf(out.Stdout, "%s has log level %s until it restarts (was %s)\n", c.Name, c.Level, c.Was)
 	}
 	return nil
 }

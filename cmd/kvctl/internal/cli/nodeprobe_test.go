@@ -7,22 +7,24 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	nodeconfig "github.com/ringfort/ringfort/node/config"
 )
 
 func TestLocalReadinessNeedsNoCredentials(t *testing.T) {
 	for _, start := range []func(http.Handler) *httptest.Server{httptest.NewServer, httptest.NewTLSServer} {
-		for status, want := range map[int]int{http.StatusOK: exitOK, http.StatusServiceUnavailable: exitUnavailable} {
+		for status, want := range map[int]int{http.StatusOK: exit.OK, http.StatusServiceUnavailable: exit.Unavailable} {
 			mux := http.NewServeMux()
 			mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "the phase", status) })
 			server := start(mux)
 			address := server.Listener.Addr().String()
 			env := map[string]string{envAdminListen: address, config.EnvEndpoints: address}
 			var out bytes.Buffer
-			code := nodeProgram.run(t.Context(), newTestEnv(&out, &out, env), "node", "ready", "--local")
+			code := nodeProgram.Run(t.Context(), cmdtest.NewEnv(&out, &out, env), "node", "ready", "--local")
 			server.Close()
-			if code != want || want != exitOK && !strings.Contains(out.String(), "the phase") {
+			if code != want || want != exit.OK && !strings.Contains(out.String(), "the phase") {
 				t.Errorf("%s answered %d: exit code %d, %s", server.URL, status, code, &out)
 			}
 		}
@@ -54,8 +56,8 @@ func TestTheLocalProbeForCatchUpAsksShards(t *testing.T) {
 	defer server.Close()
 	env := map[string]string{envAdminListen: server.Listener.Addr().String(), config.EnvEndpoints: server.Listener.Addr().String()}
 	var out bytes.Buffer
-	code := nodeProgram.run(t.Context(), newTestEnv(&out, &out, env), "node", "ready", "--local", "--caught-up")
-	if code != exitUnavailable || !strings.Contains(out.String(), "shard 2 is behind") {
+	code := nodeProgram.Run(t.Context(), cmdtest.NewEnv(&out, &out, env), "node", "ready", "--local", "--caught-up")
+	if code != exit.Unavailable || !strings.Contains(out.String(), "shard 2 is behind") {
 		t.Errorf("exit code %d, %s", code, &out)
 	}
 }

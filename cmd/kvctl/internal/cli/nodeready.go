@@ -7,7 +7,10 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/platform"
 )
@@ -15,7 +18,7 @@ import (
 // phaseServing is what a node says that takes calls.
 const phaseServing = "serving"
 
-func nodeReadyCommand(env *Env) *cobra.Command {
+func nodeReadyCommand(env *cmdenv.Env) *cobra.Command {
 	var local, caughtUp bool
 	cmd := &cobra.Command{
 		Use:   "ready [NAME|ID|ADDRESS]",
@@ -36,11 +39,11 @@ Together with --local, this queries /shards. Do not use it in a check that resta
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completeClusterNodes(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if local && (len(args) > 0 || len(env.flags.endpoints) > 0 || env.flags.context != "") {
-				return usageErrorf("set "+envAdminListen+" to choose the admin listener", "--local cannot be combined with a node, --endpoints or --context")
+			if local && (len(args) > 0 || len(env.Flags.Endpoints) > 0 || env.Flags.Context != "") {
+				return exit.Usagef("set "+envAdminListen+" to choose the admin listener", "--local cannot be combined with a node, --endpoints or --context")
 			}
-			if address := localAdminAddress(env.getenv); local && address != "" {
-				ctx, cancel := context.WithTimeout(cmd.Context(), env.timeout)
+			if address := localAdminAddress(env.Getenv); local && address != "" {
+				ctx, cancel := context.WithTimeout(cmd.Context(), env.Timeout)
 				defer cancel()
 				path := "/readyz"
 				if caughtUp {
@@ -48,9 +51,9 @@ Together with --local, this queries /shards. Do not use it in a check that resta
 				}
 				switch err := probeReady(ctx, address, path); {
 				case err == nil:
-					return env.out.answer(object{{"admin_address", address}, {"ready", true}}, "the node at "+address+" is ready")
+					return env.Out.Result(output.Object{{"admin_address", address}, {"ready", true}}, "the node at "+address+" is ready")
 				case !platform.IsRefused(err):
-					return &commandError{code: exitUnavailable, err: err, hint: "check the node's log"}
+					return &exit.Error{Code: exit.Unavailable, Err: err, Hint: "check the node's log"}
 				}
 			}
 			node, err := askNode(cmd.Context(), env, args)
@@ -61,15 +64,15 @@ Together with --local, this queries /shards. Do not use it in a check that resta
 				return kverr.New(kverr.Unavailable, "%s is not ready: its phase is %s", node.Label(), node.Phase)
 			}
 			if node.CertificateProblem != "" {
-				return &commandError{code: exitUnavailable, err: kverr.New(kverr.Unavailable, "%s is not ready: %s", node.Label(), node.CertificateProblem),
-					hint: "check the node's clock and install a valid certificate; kvctl cert renew issues one (docs/operate/security.md)"}
+				return &exit.Error{Code: exit.Unavailable, Err: kverr.New(kverr.Unavailable, "%s is not ready: %s", node.Label(), node.CertificateProblem),
+					Hint: "check the node's clock and install a valid certificate; kvctl cert renew issues one (docs/operate/security.md)"}
 			}
 			if caughtUp {
-				if err := checkCaughtUp(cmd.Context(), env.cluster, node.NodeRef); err != nil {
+				if err := checkCaughtUp(cmd.Context(), env.Cluster, node.NodeRef); err != nil {
 					return err
 				}
 			}
-			return env.out.answer(object{{"name", node.Name}, {"ready", true}}, node.Label()+" is ready")
+			return env.Out.Result(output.Object{{"name", node.Name}, {"ready", true}}, node.Label()+" is ready")
 		},
 	}
 	cmd.Flags().BoolVar(&local, "local", false, "query the admin listener on this machine, without credentials")
@@ -85,7 +88,7 @@ func checkCaughtUp(ctx context.Context, cluster *admin.Cluster, node health.Node
 		return err
 	}
 	if p, found := status.ProblemAt(node); found {
-		return &commandError{code: exitUnavailable, err: kverr.New(kverr.Unavailable, "%s is not ready: %s", node.Label(), p.What), hint: p.Hint}
+		return &exit.Error{Code: exit.Unavailable, Err: kverr.New(kverr.Unavailable, "%s is not ready: %s", node.Label(), p.What), Hint: p.Hint}
 	}
 	return nil
 }

@@ -12,9 +12,11 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 )
 
-func removeNodeCommand(env *Env) *cobra.Command {
+func removeNodeCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:        "remove NODE",
 		SuggestFor: []string{"forget", "delete"},
@@ -30,9 +32,9 @@ the remaining nodes.
 that it still holds replicas, has set some aside (see kvctl shard set-aside), or still runs some
 while it is cut off from the cluster.`,
 		Example: "  kvctl node drain n1 && kvctl node remove n1",
-		Args:    arguments("NODE"),
+		Args:    cmdline.Arguments("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			node, err := findClusterNode(cmd.Context(), env.cluster, args[0])
+			node, err := findClusterNode(cmd.Context(), env.Cluster, args[0])
 			if err != nil {
 				return err
 			}
@@ -45,8 +47,8 @@ while it is cut off from the cluster.`,
 // says otherwise.
 const removeTimeout = 2 * time.Minute
 
-func removeNode(ctx context.Context, env *Env, node health.Node) error {
-	leader := env.cluster.Guard(env.systemLeader(env.timeoutOr(removeTimeout)), views.Drained(node.ID))
+func removeNode(ctx context.Context, env *cmdenv.Env, node health.Node) error {
+	leader := env.Cluster.Guard(env.SystemLeader(env.TimeoutOr(removeTimeout)), views.Drained(node.ID))
 	_, err := admin.Call(ctx, leader, admin.Conn.RemoveNode, &adminv1.RemoveNodeRequest{Node: node.ID})
 	var status *health.Report
 	if err == nil {
@@ -56,12 +58,12 @@ func removeNode(ctx context.Context, env *Env, node health.Node) error {
 		return fmt.Errorf("remove %s: %w", node.Label(), err)
 	}
 	replaceEndpoint(env, node, status)
-	return printNodeDone(env.out, "removed", node, " is removed from the cluster")
+	return printNodeDone(env.Out, "removed", node, " is removed from the cluster")
 }
 
 // awaitGone waits until the node that is asked for the status knows that another one was
 // removed, or has had the time for it.
-func awaitGone(ctx context.Context, env *Env, id string) (*health.Report, error) {
+func awaitGone(ctx context.Context, env *cmdenv.Env, id string) (*health.Report, error) {
 	return awaitStatus(ctx, env, func(s *health.Report) bool {
 		return !slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.ID == id })
 	})

@@ -7,20 +7,23 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // Keys that are not text are shown in base64, not with U+FFFD for what is lost.
 func TestKeysInJSON(t *testing.T) {
 	var out bytes.Buffer
-	p := &Printer{stdout: &out, format: "json"}
+	p := &output.Printer{Stdout: &out, Format: "json"}
 	for key, want := range map[string]string{
 		"é":        `"key": "é"`,
 		"\xff\x00": `"key_base64": "/wA="`,
 	} {
 		for what, show := range map[string]func() error{
-			"get": func() error { return printItem(p, coding{}, client.Item{Key: key, Value: []byte("v")}, client.Token{}) },
+			"get": func() error {
+				return printItem(p, output.Coding{}, client.Item{Key: key, Value: []byte("v")}, client.Token{})
+			},
 			"put": func() error {
-				return printWritten(p, coding{}, written{key: key, version: 1, session: client.NewSession()})
+				return printWritten(p, output.Coding{}, written{key: key, version: 1, session: client.NewSession()})
 			},
 		} {
 			out.Reset()
@@ -28,55 +31,6 @@ func TestKeysInJSON(t *testing.T) {
 				t.Errorf("%s %q: %s, %v", what, key, out.String(), err)
 			}
 		}
-	}
-}
-
-// A line is one line, and can be read in one way only.
-func TestShown(t *testing.T) {
-	for raw, want := range map[string]string{
-		"":           "",
-		"a b":        "a b",
-		"é😀":         "é😀",
-		`{"a": "b"}`: `{"a": "b"}`,
-		`"a"`:        `"\"a\""`,
-		"a\nb":       `"a\nb"`,
-		"a\tb":       `"a\tb"`,
-		"a\x00":      `"a\x00"`,
-		"\xff":       `"\xff"`,
-		"\u2028":     `"\u2028"`,
-		"\x1b[31m":   `"\x1b[31m"`,
-	} {
-		if got := (coding{}).shown(raw); got != want {
-			t.Errorf("%q: %s, want %s", raw, got, want)
-		}
-	}
-	if got := (coding{hex: true}).shown("a\n"); got != "610a" {
-		t.Error(got)
-	}
-}
-
-func TestCodingReadsWhatItPrints(t *testing.T) {
-	for _, c := range []coding{{}, {hex: true}, {base64: true}} {
-		for _, raw := range []string{"", "a", "\x00\xff", "é"} {
-			if got, err := c.decode("KEY", c.plain(raw)); err != nil || got != raw {
-				t.Errorf("%+v: %q, %v", c, got, err)
-			}
-		}
-	}
-	for _, bad := range []struct {
-		c    coding
-		text string
-	}{{coding{hex: true}, "0"}, {coding{hex: true}, "zz"}, {coding{base64: true}, "YQ"}, {coding{hex: true, base64: true}, ""}} {
-		if _, err := bad.c.decode("KEY", bad.text); exitCode(t.Context(), err) != exitUsage {
-			t.Errorf("%+v takes %q: %v", bad.c, bad.text, err)
-		}
-	}
-}
-
-func TestObjectsKeepTheirOrder(t *testing.T) {
-	text, err := object{{"z", 1}, {"a", object{{"<", nil}}}, {"m", "&\n"}}.MarshalJSON()
-	if want := `{"z":1,"a":{"<":null},"m":"&\n"}`; err != nil || string(text) != want {
-		t.Errorf("%s, %v", text, err)
 	}
 }
 
@@ -93,8 +47,8 @@ func TestK3_AnErrorLeavesTheArrayOpen(t *testing.T) {
 		{0, client.ErrTimeout, ""},
 	} {
 		var out bytes.Buffer
-		p := &Printer{stdout: &out, format: "json"}
-		list, err := newItems(p, coding{}, false)
+		p := &output.Printer{Stdout: &out, Format: "json"}
+		list, err := newItems(p, output.Coding{}, false)
 		for range c.items {
 			err = errors.Join(err, list.item(client.Item{Key: "k", Value: []byte("v"), Version: 5}))
 		}
@@ -114,11 +68,11 @@ func TestK3_OnlyTheLastOfAGroupHasAToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	p := &Printer{stdout: &out, format: "ndjson"}
+	p := &output.Printer{Stdout: &out, Format: "ndjson"}
 	group := client.Changes{Kind: client.ChangeSet, Version: 5, Token: token, Events: []client.Event{
 		{Type: client.EventPut, Key: "a", Value: []byte{0xff}}, {Type: client.EventDelete, Key: "b"},
 	}}
-	if err := (&changes{lines: newLines(p, coding{})}).group(group); err != nil {
+	if err := (&changes{lines: newLines(p, output.Coding{})}).group(group); err != nil {
 		t.Fatal(err)
 	}
 	want := `{"type":"put","key":"a","value_base64":"/w==","version":5}` + "\n" +

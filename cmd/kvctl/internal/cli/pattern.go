@@ -3,45 +3,47 @@ package cli
 import (
 	"path/filepath"
 	"strings"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // notePattern is for a PREFIX that no key has: other stores take patterns there.
-func notePattern(out *Printer, c coding, args []string, forAll string) {
-	if len(args) == 0 || c.hex || c.base64 || !strings.Contains(args[0], "*") {
+func notePattern(out *output.Printer, c output.Coding, args []string, forAll string) {
+	if len(args) == 0 || c.Hex || c.Base64 || !strings.Contains(args[0], "*") {
 		return
 	}
 	before, _, _ := strings.Cut(args[0], "*")
 	if before == "" {
-		out.note("no key starts with %q: PREFIX is literal, not a pattern; %s", args[0], forAll)
+		out.Note("no key starts with %q: PREFIX is literal, not a pattern; %s", args[0], forAll)
 		return
 	}
-	out.note("no key starts with %q: PREFIX is literal, not a pattern; did you mean %q?", args[0], before)
+	out.Note("no key starts with %q: PREFIX is literal, not a pattern; did you mean %q?", args[0], before)
 }
 
 // noteNoExport is for an export whose PREFIX no key has: it may have been meant as the
 // file to write.
-func noteNoExport(out *Printer, f exportFlags, prefix string) {
+func noteNoExport(out *output.Printer, f exportFlags, prefix string) {
 	switch {
 	case f.file == "" && filepath.Ext(prefix) != "":
-		out.note("no key starts with %q; to write to a file, run: kvctl export --file %s", prefix, prefix)
+		out.Note("no key starts with %q; to write to a file, run: kvctl export --file %s", prefix, prefix)
 	case strings.Contains(prefix, "*"):
-		notePattern(out, f.coding, []string{prefix}, "omit PREFIX to select all keys")
+		notePattern(out, f.Coding, []string{prefix}, "omit PREFIX to select all keys")
 	default:
-		out.note("no key starts with %q; omit PREFIX to select all keys, and use --file to write to a file", prefix)
+		out.Note("no key starts with %q; omit PREFIX to select all keys, and use --file to write to a file", prefix)
 	}
 }
 
 // warnLiteralPrefixes warns about the prefixes of a role that look like a list or a pattern.
 // They are valid, because keys may contain any byte.
-func warnLiteralPrefixes(out *Printer, flag string, prefixes []string) {
+func warnLiteralPrefixes(out *output.Printer, flag string, prefixes []string) {
 	for _, prefix := range prefixes {
 		switch before, _, wildcard := strings.Cut(prefix, "*"); {
 		case strings.ContainsAny(prefix, ", "):
-			out.note("warning: %s %q is one literal prefix; repeat %[1]s to give several", flag, prefix)
+			out.Note("warning: %s %q is one literal prefix; repeat %[1]s to give several", flag, prefix)
 		case wildcard && before == "":
-			out.note("warning: %s %q is a literal prefix, not a pattern; use %[1]s-all for all keys", flag, prefix)
+			out.Note("warning: %s %q is a literal prefix, not a pattern; use %[1]s-all for all keys", flag, prefix)
 		case wildcard:
-			out.note("warning: %s %q is a literal prefix, not a pattern; did you mean %q?", flag, prefix, before)
+			out.Note("warning: %s %q is a literal prefix, not a pattern; did you mean %q?", flag, prefix, before)
 		}
 	}
 }

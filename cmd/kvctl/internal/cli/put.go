@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -11,17 +10,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // maxStdin bounds a value read from standard input, in bytes: more than any
 // cluster can be configured to take.
 const maxStdin = 64 << 20
 
-// objectOutputs is for verbs that answer with one thing.
-const objectOutputs = "table json ndjson raw"
-
 type putFlags struct {
-	coding
+	output.Coding
 	conditionFlags
 	ttl                    string
 	keepTTL, wantsPrevious bool
@@ -29,7 +30,7 @@ type putFlags struct {
 	explain                explainFlag
 }
 
-func putCommand(env *Env) *cobra.Command {
+func putCommand(env *cmdenv.Env) *cobra.Command {
 	var f putFlags
 	cmd := &cobra.Command{
 		Use:        "put KEY VALUE",
@@ -56,68 +57,68 @@ condition failed; nothing was changed, and the error reports the key's current v
   kvctl put hello world --explain
   kvctl put --hex 00ff 0a0b
   kvctl put -- -key -value`,
-		Args:        arguments("KEY", "VALUE"),
-		Annotations: map[string]string{outputs: objectOutputs},
+		Args:        cmdline.Arguments("KEY", "VALUE"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, opts, err := f.parse(cmd, args[0])
 			if err != nil {
 				return err
 			}
-			value, err := valueOf(cmd.Context(), env, f.coding, args[1])
+			value, err := valueOf(cmd.Context(), env, f.Coding, args[1])
 			if err != nil {
 				return err
 			}
 			if args[1] == "-" && len(value) == 0 && !f.allowEmpty {
 				// The command before the pipe has failed, or nobody has connected an input.
-				return usageErrorf(`pass --allow-empty to accept empty input, or write an empty value with kvctl put KEY ""`,
+				return exit.Usagef(`pass --allow-empty to accept empty input, or write an empty value with kvctl put KEY ""`,
 					"standard input is empty; nothing was written")
 			}
-			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				session := client.NewSession()
 				result, err := c.Put(ctx, key, value, append(opts, client.WithSession(session))...)
-				explained := explain(env.out, &f.explain, true, err)
+				explained := explain(env.Out, &f.explain, true, err)
 				if err != nil {
-					return conditionError(err, f.conditionFlags.any())
+					return advice.ConditionError(err, f.conditionFlags.any())
 				}
 				noteFile(env, args[0], args[1])
-				return applied(printWritten(env.out, f.coding, written{key: key, version: result.Version, session: session,
+				return output.Applied(printWritten(env.Out, f.Coding, written{key: key, version: result.Version, session: session,
 					wantsPrevious: f.wantsPrevious, previous: result.Previous, previousLost: result.PreviousLost, extra: explained}))
 			})
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	f.conditionFlags.register(cmd)
 	f.explain.register(cmd)
 	cmd.Flags().StringVar(&f.ttl, "ttl", "", "expire the key after this duration, such as 90s, 1h30m or 7d; a bare number means seconds")
 	cmd.Flags().BoolVar(&f.keepTTL, "keep-ttl", false, "preserve the key's expiration time")
 	cmd.Flags().BoolVar(&f.allowEmpty, "allow-empty", false, "if VALUE is -, accept empty standard input")
 	cmd.Flags().BoolVar(&f.wantsPrevious, "prev", false, "print the previous value")
-	complete(cmd, "ttl", []string{"30s", "5m", "24h"})
+	cmdline.Complete(cmd, "ttl", []string{"30s", "5m", "24h"})
 	return cmd
 }
 
 // noteFile is for those who know @ from other programs, where it is a file's content.
-func noteFile(env *Env, key, value string) {
+func noteFile(env *cmdenv.Env, key, value string) {
 	name, isMarked := strings.CutPrefix(value, "@")
 	if !isMarked || name == "" {
 		return
 	}
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
-		env.out.note("stored the literal text %q; to store the file's contents, run: kvctl put%s %s - < %s", value, databaseArgument(env), key, name)
+		env.Out.Note("stored the literal text %q; to store the file's contents, run: kvctl put%s %s - < %s", value, databaseArgument(env), key, name)
 	}
 }
 
 func (f *putFlags) parse(cmd *cobra.Command, keyText string) (key string, opts []client.WriteOption, err error) {
-	if key, err = f.decode("KEY", keyText); err != nil {
+	if key, err = f.Decode("KEY", keyText); err != nil {
 		return "", nil, err
 	}
 	if opts, err = f.conditionFlags.options(cmd); err != nil {
 		return "", nil, err
 	}
-	if err := exclusive(cmd, "ttl", "keep-ttl"); err != nil {
+	if err := cmdline.Exclusive(cmd, "ttl", "keep-ttl"); err != nil {
 		return "", nil, err
 	}
-	if given(cmd, "ttl") {
+	if cmdline.Given(cmd, "ttl") {
 		ttl, err := parseTTL("--ttl", f.ttl)
 		if err != nil {
 			return "", nil, err
@@ -137,21 +138,21 @@ func (f *putFlags) parse(cmd *cobra.Command, keyText string) (key string, opts [
 }
 
 // valueOf reads the VALUE of an argument, or of standard input for "-".
-func valueOf(ctx context.Context, env *Env, c coding, text string) ([]byte, error) {
+func valueOf(ctx context.Context, env *cmdenv.Env, c output.Coding, text string) ([]byte, error) {
 	if text == "-" {
 		return readValue(ctx, env)
 	}
-	value, err := c.decode("VALUE", text)
+	value, err := c.Decode("VALUE", text)
 	return []byte(value), err
 }
 
-func readValue(ctx context.Context, env *Env) ([]byte, error) {
-	value, err := io.ReadAll(io.LimitReader(interruptible(ctx, env.stdin), maxStdin+1))
+func readValue(ctx context.Context, env *cmdenv.Env) ([]byte, error) {
+	value, err := io.ReadAll(io.LimitReader(interruptible(ctx, env.Stdin), maxStdin+1))
 	if err != nil {
 		return nil, fmt.Errorf("read standard input: %w", err)
 	}
 	if len(value) > maxStdin {
-		return nil, usageErrorf("", "standard input is larger than %d MiB", maxStdin>>20)
+		return nil, exit.Usagef("", "standard input is larger than %d MiB", maxStdin>>20)
 	}
 	return value, nil
 }
@@ -164,68 +165,50 @@ type written struct {
 	wantsPrevious bool
 	previous      *client.Item
 	previousLost  bool
-	extra         object // appears only in JSON
+	extra         output.Object // appears only in JSON
 }
 
-func printWritten(out *Printer, c coding, w written) error {
+func printWritten(out *output.Printer, c output.Coding, w written) error {
 	if w.wantsPrevious && w.previousLost {
-		out.note("the previous value is unavailable: an earlier attempt applied the write, and the value was too large to keep for retries")
+		out.Note("the previous value is unavailable: an earlier attempt applied the write, and the value was too large to keep for retries")
 	}
-	if out.wantsJSON() {
-		o := object{c.field("key", w.key), {"version", w.version}}
+	if out.WantsJSON() {
+		o := output.Object{c.Field("key", w.key), {"version", w.version}}
 		if w.wantsPrevious {
-			o = append(o, member{"previous", previousObject(c, w.previous)})
+			o = append(o, output.Member{"previous", previousObject(c, w.previous)})
 		}
 		if w.previousLost {
-			o = append(o, member{"previous_lost", true})
+			o = append(o, output.Member{"previous_lost", true})
 		}
-		o = append(o, member{"token", w.session.Token().String()})
-		return out.printJSON(append(o, w.extra...))
+		o = append(o, output.Member{"token", w.session.Token().String()})
+		return out.JSON(append(o, w.extra...))
 	}
 	switch {
 	case w.wantsPrevious && w.previous != nil:
 		return printValue(out, c, w.previous.Value)
 	case w.wantsPrevious && !w.previousLost:
-		out.note("the key had no previous value")
+		out.Note("the key had no previous value")
 		return nil
-	case w.wantsPrevious, out.format == "raw":
+	case w.wantsPrevious, out.Format == "raw":
 		return nil
 	}
-	return out.println("OK")
+	return out.Println("OK")
 }
 
 // previousObject is null if there was nothing.
-func previousObject(c coding, item *client.Item) any {
+func previousObject(c output.Coding, item *client.Item) any {
 	if item == nil {
 		return nil
 	}
-	return object{c.field("value", string(item.Value)), {"version", item.Version}}
+	return output.Object{c.Field("value", string(item.Value)), {"version", item.Version}}
 }
 
 // printValue prints a value alone, with a newline unless it is raw.
-func printValue(out *Printer, c coding, value []byte) error {
-	text := c.plain(string(value))
-	if out.format != "raw" {
+func printValue(out *output.Printer, c output.Coding, value []byte) error {
+	text := c.Encode(string(value))
+	if out.Format != "raw" {
 		text += "\n"
 	}
-	_, err := io.WriteString(out.stdout, text)
+	_, err := io.WriteString(out.Stdout, text)
 	return err
-}
-
-// conditionError says which version a key has whose condition did not hold, and what
-// to do after a write with a condition whose outcome is unknown.
-func conditionError(err error, conditional bool) error {
-	var told *client.Error
-	if conditional && errors.Is(err, client.ErrInDoubt) {
-		return &commandError{code: exitOutcomeUnknown, err: err,
-			hint: mayApplyLater + "; a retry may evaluate the condition against that write"}
-	}
-	if !errors.As(err, &told) || told.Kind != client.ErrConditionFailed {
-		return err
-	}
-	is := "the key does not exist"
-	if told.Exists {
-		is = fmt.Sprintf("the key exists with version %d", told.Version)
-	}
-	return &commandError{code: exitCondition, err: &retold{fmt.Sprintf("%s %q: condition failed: %s", told.Op, told.Key, is), err}}
 }

@@ -11,6 +11,11 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/mirror"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/wake"
 )
 
@@ -18,12 +23,12 @@ import (
 const slowUnregister = time.Second
 
 type registerFlags struct {
-	coding
+	output.Coding
 	ttl                 string
 	ifAbsent, noRestore bool
 }
 
-func registerCommand(env *Env) *cobra.Command {
+func registerCommand(env *cmdenv.Env) *cobra.Command {
 	var f registerFlags
 	cmd := &cobra.Command{
 		Use:   "register KEY VALUE",
@@ -41,26 +46,26 @@ key may remain until it expires. Exit code 16 means that the key was lost: anoth
 it or, with --no-restore, it expired or was deleted. Exit code 13 means that --if-absent was not met.`,
 		Example: `  kvctl register services/api/"$HOSTNAME" 10.0.0.7:8080 --ttl 10s
   kvctl register jobs/owner "$HOSTNAME" --if-absent --no-restore`,
-		Args: arguments("KEY", "VALUE"),
+		Args: cmdline.Arguments("KEY", "VALUE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, ttl, err := f.parse(args[0])
 			if err != nil {
 				return err
 			}
-			value, err := f.decode("VALUE", args[1])
+			value, err := f.Decode("VALUE", args[1])
 			if err != nil {
 				return err
 			}
-			return env.withStream(cmd.Context(), func(c *client.Client) error {
+			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				return register(cmd.Context(), env, c, f, key, []byte(value), ttl)
 			})
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	cmd.Flags().StringVar(&f.ttl, "ttl", "10s", "expire the key this long after the last keep-alive, from 2s to 24h")
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "fail if the key exists")
 	cmd.Flags().BoolVar(&f.noRestore, "no-restore", false, "exit if the key expires or is deleted, instead of writing it again")
-	complete(cmd, "ttl", []string{"10s", "1m"})
+	cmdline.Complete(cmd, "ttl", []string{"10s", "1m"})
 	return cmd
 }
 
@@ -69,13 +74,13 @@ func (f registerFlags) parse(keyText string) (key string, ttl time.Duration, err
 		return "", 0, err
 	}
 	if ttl < client.MinEphemeralTTL || ttl > client.MaxEphemeralTTL {
-		return "", 0, usageErrorf("", "--ttl: %s is not between %s and %s", f.ttl, client.MinEphemeralTTL, client.MaxEphemeralTTL)
+		return "", 0, exit.Usagef("", "--ttl: %s is not between %s and %s", f.ttl, client.MinEphemeralTTL, client.MaxEphemeralTTL)
 	}
-	key, err = f.decode("KEY", keyText)
+	key, err = f.Decode("KEY", keyText)
 	return key, ttl, err
 }
 
-func register(ctx context.Context, env *Env, c *client.Client, f registerFlags, key string, value []byte, ttl time.Duration) error {
+func register(ctx context.Context, env *cmdenv.Env, c *client.Client, f registerFlags, key string, value []byte, ttl time.Duration) error {
 	restored := make(chan struct{}, 1)
 	opts := []client.RegisterOption{client.OnRestore(func() { wake.Up(restored) })}
 	if f.ifAbsent {
@@ -84,27 +89,27 @@ func register(ctx context.Context, env *Env, c *client.Client, f registerFlags, 
 	if f.noRestore {
 		opts = append(opts, client.WithoutRestore())
 	}
-	writing, cancel := context.WithTimeout(ctx, env.timeout)
+	writing, cancel := context.WithTimeout(ctx, env.Timeout)
 	defer cancel()
 	r, err := c.Register(writing, key, value, ttl, opts...)
 	if err != nil {
-		return conditionError(err, f.ifAbsent)
+		return advice.ConditionError(err, f.ifAbsent)
 	}
-	env.out.note("registered %s with a TTL of %s; interrupt to delete it", f.shown(key), ttl)
-	holdRegistration(ctx, env.out, c, r, restored)
+	env.Out.Note("registered %s with a TTL of %s; interrupt to delete it", f.Printable(key), ttl)
+	holdRegistration(ctx, env.Out, c, r, restored)
 	if err := r.Err(); err != nil {
-		return &commandError{code: exitLost, err: err, hint: "kvctl get shows the key's current value"}
+		return &exit.Error{Code: exit.Lost, Err: err, Hint: "kvctl get shows the key's current value"}
 	}
-	if err := unregister(context.WithoutCancel(ctx), env, r, f.shown(key)); err != nil {
+	if err := unregister(context.WithoutCancel(ctx), env, r, f.Printable(key)); err != nil {
 		return fmt.Errorf("the key may remain until its TTL of %s has passed: %w", ttl, err)
 	}
-	env.out.note("unregistered %s", f.shown(key))
+	env.Out.Note("unregistered %s", f.Printable(key))
 	return nil
 }
 
 // unregister deletes the key, and says what it is waiting for if that takes long.
-func unregister(ctx context.Context, env *Env, r *client.Registration, shownKey string) error {
-	ctx, cancel := context.WithTimeout(ctx, env.timeout)
+func unregister(ctx context.Context, env *cmdenv.Env, r *client.Registration, shownKey string) error {
+	ctx, cancel := context.WithTimeout(ctx, env.Timeout)
 	defer cancel()
 	closed := make(chan error, 1)
 	go func() { closed <- r.Close(ctx) }()
@@ -112,13 +117,13 @@ func unregister(ctx context.Context, env *Env, r *client.Registration, shownKey 
 	case err := <-closed:
 		return err
 	case <-time.After(slowUnregister):
-		env.out.note("waiting up to %s for the key's shard to delete %s; interrupt again to let the key expire instead", env.timeout, shownKey)
+		env.Out.Note("waiting up to %s for the key's shard to delete %s; interrupt again to let the key expire instead", env.Timeout, shownKey)
 		return <-closed
 	}
 }
 
 // holdRegistration reports what happens to a registration until it or ctx ends.
-func holdRegistration(ctx context.Context, out *Printer, c *client.Client, r *client.Registration, restored <-chan struct{}) {
+func holdRegistration(ctx context.Context, out *output.Printer, c *client.Client, r *client.Registration, restored <-chan struct{}) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -135,9 +140,9 @@ func holdRegistration(ctx context.Context, out *Printer, c *client.Client, r *cl
 	for {
 		select {
 		case note := <-notes:
-			out.note("%s", note)
+			out.Note("%s", note)
 		case <-restored:
-			out.note("the key had expired or was deleted, and has been registered again")
+			out.Note("the key had expired or was deleted, and has been registered again")
 		case <-r.Done():
 			return
 		case <-ctx.Done():

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 // registry runs kvctl against a server in a bubble.
@@ -42,7 +43,7 @@ func (r registry) start(args ...string) (end func(code int, texts ...string) (st
 	time.Sleep(time.Second)
 	return func(code int, texts ...string) string {
 		r.Helper()
-		interrupt(errInterrupted)
+		interrupt(exit.ErrInterrupted)
 		if got := <-exited; got != code {
 			r.Errorf("%q: exit code %d, want %d:\n%s", args, got, code, &stderr)
 		}
@@ -74,20 +75,20 @@ func TestRegisterKeepsAKeyUntilItIsInterrupted(t *testing.T) {
 		end := r.start("register", "svc/a", "here", "--ttl", "3s")
 		r.must(r.kv.Put(r.Context(), "svc/stored", []byte("1")))
 		time.Sleep(10 * time.Second)
-		r.start("get", "svc/a", "-o", "ndjson")(exitOK, `"ephemeral":true`)
-		r.start("scan", "svc/", "-o", "ndjson")(exitOK, `"ephemeral":true`)
-		r.start("watch", "svc/a", "--initial", "-o", "ndjson")(exitOK, `"ephemeral":true`)
-		exported := r.start("export")(exitOK, "svc/stored", "the export leaves out 1 ephemeral key\n")
+		r.start("get", "svc/a", "-o", "ndjson")(exit.OK, `"ephemeral":true`)
+		r.start("scan", "svc/", "-o", "ndjson")(exit.OK, `"ephemeral":true`)
+		r.start("watch", "svc/a", "--initial", "-o", "ndjson")(exit.OK, `"ephemeral":true`)
+		exported := r.start("export")(exit.OK, "svc/stored", "the export leaves out 1 ephemeral key\n")
 		if strings.Contains(exported, "svc/a") {
 			t.Errorf("the export has the ephemeral key:\n%s", exported)
 		}
-		r.start("register", "svc/a", "other", "--if-absent")(exitCondition)
-		r.start("register", "svc/a", "other", "--ttl", "1s")(exitUsage, "--ttl")
+		r.start("register", "svc/a", "other", "--if-absent")(exit.Condition)
+		r.start("register", "svc/a", "other", "--ttl", "1s")(exit.Usage, "--ttl")
 
 		r.must(r.kv.Delete(r.Context(), "svc/a"))
 		time.Sleep(10 * time.Second)
 		r.wantValue("svc/a", "here")
-		end(exitOK, "registered svc/a", "registered again", "unregistered svc/a")
+		end(exit.OK, "registered svc/a", "registered again", "unregistered svc/a")
 		r.wantValue("svc/a", "")
 	})
 }
@@ -98,8 +99,8 @@ func TestRegisterReportsALostKey(t *testing.T) {
 		r.must(r.kv.Put(r.Context(), "a", []byte("taken")))
 		r.must(r.kv.Delete(r.Context(), "b"))
 		time.Sleep(30 * time.Second)
-		replaced(exitLost, "another writer has replaced it")
-		deleted(exitLost, "expired or was deleted")
+		replaced(exit.Lost, "another writer has replaced it")
+		deleted(exit.Lost, "expired or was deleted")
 		r.wantValue("a", "taken")
 	})
 }
@@ -112,6 +113,6 @@ func TestRegisterReportsOutages(t *testing.T) {
 		outage.Lift()
 		time.Sleep(15 * time.Second)
 		r.server.FailNext(kvtest.Match{Kind: kvtest.Delete, Times: kvtest.Forever}, client.ErrUnavailable)
-		end(exitInterrupted, "shard is unavailable", "available again", "waiting up to 10s for the key's shard to delete a;", "may remain until its TTL")
+		end(exit.Interrupted, "shard is unavailable", "available again", "waiting up to 10s for the key's shard to delete a;", "may remain until its TTL")
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/released"
 )
 
@@ -18,7 +19,7 @@ func TestVerbsFlagsAndExitCodesAreStillThere(t *testing.T) {
 		now = append(now, cmd.CommandPath())
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			if f.Value.Type() == "duration" && f.DefValue == "0" {
-				f.DefValue = "0s" // see durationVar
+				f.DefValue = "0s" // see cmdline.DurationVar
 			}
 			now = append(now, fmt.Sprintf("%s --%s -%s = %q", cmd.CommandPath(), f.Name, f.Shorthand, f.DefValue))
 		})
@@ -28,10 +29,10 @@ func TestVerbsFlagsAndExitCodesAreStillThere(t *testing.T) {
 	}
 	walk(commandTree(""))
 	for name, code := range map[string]int{
-		"other": exitOther, "usage": exitUsage, "not found": exitNotFound, "conflict": exitConflict, "unavailable": exitUnavailable,
-		"timeout": exitTimeout, "outcome unknown": exitOutcomeUnknown, "unauthenticated": exitUnauthenticated, "unhealthy": exitUnhealthy,
-		"differ": exitDiffer, "unverified": exitUnverified, "no space": exitNoSpace, "condition": exitCondition,
-		"compacted": exitCompacted, "interrupted": exitInterrupted,
+		"other": exit.Other, "usage": exit.Usage, "not found": exit.NotFound, "conflict": exit.Conflict, "unavailable": exit.Unavailable,
+		"timeout": exit.Timeout, "outcome unknown": exit.OutcomeUnknown, "unauthenticated": exit.Unauthenticated, "unhealthy": exit.Unhealthy,
+		"differ": exit.Differ, "unverified": exit.Unverified, "no space": exit.NoSpace, "condition": exit.Condition,
+		"compacted": exit.Compacted, "interrupted": exit.Interrupted,
 	} {
 		now = append(now, fmt.Sprintf("exit code %d: %s", code, name))
 	}

@@ -10,10 +10,13 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/database"
 )
 
-func abandonRestoreCommand(env *Env) *cobra.Command {
+func abandonRestoreCommand(env *cmdenv.Env) *cobra.Command {
 	var deleteKeys, keepKeys bool
 	cmd := &cobra.Command{
 		Use:        "abandon-restore --delete-keys | --keep-keys",
@@ -32,7 +35,7 @@ If no restore is unfinished, nothing is changed and the exit code is 4. -o json 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if deleteKeys == keepKeys {
-				return usageErrorf("--delete-keys empties the cluster for another backup; --keep-keys accepts incomplete data",
+				return exit.Usagef("--delete-keys empties the cluster for another backup; --keep-keys accepts incomplete data",
 					"choose either --delete-keys or --keep-keys")
 			}
 			return abandonRestore(cmd.Context(), env, deleteKeys)
@@ -43,18 +46,18 @@ If no restore is unfinished, nothing is changed and the exit code is 4. -o json 
 	return cmd
 }
 
-func abandonRestore(ctx context.Context, env *Env, deleteKeys bool) error {
+func abandonRestore(ctx context.Context, env *cmdenv.Env, deleteKeys bool) error {
 	mark, err := unfinishedRestore(ctx, env)
 	if err != nil {
 		return err
 	}
 	if mark == "" {
-		return &commandError{code: exitConflict, err: errors.New("the cluster has no unfinished restore; nothing was changed")}
+		return &exit.Error{Code: exit.Conflict, Err: errors.New("the cluster has no unfinished restore; nothing was changed")}
 	}
 	var deleted uint64
 	if deleteKeys { // before the mark goes, so that an interruption leaves the cluster marked
-		err := env.withDatabase(ctx, database.All, func(c *client.Client) (err error) {
-			deleted, err = deleteRange(ctx, env.out, c, client.All())
+		err := env.WithDatabase(ctx, database.All, func(c *client.Client) (err error) {
+			deleted, err = deleteRange(ctx, env.Out, c, client.All())
 			return err
 		})
 		if err != nil {
@@ -64,12 +67,12 @@ func abandonRestore(ctx context.Context, env *Env, deleteKeys bool) error {
 	if err := markRestore(ctx, env, mark, true); err != nil {
 		return err
 	}
-	return env.out.answer(object{{"abandoned", mark}, {"deleted", deleted}}, fmt.Sprintf("abandoned the restore of backup %s; %d keys were deleted", mark, deleted))
+	return env.Out.Result(output.Object{{"abandoned", mark}, {"deleted", deleted}}, fmt.Sprintf("abandoned the restore of backup %s; %d keys were deleted", mark, deleted))
 }
 
 // unfinishedRestore returns the mark of the cluster's unfinished restore, or "". It asks the system
 // shard's leader, because another node may not have heard that the restore has ended.
-func unfinishedRestore(ctx context.Context, env *Env) (string, error) {
-	status, err := admin.Call(ctx, env.systemLeader(env.timeoutOr(failoverTimeout)), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
+func unfinishedRestore(ctx context.Context, env *cmdenv.Env) (string, error) {
+	status, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
 	return status.GetRestoring(), err
 }

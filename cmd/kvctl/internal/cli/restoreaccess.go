@@ -12,6 +12,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -81,13 +83,13 @@ func addMissing[E interface {
 }
 
 // restoreAccess loads the users, roles, token hashes and access mode of a backup.
-func restoreAccess(ctx context.Context, env *Env, source *restoreSource) (done *restoredAccess, err error) {
+func restoreAccess(ctx context.Context, env *cmdenv.Env, source *restoreSource) (done *restoredAccess, err error) {
 	if err := source.checkKeys(); err != nil {
 		return nil, err
 	}
 	saved, err := source.past.ReadAccess(source.keys)
 	if errors.Is(err, backup.ErrNoAccess) {
-		return nil, &commandError{code: exitNotFound, err: err, hint: "create them with kvctl role set and kvctl user set"}
+		return nil, &exit.Error{Code: exit.NotFound, Err: err, Hint: "create them with kvctl role set and kvctl user set"}
 	}
 	if err != nil {
 		return nil, damageOf(err)
@@ -103,42 +105,42 @@ func restoreAccess(ctx context.Context, env *Env, source *restoreSource) (done *
 	}
 	behind, err := merge(saved.GetMode())
 	if errors.Is(err, kverr.Conflict) { // a scratch cluster without certificates cannot enforce permissions
-		env.out.note("warning: %v", err)
+		env.Out.Note("warning: %v", err)
 		behind, err = merge(adminv1.AccessMode_ACCESS_MODE_OPEN)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("restore users and roles: %w", err)
 	}
 	if done.Users+done.Roles > 0 {
-		env.out.note("restored %s and %s as of the backup; revoke again any token or permission that was revoked after it",
+		env.Out.Note("restored %s and %s as of the backup; revoke again any token or permission that was revoked after it",
 			english.Plural(done.Users, "user", ""), english.Plural(done.Roles, "role", ""))
 	}
 	if len(done.Conflicts) > 0 {
-		env.out.note("warning: kept the cluster's own definition of %s; to use the backup's, delete it and restore with --access-only", strings.Join(done.Conflicts, ", "))
+		env.Out.Note("warning: kept the cluster's own definition of %s; to use the backup's, delete it and restore with --access-only", strings.Join(done.Conflicts, ", "))
 	}
 	for _, what := range done.dropped {
-		env.out.note("warning: restored %s, whose permissions differ from the backup's; kvctl user set --roles grants it", what)
+		env.Out.Note("warning: restored %s, whose permissions differ from the backup's; kvctl user set --roles grants it", what)
 	}
 	if was := modeName(saved.GetMode()); was != done.Mode {
-		env.out.note("warning: the access mode is %s, but it was %s in the backup; kvctl access %[2]s changes it", done.Mode, was)
+		env.Out.Note("warning: the access mode is %s, but it was %s in the backup; kvctl access %[2]s changes it", done.Mode, was)
 	}
 	for _, b := range behind {
-		env.out.note("warning: %s has not received the users and roles yet: %s", b.GetNodeName(), b.GetReason())
+		env.Out.Note("warning: %s has not received the users and roles yet: %s", b.GetNodeName(), b.GetReason())
 	}
 	return done, nil
 }
 
 // dropUnsupportedLimits lets a cluster of an older version have the users of a backup without their limits.
-func dropUnsupportedLimits(ctx context.Context, env *Env, saved *adminv1.AccessTable) error {
+func dropUnsupportedLimits(ctx context.Context, env *cmdenv.Env, saved *adminv1.AccessTable) error {
 	if !slices.ContainsFunc(saved.GetUsers(), hasLimits) {
 		return nil
 	}
-	if err := checkLimitsLevel(ctx, env.cluster); !errors.Is(err, errLimitsLevel) {
+	if err := checkLimitsLevel(ctx, env.Cluster); !errors.Is(err, errLimitsLevel) {
 		return err
 	}
 	for _, user := range saved.GetUsers() {
 		if hasLimits(user) {
-			env.out.note("warning: the limits of user %s (%s) are not restored: %v", user.GetName(), limitsText(user.GetLimits()), errLimitsLevel)
+			env.Out.Note("warning: the limits of user %s (%s) are not restored: %v", user.GetName(), limitsText(user.GetLimits()), errLimitsLevel)
 			user.Limits = nil
 		}
 	}
@@ -147,13 +149,13 @@ func dropUnsupportedLimits(ctx context.Context, env *Env, saved *adminv1.AccessT
 
 // restoreAccessIfPossible is the last step of a full restore. Backups without users and callers
 // without the grant permission could always restore the keys, so they get a warning, not an error.
-func restoreAccessIfPossible(ctx context.Context, env *Env, source *restoreSource) (*restoredAccess, error) {
+func restoreAccessIfPossible(ctx context.Context, env *cmdenv.Env, source *restoreSource) (*restoredAccess, error) {
 	done, err := restoreAccess(ctx, env, source)
 	switch {
 	case errors.Is(err, backup.ErrNoAccess):
-		env.out.note("warning: users and roles were not restored: %v", err)
+		env.Out.Note("warning: users and roles were not restored: %v", err)
 	case errors.Is(err, kverr.Denied):
-		env.out.note("warning: users and roles were not restored, which needs the grant permission; as root, restore with --id %s --access-only", source.past.ID)
+		env.Out.Note("warning: users and roles were not restored, which needs the grant permission; as root, restore with --id %s --access-only", source.past.ID)
 	default:
 		return done, err
 	}

@@ -15,6 +15,10 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
@@ -23,7 +27,7 @@ import (
 // restoreFlags are the flags of kvctl backup restore.
 type restoreFlags struct {
 	sourceFlags
-	coding
+	output.Coding
 	prefix, slots, database        string
 	intoPrefix, intoDatabase       string
 	skipped                        string
@@ -39,7 +43,7 @@ type restoreResult struct {
 	settings map[string]string
 }
 
-func restoreCommand(env *Env) *cobra.Command {
+func restoreCommand(env *cmdenv.Env) *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore --from DIR",
@@ -74,7 +78,7 @@ follow has recorded. If changes are missing, the error names the nearest restora
 shards, a point in time is only as exact as the nodes' clocks. If the time divides a cross-slot
 transaction, the slots that it wrote go back to before it, and kvctl reports by how much.
 
---timeout applies to each key; the default is ` + failoverTimeout.String() + `. -o json prints id, time (of the restored
+--timeout applies to each key; the default is ` + cmdenv.FailoverTimeout.String() + `. -o json prints id, time (of the restored
 state), records (keys written), due (expired keys), existing (keys kept by --if-absent), access
 (users, roles, mode and conflicts; null if they were not restored), settings (if any were restored)
 and, with --at latest, until. If changes were left out to keep transactions whole, it adds omitted
@@ -102,19 +106,19 @@ func (f *restoreFlags) register(cmd *cobra.Command) {
 	f.sourceFlags.register(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.prefix, "prefix", "", "restore only the keys with this prefix, into a live cluster")
-	refuseEmpty(flags, "prefix", "omit --prefix to restore all keys")
+	cmdline.RefuseEmpty(flags, "prefix", "omit --prefix to restore all keys")
 	flags.StringVar(&f.database, "database", "", "restore only this database `number`, into a live cluster; the default is all, or 0 with --prefix")
-	refuseEmpty(flags, "database", "omit --database to restore all keys")
+	cmdline.RefuseEmpty(flags, "database", "omit --database to restore all keys")
 	flags.StringVar(&f.intoPrefix, "into-prefix", "", "replace --prefix with this prefix, or put it before each key of --database")
-	refuseEmpty(flags, "into-prefix", "omit --into-prefix to keep the names")
+	cmdline.RefuseEmpty(flags, "into-prefix", "omit --into-prefix to keep the names")
 	flags.StringVar(&f.intoDatabase, "into-database", "", "write the keys of --prefix or --database to this database `number`")
-	refuseEmpty(flags, "into-database", "omit --into-database to keep the keys in their database")
+	cmdline.RefuseEmpty(flags, "into-database", "omit --into-database to keep the keys in their database")
 	flags.StringVar(&f.skipped, "skipped", "", "list the keys that --if-absent skips in this `file`, as NDJSON")
-	refuseEmpty(flags, "skipped", "name a file, or omit --skipped")
-	flags.BoolVar(&f.hex, "hex", false, "--prefix and --into-prefix are hexadecimal")
-	flags.BoolVar(&f.base64, "base64", false, "--prefix and --into-prefix are base64")
+	cmdline.RefuseEmpty(flags, "skipped", "name a file, or omit --skipped")
+	flags.BoolVar(&f.Hex, "hex", false, "--prefix and --into-prefix are hexadecimal")
+	flags.BoolVar(&f.Base64, "base64", false, "--prefix and --into-prefix are base64")
 	flags.StringVar(&f.slots, "slots", "", "restore only the slots `FROM-TO`, both included, into a live cluster")
-	refuseEmpty(flags, "slots", "omit --slots to restore all keys")
+	cmdline.RefuseEmpty(flags, "slots", "omit --slots to restore all keys")
 	flags.BoolVar(&f.ifAbsent, "if-absent", false, "restore only keys that do not exist, into a live cluster")
 	flags.BoolVar(&f.resumeTTLs, "resume-ttls", false, "give each key the TTL that it had left at the restored time, even if it has expired since")
 	flags.BoolVar(&f.noAccess, "no-access", false, "do not restore users, roles, tokens and the access mode")
@@ -126,15 +130,15 @@ func (f *restoreFlags) register(cmd *cobra.Command) {
 // check refuses flags that do not go together.
 func (f restoreFlags) check(cmd *cobra.Command) error {
 	for _, other := range []string{"no-access", "database", "prefix", "slots", "if-absent", "resume-ttls"} {
-		if err := exclusive(cmd, "access-only", other); err != nil {
+		if err := cmdline.Exclusive(cmd, "access-only", other); err != nil {
 			return err
 		}
 	}
 	if f.skipped != "" && !f.ifAbsent {
-		return usageErrorf("", "--skipped needs --if-absent")
+		return exit.Usagef("", "--skipped needs --if-absent")
 	}
 	if f.partialTxns && f.at == "" {
-		return usageErrorf("a backup alone always contains whole transactions", "%s needs --at", partialTxnsFlag)
+		return exit.Usagef("a backup alone always contains whole transactions", "%s needs --at", partialTxnsFlag)
 	}
 	return nil
 }
@@ -142,12 +146,12 @@ func (f restoreFlags) check(cmd *cobra.Command) error {
 func (f restoreFlags) selection() (only backup.Selection, err error) {
 	if f.database != "" || f.prefix != "" {
 		if db, err := database.Parse(cmp.Or(f.database, "0")); err != nil {
-			return only, usageErrorf("", "--database: %w", err)
+			return only, exit.Usagef("", "--database: %w", err)
 		} else if db != database.All {
 			only.Database = &db
 		}
 	}
-	prefix, err := f.decode("--prefix", f.prefix)
+	prefix, err := f.Decode("--prefix", f.prefix)
 	if only.Prefix = []byte(prefix); err != nil || f.slots == "" {
 		return only, err
 	}
@@ -158,15 +162,15 @@ func (f restoreFlags) selection() (only backup.Selection, err error) {
 	first, badFirst := strconv.ParseUint(from, 10, 16)
 	last, badLast := strconv.ParseUint(to, 10, 16)
 	if badFirst != nil || badLast != nil || first > last || last >= shardmap.Slots {
-		return only, usageErrorf("kvctl cluster status shows the slots of each shard", "--slots: %q is not a range within 0-%d", f.slots, shardmap.Slots-1)
+		return only, exit.Usagef("kvctl cluster status shows the slots of each shard", "--slots: %q is not a range within 0-%d", f.slots, shardmap.Slots-1)
 	}
 	only.Slots = shardmap.Arc{From: shardmap.Slot(first), To: shardmap.Slot(last + 1)}
 	return only, nil
 }
 
-var errBackupLevel = &commandError{code: exitConflict, err: fmt.Errorf("the backup has collections in a newer format; %s", feature.LargeCollections.Requirement())}
+var errBackupLevel = &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("the backup has collections in a newer format; %s", feature.LargeCollections.Requirement())}
 
-func runRestore(ctx context.Context, env *Env, f restoreFlags) error {
+func runRestore(ctx context.Context, env *cmdenv.Env, f restoreFlags) error {
 	only, err := f.selection()
 	if err != nil {
 		return err
@@ -189,7 +193,7 @@ func runRestore(ctx context.Context, env *Env, f restoreFlags) error {
 		}
 	}
 	if source.past.Extended5() && !f.accessOnly {
-		if err := requireFeature(ctx, env.cluster, feature.LargeCollections, errBackupLevel); err != nil {
+		if err := requireFeature(ctx, env.Cluster, feature.LargeCollections, errBackupLevel); err != nil {
 			return err
 		}
 	}
@@ -197,10 +201,10 @@ func runRestore(ctx context.Context, env *Env, f restoreFlags) error {
 	switch {
 	case f.accessOnly:
 		source.past = &backup.Past{Manifest: source.past.Manifest} // changes to users are not recorded
-		env.out.note("restoring the users and roles of %s", source)
+		env.Out.Note("restoring the users and roles of %s", source)
 		if done.access, err = restoreAccess(ctx, env, source); err == nil && done.access.weaker {
-			err = &commandError{code: exitConflict, err: errors.New("users and roles were restored, but their permissions are not enforced"),
-				hint: "retry as root, once all nodes require certificates"}
+			err = &exit.Error{Code: exit.Conflict, Err: errors.New("users and roles were restored, but their permissions are not enforced"),
+				Hint: "retry as root, once all nodes require certificates"}
 		}
 	case only.Database != nil || len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent:
 		done.Restored, err = restoreLive(ctx, env, source, only, f)
@@ -213,31 +217,31 @@ func runRestore(ctx context.Context, env *Env, f restoreFlags) error {
 		return err
 	}
 	if len(only.Prefix) > 0 && done.Records+done.Due+done.Existing == 0 {
-		return &commandError{code: exitNotFound, err: fmt.Errorf("%s has no selected key with the prefix %q", source, only.Prefix),
-			hint: "choose a state from before the keys were deleted with --at or --id; a prefix is not a pattern, and is in database 0 without --database"}
+		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s has no selected key with the prefix %q", source, only.Prefix),
+			Hint: "choose a state from before the keys were deleted with --at or --id; a prefix is not a pattern, and is in database 0 without --database"}
 	}
 	if only.Database != nil && done.Records+done.Due+done.Existing == 0 {
-		return &commandError{code: exitNotFound, err: fmt.Errorf("%s has no selected key in database %s", source, only.Database),
-			hint: "choose a state from before the keys were deleted with --at or --id"}
+		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s has no selected key in database %s", source, only.Database),
+			Hint: "choose a state from before the keys were deleted with --at or --id"}
 	}
 	if only.Into != nil && done.Records+done.Existing == 0 {
-		return &commandError{code: exitNotFound, err: fmt.Errorf("all selected keys of %s have expired", source),
-			hint: "--resume-ttls restores the keys that had not expired at that time"}
+		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("all selected keys of %s have expired", source),
+			Hint: "--resume-ttls restores the keys that had not expired at that time"}
 	}
-	return printRestored(env.out, source, done)
+	return printRestored(env.Out, source, done)
 }
 
-func printRestored(out *Printer, source *restoreSource, done restoreResult) error {
+func printRestored(out *output.Printer, source *restoreSource, done restoreResult) error {
 	var until time.Time
 	back := source.wentBack(done.Txns)
 	if source.past.At.Equal(backup.Latest) {
 		until = source.past.Until.Add(-back)
-		out.note("restored with all changes until %s", until.Format(time.RFC3339))
+		out.Note("restored with all changes until %s", until.Format(time.RFC3339))
 	}
-	if !out.wantsJSON() {
+	if !out.WantsJSON() {
 		return nil
 	}
-	return out.printJSON(struct {
+	return out.JSON(struct {
 		ID       string            `json:"id"`
 		Time     time.Time         `json:"time"`
 		Records  int64             `json:"records"`
@@ -253,7 +257,7 @@ func printRestored(out *Printer, source *restoreSource, done restoreResult) erro
 
 // restoreLive writes the selected keys into a cluster that may be in use. It deletes nothing and
 // does not mark the cluster, which would stop its backups.
-func restoreLive(ctx context.Context, env *Env, source *restoreSource, only backup.Selection, f restoreFlags) (done backup.Restored, err error) {
+func restoreLive(ctx context.Context, env *cmdenv.Env, source *restoreSource, only backup.Selection, f restoreFlags) (done backup.Restored, err error) {
 	if err := source.verify(ctx, only, false); err != nil {
 		return done, err
 	}
@@ -269,7 +273,7 @@ func restoreLive(ctx context.Context, env *Env, source *restoreSource, only back
 }
 
 // writeLive is restoreLive for a source that has been verified and fits the size limits.
-func writeLive(ctx context.Context, env *Env, source *restoreSource, only backup.Selection, ifAbsent bool, skippedFile string) (done backup.Restored, err error) {
+func writeLive(ctx context.Context, env *cmdenv.Env, source *restoreSource, only backup.Selection, ifAbsent bool, skippedFile string) (done backup.Restored, err error) {
 	to, err := openRestoreTarget(ctx, env)
 	if err != nil {
 		return done, err
@@ -282,7 +286,7 @@ func writeLive(ctx context.Context, env *Env, source *restoreSource, only backup
 	}
 	done, err = writeKeys(ctx, env, source, only, skipped, -1)
 	if ifAbsent || done.Existing > 0 {
-		noteSkipped(env.out, skipped, done.Existing)
+		noteSkipped(env.Out, skipped, done.Existing)
 	}
 	if err != nil {
 		err = fmt.Errorf("the restore is incomplete; %s: %w", retryAdvice(source, only, skippedFile), damageOf(err))
@@ -307,36 +311,36 @@ func retryAdvice(source *restoreSource, only backup.Selection, skippedFile strin
 }
 
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
-func writeKeys(ctx context.Context, env *Env, source *restoreSource, only backup.Selection, to backup.Target, bytes int64) (backup.Restored, error) {
-	noteSource(ctx, env.out, source)
+func writeKeys(ctx context.Context, env *cmdenv.Env, source *restoreSource, only backup.Selection, to backup.Target, bytes int64) (backup.Restored, error) {
+	noteSource(ctx, env.Out, source)
 	if source.past.Now == nil {
 		clusterClock := clusterClock(env)
 		clusterClock.Sync(ctx)
 		source.past.Now = clusterClock.Now
 	}
-	bar, began := env.out.newBar("writing", bytes, true), time.Now()
-	done, err := source.past.RestoreSelected(ctx, source.storage, source.keys, only, to, bar.add)
-	bar.finish()
-	env.out.note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
+	bar, began := env.Out.NewBar("writing", bytes, true), time.Now()
+	done, err := source.past.RestoreSelected(ctx, source.storage, source.keys, only, to, bar.Add)
+	bar.Finish()
+	env.Out.Note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
 	if errors.Is(err, client.ErrTooLarge) {
-		return done, &commandError{code: exitUsage, err: err, hint: "run kvctl settings set max-value-bytes 8MiB (or max-key-bytes 4096), retry, and then lower the limit again"}
+		return done, &exit.Error{Code: exit.Usage, Err: err, Hint: "run kvctl settings set max-value-bytes 8MiB (or max-key-bytes 4096), retry, and then lower the limit again"}
 	}
 	if err == nil {
 		if done.Incomplete > 0 {
-			env.out.note("warning: a restore or import had not finished %s at that time; such keys refuse commands until they are replaced or deleted",
+			env.Out.Note("warning: a restore or import had not finished %s at that time; such keys refuse commands until they are replaced or deleted",
 				english.Plural(int(done.Incomplete), "collection", ""))
 		}
-		noteTxns(env.out, source, done.Txns)
-		noteEphemeral(env.out, "the backup", source.past.EphemeralKeys())
+		noteTxns(env.Out, source, done.Txns)
+		noteEphemeral(env.Out, "the backup", source.past.EphemeralKeys())
 		if n := done.EphemeralWrites; n > 0 {
-			env.out.note("the recorded changes leave out %s of ephemeral keys", english.Plural(int(n), "write", ""))
+			env.Out.Note("the recorded changes leave out %s of ephemeral keys", english.Plural(int(n), "write", ""))
 		}
 	}
 	return done, err
 }
 
-func openRestoreTarget(ctx context.Context, env *Env) (to backup.ClusterTarget, err error) {
-	to.Timeout = env.timeoutOr(failoverTimeout)
-	to.Client, err = env.openClient(ctx, database.All, client.WithUnreachableTimeout(to.Timeout))
+func openRestoreTarget(ctx context.Context, env *cmdenv.Env) (to backup.ClusterTarget, err error) {
+	to.Timeout = env.TimeoutOr(cmdenv.FailoverTimeout)
+	to.Client, err = env.OpenClient(ctx, database.All, client.WithUnreachableTimeout(to.Timeout))
 	return to, err
 }

@@ -11,12 +11,15 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 const abandonHint = "run kvctl backup abandon-restore --delete-keys and restore another backup"
 
 // restoreFull restores everything into an empty cluster, which is marked until that is complete.
-func restoreFull(ctx context.Context, env *Env, source *restoreSource, f restoreFlags) (done restoreResult, err error) {
+func restoreFull(ctx context.Context, env *cmdenv.Env, source *restoreSource, f restoreFlags) (done restoreResult, err error) {
 	mark, resumed, err := planRestore(ctx, env, source)
 	if err != nil {
 		return done, err
@@ -47,8 +50,8 @@ func restoreFull(ctx context.Context, env *Env, source *restoreSource, f restore
 		done.access, err = restoreAccessIfPossible(ctx, env, source)
 	}
 	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged {
-		return done, &commandError{code: exitUnhealthy, err: fmt.Errorf("the backup was only partially restored: %w", err),
-			hint: "replace the object with an intact copy and retry, or " + abandonHint}
+		return done, &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup was only partially restored: %w", err),
+			Hint: "replace the object with an intact copy and retry, or " + abandonHint}
 	}
 	if err != nil {
 		return done, fmt.Errorf("the backup was only partially restored; retry with %s: %w", source.pinned(), err)
@@ -57,7 +60,7 @@ func restoreFull(ctx context.Context, env *Env, source *restoreSource, f restore
 }
 
 // writeAllKeys uses a new client, which therefore knows the current size limits.
-func writeAllKeys(ctx context.Context, env *Env, source *restoreSource, resumed bool) (done backup.Restored, err error) {
+func writeAllKeys(ctx context.Context, env *cmdenv.Env, source *restoreSource, resumed bool) (done backup.Restored, err error) {
 	to, err := openRestoreTarget(ctx, env)
 	if err != nil {
 		return done, err
@@ -72,13 +75,13 @@ func writeAllKeys(ctx context.Context, env *Env, source *restoreSource, resumed 
 }
 
 // planRestore returns the mark for the cluster, which must be empty unless it has a part of this source already.
-func planRestore(ctx context.Context, env *Env, source *restoreSource) (mark string, resumed bool, err error) {
+func planRestore(ctx context.Context, env *cmdenv.Env, source *restoreSource) (mark string, resumed bool, err error) {
 	if mark, err = unfinishedRestore(ctx, env); err != nil {
 		return "", false, err
 	}
 	resumed = mark != ""
 	if resumed {
-		err = resumeRestore(ctx, env.out, source, mark)
+		err = resumeRestore(ctx, env.Out, source, mark)
 	}
 	if err == nil {
 		err = source.verify(ctx, backup.Selection{}, false)
@@ -89,22 +92,22 @@ func planRestore(ctx context.Context, env *Env, source *restoreSource) (mark str
 	return mark, resumed, err
 }
 
-func requireEmpty(ctx context.Context, env *Env) error {
+func requireEmpty(ctx context.Context, env *cmdenv.Env) error {
 	to, err := openRestoreTarget(ctx, env)
 	if err != nil {
 		return err
 	}
 	defer to.Client.Close() // it has written nothing
 	for item, err := range to.Client.Scan(ctx, client.All(), client.KeysOnly(), client.Limit(1)) {
-		if code := exitCode(ctx, err); code == exitUnavailable {
-			return &commandError{code: code, err: err,
-				hint: env.hint(err) + "; to restore a lost shard of this cluster, run kvctl shard recreate SHARD --from LOCATION"}
+		if code := exit.Code(ctx, err); code == exit.Unavailable {
+			return &exit.Error{Code: code, Err: err,
+				Hint: env.Hint(err) + "; to restore a lost shard of this cluster, run kvctl shard recreate SHARD --from LOCATION"}
 		}
 		if err != nil {
 			return err
 		}
-		return &commandError{code: exitConflict, err: fmt.Errorf("the cluster is not empty: it has the key %s, for example", describeKey(item.Key)),
-			hint: "restore into a new cluster, or use --database, --prefix or --if-absent to restore into a live one"}
+		return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("the cluster is not empty: it has the key %s, for example", output.DescribeKey(item.Key)),
+			Hint: "restore into a new cluster, or use --database, --prefix or --if-absent to restore into a live one"}
 	}
 	return nil
 }
@@ -112,14 +115,14 @@ func requireEmpty(ctx context.Context, env *Env) error {
 // resumeRestore checks that source is what the unfinished restore was writing. For --at latest it
 // returns to the backup which that restore used: a newer one, written over it, would leave the keys
 // that were deleted between the two.
-func resumeRestore(ctx context.Context, out *Printer, source *restoreSource, mark string) error {
+func resumeRestore(ctx context.Context, out *output.Printer, source *restoreSource, mark string) error {
 	id, text, _ := strings.Cut(mark, "@")
 	// Earlier versions stored the time as it was typed.
 	if at, err := time.Parse(time.RFC3339Nano, text); mark == source.mark() || err == nil && markOf(id, at) == source.mark() {
 		return nil
 	}
-	conflict := &commandError{code: exitConflict, err: fmt.Errorf("the cluster has an unfinished restore of backup %s", mark),
-		hint: "complete it with " + flagsOfMark(mark) + ", or " + abandonHint}
+	conflict := &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("the cluster has an unfinished restore of backup %s", mark),
+		Hint: "complete it with " + flagsOfMark(mark) + ", or " + abandonHint}
 	text, partial := strings.CutSuffix(text, partialTxnsMark)
 	if text != "latest" || !source.past.At.Equal(backup.Latest) || partial != source.past.PartialTxns {
 		return conflict
@@ -135,7 +138,7 @@ func resumeRestore(ctx context.Context, out *Printer, source *restoreSource, mar
 		return damageOf(err)
 	}
 	source.past.PartialTxns = partial
-	out.note("resuming with backup %s, which the unfinished restore used, and its changes until %s", id, source.time().Format(time.RFC3339))
+	out.Note("resuming with backup %s, which the unfinished restore used, and its changes until %s", id, source.time().Format(time.RFC3339))
 	return nil
 }
 
@@ -143,15 +146,15 @@ func resumeRestore(ctx context.Context, out *Printer, source *restoreSource, mar
 func checkKeyCount(ctx context.Context, c *client.Client, done backup.Restored) error {
 	count, err := c.Count(ctx, client.All())
 	if want := uint64(done.Records - done.Expiring); err == nil && count < want {
-		return &commandError{code: exitConflict, err: fmt.Errorf("%d keys without a TTL were written, but the cluster has only %d keys", want, count),
-			hint: "stop the client that deletes keys until the restore is complete"}
+		return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("%d keys without a TTL were written, but the cluster has only %d keys", want, count),
+			Hint: "stop the client that deletes keys until the restore is complete"}
 	}
 	return err
 }
 
-func markRestore(ctx context.Context, env *Env, mark string, done bool) error {
+func markRestore(ctx context.Context, env *cmdenv.Env, mark string, done bool) error {
 	request := &adminv1.MarkRestoreRequest{Backup: mark, Done: done}
-	_, err := admin.Call(ctx, env.systemLeader(env.timeoutOr(failoverTimeout)), admin.Conn.MarkRestore, request)
+	_, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.MarkRestore, request)
 	return err
 }
 

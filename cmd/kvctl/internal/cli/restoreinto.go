@@ -7,6 +7,9 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/database"
 )
 
@@ -16,45 +19,45 @@ func (f restoreFlags) destination(only backup.Selection) (*backup.Destination, e
 		return nil, nil
 	}
 	if only.Database == nil {
-		return nil, usageErrorf("select them with --prefix or --database NUMBER", "--into-prefix and --into-database need the keys of one database")
+		return nil, exit.Usagef("select them with --prefix or --database NUMBER", "--into-prefix and --into-database need the keys of one database")
 	}
 	into := &backup.Destination{Database: *only.Database, Prefix: only.Prefix}
 	if f.intoDatabase != "" {
 		db, err := database.Parse(f.intoDatabase)
 		if err != nil || db == database.All {
-			return nil, usageErrorf("", "--into-database: %q is not a number from 0 to %d", f.intoDatabase, database.Count-1)
+			return nil, exit.Usagef("", "--into-database: %q is not a number from 0 to %d", f.intoDatabase, database.Count-1)
 		}
 		into.Database = db
 	}
 	if f.intoPrefix != "" {
-		prefix, err := f.decode("--into-prefix", f.intoPrefix)
+		prefix, err := f.Decode("--into-prefix", f.intoPrefix)
 		if err != nil {
 			return nil, err
 		}
 		into.Prefix = []byte(prefix)
 	}
 	if into.Database == *only.Database && bytes.Equal(into.Prefix, only.Prefix) {
-		return nil, usageErrorf("omit --into-prefix and --into-database to restore the keys in place", "the destination is the same as the source")
+		return nil, exit.Usagef("omit --into-prefix and --into-database to restore the keys in place", "the destination is the same as the source")
 	}
 	return into, nil
 }
 
 // checkDestination keeps a restore from mixing its keys with live ones, or with those of another time (BK6).
 // It also fails if the cluster does not have the database, or if the user may not read the destination.
-func checkDestination(ctx context.Context, env *Env, only backup.Selection, mayHaveKeys bool) error {
+func checkDestination(ctx context.Context, env *cmdenv.Env, only backup.Selection, mayHaveKeys bool) error {
 	into := only.Into
 	if !bytes.Equal(hashTagPart(only.Prefix), hashTagPart(into.Prefix)) {
-		env.out.note("--into-prefix changes the hash tags, which decide which of the restored keys share a slot")
+		env.Out.Note("--into-prefix changes the hash tags, which decide which of the restored keys share a slot")
 	}
-	return env.withDatabase(ctx, into.Database, func(c *client.Client) error {
+	return env.WithDatabase(ctx, into.Database, func(c *client.Client) error {
 		for item, err := range c.Scan(ctx, client.Prefix(string(into.Prefix)), client.KeysOnly(), client.AnyType(), client.Limit(1)) {
 			if err != nil {
 				return fmt.Errorf("nothing was written: check the destination: %w", err)
 			}
 			if !mayHaveKeys {
-				key := describeKey(string(into.Database.Store([]byte(item.Key))))
-				return &commandError{code: exitConflict, err: fmt.Errorf("the destination is not empty: it has the key %s, for example", key),
-					hint: "choose another destination, or add --if-absent to keep its keys and to complete an interrupted restore"}
+				key := output.DescribeKey(string(into.Database.Store([]byte(item.Key))))
+				return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("the destination is not empty: it has the key %s, for example", key),
+					Hint: "choose another destination, or add --if-absent to keep its keys and to complete an interrupted restore"}
 			}
 		}
 		return nil

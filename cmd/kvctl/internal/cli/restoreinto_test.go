@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/tests/respclient"
@@ -58,8 +59,8 @@ func (s site) recordAround(before, after func()) (restore func(flags string) []s
 	following, interrupt := context.WithCancelCause(s.Context())
 	var follower sync.WaitGroup
 	defer follower.Wait()
-	defer interrupt(errInterrupted)
-	follower.Go(func() { s.run(following, exitOK, "", "backup", "follow", "--to", dir, "--every", "1s") })
+	defer interrupt(exit.ErrInterrupted)
+	follower.Go(func() { s.run(following, exit.OK, "", "backup", "follow", "--to", dir, "--every", "1s") })
 	time.Sleep(2 * time.Second)
 	before()
 	time.Sleep(2 * time.Second)
@@ -76,8 +77,8 @@ func TestBK6_ARestoreUnderAnotherNameChangesNoLiveKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newRedisSite(t)
 		redis := s.connect()
-		s.load(exitOK, everyType)
-		s.load(exitOK, longList("a/long", 300), "--database", "1")
+		s.load(exit.OK, everyType)
+		s.load(exit.OK, longList("a/long", 300), "--database", "1")
 		redis("MSET a/kept 1 a/changed 1 a/deleted 1", "RPUSH b/{in} x", "RPUSH a/{out} y")
 		var then, zero string
 		restore := s.recordAround(func() {
@@ -90,7 +91,7 @@ func TestBK6_ARestoreUnderAnotherNameChangesNoLiveKey(t *testing.T) {
 
 		want := s.kvctl("export")
 		for _, into := range []string{"old/", "a/old/", "{tag}"} {
-			_, stderr := s.outputs(t.Context(), exitOK, "", restore("--database 1 --prefix a/ --into-prefix "+into)...)
+			_, stderr := s.outputs(t.Context(), exit.OK, "", restore("--database 1 --prefix a/ --into-prefix "+into)...)
 			if strings.Contains(stderr, "hash tags") != (into == "{tag}") {
 				t.Errorf("into %s:\n%s", into, stderr)
 			}
@@ -104,12 +105,12 @@ func TestBK6_ARestoreUnderAnotherNameChangesNoLiveKey(t *testing.T) {
 
 		// This is what an interrupted restore leaves.
 		redis("DEL old/kept")
-		s.load(exitUsage, `{"db":1,"key":"old/long","list":["a"],"more":true}`)
-		s.wantStderr(exitConflict, "not empty", restore("--database 1 --prefix a/ --into-prefix old/")...)
-		s.wantStderr(exitOK, `string "old/added" in database 1`, restore("--database 1 --prefix a/ --into-prefix old/ --if-absent")...)
+		s.load(exit.Usage, `{"db":1,"key":"old/long","list":["a"],"more":true}`)
+		s.wantStderr(exit.Conflict, "not empty", restore("--database 1 --prefix a/ --into-prefix old/")...)
+		s.wantStderr(exit.OK, `string "old/added" in database 1`, restore("--database 1 --prefix a/ --into-prefix old/ --if-absent")...)
 
-		s.wantStderr(exitConflict, "not empty", restore("--database 1 --prefix a/k --into-prefix a/")...)
-		s.wantStderr(exitNotFound, "no selected key", restore("--prefix none --into-prefix other")...)
+		s.wantStderr(exit.Conflict, "not empty", restore("--database 1 --prefix a/k --into-prefix a/")...)
+		s.wantStderr(exit.NotFound, "no selected key", restore("--prefix none --into-prefix other")...)
 		s.kvctl("settings", "set", "max-key-bytes", "256")
 		for flags, problem := range map[string]string{
 			"--into-database 2":                           "one database",
@@ -119,9 +120,9 @@ func TestBK6_ARestoreUnderAnotherNameChangesNoLiveKey(t *testing.T) {
 			"--prefix 61 --hex --into-prefix xy":          "--into-prefix",
 			"--database 1 --skipped file":                 "needs --if-absent",
 		} {
-			s.wantStderr(exitUsage, problem, restore(flags)...)
+			s.wantStderr(exit.Usage, problem, restore(flags)...)
 		}
-		s.wantStderr(exitUsage, "longest new name needs 259", restore("--database 1 --into-prefix "+strings.Repeat("p", 250))...)
+		s.wantStderr(exit.Usage, "longest new name needs 259", restore("--database 1 --into-prefix "+strings.Repeat("p", 250))...)
 		s.wantLines(want)
 	})
 }
@@ -135,7 +136,7 @@ func TestARestoreCanResumeTTLs(t *testing.T) {
 		time.Sleep(30 * time.Second)
 
 		const into = "--database 1 --prefix a/ --into-prefix old/"
-		s.wantStderr(exitNotFound, "--resume-ttls", restore(into)...)
+		s.wantStderr(exit.NotFound, "--resume-ttls", restore(into)...)
 		s.kvctl(restore(into + " --resume-ttls")...)
 		for key, want := range map[string]string{"old/string": "20", "old/list": "20", "old/brief": "-2"} {
 			if got := redis("TTL " + key).String(); got != want {
@@ -177,7 +178,7 @@ func TestUndoingFLUSHDBBringsBackQueuesThatAreInUse(t *testing.T) {
 		synctest.Wait()
 
 		file := filepath.Join(t.TempDir(), "skipped.ndjson")
-		_, stderr := s.outputs(t.Context(), exitOK, "", append(restore("--database 1 --if-absent --skipped"), file)...)
+		_, stderr := s.outputs(t.Context(), exit.OK, "", append(restore("--database 1 --if-absent --skipped"), file)...)
 		if !strings.Contains(stderr, `skipped the list "jobs" in database 1`) || strings.Count(stderr, "counter:") != skippedShown || !strings.Contains(stderr, "and 45 more") {
 			t.Errorf("the restore printed:\n%s", stderr)
 		}

@@ -11,6 +11,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/collection"
 )
 
@@ -44,11 +46,11 @@ func sizeLimitOf(s *adminv1.Setting) sizeLimit {
 
 // exceededLimits returns the cluster's size limits that are too low for the selected keys. It returns none
 // if the user or the cluster cannot list settings, which must not prevent a restore.
-func exceededLimits(ctx context.Context, env *Env, source *restoreSource, only backup.Selection) (exceeded []sizeLimit, err error) {
+func exceededLimits(ctx context.Context, env *cmdenv.Env, source *restoreSource, only backup.Selection) (exceeded []sizeLimit, err error) {
 	var key, value sizeLimit
 	report, err := listSettings(ctx, env, "")
 	if settingRefused(ctx, err) {
-		env.out.note("the sizes of keys and values cannot be checked in advance: %v", err)
+		env.Out.Note("the sizes of keys and values cannot be checked in advance: %v", err)
 		return nil, nil
 	} else if err != nil {
 		return nil, err
@@ -61,14 +63,14 @@ func exceededLimits(ctx context.Context, env *Env, source *restoreSource, only b
 			value = sizeLimitOf(s)
 		}
 	}
-	status, err := env.cluster.StatusUnless(ctx, admin.HasSystemLeader)
+	status, err := env.Cluster.StatusUnless(ctx, admin.HasSystemLeader)
 	if err != nil {
 		return nil, err
 	}
 	limits, rules := backup.Sizes{Key: key.lowest, Value: value.lowest}, collection.RulesAt(int(status.Level))
-	bar := env.out.newBar("checking", -1, true)
-	required, err := source.past.RequiredLimits(ctx, source.storage, source.keys, only, limits, rules, bar.add)
-	bar.finish()
+	bar := env.Out.NewBar("checking", -1, true)
+	required, err := source.past.RequiredLimits(ctx, source.storage, source.keys, only, limits, rules, bar.Add)
+	bar.Finish()
 	if err != nil {
 		return nil, damageOf(err)
 	}
@@ -83,13 +85,13 @@ func exceededLimits(ctx context.Context, env *Env, source *restoreSource, only b
 }
 
 // requireLimits checks the size limits of a live cluster. Raising them would also affect its applications.
-func requireLimits(ctx context.Context, env *Env, source *restoreSource, only backup.Selection) error {
+func requireLimits(ctx context.Context, env *cmdenv.Env, source *restoreSource, only backup.Selection) error {
 	exceeded, err := exceededLimits(ctx, env, source, only)
 	if len(exceeded) == 0 {
 		return err
 	}
 	if l := exceeded[0]; l.name == "max-key-bytes" && only.Into != nil && len(only.Into.Prefix) > len(only.Prefix) {
-		return usageErrorf("choose a shorter --into-prefix, use --into-database, or raise the limit with kvctl settings set",
+		return exit.Usagef("choose a shorter --into-prefix, use --into-database, or raise the limit with kvctl settings set",
 			"nothing was written: %s is %d, but the longest new name needs %d", l.name, l.lowest, l.required)
 	}
 	return errLimitsTooLow(exceeded)
@@ -102,18 +104,18 @@ func errLimitsTooLow(exceeded []sizeLimit) error {
 		problems = append(problems, fmt.Sprintf("%s is %d, but the data needs %d", l.name, l.lowest, l.required))
 		commands = append(commands, fmt.Sprintf("kvctl settings set %s %d", l.name, l.required))
 	}
-	return &commandError{
-		code: exitUsage, err: fmt.Errorf("nothing was written: %s", strings.Join(problems, "; ")),
-		hint: "run " + strings.Join(commands, " and ") + ", and retry; a limit can be lowered again afterwards",
+	return &exit.Error{
+		Code: exit.Usage, Err: fmt.Errorf("nothing was written: %s", strings.Join(problems, "; ")),
+		Hint: "run " + strings.Join(commands, " and ") + ", and retry; a limit can be lowered again afterwards",
 	}
 }
 
 // withRaisedLimits raises the limits while write runs, and puts them back even after an interruption.
-func withRaisedLimits(ctx context.Context, env *Env, exceeded []sizeLimit, write func() error) (err error) {
+func withRaisedLimits(ctx context.Context, env *cmdenv.Env, exceeded []sizeLimit, write func() error) (err error) {
 	for _, l := range exceeded {
 		set, failure := storeSetting(ctx, env, &adminv1.SetSettingRequest{Name: l.name, Value: strconv.Itoa(l.raised())})
 		if settingRefused(ctx, failure) {
-			env.out.note("could not raise %s: %v", l.name, failure)
+			env.Out.Note("could not raise %s: %v", l.name, failure)
 			return errLimitsTooLow(exceeded)
 		} else if failure != nil {
 			return fmt.Errorf("raise %s: %w", l.name, failure)
@@ -122,13 +124,13 @@ func withRaisedLimits(ctx context.Context, env *Env, exceeded []sizeLimit, write
 		if sizeLimitOf(set.GetSetting()).lowest < l.required { // storeSetting has named the node that ignores it
 			return errLimitsTooLow(exceeded)
 		}
-		env.out.note("raised %s from %d to %d until the keys are written; applications that write data of this size need it too",
+		env.Out.Note("raised %s from %d to %d until the keys are written; applications that write data of this size need it too",
 			l.name, l.lowest, l.raised())
 	}
 	return write()
 }
 
-func putLimitBack(ctx context.Context, env *Env, l sizeLimit) error {
+func putLimitBack(ctx context.Context, env *cmdenv.Env, l sizeLimit) error {
 	if _, err := storeSetting(ctx, env, &adminv1.SetSettingRequest{Name: l.name, Value: l.stored, Remove: l.stored == ""}); err != nil {
 		return fmt.Errorf("%s is still %d instead of %d: %w", l.name, l.raised(), l.lowest, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/collectionclient"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -38,11 +39,11 @@ func TestTheLargestStreamEntryIsRestoredAndImported(t *testing.T) {
 		s.kvctl("backup", "restore", "--from", dir, "--if-absent")
 		s.wantLines(want)
 		s.kvctl("del", key)
-		s.load(exitOK, want)
+		s.load(exit.OK, want)
 		s.wantLines(want)
 
 		older := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeCollectionLevel - 1 }})
-		older.run(t.Context(), exitConflict, "", "backup", "restore", "--from", dir)
+		older.run(t.Context(), exit.Conflict, "", "backup", "restore", "--from", dir)
 		older.wantLines("")
 	})
 }
@@ -67,21 +68,21 @@ func followLargeElements(t *testing.T, memory int64) {
 		following, interrupt := context.WithCancelCause(t.Context())
 		var follower sync.WaitGroup
 		follower.Go(func() {
-			if _, stderr := from.outputs(following, exitOK, "", "backup", "follow", "--to", dir, "--every", "1s"); strings.Contains(stderr, "gap") {
+			if _, stderr := from.outputs(following, exit.OK, "", "backup", "follow", "--to", dir, "--every", "1s"); strings.Contains(stderr, "gap") {
 				t.Error(stderr)
 			}
 		})
 		time.Sleep(3 * time.Second)
 		const size = collection.MaxElementBytes - 8
 		v, w, escaped := strings.Repeat("v", size), strings.Repeat("w", size), strings.Repeat(`\u0000`, size)
-		from.load(exitOK, `{"key":"h","hash":{"f":"`+escaped+`"}}`)
+		from.load(exit.OK, `{"key":"h","hash":{"f":"`+escaped+`"}}`)
 		for i, element := range []string{v, w, "pivot", "a", "b", "c", "d"} {
 			patch := collection.Patch{Type: collection.List, Elements: []collection.Element{{Name: collection.ListName(int64(i)), Value: []byte(element)}}}
 			from.must(collectionclient.Run(t.Context(), from.kv, "l", patch.Command()))
 		}
 		from.cluster.RunCommand(t, "l", "linsert before pivot new") // its change has both large elements
 		time.Sleep(5 * time.Second)
-		interrupt(errInterrupted)
+		interrupt(exit.ErrInterrupted)
 		follower.Wait()
 
 		to.kvctl("backup", "restore", "--from", dir, "--at", "latest", "--no-settings")
@@ -98,19 +99,19 @@ func TestARestoreAcceptsWhatALaterLimitAllowed(t *testing.T) {
 	const small = `{"key":"small","value":"v"}` + "\n"
 	synctest.Test(t, func(t *testing.T) {
 		from, dir := newSite(t, 1), t.TempDir()
-		from.load(exitOK, small)
+		from.load(exit.OK, small)
 		following, interrupt := context.WithCancelCause(t.Context())
 		var follower sync.WaitGroup
-		follower.Go(func() { from.run(following, exitOK, "", "backup", "follow", "--to", dir, "--every", "1s") })
+		follower.Go(func() { from.run(following, exit.OK, "", "backup", "follow", "--to", dir, "--every", "1s") })
 		time.Sleep(3 * time.Second)
 		from.kvctl("settings", "set", "max-value-bytes", "4MiB")
-		from.load(exitOK, `{"key":"large","value":"`+strings.Repeat("v", 2e6)+`"}`)
-		interrupt(errInterrupted)
+		from.load(exit.OK, `{"key":"large","value":"`+strings.Repeat("v", 2e6)+`"}`)
+		interrupt(exit.ErrInterrupted)
 		follower.Wait()
 
 		to, restore := newSite(t, 1), []string{"backup", "restore", "--from", dir, "--at", "latest"}
 		for _, keepsLimits := range []string{"--no-settings", "--if-absent"} {
-			to.run(t.Context(), exitUsage, "", append(restore, keepsLimits)...)
+			to.run(t.Context(), exit.Usage, "", append(restore, keepsLimits)...)
 			to.wantLines("")
 			to.kvctl("cluster", "status", "--check")
 		}
@@ -127,7 +128,7 @@ func TestARestoreAcceptsWhatAnEarlierLimitAllowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to, dir := newSite(t, 1), newSite(t, 1), t.TempDir()
 		from.kvctl("settings", "set", "max-value-bytes", "4MiB")
-		from.load(exitOK, `{"db":1,"key":"a long key","list":["`+strings.Repeat("v", 2e6)+`"]}`)
+		from.load(exit.OK, `{"db":1,"key":"a long key","list":["`+strings.Repeat("v", 2e6)+`"]}`)
 		from.kvctl("settings", "set", "max-value-bytes", "100")
 		from.kvctl("backup", "create", "--to", dir)
 
@@ -143,10 +144,10 @@ func TestARestoreRaisesALimitToTheSettingOfTheBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to, dir := newSite(t, 1), newSite(t, 1), t.TempDir()
 		from.kvctl("settings", "set", "max-value-bytes", "4MiB")
-		from.load(exitOK, `{"key":"large","value":"`+strings.Repeat("v", 2e6)+`"}`)
+		from.load(exit.OK, `{"key":"large","value":"`+strings.Repeat("v", 2e6)+`"}`)
 		from.kvctl("backup", "create", "--to", dir)
 
-		_, stderr := to.outputs(t.Context(), exitOK, "", "backup", "restore", "--from", dir)
+		_, stderr := to.outputs(t.Context(), exit.OK, "", "backup", "restore", "--from", dir)
 		if !strings.Contains(stderr, "raised max-value-bytes from 1048576 to 4194304") {
 			t.Errorf("a killed restore would leave another limit than the backup's:\n%s", stderr)
 		}

@@ -13,6 +13,8 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 )
@@ -27,7 +29,7 @@ type skipRecorder struct {
 
 	mu    sync.Mutex
 	shown map[string][]string // the lowest stored keys of each type in the backup
-	file  *wholeFile          // nil without --skipped
+	file  *output.File        // nil without --skipped
 }
 
 func newSkipRecorder(to backup.CollectionTarget, file string) (r *skipRecorder, err error) {
@@ -35,9 +37,9 @@ func newSkipRecorder(to backup.CollectionTarget, file string) (r *skipRecorder, 
 	if file == "" {
 		return r, nil
 	}
-	r.file, err = createWhole(file)
+	r.file, err = output.CreateFile(file)
 	if err != nil {
-		return nil, usageErrorf("", "--skipped: %w", err)
+		return nil, exit.Usagef("", "--skipped: %w", err)
 	}
 	return r, nil
 }
@@ -67,7 +69,7 @@ func (r *skipRecorder) record(key, kind string, outcome error) error {
 		return outcome
 	}
 	db, name := database.Split(key)
-	if err := json.NewEncoder(r.file).Encode(object{{"db", int(db)}, coding{}.field("key", name), {"type", kind}}); err != nil {
+	if err := json.NewEncoder(r.file).Encode(output.Object{{"db", int(db)}, output.Coding{}.Field("key", name), {"type", kind}}); err != nil {
 		return fmt.Errorf("--skipped: %w", err)
 	}
 	return outcome
@@ -79,28 +81,28 @@ func (r *skipRecorder) close(restoring error) error {
 		return restoring
 	}
 	if restoring != nil {
-		return errors.Join(restoring, r.file.discard())
+		return errors.Join(restoring, r.file.Discard())
 	}
-	if err := r.file.commit(); err != nil {
+	if err := r.file.Commit(); err != nil {
 		return fmt.Errorf("the restore is complete, but the list of skipped keys was not written: %w", err)
 	}
 	return nil
 }
 
-func noteSkipped(out *Printer, r *skipRecorder, total int64) {
-	out.note("%s keys already existed and were not changed", humanize.Comma(total))
+func noteSkipped(out *output.Printer, r *skipRecorder, total int64) {
+	out.Note("%s keys already existed and were not changed", humanize.Comma(total))
 	unnamed, collections := total, false
 	for _, kind := range slices.Sorted(maps.Keys(r.shown)) {
 		collections = collections || kind != "string"
 		for _, key := range r.shown[kind] {
-			out.note("  skipped the %s %s", kind, describeKey(key))
+			out.Note("  skipped the %s %s", kind, output.DescribeKey(key))
 			unnamed--
 		}
 	}
 	if unnamed > 0 {
-		out.note("  and %s more; kvctl backup restore --skipped FILE lists all of them", humanize.Comma(unnamed))
+		out.Note("  and %s more; kvctl backup restore --skipped FILE lists all of them", humanize.Comma(unnamed))
 	}
 	if collections {
-		out.note("the old elements of a skipped collection are not merged into it; see docs/operate/restore.md#undo-flushdb")
+		out.Note("the old elements of a skipped collection are not merged into it; see docs/operate/restore.md#undo-flushdb")
 	}
 }

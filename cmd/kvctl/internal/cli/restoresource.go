@@ -10,6 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // sourceFlags choose the backup and the point in time to restore.
@@ -19,9 +23,9 @@ type sourceFlags struct{ from, id, at, keyFile string }
 func (f *sourceFlags) register(cmd *cobra.Command) {
 	chosenBackup(cmd, &f.id)
 	cmd.Flags().StringVar(&f.at, "at", "", "time to restore: 2026-12-23T09:30:00Z, Unix seconds, -10m or latest; --id then only chooses the cluster")
-	refuseEmpty(cmd.Flags(), "at", "specify a time or latest")
+	cmdline.RefuseEmpty(cmd.Flags(), "at", "specify a time or latest")
 	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "file with the private key of an encrypted backup, as age-keygen writes it")
-	refuseEmpty(cmd.Flags(), "key-file", "specify the key file from age-keygen")
+	cmdline.RefuseEmpty(cmd.Flags(), "key-file", "specify the key file from age-keygen")
 }
 
 // restoreSource is the state that a restore reads.
@@ -32,21 +36,21 @@ type restoreSource struct {
 }
 
 // openSource finds what the flags name. It contacts the cluster only for a relative time.
-func openSource(ctx context.Context, env *Env, f sourceFlags) (_ *restoreSource, err error) {
+func openSource(ctx context.Context, env *cmdenv.Env, f sourceFlags) (_ *restoreSource, err error) {
 	var at time.Time
 	if f.at != "" {
 		if at, err = parseAt(f.at, time.Now()); err != nil {
 			return nil, err
 		}
 	}
-	storage, m, err := findBackup(ctx, env.getenv, f.from, f.id)
+	storage, m, err := findBackup(ctx, env.Getenv, f.from, f.id)
 	if err != nil {
 		return nil, err
 	}
 	s := &restoreSource{storage: storage, past: &backup.Past{Manifest: m}}
 	if f.keyFile != "" {
 		if s.keys, err = backup.ReadKeys(f.keyFile); err != nil {
-			return nil, usageErrorf("", "--key-file: %w", err)
+			return nil, exit.Usagef("", "--key-file: %w", err)
 		}
 	}
 	if f.at == "" {
@@ -63,10 +67,10 @@ func openSource(ctx context.Context, env *Env, f sourceFlags) (_ *restoreSource,
 		if gap.After.IsZero() { // an earlier time would lose writes that may be about to arrive
 			hint += "; if kvctl backup follow is running, retry after it has written its next segment (--every)"
 		}
-		return nil, &commandError{code: exitNotFound, err: err, hint: hint}
+		return nil, &exit.Error{Code: exit.NotFound, Err: err, Hint: hint}
 	} else if is && !gap.Before.IsZero() {
-		return nil, &commandError{code: exitUnhealthy, err: fmt.Errorf("the backup is damaged: %w", err),
-			hint: "if the location is a copy, wait until it is complete, or fetch the object from the original; otherwise --at " +
+		return nil, &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup is damaged: %w", err),
+			Hint: "if the location is a copy, wait until it is complete, or fetch the object from the original; otherwise --at " +
 				gap.Before.UTC().Format(time.RFC3339Nano) + " restores the last intact state, without the later writes"}
 	}
 	return s, damageOf(err)
@@ -89,9 +93,9 @@ func (s *restoreSource) checkKeys() error {
 		what = "changes after backup " + s.past.ID + " are"
 	}
 	if len(s.keys) == 0 {
-		return usageErrorf("pass the private key with --key-file FILE", "%s encrypted for %s", what, backup.DescribeKeys(key))
+		return exit.Usagef("pass the private key with --key-file FILE", "%s encrypted for %s", what, backup.DescribeKeys(key))
 	}
-	return usageErrorf("add that private key to the file, which may hold several", "%s encrypted for %s, whose private key is not in --key-file", what, backup.DescribeKeys(key))
+	return exit.Usagef("add that private key to the file, which may hold several", "%s encrypted for %s, whose private key is not in --key-file", what, backup.DescribeKeys(key))
 }
 
 // time is the time of the state.
@@ -124,17 +128,17 @@ func (s *restoreSource) mark() string {
 func (s *restoreSource) pinned() string { return flagsOfMark(s.mark()) }
 
 // noteSource says what is restored, and warns if that leaves recorded changes out.
-func noteSource(ctx context.Context, out *Printer, s *restoreSource) {
-	out.note("restoring %s, of cluster %s", s, s.past.ClusterID)
+func noteSource(ctx context.Context, out *output.Printer, s *restoreSource) {
+	out.Note("restoring %s, of cluster %s", s, s.past.ClusterID)
 	noteOmittedChanges(ctx, out, s)
 }
 
 // usualSpread is more than a recording that keeps up has at its default interval.
 const usualSpread = 2 * time.Minute
 
-func noteOmittedChanges(ctx context.Context, out *Printer, s *restoreSource) {
+func noteOmittedChanges(ctx context.Context, out *output.Printer, s *restoreSource) {
 	if lead, since := s.past.Lead(); lead > 0 {
-		out.note("warning: a shard's versions were at least %s ahead of the time at which they were recorded, so its changes between "+
+		out.Note("warning: a shard's versions were at least %s ahead of the time at which they were recorded, so its changes between "+
 			"%s and --at may be missing; --at latest restores all recorded changes", lead.Truncate(time.Second), since.UTC().Format(time.RFC3339))
 	}
 	if spread := s.past.Spread(); spread > usualSpread {
@@ -142,15 +146,15 @@ func noteOmittedChanges(ctx context.Context, out *Printer, s *restoreSource) {
 		if !s.past.VersionsAhead() {
 			advice = "; --at " + s.past.Until.UTC().Format(time.RFC3339Nano) + " restores the same time in all"
 		}
-		out.note("warning: some shards may be restored to a time up to %s later than others%s", spread.Round(time.Second), advice)
+		out.Note("warning: some shards may be restored to a time up to %s later than others%s", spread.Round(time.Second), advice)
 	}
 	if !s.past.At.IsZero() {
 		return
 	}
 	switch all, until, err := backup.Followed(ctx, s.storage, s.past.Manifest); {
 	case all != nil && all.HasChanges():
-		out.note("warning: changes were recorded until %s and are not restored; --at latest includes them", until.UTC().Format(time.RFC3339))
+		out.Note("warning: changes were recorded until %s and are not restored; --at latest includes them", until.UTC().Format(time.RFC3339))
 	case err != nil: // the backup itself does not need them
-		out.note("warning: cannot tell whether changes were recorded after this backup: %v", err)
+		out.Note("warning: cannot tell whether changes were recorded after this backup: %v", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/durations"
 )
 
@@ -42,9 +43,9 @@ func parseAt(text string, now time.Time) (time.Time, error) {
 			}
 		}
 		if _, err := time.Parse(clock, text); err == nil {
-			return time.Time{}, usageErrorf("append Z for UTC, or an offset such as +01:00", "--at: the time zone is missing in %q", text)
+			return time.Time{}, exit.Usagef("append Z for UTC, or an offset such as +01:00", "--at: the time zone is missing in %q", text)
 		}
 	}
-	return time.Time{}, usageErrorf("use a time with Z or an offset (2026-12-23T09:30:00Z), Unix seconds, a duration before now (-10m), or latest",
+	return time.Time{}, exit.Usagef("use a time with Z or an offset (2026-12-23T09:30:00Z), Unix seconds, a duration before now (-10m), or latest",
 		"--at: cannot parse %q as a time", text)
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 func TestAtAcceptsUnambiguousTimes(t *testing.T) {
@@ -28,7 +30,7 @@ func TestAtAcceptsUnambiguousTimes(t *testing.T) {
 		"cannot parse":         {"2026-12-25 10:28:32 CST", "2026-12-25 10:28:32 GMT+1", "20261225", "2026-12-25", "1798194512000", "9999999999", "10m", "0"},
 	} {
 		for _, text := range texts {
-			if got, err := parseAt(text, now); exitCode(t.Context(), err) != exitUsage || !strings.Contains(err.Error(), message) {
+			if got, err := parseAt(text, now); exit.Code(t.Context(), err) != exit.Usage || !strings.Contains(err.Error(), message) {
 				t.Errorf("%q: got %v, %v; want the error %q", text, got, err, message)
 			}
 		}

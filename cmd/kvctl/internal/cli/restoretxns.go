@@ -6,6 +6,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 const (
@@ -26,20 +27,20 @@ func (s *restoreSource) wentBack(txns backup.TxnReport) time.Duration {
 }
 
 // noteTxns says what a restore did about cross-slot transactions.
-func noteTxns(out *Printer, s *restoreSource, txns backup.TxnReport) {
+func noteTxns(out *output.Printer, s *restoreSource, txns backup.TxnReport) {
 	omitted, earliest := humanize.Comma(txns.Omitted), txns.Earliest.Format(time.RFC3339Nano)
 	back := s.wentBack(txns)
 	if back > 0 {
-		out.note("some slots went back by up to %s to keep transactions whole; changes left out: %s, the earliest from %s", back, omitted, earliest)
+		out.Note("some slots went back by up to %s to keep transactions whole; changes left out: %s, the earliest from %s", back, omitted, earliest)
 	} else if txns.Omitted > 0 {
-		out.note("the last transactions were not recorded completely; changes left out: %s, the earliest from %s", omitted, earliest)
+		out.Note("the last transactions were not recorded completely; changes left out: %s, the earliest from %s", omitted, earliest)
 	}
 	if back > usualWentBack {
-		out.note("warning: a shard was unavailable at that time, its clock was wrong, or it lost its part of a transaction; "+
+		out.Note("warning: a shard was unavailable at that time, its clock was wrong, or it lost its part of a transaction; "+
 			"to restore those changes anyway, add %s", partialTxnsFlag)
 	}
 	if txns.Unchecked {
-		out.note("warning: an older kvctl backup follow recorded changes near this time without their transactions, " +
+		out.Note("warning: an older kvctl backup follow recorded changes near this time without their transactions, " +
 			"so the restored keys may contain a part of a cross-slot transaction; a backup without --at does not")
 	}
 }

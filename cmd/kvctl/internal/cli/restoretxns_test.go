@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 func TestARestoreSaysHowFarItWentBack(t *testing.T) {
@@ -26,7 +28,7 @@ func TestARestoreSaysHowFarItWentBack(t *testing.T) {
 		{at, backup.TxnReport{Unchecked: true}, `^warning: an older kvctl backup follow`},
 	} {
 		var said strings.Builder
-		noteTxns(&Printer{stderr: &said}, &restoreSource{past: &backup.Past{At: tc.at, Until: at}}, tc.txns)
+		noteTxns(&output.Printer{Stderr: &said}, &restoreSource{past: &backup.Past{At: tc.at, Until: at}}, tc.txns)
 		if !regexp.MustCompile(tc.want).MatchString(said.String()) {
 			t.Errorf("%+v: %q does not match %q", tc.txns, said.String(), tc.want)
 		}
@@ -39,9 +41,9 @@ func TestARestoreOfPartialTransactionsResumesOnlyAsSuch(t *testing.T) {
 	if got, want := flagsOfMark(mark), "--id b --at latest --partial-txns"; got != want {
 		t.Errorf("the flags are %q, want %q", got, want)
 	}
-	for partial, want := range map[bool]int{true: exitOK, false: exitConflict} {
+	for partial, want := range map[bool]int{true: exit.OK, false: exit.Conflict} {
 		source.past.PartialTxns = partial
-		if err := resumeRestore(t.Context(), &Printer{}, source, mark); exitCode(t.Context(), err) != want {
+		if err := resumeRestore(t.Context(), &output.Printer{}, source, mark); exit.Code(t.Context(), err) != want {
 			t.Errorf("with the flag %v: got %v, want exit code %d", partial, err, want)
 		}
 	}

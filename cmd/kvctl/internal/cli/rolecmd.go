@@ -8,12 +8,16 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/feature"
 )
 
-func roleCommand(env *Env) *cobra.Command {
-	return parent(&cobra.Command{Use: "role", Short: "Manage roles, which grant permissions on keys and on the cluster"},
+func roleCommand(env *cmdenv.Env) *cobra.Command {
+	return cmdline.Parent(&cobra.Command{Use: "role", Short: "Manage roles, which grant permissions on keys and on the cluster"},
 		roleListCommand(env), roleSetCommand(env), roleDeleteCommand(env))
 }
 
@@ -44,7 +48,7 @@ func (f *roleFlags) role(name string) (*adminv1.AccessRole, error) {
 		return r
 	}
 	if slices.Contains(slices.Concat(f.read, f.write), "") { // a variable that is not set
-		return nil, usageErrorf("use --read-all or --write-all to grant access to all keys", "a prefix is empty")
+		return nil, exit.Usagef("use --read-all or --write-all to grant access to all keys", "a prefix is empty")
 	}
 	if f.readAll {
 		rule("").Read = true
@@ -61,7 +65,7 @@ func (f *roleFlags) role(name string) (*adminv1.AccessRole, error) {
 	for _, word := range f.may {
 		right, known := rightsByName[word]
 		if !known {
-			return nil, usageErrorf("", "--may: %q is not one of view, operate, backup, grant, lease", word)
+			return nil, exit.Usagef("", "--may: %q is not one of view, operate, backup, grant, lease", word)
 		}
 		role.Rights = append(role.Rights, right)
 	}
@@ -71,13 +75,13 @@ func (f *roleFlags) role(name string) (*adminv1.AccessRole, error) {
 // placeRules moves the rules of a role from database 0 to those of --databases.
 func (f *roleFlags) placeRules(role *adminv1.AccessRole) error {
 	if len(f.databases) == 0 { // a variable that is not set
-		return usageErrorf("omit --databases for database 0", "--databases is empty")
+		return exit.Usagef("omit --databases for database 0", "--databases is empty")
 	}
 	named := make(map[database.Number]bool)
 	for _, text := range f.databases {
 		db, err := database.Parse(text)
 		if err != nil {
-			return usageErrorf("", "--databases: %v", err)
+			return exit.Usagef("", "--databases: %v", err)
 		}
 		named[db] = true
 	}
@@ -95,7 +99,7 @@ func (f *roleFlags) placeRules(role *adminv1.AccessRole) error {
 	return nil
 }
 
-func roleSetCommand(env *Env) *cobra.Command {
+func roleSetCommand(env *cmdenv.Env) *cobra.Command {
 	var f roleFlags
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Create a role or replace its permissions",
@@ -119,17 +123,17 @@ confirmed it; see kvctl user disable --help.`,
   kvctl role set frontends --read config/ --may lease
   kvctl role set cache --databases 1 --read-all --write-all
   kvctl role set admins --may operate`,
-		Args: arguments("NAME"), Annotations: map[string]string{needsTarget: ""},
+		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			role, err := f.role(args[0])
 			if err == nil && len(role.Databases) > 0 { // an older node would store the rules without applying them
-				err = requireFeature(cmd.Context(), env.cluster, feature.Databases, errDatabaseLevel)
+				err = requireFeature(cmd.Context(), env.Cluster, feature.Databases, cmdenv.ErrNoDatabases)
 			}
 			if err != nil {
 				return err
 			}
-			warnLiteralPrefixes(env.out, "--read", f.read)
-			warnLiteralPrefixes(env.out, "--write", f.write)
+			warnLiteralPrefixes(env.Out, "--read", f.read)
+			warnLiteralPrefixes(env.Out, "--write", f.write)
 			changed := false
 			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				i := slices.IndexFunc(t.GetRoles(), func(r *adminv1.AccessRole) bool { return r.GetName() == role.GetName() })
@@ -141,7 +145,7 @@ confirmed it; see kvctl user disable --help.`,
 				return nil
 			})
 			// A changed role may allow less than before.
-			return accessChanged(env.out, behind, err, changed, "role", role.GetName(), "set", "allows: "+allowed(role))
+			return accessChanged(env.Out, behind, err, changed, "role", role.GetName(), "set", "allows: "+allowed(role))
 		},
 	}
 	cmd.Flags().StringArrayVar(&f.read, "read", nil, "allow reading keys with this prefix; may be repeated")
@@ -150,7 +154,7 @@ confirmed it; see kvctl user disable --help.`,
 	cmd.Flags().BoolVar(&f.writeAll, "write-all", false, "allow writing all keys")
 	cmd.Flags().StringSliceVar(&f.databases, "databases", []string{"0"}, "databases to which the permissions on keys apply: numbers from 0 to 15, or all")
 	cmd.Flags().StringSliceVar(&f.may, "may", nil, "cluster permissions: any of view, operate, backup, grant and lease")
-	complete(cmd, "may", []string{"view", "operate", "backup", "grant", "lease"})
+	cmdline.Complete(cmd, "may", []string{"view", "operate", "backup", "grant", "lease"})
 	return cmd
 }
 
@@ -185,7 +189,7 @@ func allowedKeys(rules []*adminv1.AccessRule) (parts []string) {
 		if rule.GetWrite() {
 			verbs = append(verbs, "write")
 		}
-		prefix := coding{}.shown(string(rule.GetPrefix()))
+		prefix := output.Coding{}.Printable(string(rule.GetPrefix()))
 		if prefix == "" {
 			prefix = "all keys"
 		}
@@ -194,22 +198,22 @@ func allowedKeys(rules []*adminv1.AccessRule) (parts []string) {
 	return parts
 }
 
-func rulesJSON(rules []*adminv1.AccessRule) []object {
-	list := []object{}
+func rulesJSON(rules []*adminv1.AccessRule) []output.Object {
+	list := []output.Object{}
 	for _, r := range rules {
-		list = append(list, object{coding{}.field("prefix", string(r.GetPrefix())), {"read", r.GetRead()}, {"write", r.GetWrite()}})
+		list = append(list, output.Object{output.Coding{}.Field("prefix", string(r.GetPrefix())), {"read", r.GetRead()}, {"write", r.GetWrite()}})
 	}
 	return list
 }
 
-func roleJSON(role *adminv1.AccessRole) object {
-	o := object{{"name", role.GetName()}, {"rules", rulesJSON(role.GetRules())}, {"may", rightNames(role)}}
-	var others []object
+func roleJSON(role *adminv1.AccessRole) output.Object {
+	o := output.Object{{"name", role.GetName()}, {"rules", rulesJSON(role.GetRules())}, {"may", rightNames(role)}}
+	var others []output.Object
 	for _, d := range role.GetDatabases() {
-		others = append(others, object{{"database", d.GetDatabase()}, {"rules", rulesJSON(d.GetRules())}})
+		others = append(others, output.Object{{"database", d.GetDatabase()}, {"rules", rulesJSON(d.GetRules())}})
 	}
 	if len(others) > 0 {
-		o = append(o, member{"databases", others})
+		o = append(o, output.Member{"databases", others})
 	}
 	return o
 }
@@ -222,7 +226,7 @@ func rightNames(role *adminv1.AccessRole) []string {
 	return names
 }
 
-func roleListCommand(env *Env) *cobra.Command {
+func roleListCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List roles and their permissions",
 		Long: `List roles and their permissions.
@@ -234,39 +238,39 @@ database 0. A role with rules for others also has databases, a list with databas
 			if err != nil {
 				return err
 			}
-			roles := []object{}
+			roles := []output.Object{}
 			var rows []string
 			for _, role := range held.GetTable().GetRoles() {
 				roles = append(roles, roleJSON(role))
 				rows = append(rows, role.GetName()+"\t"+allowed(role))
 			}
-			if env.out.wantsJSON() {
-				return env.out.printJSON(roles)
+			if env.Out.WantsJSON() {
+				return env.Out.JSON(roles)
 			}
-			return env.out.table("NAME\tALLOWS", rows)
+			return env.Out.Table("NAME\tALLOWS", rows)
 		},
 	}
 }
 
-func roleDeleteCommand(env *Env) *cobra.Command {
+func roleDeleteCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete a role and revoke it from all users",
 		Long: `Delete a role and revoke it from all users. Exit code 5 means that the change is saved but some
 nodes have not confirmed it; see kvctl user disable --help.`,
-		Args: arguments("NAME"),
+		Args: cmdline.Arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				before := len(t.GetRoles())
 				t.Roles = slices.DeleteFunc(t.GetRoles(), func(r *adminv1.AccessRole) bool { return r.GetName() == args[0] })
 				if len(t.GetRoles()) == before {
-					return &commandError{code: exitNotFound, err: fmt.Errorf("role %s does not exist", args[0]), hint: "kvctl role list shows all roles"}
+					return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("role %s does not exist", args[0]), Hint: "kvctl role list shows all roles"}
 				}
 				for _, u := range t.GetUsers() {
 					u.Roles = slices.DeleteFunc(u.GetRoles(), func(role string) bool { return role == args[0] })
 				}
 				return nil
 			})
-			return accessChanged(env.out, behind, err, true, "role", args[0], "deleted", "is deleted")
+			return accessChanged(env.Out, behind, err, true, "role", args[0], "deleted", "is deleted")
 		},
 	}
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"os"
@@ -14,9 +13,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/durations"
@@ -43,13 +45,8 @@ type System struct {
 func OS() System {
 	return System{
 		Args: os.Args[1:], Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv,
-		Progress: isTerminal(os.Stderr), RaiseInterrupt: raiseInterrupt,
+		Progress: output.IsTerminal(os.Stderr), RaiseInterrupt: raiseInterrupt,
 	}
-}
-
-func isTerminal(w io.Writer) bool {
-	file, isFile := w.(*os.File)
-	return isFile && term.IsTerminal(int(file.Fd()))
 }
 
 // echoOfInterrupt is how long after an interrupt another one counts as the same:
@@ -69,7 +66,7 @@ func Main() int {
 	done := make(chan struct{})
 	var listener sync.WaitGroup
 	listener.Go(func() {
-		heed(interrupts, done, func() { cancel(errInterrupted) }, func() { signal.Stop(interrupts) })
+		heed(interrupts, done, func() { cancel(exit.ErrInterrupted) }, func() { signal.Stop(interrupts) })
 	})
 	defer cancel(nil)
 	defer listener.Wait()
@@ -95,21 +92,21 @@ func heed(interrupts <-chan os.Signal, done <-chan struct{}, first, letGo func()
 
 // Run executes one command and returns its exit code.
 func Run(ctx context.Context, system System) int {
-	env := &Env{
-		stdin: system.Stdin, getenv: system.Getenv, clock: system.Clock,
-		out:     &Printer{stdout: system.Stdout, stderr: system.Stderr, progress: system.Progress},
-		cluster: &admin.Cluster{Dial: system.Dial},
+	env := &cmdenv.Env{
+		Stdin: system.Stdin, Getenv: system.Getenv, Clock: system.Clock,
+		Out:     &output.Printer{Stdout: system.Stdout, Stderr: system.Stderr, Progress: system.Progress},
+		Cluster: &admin.Cluster{Dial: system.Dial},
 	}
-	if env.clock == nil {
-		env.clock = clock.NewSystem()
+	if env.Clock == nil {
+		env.Clock = clock.NewSystem()
 	}
 	root := rootCommand(env)
 	root.SetArgs(negativeNumber(root, system.Args))
 	cmd, err := root.ExecuteContextC(ctx)
-	hints := advisor{cluster: env.cluster, localDir: localDirOf(cmd)}
-	code := hints.conclude(ctx, system.Stderr, env.wantsErrorJSON(), err)
+	hints := advice.Advisor{Cluster: env.Cluster, LocalDir: localDirOf(cmd)}
+	code := hints.Report(ctx, system.Stderr, env.WantsErrorJSON(), err)
 	// A shell goes on with its script after Ctrl-C, unless the signal has ended the command.
-	if cmd.Name() == "lock" && code == exitInterrupted && ctx.Err() != nil && system.RaiseInterrupt != nil {
+	if cmd.Name() == "lock" && code == exit.Interrupted && ctx.Err() != nil && system.RaiseInterrupt != nil {
 		system.RaiseInterrupt()
 	}
 	return code
@@ -122,21 +119,6 @@ func raiseInterrupt() {
 	if err == nil && self.Signal(os.Interrupt) == nil {
 		time.Sleep(time.Second) // another thread may get the signal
 	}
-}
-
-// conclude prints the error of a command, and returns the exit code.
-func (a advisor) conclude(ctx context.Context, stderr io.Writer, asJSON bool, err error) int {
-	if code, ok := errors.AsType[childExit](err); ok {
-		return int(code)
-	}
-	code := exitCode(ctx, err)
-	switch {
-	case code == exitInterrupted && !errors.Is(err, errInterrupted):
-		a.complain(ctx, stderr, asJSON, errors.Join(errInterrupted, err))
-	case err != nil:
-		a.complain(ctx, stderr, asJSON, err)
-	}
-	return code
 }
 
 // negativeNumber lets `kvctl add KEY -3` mean what it says: for pflag -3 is a flag,
@@ -157,21 +139,3 @@ func negativeNumber(root *cobra.Command, args []string) []string {
 	}
 	return args
 }
-
-// Env is what a command gets from the program: its input and output, and the way to the cluster.
-// The constructor of a command receives it before the flags are parsed, so a command reads it only
-// when it runs.
-type Env struct {
-	stdin   io.Reader
-	getenv  func(string) string
-	clock   clock.Clock
-	out     *Printer
-	cluster *admin.Cluster // has no target if the command is offline
-
-	flags        flagValues
-	timeout      time.Duration // of one operation
-	timeoutGiven bool          // by the flag or by the environment
-}
-
-// hint returns the advice that kvctl would print for err, so that a command can add to it.
-func (e *Env) hint(err error) string { return advisor{cluster: e.cluster}.hintFor(err) }

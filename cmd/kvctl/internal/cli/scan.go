@@ -8,16 +8,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
-
-// listOutputs is for verbs that answer with many things.
-const listOutputs = "table json ndjson raw csv"
 
 // orders are the names that --order takes.
 var orders = []string{"key", "slot"}
 
 type scanFlags struct {
-	coding
+	output.Coding
 	readFlags
 	rangeFlags
 	after                     string
@@ -27,7 +28,7 @@ type scanFlags struct {
 	order                     string
 }
 
-func scanCommand(env *Env) *cobra.Command {
+func scanCommand(env *cmdenv.Env) *cobra.Command {
 	var f scanFlags
 	cmd := &cobra.Command{
 		Use:        "scan [PREFIX]",
@@ -71,10 +72,10 @@ from which kvctl watch shows every change that the scan does not include.
   kvctl scan --from a --to b -o csv > keys.csv
   kvctl scan '{user17}' -o ndjson | jq -c '{key, value}'
   kvctl scan --hex 00ff`,
-		Args:        atMostOne("PREFIX"),
-		Annotations: map[string]string{outputs: listOutputs},
+		Args:        cmdline.AtMostOne("PREFIX"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ListOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, opts, err := f.parse(cmd, args, env.out.format)
+			keys, opts, err := f.parse(cmd, args, env.Out.Format)
 			if err != nil {
 				return err
 			}
@@ -83,20 +84,20 @@ from which kvctl watch shows every change that the scan does not include.
 				return suggestPartial(cmd.Context(), env, err)
 			}
 			if report.Items == 0 {
-				notePattern(env.out, f.coding, args, "omit PREFIX to select all keys")
+				notePattern(env.Out, f.Coding, args, "omit PREFIX to select all keys")
 			}
 			if f.report {
-				printReport(env.out, report)
+				printReport(env.Out, report)
 			}
 			return nil
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	f.rangeFlags.register(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.keysOnly, "keys-only", false, "read only the keys, not their values")
 	flags.StringVar(&f.after, "after", "", "start after this key in the order of the scan; it does not have to exist")
-	refuseEmpty(flags, "after", "omit --after for the first page")
+	cmdline.RefuseEmpty(flags, "after", "omit --after for the first page")
 	flags.IntVar(&f.limit, "limit", 0, "stop after this many keys")
 	flags.BoolVar(&f.reverse, "reverse", false, "scan in descending order")
 	flags.StringVar(&f.order, "order", "key", "sort order: key, or slot to read one shard after another, which is cheaper")
@@ -104,19 +105,19 @@ from which kvctl watch shows every change that the scan does not include.
 	flags.BoolVar(&f.partial, "partial", false, partialUsage)
 	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")
 	f.readFlags.register(cmd)
-	complete(cmd, "order", orders)
+	cmdline.Complete(cmd, "order", orders)
 	return cmd
 }
 
 // scan prints the keys that are chosen, and their values.
-func scan(ctx context.Context, env *Env, f scanFlags, keys client.Keys, opts []client.ScanOption) (report client.ScanReport, err error) {
-	out, err := newItems(env.out, f.coding, f.keysOnly)
+func scan(ctx context.Context, env *cmdenv.Env, f scanFlags, keys client.Keys, opts []client.ScanOption) (report client.ScanReport, err error) {
+	out, err := newItems(env.Out, f.Coding, f.keysOnly)
 	if err != nil {
 		return report, err
 	}
 	out.spreadsheet = f.spreadsheet
-	err = env.withStream(ctx, func(c *client.Client) error {
-		for item, err := range scanItems(ctx, env.out, c, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
+	err = env.WithStream(ctx, func(c *client.Client) error {
+		for item, err := range scanItems(ctx, env.Out, c, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
 			if err == nil {
 				err = out.item(item)
 			}
@@ -126,22 +127,22 @@ func scan(ctx context.Context, env *Env, f scanFlags, keys client.Keys, opts []c
 		}
 		return out.end(nil)
 	})
-	noteCSV(env.out, out)
+	noteCSV(env.Out, out)
 	return report, err
 }
 
 // noteCSV warns about cells that other programs would misread.
-func noteCSV(printer *Printer, out *items) {
+func noteCSV(printer *output.Printer, out *items) {
 	if out.formula != "" {
-		printer.note("warning: a spreadsheet would evaluate the key %q or its value as a formula; --spreadsheet writes such cells as text", out.formula)
+		printer.Note("warning: a spreadsheet would evaluate the key %q or its value as a formula; --spreadsheet writes such cells as text", out.formula)
 	}
 	if out.noText != "" {
-		printer.note("the CSV is not valid UTF-8: the key %q or its value is binary; use --base64 or --hex to encode all keys and values", out.noText)
+		printer.Note("the CSV is not valid UTF-8: the key %q or its value is binary; use --base64 or --hex to encode all keys and values", out.noText)
 	}
 }
 
 func (f *scanFlags) parse(cmd *cobra.Command, args []string, output string) (keys client.Keys, opts []client.ScanOption, err error) {
-	if keys, err = f.rangeFlags.keys(cmd, f.coding, args); err != nil {
+	if keys, err = f.rangeFlags.keys(cmd, f.Coding, args); err != nil {
 		return keys, nil, err
 	}
 	opts, err = f.scanOptions(cmd, output)
@@ -159,9 +160,9 @@ func (f *scanFlags) scanOptions(cmd *cobra.Command, output string) (opts []clien
 		return nil, err
 	}
 	opts = append(how.scan(), client.StartAfter(after))
-	if given(cmd, "limit") {
+	if cmdline.Given(cmd, "limit") {
 		if f.limit < 1 {
-			return nil, usageErrorf("", "--limit: %d is not positive", f.limit)
+			return nil, exit.Usagef("", "--limit: %d is not positive", f.limit)
 		}
 		opts = append(opts, client.Limit(f.limit))
 	}
@@ -170,10 +171,10 @@ func (f *scanFlags) scanOptions(cmd *cobra.Command, output string) (opts []clien
 	case "slot":
 		opts = append(opts, client.BySlot())
 	default:
-		return nil, usageErrorf("", "--order: %q is not key or slot", f.order)
+		return nil, exit.Usagef("", "--order: %q is not key or slot", f.order)
 	}
 	if f.spreadsheet && output != "csv" {
-		return nil, usageErrorf("add -o csv", "--spreadsheet applies only to CSV output")
+		return nil, exit.Usagef("add -o csv", "--spreadsheet applies only to CSV output")
 	}
 	if f.reverse {
 		opts = append(opts, client.Reverse())
@@ -187,14 +188,14 @@ func (f *scanFlags) scanOptions(cmd *cobra.Command, output string) (opts []clien
 // afterKey returns the key that --after names. A table quotes some keys, and the next page must
 // start after the key itself, not after its quoted form.
 func (f *scanFlags) afterKey(output string) (string, error) {
-	if key, err := strconv.Unquote(f.after); err == nil && output == "table" && f.shown(key) == f.after {
+	if key, err := strconv.Unquote(f.after); err == nil && output == "table" && f.Printable(key) == f.after {
 		return key, nil
 	}
-	return f.decode("--after", f.after)
+	return f.Decode("--after", f.after)
 }
 
-func printReport(out *Printer, r client.ScanReport) {
-	out.note("%s keys returned, %s examined, %s seeks, %d streams, %d of them resumed",
+func printReport(out *output.Printer, r client.ScanReport) {
+	out.Note("%s keys returned, %s examined, %s seeks, %d streams, %d of them resumed",
 		humanize.Comma(int64(r.Items)), humanize.Comma(int64(r.Examined)), humanize.Comma(int64(r.Seeks)), r.Streams, r.Resumed)
-	out.note("token: %s", r.Token())
+	out.Note("token: %s", r.Token())
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/client/kvtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 func TestScanPagesAddUpToTheWholeScan(t *testing.T) {
@@ -20,9 +22,9 @@ func TestScanPagesAddUpToTheWholeScan(t *testing.T) {
 	for _, flags := range []string{"", "--reverse", "--order slot", "--order slot --reverse", "-o raw", "--hex --reverse"} {
 		scan := func(more ...string) string {
 			var out, errOut bytes.Buffer
-			args := append(strings.Fields("scan --keys-only "+flags), "--endpoints", endpoint, "--timeout", ample)
+			args := append(strings.Fields("scan --keys-only "+flags), "--endpoints", endpoint, "--timeout", cmdtest.LongTimeout)
 			system := System{Args: append(args, more...), Stdout: &out, Stderr: &errOut, Getenv: func(string) string { return "" }}
-			if code := Run(t.Context(), system); code != exitOK {
+			if code := Run(t.Context(), system); code != exit.OK {
 				t.Errorf("scan %s %q: exit code %d: %s", flags, more, code, &errOut)
 			}
 			return out.String()

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
 // Scheduled jobs log their errors, so a secret in the wrong flag must not be repeated.
@@ -19,18 +18,9 @@ func TestErrorsDoNotRepeatMisplacedSecrets(t *testing.T) {
 	}
 	env := withEmptyBucket(t)
 	for _, place := range []string{"S3://id:*@b", " s3://id:*@b", "s3://id:*/x@b", "sftp://me:*@store.test/b", "https://store.test/b?sig=*"} {
-		_, err := createLocation(env.getenv, strings.Replace(place, "*", secret, 1))
+		_, err := createLocation(env.Getenv, strings.Replace(place, "*", secret, 1))
 		check(place, err)
 	}
 	_, err := backup.ReadKeys("AGE-SECRET-KEY-1" + secret)
 	check("--key-file", err)
-}
-
-func TestErrorsDoNotRepeatAMisplacedToken(t *testing.T) {
-	secret := strings.Repeat("5", 64)
-	env := &Env{getenv: func(string) string { return "" }, cluster: &admin.Cluster{}}
-	env.cluster.Target.TokenFile = "rf_billing_" + secret
-	if err := env.loadCredentials(); err == nil || strings.Contains(err.Error(), secret) {
-		t.Errorf("--token-file: %v", err)
-	}
 }

@@ -12,13 +12,18 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 const settingJSONHelp = `name, description, default, cluster_value (null if it is not set), nodes (id, name, value and source)`
 
-func settingsCommand(env *Env) *cobra.Command {
+func settingsCommand(env *cmdenv.Env) *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
 		Short: "Show the value and the source of each setting on every node",
@@ -40,7 +45,7 @@ Nodes that do not answer are named in a warning.
 -o json prints missing (the nodes that did not answer) and
 ` + settingJSONHelp + `.`,
 		Example: "  kvctl settings get repair-after",
-		Args:    arguments("NAME"),
+		Args:    cmdline.Arguments("NAME"),
 		RunE:    func(cmd *cobra.Command, args []string) error { return showSetting(cmd.Context(), env, args[0]) },
 	}
 	set := &cobra.Command{
@@ -53,7 +58,7 @@ named in a warning and applies it when it returns. It needs the operate permissi
 -o json prints previous and the fields of kvctl settings get. Exit code 2 means that the name or the
 value is invalid, and 4 that an upgrade has not been finished. In both cases nothing has changed.`,
 		Example: "  kvctl settings set repair-after 30m\n  kvctl settings set max-value-bytes 4MiB\n  kvctl settings set balance off",
-		Args:    arguments("NAME", "VALUE"),
+		Args:    cmdline.Arguments("NAME", "VALUE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			value := durations.InGoSyntax(args[1]) // older nodes do not know days or weeks
 			return changeSetting(cmd.Context(), env, &adminv1.SetSettingRequest{Name: args[0], Value: value})
@@ -66,81 +71,81 @@ value is invalid, and 4 that an upgrade has not been finished. In both cases not
 		Long: `Remove the cluster's value, so that each node uses its own flag, environment variable, configuration
 file or default again. The output and the exit codes are those of kvctl settings set.`,
 		Example: "  kvctl settings reset balance",
-		Args:    arguments("NAME"),
+		Args:    cmdline.Arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeSetting(cmd.Context(), env, &adminv1.SetSettingRequest{Name: args[0], Remove: true})
 		},
 	}
-	return parent(&cobra.Command{Use: "settings", SuggestFor: []string{"config"}, Short: "Show and change cluster settings without a restart"}, list, get, set, reset)
+	return cmdline.Parent(&cobra.Command{Use: "settings", SuggestFor: []string{"config"}, Short: "Show and change cluster settings without a restart"}, list, get, set, reset)
 }
 
 // listSettings asks for one setting, or for all if name is empty.
-func listSettings(ctx context.Context, env *Env, name string) (report *adminv1.ListSettingsResponse, err error) {
-	report, err = admin.Call(ctx, env.member(), admin.Conn.ListSettings, &adminv1.ListSettingsRequest{Name: name})
+func listSettings(ctx context.Context, env *cmdenv.Env, name string) (report *adminv1.ListSettingsResponse, err error) {
+	report, err = admin.Call(ctx, env.Member(), admin.Conn.ListSettings, &adminv1.ListSettingsRequest{Name: name})
 	if kverr.KindOf(err) == kverr.Format {
-		return nil, errOlderVersion("the queried node", err)
+		return nil, advice.OlderVersion("the queried node", err)
 	}
 	return report, err
 }
 
 // storeSetting changes a setting, and warns about the nodes that do not use it.
-func storeSetting(ctx context.Context, env *Env, req *adminv1.SetSettingRequest) (set *adminv1.SetSettingResponse, err error) {
-	set, err = admin.Call(ctx, env.systemLeader(env.timeoutOr(failoverTimeout)), admin.Conn.SetSetting, req)
+func storeSetting(ctx context.Context, env *cmdenv.Env, req *adminv1.SetSettingRequest) (set *adminv1.SetSettingResponse, err error) {
+	set, err = admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.SetSetting, req)
 	if err != nil {
 		return nil, err
 	}
 	for _, n := range set.GetMissing() {
-		env.out.note("warning: %s will apply the change when it reaches the cluster again: %s", nodeLabel(n.GetName(), n.GetNodeId()), n.GetReason())
+		env.Out.Note("warning: %s will apply the change when it reaches the cluster again: %s", output.NodeLabel(n.GetName(), n.GetNodeId()), n.GetReason())
 	}
 	for _, n := range set.GetSetting().GetNodes() {
 		if set.GetSetting().GetClusterValue() != "" && n.GetSource() != "cluster" {
-			env.out.note("warning: %s keeps the value %s; restart it without --ignore-cluster-settings %s", n.GetNodeName(), n.GetValue(), req.GetName())
+			env.Out.Note("warning: %s keeps the value %s; restart it without --ignore-cluster-settings %s", n.GetNodeName(), n.GetValue(), req.GetName())
 		}
 	}
 	return set, nil
 }
 
-func showSettings(ctx context.Context, env *Env) error {
+func showSettings(ctx context.Context, env *cmdenv.Env) error {
 	report, err := listSettings(ctx, env, "")
 	if err != nil {
 		return err
 	}
 	missing := report.GetMissing()
-	if env.out.wantsJSON() {
-		var settings []object
+	if env.Out.WantsJSON() {
+		var settings []output.Object
 		for _, s := range report.GetSettings() {
 			settings = append(settings, settingJSON(s))
 		}
-		err = env.out.printJSON(object{{"settings", settings}, missingNodesJSON(missing)})
+		err = env.Out.JSON(output.Object{{"settings", settings}, output.MissingNodesJSON(missing)})
 	} else {
-		err = printSettings(env.out, len(missing) == 0, report.GetSettings()...)
+		err = printSettings(env.Out, len(missing) == 0, report.GetSettings()...)
 	}
 	if err != nil || len(missing) == 0 {
 		return err
 	}
-	return &commandError{
-		code: exitUnavailable, err: errors.New(strings.Join(inWords(missing, settingsUnknown), "\n")),
-		hint: "kvctl cluster status shows which nodes are reachable",
+	return &exit.Error{
+		Code: exit.Unavailable, Err: errors.New(strings.Join(output.Strings(missing, settingsUnknown), "\n")),
+		Hint: "kvctl cluster status shows which nodes are reachable",
 	}
 }
 
-func showSetting(ctx context.Context, env *Env, name string) error {
+func showSetting(ctx context.Context, env *cmdenv.Env, name string) error {
 	if name == "" {
-		return usageErrorf("kvctl settings list shows all settings", "NAME is empty")
+		return exit.Usagef("kvctl settings list shows all settings", "NAME is empty")
 	}
 	report, err := listSettings(ctx, env, name)
 	if err != nil {
 		return err
 	}
 	for _, n := range report.GetMissing() {
-		env.out.note("warning: %s", settingsUnknown(n))
+		env.Out.Note("warning: %s", settingsUnknown(n))
 	}
 	s := report.GetSettings()[0]
-	values := slices.Compact(inWords(s.GetNodes(), (*adminv1.NodeSetting).GetValue))
-	if env.out.wantsJSON() || len(values) == 1 {
-		err = env.out.answer(append(settingJSON(s), missingNodesJSON(report.GetMissing())), values[0])
+	values := slices.Compact(output.Strings(s.GetNodes(), (*adminv1.NodeSetting).GetValue))
+	if env.Out.WantsJSON() || len(values) == 1 {
+		err = env.Out.Result(append(settingJSON(s), output.MissingNodesJSON(report.GetMissing())), values[0])
 	} else {
-		err = printSettings(env.out, false, s)
+		err = printSettings(env.Out, false, s)
 	}
 	if err != nil || len(values) == 1 {
 		return err
@@ -149,35 +154,35 @@ func showSetting(ctx context.Context, env *Env, name string) error {
 	if s.GetClusterValue() != "" {
 		hint = "the cluster's value is " + s.GetClusterValue() + "; a node with another one is cut off or runs with --ignore-cluster-settings"
 	}
-	return &commandError{code: exitConflict, err: fmt.Errorf("the nodes use different values for %s", name), hint: hint}
+	return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("the nodes use different values for %s", name), Hint: hint}
 }
 
-func changeSetting(ctx context.Context, env *Env, req *adminv1.SetSettingRequest) error {
+func changeSetting(ctx context.Context, env *cmdenv.Env, req *adminv1.SetSettingRequest) error {
 	set, err := storeSetting(ctx, env, req)
 	if err != nil {
 		return err
 	}
 	if n, err := strconv.Atoi(req.GetValue()); err == nil && req.GetName() == "max-value-bytes" && n < 1024 {
-		env.out.note("warning: values above %d bytes are now rejected; for another unit, write for example 4MiB", n)
+		env.Out.Note("warning: values above %d bytes are now rejected; for another unit, write for example 4MiB", n)
 	}
-	if env.out.wantsJSON() {
-		return applied(env.out.printJSON(append(settingJSON(set.GetSetting()), member{"previous", nullIfEmpty(set.GetPrevious())}, missingNodesJSON(set.GetMissing()))))
+	if env.Out.WantsJSON() {
+		return output.Applied(env.Out.JSON(append(settingJSON(set.GetSetting()), output.Member{"previous", nullIfEmpty(set.GetPrevious())}, output.MissingNodesJSON(set.GetMissing()))))
 	}
-	return applied(printSettings(env.out, len(set.GetMissing()) == 0, set.GetSetting()))
+	return output.Applied(printSettings(env.Out, len(set.GetMissing()) == 0, set.GetSetting()))
 }
 
 // printSettings prints one row for each group of nodes that agree. complete says that all answered.
-func printSettings(out *Printer, complete bool, settings ...*adminv1.Setting) error {
+func printSettings(out *output.Printer, complete bool, settings ...*adminv1.Setting) error {
 	var rows []string
 	for _, s := range settings {
 		var groups []string
 		nodes := make(map[string][]string)
 		for _, n := range s.GetNodes() {
-			group := fields(s.GetName(), n.GetValue(), n.GetSource())
+			group := output.Fields(s.GetName(), n.GetValue(), n.GetSource())
 			if nodes[group] == nil {
 				groups = append(groups, group)
 			}
-			nodes[group] = append(nodes[group], nodeLabel(n.GetNodeName(), n.GetNodeId()))
+			nodes[group] = append(nodes[group], output.NodeLabel(n.GetNodeName(), n.GetNodeId()))
 		}
 		for _, group := range groups {
 			if complete && len(groups) == 1 {
@@ -186,30 +191,22 @@ func printSettings(out *Printer, complete bool, settings ...*adminv1.Setting) er
 			rows = append(rows, group+"\t"+strings.Join(nodes[group], ", "))
 		}
 	}
-	return out.table("NAME\tVALUE\tSOURCE\tNODES", rows)
+	return out.Table("NAME\tVALUE\tSOURCE\tNODES", rows)
 }
 
 func settingsUnknown(n *adminv1.MissingNode) string {
-	return fmt.Sprintf("the settings of %s are not included: %s", nodeLabel(n.GetName(), n.GetNodeId()), n.GetReason())
+	return fmt.Sprintf("the settings of %s are not included: %s", output.NodeLabel(n.GetName(), n.GetNodeId()), n.GetReason())
 }
 
-func settingJSON(s *adminv1.Setting) object {
-	var nodes []object
+func settingJSON(s *adminv1.Setting) output.Object {
+	var nodes []output.Object
 	for _, n := range s.GetNodes() {
-		nodes = append(nodes, object{{"id", n.GetNodeId()}, {"name", n.GetNodeName()}, {"value", n.GetValue()}, {"source", n.GetSource()}})
+		nodes = append(nodes, output.Object{{"id", n.GetNodeId()}, {"name", n.GetNodeName()}, {"value", n.GetValue()}, {"source", n.GetSource()}})
 	}
-	return object{
+	return output.Object{
 		{"name", s.GetName()}, {"description", s.GetDescription()}, {"default", s.GetDefaultValue()},
 		{"cluster_value", nullIfEmpty(s.GetClusterValue())}, {"nodes", nodes},
 	}
-}
-
-func missingNodesJSON(missing []*adminv1.MissingNode) member {
-	nodes := []object{}
-	for _, n := range missing {
-		nodes = append(nodes, object{{"name", n.GetName()}, {"id", n.GetNodeId()}, {"reason", n.GetReason()}})
-	}
-	return member{"missing", nodes}
 }
 
 func nullIfEmpty(text string) any {

@@ -8,30 +8,16 @@ import (
 	"strings"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
-
-// decodeAll reads the KEYs of a command line.
-func (c coding) decodeAll(texts []string) ([]string, error) {
-	keys := make([]string, len(texts))
-	for i, text := range texts {
-		var err error
-		if keys[i], err = c.decode("KEY", text); err != nil {
-			return nil, err
-		}
-		if keys[i] == "" && len(texts) > 1 {
-			// A variable that is not set: nothing is done to the others either.
-			return nil, usageErrorf("", "KEY %d of %d is empty", i+1, len(texts))
-		}
-	}
-	return keys, nil
-}
 
 // Verbs that take one key take several too, and then print a line or an object for each,
 // as scan does, in the order in which they were typed.
 
 func (l *lines) getLine(item client.Item, seen client.Token) error {
 	if l.output == "json" || l.output == "ndjson" {
-		return l.object(readObject(l.coding, item, seen))
+		return l.object(readObject(l.Coding, item, seen))
 	}
 	return l.line(l.cell(item.Key), l.cell(string(item.Value)))
 }
@@ -41,10 +27,10 @@ func missing(op string, keys []string) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	return &commandError{code: exitNotFound, err: fmt.Errorf("%s %s: key not found", op, strings.Join(inWords(keys, strconv.Quote), ", "))}
+	return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s %s: key not found", op, strings.Join(output.Strings(keys, strconv.Quote), ", "))}
 }
 
-func getSeveral(ctx context.Context, printer *Printer, c *client.Client, coding coding, keys []string, how levelAndPlace) error {
+func getSeveral(ctx context.Context, printer *output.Printer, c *client.Client, coding output.Coding, keys []string, how levelAndPlace) error {
 	session := client.NewSession()
 	results, err := c.GetMany(ctx, keys, append(how.read(), client.WithSession(session))...)
 	out := newLines(printer, coding)
@@ -66,7 +52,7 @@ func getSeveral(ctx context.Context, printer *Printer, c *client.Client, coding 
 	return missing("get", without)
 }
 
-func ttlSeveral(ctx context.Context, printer *Printer, c *client.Client, coding coding, keys []string, how levelAndPlace) error {
+func ttlSeveral(ctx context.Context, printer *output.Printer, c *client.Client, coding output.Coding, keys []string, how levelAndPlace) error {
 	out := newLines(printer, coding)
 	var without []string
 	for _, key := range keys {
@@ -75,7 +61,7 @@ func ttlSeveral(ctx context.Context, printer *Printer, c *client.Client, coding 
 		case errors.Is(err, client.ErrNotFound):
 			without, err = append(without, key), nil
 		case err != nil:
-		case printer.wantsJSON():
+		case printer.WantsJSON():
 			err = out.object(ttlObject(coding, key, result))
 		default:
 			err = out.line(out.cell(key), ttlText(printer, result))
@@ -90,7 +76,7 @@ func ttlSeveral(ctx context.Context, printer *Printer, c *client.Client, coding 
 	return missing("ttl", without)
 }
 
-func deleteSeveral(ctx context.Context, printer *Printer, c *client.Client, coding coding, keys []string) error {
+func deleteSeveral(ctx context.Context, printer *output.Printer, c *client.Client, coding output.Coding, keys []string) error {
 	session := client.NewSession()
 	results, err := c.DeleteMany(ctx, keys, client.WithSession(session))
 	out := newLines(printer, coding)
@@ -100,18 +86,18 @@ func deleteSeveral(ctx context.Context, printer *Printer, c *client.Client, codi
 			continue // one of them is err
 		}
 		deleted++
-		if printer.wantsJSON() {
-			if err := out.object(object{coding.field("key", keys[i]), {"version", r.Version}, {"token", session.Token().String()}}); err != nil {
-				return applied(err)
+		if printer.WantsJSON() {
+			if err := out.object(output.Object{coding.Field("key", keys[i]), {"version", r.Version}, {"token", session.Token().String()}}); err != nil {
+				return output.Applied(err)
 			}
 		}
 	}
 	switch {
 	case err != nil:
-		printer.note("%d of %d keys were deleted", deleted, len(keys))
+		printer.Note("%d of %d keys were deleted", deleted, len(keys))
 		return out.end(err)
-	case printer.format == "table":
-		return applied(printer.println("OK"))
+	case printer.Format == "table":
+		return output.Applied(printer.Println("OK"))
 	}
-	return applied(out.end(nil))
+	return output.Applied(out.end(nil))
 }

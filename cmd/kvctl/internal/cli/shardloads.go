@@ -9,22 +9,24 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // addLoads measures the shards of a status. The status is still useful if that fails.
-func addLoads(ctx context.Context, env *Env, status *health.Report) {
-	if env.out.format == "raw" {
+func addLoads(ctx context.Context, env *cmdenv.Env, status *health.Report) {
+	if env.Out.Format == "raw" {
 		return
 	}
-	answer, err := admin.Call(ctx, env.member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{})
+	answer, err := admin.Call(ctx, env.Member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{})
 	if err != nil && kverr.KindOf(err) != kverr.Format { // older nodes do not have the RPC
-		env.out.note("warning: shard sizes and request rates are not available: %v", err)
+		env.Out.Note("warning: shard sizes and request rates are not available: %v", err)
 	}
 	status.AddLoads(answer.GetShards())
 }
 
-func printLoads(out *Printer, shards []health.Shard) error {
+func printLoads(out *output.Printer, shards []health.Shard) error {
 	var rows []string
 	for _, shard := range shards {
 		load := shard.Load
@@ -36,11 +38,11 @@ func printLoads(out *Printer, shards []health.Shard) error {
 		if load.BusiestSlot != nil {
 			busiest = fmt.Sprintf("%d (%.0f%%)", *load.BusiestSlot, 100*load.BusiestShare)
 		}
-		rows = append(rows, fields(name, humanize.IBytes(load.DataBytes), fmt.Sprintf("%.0f", load.KeysPerSecond), busiest))
+		rows = append(rows, output.Fields(name, humanize.IBytes(load.DataBytes), fmt.Sprintf("%.0f", load.KeysPerSecond), busiest))
 	}
 	if len(rows) == 0 {
 		return nil
 	}
-	fmt.Fprintln(out.stdout)
-	return out.table("SHARD\tON DISK\tKEYS/S\tBUSIEST SLOT", rows)
+	fmt.Fprintln(out.Stdout)
+	return out.Table("SHARD\tON DISK\tKEYS/S\tBUSIEST SLOT", rows)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // tornTransactions is the warning for a data shard that loses writes in a repair.
@@ -11,7 +12,7 @@ const tornTransactions = "warning: a cross-shard transaction may be left partly 
 	"check data that must agree across shards (docs/operate/repair.md)"
 
 // printLocks prints a table of the shards that have unfinished cross-shard transactions, if any do.
-func printLocks(out *Printer, shards []health.Shard) error {
+func printLocks(out *output.Printer, shards []health.Shard) error {
 	var rows []string
 	for _, shard := range shards {
 		l := shard.Locks
@@ -25,11 +26,11 @@ func printLocks(out *Printer, shards []health.Shard) error {
 		if l.WaitsFor != 0 {
 			home = fmt.Sprint("shard ", l.WaitsFor)
 		}
-		rows = append(rows, fields(shard.ID, l.Transactions, l.Keys, age, home))
+		rows = append(rows, output.Fields(shard.ID, l.Transactions, l.Keys, age, home))
 	}
 	if len(rows) == 0 {
 		return nil
 	}
-	fmt.Fprintln(out.stdout)
-	return out.table("SHARD\tOPEN TRANSACTIONS\tLOCKED KEYS\tOLDEST LOCK\tWAITS FOR", rows)
+	fmt.Fprintln(out.Stdout)
+	return out.Table("SHARD\tOPEN TRANSACTIONS\tLOCKED KEYS\tOLDEST LOCK\tWAITS FOR", rows)
 }

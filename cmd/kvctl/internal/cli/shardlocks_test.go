@@ -6,13 +6,14 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 func TestLocksAreListedOnlyWhileThereAreSome(t *testing.T) {
-	for name, print := range map[string]func(*Printer, *health.Report) error{"status": printStatus, "shards": printShards} {
+	for name, print := range map[string]func(*output.Printer, *health.Report) error{"status": printStatus, "shards": printShards} {
 		printed := func(shards ...health.Shard) string {
 			var out bytes.Buffer
-			if err := print(&Printer{stdout: &out}, &health.Report{Shards: shards}); err != nil {
+			if err := print(&output.Printer{Stdout: &out}, &health.Report{Shards: shards}); err != nil {
 				t.Fatal(err)
 			}
 			return strings.Join(strings.Fields(out.String()), " ")

@@ -8,9 +8,12 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func mergeShardCommand(env *Env) *cobra.Command {
+func mergeShardCommand(env *cmdenv.Env) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "merge SHARD",
@@ -27,8 +30,8 @@ The command prints the merged shard. -o json prints shard, merged (the neighbour
 (the slot range; to is exclusive) and dry_run.`,
 		Example: `  kvctl shard merge 2 --dry-run
   kvctl shard merge 2`,
-		Args: arguments("SHARD"),
-		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
+		Args: cmdline.Arguments("SHARD"),
+		RunE: cmdline.OnShard(func(cmd *cobra.Command, shard uint64) error {
 			return mergeShard(env, cmd, shard, dryRun)
 		}),
 	}
@@ -36,7 +39,7 @@ The command prints the merged shard. -o json prints shard, merged (the neighbour
 	return cmd
 }
 
-func mergeShard(env *Env, cmd *cobra.Command, shard uint64, dryRun bool) error {
+func mergeShard(env *cmdenv.Env, cmd *cobra.Command, shard uint64, dryRun bool) error {
 	status, err := askNewestStatus(cmd.Context(), env)
 	if err != nil {
 		return err
@@ -65,6 +68,6 @@ func mergeShard(env *Env, cmd *cobra.Command, shard uint64, dryRun bool) error {
 	if dryRun {
 		text = "shard %d: could be merged with shard %d, and would own slots %d to %d"
 	}
-	return env.out.answer(object{{"shard", shard}, {"merged", req.Right}, {"from", arc.GetFrom()}, {"to", arc.GetTo()}, {"dry_run", dryRun}},
+	return env.Out.Result(output.Object{{"shard", shard}, {"merged", req.Right}, {"from", arc.GetFrom()}, {"to", arc.GetTo()}, {"dry_run", dryRun}},
 		fmt.Sprintf(text, shard, req.Right, arc.GetFrom(), arc.GetTo()-1))
 }

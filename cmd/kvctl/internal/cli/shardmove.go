@@ -11,9 +11,13 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func moveReplicaCommand(env *Env) *cobra.Command {
+func moveReplicaCommand(env *cmdenv.Env) *cobra.Command {
 	var from, to string
 	cmd := &cobra.Command{
 		Use:        "move SHARD…",
@@ -31,18 +35,18 @@ interrupted move.
 The command prints one line per moved replica. -o json prints moved, a list with shard, from, to
 and left, which describes any cleanup that remains on the old node.`,
 		Example: "  kvctl shard move 3 --from n1 --to n4",
-		Args:    atLeastOne("SHARD"),
-		RunE: onShards(func(cmd *cobra.Command, shards []uint64) error {
+		Args:    cmdline.AtLeastOne("SHARD"),
+		RunE: cmdline.OnShards(func(cmd *cobra.Command, shards []uint64) error {
 			if from == "" || to == "" {
-				return usageErrorf("kvctl cluster nodes lists the nodes", "--from and --to are required")
+				return exit.Usagef("kvctl cluster nodes lists the nodes", "--from and --to are required")
 			}
 			return moveReplicas(env, cmd, shards, from, to)
 		}),
 	}
 	cmd.Flags().StringVar(&from, "from", "", "source node, by name, id or address")
 	cmd.Flags().StringVar(&to, "to", "", "destination node, by name, id or address")
-	refuseEmpty(cmd.Flags(), "from", "kvctl cluster nodes lists the nodes")
-	refuseEmpty(cmd.Flags(), "to", "kvctl cluster nodes lists the nodes")
+	cmdline.RefuseEmpty(cmd.Flags(), "from", "kvctl cluster nodes lists the nodes")
+	cmdline.RefuseEmpty(cmd.Flags(), "to", "kvctl cluster nodes lists the nodes")
 	return cmd
 }
 
@@ -54,7 +58,7 @@ type movedReplica struct {
 	Left  string `json:"left,omitempty"`
 }
 
-func moveReplicas(env *Env, cmd *cobra.Command, shards []uint64, fromNamed, toNamed string) error {
+func moveReplicas(env *cmdenv.Env, cmd *cobra.Command, shards []uint64, fromNamed, toNamed string) error {
 	status, err := askNewestStatus(cmd.Context(), env)
 	if err != nil {
 		return err
@@ -76,30 +80,30 @@ func moveReplicas(env *Env, cmd *cobra.Command, shards []uint64, fromNamed, toNa
 			break
 		}
 		if s := status.Shard(shard); s != nil && !slices.ContainsFunc(s.Replicas, func(r health.Replica) bool { return r.NodeID == from.ID }) {
-			env.out.note("shard %d was not on %s when this command began: check --from, unless you are retrying a move", shard, from.Label())
+			env.Out.Note("shard %d was not on %s when this command began: check --from, unless you are retrying a move", shard, from.Label())
 		}
 		moved = append(moved, movedReplica{shard, from.Name, to.Name, done.GetLeft()})
-		if !env.out.wantsJSON() {
-			if printErr := env.out.println(fmt.Sprintf("shard %d: moved from %s to %s", shard, from.Label(), to.Label())); printErr != nil {
+		if !env.Out.WantsJSON() {
+			if printErr := env.Out.Println(fmt.Sprintf("shard %d: moved from %s to %s", shard, from.Label(), to.Label())); printErr != nil {
 				return printErr
 			}
 			if left := done.GetLeft(); left != "" {
-				env.out.note("%s", left)
+				env.Out.Note("%s", left)
 			}
 		}
 	}
-	if env.out.wantsJSON() {
-		return errors.Join(env.out.printJSON(object{{"moved", moved}}), err)
+	if env.Out.WantsJSON() {
+		return errors.Join(env.Out.JSON(output.Object{{"moved", moved}}), err)
 	}
 	return err
 }
 
 // askNewestStatus returns the status from the node that leads the system shard: the map of others may be a
 // second behind.
-func askNewestStatus(ctx context.Context, env *Env) (*health.Report, error) {
-	answer, err := admin.Call(ctx, env.systemLeader(env.timeout), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
+func askNewestStatus(ctx context.Context, env *cmdenv.Env) (*health.Report, error) {
+	answer, err := admin.Call(ctx, env.SystemLeader(env.Timeout), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
-	return statusOf(answer), nil
+	return admin.Diagnose(answer), nil
 }

@@ -9,9 +9,13 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func rebuildReplicaCommand(env *Env) *cobra.Command {
+func rebuildReplicaCommand(env *cmdenv.Env) *cobra.Command {
 	var node string
 	var yes bool
 	cmd := &cobra.Command{
@@ -26,15 +30,15 @@ Use it when kvctl cluster status reports a diverged replica. Such a replica may 
 writes that the others lack, so rebuilding it requires --yes. If it is quarantined, its node sets it
 aside (kvctl shard set-aside). Otherwise, save its data first; see docs/operate/divergence.md.
 
-Exit codes: 0 the replicas are equal, ` + fmt.Sprint(exitConflict) + ` nothing was changed, ` + fmt.Sprint(exitDiffer) + ` the replica was rebuilt but another
-one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all replicas could be compared.
+Exit codes: 0 the replicas are equal, ` + fmt.Sprint(exit.Conflict) + ` nothing was changed, ` + fmt.Sprint(exit.Differ) + ` the replica was rebuilt but another
+one still differs, ` + fmt.Sprint(exit.Unverified) + ` it was rebuilt but not all replicas could be compared.
 
 -o json prints shard, node and verification (equal, different or incomplete).`,
 		Example: "  kvctl shard rebuild 2 --node n1",
-		Args:    arguments("SHARD"),
-		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
+		Args:    cmdline.Arguments("SHARD"),
+		RunE: cmdline.OnShard(func(cmd *cobra.Command, shard uint64) error {
 			if node == "" {
-				return usageErrorf("kvctl cluster status names the replica that differs", "--node is required")
+				return exit.Usagef("kvctl cluster status names the replica that differs", "--node is required")
 			}
 			return rebuildReplica(env, cmd, shard, node, yes)
 		}),
@@ -44,30 +48,30 @@ one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all
 	return cmd
 }
 
-func rebuildReplica(env *Env, cmd *cobra.Command, shard uint64, named string, yes bool) error {
+func rebuildReplica(env *cmdenv.Env, cmd *cobra.Command, shard uint64, named string, yes bool) error {
 	ctx := cmd.Context()
 	premise := views.ReachesReplicas(shard)
-	leader := env.cluster.Guard(env.systemLeader(env.timeout), premise)
+	leader := env.Cluster.Guard(env.SystemLeader(env.Timeout), premise)
 	// The unprocessed status also has replicas that their shard has removed already.
 	status, err := admin.Call(ctx, leader, admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
 	if err != nil {
 		return err
 	}
-	node, err := findNode(statusOf(status).Nodes, named)
+	node, err := findNode(admin.Diagnose(status).Nodes, named)
 	if err != nil {
 		return err
 	}
 	old, differs := replicaOn(status, shard, node.ID)
 	switch {
 	case old == 0:
-		return &commandError{code: exitNotFound, hint: "kvctl cluster shards lists the replicas",
-			err: fmt.Errorf("%s has no replica of shard %d", node.Label(), shard)}
+		return &exit.Error{Code: exit.NotFound, Hint: "kvctl cluster shards lists the replicas",
+			Err: fmt.Errorf("%s has no replica of shard %d", node.Label(), shard)}
 	case differs && !yes:
-		return &commandError{code: exitConflict, hint: "save its data as docs/operate/divergence.md describes, then run the command again with --yes",
-			err: fmt.Errorf("the replica of shard %d on %s may hold writes that no other replica has", shard, node.Label())}
+		return &exit.Error{Code: exit.Conflict, Hint: "save its data as docs/operate/divergence.md describes, then run the command again with --yes",
+			Err: fmt.Errorf("the replica of shard %d on %s may hold writes that no other replica has", shard, node.Label())}
 	}
 	req := &adminv1.RebuildReplicaRequest{Shard: shard, Node: node.ID, Replica: old}
-	resp, err := admin.Call(ctx, env.cluster.Guard(leaderWhileMoving(env, cmd), premise), admin.Conn.RebuildReplica, req)
+	resp, err := admin.Call(ctx, env.Cluster.Guard(leaderWhileMoving(env, cmd), premise), admin.Conn.RebuildReplica, req)
 	if err != nil {
 		return err
 	}
@@ -76,12 +80,12 @@ func rebuildReplica(env *Env, cmd *cobra.Command, shard uint64, named string, ye
 	}); err != nil {
 		return err
 	}
-	_, report, err := verifyShards(ctx, env, []uint{uint(shard)}, env.longTimeoutOr(cmd, moveTimeout), cmd.Flags().Changed("timeout"))
+	_, report, err := verifyShards(ctx, env, []uint{uint(shard)}, env.LongTimeoutOr(cmd, moveTimeout), cmd.Flags().Changed("timeout"))
 	if err != nil {
 		return fmt.Errorf("the replica was rebuilt, but not verified: %w", err)
 	}
 	result := report.Shards[0].Result
-	if err := env.out.answer(object{{"shard", shard}, {"node", node.Name}, {"verification", result}},
+	if err := env.Out.Result(output.Object{{"shard", shard}, {"node", node.Name}, {"verification", result}},
 		fmt.Sprintf("shard %d: rebuilt the replica on %s; verification: %s", shard, node.Label(), result)); err != nil {
 		return err
 	}

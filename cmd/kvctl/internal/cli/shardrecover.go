@@ -17,6 +17,11 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -26,7 +31,7 @@ import (
 // otherwise: its log is read again, and an election has to pass.
 const recoverTimeout = time.Minute
 
-func recoverShardCommand(env *Env) *cobra.Command {
+func recoverShardCommand(env *cmdenv.Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:        "recover [SHARD…]",
@@ -54,7 +59,7 @@ cannot be recovered are listed in failed, with shard and error.`,
 		Example: `  kvctl shard recover
   kvctl shard recover 3 --yes`,
 		Args: cobra.ArbitraryArgs,
-		RunE: onShards(func(cmd *cobra.Command, shards []uint64) error {
+		RunE: cmdline.OnShards(func(cmd *cobra.Command, shards []uint64) error {
 			return recoverShards(cmd.Context(), env, shards, yes)
 		}),
 	}
@@ -80,8 +85,8 @@ type leftReplica struct {
 	Applied   uint64 `json:"applied"`
 }
 
-func recoverShards(ctx context.Context, env *Env, shards []uint64, yes bool) error {
-	status, err := formedStatus(ctx, env.cluster)
+func recoverShards(ctx context.Context, env *cmdenv.Env, shards []uint64, yes bool) error {
+	status, err := formedStatus(ctx, env.Cluster)
 	if err != nil {
 		return err
 	}
@@ -92,24 +97,24 @@ func recoverShards(ctx context.Context, env *Env, shards []uint64, yes bool) err
 			}
 		}
 		if len(shards) == 0 && len(status.Disconnected()) > 0 {
-			return &commandError{code: exitConflict, hint: strings.Join(status.Hints(), "; "),
-				err: fmt.Errorf("no shard was recovered, because every shard has a leader; the fault is in the network: %s", status.Summary())}
+			return &exit.Error{Code: exit.Conflict, Hint: strings.Join(status.Hints(), "; "),
+				Err: fmt.Errorf("no shard was recovered, because every shard has a leader; the fault is in the network: %s", status.Summary())}
 		}
 		if len(shards) == 0 {
-			env.out.note("every shard has a leader: there is nothing to recover")
+			env.Out.Note("every shard has a leader: there is nothing to recover")
 		}
 	}
 	slices.Sort(shards) // the system shard first: it decides about the others
 	shards = slices.Compact(shards)
 	if system := status.Shard(uint64(shardmap.SystemShard)); yes && system != nil && system.Leader == nil && !slices.Contains(shards, system.ID) {
-		if lossOf(*system) == lostReplicas {
-			return fmt.Errorf("other shards cannot be recovered without the system shard, and %w", lossError(*system))
+		if admin.LossOf(*system) == admin.LostReplicas {
+			return fmt.Errorf("other shards cannot be recovered without the system shard, and %w", advice.LossError(*system))
 		}
-		return &commandError{code: exitUnavailable, hint: "run kvctl shard recover without a shard number, which includes the system shard",
-			err: kverr.New(kverr.Unavailable, "shard %d, the system shard, has no leader and is needed to recover the others: recover it too", system.ID)}
+		return &exit.Error{Code: exit.Unavailable, Hint: "run kvctl shard recover without a shard number, which includes the system shard",
+			Err: kverr.New(kverr.Unavailable, "shard %d, the system shard, has no leader and is needed to recover the others: recover it too", system.ID)}
 	}
-	noteOlderBuilds(env.out, status, shards)
-	failed := []object{}
+	noteOlderBuilds(env.Out, status, shards)
+	failed := []output.Object{}
 	var noSystem error
 	// attempt runs one step for one shard and records a failure, so that the others can continue.
 	attempt := func(shard uint64, step func() error) (ok bool) {
@@ -120,10 +125,10 @@ func recoverShards(ctx context.Context, env *Env, shards []uint64, yes bool) err
 		if problem == nil {
 			return true
 		}
-		if yes && shard == uint64(shardmap.SystemShard) && needSystemQuorum(ctx, env.cluster) != nil {
+		if yes && shard == uint64(shardmap.SystemShard) && needSystemQuorum(ctx, env.Cluster) != nil {
 			noSystem = errors.New("not recovered, because the system shard must be repaired first")
 		}
-		failed = append(failed, object{{"shard", shard}, {"error", problem.Error()}})
+		failed = append(failed, output.Object{{"shard", shard}, {"error", problem.Error()}})
 		err = errors.Join(err, fmt.Errorf("shard %d: %w", shard, problem))
 		return false
 	}
@@ -134,16 +139,16 @@ func recoverShards(ctx context.Context, env *Env, shards []uint64, yes bool) err
 			found = append(found, *left)
 		}
 	}
-	if !env.out.wantsJSON() { // before anything is lost
-		if printing := printRemains(env.out, found, yes); printing != nil {
+	if !env.Out.WantsJSON() { // before anything is lost
+		if printing := printRemains(env.Out, found, yes); printing != nil {
 			return errors.Join(printing, err)
 		}
 	}
 	if feature.CrossSlotTxns.EnabledAt(int(status.Level)) && slices.ContainsFunc(found, func(r remains) bool { return r.Shard != uint64(shardmap.SystemShard) }) {
-		env.out.note(tornTransactions)
+		env.Out.Note(tornTransactions)
 	}
 	if nodes := status.Unconfirmed(); nodes != "" && len(found) > 0 {
-		env.out.note("warning: %s may be running behind a network partition; unless they are stopped, a recovery discards all writes that they accept", nodes)
+		env.Out.Note("warning: %s may be running behind a network partition; unless they are stopped, a recovery discards all writes that they accept", nodes)
 	}
 	done := []remains{}
 	for _, left := range found {
@@ -152,47 +157,47 @@ func recoverShards(ctx context.Context, env *Env, shards []uint64, yes bool) err
 		}
 	}
 	if yes && err == nil && len(done) > 0 {
-		env.out.note("next, run kvctl cluster status, and bring back or replace the lost nodes; keep their data directories, " +
+		env.Out.Note("next, run kvctl cluster status, and bring back or replace the lost nodes; keep their data directories, " +
 			"from which release 0.5.0 or later saves the lost writes (kvctl shard set-aside), whereas earlier releases delete them (docs/operate/repair.md)")
 	}
-	if env.out.wantsJSON() {
-		return errors.Join(env.out.printJSON(object{{"recovered", yes}, {"shards", done}, {"failed", failed}}), err)
+	if env.Out.WantsJSON() {
+		return errors.Join(env.Out.JSON(output.Object{{"recovered", yes}, {"shards", done}, {"failed", failed}}), err)
 	}
 	if yes && err != nil && len(done) > 0 {
-		env.out.note("recovered %d of %d shards", len(done), len(shards))
+		env.Out.Note("recovered %d of %d shards", len(done), len(shards))
 	}
 	return err
 }
 
 // noteOlderBuilds warns of lost nodes that would go on by themselves: builds from before there
 // were changes of members do not ask whether the system shard still names them.
-func noteOlderBuilds(out *Printer, status *health.Report, shards []uint64) {
+func noteOlderBuilds(out *output.Printer, status *health.Report, shards []uint64) {
 	if status.Upgrading && slices.Contains(shards, uint64(shardmap.SystemShard)) {
-		out.note("the upgrade of this cluster is not finished: a lost node that runs the older version would never learn that it was removed from shard %d; "+
+		out.Note("the upgrade of this cluster is not finished: a lost node that runs the older version would never learn that it was removed from shard %d; "+
 			"upgrade it or move its data directory aside before you start it again", shardmap.SystemShard)
 	}
 }
 
 // remainsOf looks at what is left of a shard.
-func remainsOf(ctx context.Context, env *Env, status *health.Report, shard uint64) (*remains, error) {
-	member := env.cluster.Guard(env.cluster.Member(), views.ReachesReplicas(shard)).Within(env.timeoutOr(recoverTimeout))
+func remainsOf(ctx context.Context, env *cmdenv.Env, status *health.Report, shard uint64) (*remains, error) {
+	member := env.Cluster.Guard(env.Cluster.Member(), views.ReachesReplicas(shard)).Within(env.TimeoutOr(recoverTimeout))
 	answer, err := admin.Call(ctx, member, admin.Conn.RecoverShard, &adminv1.RecoverShardRequest{Shard: shard, By: whoAmI()})
 	return remainsIn(answer, shard, status.Nodes), err
 }
 
 // recoverFrom has a shard go on as a look at it has found.
-func recoverFrom(ctx context.Context, env *Env, left remains) error {
-	limit := env.timeoutOr(recoverTimeout)
+func recoverFrom(ctx context.Context, env *cmdenv.Env, left remains) error {
+	limit := env.TimeoutOr(recoverTimeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	isSystem := left.Shard == uint64(shardmap.SystemShard)
 	address := left.node[left.Best].Address
-	to := env.systemLeader(limit)
+	to := env.SystemLeader(limit)
 	if isSystem {
-		to = env.cluster.Node(address, wire.MaybeSent)
+		to = env.Cluster.Node(address, wire.MaybeSent)
 	}
 	request := &adminv1.RecoverShardRequest{Shard: left.Shard, Replica: left.Best, By: whoAmI()}
-	_, err := admin.Call(ctx, env.cluster.Guard(to, views.ReachesReplicas(left.Shard)), admin.Conn.RecoverShard, request)
+	_, err := admin.Call(ctx, env.Cluster.Guard(to, views.ReachesReplicas(left.Shard)), admin.Conn.RecoverShard, request)
 	if err == nil && isSystem {
 		noteSystemState(ctx, env, address)
 	}
@@ -219,7 +224,7 @@ func whoAmI() string {
 	return cmp.Or(os.Getenv("USER"), os.Getenv("USERNAME"), fmt.Sprint("user ", os.Getuid())) + " on " + cmp.Or(host, fmt.Sprint(err))
 }
 
-func printRemains(out *Printer, all []remains, yes bool) error {
+func printRemains(out *output.Printer, all []remains, yes bool) error {
 	if len(all) == 0 {
 		return nil
 	}
@@ -236,14 +241,14 @@ func printRemains(out *Printer, all []remains, yes bool) error {
 			case r.ID == s.Best:
 				note = "the shard would continue from this replica"
 			}
-			rows = append(rows, fields(s.Shard, s.node[r.ID].Label(), end, applied, note))
+			rows = append(rows, output.Fields(s.Shard, s.node[r.ID].Label(), end, applied, note))
 		}
 	}
-	if err := out.table("SHARD\tNODE\tLOG ENDS AT\tAPPLIED\tNOTE", rows); err != nil {
+	if err := out.Table("SHARD\tNODE\tLOG ENDS AT\tAPPLIED\tNOTE", rows); err != nil {
 		return err
 	}
 	if !yes {
-		out.note("this was a dry run and nothing was changed: add --yes to recover, which discards acknowledged writes that only the lost replicas had")
+		out.Note("this was a dry run and nothing was changed: add --yes to recover, which discards acknowledged writes that only the lost replicas had")
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // A lost node of the first release does not find out that the system shard goes on without it,
@@ -21,7 +22,7 @@ func TestRecoveringTheSystemShardInAnUpgradeWarns(t *testing.T) {
 		{false, []uint64{1, 2}, false},
 	} {
 		var said bytes.Buffer
-		noteOlderBuilds(&Printer{stderr: &said}, &health.Report{Upgrading: c.upgrading}, c.shards)
+		noteOlderBuilds(&output.Printer{Stderr: &said}, &health.Report{Upgrading: c.upgrading}, c.shards)
 		if got := strings.Contains(said.String(), "move its data directory aside"); got != c.warns {
 			t.Errorf("%+v: %q", c, said.String())
 		}

@@ -14,6 +14,10 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -31,7 +35,7 @@ type recreateFlags struct {
 
 func (f recreateFlags) system() bool { return f.shard == uint64(shardmap.SystemShard) }
 
-func recreateShardCommand(env *Env) *cobra.Command {
+func recreateShardCommand(env *cmdenv.Env) *cobra.Command {
 	var f recreateFlags
 	cmd := &cobra.Command{
 		Use:   "recreate SHARD",
@@ -59,16 +63,16 @@ a usable replica, or that a node that was taken for lost is running.`,
 		Example: `  kvctl shard recreate 2
   kvctl shard recreate 2 --from /backups --at latest --yes
   kvctl shard recreate 1 --yes`,
-		Args: arguments("SHARD"),
-		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
+		Args: cmdline.Arguments("SHARD"),
+		RunE: cmdline.OnShard(func(cmd *cobra.Command, shard uint64) error {
 			f.shard = shard
 			switch {
 			case f.source.from == "" && f.source != sourceFlags{}:
-				return usageErrorf("name the backup location with --from", "--id, --at and --key-file need --from")
+				return exit.Usagef("name the backup location with --from", "--id, --at and --key-file need --from")
 			case f.source.from != "" && f.system():
-				return usageErrorf("omit --from", "the system shard is rebuilt from the surviving nodes, not from a backup")
+				return exit.Usagef("omit --from", "the system shard is rebuilt from the surviving nodes, not from a backup")
 			}
-			f.limit = env.longTimeoutOr(cmd, recreateTimeout)
+			f.limit = env.LongTimeoutOr(cmd, recreateTimeout)
 			return recreateShard(cmd.Context(), env, f)
 		}),
 	}
@@ -77,12 +81,12 @@ a usable replica, or that a node that was taken for lost is running.`,
 	flags.BoolVar(&f.discard, "discard-replicas", false, "also discard surviving replicas that kvctl shard recover cannot use")
 	flags.Uint64Var(&f.minVersion, "min-version", 0, "start above this version, if the clocks of the lost nodes were ahead")
 	flags.StringVar(&f.source.from, "from", "", "backup location to restore the shard's keys from")
-	refuseEmpty(flags, "from", "name a backup location, or omit --from for an empty shard")
+	cmdline.RefuseEmpty(flags, "from", "name a backup location, or omit --from for an empty shard")
 	f.source.register(cmd)
 	return cmd
 }
 
-func recreateShard(ctx context.Context, env *Env, f recreateFlags) error {
+func recreateShard(ctx context.Context, env *cmdenv.Env, f recreateFlags) error {
 	plan, err := askRecreate(ctx, env, f, nil)
 	if err != nil {
 		return err
@@ -102,13 +106,13 @@ func recreateShard(ctx context.Context, env *Env, f recreateFlags) error {
 		}
 	}
 	if lost := plan.GetUnreachable(); len(lost) > 0 {
-		env.out.note("not reachable, and assumed to be stopped: %s", strings.Join(inWords(lost, (*kvv1.NodeInfo).GetName), ", "))
+		env.Out.Note("not reachable, and assumed to be stopped: %s", strings.Join(output.Strings(lost, (*kvv1.NodeInfo).GetName), ", "))
 	}
 	for _, warning := range plan.GetWarnings() {
-		env.out.note("warning: %s", warning)
+		env.Out.Note("warning: %s", warning)
 	}
 	if !f.system() {
-		env.out.note(tornTransactions)
+		env.Out.Note(tornTransactions)
 	}
 	if f.yes && !plan.GetAlreadyDone() {
 		if plan, err = askRecreate(ctx, env, f, plan); err != nil {
@@ -120,7 +124,7 @@ func recreateShard(ctx context.Context, env *Env, f recreateFlags) error {
 	switch {
 	case source == nil:
 	case !f.yes:
-		noteOmittedChanges(ctx, env.out, source)
+		noteOmittedChanges(ctx, env.Out, source)
 		text += fmt.Sprintf("\nmissing keys in these slots would be restored from %s", source)
 	default:
 		if restored, err = writeLive(ctx, env, source, recreatedSlots(plan), true, ""); err != nil {
@@ -128,63 +132,63 @@ func recreateShard(ctx context.Context, env *Env, f recreateFlags) error {
 		}
 		text += fmt.Sprintf("\nrestored %d keys from %s", restored.Records, source)
 	}
-	err = env.out.answer(object{
+	err = env.Out.Result(output.Object{
 		{"shard", f.shard}, {"recreated", plan.GetNewShard() != 0}, {"already_done", plan.GetAlreadyDone()}, {"new_shard", plan.GetNewShard()},
 		{"from", plan.GetSlots().GetFrom()}, {"to", plan.GetSlots().GetTo()}, {"node", plan.GetNode().GetName()},
-		{"unreachable", append([]string{}, inWords(plan.GetUnreachable(), (*kvv1.NodeInfo).GetName)...)},
+		{"unreachable", append([]string{}, output.Strings(plan.GetUnreachable(), (*kvv1.NodeInfo).GetName)...)},
 		{"warnings", append([]string{}, plan.GetWarnings()...)}, {"restored_keys", restored.Records},
 	}, text)
 	if f.yes && f.system() {
 		noteSystemState(ctx, env, plan.GetNode().GetAddress())
 	}
 	if f.yes {
-		env.out.note("further replicas are added automatically; kvctl cluster status shows what remains to be repaired")
+		env.Out.Note("further replicas are added automatically; kvctl cluster status shows what remains to be repaired")
 	} else {
-		env.out.note("this was a dry run: add --yes to proceed")
+		env.Out.Note("this was a dry run: add --yes to proceed")
 	}
 	return err
 }
 
 // askRecreate requests a dry run, or with the result of one, the recreation.
-func askRecreate(ctx context.Context, env *Env, f recreateFlags, plan *adminv1.RecreateShardResponse) (answer *adminv1.RecreateShardResponse, err error) {
+func askRecreate(ctx context.Context, env *cmdenv.Env, f recreateFlags, plan *adminv1.RecreateShardResponse) (answer *adminv1.RecreateShardResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, f.limit)
 	defer cancel()
 	call := func(to admin.Route) (*adminv1.RecreateShardResponse, error) {
-		return admin.Call(ctx, env.cluster.Guard(to, views.ReachesAll), admin.Conn.RecreateShard, &adminv1.RecreateShardRequest{
+		return admin.Call(ctx, env.Cluster.Guard(to, views.ReachesAll), admin.Conn.RecreateShard, &adminv1.RecreateShardRequest{
 			Shard: f.shard, Confirm: plan != nil, DiscardReplicas: f.discard, MinVersion: f.minVersion, By: whoAmI(),
 		})
 	}
 	switch {
 	case !f.system():
-		if err := needSystemQuorum(ctx, env.cluster); err != nil {
+		if err := needSystemQuorum(ctx, env.Cluster); err != nil {
 			return nil, err
 		}
-		return call(env.systemLeader(f.limit))
+		return call(env.SystemLeader(f.limit))
 	case plan == nil:
-		answer, err = call(env.cluster.Member())
+		answer, err = call(env.Cluster.Member())
 	default:
-		answer, err = call(env.cluster.Node(plan.GetNode().GetAddress(), wire.MaybeSent))
+		answer, err = call(env.Cluster.Node(plan.GetNode().GetAddress(), wire.MaybeSent))
 	}
 	if kverr.KindOf(err) == kverr.Format {
-		err = &commandError{code: exitConflict, err: &retold{"the node runs an older version that cannot rebuild the system shard", err},
-			hint: "restart the surviving nodes with this version of kvnode"}
+		err = &exit.Error{Code: exit.Conflict, Err: &exit.Reworded{Text: "the node runs an older version that cannot rebuild the system shard", Err: err},
+			Hint: "restart the surviving nodes with this version of kvnode"}
 	}
 	return answer, err
 }
 
 // verifiedSource opens a backup and reads the selected part, before anything is given up for it.
-func verifiedSource(ctx context.Context, env *Env, f sourceFlags, only backup.Selection) (*restoreSource, error) {
+func verifiedSource(ctx context.Context, env *cmdenv.Env, f sourceFlags, only backup.Selection) (*restoreSource, error) {
 	source, err := openSource(ctx, env, f)
 	if err != nil {
 		return nil, err
 	}
-	status, err := formedStatus(ctx, env.cluster)
+	status, err := formedStatus(ctx, env.Cluster)
 	if err != nil {
 		return nil, err
 	}
 	if source.past.ClusterID != status.ClusterID && f.id == "" {
-		return nil, &commandError{code: exitConflict, hint: "to use it anyway, add --id " + source.past.ID,
-			err: fmt.Errorf("backup %s belongs to cluster %s, but this is cluster %s", source.past.ID, source.past.ClusterID, status.ClusterID)}
+		return nil, &exit.Error{Code: exit.Conflict, Hint: "to use it anyway, add --id " + source.past.ID,
+			Err: fmt.Errorf("backup %s belongs to cluster %s, but this is cluster %s", source.past.ID, source.past.ClusterID, status.ClusterID)}
 	}
 	source.past.PartialTxns = true // the other shards keep their parts of a transaction
 	return source, source.verify(ctx, only, true)
@@ -192,12 +196,12 @@ func verifiedSource(ctx context.Context, env *Env, f sourceFlags, only backup.Se
 
 // refuseLaterBackup keeps a repeated command from "restoring" a backup of the emptied slots, which
 // a schedule may have made in the meantime.
-func refuseLaterBackup(ctx context.Context, env *Env, f recreateFlags, source *restoreSource) error {
-	log, err := admin.Call(ctx, env.systemLeader(f.limit), admin.Conn.Events, &adminv1.EventsRequest{})
+func refuseLaterBackup(ctx context.Context, env *cmdenv.Env, f recreateFlags, source *restoreSource) error {
+	log, err := admin.Call(ctx, env.SystemLeader(f.limit), admin.Conn.Events, &adminv1.EventsRequest{})
 	for _, e := range log.GetEvents() {
 		if e.GetKind() == "recreated" && e.GetShard() == f.shard && source.past.Time.UnixMicro() > int64(e.GetUnixUs()) {
-			return &commandError{code: exitConflict, hint: "choose an earlier one with --id or --at; see kvctl backup list",
-				err: fmt.Errorf("backup %s was made after shard %d was recreated, so it does not have the lost keys", source.past.ID, f.shard)}
+			return &exit.Error{Code: exit.Conflict, Hint: "choose an earlier one with --id or --at; see kvctl backup list",
+				Err: fmt.Errorf("backup %s was made after shard %d was recreated, so it does not have the lost keys", source.past.ID, f.shard)}
 		}
 	}
 	return err

@@ -17,6 +17,10 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -37,12 +41,12 @@ func (r setAsideReplica) String() string {
 	return fmt.Sprintf("replica %d of shard %d on %s", r.Replica, r.Shard, r.Node.Label())
 }
 
-func setAsideCommand(env *Env) *cobra.Command {
-	return parent(&cobra.Command{Use: "set-aside", Short: "List, export or discard replicas that a repair gave up"},
+func setAsideCommand(env *cmdenv.Env) *cobra.Command {
+	return cmdline.Parent(&cobra.Command{Use: "set-aside", Short: "List, export or discard replicas that a repair gave up"},
 		listSetAsideCommand(env), exportSetAsideCommand(env), discardSetAsideCommand(env))
 }
 
-func listSetAsideCommand(env *Env) *cobra.Command {
+func listSetAsideCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the replicas that nodes have set aside",
@@ -58,28 +62,28 @@ reason, bytes, version and any warnings.`,
 			if err != nil {
 				return err
 			}
-			if env.out.wantsJSON() || len(all) == 0 {
-				return env.out.answer(object{{"replicas", all}}, "no reachable node has set aside a replica")
+			if env.Out.WantsJSON() || len(all) == 0 {
+				return env.Out.Result(output.Object{{"replicas", all}}, "no reachable node has set aside a replica")
 			}
 			var rows []string
 			for _, r := range all {
 				slots := fmt.Sprintf("%d-%d", r.From, max(r.To, 1)-1)
-				rows = append(rows, fields(r.Replica, r.Shard, r.Node.Label(), slots, humanize.IBytes(r.Bytes), r.Version, r.Time.Format(time.RFC3339), r.Reason))
+				rows = append(rows, output.Fields(r.Replica, r.Shard, r.Node.Label(), slots, humanize.IBytes(r.Bytes), r.Version, r.Time.Format(time.RFC3339), r.Reason))
 			}
-			return env.out.table("REPLICA\tSHARD\tNODE\tSLOTS\tSIZE\tVERSION\tSINCE\tREASON", rows)
+			return env.Out.Table("REPLICA\tSHARD\tNODE\tSLOTS\tSIZE\tVERSION\tSINCE\tREASON", rows)
 		},
 	}
 }
 
-func listSetAside(ctx context.Context, env *Env) ([]setAsideReplica, error) {
-	status, err := env.cluster.Status(ctx)
+func listSetAside(ctx context.Context, env *cmdenv.Env) ([]setAsideReplica, error) {
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	all := []setAsideReplica{}
 	for _, n := range status.Nodes {
 		if !n.Reachable {
-			env.out.note("warning: %s is unreachable, and may have further replicas", n.Label())
+			env.Out.Note("warning: %s is unreachable, and may have further replicas", n.Label())
 		}
 		for _, r := range n.SetAside {
 			all = append(all, setAsideReplica{n.NodeRef, r})
@@ -88,11 +92,11 @@ func listSetAside(ctx context.Context, env *Env) ([]setAsideReplica, error) {
 	return all, nil
 }
 
-func findSetAside(ctx context.Context, env *Env, argument string) (setAsideReplica, error) {
+func findSetAside(ctx context.Context, env *cmdenv.Env, argument string) (setAsideReplica, error) {
 	const hint = "kvctl shard set-aside list shows the replicas"
 	id, err := strconv.ParseUint(argument, 10, 64)
 	if err != nil {
-		return setAsideReplica{}, usageErrorf(hint, "REPLICA: %q is not a replica number", argument)
+		return setAsideReplica{}, exit.Usagef(hint, "REPLICA: %q is not a replica number", argument)
 	}
 	all, err := listSetAside(ctx, env)
 	if err != nil {
@@ -100,12 +104,12 @@ func findSetAside(ctx context.Context, env *Env, argument string) (setAsideRepli
 	}
 	at := slices.IndexFunc(all, func(r setAsideReplica) bool { return r.Replica == id })
 	if at < 0 {
-		return setAsideReplica{}, &commandError{code: exitNotFound, hint: hint, err: fmt.Errorf("no reachable node has set aside a replica %d", id)}
+		return setAsideReplica{}, &exit.Error{Code: exit.NotFound, Hint: hint, Err: fmt.Errorf("no reachable node has set aside a replica %d", id)}
 	}
 	return all[at], nil
 }
 
-func exportSetAsideCommand(env *Env) *cobra.Command {
+func exportSetAsideCommand(env *cmdenv.Env) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "export REPLICA",
@@ -121,11 +125,11 @@ The command needs the backup permission, and the node must be reachable from thi
 no time limit unless you pass --timeout. Exit code 3 means that there is no such replica, and 4 that
 the file exists or that the replica is being exported already.`,
 		Example:     "  kvctl shard set-aside export 5 --file replica-5.ndjson.gz",
-		Args:        arguments("REPLICA"),
-		Annotations: map[string]string{outputs: "ndjson"},
+		Args:        cmdline.Arguments("REPLICA"),
+		Annotations: map[string]string{cmdline.Outputs: "ndjson"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			if limit := env.longTimeoutOr(cmd, 0); limit > 0 {
+			if limit := env.LongTimeoutOr(cmd, 0); limit > 0 {
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeout(ctx, limit)
 				defer cancel()
@@ -138,34 +142,34 @@ the file exists or that the replica is being exported already.`,
 		},
 	}
 	cmd.Flags().StringVar(&file, "file", "", "write to this new file atomically; names that end in .gz or .zst are compressed")
-	refuseEmpty(cmd.Flags(), "file", "omit --file to write to standard output")
+	cmdline.RefuseEmpty(cmd.Flags(), "file", "omit --file to write to standard output")
 	return cmd
 }
 
-func exportSetAside(ctx context.Context, env *Env, r setAsideReplica, file string) (err error) {
-	var to destination = newExportStream(ctx, env.out)
+func exportSetAside(ctx context.Context, env *cmdenv.Env, r setAsideReplica, file string) (err error) {
+	var to output.Export = output.NewExportStream(ctx, env.Out)
 	if file != "" {
 		if info, err := os.Stat(file); err == nil && info.Size() > 0 {
-			return &commandError{code: exitConflict, err: fmt.Errorf("%s exists", file),
-				hint: "choose another name: the file may hold the last copy of lost keys"}
+			return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("%s exists", file),
+				Hint: "choose another name: the file may hold the last copy of lost keys"}
 		}
-		to, err = createExportFile(file, env.cluster.Target.ClusterID, object{{"shard", r.Shard}, {"replica", r.Replica}})
+		to, err = output.CreateExportFile(file, env.Cluster.Target.ClusterID, output.Object{{"shard", r.Shard}, {"replica", r.Replica}})
 		if err != nil {
 			return err
 		}
 	}
 	records := 0
-	err = env.cluster.Node(r.Node.Address, wire.Unsent)(ctx, func(ctx context.Context, conn admin.Conn) (err error) {
+	err = env.Cluster.Node(r.Node.Address, wire.Unsent)(ctx, func(ctx context.Context, conn admin.Conn) (err error) {
 		records, err = receiveSetAside(ctx, conn, r.Replica, to)
 		return err
 	})
-	if err := to.end(records, err); err != nil {
+	if err := to.End(records, err); err != nil {
 		return fmt.Errorf("export %s: %w", r, err)
 	}
 	for _, warning := range r.Warnings {
-		env.out.note("warning: %s: %s", r, warning)
+		env.Out.Note("warning: %s: %s", r, warning)
 	}
-	env.out.note("exported %s records from %s; compare them with kvctl import --verify-only, and when you no longer need the replica, "+
+	env.Out.Note("exported %s records from %s; compare them with kvctl import --verify-only, and when you no longer need the replica, "+
 		"run kvctl shard set-aside discard %d", humanize.Comma(int64(records)), r, r.Replica)
 	return nil
 }
@@ -200,7 +204,7 @@ func receiveSetAside(ctx context.Context, node adminv1.SetAsideClient, replica u
 	}
 }
 
-func discardSetAsideCommand(env *Env) *cobra.Command {
+func discardSetAsideCommand(env *cmdenv.Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "discard REPLICA",
@@ -213,23 +217,23 @@ The command needs the operate permission, and the node must be reachable from th
 -o json prints discarded, and replica with the fields of kvctl shard set-aside list. Exit code 3
 means that there is no such replica, and 4 that it is being exported.`,
 		Example: "  kvctl shard set-aside discard 5 --yes",
-		Args:    arguments("REPLICA"),
+		Args:    cmdline.Arguments("REPLICA"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := findSetAside(cmd.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
-			result := object{{"discarded", yes}, {"replica", r}}
+			result := output.Object{{"discarded", yes}, {"replica", r}}
 			if !yes {
-				env.out.note("this was a dry run: add --yes to delete what may be the last copy of acknowledged writes")
-				return env.out.answer(result, r.String()+" would be discarded")
+				env.Out.Note("this was a dry run: add --yes to delete what may be the last copy of acknowledged writes")
+				return env.Out.Result(result, r.String()+" would be discarded")
 			}
-			node := env.cluster.Node(r.Node.Address, wire.MaybeSent).Within(env.timeoutOr(setAsideDiscardTimeout))
+			node := env.Cluster.Node(r.Node.Address, wire.MaybeSent).Within(env.TimeoutOr(setAsideDiscardTimeout))
 			_, err = admin.Call(cmd.Context(), node, admin.Conn.DiscardSetAside, &adminv1.DiscardSetAsideRequest{Replica: r.Replica})
 			if err != nil {
 				return fmt.Errorf("discard %s: %w", r, err)
 			}
-			return env.out.answer(result, r.String()+" was discarded")
+			return env.Out.Result(result, r.String()+" was discarded")
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "delete the replica")

@@ -9,9 +9,13 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/events"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func showShardCommand(env *Env) *cobra.Command {
+func showShardCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:        "show SHARD",
 		SuggestFor: []string{"describe", "explain"},
@@ -22,21 +26,21 @@ events.
 -o json prints shard, steps and events, in the formats of kvctl cluster shards, kvctl cluster plan
 and kvctl cluster events. Exit code 3 means that the shard does not exist.`,
 		Example: "  kvctl shard show 2",
-		Args:    arguments("SHARD"),
-		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
+		Args:    cmdline.Arguments("SHARD"),
+		RunE: cmdline.OnShard(func(cmd *cobra.Command, shard uint64) error {
 			return showShard(cmd.Context(), env, shard)
 		}),
 	}
 }
 
-func showShard(ctx context.Context, env *Env, id uint64) error {
-	status, err := env.cluster.Status(ctx)
+func showShard(ctx context.Context, env *cmdenv.Env, id uint64) error {
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
 	shard := status.Shard(id)
 	if shard == nil {
-		return &commandError{code: exitNotFound, err: fmt.Errorf("there is no shard %d", id), hint: "kvctl cluster shards lists the shards"}
+		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("there is no shard %d", id), Hint: "kvctl cluster shards lists the shards"}
 	}
 	steps, _, err := askPlan(ctx, env)
 	if err != nil {
@@ -49,21 +53,21 @@ func showShard(ctx context.Context, env *Env, id uint64) error {
 	}
 	history = slices.DeleteFunc(history, func(e events.Event) bool { return e.Shard != id })
 	addLoads(ctx, env, status)
-	if env.out.wantsJSON() {
-		return env.out.printJSON(object{{"shard", shard}, {"steps", steps}, {"events", history}})
+	if env.Out.WantsJSON() {
+		return env.Out.JSON(output.Object{{"shard", shard}, {"steps", steps}, {"events", history}})
 	}
 	status.Shards = []health.Shard{*shard}
-	if err := printShards(env.out, status); err != nil {
+	if err := printShards(env.Out, status); err != nil {
 		return err
 	}
 	if len(steps) > 0 {
-		fmt.Fprintln(env.out.stdout)
-		if err := printPlan(env.out, steps); err != nil {
+		fmt.Fprintln(env.Out.Stdout)
+		if err := printPlan(env.Out, steps); err != nil {
 			return err
 		}
 	}
 	if len(history) > 0 {
-		fmt.Fprintln(env.out.stdout)
+		fmt.Fprintln(env.Out.Stdout)
 	}
-	return printEvents(env.out, history)
+	return printEvents(env.Out, history)
 }

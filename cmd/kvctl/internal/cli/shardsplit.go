@@ -11,6 +11,10 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -18,7 +22,7 @@ import (
 // the shard is written to tables first.
 const splitTimeout = time.Minute
 
-func splitShardCommand(env *Env) *cobra.Command {
+func splitShardCommand(env *cmdenv.Env) *cobra.Command {
 	var at string
 	cmd := &cobra.Command{
 		Use:   "split SHARD",
@@ -33,21 +37,21 @@ The command prints the new shard. -o json prints shard, new (the new shard), and
 slot range; to is exclusive).`,
 		Example: `  kvctl shard split 2
   kvctl shard split 2 --at 4096`,
-		Args: arguments("SHARD"),
-		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
+		Args: cmdline.Arguments("SHARD"),
+		RunE: cmdline.OnShard(func(cmd *cobra.Command, shard uint64) error {
 			slot, err := strconv.ParseUint(at, 10, 16) // 0 without --at, which lets the node choose
 			if at != "" && (err != nil || slot == 0 || slot >= shardmap.Slots) {
-				return usageErrorf("kvctl cluster shards shows the slot range of each shard", "--at: %q is not a slot number from 1 to %d", at, shardmap.Slots-1)
+				return exit.Usagef("kvctl cluster shards shows the slot range of each shard", "--at: %q is not a slot number from 1 to %d", at, shardmap.Slots-1)
 			}
-			return splitShard(cmd.Context(), env, shard, uint32(slot), env.longTimeoutOr(cmd, splitTimeout))
+			return splitShard(cmd.Context(), env, shard, uint32(slot), env.LongTimeoutOr(cmd, splitTimeout))
 		}),
 	}
 	cmd.Flags().StringVar(&at, "at", "", "first slot of the new shard")
-	refuseEmpty(cmd.Flags(), "at", "kvctl cluster shards shows the slot range of each shard")
+	cmdline.RefuseEmpty(cmd.Flags(), "at", "kvctl cluster shards shows the slot range of each shard")
 	return cmd
 }
 
-func splitShard(ctx context.Context, env *Env, shard uint64, at uint32, limit time.Duration) error {
+func splitShard(ctx context.Context, env *cmdenv.Env, shard uint64, at uint32, limit time.Duration) error {
 	status, err := askNewestStatus(ctx, env)
 	if err != nil {
 		return err
@@ -57,7 +61,7 @@ func splitShard(ctx context.Context, env *Env, shard uint64, at uint32, limit ti
 	if known := status.Shard(shard); known != nil {
 		req.ArcEpoch = known.ArcEpoch
 	}
-	resp, err := admin.Call(ctx, env.systemLeader(limit), admin.Conn.SplitShard, req)
+	resp, err := admin.Call(ctx, env.SystemLeader(limit), admin.Conn.SplitShard, req)
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
@@ -66,6 +70,6 @@ func splitShard(ctx context.Context, env *Env, shard uint64, at uint32, limit ti
 		return err
 	}
 	arc := child.GetArc()
-	return env.out.answer(object{{"shard", shard}, {"new", child.GetShard()}, {"at", arc.GetFrom()}, {"to", arc.GetTo()}},
+	return env.Out.Result(output.Object{{"shard", shard}, {"new", child.GetShard()}, {"at", arc.GetFrom()}, {"to", arc.GetTo()}},
 		fmt.Sprintf("shard %d: split at slot %d; shard %d owns the slots from there to %d", shard, arc.GetFrom(), child.GetShard(), arc.GetTo()-1))
 }

@@ -12,6 +12,11 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -22,9 +27,9 @@ const (
 	slowKeyBytes = 64
 )
 
-func slowlogCommand(env *Env) *cobra.Command {
+func slowlogCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
-		coding
+		output.Coding
 		limit uint32
 	}
 	cmd := &cobra.Command{
@@ -49,88 +54,88 @@ Exit code 4 means that the queried node runs a version without this log.`,
 		Example: "  kvctl slowlog\n  kvctl slowlog --limit 500 -o json | jq '.requests | max_by(.stages.total_us)'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.limit < 1 || f.limit > maxSlowRows {
-				return usageErrorf("", "--limit: %d is not between 1 and %d", f.limit, maxSlowRows)
+				return exit.Usagef("", "--limit: %d is not between 1 and %d", f.limit, maxSlowRows)
 			}
-			if err := exclusive(cmd, "hex", "base64"); err != nil {
+			if err := cmdline.Exclusive(cmd, "hex", "base64"); err != nil {
 				return err
 			}
-			return showSlowlog(cmd.Context(), env, f.coding, f.limit)
+			return showSlowlog(cmd.Context(), env, f.Coding, f.limit)
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	cmd.Flags().Uint32Var(&f.limit, "limit", 20, "maximum number of requests to show, up to 512")
 	return cmd
 }
 
-func showSlowlog(ctx context.Context, env *Env, c coding, limit uint32) error {
-	report, err := admin.Call(ctx, env.member(), admin.Conn.SlowRequests, &adminv1.SlowRequestsRequest{Limit: limit})
+func showSlowlog(ctx context.Context, env *cmdenv.Env, c output.Coding, limit uint32) error {
+	report, err := admin.Call(ctx, env.Member(), admin.Conn.SlowRequests, &adminv1.SlowRequestsRequest{Limit: limit})
 	if kverr.KindOf(err) == kverr.Format {
-		return &commandError{
-			code: exitConflict, err: errors.New("the queried node runs a version that keeps no log of slow requests"),
-			hint: "upgrade it, or name an upgraded node with --endpoints",
+		return &exit.Error{
+			Code: exit.Conflict, Err: errors.New("the queried node runs a version that keeps no log of slow requests"),
+			Hint: "upgrade it, or name an upgraded node with --endpoints",
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if env.out.wantsJSON() {
-		err = env.out.printJSON(slowlogJSON(c, report))
+	if env.Out.WantsJSON() {
+		err = env.Out.JSON(slowlogJSON(c, report))
 	} else {
-		err = printSlowlog(env.out, c, report)
+		err = printSlowlog(env.Out, c, report)
 	}
 	if err != nil || len(report.GetMissing()) == 0 {
 		return err
 	}
-	return errNotIncluded("requests", report.GetMissing())
+	return advice.NotIncluded("requests", report.GetMissing())
 }
 
-func printSlowlog(out *Printer, c coding, report *adminv1.SlowRequestsResponse) error {
+func printSlowlog(out *output.Printer, c output.Coding, report *adminv1.SlowRequestsResponse) error {
 	threshold := time.Duration(report.GetThresholdUs()) * time.Microsecond
 	switch {
 	case len(report.GetRequests()) > 0:
-		rows := inWords(report.GetRequests(), func(r *adminv1.SlowRequest) string { return slowRow(c, r) })
-		return out.table("TIME\tNODE\tSHARD\tOP\tOPS\tTOTAL\tQUEUE\tLEASE\tSYNC\tQUORUM\tAPPLY\tRESULT\tKEY", rows)
+		rows := output.Strings(report.GetRequests(), func(r *adminv1.SlowRequest) string { return slowRow(c, r) })
+		return out.Table("TIME\tNODE\tSHARD\tOP\tOPS\tTOTAL\tQUEUE\tLEASE\tSYNC\tQUORUM\tAPPLY\tRESULT\tKEY", rows)
 	case threshold == 0:
-		return out.println("No slow requests were recorded. The queried node's log is disabled by --slow-request-threshold 0s; kvctl settings set changes that.")
+		return out.Println("No slow requests were recorded. The queried node's log is disabled by --slow-request-threshold 0s; kvctl settings set changes that.")
 	}
-	return out.println(fmt.Sprintf("No requests of %v or more were recorded.", threshold))
+	return out.Println(fmt.Sprintf("No requests of %v or more were recorded.", threshold))
 }
 
-func slowRow(c coding, r *adminv1.SlowRequest) string {
+func slowRow(c output.Coding, r *adminv1.SlowRequest) string {
 	t := r.GetTiming()
-	return fields(time.UnixMicro(int64(r.GetUnixUs())).Format(time.DateTime), nodeLabel(r.GetNodeName(), r.GetNodeId()), r.GetShard(),
-		r.GetOperation(), r.GetOperations(), waitOrDash(t.GetTotalUs()), waitOrDash(t.GetQueueUs()), waitOrDash(t.GetLeaseUs()),
-		waitOrDash(t.GetSyncUs()), waitOrDash(t.GetQuorumUs()), waitOrDash(t.GetApplyUs()), cmp.Or(r.GetError(), "ok"), slowKey(c, r.GetKey()))
+	return output.Fields(time.UnixMicro(int64(r.GetUnixUs())).Format(time.DateTime), output.NodeLabel(r.GetNodeName(), r.GetNodeId()), r.GetShard(),
+		r.GetOperation(), r.GetOperations(), output.WaitOrDash(t.GetTotalUs()), output.WaitOrDash(t.GetQueueUs()), output.WaitOrDash(t.GetLeaseUs()),
+		output.WaitOrDash(t.GetSyncUs()), output.WaitOrDash(t.GetQuorumUs()), output.WaitOrDash(t.GetApplyUs()), cmp.Or(r.GetError(), "ok"), slowKey(c, r.GetKey()))
 }
 
 // slowKey shows a key, which any client may have chosen, safely and on one line.
-func slowKey(c coding, key []byte) string {
+func slowKey(c output.Coding, key []byte) string {
 	switch {
 	case len(key) == 0:
 		return "(hidden)"
 	case len(key) > slowKeyBytes:
-		return fmt.Sprintf("%s… (%d bytes)", c.shown(string(key[:slowKeyBytes])), len(key))
+		return fmt.Sprintf("%s… (%d bytes)", c.Printable(string(key[:slowKeyBytes])), len(key))
 	}
-	return c.shown(string(key))
+	return c.Printable(string(key))
 }
 
-func slowlogJSON(c coding, report *adminv1.SlowRequestsResponse) object {
+func slowlogJSON(c output.Coding, report *adminv1.SlowRequestsResponse) output.Object {
 	us := func(n uint64) time.Duration { return time.Duration(n) * time.Microsecond }
-	requests := []object{}
+	requests := []output.Object{}
 	for _, r := range report.GetRequests() {
-		key := member{c.name("key"), nil}
+		key := output.Member{c.Name("key"), nil}
 		if len(r.GetKey()) > 0 {
-			key = c.field("key", string(r.GetKey()))
+			key = c.Field("key", string(r.GetKey()))
 		}
 		t := r.GetTiming()
 		stages := client.Stages{
 			Queue: us(t.GetQueueUs()), Lease: us(t.GetLeaseUs()), Sync: us(t.GetSyncUs()), Quorum: us(t.GetQuorumUs()), Apply: us(t.GetApplyUs()),
 		}
-		requests = append(requests, object{
-			{"time", instant(time.UnixMicro(int64(r.GetUnixUs())))}, {"node", r.GetNodeId()}, {"node_name", r.GetNodeName()},
+		requests = append(requests, output.Object{
+			{"time", output.Instant(time.UnixMicro(int64(r.GetUnixUs())))}, {"node", r.GetNodeId()}, {"node_name", r.GetNodeName()},
 			{"shard", r.GetShard()}, {"operation", r.GetOperation()}, key, {"operations", r.GetOperations()},
-			{"error", r.GetError()}, {"stages", stagesJSON(stages)},
+			{"error", r.GetError()}, {"stages", output.StagesJSON(stages)},
 		})
 	}
-	return object{{"threshold_us", report.GetThresholdUs()}, {"complete", len(report.GetMissing()) == 0}, {"requests", requests}}
+	return output.Object{{"threshold_us", report.GetThresholdUs()}, {"complete", len(report.GetMissing()) == 0}, {"requests", requests}}
 }

@@ -10,11 +10,13 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 // slowNode is a member of a cluster that returns a fixed report. Without one it lacks the RPC.
 type slowNode struct {
-	memberOf
+	cmdtest.Member
 	report *adminv1.SlowRequestsResponse
 }
 
@@ -39,16 +41,16 @@ func TestSlowlogCommand(t *testing.T) {
 		code   int
 		want   []string
 	}{
-		"none":            {none, "table", exitOK, []string{"No requests of 100ms or more"}},
-		"none in JSON":    {none, "json", exitOK, []string{`"complete": true`, `"requests": []`}},
-		"disabled":        {&adminv1.SlowRequestsResponse{}, "table", exitOK, []string{"log is disabled"}},
-		"older node":      {nil, "table", exitConflict, []string{"keeps no log of slow requests"}},
-		"some":            {some, "table", exitOK, []string{`"\x1b[2J\t\xff"`, "1.10 s", "150.00 ms", "outcome unknown  (hidden)", "k… (4096 bytes)"}},
-		"some in JSON":    {some, "json", exitOK, []string{`"key_base64": "G1sySgn/"`, `"key": null`, `"total_us": 1250000`}},
-		"partial":         {partial, "table", exitUnavailable, []string{"(hidden)", "n2 are not included: refused"}},
-		"partial in JSON": {partial, "json", exitUnavailable, []string{`"complete": false`}},
+		"none":            {none, "table", exit.OK, []string{"No requests of 100ms or more"}},
+		"none in JSON":    {none, "json", exit.OK, []string{`"complete": true`, `"requests": []`}},
+		"disabled":        {&adminv1.SlowRequestsResponse{}, "table", exit.OK, []string{"log is disabled"}},
+		"older node":      {nil, "table", exit.Conflict, []string{"keeps no log of slow requests"}},
+		"some":            {some, "table", exit.OK, []string{`"\x1b[2J\t\xff"`, "1.10 s", "150.00 ms", "outcome unknown  (hidden)", "k… (4096 bytes)"}},
+		"some in JSON":    {some, "json", exit.OK, []string{`"key_base64": "G1sySgn/"`, `"key": null`, `"total_us": 1250000`}},
+		"partial":         {partial, "table", exit.Unavailable, []string{"(hidden)", "n2 are not included: refused"}},
+		"partial in JSON": {partial, "json", exit.Unavailable, []string{`"complete": false`}},
 	} {
-		code, out := inspectProgram.runAgainst(t, serveAdmin(t, slowNode{memberOf{cluster: "c"}, tc.report}), "slowlog", "-o", tc.output)
+		code, out := inspectProgram.RunAgainst(t, cmdtest.ServeAdmin(t, slowNode{cmdtest.Member{Cluster: "c"}, tc.report}), "slowlog", "-o", tc.output)
 		if code != tc.code || strings.Contains(out, "\x1b") {
 			t.Errorf("%s: exit code %d, want %d:\n%q", name, code, tc.code, out)
 		}

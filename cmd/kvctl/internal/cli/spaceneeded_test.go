@@ -10,19 +10,21 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // balancedCluster has three nodes with the given disk and a fourth with room, and plans no move.
 type balancedCluster struct {
-	memberOf
+	cmdtest.Member
 	address string
 	disk    *adminv1.DiskUsage
 	spare   uint64 // data on the fourth node
 }
 
 func (c *balancedCluster) ClusterStatus(context.Context, *adminv1.ClusterStatusRequest) (*adminv1.ClusterStatusResponse, error) {
-	status := &adminv1.ClusterStatusResponse{ClusterId: c.cluster, Shards: []*adminv1.ShardSummary{{
+	status := &adminv1.ClusterStatusResponse{ClusterId: c.Cluster, Shards: []*adminv1.ShardSummary{{
 		Record:     &kvv1.ShardRecord{Shard: uint64(shardmap.SystemShard), Replicas: []*kvv1.Replica{{Id: 1, NodeId: "n1", Role: kvv1.Role_ROLE_VOTER}}},
 		LeaderNode: "n1", Ready: true, Replicas: []*adminv1.ReplicaStatus{{Replica: 1, NodeId: "n1", State: "leader", Ready: true}},
 	}}}
@@ -52,11 +54,11 @@ func TestThePlanOfAFullClusterSaysWhatIsNeeded(t *testing.T) {
 		{"low", 80 * gib, 0, "spread the data"},
 		{"critical", 3 * gib, 3 * gib, "more nodes would not help"},
 	} {
-		c := &balancedCluster{memberOf: memberOf{cluster: "c"}, spare: tc.spare,
+		c := &balancedCluster{Member: cmdtest.Member{Cluster: "c"}, spare: tc.spare,
 			disk: &adminv1.DiskUsage{SpaceLevel: tc.level, FreeBytes: proto.Uint64(gib), LowBytes: 4 * gib, StateBytes: tc.data}}
-		c.address = serveAdmin(t, c)
-		code, out := clusterProgram.runAgainst(t, c.address, "cluster", "plan")
-		if code != exitOK || !strings.Contains(out, tc.want) || !strings.Contains(out, "nothing has to move") || strings.Contains(out, "short of") != (tc.want != "") {
+		c.address = cmdtest.ServeAdmin(t, c)
+		code, out := clusterProgram.RunAgainst(t, c.address, "cluster", "plan")
+		if code != exit.OK || !strings.Contains(out, tc.want) || !strings.Contains(out, "nothing has to move") || strings.Contains(out, "short of") != (tc.want != "") {
 			t.Errorf("%+v: exit code %d: %s", tc, code, out)
 		}
 	}

@@ -19,7 +19,7 @@ func isFormula(cell string) bool {
 // csvCell returns the cell for a key or its value. A formula is marked as text with
 // --spreadsheet; otherwise it is left unchanged and remembered for a warning.
 func (i *items) csvCell(key, raw string) string {
-	cell := i.plain(raw)
+	cell := i.Encode(raw)
 	switch {
 	case !isFormula(cell):
 	case i.spreadsheet:

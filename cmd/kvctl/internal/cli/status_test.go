@@ -9,6 +9,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 func statusFixture() *adminv1.ClusterStatusResponse {
@@ -40,10 +42,10 @@ func statusFixture() *adminv1.ClusterStatusResponse {
 
 func TestStatusTable(t *testing.T) {
 	var out bytes.Buffer
-	p := &Printer{stdout: &out, format: "table"}
+	p := &output.Printer{Stdout: &out, Format: "table"}
 	answer := statusFixture()
 	answer.Nodes[0].Refused = true
-	if err := printStatus(p, statusOf(answer)); err != nil {
+	if err := printStatus(p, admin.Diagnose(answer)); err != nil {
 		t.Fatal(err)
 	}
 	want := `cluster c1: n10 is not reachable; shard 3 has no serving leader
@@ -73,8 +75,8 @@ SHARD       SLOTS       LEADER    TERM  APPLIED  REPLICAS          STATE
 
 func TestStatusJSON(t *testing.T) {
 	var out bytes.Buffer
-	p := &Printer{stdout: &out, format: "json"}
-	if err := printStatus(p, statusOf(statusFixture())); err != nil {
+	p := &output.Printer{Stdout: &out, Format: "json"}
+	if err := printStatus(p, admin.Diagnose(statusFixture())); err != nil {
 		t.Fatal(err)
 	}
 	var got struct {
@@ -103,7 +105,7 @@ func TestStatusJSON(t *testing.T) {
 	}
 	// Empty lists are lists: scripts walk over them.
 	out.Reset()
-	if err := printStatus(p, statusOf(&adminv1.ClusterStatusResponse{})); err != nil {
+	if err := printStatus(p, admin.Diagnose(&adminv1.ClusterStatusResponse{})); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`"nodes": []`, `"shards": []`, `"leaders": []`, `"healthy": false`} {
@@ -174,13 +176,13 @@ func TestStatusShowsTrouble(t *testing.T) {
 	} {
 		answer := healthy()
 		c.spoil(answer)
-		s := statusOf(answer)
+		s := admin.Diagnose(answer)
 		if s.Healthy != (c.what == nil) || len(s.Problems) != len(c.what) || len(s.Hints()) != len(c.hint) {
 			t.Errorf("%s: healthy %t, problems %+v", name, s.Healthy, s.Problems)
 			continue
 		}
 		var out bytes.Buffer
-		p := &Printer{stdout: &out, format: "table"}
+		p := &output.Printer{Stdout: &out, Format: "table"}
 		if err := printStatus(p, s); err != nil {
 			t.Fatal(err)
 		}
@@ -216,9 +218,9 @@ func TestK1_GetPrintsTheBareValue(t *testing.T) {
 		{"json", "\xff", "{\n  \"key\": \"k\",\n  \"value_base64\": \"/w==\",\n  \"version\": 5,\n" + how},
 	} {
 		var out bytes.Buffer
-		p := &Printer{stdout: &out, format: c.output}
+		p := &output.Printer{Stdout: &out, Format: c.output}
 		item := client.Item{Key: "k", Value: []byte(c.value), Version: 5, Served: served}
-		if err := printItem(p, coding{}, item, client.Token{}); err != nil || out.String() != c.want {
+		if err := printItem(p, output.Coding{}, item, client.Token{}); err != nil || out.String() != c.want {
 			t.Errorf("%s %q: %q, %v", c.output, c.value, out.String(), err)
 		}
 	}
@@ -281,8 +283,8 @@ func TestStatusNamesTheCause(t *testing.T) {
 		}
 		c.spoil(answer)
 		var out bytes.Buffer
-		p := &Printer{stdout: &out, format: "table"}
-		if err := printStatus(p, statusOf(answer)); err != nil {
+		p := &output.Printer{Stdout: &out, Format: "table"}
+		if err := printStatus(p, admin.Diagnose(answer)); err != nil {
 			t.Fatal(err)
 		}
 		if head, _, _ := strings.Cut(out.String(), "\n"); head != "cluster c1: "+c.what {
@@ -299,8 +301,8 @@ func TestNamesThatOccurTwiceComeWithIDs(t *testing.T) {
 	answer := statusFixture()
 	answer.Nodes[0].Node.Name = "n2"
 	var out bytes.Buffer
-	p := &Printer{stdout: &out, format: "table"}
-	if err := printStatus(p, statusOf(answer)); err != nil {
+	p := &output.Printer{Stdout: &out, Format: "table"}
+	if err := printStatus(p, admin.Diagnose(answer)); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{": n2 (bbbbbbbb) is not reachable", "bring back n2 (bbbbbbbb)", "  n2 (aaaaaaaa)  ", "n2 (aaaaaaaa) n2 (bbbbbbbb) (learner)"} {

@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 // The first interrupt ends a command that waits for its standard input.
@@ -25,11 +27,11 @@ func TestInterruptEndsReadingOfStdin(t *testing.T) {
 			Getenv: func(string) string { return "" },
 		})
 	}()
-	cancel(errInterrupted)
-	if code := <-done; code != exitInterrupted {
+	cancel(exit.ErrInterrupted)
+	if code := <-done; code != exit.Interrupted {
 		t.Errorf("put: exit code %d", code)
 	}
-	if _, err := openText(ctx, input, "-", ""); !errors.Is(err, errInterrupted) {
+	if _, err := openText(ctx, input, "-", ""); !errors.Is(err, exit.ErrInterrupted) {
 		t.Errorf("import: %v", err)
 	}
 }
@@ -49,8 +51,8 @@ func TestInterruptibleReadsEverything(t *testing.T) {
 		t.Errorf("%d bytes, %v", len(all), err)
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(errInterrupted)
-	if _, err := io.ReadAll(interruptible(ctx, strings.NewReader("x"))); !errors.Is(err, errInterrupted) {
+	cancel(exit.ErrInterrupted)
+	if _, err := io.ReadAll(interruptible(ctx, strings.NewReader("x"))); !errors.Is(err, exit.ErrInterrupted) {
 		t.Error(err)
 	}
 }

@@ -3,7 +3,6 @@ package cli
 import (
 	"bufio"
 	"cmp"
-	"context"
 	"encoding/csv"
 	"fmt"
 	"slices"
@@ -11,30 +10,25 @@ import (
 	"unicode/utf8"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
-
-// withStream opens a client for something that goes on for as long as it takes:
-// the timeout bounds each silence, not the whole.
-func (e *Env) withStream(ctx context.Context, do func(*client.Client) error) error {
-	return e.withDatabase(ctx, e.flags.database.Number, do)
-}
 
 // lines writes things to standard output, one a line, in any form.
 type lines struct {
-	coding
+	output.Coding
 	output string
 	out    *bufio.Writer
 	csv    *csv.Writer
 	begun  bool // of a JSON array
 }
 
-func newLines(printer *Printer, c coding) *lines {
-	out := bufio.NewWriterSize(printer.stdout, 64<<10)
-	return &lines{coding: c, output: printer.format, out: out, csv: csv.NewWriter(out)}
+func newLines(printer *output.Printer, c output.Coding) *lines {
+	out := bufio.NewWriterSize(printer.Stdout, 64<<10)
+	return &lines{Coding: c, output: printer.Format, out: out, csv: csv.NewWriter(out)}
 }
 
 // object writes one element of a JSON array, or one line of NDJSON.
-func (l *lines) object(o object) error {
+func (l *lines) object(o output.Object) error {
 	if l.output != "json" {
 		return l.ndjson(o)
 	}
@@ -52,7 +46,7 @@ func (l *lines) object(o object) error {
 }
 
 // ndjson writes an object on a line of its own.
-func (l *lines) ndjson(o object) error {
+func (l *lines) ndjson(o output.Object) error {
 	text, err := o.MarshalJSON()
 	if err != nil {
 		return err
@@ -77,9 +71,9 @@ func (l *lines) line(cells ...string) error {
 // cell is how a line has bytes.
 func (l *lines) cell(raw string) string {
 	if l.output == "raw" {
-		return l.plain(raw)
+		return l.Encode(raw)
 	}
-	return l.shown(raw)
+	return l.Printable(raw)
 }
 
 // row writes a line of CSV.
@@ -106,7 +100,7 @@ func (l *lines) end(err error) error {
 	default:
 		l.out.WriteString("[]\n")
 	}
-	return scanOutcome(err, l.flush())
+	return output.ScanOutcome(err, l.flush())
 }
 
 // items writes what a scan finds.
@@ -119,12 +113,12 @@ type items struct {
 	formula     string // the first key whose row has an unmarked formula
 }
 
-func newItems(out *Printer, c coding, keysOnly bool) (*items, error) {
+func newItems(out *output.Printer, c output.Coding, keysOnly bool) (*items, error) {
 	i := &items{lines: newLines(out, c), keysOnly: keysOnly}
 	if i.output != "csv" {
 		return i, nil
 	}
-	return i, i.row(i.columns(i.name("key"), i.name("value"), "version", "expires")...)
+	return i, i.row(i.columns(i.Name("key"), i.Name("value"), "version", "expires")...)
 }
 
 // columns leaves out the value if only keys are wanted.
@@ -142,7 +136,7 @@ func (i *items) item(item client.Item) error {
 	}
 	switch i.output {
 	case "json", "ndjson":
-		return i.object(itemObject(i.coding, item, i.keysOnly))
+		return i.object(itemObject(i.Coding, item, i.keysOnly))
 	case "csv":
 		return i.row(i.columns(i.csvCells(item))...)
 	}
@@ -158,11 +152,11 @@ func (i *items) item(item client.Item) error {
 // csvCells formats an item for CSV, and notes what the user should be warned about.
 func (i *items) csvCells(item client.Item) (key, value, version, expires string) {
 	value = string(item.Value)
-	if i.noText == "" && !utf8.ValidString(i.plain(item.Key)+i.plain(value)) {
+	if i.noText == "" && !utf8.ValidString(i.Encode(item.Key)+i.Encode(value)) {
 		i.noText = item.Key
 	}
 	if !item.Expires.IsZero() {
-		expires = fmt.Sprint(instant(item.Expires))
+		expires = fmt.Sprint(output.Instant(item.Expires))
 	}
 	return i.csvCell(item.Key, item.Key), i.csvCell(item.Key, value), strconv.FormatUint(item.Version, 10), expires
 }

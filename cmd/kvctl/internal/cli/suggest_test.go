@@ -4,6 +4,9 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 func TestWhatExistsIsSuggested(t *testing.T) {
@@ -30,11 +33,11 @@ func TestWhatExistsIsSuggested(t *testing.T) {
 		"put a b -x":             "kvctl put --help lists the flags; put -- before an argument that starts with -",
 		"scan --limits 3 --hexx": "did you mean --limit?",
 	} {
-		env := newTestEnv(io.Discard, io.Discard, nil)
+		env := cmdtest.NewEnv(io.Discard, io.Discard, nil)
 		root := rootCommand(env)
 		root.SetArgs(strings.Fields(typed))
 		err := root.ExecuteContext(t.Context())
-		if got := env.hint(err); exitCode(t.Context(), err) != exitUsage || got != want {
+		if got := env.Hint(err); exit.Code(t.Context(), err) != exit.Usage || got != want {
 			t.Errorf("kvctl %s: %v\nhint: %s\nwant: %s", typed, err, got, want)
 		}
 	}

@@ -9,19 +9,21 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // noteSystemState follows a repair of the system shard, which may have undone recent changes without
 // a trace. Only the operator knows what the schedule and the settings should be.
-func noteSystemState(ctx context.Context, env *Env, address string) {
-	env.out.note("the system shard may have lost recent changes, so check the users and roles, and what is now in force:")
-	env.out.note("backup schedule: %s", scheduleInForce(ctx, env, address))
-	env.out.note("cluster settings: %s", settingsInForce(ctx, env))
+func noteSystemState(ctx context.Context, env *cmdenv.Env, address string) {
+	env.Out.Note("the system shard may have lost recent changes, so check the users and roles, and what is now in force:")
+	env.Out.Note("backup schedule: %s", scheduleInForce(ctx, env, address))
+	env.Out.Note("cluster settings: %s", settingsInForce(ctx, env))
 }
 
 // scheduleInForce asks only the node that did the repair, since others may still have a lost schedule.
-func scheduleInForce(ctx context.Context, env *Env, address string) string {
-	node := env.cluster.Node(address, wire.Unsent).Within(env.timeout)
+func scheduleInForce(ctx context.Context, env *cmdenv.Env, address string) string {
+	node := env.Cluster.Node(address, wire.Unsent).Within(env.Timeout)
 	status, err := admin.Call(ctx, node, admin.Conn.NodeStatus, &adminv1.NodeStatusRequest{})
 	if err != nil {
 		return fmt.Sprintf("unknown (%v); see kvctl backup schedule show", err)
@@ -30,9 +32,9 @@ func scheduleInForce(ctx context.Context, env *Env, address string) string {
 	if schedule == nil || status.GetBackups().GetLost() {
 		return "NONE; if the cluster had one, run kvctl backup schedule set"
 	}
-	text := fmt.Sprintf("to %s every %s", schedule.GetLocation(), period(float64(schedule.GetEveryUs())/1e6))
+	text := fmt.Sprintf("to %s every %s", schedule.GetLocation(), output.Period(float64(schedule.GetEveryUs())/1e6))
 	if schedule.GetKeepUs() > 0 {
-		text += ", kept for " + period(float64(schedule.GetKeepUs())/1e6)
+		text += ", kept for " + output.Period(float64(schedule.GetKeepUs())/1e6)
 	}
 	if schedule.GetContinuous() {
 		text += ", continuous"
@@ -40,7 +42,7 @@ func scheduleInForce(ctx context.Context, env *Env, address string) string {
 	return text
 }
 
-func settingsInForce(ctx context.Context, env *Env) string {
+func settingsInForce(ctx context.Context, env *cmdenv.Env) string {
 	report, err := listSettings(ctx, env, "")
 	if err != nil {
 		return fmt.Sprintf("unknown (%v); see kvctl settings list", err)

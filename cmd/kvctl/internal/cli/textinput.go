@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/ndjson"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
 )
@@ -32,12 +34,12 @@ func openText(ctx context.Context, stdin io.Reader, name, encoding string) (*tex
 	} else {
 		file, err := os.Open(name)
 		if err != nil {
-			return nil, usageErrorf("", "%w", err)
+			return nil, exit.Usagef("", "%w", err)
 		}
 		info, err := file.Stat()
 		if err != nil || info.IsDir() {
 			file.Close()
-			return nil, usageErrorf("", "%s is not a readable file", name)
+			return nil, exit.Usagef("", "%s is not a readable file", name)
 		}
 		from, in.Closer = file, file
 		if in.again = info.Mode().IsRegular(); in.again {
@@ -57,8 +59,8 @@ func openText(ctx context.Context, stdin io.Reader, name, encoding string) (*tex
 
 func registerEncoding(cmd *cobra.Command, encoding *string) {
 	cmd.Flags().StringVar(encoding, "encoding", "", "character encoding of the input, such as windows-1252 (default UTF-8 or UTF-16)")
-	refuseEmpty(cmd.Flags(), "encoding", "omit --encoding for UTF-8 and UTF-16")
-	complete(cmd, "encoding", []string{"windows-1252", "iso-8859-15", "shift_jis", "gbk"})
+	cmdline.RefuseEmpty(cmd.Flags(), "encoding", "omit --encoding for UTF-8 and UTF-16")
+	cmdline.Complete(cmd, "encoding", []string{"windows-1252", "iso-8859-15", "shift_jis", "gbk"})
 }
 
 // isInputError reports whether the text that was read is the cause.
@@ -75,5 +77,5 @@ func inputError(err error, hint string) error {
 	if told := (*textfile.Error)(nil); errors.As(err, &told) {
 		hint = cmp.Or(told.Fix, hint)
 	}
-	return usageErrorf(hint, "%w", err)
+	return exit.Usagef(hint, "%w", err)
 }

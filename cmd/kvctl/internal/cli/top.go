@@ -6,15 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -26,9 +27,9 @@ const (
 	topPause = 2 * time.Second
 )
 
-func topCommand(env *Env) *cobra.Command {
+func topCommand(env *cmdenv.Env) *cobra.Command {
 	var (
-		f     coding
+		f     output.Coding
 		limit int
 		once  bool
 	)
@@ -55,9 +56,9 @@ means that the queried node runs a version that does not record traffic.`,
 		Example: "  kvctl top\n  kvctl top --once --limit 50\n  kvctl top -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 || limit > maxTopRows {
-				return usageErrorf("", "--limit: %d is not between 1 and %d", limit, maxTopRows)
+				return exit.Usagef("", "--limit: %d is not between 1 and %d", limit, maxTopRows)
 			}
-			if _, err := f.decode("", ""); err != nil { // It rejects --hex together with --base64.
+			if _, err := f.Decode("", ""); err != nil { // It rejects --hex together with --base64.
 				return err
 			}
 			ask := func() (*topReport, error) { return askTop(cmd.Context(), env, f, limit) }
@@ -65,63 +66,53 @@ means that the queried node runs a version that does not record traffic.`,
 			switch {
 			case err != nil:
 				return err
-			case once || env.out.wantsJSON() || !isTerminal(env.out.stdout):
-				return printTop(env.out, report, limit)
+			case once || env.Out.WantsJSON() || !output.IsTerminal(env.Out.Stdout):
+				return printTop(env.Out, report, limit)
 			}
-			return refreshTop(cmd.Context(), env.out.stdout, env.out.terminalHeight, report, limit, ask)
+			return refreshTop(cmd.Context(), env.Out.Stdout, env.Out.TerminalHeight, report, limit, ask)
 		},
 	}
-	f.register(cmd)
+	f.Register(cmd)
 	cmd.Flags().IntVar(&limit, "limit", 10, "maximum number of rows in each table, up to 200")
 	cmd.Flags().BoolVar(&once, "once", false, "print one report, even on a terminal")
 	return cmd
 }
 
-func askTop(ctx context.Context, env *Env, c coding, limit int) (*topReport, error) {
-	status, err := env.cluster.Status(ctx)
+func askTop(ctx context.Context, env *cmdenv.Env, c output.Coding, limit int) (*topReport, error) {
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if status.ClusterID == "" {
 		return nil, kverr.NotInitialized
 	}
-	ctx, cancel := context.WithTimeout(ctx, env.timeout)
+	ctx, cancel := context.WithTimeout(ctx, env.Timeout)
 	defer cancel()
-	traffic, err := admin.Call(ctx, env.cluster.Member(), admin.Conn.Traffic, &adminv1.TrafficRequest{Limit: uint32(limit)})
+	traffic, err := admin.Call(ctx, env.Cluster.Member(), admin.Conn.Traffic, &adminv1.TrafficRequest{Limit: uint32(limit)})
 	if kverr.KindOf(err) == kverr.Format {
-		return nil, &commandError{
-			code: exitConflict, err: errors.New("the queried node runs an older version that does not record traffic"),
-			hint: "upgrade the nodes; kvctl cluster status shows their versions",
+		return nil, &exit.Error{
+			Code: exit.Conflict, Err: errors.New("the queried node runs an older version that does not record traffic"),
+			Hint: "upgrade the nodes; kvctl cluster status shows their versions",
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	loads, _ := admin.Call(ctx, env.cluster.Member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{}) // Unknown sizes are shown as such.
+	loads, _ := admin.Call(ctx, env.Cluster.Member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{}) // Unknown sizes are shown as such.
 	status.AddLoads(loads.GetShards())
 	return newTopReport(status, traffic, c), nil
 }
 
-func printTop(out *Printer, r *topReport, limit int) (err error) {
-	if out.wantsJSON() {
-		err = out.printJSON(r.json())
+func printTop(out *output.Printer, r *topReport, limit int) (err error) {
+	if out.WantsJSON() {
+		err = out.JSON(r.json())
 	} else {
-		_, err = io.WriteString(out.stdout, r.text(limit))
+		_, err = io.WriteString(out.Stdout, r.text(limit))
 	}
 	if err != nil || r.missing() == nil {
 		return err
 	}
-	return &commandError{code: exitUnavailable, err: r.missing(), hint: "kvctl cluster status shows the state and version of each node"}
-}
-
-// terminalHeight is the number of lines of the terminal on stdout.
-func (p *Printer) terminalHeight() int {
-	if file, isFile := p.stdout.(*os.File); isFile {
-		if _, height, err := term.GetSize(int(file.Fd())); err == nil && height > 0 {
-			return height
-		}
-	}
-	return 24
+	return &exit.Error{Code: exit.Unavailable, Err: r.missing(), Hint: "kvctl cluster status shows the state and version of each node"}
 }
 
 // Control sequences of the terminal.
@@ -165,7 +156,7 @@ func refreshTop(ctx context.Context, w io.Writer, height func() int, r *topRepor
 func fitTop(r *topReport, problem error, limit, height int) []string {
 	var warning string
 	if problem != nil {
-		warning = "warning: " + coding{}.shown(oneLine("", problem.Error())) + "\n"
+		warning = "warning: " + output.Coding{}.Printable(output.OneLine("", problem.Error())) + "\n"
 	}
 	for limit = max(1, min(limit, height)); ; limit-- {
 		lines := strings.Split(strings.TrimSuffix(warning+r.text(limit), "\n"), "\n")

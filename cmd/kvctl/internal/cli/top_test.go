@@ -13,13 +13,17 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // busyNode is the member of a cluster with two shards that returns fixed traffic. Without any it lacks
 // the RPC.
 type busyNode struct {
-	memberOf
+	cmdtest.Member
 	traffic *adminv1.TrafficResponse
 }
 
@@ -67,20 +71,20 @@ func TestTopAndLocate(t *testing.T) {
 		code    int
 		want    []string
 	}{
-		{trafficOn(), "top", exitOK, []string{"No key or slot stands out.", "WRITES/S 3 n1 2.0 KiB 1,200 2.5 2 n1 - 0 0", "n1 1,200 2.5"}},
-		{trafficOn(), "top --limit 1", exitOK, []string{"2.5 (1 more)"}},
-		{trafficOn(), "top -o json", exitOK, []string{`"complete": true`, `"keys": []`, `"data_bytes": 2048`, `"reads_per_second": 1200.4,`}},
-		{trafficOn(), "top --limit 0", exitUsage, []string{"between 1 and 200"}},
-		{trafficOn(), "top --hex --base64", exitUsage, []string{"cannot be combined"}},
-		{nil, "top", exitConflict, []string{"an older version that does not record traffic"}},
-		{partial, "top", exitUnavailable, []string{"1,200 reads/s", "n2 are not included: refused"}},
-		{partial, "top -o json", exitUnavailable, []string{`"complete": false`, `"reason": "refused"`}},
-		{odd, "top", exitOK, []string{`"\x1b[2J\xff" 777 3 1,200 2.5`, `"a\tb\n\u009b\u202e"`, "(not readable by you) 777", "kkk... 777"}},
-		{odd, "top -o json", exitOK, []string{`"key_base64": "G1sySv8="`, `"key": null`}},
-		{nil, "locate foo", exitOK, []string{"ZONES 12182 3 n1 n1", "west"}},
-		{nil, "locate foo -o json", exitOK, []string{`"node": "n1"`, `"zone": "west"`}},
+		{trafficOn(), "top", exit.OK, []string{"No key or slot stands out.", "WRITES/S 3 n1 2.0 KiB 1,200 2.5 2 n1 - 0 0", "n1 1,200 2.5"}},
+		{trafficOn(), "top --limit 1", exit.OK, []string{"2.5 (1 more)"}},
+		{trafficOn(), "top -o json", exit.OK, []string{`"complete": true`, `"keys": []`, `"data_bytes": 2048`, `"reads_per_second": 1200.4,`}},
+		{trafficOn(), "top --limit 0", exit.Usage, []string{"between 1 and 200"}},
+		{trafficOn(), "top --hex --base64", exit.Usage, []string{"cannot be combined"}},
+		{nil, "top", exit.Conflict, []string{"an older version that does not record traffic"}},
+		{partial, "top", exit.Unavailable, []string{"1,200 reads/s", "n2 are not included: refused"}},
+		{partial, "top -o json", exit.Unavailable, []string{`"complete": false`, `"reason": "refused"`}},
+		{odd, "top", exit.OK, []string{`"\x1b[2J\xff" 777 3 1,200 2.5`, `"a\tb\n\u009b\u202e"`, "(not readable by you) 777", "kkk... 777"}},
+		{odd, "top -o json", exit.OK, []string{`"key_base64": "G1sySv8="`, `"key": null`}},
+		{nil, "locate foo", exit.OK, []string{"ZONES 12182 3 n1 n1", "west"}},
+		{nil, "locate foo -o json", exit.OK, []string{`"node": "n1"`, `"zone": "west"`}},
 	} {
-		code, out := inspectProgram.runAgainst(t, serveAdmin(t, busyNode{memberOf{cluster: "c"}, tc.traffic}), strings.Fields(tc.args)...)
+		code, out := inspectProgram.RunAgainst(t, cmdtest.ServeAdmin(t, busyNode{cmdtest.Member{Cluster: "c"}, tc.traffic}), strings.Fields(tc.args)...)
 		if code != tc.code || strings.Contains(out, "\x1b") {
 			t.Errorf("%s: exit code %d, want %d and no escape sequences:\n%q", tc.args, code, tc.code, out)
 		}
@@ -98,7 +102,7 @@ func TestTopRefreshesWithinTheTerminal(t *testing.T) {
 		defer cancel()
 		answer, _ := busyNode{}.ClusterStatus(ctx, nil)
 		report := func(name string) *topReport {
-			return newTopReport(statusOf(answer), trafficOn(strings.Fields(strings.Repeat(name+" ", 30))...), coding{})
+			return newTopReport(admin.Diagnose(answer), trafficOn(strings.Fields(strings.Repeat(name+" ", 30))...), output.Coding{})
 		}
 		asked := 0
 		ask := func() (*topReport, error) {

@@ -13,6 +13,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // topKeyBytes is how much of a key a table shows.
@@ -20,7 +21,7 @@ const topKeyBytes = 100
 
 // topReport is what kvctl top shows.
 type topReport struct {
-	coding  coding
+	coding  output.Coding
 	traffic *adminv1.TrafficResponse
 	shards  []rated[health.Shard]
 	nodes   []rated[health.NodeRef] // those that have reported
@@ -36,7 +37,7 @@ func busiestFirst[T any](a, b rated[T]) int {
 	return cmp.Compare(b.rate.GetReads()+b.rate.GetWrites(), a.rate.GetReads()+a.rate.GetWrites())
 }
 
-func newTopReport(status *health.Report, traffic *adminv1.TrafficResponse, c coding) *topReport {
+func newTopReport(status *health.Report, traffic *adminv1.TrafficResponse, c output.Coding) *topReport {
 	r := &topReport{coding: c, traffic: traffic}
 	rates := make(map[uint64]*adminv1.Rate)
 	for _, s := range traffic.GetShards() {
@@ -63,7 +64,7 @@ func newTopReport(status *health.Report, traffic *adminv1.TrafficResponse, c cod
 func (r *topReport) missing() error {
 	var missing []error
 	for _, n := range r.traffic.GetMissing() {
-		missing = append(missing, fmt.Errorf("the requests of %s are not included: %s", coding{}.shown(n.GetName()), coding{}.shown(n.GetReason())))
+		missing = append(missing, fmt.Errorf("the requests of %s are not included: %s", output.Coding{}.Printable(n.GetName()), output.Coding{}.Printable(n.GetReason())))
 	}
 	return errors.Join(missing...)
 }
@@ -84,16 +85,16 @@ func (r *topReport) text(limit int) string {
 	}
 	b.WriteString("\n")
 	topTable(&b, "HOT KEY\tSLOT\tSHARD\tREADS/S\tWRITES/S", r.traffic.GetKeys(), limit, func(k *adminv1.HotKey) string {
-		return fields(r.keyCell(k.GetKey()), k.GetSlot(), k.GetShard(), rateCells(k.GetRate()))
+		return output.Fields(r.keyCell(k.GetKey()), k.GetSlot(), k.GetShard(), rateCells(k.GetRate()))
 	})
 	topTable(&b, "HOT SLOT\tSHARD\tREADS/S\tWRITES/S", r.traffic.GetSlots(), limit, func(s *adminv1.HotSlot) string {
-		return fields(s.GetSlot(), s.GetShard(), rateCells(s.GetRate()))
+		return output.Fields(s.GetSlot(), s.GetShard(), rateCells(s.GetRate()))
 	})
 	topTable(&b, "SHARD\tLEADER\tON DISK\tREADS/S\tWRITES/S", r.shards, limit, func(s rated[health.Shard]) string {
-		return fields(s.of.ID, leaderCell(s.of), sizeOrDash(dataBytes(s.of)), rateCells(s.rate))
+		return output.Fields(s.of.ID, leaderCell(s.of), output.SizeOrDash(dataBytes(s.of)), rateCells(s.rate))
 	})
 	topTable(&b, "NODE\tREADS/S\tWRITES/S", r.nodes, limit, func(n rated[health.NodeRef]) string {
-		return fields(n.of.Label(), rateCells(n.rate))
+		return output.Fields(n.of.Label(), rateCells(n.rate))
 	})
 	return b.String()
 }
@@ -120,13 +121,13 @@ func (r *topReport) keyCell(key []byte) string {
 	case len(key) == 0:
 		return "(not readable by you)"
 	case len(key) > topKeyBytes:
-		return r.coding.shown(string(key[:topKeyBytes])) + "..."
+		return r.coding.Printable(string(key[:topKeyBytes])) + "..."
 	}
-	return r.coding.shown(string(key))
+	return r.coding.Printable(string(key))
 }
 
 func rateCells(r *adminv1.Rate) string {
-	return fields(perSecond(r.GetReads()), perSecond(r.GetWrites()))
+	return output.Fields(perSecond(r.GetReads()), perSecond(r.GetWrites()))
 }
 
 // perSecond shows a rate, with a decimal only if it is low.
@@ -144,31 +145,31 @@ func dataBytes(s health.Shard) *uint64 {
 	return &s.Load.DataBytes
 }
 
-func (r *topReport) json() object {
-	withRate := func(o object, rate *adminv1.Rate) object {
+func (r *topReport) json() output.Object {
+	withRate := func(o output.Object, rate *adminv1.Rate) output.Object {
 		tenths := func(v float64) float64 { return math.Round(10*v) / 10 }
-		return append(o, member{"reads_per_second", tenths(rate.GetReads())}, member{"writes_per_second", tenths(rate.GetWrites())})
+		return append(o, output.Member{"reads_per_second", tenths(rate.GetReads())}, output.Member{"writes_per_second", tenths(rate.GetWrites())})
 	}
-	keys, slots, shards, nodes := []object{}, []object{}, []object{}, []object{}
+	keys, slots, shards, nodes := []output.Object{}, []output.Object{}, []output.Object{}, []output.Object{}
 	for _, k := range r.traffic.GetKeys() {
-		key := r.coding.field("key", string(k.GetKey()))
+		key := r.coding.Field("key", string(k.GetKey()))
 		if len(k.GetKey()) == 0 {
-			key.value = nil
+			key.Value = nil
 		}
-		keys = append(keys, withRate(object{key, {"slot", k.GetSlot()}, {"shard", k.GetShard()}}, k.GetRate()))
+		keys = append(keys, withRate(output.Object{key, {"slot", k.GetSlot()}, {"shard", k.GetShard()}}, k.GetRate()))
 	}
 	for _, s := range r.traffic.GetSlots() {
-		slots = append(slots, withRate(object{{"slot", s.GetSlot()}, {"shard", s.GetShard()}}, s.GetRate()))
+		slots = append(slots, withRate(output.Object{{"slot", s.GetSlot()}, {"shard", s.GetShard()}}, s.GetRate()))
 	}
 	for _, s := range r.shards {
-		shards = append(shards, withRate(object{{"id", s.of.ID}, {"data_bytes", dataBytes(s.of)}, {"leader", s.of.Leader}}, s.rate))
+		shards = append(shards, withRate(output.Object{{"id", s.of.ID}, {"data_bytes", dataBytes(s.of)}, {"leader", s.of.Leader}}, s.rate))
 	}
 	for _, n := range r.nodes {
-		nodes = append(nodes, withRate(object{{"name", n.of.Name}, {"id", n.of.ID}}, n.rate))
+		nodes = append(nodes, withRate(output.Object{{"name", n.of.Name}, {"id", n.of.ID}}, n.rate))
 	}
 	missing := r.traffic.GetMissing()
-	return object{
+	return output.Object{
 		{"window_s", r.windowSeconds()}, {"complete", len(missing) == 0},
-		{"keys", keys}, {"slots", slots}, {"shards", shards}, {"nodes", nodes}, missingNodesJSON(missing),
+		{"keys", keys}, {"slots", slots}, {"shards", shards}, {"nodes", nodes}, output.MissingNodesJSON(missing),
 	}
 }

@@ -19,7 +19,11 @@ import (
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/cluster/verify"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/tests/torture"
 )
 
@@ -28,7 +32,7 @@ type tortureFlags struct {
 	dir, report, problems, workloads, via string
 }
 
-func tortureCommand(env *Env) *cobra.Command {
+func tortureCommand(env *cmdenv.Env) *cobra.Command {
 	var f tortureFlags
 	cmd := &cobra.Command{
 		Use:   "torture",
@@ -73,7 +77,7 @@ was interrupted before any problem was found. --dir chooses the directory and al
 see the report of a clean run, pass --report or --dir. A second interrupt kills the nodes and exits
 immediately.
 
-The exit code is 0 for a clean run, ` + fmt.Sprint(exitUnhealthy) + ` if a guarantee was violated, and ` + fmt.Sprint(exitUnverified) + ` if the run could not be
+The exit code is 0 for a clean run, ` + fmt.Sprint(exit.Unhealthy) + ` if a guarantee was violated, and ` + fmt.Sprint(exit.Unverified) + ` if the run could not be
 completed or was inconclusive.`,
 		Example: `  kvctl torture --nodes 5 --duration 1m --report torture.html
   kvctl torture --duration 10m --faults kill,pause,isolate --workloads registers,counters
@@ -85,7 +89,7 @@ completed or was inconclusive.`,
 	flags := cmd.Flags()
 	flags.IntVar(&f.Nodes, "nodes", 5, "number of nodes, 3 to 9")
 	flags.IntVar(&f.Shards, "shards", 8, "number of shards")
-	durationVar(flags, &f.Duration, "duration", time.Minute, "how long to inject faults, 5s to 24h")
+	cmdline.DurationVar(flags, &f.Duration, "duration", time.Minute, "how long to inject faults, 5s to 24h")
 	flags.Uint64Var(&f.Seed, "seed", 0, "random seed for the faults and the load; 0 picks one")
 	flags.IntVar(&f.AtOnce, "at-once", torture.MaxAtOnce, "maximum number of concurrent faults, 1 to 3")
 	flags.StringVar(&f.problems, "faults", "", "comma-separated faults to inject, or none (default all)")
@@ -124,7 +128,7 @@ func wrap(intro string, words []string) string {
 	return b.String()
 }
 
-func runTorture(ctx context.Context, env *Env, f tortureFlags) (err error) {
+func runTorture(ctx context.Context, env *cmdenv.Env, f tortureFlags) (err error) {
 	if err := local.Supported(); err != nil {
 		return err
 	}
@@ -133,28 +137,28 @@ func runTorture(ctx context.Context, env *Env, f tortureFlags) (err error) {
 		o.Seed = rand.Uint64()>>33 | 1 // short enough to be typed
 	}
 	if o.Faults, err = torture.ParseFaults(f.problems); err != nil {
-		return usageErrorf("", "--faults: %w", err)
+		return exit.Usagef("", "--faults: %w", err)
 	}
 	if f.workloads != "" {
 		o.Workloads = strings.Split(f.workloads, ",")
 	}
 	o.Via = strings.Split(f.via, ",")
 	if err := writable(f.report); err != nil {
-		return usageErrorf("specify a writable file", "--report: %w", err)
+		return exit.Usagef("specify a writable file", "--report: %w", err)
 	}
 	if o.Dir, err = tortureDir(f.dir); err != nil {
 		return err
 	}
-	o.Note = func(s string) { env.out.note("%s", s) }
+	o.Note = func(s string) { env.Out.Note("%s", s) }
 	o.Verify = func(ctx context.Context, endpoints []string, certs string) error {
 		return verifyAt(ctx, env, endpoints, certs)
 	}
-	progress := tortureProgress(env.out, o.Duration)
+	progress := tortureProgress(env.Out, o.Duration)
 	o.Progress = progress.show
 	if err := o.Validate(); err != nil {
-		return errors.Join(usageErrorf("", "%w", err), os.Remove(o.Dir))
+		return errors.Join(exit.Usagef("", "%w", err), os.Remove(o.Dir))
 	}
-	env.out.note("seed %d, run directory %s", o.Seed, o.Dir)
+	env.Out.Note("seed %d, run directory %s", o.Seed, o.Dir)
 	nodes, err := local.At(filepath.Join(o.Dir, "cluster"))
 	if err != nil {
 		return err
@@ -165,7 +169,7 @@ func runTorture(ctx context.Context, env *Env, f tortureFlags) (err error) {
 		}
 	})()
 	report, err := torture.Run(ctx, o)
-	progress.bar.finish()
+	progress.bar.Finish()
 	interrupted := ctx.Err() != nil
 	if report == nil {
 		if !kept && (interrupted || !nodes.Exists()) { // else their logs say why they did not start
@@ -185,7 +189,7 @@ func runTorture(ctx context.Context, env *Env, f tortureFlags) (err error) {
 			page = ""
 		}
 	}
-	return errors.Join(printTorture(env.out, report, page, dir), err)
+	return errors.Join(printTorture(env.Out, report, page, dir), err)
 }
 
 // killAtSecondInterrupt has a second interrupt, which ends kvctl at once, kill the nodes
@@ -213,7 +217,7 @@ func killAtSecondInterrupt(nodes *local.Cluster, clean func()) (letGo func()) {
 		case <-time.After(stopGrace):
 		}
 		clean()
-		os.Exit(exitInterrupted)
+		os.Exit(exit.Interrupted)
 	})
 	return func() {
 		close(over)
@@ -250,7 +254,7 @@ func tortureDir(dir string) (string, error) {
 		return os.MkdirTemp("", "ringfort-torture-")
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		return "", usageErrorf("specify a directory that does not exist yet", "--dir: %w", err)
+		return "", exit.Usagef("specify a directory that does not exist yet", "--dir: %w", err)
 	}
 	return filepath.Abs(dir)
 }
@@ -265,9 +269,9 @@ func writePage(path string, report *torture.Report) error {
 
 // verifyAt compares all replicas of the cluster at these endpoints, which wants a user's
 // certificate unless certs is empty.
-func verifyAt(ctx context.Context, env *Env, endpoints []string, certs string) (err error) {
-	there := &admin.Cluster{Target: config.Target{Endpoints: endpoints, Certs: certs}, Dial: env.cluster.Dial, StatusTimeout: verifyAskTimeout}
-	there.Security, err = securityOf(env.out, there.Target)
+func verifyAt(ctx context.Context, env *cmdenv.Env, endpoints []string, certs string) (err error) {
+	there := &admin.Cluster{Target: config.Target{Endpoints: endpoints, Certs: certs}, Dial: env.Cluster.Dial, StatusTimeout: verifyAskTimeout}
+	there.Security, err = cmdenv.TransportCredentials(env.Out, there.Target)
 	if err != nil {
 		return err
 	}
@@ -288,16 +292,16 @@ const verifyAskTimeout = 5 * time.Second
 // tortureBar shows how a run goes on: a bar on a terminal, a line now and then
 // elsewhere.
 type tortureBar struct {
-	out  *Printer
-	bar  *bar
+	out  *output.Printer
+	bar  *output.Bar
 	last torture.Progress
 }
 
 // linesEvery is how often a line is written where no bar can move.
 const linesEvery = 10 * time.Second
 
-func tortureProgress(out *Printer, d time.Duration) *tortureBar {
-	return &tortureBar{out: out, bar: out.newBar("torture", int64(d/time.Second), false)}
+func tortureProgress(out *output.Printer, d time.Duration) *tortureBar {
+	return &tortureBar{out: out, bar: out.NewBar("torture", int64(d/time.Second), false)}
 }
 
 func (t *tortureBar) show(p torture.Progress) {
@@ -315,19 +319,19 @@ func (t *tortureBar) show(p torture.Progress) {
 	if len(p.Down) > 0 {
 		text += fmt.Sprintf(", %d shards unavailable", len(p.Down))
 	}
-	if t.out.progress {
-		t.bar.describe(text)
-		t.bar.add(int((p.Elapsed - t.last.Elapsed) / time.Second))
+	if t.out.Progress {
+		t.bar.Describe(text)
+		t.bar.Add(int((p.Elapsed - t.last.Elapsed) / time.Second))
 		t.last = p
 		return
 	}
 	if p.Phase != t.last.Phase || p.Elapsed-t.last.Elapsed >= linesEvery {
-		t.out.note("%s  %s", p.Elapsed.Round(time.Second), text)
+		t.out.Note("%s  %s", p.Elapsed.Round(time.Second), text)
 		t.last = p
 	}
 }
 
-func printTorture(out *Printer, r *torture.Report, page, dir string) error {
+func printTorture(out *output.Printer, r *torture.Report, page, dir string) error {
 	verdict := func() error {
 		hint := "the report is " + page + "; data, logs and histories are in " + dir
 		if dir == "" {
@@ -337,13 +341,13 @@ func printTorture(out *Printer, r *torture.Report, page, dir string) error {
 		case torture.Clean:
 			return nil
 		case torture.Violated:
-			return &commandError{code: exitUnhealthy, err: fmt.Errorf("guarantees were violated: %d violations; reproduce with: %s",
-				len(r.Violations)+len(r.Wrong), r.Repeat), hint: hint}
+			return &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("guarantees were violated: %d violations; reproduce with: %s",
+				len(r.Violations)+len(r.Wrong), r.Repeat), Hint: hint}
 		}
-		return &commandError{code: exitUnverified, err: fmt.Errorf("the run is inconclusive: %s", strings.Join(r.Trouble, "; ")), hint: hint}
+		return &exit.Error{Code: exit.Unverified, Err: fmt.Errorf("the run is inconclusive: %s", strings.Join(r.Trouble, "; ")), Hint: hint}
 	}()
-	if out.wantsJSON() {
-		return errors.Join(out.printJSON(r), verdict)
+	if out.WantsJSON() {
+		return errors.Join(out.JSON(r), verdict)
 	}
 	var rows []string
 	row := func(name, format string, args ...any) { rows = append(rows, name+"\t"+fmt.Sprintf(format, args...)) }
@@ -386,5 +390,5 @@ func printTorture(out *Printer, r *torture.Report, page, dir string) error {
 		page = "none; a clean or interrupted run keeps its report only with --report or --dir"
 	}
 	row("report", "%s", page)
-	return errors.Join(out.table(rows[0], rows[1:]), verdict)
+	return errors.Join(out.Table(rows[0], rows[1:]), verdict)
 }

@@ -6,15 +6,18 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 // A run is not begun whose report could not be written after it.
 func TestTortureLooksWhereItsReportGoes(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var stderr bytes.Buffer
-	code := program{tortureCommand}.run(t.Context(), newTestEnv(&stderr, &stderr, nil),
+	code := cmdtest.Program{tortureCommand}.Run(t.Context(), cmdtest.NewEnv(&stderr, &stderr, nil),
 		"torture", "--node-binary", "/nonexistent/kvnode", "--report", filepath.Join(t.TempDir(), "missing", "torture.html"))
-	if code != exitUsage || !strings.Contains(stderr.String(), "--report: open") {
+	if code != exit.Usage || !strings.Contains(stderr.String(), "--report: open") {
 		t.Errorf("exit code %d: %s", code, &stderr)
 	}
 	if left, err := os.ReadDir(os.TempDir()); len(left) > 0 || err != nil {

@@ -8,11 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
-func ttlCommand(env *Env) *cobra.Command {
+func ttlCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
-		coding
+		output.Coding
 		readFlags
 	}
 	cmd := &cobra.Command{
@@ -28,10 +31,10 @@ Expiration times are in cluster time, which does not depend on any single clock.
 is accurate to within the clock skew between the machines.`,
 		Example: `  kvctl ttl session/17
   kvctl ttl session/17 -o raw`,
-		Args:        atLeastOne("KEY"),
-		Annotations: map[string]string{outputs: objectOutputs},
+		Args:        cmdline.AtLeastOne("KEY"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := f.decodeAll(args)
+			keys, err := f.DecodeAll(args)
 			if err != nil {
 				return err
 			}
@@ -39,33 +42,33 @@ is accurate to within the clock skew between the machines.`,
 			if err != nil {
 				return err
 			}
-			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if len(keys) > 1 {
-					return ttlSeveral(ctx, env.out, c, f.coding, keys, how)
+					return ttlSeveral(ctx, env.Out, c, f.Coding, keys, how)
 				}
 				result, err := c.TTL(ctx, keys[0], how.read()...)
 				if err != nil {
 					return err
 				}
-				return env.out.answer(ttlObject(f.coding, keys[0], result), ttlText(env.out, result))
+				return env.Out.Result(ttlObject(f.Coding, keys[0], result), ttlText(env.Out, result))
 			})
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	f.readFlags.register(cmd)
 	return cmd
 }
 
-func ttlObject(c coding, key string, r client.TTLResult) object {
+func ttlObject(c output.Coding, key string, r client.TTLResult) output.Object {
 	var left any
 	if r.Limited {
 		left = r.Left.Milliseconds()
 	}
-	return object{c.field("key", key), {"ttl_ms", left}, {"expires", instant(r.Expires)}, {"version", r.Version}}
+	return output.Object{c.Field("key", key), {"ttl_ms", left}, {"expires", output.Instant(r.Expires)}, {"version", r.Version}}
 }
 
-func ttlText(out *Printer, r client.TTLResult) string {
-	raw := out.format == "raw"
+func ttlText(out *output.Printer, r client.TTLResult) string {
+	raw := out.Format == "raw"
 	switch {
 	case raw && r.Limited:
 		return strconv.FormatInt(r.Left.Milliseconds(), 10)

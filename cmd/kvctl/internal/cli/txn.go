@@ -12,11 +12,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
-func txnCommand(env *Env) *cobra.Command {
-	var f coding
+func txnCommand(env *cmdenv.Env) *cobra.Command {
+	var f output.Coding
 	var encoding string
 	var crossSlot, fenced bool
 	cmd := &cobra.Command{
@@ -85,40 +89,40 @@ Exit code 13 means that a comparison failed and "else" was applied; the error sa
   printf 'put {u1}/name Ada\nput {u1}/mail ada@example.org\n' | kvctl txn
   printf 'add account/ada -100\nadd account/bob 100\n' | kvctl txn --cross-slot
   kvctl txn move.json -o json`,
-		Args:              atMostOne("FILE"),
-		ValidArgsFunction: completeFiles,
-		Annotations:       map[string]string{outputs: "table json ndjson"},
+		Args:              cmdline.AtMostOne("FILE"),
+		ValidArgsFunction: cmdline.CompleteFiles,
+		Annotations:       map[string]string{cmdline.Outputs: "table json ndjson"},
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			if fenced {
 				if err := inheritLockFlags(env, cmd); err != nil {
 					return err
 				}
 			}
-			return env.prepare(cmd, args)
+			return env.Prepare(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := readTxn(cmd.Context(), env, f, append(args, "-")[0], encoding)
 			if err == nil && fenced {
-				err = fence(env.getenv, &t)
+				err = fence(env.Getenv, &t)
 			}
 			if err != nil {
 				return err
 			}
 			t.CrossSlot = t.CrossSlot || crossSlot
-			return env.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return env.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				return commit(ctx, env, c, f, t, fenced)
 			})
 		},
 	}
-	f.register(cmd)
+	f.Register(cmd)
 	cmd.Flags().BoolVar(&crossSlot, "cross-slot", false, "allow keys in different slots")
 	cmd.Flags().BoolVar(&fenced, "fenced", false, "write only while the enclosing kvctl lock holds its lock")
 	registerEncoding(cmd, &encoding)
 	return cmd
 }
 
-func readTxn(ctx context.Context, env *Env, c coding, name, encoding string) (t kvjson.Txn, err error) {
-	input, err := openText(ctx, env.stdin, name, encoding)
+func readTxn(ctx context.Context, env *cmdenv.Env, c output.Coding, name, encoding string) (t kvjson.Txn, err error) {
+	input, err := openText(ctx, env.Stdin, name, encoding)
 	if err != nil {
 		return t, err
 	}
@@ -128,9 +132,9 @@ func readTxn(ctx context.Context, env *Env, c coding, name, encoding string) (t 
 	case err != nil:
 		return t, inputError(fmt.Errorf("read %s: %w", input.name, err), "")
 	case len(text) > maxStdin:
-		return t, usageErrorf("", "%s is larger than %d MiB", input.name, maxStdin>>20)
+		return t, exit.Usagef("", "%s is larger than %d MiB", input.name, maxStdin>>20)
 	}
-	if _, err := c.decode("", ""); err != nil {
+	if _, err := c.Decode("", ""); err != nil {
 		return t, err
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
@@ -148,10 +152,10 @@ func readTxn(ctx context.Context, env *Env, c coding, name, encoding string) (t 
 	case isInputError(err):
 		return t, inputError(fmt.Errorf("%s: %w", input.name, err), forms)
 	}
-	return t, usageErrorf(forms, "%s: %w", input.name, err)
+	return t, exit.Usagef(forms, "%s: %w", input.name, err)
 }
 
-func commit(ctx context.Context, env *Env, c *client.Client, f coding, t kvjson.Txn, fenced bool) error {
+func commit(ctx context.Context, env *cmdenv.Env, c *client.Client, f output.Coding, t kvjson.Txn, fenced bool) error {
 	session := client.NewSession()
 	opts := []client.WriteOption{client.WithSession(session)}
 	if t.CrossSlot {
@@ -159,7 +163,7 @@ func commit(ctx context.Context, env *Env, c *client.Client, f coding, t kvjson.
 	}
 	result, err := c.Txn().If(clientCompares(t.If)...).Then(clientOps(t.Then)...).Else(clientOps(t.Else)...).Commit(ctx, opts...)
 	if t.CrossSlot && errors.Is(err, client.ErrCrossSlot) {
-		return &commandError{code: exitUsage, err: err, hint: "kvctl cluster upgrade shows the cluster version and how to raise it"}
+		return &exit.Error{Code: exit.Usage, Err: err, Hint: "kvctl cluster upgrade shows the cluster version and how to raise it"}
 	}
 	if err != nil {
 		return err
@@ -168,40 +172,40 @@ func commit(ctx context.Context, env *Env, c *client.Client, f coding, t kvjson.
 	if !result.Succeeded {
 		list = t.Else
 	}
-	if err := printTxn(env.out, f, list, result, session); err != nil {
-		return applied(err)
+	if err := printTxn(env.Out, f, list, result, session); err != nil {
+		return output.Applied(err)
 	}
 	if result.Succeeded {
 		return nil
 	}
 	why, then := "", `"else" was applied`
 	if fenced && result.FailedCompare == len(t.If) {
-		why = fmt.Sprintf("the lock %q is no longer held: ", lockKey(env.getenv))
+		why = fmt.Sprintf("the lock %q is no longer held: ", lockKey(env.Getenv))
 	} else if result.FailedCompare > 0 {
 		why = fmt.Sprintf("comparison %d of %d is false: ", result.FailedCompare, len(t.If))
 	}
 	if len(t.Else) == 0 {
 		then = "nothing was changed"
 	}
-	return &commandError{code: exitCondition, err: fmt.Errorf("txn: condition failed: %s%s", why, then)}
+	return &exit.Error{Code: exit.Condition, Err: fmt.Errorf("txn: condition failed: %s%s", why, then)}
 }
 
-func printTxn(out *Printer, f coding, applied []kvjson.Op, r client.TxnResult, session *client.Session) error {
+func printTxn(out *output.Printer, f output.Coding, applied []kvjson.Op, r client.TxnResult, session *client.Session) error {
 	if r.ResultsLost {
-		out.note("the results are unavailable: an earlier attempt applied the transaction, and the results were too large to keep for retries")
+		out.Note("the results are unavailable: an earlier attempt applied the transaction, and the results were too large to keep for retries")
 	}
-	if !out.wantsJSON() {
+	if !out.WantsJSON() {
 		for i, result := range r.Results {
-			if err := out.println(strings.Join([]string{applied[i].Name, f.shown(result.Key), resultText(f, applied[i], result)}, "\t")); err != nil {
+			if err := out.Println(strings.Join([]string{applied[i].Name, f.Printable(result.Key), resultText(f, applied[i], result)}, "\t")); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	return out.printJSON(txnResultJSON(f, applied, r, session.Token()))
+	return out.JSON(txnResultJSON(f, applied, r, session.Token()))
 }
 
-func resultText(f coding, op kvjson.Op, r client.OpResult) string {
+func resultText(f output.Coding, op kvjson.Op, r client.OpResult) string {
 	switch {
 	case op.Name == "add":
 		return strconv.FormatInt(r.Number, 10)
@@ -216,8 +220,8 @@ func resultText(f coding, op kvjson.Op, r client.OpResult) string {
 }
 
 // valueText is a value where there could be a word instead: it is quoted if it is one.
-func valueText(f coding, value []byte) string {
-	text := f.shown(string(value))
+func valueText(f output.Coding, value []byte) string {
+	text := f.Printable(string(value))
 	if text == "OK" || text == "(none)" {
 		return strconv.Quote(text)
 	}

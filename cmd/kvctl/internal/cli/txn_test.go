@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
@@ -55,7 +56,7 @@ else:
   {"op": "expire", "key_hex": "7b617d2f6e", "ttl": "1m"},
   {"op": "persist", "key": "{a}/n"}],
 "else": [{"op": "get", "key": "{a}/s"}]}`
-	a, err := parseTxnText(coding{}, text)
+	a, err := parseTxnText(output.Coding{}, text)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,14 +74,14 @@ else:
 	if !reflect.DeepEqual(clientOp(a.Then[2]), want) {
 		t.Errorf("%+v, want %+v", clientOp(a.Then[2]), want)
 	}
-	if a, err = parseTxnText(coding{hex: true}, "put 00ff 0a"); err != nil || !reflect.DeepEqual(clientOp(a.Then[0]), client.OpPut("\x00\xff", []byte("\n"))) {
+	if a, err = parseTxnText(output.Coding{Hex: true}, "put 00ff 0a"); err != nil || !reflect.DeepEqual(clientOp(a.Then[0]), client.OpPut("\x00\xff", []byte("\n"))) {
 		t.Errorf("%+v, %v", a, err)
 	}
 }
 
 // Text from web pages has spaces of other kinds.
 func TestTxnWordsAfterNoBreakSpaces(t *testing.T) {
-	a, err := parseTxnText(coding{}, "put\u00a0\"a\"\u00a0'b'")
+	a, err := parseTxnText(output.Coding{}, "put\u00a0\"a\"\u00a0'b'")
 	if err != nil || !reflect.DeepEqual(clientOp(a.Then[0]), client.OpPut("a", []byte("b"))) {
 		t.Errorf("%+v, %v", a, err)
 	}
@@ -113,7 +114,7 @@ func TestBadTxns(t *testing.T) {
 		"get a\nput a f\xfcr":         "line 2: not UTF-8: byte fc",
 		"put \"a\"ü b":                "must be followed by a space, not 'ü'",
 	} {
-		if _, err := parseTxnText(coding{}, text); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parseTxnText(output.Coding{}, text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", text, err, want)
 		}
 	}
@@ -156,15 +157,15 @@ func TestBadTxns(t *testing.T) {
 func TestTxnValuesAreNoWords(t *testing.T) {
 	get := kvjson.Op{Name: "get"}
 	for value, want := range map[string]string{"OK": `"OK"`, "(none)": `"(none)"`, "ok": "ok", "": ""} {
-		if got := resultText(coding{}, get, client.OpResult{Found: true, Value: []byte(value)}); got != want {
+		if got := resultText(output.Coding{}, get, client.OpResult{Found: true, Value: []byte(value)}); got != want {
 			t.Errorf("%q is shown as %s, want %s", value, got, want)
 		}
 		prev := client.OpResult{Found: true, Previous: &client.Item{Value: []byte(value)}}
-		if got := resultText(coding{}, kvjson.Op{Name: "put", Previous: true}, prev); got != want {
+		if got := resultText(output.Coding{}, kvjson.Op{Name: "put", Previous: true}, prev); got != want {
 			t.Errorf("%q is shown as %s, want %s", value, got, want)
 		}
 	}
-	if got := resultText(coding{}, get, client.OpResult{}); got != "(none)" {
+	if got := resultText(output.Coding{}, get, client.OpResult{}); got != "(none)" {
 		t.Error(got)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
@@ -74,12 +75,12 @@ func clientOp(op kvjson.Op) client.Op {
 }
 
 // txnResultJSON is the shared form of a result, followed by the session token.
-func txnResultJSON(f coding, applied []kvjson.Op, r client.TxnResult, token client.Token) any {
+func txnResultJSON(f output.Coding, applied []kvjson.Op, r client.TxnResult, token client.Token) any {
 	c := kvjson.Text
 	switch {
-	case f.hex:
+	case f.Hex:
 		c = kvjson.Hex
-	case f.base64:
+	case f.Base64:
 		c = kvjson.Base64
 	}
 	results := make([]kvjson.OpResult, len(r.Results))

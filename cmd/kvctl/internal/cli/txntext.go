@@ -8,12 +8,13 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
 // parseTxnText reads the form for people.
-func parseTxnText(c coding, text string) (kvjson.Txn, error) {
+func parseTxnText(c output.Coding, text string) (kvjson.Txn, error) {
 	var t kvjson.Txn
 	section := "then:"
 	number := 0
@@ -34,7 +35,7 @@ func parseTxnText(c coding, text string) (kvjson.Txn, error) {
 	return t, nil
 }
 
-func addLine(t *kvjson.Txn, c coding, section string, words []string) error {
+func addLine(t *kvjson.Txn, c output.Coding, section string, words []string) error {
 	if section == "if:" {
 		compare, err := compareOf(c, words)
 		t.If = append(t.If, compare)
@@ -107,7 +108,7 @@ var forms = map[string]string{
 
 func badForm(name string) error { return fmt.Errorf("expected: %s", forms[name]) }
 
-func compareOf(c coding, words []string) (none kvjson.Compare, err error) {
+func compareOf(c output.Coding, words []string) (none kvjson.Compare, err error) {
 	name, args := words[0], words[1:]
 	want := map[string]int{"absent": 1, "present": 1, "version": 3, "value": 3}[name]
 	switch {
@@ -117,7 +118,7 @@ func compareOf(c coding, words []string) (none kvjson.Compare, err error) {
 		return none, badForm(name)
 	}
 	var spec kvjson.Compare
-	if spec.Key, err = c.decode("KEY", args[0]); err != nil {
+	if spec.Key, err = c.Decode("KEY", args[0]); err != nil {
 		return none, err
 	}
 	switch name {
@@ -132,7 +133,7 @@ func compareOf(c coding, words []string) (none kvjson.Compare, err error) {
 		}
 		spec.Is, spec.Version = args[1], &n
 	case "value":
-		value, err := c.decode("VALUE", args[2])
+		value, err := c.Decode("VALUE", args[2])
 		if err != nil {
 			return none, err
 		}
@@ -141,7 +142,7 @@ func compareOf(c coding, words []string) (none kvjson.Compare, err error) {
 	return spec.Checked()
 }
 
-func operationOf(c coding, words []string) (none kvjson.Op, err error) {
+func operationOf(c output.Coding, words []string) (none kvjson.Op, err error) {
 	spec := kvjson.OpSpec{Name: words[0]}
 	args, err := takeFlags(&spec, words[1:])
 	if err != nil {
@@ -154,12 +155,12 @@ func operationOf(c coding, words []string) (none kvjson.Op, err error) {
 	case len(args) != want:
 		return none, badForm(spec.Name)
 	}
-	if spec.Key, err = c.decode("KEY", args[0]); err != nil {
+	if spec.Key, err = c.Decode("KEY", args[0]); err != nil {
 		return none, err
 	}
 	switch spec.Name {
 	case "put":
-		value, err := c.decode("VALUE", args[1])
+		value, err := c.Decode("VALUE", args[1])
 		if err != nil {
 			return none, err
 		}

@@ -7,28 +7,30 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 // warnUnapplied warns about the writes that a read at level any cannot see although a surviving
 // replica has them. A replica without a quorum cannot apply its log, and after a crash that is
 // everything since its last flush.
-func warnUnapplied(ctx context.Context, env *Env, rescue bool) {
-	status, err := env.cluster.Status(ctx)
+func warnUnapplied(ctx context.Context, env *cmdenv.Env, rescue bool) {
+	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		if rescue { // other readers may not be allowed to ask
-			env.out.note("warning: could not check whether the replicas have applied their logs: %s", textOf(err))
+			env.Out.Note("warning: could not check whether the replicas have applied their logs: %s", exit.Message(err))
 		}
 		return
 	}
 	var found bool
 	for _, shard := range status.Shards {
 		if text := unapplied(shard); text != "" {
-			env.out.note("warning: %s", text)
+			env.Out.Note("warning: %s", text)
 			found = true
 		}
 	}
 	if found {
-		env.out.note("hint: keep the data directories; bring the other nodes back or run kvctl shard recover, which applies the logs, then export again (docs/operate/repair.md)")
+		env.Out.Note("hint: keep the data directories; bring the other nodes back or run kvctl shard recover, which applies the logs, then export again (docs/operate/repair.md)")
 	}
 }
 

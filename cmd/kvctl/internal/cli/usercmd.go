@@ -12,11 +12,15 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/usertoken"
 )
 
-func userCommand(env *Env) *cobra.Command {
-	return parent(&cobra.Command{Use: "user", Short: "Manage users, their roles, limits and access tokens",
+func userCommand(env *cmdenv.Env) *cobra.Command {
+	return cmdline.Parent(&cobra.Command{Use: "user", Short: "Manage users, their roles, limits and access tokens",
 		Long: `Manage users, their roles, limits and access tokens. A user is a person or an application that
 authenticates with a certificate (kvctl cert user NAME) or a token (kvctl user token NAME).
 
@@ -29,12 +33,12 @@ authenticates with a certificate (kvctl cert user NAME) or a token (kvctl user t
 func findUser(t *adminv1.AccessTable, name string) (*adminv1.AccessUser, error) {
 	i := slices.IndexFunc(t.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetName() == name })
 	if i < 0 {
-		return nil, &commandError{code: exitNotFound, err: fmt.Errorf("user %s does not exist", name), hint: "kvctl user list shows all users; kvctl user set NAME --roles ROLE creates one"}
+		return nil, &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("user %s does not exist", name), Hint: "kvctl user list shows all users; kvctl user set NAME --roles ROLE creates one"}
 	}
 	return t.GetUsers()[i], nil
 }
 
-func userListCommand(env *Env) *cobra.Command {
+func userListCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List users and their roles",
 		Long: `List users and their roles. The user root is not listed: its certificate grants all permissions.
@@ -46,23 +50,23 @@ table has a column for limits if any user has them.`,
 			if err != nil {
 				return err
 			}
-			users, header := []object{}, "NAME\tROLES\tTOKENS\tSTATE"
+			users, header := []output.Object{}, "NAME\tROLES\tTOKENS\tSTATE"
 			limited := slices.ContainsFunc(held.GetTable().GetUsers(), hasLimits)
 			if limited {
 				header += "\tLIMITS"
 			}
 			var rows []string
 			for _, u := range held.GetTable().GetUsers() {
-				row := fields(u.GetName(), strings.Join(u.GetRoles(), ","), len(u.GetTokens()), userState(u))
+				row := output.Fields(u.GetName(), strings.Join(u.GetRoles(), ","), len(u.GetTokens()), userState(u))
 				if limited {
 					row += "\t" + limitsText(u.GetLimits())
 				}
 				users, rows = append(users, userJSON(u)), append(rows, row)
 			}
-			if env.out.wantsJSON() {
-				return env.out.printJSON(users)
+			if env.Out.WantsJSON() {
+				return env.Out.JSON(users)
 			}
-			return env.out.table(header, rows)
+			return env.Out.Table(header, rows)
 		},
 	}
 }
@@ -74,19 +78,19 @@ func userState(u *adminv1.AccessUser) string {
 	return "enabled"
 }
 
-func userJSON(u *adminv1.AccessUser) object {
-	tokens := []object{}
+func userJSON(u *adminv1.AccessUser) output.Object {
+	tokens := []output.Object{}
 	for _, t := range u.GetTokens() {
-		tokens = append(tokens, object{{"created", instant(time.UnixMicro(int64(t.GetCreatedUs())))}})
+		tokens = append(tokens, output.Object{{"created", output.Instant(time.UnixMicro(int64(t.GetCreatedUs())))}})
 	}
-	user := object{{"name", u.GetName()}, {"roles", append([]string{}, u.GetRoles()...)}, {"disabled", u.GetDisabled()}, {"tokens", tokens}}
+	user := output.Object{{"name", u.GetName()}, {"roles", append([]string{}, u.GetRoles()...)}, {"disabled", u.GetDisabled()}, {"tokens", tokens}}
 	if hasLimits(u) {
-		user = append(user, member{"limits", limitsJSON(u.GetLimits())})
+		user = append(user, output.Member{"limits", limitsJSON(u.GetLimits())})
 	}
 	return user
 }
 
-func userShowCommand(env *Env) *cobra.Command {
+func userShowCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Show a user's roles and limits",
 		Long: `Show a user's roles and limits. kvctl clients shows how much of them it uses.
@@ -94,7 +98,7 @@ func userShowCommand(env *Env) *cobra.Command {
 -o json prints name, roles, disabled, tokens and limits. Each token has only its creation time. The
 limits are max_connections, max_watches, max_rate, max_bandwidth and max_memory, with 0 for none.
 The field is omitted for a user without any limit.`,
-		Args: arguments("NAME"), Annotations: map[string]string{needsTarget: ""},
+		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			held, err := askAccess(cmd.Context(), env)
 			if err != nil {
@@ -104,13 +108,13 @@ The field is omitted for a user without any limit.`,
 			if err != nil {
 				return err
 			}
-			return env.out.answer(userJSON(u), fmt.Sprintf("name    %s\nstate   %s\nroles   %s\ntokens  %d\nlimits  %s",
+			return env.Out.Result(userJSON(u), fmt.Sprintf("name    %s\nstate   %s\nroles   %s\ntokens  %d\nlimits  %s",
 				u.GetName(), userState(u), cmp.Or(strings.Join(u.GetRoles(), ","), "none"), len(u.GetTokens()), limitsText(u.GetLimits())))
 		},
 	}
 }
 
-func userSetCommand(env *Env) *cobra.Command {
+func userSetCommand(env *cmdenv.Env) *cobra.Command {
 	var roles []string
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Create a user, or change its roles or limits",
@@ -127,7 +131,7 @@ If roles were revoked, exit code 5 means that the change is saved but some nodes
 confirmed it; see kvctl user disable --help.`,
 		Example: `  kvctl user set billing --roles invoices,reports
   kvctl user set billing --max-connections 50 --max-rate 1000`,
-		Args: arguments("NAME"), Annotations: map[string]string{needsTarget: ""},
+		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			limits, err := parseLimitFlags(cmd)
 			if err != nil {
@@ -135,7 +139,7 @@ confirmed it; see kvctl user disable --help.`,
 			}
 			change := userChange{name: args[0], setRoles: cmd.Flags().Changed("roles"), roles: roles, limits: limits}
 			if !change.setRoles && len(limits) == 0 {
-				return usageErrorf("kvctl role list shows the roles; use --roles '' for a user without roles", "--roles is required unless you change a limit")
+				return exit.Usagef("kvctl role list shows the roles; use --roles '' for a user without roles", "--roles is required unless you change a limit")
 			}
 			return setUser(cmd.Context(), env, change)
 		},
@@ -153,7 +157,7 @@ type userChange struct {
 	limits   limitChanges
 }
 
-func setUser(ctx context.Context, env *Env, c userChange) error {
+func setUser(ctx context.Context, env *cmdenv.Env, c userChange) error {
 	var user *adminv1.AccessUser
 	fewer := false
 	behind, err := changeAccess(ctx, env, func(t *adminv1.AccessTable) (err error) {
@@ -169,7 +173,7 @@ func setUser(ctx context.Context, env *Env, c userChange) error {
 			user.Roles = c.roles
 		}
 		if c.limits.apply(user); len(c.limits) > 0 && hasLimits(user) {
-			return checkLimitsLevel(ctx, env.cluster)
+			return checkLimitsLevel(ctx, env.Cluster)
 		}
 		return nil
 	})
@@ -180,16 +184,16 @@ func setUser(ctx context.Context, env *Env, c userChange) error {
 	if len(c.limits) > 0 {
 		has = append(has, "these limits on each node: "+limitsText(user.GetLimits()))
 	}
-	return accessChanged(env.out, behind, err, fewer, "user", c.name, "set", "has "+strings.Join(has, " and "))
+	return accessChanged(env.Out, behind, err, fewer, "user", c.name, "set", "has "+strings.Join(has, " and "))
 }
 
-func userAbleCommand(env *Env, disable bool) *cobra.Command {
+func userAbleCommand(env *cmdenv.Env, disable bool) *cobra.Command {
 	verb, text, about := "enable", "is enabled", "Restore the permissions of a disabled user"
 	if disable {
 		verb, text, about = "disable", "is disabled", "Revoke a user's access immediately, but keep its roles"
 	}
 	cmd := &cobra.Command{
-		Use: verb + " NAME", Short: about, Args: arguments("NAME"), Annotations: map[string]string{needsTarget: ""},
+		Use: verb + " NAME", Short: about, Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		Long: about + ".",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			mode := adminv1.AccessMode_ACCESS_MODE_ENFORCE
@@ -201,9 +205,9 @@ func userAbleCommand(env *Env, disable bool) *cobra.Command {
 				return err
 			})
 			if err == nil && mode != adminv1.AccessMode_ACCESS_MODE_ENFORCE {
-				env.out.note("warning: this has no effect until permissions are enforced; run kvctl access enforce")
+				env.Out.Note("warning: this has no effect until permissions are enforced; run kvctl access enforce")
 			}
-			return accessChanged(env.out, behind, err, disable, "user", args[0], verb+"d", text)
+			return accessChanged(env.Out, behind, err, disable, "user", args[0], verb+"d", text)
 		},
 	}
 	if disable {
@@ -218,24 +222,24 @@ is down or disconnected may serve the user until it receives the change from ano
 	return cmd
 }
 
-func userDeleteCommand(env *Env) *cobra.Command {
+func userDeleteCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete a user, its role assignments and its tokens",
 		Long: `Delete a user, its role assignments and its tokens. Exit code 5 means that the change is saved but
 some nodes have not confirmed it; see kvctl user disable --help.`,
-		Args: arguments("NAME"),
+		Args: cmdline.Arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				_, err := findUser(t, args[0])
 				t.Users = slices.DeleteFunc(t.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetName() == args[0] })
 				return err
 			})
-			return accessChanged(env.out, behind, err, true, "user", args[0], "deleted", "is deleted")
+			return accessChanged(env.Out, behind, err, true, "user", args[0], "deleted", "is deleted")
 		},
 	}
 }
 
-func userTokenCommand(env *Env) *cobra.Command {
+func userTokenCommand(env *cmdenv.Env) *cobra.Command {
 	var dropOlder, dropAll bool
 	cmd := &cobra.Command{
 		Use: "token NAME", Short: "Create or revoke a user's access tokens",
@@ -252,9 +256,9 @@ Exit code 4 means that the user already has two tokens. After a revocation, exit
 the change is saved but some nodes have not confirmed it; see kvctl user disable --help.`,
 		Example: `  kvctl user token billing > billing.token
   kvctl --tls-ca certs/ca.crt --token-file billing.token get invoices/17`,
-		Args: arguments("NAME"), Annotations: map[string]string{needsTarget: ""},
+		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := exclusive(cmd, "drop-older", "drop-all"); err != nil {
+			if err := cmdline.Exclusive(cmd, "drop-older", "drop-all"); err != nil {
 				return err
 			}
 			if dropOlder || dropAll {
@@ -268,7 +272,7 @@ the change is saved but some nodes have not confirmed it; see kvctl user disable
 	return cmd
 }
 
-func dropTokens(env *Env, cmd *cobra.Command, name string, all bool) error {
+func dropTokens(env *cmdenv.Env, cmd *cobra.Command, name string, all bool) error {
 	left := 0
 	behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 		user, err := findUser(t, name)
@@ -281,10 +285,10 @@ func dropTokens(env *Env, cmd *cobra.Command, name string, all bool) error {
 		user.Tokens = user.GetTokens()[len(user.GetTokens())-left:] // the newest is the last
 		return nil
 	})
-	return accessChanged(env.out, behind, err, true, "user", name, "dropped", fmt.Sprintf("has %d tokens", left))
+	return accessChanged(env.Out, behind, err, true, "user", name, "dropped", fmt.Sprintf("has %d tokens", left))
 }
 
-func makeToken(env *Env, cmd *cobra.Command, name string) error {
+func makeToken(env *cmdenv.Env, cmd *cobra.Command, name string) error {
 	token, sum, err := usertoken.New(rand.Reader, name)
 	if err != nil {
 		return err
@@ -299,8 +303,8 @@ func makeToken(env *Env, cmd *cobra.Command, name string) error {
 			return nil
 		}
 		if len(user.GetTokens()) >= 2 {
-			return &commandError{code: exitConflict, err: fmt.Errorf("user %s already has two tokens", name),
-				hint: "kvctl user token " + name + " --drop-older revokes the older one"}
+			return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("user %s already has two tokens", name),
+				Hint: "kvctl user token " + name + " --drop-older revokes the older one"}
 		}
 		user.Tokens = append(user.Tokens, &adminv1.AccessToken{Sha256: sum[:], CreatedUs: uint64(time.Now().UnixMicro())})
 		return nil
@@ -308,5 +312,5 @@ func makeToken(env *Env, cmd *cobra.Command, name string) error {
 	if err != nil {
 		return err
 	}
-	return printAccessDone(env.out, behind, object{{"user", name}, {"token", token}}, token)
+	return printAccessDone(env.Out, behind, output.Object{{"user", name}, {"token", token}}, token)
 }

@@ -13,6 +13,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/feature"
 )
 
@@ -67,7 +69,7 @@ func parseLimitFlags(cmd *cobra.Command) (limitChanges, error) {
 		if flag := cmd.Flags().Lookup(l.flag()); flag.Changed {
 			n, err := l.parse(flag.Value.String())
 			if err != nil {
-				return nil, usageErrorf("a number looks like 1000 and a size like 10MiB; 0 removes the limit", "--%s: %q is not a valid limit", l.flag(), flag.Value)
+				return nil, exit.Usagef("a number looks like 1000 and a size like 10MiB; 0 removes the limit", "--%s: %q is not a valid limit", l.flag(), flag.Value)
 			}
 			changes[l.name] = n
 		}
@@ -87,7 +89,7 @@ func (c limitChanges) apply(user *adminv1.AccessUser) {
 	}
 }
 
-var errLimitsLevel = &commandError{code: exitConflict, err: errors.New(feature.UserLimits.Requirement())}
+var errLimitsLevel = &exit.Error{Code: exit.Conflict, Err: errors.New(feature.UserLimits.Requirement())}
 
 // checkLimitsLevel is needed because a node of an older release would store limits without enforcing them.
 func checkLimitsLevel(ctx context.Context, cluster *admin.Cluster) error {
@@ -116,9 +118,9 @@ func limitsText(limits *adminv1.UserLimits) string {
 	return cmp.Or(strings.Join(parts, ","), "none")
 }
 
-func limitsJSON(limits *adminv1.UserLimits) (o object) {
+func limitsJSON(limits *adminv1.UserLimits) (o output.Object) {
 	for _, l := range userLimits {
-		o = append(o, member{"max_" + l.name, l.of(limits)})
+		o = append(o, output.Member{"max_" + l.name, l.of(limits)})
 	}
 	return o
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/internal/version"
 )
 
@@ -21,28 +23,28 @@ type serverVersion struct {
 	Problem string `json:"problem,omitempty"` // why there is no version
 }
 
-func versionCommand(env *Env) *cobra.Command {
+func versionCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the versions of kvctl and the nodes",
 		Long: `Print the version of kvctl and of the node at each endpoint. Unreachable nodes are reported but do
 not cause an error.`,
-		Annotations: map[string]string{needsTarget: optional},
+		Annotations: map[string]string{cmdline.NeedsTarget: cmdline.TargetOptional},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			servers := askVersions(cmd.Context(), env.cluster)
-			if env.out.wantsJSON() {
-				return env.out.printJSON(struct {
+			servers := askVersions(cmd.Context(), env.Cluster)
+			if env.Out.WantsJSON() {
+				return env.Out.JSON(struct {
 					version.Info
 					Servers []serverVersion `json:"servers"`
 				}{version.Get(), servers})
 			}
-			fmt.Fprintln(env.out.stdout, versionText())
+			fmt.Fprintln(env.Out.Stdout, versionText())
 			for _, s := range servers {
 				if s.Problem != "" {
-					env.out.note("%s is unreachable: %s", s.Address, s.Problem)
+					env.Out.Note("%s is unreachable: %s", s.Address, s.Problem)
 					continue
 				}
-				fmt.Fprintf(env.out.stdout, "%s %s (%s)\n", s.Name, s.Version, s.Address)
+				fmt.Fprintf(env.Out.Stdout, "%s %s (%s)\n", s.Name, s.Version, s.Address)
 			}
 			return nil
 		},

@@ -11,10 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 type watchFlags struct {
-	coding
+	output.Coding
 	rangeFlags
 	marks           bool
 	token, events   string
@@ -27,7 +31,7 @@ type watchFlags struct {
 	start           client.WatchOption // what since means, or nil
 }
 
-func watchCommand(env *Env) *cobra.Command {
+func watchCommand(env *cmdenv.Env) *cobra.Command {
 	var f watchFlags
 	cmd := &cobra.Command{
 		Use:        "watch KEY... | [PREFIX...] --prefix",
@@ -81,28 +85,28 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
   kvctl watch ready --limit 1                        # wait for a change`,
 		Args:                  cobra.ArbitraryArgs,
 		DisableFlagsInUseLine: true,
-		Annotations:           map[string]string{outputs: "table json ndjson raw"},
+		Annotations:           map[string]string{cmdline.Outputs: "table json ndjson raw"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, opts, err := f.parse(cmd, args)
 			if err != nil {
 				return err
 			}
 			if !f.prefix {
-				noteExactKeys(env.out, args)
+				noteExactKeys(env.Out, args)
 			}
-			return env.withStream(cmd.Context(), func(c *client.Client) error {
-				if given(cmd, "since") {
+			return env.WithStream(cmd.Context(), func(c *client.Client) error {
+				if cmdline.Given(cmd, "since") {
 					at, err := resolveSince(cmd.Context(), env, f.since)
 					if err != nil {
 						return err
 					}
 					f.start = client.Since(at)
 				}
-				return watch(cmd.Context(), env.out, c, f, keys, opts)
+				return watch(cmd.Context(), env.Out, c, f, keys, opts)
 			})
 		},
 	}
-	f.coding.register(cmd)
+	f.Coding.Register(cmd)
 	f.rangeFlags.register(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.token, "token", "", "resume after the position of this token")
@@ -120,35 +124,35 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 }
 
 // noteExactKeys points out --prefix for a single key, and among several for those that look like prefixes.
-func noteExactKeys(out *Printer, keys []string) {
+func noteExactKeys(out *output.Printer, keys []string) {
 	for _, key := range keys {
 		if len(keys) == 1 {
-			out.note("watching only the key %q; --prefix watches all keys that start with it", key)
+			out.Note("watching only the key %q; --prefix watches all keys that start with it", key)
 		} else if strings.HasSuffix(key, "/") {
-			out.note("%q is watched as a single key; --prefix watches all keys that start with it", key)
+			out.Note("%q is watched as a single key; --prefix watches all keys that start with it", key)
 		}
 	}
 }
 
 // selections returns one selection for each argument, or the one that the flags describe.
 func (f *watchFlags) selections(cmd *cobra.Command, args []string) ([]client.Keys, error) {
-	ranged := f.prefix || given(cmd, "from") || given(cmd, "to")
+	ranged := f.prefix || cmdline.Given(cmd, "from") || cmdline.Given(cmd, "to")
 	switch {
 	case len(args) > client.MaxWatchSelections:
-		return nil, usageErrorf("", "kvctl watch takes at most %d keys or prefixes", client.MaxWatchSelections)
+		return nil, exit.Usagef("", "kvctl watch takes at most %d keys or prefixes", client.MaxWatchSelections)
 	case len(args) == 0 && !ranged:
-		return nil, usageErrorf("kvctl watch --prefix watches every key", "kvctl watch needs a KEY, --prefix, --from or --to")
+		return nil, exit.Usagef("kvctl watch --prefix watches every key", "kvctl watch needs a KEY, --prefix, --from or --to")
 	case len(args) == 0:
-		keys, err := f.rangeFlags.keys(cmd, f.coding, nil)
+		keys, err := f.rangeFlags.keys(cmd, f.Coding, nil)
 		return []client.Keys{keys}, err
 	}
 	all := make([]client.Keys, len(args))
 	for i, arg := range args {
 		var err error
 		if ranged {
-			all[i], err = f.rangeFlags.keys(cmd, f.coding, []string{arg})
+			all[i], err = f.rangeFlags.keys(cmd, f.Coding, []string{arg})
 		} else {
-			arg, err = f.decode("KEY", arg)
+			arg, err = f.Decode("KEY", arg)
 			all[i] = client.Key(arg)
 		}
 		if err != nil {
@@ -177,33 +181,33 @@ func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys []client.Key
 	if keys, err = f.selections(cmd, args); err != nil {
 		return keys, nil, err
 	}
-	if given(cmd, "events") {
+	if cmdline.Given(cmd, "events") {
 		types, err := client.ParseEventTypes(f.events)
 		if err != nil {
-			return keys, nil, usageErrorf("", "--events: %q is not a list of put, delete, expire, deadline and collection", f.events)
+			return keys, nil, exit.Usagef("", "--events: %q is not a list of put, delete, expire, deadline and collection", f.events)
 		}
 		opts = append(opts, client.OnlyEvents(types...))
 	}
-	if given(cmd, "limit") && f.limit < 1 {
-		return keys, nil, usageErrorf("", "--limit: %d is not positive", f.limit)
+	if cmdline.Given(cmd, "limit") && f.limit < 1 {
+		return keys, nil, exit.Usagef("", "--limit: %d is not positive", f.limit)
 	}
-	if given(cmd, "token") {
+	if cmdline.Given(cmd, "token") {
 		if f.token == "" {
-			return keys, nil, usageErrorf("omit --token to watch from now on", "--token is empty")
+			return keys, nil, exit.Usagef("omit --token to watch from now on", "--token is empty")
 		}
 		if _, err := client.ParseToken(f.token); err != nil {
 			return keys, nil, err
 		}
 	}
-	if err := cmp.Or(exclusive(cmd, "initial", "token", "since"), exclusive(cmd, "previous", "keys-only")); err != nil {
+	if err := cmp.Or(cmdline.Exclusive(cmd, "initial", "token", "since"), cmdline.Exclusive(cmd, "previous", "keys-only")); err != nil {
 		return keys, nil, err
 	}
-	if given(cmd, "since") {
+	if cmdline.Given(cmd, "since") {
 		if err := checkSince(f.since); err != nil {
 			return keys, nil, err
 		}
 	}
-	if given(cmd, "until") {
+	if cmdline.Given(cmd, "until") {
 		if err := f.checkUntil(); err != nil {
 			return keys, nil, err
 		}
@@ -230,9 +234,9 @@ func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys []client.Key
 func (f *watchFlags) checkUntil() error {
 	switch {
 	case f.until != "now":
-		return usageErrorf("use --until now", "--until: %q is not supported", f.until)
+		return exit.Usagef("use --until now", "--until: %q is not supported", f.until)
 	case f.since == "" && f.token == "" && !f.initial:
-		return usageErrorf("add --since, --token or --initial", "--until now needs a start in the past")
+		return exit.Usagef("add --since, --token or --initial", "--until now needs a start in the past")
 	}
 	return nil
 }
@@ -240,7 +244,7 @@ func (f *watchFlags) checkUntil() error {
 // watching is one run of kvctl watch.
 type watching struct {
 	watchFlags
-	printer *Printer
+	printer *output.Printer
 	client  *client.Client
 	keys    []client.Keys
 	opts    []client.WatchOption // but where to begin
@@ -251,8 +255,8 @@ type watching struct {
 	ready   bool         // standard error has been told that the watch is set up
 }
 
-func watch(ctx context.Context, out *Printer, c *client.Client, f watchFlags, keys []client.Keys, opts []client.WatchOption) error {
-	w := &watching{printer: out, watchFlags: f, client: c, keys: keys, opts: opts, out: &changes{newLines(out, f.coding), f.keysOnly}}
+func watch(ctx context.Context, out *output.Printer, c *client.Client, f watchFlags, keys []client.Keys, opts []client.WatchOption) error {
+	w := &watching{printer: out, watchFlags: f, client: c, keys: keys, opts: opts, out: &changes{newLines(out, f.Coding), f.keysOnly}}
 	var err error
 	if w.from, err = client.ParseToken(f.token); err != nil {
 		return err
@@ -263,9 +267,9 @@ func watch(ctx context.Context, out *Printer, c *client.Client, f watchFlags, ke
 		err = flushed
 	}
 	if !w.from.IsZero() {
-		out.note("token: %s", w.from)
+		out.Note("token: %s", w.from)
 	}
-	if errors.Is(context.Cause(ctx), errInterrupted) && f.until == "" {
+	if errors.Is(context.Cause(ctx), exit.ErrInterrupted) && f.until == "" {
 		return nil
 	}
 	return err
@@ -282,7 +286,7 @@ func (w *watching) run(ctx context.Context) error {
 		if err == nil || !w.resync || !errors.Is(err, client.ErrCompacted) {
 			return err
 		}
-		w.printer.note("some changes are no longer available; reading the keys again: %v", err)
+		w.printer.Note("some changes are no longer available; reading the keys again: %v", err)
 		if err := w.reset(ctx); err != nil {
 			return err
 		}
@@ -325,13 +329,13 @@ func (w *watching) show(ch client.Changes) error {
 	case ch.Kind == client.ChangeSet:
 		return w.out.group(ch)
 	case ch.Kind == client.Stalled:
-		w.printer.note("%s; retrying for up to a minute", stallText(ch.Err))
+		w.printer.Note("%s; retrying for up to a minute", stallText(ch.Err))
 	case ch.Kind == client.Resumed:
-		w.printer.note("shard %d is available again", ch.Shard)
+		w.printer.Note("shard %d is available again", ch.Shard)
 	case !w.ready:
 		w.ready = true
-		w.printer.note("watching; token: %s", ch.Token)
-	case w.marks && w.printer.wantsJSON():
+		w.printer.Note("watching; token: %s", ch.Token)
+	case w.marks && w.printer.WantsJSON():
 		return w.out.mark("progress", ch.Token)
 	}
 	return nil
@@ -348,7 +352,7 @@ func stallText(err error) string {
 			err = told.Err
 		}
 	}
-	return fmt.Sprintf("%s cannot be watched: %s", which, oneLine("", err.Error()))
+	return fmt.Sprintf("%s cannot be watched: %s", which, output.OneLine("", err.Error()))
 }
 
 // reset prints what there is, in place of changes that are not known. Its token is
@@ -431,40 +435,40 @@ func (c *changes) event(e client.Event, version uint64, token string) error {
 	case "json", "ndjson":
 		o := c.eventObject(e, version)
 		if token != "" {
-			o = append(o, member{"token", token})
+			o = append(o, output.Member{"token", token})
 		}
 		return c.ndjson(o)
 	}
 	return c.line(append([]string{e.Type.String(), c.cell(e.Key)}, c.eventDetails(e)...)...)
 }
 
-func (c *changes) eventObject(e client.Event, version uint64) object {
-	o := object{{"type", e.Type.String()}, c.field("key", e.Key)}
+func (c *changes) eventObject(e client.Event, version uint64) output.Object {
+	o := output.Object{{"type", e.Type.String()}, c.Field("key", e.Key)}
 	if e.Type == client.EventPut && !c.keysOnly {
-		o = append(o, c.field("value", string(e.Value)))
+		o = append(o, c.Field("value", string(e.Value)))
 	}
 	if !e.Expires.IsZero() || e.Type == client.EventDeadline {
-		o = append(o, member{"expires", instant(e.Expires)})
+		o = append(o, output.Member{"expires", output.Instant(e.Expires)})
 	}
 	if e.CollectionType != "" {
-		o = append(o, member{"collection", e.CollectionType})
+		o = append(o, output.Member{"collection", e.CollectionType})
 	}
 	if e.Ephemeral {
-		o = append(o, member{"ephemeral", true})
+		o = append(o, output.Member{"ephemeral", true})
 	}
 	if e.PreviousKnown {
-		o = append(o, member{"previous", c.previousObject(e.Previous)})
+		o = append(o, output.Member{"previous", c.previousObject(e.Previous)})
 	}
-	return append(o, member{"version", version})
+	return append(o, output.Member{"version", version})
 }
 
-func (c *changes) previousObject(item *client.Item) object {
+func (c *changes) previousObject(item *client.Item) output.Object {
 	if item == nil {
-		return object{{"found", false}}
+		return output.Object{{"found", false}}
 	}
-	o := object{{"found", true}, c.field("value", string(item.Value)), {"version", item.Version}}
+	o := output.Object{{"found", true}, c.Field("value", string(item.Value)), {"version", item.Version}}
 	if !item.Expires.IsZero() {
-		o = append(o, member{"expires", instant(item.Expires)})
+		o = append(o, output.Member{"expires", output.Instant(item.Expires)})
 	}
 	return o
 }
@@ -479,7 +483,7 @@ func (c *changes) eventDetails(e client.Event) (cells []string) {
 	case e.Type == client.EventDeadline && e.Expires.IsZero():
 		cells = append(cells, "none")
 	case e.Type == client.EventDeadline:
-		cells = append(cells, fmt.Sprint(instant(e.Expires)))
+		cells = append(cells, fmt.Sprint(output.Instant(e.Expires)))
 	case e.PreviousKnown:
 		cells = append(cells, "") // so that previous values have one column
 	}
@@ -495,19 +499,19 @@ func (c *changes) eventDetails(e client.Event) (cells []string) {
 func (c *changes) item(item client.Item) error {
 	switch c.output {
 	case "json", "ndjson":
-		o := object{{"type", "item"}, c.field("key", item.Key)}
+		o := output.Object{{"type", "item"}, c.Field("key", item.Key)}
 		if item.Collection != nil {
 			o = append(o, collectionMembers(item.Collection)...)
 		} else if !c.keysOnly {
-			o = append(o, c.field("value", string(item.Value)))
+			o = append(o, c.Field("value", string(item.Value)))
 		}
 		if !item.Expires.IsZero() {
-			o = append(o, member{"expires", instant(item.Expires)})
+			o = append(o, output.Member{"expires", output.Instant(item.Expires)})
 		}
 		if item.Ephemeral {
-			o = append(o, member{"ephemeral", true})
+			o = append(o, output.Member{"ephemeral", true})
 		}
-		return c.ndjson(append(o, member{"version", item.Version}))
+		return c.ndjson(append(o, output.Member{"version", item.Version}))
 	}
 	cells := []string{"item", c.cell(item.Key)}
 	switch {
@@ -529,9 +533,9 @@ func (c *changes) mark(name string, token client.Token) error {
 	case c.output != "json" && c.output != "ndjson":
 		err = c.line(name)
 	case token.IsZero():
-		err = c.ndjson(object{{"type", name}})
+		err = c.ndjson(output.Object{{"type", name}})
 	default:
-		err = c.ndjson(object{{"type", name}, {"token", token.String()}})
+		err = c.ndjson(output.Object{{"type", name}, {"token", token.String()}})
 	}
 	return cmp.Or(err, c.flush())
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // listen lets kvctl reach a server that listens in memory only.
@@ -72,13 +74,13 @@ func TestInterruptedWatchEndsWithAWholeLine(t *testing.T) {
 		}
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
-	out, stderr := &interrupting{interrupt: func() { cancel(errInterrupted) }}, new(bytes.Buffer)
+	out, stderr := &interrupting{interrupt: func() { cancel(exit.ErrInterrupted) }}, new(bytes.Buffer)
 	code := Run(ctx, System{
 		Args:   []string{"watch", "--prefix", "--initial", "-o", "ndjson", "--endpoints", listen(t, s)},
 		Stdout: out, Stderr: stderr, Getenv: func(string) string { return "" },
 	})
 	text := out.String()
-	if lines := strings.Count(text, "\n"); code != exitOK || lines > 300 || !strings.HasSuffix(text, "}\n") {
+	if lines := strings.Count(text, "\n"); code != exit.OK || lines > 300 || !strings.HasSuffix(text, "}\n") {
 		t.Errorf("exit code %d, %d lines, the last ends with %q; %s", code, lines, text[len(text)-10:], stderr)
 	}
 }
@@ -86,7 +88,7 @@ func TestInterruptedWatchEndsWithAWholeLine(t *testing.T) {
 // With --resync, a shard may return after a repair has discarded some of its writes.
 func TestWatchDoesNotPromiseThatAReturningShardLostNothing(t *testing.T) {
 	var stderr bytes.Buffer
-	w := &watching{printer: &Printer{stderr: &stderr}}
+	w := &watching{printer: &output.Printer{Stderr: &stderr}}
 	if err := w.show(client.Changes{Kind: client.Resumed, Shard: 4}); err != nil || stderr.String() != "shard 4 is available again\n" {
 		t.Errorf("%q, %v", &stderr, err)
 	}
@@ -104,7 +106,7 @@ func TestWatchPointsOutPrefixForKeysThatEndInASlash(t *testing.T) {
 			Args:   append([]string{"watch", "--initial", "--limit", "1", "--endpoints", endpoint}, strings.Fields(args)...),
 			Stdout: io.Discard, Stderr: &stderr, Getenv: func(string) string { return "" },
 		})
-		if code != exitOK || strings.Count(stderr.String(), "--prefix watches all keys") != hints {
+		if code != exit.OK || strings.Count(stderr.String(), "--prefix watches all keys") != hints {
 			t.Errorf("%s: exit code %d, want %d hints in %q", args, code, hints, &stderr)
 		}
 	}

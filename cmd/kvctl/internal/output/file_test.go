@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"bytes"
@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/atomicfile"
 )
 
@@ -61,9 +62,9 @@ func TestAFileIsThereWholeOrNotAtAll(t *testing.T) {
 	for _, name := range []string{"f", "f.gz", "f.zst"} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, name)
-		begin := func(text string) *wholeFile {
+		begin := func(text string) *File {
 			t.Helper()
-			f, err := createWhole(path)
+			f, err := CreateFile(path)
 			if err == nil {
 				_, err = io.WriteString(f, text)
 			}
@@ -72,10 +73,10 @@ func TestAFileIsThereWholeOrNotAtAll(t *testing.T) {
 			}
 			return f
 		}
-		if err := begin("never").discard(); err != nil || names(t, dir) != "" {
+		if err := begin("never").Discard(); err != nil || names(t, dir) != "" {
 			t.Errorf("%s: discarded, there is %q, %v", name, names(t, dir), err)
 		}
-		if err := begin("old").commit(); err != nil || unpacked(t, path) != "old" {
+		if err := begin("old").Commit(); err != nil || unpacked(t, path) != "old" {
 			t.Errorf("%s: %q, %v", name, unpacked(t, path), err)
 		}
 		if err := os.Chmod(path, 0o640); err != nil {
@@ -85,10 +86,10 @@ func TestAFileIsThereWholeOrNotAtAll(t *testing.T) {
 		if got := unpacked(t, path); got != "old" {
 			t.Errorf("%s: the old file is %q while the new one is written", name, got)
 		}
-		if _, err := createWhole(path); err == nil {
+		if _, err := CreateFile(path); err == nil {
 			t.Errorf("%s: two write it at the same time", name)
 		}
-		if err := f.commit(); err != nil || unpacked(t, path) != strings.Repeat("new", 100_000) || names(t, dir) != name {
+		if err := f.Commit(); err != nil || unpacked(t, path) != strings.Repeat("new", 100_000) || names(t, dir) != name {
 			t.Errorf("%s: %d bytes, there is %q, %v", name, len(unpacked(t, path)), names(t, dir), err)
 		}
 		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o640 {
@@ -98,7 +99,7 @@ func TestAFileIsThereWholeOrNotAtAll(t *testing.T) {
 		if err := os.WriteFile(path+atomicfile.Suffix, []byte(strings.Repeat("left", 1000)), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := begin("short").commit(); err != nil || unpacked(t, path) != "short" || names(t, dir) != name {
+		if err := begin("short").Commit(); err != nil || unpacked(t, path) != "short" || names(t, dir) != name {
 			t.Errorf("%s: after a killed one %q, there is %q, %v", name, unpacked(t, path), names(t, dir), err)
 		}
 	}
@@ -110,17 +111,17 @@ func TestALinkToAFileStays(t *testing.T) {
 	if err := errors.Join(os.WriteFile(target, nil, 0o600), os.Symlink("f", link)); err != nil {
 		t.Fatal(err)
 	}
-	f, err := createWhole(link)
+	f, err := CreateFile(link)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.WriteString(f, "text"); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.commit(); err != nil || unpacked(t, target) != "text" || names(t, dir) != "f latest" {
+	if err := f.Commit(); err != nil || unpacked(t, target) != "text" || names(t, dir) != "f latest" {
 		t.Errorf("%q in the target, %v", unpacked(t, target), err)
 	}
-	if _, err := createWhole(dir); err == nil {
+	if _, err := CreateFile(dir); err == nil {
 		t.Error("a directory is taken for a file")
 	}
 }
@@ -130,16 +131,16 @@ func TestAFailedExportLeavesTheLastBackup(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f.gz")
 	export := func(records int, err error) error {
 		t.Helper()
-		f, createErr := createExportFile(path, "", nil)
+		f, createErr := CreateExportFile(path, "", nil)
 		if createErr != nil {
 			t.Fatal(createErr)
 		}
 		for range records {
-			if err := f.line(object{{"key", "k"}, {"value", "v"}}); err != nil {
+			if err := f.line(Object{{"key", "k"}, {"value", "v"}}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		return f.end(records, err)
+		return f.End(records, err)
 	}
 	if err := export(2, nil); err != nil || !strings.HasSuffix(unpacked(t, path), "\n{\"end\":{\"records\":2}}\n") {
 		t.Errorf("%q, %v", unpacked(t, path), err)
@@ -154,7 +155,7 @@ func TestAFailedExportLeavesTheLastBackup(t *testing.T) {
 // exit code is gzip's.
 func TestAnExportThatEndsEarlyShowsIt(t *testing.T) {
 	interrupted, interrupt := context.WithCancelCause(t.Context())
-	interrupt(errInterrupted)
+	interrupt(exit.ErrInterrupted)
 	for _, c := range []struct {
 		ctx  context.Context
 		err  error
@@ -165,12 +166,12 @@ func TestAnExportThatEndsEarlyShowsIt(t *testing.T) {
 		{interrupted, context.Canceled, "{\"export ended early\":\"interrupted\"\n"},
 	} {
 		var out bytes.Buffer
-		stream := newExportStream(c.ctx, &Printer{stdout: &out})
+		stream := NewExportStream(c.ctx, &Printer{Stdout: &out})
 		const record = "{\"key\":\"a\",\"value\":\"1\"}\n"
 		if _, err := io.WriteString(stream, record); err != nil {
 			t.Fatal(err)
 		}
-		if err := stream.end(1, c.err); !errors.Is(err, c.err) || out.String() != record+c.last {
+		if err := stream.End(1, c.err); !errors.Is(err, c.err) || out.String() != record+c.last {
 			t.Errorf("%v: %q, %v", c.err, out.String(), err)
 		}
 	}

@@ -1,4 +1,4 @@
-package cli
+package cmdline
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/spelling"
 )
 
@@ -17,14 +18,15 @@ var phrases = map[string]string{
 	"mset":   "import FILE",
 }
 
-func unknownVerb(of *cobra.Command, name string) error {
+// UnknownCommand returns the usage error for a mistyped command, with suggestions.
+func UnknownCommand(of *cobra.Command, name string) error {
 	hint := of.CommandPath() + " --help lists the commands"
 	if phrase := phrases[strings.ToLower(name)]; phrase != "" {
 		hint = "did you mean " + of.Root().Name() + " " + phrase + "?"
 	} else if meant := meant(of, name); len(meant) > 0 {
 		hint = "did you mean " + strings.Join(meant, " or ") + "?"
 	}
-	return usageErrorf(hint, "unknown command %q for %s", name, of.CommandPath())
+	return exit.Usagef(hint, "unknown command %q for %s", name, of.CommandPath())
 }
 
 // meant names the commands that exist for a verb that does not: those that others call
@@ -81,7 +83,7 @@ func flagHint(cmd *cobra.Command, err error) string {
 	if name == "prefix" {
 		return "kvctl scan PREFIX reads all keys with a prefix, and kvctl delete-range PREFIX deletes them"
 	}
-	if slices.Contains(strings.Fields(listOutputs), name) {
+	if slices.Contains(strings.Fields(ListOutputs), name) {
 		return "did you mean -o " + name + "?"
 	}
 	var names []string

@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"testing"
@@ -7,7 +7,7 @@ import (
 )
 
 func TestMissingSlotsAreSortedAndJoined(t *testing.T) {
-	got := newPartialError([]shardmap.Arc{{From: 30, To: 40}, {From: 10, To: 20}, {From: 0, To: 10}}).Error()
+	got := NewPartialError([]shardmap.Arc{{From: 30, To: 40}, {From: 10, To: 20}, {From: 0, To: 10}}).Error()
 	if want := "the result is partial: slots 0-19, 30-39 could not be read"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

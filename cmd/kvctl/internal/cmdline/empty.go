@@ -1,8 +1,10 @@
-package cli
+package cmdline
 
 import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
 // notEmpty is an annotation of flags that say what a command acts on. Typed and empty
@@ -10,17 +12,18 @@ import (
 // else: every key, or another cluster. The value is the hint.
 const notEmpty = "not-empty"
 
-func refuseEmpty(flags *pflag.FlagSet, name, hint string) {
+// RefuseEmpty makes an empty value of the flag a usage error.
+func RefuseEmpty(flags *pflag.FlagSet, name, hint string) {
 	if err := flags.SetAnnotation(name, notEmpty, []string{hint}); err != nil {
 		panic(err) // the flag does not exist: the caller's mistake
 	}
 }
 
-// checkEmpty finds a flag that was typed, is empty and must not be.
-func checkEmpty(cmd *cobra.Command) (err error) {
+// CheckEmpty finds a flag that was typed, is empty and must not be.
+func CheckEmpty(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if hint := f.Annotations[notEmpty]; err == nil && hint != nil && f.Value.String() == "" {
-			err = usageErrorf(hint[0], "--%s is empty", f.Name)
+			err = exit.Usagef(hint[0], "--%s is empty", f.Name)
 		}
 	})
 	return err

@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"sync/atomic"
@@ -7,19 +7,19 @@ import (
 	"github.com/schollz/progressbar/v3"
 )
 
-// bar is the progress bar, which exists only on a terminal.
-type bar struct {
+// Bar is the progress bar, which exists only on a terminal.
+type Bar struct {
 	shown *progressbar.ProgressBar
 	done  atomic.Bool
 }
 
-// newBar shows what is done of a size, which is -1 if nobody knows it.
-func (p *Printer) newBar(what string, size int64, inBytes bool) *bar {
-	if !p.progress {
-		return &bar{}
+// NewBar shows what is done of a size, which is -1 if nobody knows it.
+func (p *Printer) NewBar(what string, size int64, inBytes bool) *Bar {
+	if !p.Progress {
+		return &Bar{}
 	}
-	return &bar{shown: progressbar.NewOptions64(size,
-		progressbar.OptionSetWriter(p.stderr),
+	return &Bar{shown: progressbar.NewOptions64(size,
+		progressbar.OptionSetWriter(p.Stderr),
 		progressbar.OptionSetDescription(what),
 		progressbar.OptionShowBytes(inBytes),
 		progressbar.OptionThrottle(100*time.Millisecond),
@@ -29,21 +29,23 @@ func (p *Printer) newBar(what string, size int64, inBytes bool) *bar {
 	)}
 }
 
-func (b *bar) add(n int) {
+// Add advances the bar.
+func (b *Bar) Add(n int) {
 	if b.shown != nil && !b.done.Load() {
 		_ = b.shown.Add(n) // a bar that cannot be drawn is no trouble
 	}
 }
 
-func (b *bar) finish() {
+// Finish removes the bar from the terminal.
+func (b *Bar) Finish() {
 	if b.shown != nil {
 		b.done.Store(true)
 		_ = b.shown.Clear()
 	}
 }
 
-// describe replaces the text beside the bar.
-func (b *bar) describe(text string) {
+// Describe replaces the text beside the bar.
+func (b *Bar) Describe(text string) {
 	if b.shown != nil {
 		b.shown.Describe(text)
 	}

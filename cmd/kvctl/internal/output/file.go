@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"bufio"
@@ -16,17 +16,17 @@ import (
 	"github.com/ringfort/ringfort/internal/atomicfile"
 )
 
-// wholeFile is a file that appears at its path when it is complete, and not before: it
+// File is a file that appears at its path when it is complete, and not before: it
 // is written beside it, synced and renamed. What was at the path stays until then.
-type wholeFile struct {
+type File struct {
 	path string
 	part *atomicfile.File
 	pack io.Closer // ends the compression; nil without
 	out  *bufio.Writer
 }
 
-// createWhole begins a file, compressed if the name ends with .gz or .zst.
-func createWhole(name string) (*wholeFile, error) {
+// CreateFile begins a file, compressed if the name ends with .gz or .zst.
+func CreateFile(name string) (*File, error) {
 	path, mode := name, fs.FileMode(0)
 	switch old, err := os.Stat(name); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -44,7 +44,7 @@ func createWhole(name string) (*wholeFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &wholeFile{path: path, part: part}
+	f := &File{path: path, part: part}
 	if mode != 0 {
 		err = part.Chmod(mode)
 	}
@@ -61,26 +61,26 @@ func createWhole(name string) (*wholeFile, error) {
 		packed, f.pack = w, w
 	}
 	if err != nil {
-		return nil, errors.Join(err, f.discard())
+		return nil, errors.Join(err, f.Discard())
 	}
 	f.out = bufio.NewWriterSize(packed, 64<<10)
 	return f, nil
 }
 
 // Write implements io.Writer.
-func (f *wholeFile) Write(p []byte) (int, error) { return f.out.Write(p) }
+func (f *File) Write(p []byte) (int, error) { return f.out.Write(p) }
 
-// commit puts the file at its path, or leaves nothing.
-func (f *wholeFile) commit() error {
+// Commit puts the file at its path, or leaves nothing.
+func (f *File) Commit() error {
 	err := f.out.Flush()
 	if err == nil && f.pack != nil {
 		err = f.pack.Close()
 	}
 	if err != nil {
-		return errors.Join(err, f.discard())
+		return errors.Join(err, f.Discard())
 	}
 	return f.part.Commit()
 }
 
-// discard removes what was written.
-func (f *wholeFile) discard() error { return f.part.Discard() }
+// Discard removes what was written.
+func (f *File) Discard() error { return f.part.Discard() }

@@ -1,4 +1,4 @@
-package cli
+package advice
 
 import (
 	"context"
@@ -10,59 +10,25 @@ import (
 	"time"
 
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
 	"github.com/ringfort/ringfort/internal/certs"
 )
-
-// securityOf is how the nodes of a target are spoken to.
-func securityOf(out *Printer, target config.Target) (credentials.TransportCredentials, error) {
-	if target.Certs != "" {
-		if files := certs.FilesIn(target.Certs, certs.User); files.Exposed() {
-			out.note("warning: your private key is readable by all users of this machine; run chmod 600 %s", files.Key)
-		}
-		security, err := client.LoadCertificates(target.Certs)
-		if err != nil {
-			return nil, fmt.Errorf("--certs: %w", err)
-		}
-		return security, nil
-	}
-	ca := target.TLSCA
-	if ca == "" {
-		return insecure.NewCredentials(), nil
-	}
-	settings := &tls.Config{MinVersion: tls.VersionTLS13}
-	if ca != config.SystemCA {
-		pem, err := textfile.ReadFile(ca)
-		if err != nil {
-			return nil, fmt.Errorf("read the CA file: %w", err)
-		}
-		settings.RootCAs = x509.NewCertPool()
-		if !settings.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("the CA file %s contains no PEM certificate", ca)
-		}
-	}
-	return credentials.NewTLS(settings), nil
-}
 
 // handshakeTimeout is how long a hint may take to find out that nodes speak TLS.
 const handshakeTimeout = 500 * time.Millisecond
 
 // tlsHint tries the handshake again, with one endpoint after the other, and says what to do
 // about how it ends; empty if it says nothing. Nothing else is sent over these connections.
-func (a advisor) tlsHint() string {
+func (a Advisor) tlsHint() string {
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
-	security := a.cluster.Security
-	if !a.cluster.Target.TLS() {
+	security := a.Cluster.Security
+	if !a.Cluster.Target.TLS() {
 		// Who it is does not matter here, and is checked once --certs or --tls-ca is given.
 		security = credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})
 	}
-	for _, address := range a.cluster.Target.Endpoints {
-		conn, err := a.cluster.Connect(ctx, address)
+	for _, address := range a.Cluster.Target.Endpoints {
+		conn, err := a.Cluster.Connect(ctx, address)
 		if err != nil {
 			continue
 		}
@@ -75,7 +41,7 @@ func (a advisor) tlsHint() string {
 	return ""
 }
 
-func (a advisor) handshakeHint(err error) string {
+func (a Advisor) handshakeHint(err error) string {
 	var (
 		plain     tls.RecordHeaderError
 		name      x509.HostnameError
@@ -83,7 +49,7 @@ func (a advisor) handshakeHint(err error) string {
 		invalid   x509.CertificateInvalidError
 	)
 	switch {
-	case !a.cluster.Target.TLS():
+	case !a.Cluster.Target.TLS():
 		if err == nil {
 			return "the nodes require TLS: pass their CA with --tls-ca, or your certificate directory with --certs (see kvctl cert)"
 		}
