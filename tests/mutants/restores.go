@@ -56,7 +56,7 @@ var restores = []Mutant{
 	{
 		Name:  "restore-into-live-keys",
 		Bug:   "A restore under another name mixes its keys with those that are there (BK6).",
-		Edits: []Edit{{File: "cmd/kvctl/internal/cli/restoreinto.go", Old: "if !mayHaveKeys {", New: "if false {"}},
+		Edits: []Edit{{File: "cmd/kvctl/internal/shared/restore/into.go", Old: "if !mayHaveKeys {", New: "if false {"}},
 		Suite: []string{"collection-copies"},
 	},
 }

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,12 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
 )
 
 func accessCommand(env *cmdenv.Env) *cobra.Command {
@@ -35,17 +32,6 @@ The user root, whose certificate kvctl cert create issues, always has all permis
 		accessModeCommand(env, adminv1.AccessMode_ACCESS_MODE_ENFORCE, "enforce", "Deny requests that lack permission"))
 }
 
-var modeWords = map[adminv1.AccessMode]string{
-	adminv1.AccessMode_ACCESS_MODE_OPEN:    "open: every admitted client has all permissions",
-	adminv1.AccessMode_ACCESS_MODE_REPORT:  "report: requests that lack permission are counted but allowed",
-	adminv1.AccessMode_ACCESS_MODE_ENFORCE: "enforce: requests that lack permission are denied",
-}
-
-func modeName(mode adminv1.AccessMode) string {
-	name, _, _ := strings.Cut(modeWords[mode], ":")
-	return name
-}
-
 func accessModeCommand(env *cmdenv.Env, mode adminv1.AccessMode, name, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: short,
@@ -56,14 +42,14 @@ lists the nodes that have not confirmed the change, with name, id and reason. Ex
 that the mode cannot be changed in the cluster's current state; the message says why.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var was adminv1.AccessMode
-			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
+			behind, err := accesstable.Change(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				was, t.Mode = t.GetMode(), mode
 				return nil
 			})
 			if err != nil {
 				return err
 			}
-			return printAccessDone(env.Out, behind, output.Object{{"mode", name}, {"was", modeName(was)}}, modeWords[mode])
+			return printAccessDone(env.Out, behind, output.Object{{"mode", name}, {"was", accesstable.ModeName(was)}}, accesstable.ModeWords[mode])
 		},
 	}
 }
@@ -78,7 +64,7 @@ recent first.
 -o json prints mode, the numbers of users and roles, and refusals with user, right, key, count,
 last and node.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			held, err := askAccess(cmd.Context(), env)
+			held, err := accesstable.Get(cmd.Context(), env)
 			if err != nil {
 				return err
 			}
@@ -103,42 +89,12 @@ func printAccess(out *output.Printer, held *adminv1.GetAccessResponse) error {
 			last.Format(time.DateTime), r.GetNodeName()))
 	}
 	if out.WantsJSON() {
-		return out.JSON(output.Object{{"mode", modeName(table.GetMode())}, {"users", len(table.GetUsers())}, {"roles", len(table.GetRoles())}, {"refusals", refusals}})
+		return out.JSON(output.Object{{"mode", accesstable.ModeName(table.GetMode())}, {"users", len(table.GetUsers())}, {"roles", len(table.GetRoles())}, {"refusals", refusals}})
 	}
-	if err := out.Println(fmt.Sprintf("%s; %d users, %d roles", modeWords[table.GetMode()], len(table.GetUsers()), len(table.GetRoles()))); err != nil || len(rows) == 0 {
+	if err := out.Println(fmt.Sprintf("%s; %d users, %d roles", accesstable.ModeWords[table.GetMode()], len(table.GetUsers()), len(table.GetRoles()))); err != nil || len(rows) == 0 {
 		return err
 	}
 	return out.Table("\nUSER\tRIGHT\tNEWEST KEY\tCOUNT\tLAST (UTC)\tNODE", rows)
-}
-
-// askAccess reads the table of who may do what.
-func askAccess(ctx context.Context, env *cmdenv.Env) (held *adminv1.GetAccessResponse, err error) {
-	held, err = admin.Call(ctx, env.SystemLeader(env.Timeout), admin.Conn.GetAccess, &adminv1.GetAccessRequest{})
-	if err == nil && held.GetTable() == nil {
-		held.Table = new(adminv1.AccessTable)
-	}
-	return held, err
-}
-
-// changeAccess has edit change the table, again if somebody else changes it meanwhile, and returns
-// the nodes that have not heard of it.
-func changeAccess(ctx context.Context, env *cmdenv.Env, edit func(*adminv1.AccessTable) error) ([]*adminv1.AccessBehind, error) {
-	ctx, cancel := context.WithTimeout(ctx, env.Timeout)
-	defer cancel()
-	for {
-		held, err := askAccess(ctx, env)
-		if err != nil {
-			return nil, err
-		}
-		if err := edit(held.GetTable()); err != nil {
-			return nil, err
-		}
-		change := &adminv1.SetAccessRequest{Table: held.GetTable(), IfVersion: held.GetVersion()}
-		done, err := admin.Call(ctx, env.SystemLeader(env.Timeout), admin.Conn.SetAccess, change)
-		if !errors.Is(err, kverr.CondFailed) {
-			return done.GetBehind(), err
-		}
-	}
 }
 
 // printAccessDone prints what was done, and notes the nodes that have not heard of it.

@@ -1,88 +1,13 @@
 package cli
 
 import (
-	"context"
-	"errors"
-	"io"
-	"io/fs"
 	"strings"
-	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
-
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/shardmap"
 )
-
-// silentNode takes a call and never answers, as a paused one does.
-type silentNode struct{ adminv1.AdminClient }
-
-func (silentNode) ReadCut(ctx context.Context, _ *adminv1.ReadCutRequest, _ ...grpc.CallOption) (*adminv1.ReadCutResponse, error) {
-	<-ctx.Done()
-	return nil, ctx.Err()
-}
-
-func TestABackupGivesUpASilentNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
-		c := &cutCluster{Remote: func(context.Context, *adminv1.CutShard) (adminv1.AdminClient, error) { return silentNode{}, nil }}
-		_, err := c.Read(ctx, nil, &adminv1.CutShard{Address: "n1.test:7401"}, nil)
-		if ctx.Err() != nil || !errors.Is(err, kverr.Unavailable) || !strings.Contains(err.Error(), "n1.test:7401") {
-			t.Errorf("%v; an hour is over: %v", err, ctx.Err() != nil)
-		}
-	})
-}
-
-// failingPlace takes nothing.
-type failingPlace struct {
-	backup.Storage
-	err error
-}
-
-func (p failingPlace) Put(context.Context, string, []byte) error { return p.err }
-
-// emptyCluster has one shard without keys.
-type emptyCluster struct{}
-
-func (emptyCluster) Cut(context.Context) (*adminv1.CreateCutResponse, error) {
-	return &adminv1.CreateCutResponse{Shards: []*adminv1.CutShard{{Shard: 2, To: shardmap.Slots}}}, nil
-}
-
-func (emptyCluster) Read(context.Context, []byte, *adminv1.CutShard, []byte) (*adminv1.ReadCutResponse, error) {
-	return &adminv1.ReadCutResponse{Done: true}, nil
-}
-
-func (emptyCluster) Release(context.Context, []byte, *adminv1.CutShard) {}
-
-func (emptyCluster) End([]byte) {}
-
-func TestTroubleOfAPlaceSaysWhatToDo(t *testing.T) {
-	env := cmdtest.NewEnv(io.Discard, io.Discard, nil)
-	for _, c := range []struct {
-		err  error
-		code int
-		hint string
-	}{
-		{&fs.PathError{Op: "write", Path: "x", Err: syscall.ENOSPC}, exit.NoSpace, "free up space in there"},
-		{kverr.New(kverr.Unavailable, "the store does not answer"), exit.Unavailable, "there is reachable"},
-		{context.DeadlineExceeded, exit.Timeout, "there is reachable"},
-	} {
-		place := advising{failingPlace{backup.Dir(t.TempDir()), c.err}, "there"}
-		_, err := backup.Create(t.Context(), emptyCluster{}, place, backup.Options{})
-		if code, hint := exit.Code(t.Context(), err), env.Hint(err); code != c.code || !strings.Contains(hint, c.hint) {
-			t.Errorf("%v: exit code %d, hint %q", err, code, hint)
-		}
-	}
-}
 
 func TestPruneSaysWhichTimesAreLost(t *testing.T) {
 	var said strings.Builder

@@ -4,20 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
-	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 )
 
 func backupCommand(env *cmdenv.Env) *cobra.Command {
@@ -33,11 +32,6 @@ func storageFlag(cmd *cobra.Command, place *string, name string) {
 	if err := cmd.MarkFlagRequired(name); err != nil {
 		panic(err) // it was defined above
 	}
-}
-
-func chosenBackup(cmd *cobra.Command, id *string) {
-	cmd.Flags().StringVar(id, "id", "", "backup id or id prefix (default the newest backup, if all belong to one cluster)")
-	cmdline.RefuseEmpty(cmd.Flags(), "id", "omit --id to use the newest backup")
 }
 
 func createBackupCommand(env *cmdenv.Env) *cobra.Command {
@@ -121,7 +115,7 @@ func backupOptions(ctx context.Context, env *cmdenv.Env, f backupFlags) (to back
 	if err := checkMounted(ctx, env, f); err != nil {
 		return nil, o, err
 	}
-	to, err = createLocation(env.Getenv, f.to)
+	to, err = backups.CreateLocation(env.Getenv, f.to)
 	return to, o, err
 }
 
@@ -136,7 +130,7 @@ func createBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags) error
 	bar := env.Out.NewBar("reading", -1, true)
 	began := time.Now()
 	options.Progress = bar.Add
-	made, err := backup.Create(ctx, newCutCluster(env), to, options)
+	made, err := backup.Create(ctx, backups.NewCluster(env), to, options)
 	bar.Finish()
 	if err != nil {
 		return fmt.Errorf("no backup was created: %w", encryptionError(err))
@@ -149,45 +143,8 @@ func createBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags) error
 	fmt.Fprintln(env.Out.Stdout, made.ID)
 	env.Out.Note("%s records, %s of keys and values; wrote %s of new packs in %.1f s", humanize.Comma(line.Records),
 		humanize.IBytes(uint64(line.Bytes)), humanize.IBytes(uint64(made.Written)), time.Since(began).Seconds())
-	noteEphemeral(env.Out, "the backup", line.EphemeralKeys)
+	keyspace.NoteEphemeral(env.Out, "the backup", line.EphemeralKeys)
 	return nil
-}
-
-// noteEphemeral says how many ephemeral keys a backup or an export leaves out, if any.
-func noteEphemeral(out *output.Printer, what string, keys int64) {
-	if keys > 0 {
-		out.Note("%s leaves out %s", what, english.Plural(int(keys), "ephemeral key", ""))
-	}
-}
-
-// findBackup opens the directory and the backup in it.
-func findBackup(ctx context.Context, getenv func(string) string, place, id string) (backup.Storage, *backup.Manifest, error) {
-	from, err := openBackups(getenv, place)
-	if err != nil {
-		return nil, nil, err
-	}
-	m, err := backup.Find(ctx, from, id)
-	if several := (*backup.SeveralError)(nil); errors.As(err, &several) {
-		return nil, nil, exit.Usagef("choose one with --id; kvctl backup list --from "+place+" lists all backups", "%s: %w", place, err)
-	}
-	if errors.Is(err, backup.ErrNone) || errors.Is(err, fs.ErrNotExist) {
-		err = &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s: %w", place, err), Hint: "kvctl backup list --from " + place + " lists the available backups"}
-	}
-	return from, m, damageOf(err)
-}
-
-// damageOf gives damage an exit code of its own.
-func damageOf(err error) error {
-	bad, is := errors.AsType[*backup.DamagedError](err)
-	if !is {
-		return err
-	}
-	hint := "replace the object with an intact copy, or move it out of the location and create a new backup"
-	if bad.InPack() {
-		hint = "remove the damaged packs if they are corrupt, so that they are not reused, and create a new backup"
-	}
-	return &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup is damaged: %w", err),
-		Hint: "kvctl backup list shows other backups to choose with --id; " + hint}
 }
 
 // encryptionError adds the exit code and next step to errors about the choice of key.

@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 	"github.com/ringfort/ringfort/internal/database"
 )
 
@@ -62,7 +63,7 @@ func followBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags, every
 	if err != nil {
 		return err
 	}
-	clusterClock := clusterClock(env)
+	clusterClock := backups.ClusterClock(env)
 	follow := backup.FollowOptions{Options: options, ClusterID: status.ClusterID, Every: every, Now: clusterClock.Now, Sync: clusterClock.Sync}
 	if !strings.HasPrefix(flags.to, backup.S3Scheme) {
 		if err := checkEncryption(ctx, env, flags, status.ClusterID); err != nil {
@@ -75,6 +76,6 @@ func followBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags, every
 	}
 	return env.WithDatabase(ctx, database.All, func(c *client.Client) error {
 		env.Out.Note("recording the changes of cluster %s", status.ClusterID)
-		return damageOf(encryptionError(backup.Follow(ctx, newCutCluster(env), c, to, follow)))
+		return backups.ExplainDamage(encryptionError(backup.Follow(ctx, backups.NewCluster(env), c, to, follow)))
 	})
 }

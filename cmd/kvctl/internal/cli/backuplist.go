@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 )
 
 func listBackupsCommand(env *cmdenv.Env) *cobra.Command {
@@ -106,7 +107,7 @@ func noBackups(place string) error {
 }
 
 func listBackups(ctx context.Context, env *cmdenv.Env, place string) error {
-	from, err := openBackups(env.Getenv, place)
+	from, err := backups.OpenLocation(env.Getenv, place)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 )
 
 type pruneFlags struct {
@@ -89,11 +90,11 @@ func (f *pruneFlags) policy(cmd *cobra.Command) (keep backup.Keep, err error) {
 }
 
 func pruneBackups(ctx context.Context, env *cmdenv.Env, place string, keep backup.Keep, dry bool) error {
-	in, err := openBackups(env.Getenv, place)
+	in, err := backups.OpenLocation(env.Getenv, place)
 	if err != nil {
 		return err
 	}
-	done, err := backup.PruneAt(ctx, in, keep, dry, ownTime(env))
+	done, err := backup.PruneAt(ctx, in, keep, dry, backups.LocalTime(env))
 	if errors.Is(err, backup.ErrNone) {
 		return noBackups(place)
 	}
@@ -101,7 +102,7 @@ func pruneBackups(ctx context.Context, env *cmdenv.Env, place string, keep backu
 		defer notePruned(env.Out, done, dry)
 	}
 	if err != nil {
-		return damageOf(err)
+		return backups.ExplainDamage(err)
 	}
 	lines := []backupLine{}
 	for _, m := range done.Backups {

@@ -216,14 +216,3 @@ func describeSchedule(b *health.Backups) string {
 		"changes      " + changes,
 	}, output.WarningLines(b.Warnings)...), "\n")
 }
-
-// remindOfSchedule follows a full restore. The schedule is not restored, because a rehearsal must
-// not start writing to the location of the original cluster.
-func remindOfSchedule(ctx context.Context, env *cmdenv.Env, restored *backup.Manifest) {
-	if !restored.Salted { // its cluster has had no schedule for this location
-		return
-	}
-	if status, err := env.Cluster.Status(ctx); err != nil || status.Backups == nil {
-		env.Out.Note("warning: the backup schedule of the original cluster was not restored; to back up this cluster, run kvctl backup schedule set")
-	}
-}

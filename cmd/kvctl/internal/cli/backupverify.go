@@ -13,6 +13,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 )
 
 type verifyBackupFlags struct {
@@ -41,7 +43,7 @@ By default the newest backup is verified, and other backups that are not restora
 		},
 	}
 	storageFlag(cmd, &f.from, "from")
-	chosenBackup(cmd, &f.id)
+	backups.IDFlag(cmd, &f.id)
 	cmd.Flags().BoolVar(&f.all, "all", false, "verify every backup in the location")
 	cmd.Flags().BoolVar(&f.read, "read", false, "compare checksums, not only sizes")
 	return cmd
@@ -51,9 +53,9 @@ func verifyBackups(ctx context.Context, env *cmdenv.Env, f verifyBackupFlags) (e
 	var from backup.Storage
 	var only *backup.Manifest
 	if f.all {
-		from, err = openBackups(env.Getenv, f.from)
+		from, err = backups.OpenLocation(env.Getenv, f.from)
 	} else {
-		from, only, err = findBackup(ctx, env.Getenv, f.from, f.id)
+		from, only, err = backups.Find(ctx, env.Getenv, f.from, f.id)
 	}
 	if err != nil {
 		return err
@@ -111,7 +113,7 @@ func printVerified(out *output.Printer, entries []backup.Entry, all bool) (damag
 				followed = ", and all changes until " + e.Until.Format(time.RFC3339)
 			}
 			out.Note("%s is complete: %s records, %s%s", e.ID, humanize.Comma(lines[i].Records), humanize.IBytes(uint64(lines[i].Bytes)), followed)
-			noteEphemeral(out, e.ID, lines[i].EphemeralKeys)
+			keyspace.NoteEphemeral(out, e.ID, lines[i].EphemeralKeys)
 		}
 	}
 	switch {
@@ -120,7 +122,7 @@ func printVerified(out *output.Printer, entries []backup.Entry, all bool) (damag
 	case asJSON && damage == nil:
 		return out.JSON(lines[0])
 	}
-	return damageOf(damage)
+	return backups.ExplainDamage(damage)
 }
 
 func warnUnrestorable(out *output.Printer, entries []backup.Entry) {

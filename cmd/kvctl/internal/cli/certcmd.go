@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/contextfile"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/endpoints"
@@ -79,7 +80,7 @@ func caError(getenv func(string) string, dir string, err error) error {
 		hint = "put ca.key back; if it is lost, rotate the CA with kvctl cert renew --new-ca (docs/operate/security.md)"
 	case errors.Is(err, fs.ErrNotExist):
 		hint = "kvctl cert create --hosts HOST,… creates a CA, whose key is needed to sign certificates"
-		if c, _, err := findLocal(getenv); err == nil && c.Certs() != "" {
+		if c, _, err := contextfile.FindLocal(getenv); err == nil && c.Certs() != "" {
 			hint = "to use the CA of the local cluster, pass --dir " + output.ShellQuote(filepath.Dir(c.Certs()))
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -91,13 +92,13 @@ func clientRow(c *adminv1.ClientUsage) string {
 	}
 	row := userAndNode(c)
 	var refused []string
-	for _, l := range userLimits {
-		row += "\t" + l.format(l.of(used))
-		if most := l.of(c.GetLimits()); most != 0 {
-			row += "/" + l.format(most)
+	for _, l := range accesstable.Limits {
+		row += "\t" + l.Format(l.Of(used))
+		if most := l.Of(c.GetLimits()); most != 0 {
+			row += "/" + l.Format(most)
 		}
-		if n := c.GetRefused()[l.name]; n != 0 {
-			refused = append(refused, fmt.Sprintf("%s=%d", l.name, n))
+		if n := c.GetRefused()[l.Name]; n != 0 {
+			refused = append(refused, fmt.Sprintf("%s=%d", l.Name, n))
 		}
 	}
 	return row + "\t" + cmp.Or(strings.Join(refused, ","), "-")
@@ -112,6 +113,6 @@ func clientJSON(c *adminv1.ClientUsage) output.Object {
 		{"user", c.GetUser()}, {"node", c.GetNodeId()}, {"node_name", c.GetNodeName()},
 		{"connections", c.GetConnections()}, {"watches", c.GetWatches()}, {"memory_bytes", c.GetMemoryBytes()},
 		{"requests_per_second", c.GetRequestsPerSecond()}, {"bytes_per_second", c.GetBytesPerSecond()}, {"refusals_per_second", c.GetRefusalsPerSecond()},
-		{"limits", limitsJSON(c.GetLimits())}, {"refused", c.GetRefused()}, {"sources", sources},
+		{"limits", accesstable.LimitsJSON(c.GetLimits())}, {"refused", c.GetRefused()}, {"sources", sources},
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/contextfile"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -53,7 +54,7 @@ func clusterContext(ctx context.Context, env *cmdenv.Env, name string) error {
 		return err
 	}
 	err = config.Update(path, func(file *config.File) bool {
-		setContext(file, name, contextOf(env.Cluster, status.ClusterID, addresses))
+		contextfile.Set(file, name, contextOf(env.Cluster, status.ClusterID, addresses))
 		return true
 	})
 	if err == nil {
@@ -72,13 +73,13 @@ func keepNewCluster(env *cmdenv.Env, id string, addresses []string) {
 	name := cmp.Or(env.Cluster.Target.Context, initContext)
 	kept := contextOf(env.Cluster, id, addresses)
 	taken := false
-	changed, ok := changeContext(env, func(file *config.File) bool {
+	changed, ok := contextfile.Change(env, func(file *config.File) bool {
 		var old config.Context
 		if old, taken = file.Contexts[name]; taken {
 			taken = old.ClusterID != id
 			return false
 		}
-		setContext(file, name, kept)
+		contextfile.Set(file, name, kept)
 		return true
 	})
 	switch {
@@ -115,12 +116,12 @@ func replaceEndpoint(env *cmdenv.Env, removed health.Node, status *health.Report
 	listed, name := slices.Contains(env.Cluster.Target.Endpoints, removed.Address), env.Cluster.Target.Context
 	switch {
 	case listed && name != "":
-		changed, _ := changeContext(env, func(file *config.File) bool {
+		changed, _ := contextfile.Change(env, func(file *config.File) bool {
 			c, found := file.Contexts[name]
 			if found {
 				others := slices.DeleteFunc(slices.Clone(env.Cluster.Target.Endpoints), func(e string) bool { return e == removed.Address || remains(e) })
 				c.Endpoints = slices.Concat(remaining, others)
-				setContext(file, name, c)
+				contextfile.Set(file, name, c)
 			}
 			return found
 		})
@@ -144,11 +145,4 @@ func contextOf(cluster *admin.Cluster, id string, addresses []string) config.Con
 		}
 	}
 	return kept
-}
-
-func setContext(file *config.File, name string, c config.Context) {
-	if file.Contexts == nil {
-		file.Contexts = map[string]config.Context{}
-	}
-	file.Contexts[name] = c
 }

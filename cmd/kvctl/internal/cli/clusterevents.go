@@ -6,11 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/events"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
@@ -40,9 +38,9 @@ func clusterEvents(ctx context.Context, env *cmdenv.Env, watch bool) error {
 		env.Out.Format = "ndjson"
 	}
 	for last := uint64(0); ; {
-		found, err := eventsAfter(ctx, env, last)
+		found, err := clusterops.EventsAfter(ctx, env, last)
 		if err == nil {
-			err = printEvents(env.Out, found)
+			err = tables.PrintEvents(env.Out, found)
 		}
 		if err != nil || !watch {
 			return err
@@ -54,32 +52,4 @@ func clusterEvents(ctx context.Context, env *cmdenv.Env, watch bool) error {
 			return nil
 		}
 	}
-}
-
-func eventsAfter(ctx context.Context, env *cmdenv.Env, last uint64) ([]events.Event, error) {
-	answer, err := admin.Call(ctx, env.SystemLeader(env.Timeout), admin.Conn.Events, &adminv1.EventsRequest{After: last})
-	if err != nil || len(answer.GetEvents()) == 0 {
-		return []events.Event{}, err
-	}
-	return events.FromProto(answer.GetEvents()), nil
-}
-
-func printEvents(out *output.Printer, list []events.Event) error {
-	switch out.Format {
-	case "json":
-		return out.JSON(list)
-	case "ndjson":
-		for _, e := range list {
-			if err := out.JSON(e); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	for _, e := range list {
-		if err := out.Println(e.Time.Local().Format(time.DateTime) + "  " + e.String()); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -59,7 +60,7 @@ cluster has too few nodes, or that an upgrade has not been finished.`,
 }
 
 func showFactor(ctx context.Context, env *cmdenv.Env) error {
-	status, err := formedStatus(ctx, env.Cluster)
+	status, err := clusterops.FormedStatus(ctx, env.Cluster)
 	if err != nil {
 		return err
 	}
@@ -67,10 +68,10 @@ func showFactor(ctx context.Context, env *cmdenv.Env) error {
 }
 
 func setFactor(env *cmdenv.Env, cmd *cobra.Command, factor uint32, wait bool) error {
-	limit := env.LongTimeoutOr(cmd, moveTimeout)
+	limit := env.LongTimeoutOr(cmd, clusterops.MoveTimeout)
 	ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 	defer cancel()
-	if err := needSystemQuorum(ctx, env.Cluster); err != nil {
+	if err := clusterops.NeedSystemQuorum(ctx, env.Cluster); err != nil {
 		return err
 	}
 	request := &adminv1.SetReplicationFactorRequest{ReplicationFactor: factor}
@@ -89,7 +90,7 @@ func setFactor(env *cmdenv.Env, cmd *cobra.Command, factor uint32, wait bool) er
 		await := func(limit time.Duration) error {
 			return awaitFactor(cmd.Context(), env, factor, set.GetMapEpoch(), limit)
 		}
-		if err := whileMoving(env, cmd, await); err != nil {
+		if err := clusterops.WhileMoving(env, cmd, await); err != nil {
 			return err
 		}
 		progress = "all shards have reached it"
@@ -116,7 +117,7 @@ func awaitFactor(ctx context.Context, env *cmdenv.Env, factor uint32, epoch uint
 				told = pending
 			}
 		}
-		if clock.Sleep(ctx, settlePause) != nil {
+		if clock.Sleep(ctx, clusterops.SettlePause) != nil {
 			return kverr.New(kverr.Deadline, "the replication factor is set to %d, but not all shards have reached it; see kvctl cluster plan: %w", factor, context.Cause(ctx))
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,20 +17,13 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // balanceRounds bounds how often the cluster is looked at again after moves: it
 // may have changed meanwhile.
 const balanceRounds = 3
-
-const (
-	// maxSettle is how long a change may take to reach all nodes.
-	maxSettle = 5 * time.Second
-	// settlePause is the time between two requests for the status.
-	settlePause = 100 * time.Millisecond
-)
 
 func balanceLeadersCommand(env *cmdenv.Env) *cobra.Command {
 	var dryRun bool
@@ -134,7 +126,7 @@ func balanceLeaders(ctx context.Context, env *cmdenv.Env, dryRun bool) error {
 			}
 		}
 		done = append(done, moved...)
-		if status, err = awaitStatus(ctx, env, func(s *health.Report) bool { return ledBy(s, moved) }); err != nil {
+		if status, err = clusterops.AwaitStatus(ctx, env, func(s *health.Report) bool { return ledBy(s, moved) }); err != nil {
 			err = fmt.Errorf("cannot determine the current leaders: %w", err)
 			return errors.Join(printBalance(env.Out, false, true, done, nil), failures, err)
 		}
@@ -176,25 +168,6 @@ func unbalanced(had, now *health.Report, left []leaderMove) error {
 		errs = append(errs, kverr.New(kverr.Unavailable, "the leaders are not balanced yet: %d leadership transfers remain", len(left)))
 	}
 	return errors.Join(errs...)
-}
-
-// awaitStatus waits until the cluster says what is expected, and returns what it says when
-// the time for that is over: it may never say so of a move, for instance, since another
-// leader was elected.
-func awaitStatus(ctx context.Context, env *cmdenv.Env, expected func(*health.Report) bool) (*health.Report, error) {
-	deadline := time.Now().Add(min(maxSettle, env.Timeout))
-	for {
-		status, err := env.Cluster.Status(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if expected(status) || time.Now().After(deadline) {
-			return status, nil
-		}
-		if err := clock.Sleep(ctx, settlePause); err != nil {
-			return nil, err
-		}
-	}
 }
 
 // ledBy reports whether the shards are led by where they were moved to.
@@ -260,7 +233,7 @@ func moveLeader(ctx context.Context, env *cmdenv.Env, id uint64, named string) e
 	}
 	var to health.Node
 	if named != "" {
-		if to, err = findNode(status.Nodes, named); err != nil {
+		if to, err = clusterops.FindNode(status.Nodes, named); err != nil {
 			return err
 		}
 	}
@@ -298,7 +271,7 @@ func moveLeader(ctx context.Context, env *cmdenv.Env, id uint64, named string) e
 // unless that is nobody.
 func leaderAfter(ctx context.Context, env *cmdenv.Env, id uint64, from, to health.NodeRef) (health.NodeRef, error) {
 	var now *health.NodeRef
-	_, err := awaitStatus(ctx, env, func(status *health.Report) bool {
+	_, err := clusterops.AwaitStatus(ctx, env, func(status *health.Report) bool {
 		now = nil
 		if s := status.Shard(id); s != nil {
 			now = s.Leader

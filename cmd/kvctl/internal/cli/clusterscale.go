@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -132,7 +133,7 @@ func prepareScale(env *cmdenv.Env, cmd *cobra.Command, set nodeSet, allowFewerZo
 		return err
 	}
 	for _, node := range leaving {
-		if err := whileMoving(env, cmd, func(limit time.Duration) error { return awaitEmpty(ctx, env, node, limit) }); err != nil {
+		if err := clusterops.WhileMoving(env, cmd, func(limit time.Duration) error { return clusterops.AwaitEmpty(ctx, env, node, limit) }); err != nil {
 			return err
 		}
 	}
@@ -154,7 +155,7 @@ func zonesWithout(nodes, leaving []health.Node) int {
 // lists nodes that only gossip knows.
 func setDraining(ctx context.Context, env *cmdenv.Env, nodes []health.Node, draining bool) (members []health.Node, err error) {
 	for _, node := range nodes {
-		if err := markDraining(ctx, env, node, !draining); err == nil {
+		if err := clusterops.MarkDraining(ctx, env, node, !draining); err == nil {
 			members = append(members, node)
 		} else if !errors.Is(err, kverr.Invalid) {
 			return nil, err
@@ -213,7 +214,7 @@ func tryFinishScale(ctx context.Context, env *cmdenv.Env, set nodeSet) (removed 
 		return nil, err
 	}
 	for _, node := range leaving {
-		onLeader := env.Cluster.Guard(env.SystemLeader(removeTimeout), views.Drained(node.ID))
+		onLeader := env.Cluster.Guard(env.SystemLeader(clusterops.RemoveTimeout), views.Drained(node.ID))
 		err := onLeader(ctx, removeUntilRestart(node.ID))
 		if err != nil {
 			return nil, fmt.Errorf("remove %s: %w", node.Label(), err)

@@ -1,14 +1,13 @@
 package cli
 
 import (
-	"cmp"
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
 )
 
 func clusterShardsCommand(env *cmdenv.Env) *cobra.Command {
@@ -42,47 +41,7 @@ waits_for_shard (0 without a lock).
 node, replica, role, replica state, term, applied, commit, log_bytes, problem.`,
 	}
 	return showsStatus(env, cmd, func(out *output.Printer, s *health.Report) error {
-		addLoads(cmd.Context(), env, s)
-		return printShards(out, s)
+		clusterops.AddLoads(cmd.Context(), env, s)
+		return tables.PrintShards(out, s)
 	})
-}
-
-func printShards(out *output.Printer, s *health.Report) error {
-	switch out.Format {
-	case "json":
-		return out.JSON(output.Object{{"cluster_id", s.ClusterID}, {"map_epoch", s.MapEpoch}, {"shards", s.Shards}})
-	case "raw":
-		for _, shard := range s.Shards {
-			for _, r := range shard.Replicas {
-				fmt.Fprintln(out.Stdout, output.Fields(shard.ID, shard.From, shard.To, shardState(shard), r.NodeName(), r.ID, r.Role,
-					cmp.Or(r.State, "-"), r.Term, r.Applied, r.Commit, output.OrDash(r.LogBytes), output.OneLine("", r.Problem)))
-			}
-		}
-		return nil
-	}
-	var rows []string
-	for _, shard := range s.Shards {
-		name, slots := shardCells(shard)
-		head := output.Fields(name, slots, shardCondition(shard))
-		for _, r := range shard.Replicas {
-			rows = append(rows, head+"\t"+replicaRow(r))
-			head = "\t\t" // once is enough for people
-		}
-	}
-	if err := out.Table("SHARD\tSLOTS\tSTATE\t"+replicaHeader, rows); err != nil {
-		return err
-	}
-	if err := printLoads(out, s.Shards); err != nil {
-		return err
-	}
-	return printLocks(out, s.Shards)
-}
-
-const replicaHeader = "NODE\tREPLICA\tROLE\tRAFT\tTERM\tAPPLIED\tCOMMIT\tLOG\tPROBLEM"
-
-func replicaRow(r health.Replica) string {
-	if r.State == "" || r.State == health.StateQuarantined { // nothing is known of it, or to be had
-		return output.Fields(r.Label(), r.ID, r.Role, cmp.Or(r.State, "-"), "-", "-", "-", "-", output.OneLine("", r.Problem))
-	}
-	return output.Fields(r.Label(), r.ID, r.Role, r.State, r.Term, r.Applied, r.Commit, output.SizeOrDash(r.LogBytes), output.OneLine("", r.Problem))
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -52,7 +53,7 @@ func printStatus(out *output.Printer, s *health.Report) error {
 	if err := out.Table("SHARD\tSLOTS\tLEADER\tTERM\tAPPLIED\tREPLICAS\tSTATE", rows); err != nil {
 		return err
 	}
-	return printLocks(out, s.Shards)
+	return tables.PrintLocks(out, s.Shards)
 }
 
 // nodeRemark is the note, with why the node does not answer.
@@ -73,40 +74,8 @@ func nodeState(n health.Node) string {
 	return "down"
 }
 
-// shardCells are how tables show which shard it is.
-func shardCells(s health.Shard) (name, slots string) {
-	if s.System {
-		return fmt.Sprintf("%d (system)", s.ID), "-"
-	}
-	return fmt.Sprint(s.ID), fmt.Sprintf("%d-%d", s.From, s.To-1)
-}
-
-func shardState(s health.Shard) string {
-	switch {
-	case s.NoQuorum > 0:
-		return fmt.Sprintf("no quorum for %.1f s", s.NoQuorum)
-	case s.Leader == nil:
-		return "no leader"
-	case !s.Ready:
-		return "not serving yet"
-	}
-	return "ready"
-}
-
-// shardCondition is shardState for people, who look for what is missing too.
-func shardCondition(s health.Shard) string {
-	switch n := s.Missing(); n {
-	case 0:
-		return shardState(s)
-	case 1:
-		return shardState(s) + ", 1 replica missing"
-	default:
-		return fmt.Sprintf("%s, %d replicas missing", shardState(s), n)
-	}
-}
-
 func shardRow(s health.Shard) string {
-	name, slots := shardCells(s)
+	name, slots := tables.ShardCells(s)
 	leader := "-"
 	if s.Leader != nil {
 		leader = s.Leader.Label()
@@ -119,5 +88,5 @@ func shardRow(s health.Shard) string {
 		}
 		members = append(members, member)
 	}
-	return fmt.Sprintf("%s\t%s\t%s\t%d\t%d\t%s\t%s", name, slots, leader, s.Term, s.Applied, strings.Join(members, " "), shardCondition(s))
+	return fmt.Sprintf("%s\t%s\t%s\t%d\t%d\t%s\t%s", name, slots, leader, s.Term, s.Applied, strings.Join(members, " "), tables.ShardCondition(s))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -98,7 +99,7 @@ func finishUpgrade(ctx context.Context, env *cmdenv.Env, without []string) error
 			return err
 		}
 		for _, named := range without {
-			node, err := findNode(status.Nodes, named)
+			node, err := clusterops.FindNode(status.Nodes, named)
 			if err != nil {
 				return err
 			}
@@ -136,7 +137,7 @@ func finishUpgrade(ctx context.Context, env *cmdenv.Env, without []string) error
 // awaitStored waits until the nodes have written down the level, and names those that
 // have not when the time is over.
 func awaitStored(ctx context.Context, env *cmdenv.Env, level uint32, without []string) error {
-	for deadline := time.Now().Add(min(maxSettle, env.Timeout)); ; {
+	for deadline := time.Now().Add(min(clusterops.MaxSettle, env.Timeout)); ; {
 		status, err := askUpgrade(ctx, env)
 		if err != nil {
 			return fmt.Errorf("the upgrade is finished, but kvctl could not confirm that all nodes have stored the new level: %w", err)
@@ -154,7 +155,7 @@ func awaitStored(ctx context.Context, env *cmdenv.Env, level uint32, without []s
 			env.Out.Note("warning: %s has not stored the new level yet: do not start an older version there", strings.Join(late, ", "))
 			return nil
 		}
-		if err := clock.Sleep(ctx, settlePause); err != nil {
+		if err := clock.Sleep(ctx, clusterops.SettlePause); err != nil {
 			return err
 		}
 	}

@@ -9,13 +9,14 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 )
 
 func countCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
 		output.Coding
-		readFlags
-		rangeFlags
+		keyspace.ReadFlags
+		keyspace.RangeFlags
 		report bool
 	}
 	cmd := &cobra.Command{
@@ -28,40 +29,40 @@ command prints the number; -o json prints {"count": …}.
 The keys are not transferred to kvctl, but the nodes examine every key that they count. Each shard
 is counted from one consistent snapshot.
 
-` + levelHelp,
+` + keyspace.LevelHelp,
 		Example: `  kvctl count
   kvctl count user/
   kvctl count --from a --to b`,
 		Args:        cmdline.AtMostOne("PREFIX"),
 		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := f.rangeFlags.keys(cmd, f.Coding, args)
+			keys, err := f.RangeFlags.Keys(cmd, f.Coding, args)
 			if err != nil {
 				return err
 			}
-			how, err := f.readFlags.options(cmd)
+			how, err := f.ReadFlags.Options(cmd)
 			if err != nil {
 				return err
 			}
 			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				var report client.ScanReport
-				count, err := c.Count(cmd.Context(), keys, append(how.scan(), client.WithReport(&report))...)
+				count, err := c.Count(cmd.Context(), keys, append(how.Scan(), client.WithReport(&report))...)
 				if err != nil {
 					return err
 				}
 				if f.report {
-					printReport(env.Out, report)
+					keyspace.PrintReport(env.Out, report)
 				}
 				if count == 0 {
-					notePattern(env.Out, f.Coding, args, "omit PREFIX to select all keys")
+					keyspace.NotePattern(env.Out, f.Coding, args, "omit PREFIX to select all keys")
 				}
 				return printNumber(env.Out, "count", count)
 			})
 		},
 	}
 	f.Coding.Register(cmd)
-	f.rangeFlags.register(cmd)
-	f.readFlags.register(cmd)
+	f.RangeFlags.Register(cmd)
+	f.ReadFlags.Register(cmd)
 	cmd.Flags().BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
 	return cmd
 }

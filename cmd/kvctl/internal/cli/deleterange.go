@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"context"
 	"os"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
@@ -13,12 +11,13 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 )
 
 func deleteRangeCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
 		output.Coding
-		rangeFlags
+		keyspace.RangeFlags
 		all, yes, dryRun bool
 	}
 	cmd := &cobra.Command{
@@ -60,18 +59,18 @@ deleted keys is printed to standard error; run the command again to delete the r
 				// A script that forgot --yes would take this for a deletion.
 				return exit.Usagef("pass --yes to delete the keys, or --dry-run to count them", "kvctl delete-range needs --yes or --dry-run when standard input is not a terminal")
 			}
-			keys, err := f.rangeFlags.keys(cmd, f.Coding, args)
+			keys, err := f.RangeFlags.Keys(cmd, f.Coding, args)
 			if err != nil {
 				return err
 			}
 			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				if f.yes {
-					deleted, err := deleteRange(cmd.Context(), env.Out, c, keys)
+					deleted, err := keyspace.DeleteRange(cmd.Context(), env.Out, c, keys)
 					if err != nil {
 						return err
 					}
 					if deleted == 0 {
-						notePattern(env.Out, f.Coding, args, everyKey)
+						keyspace.NotePattern(env.Out, f.Coding, args, everyKey)
 					}
 					return output.Applied(printNumber(env.Out, "deleted", deleted))
 				}
@@ -80,7 +79,7 @@ deleted keys is printed to standard error; run the command again to delete the r
 					return err
 				}
 				if count == 0 {
-					notePattern(env.Out, f.Coding, args, everyKey)
+					keyspace.NotePattern(env.Out, f.Coding, args, everyKey)
 				}
 				if !f.dryRun {
 					env.Out.Note("nothing was deleted: pass --yes to delete these keys")
@@ -90,27 +89,11 @@ deleted keys is printed to standard error; run the command again to delete the r
 		},
 	}
 	f.Coding.Register(cmd)
-	f.rangeFlags.register(cmd)
+	f.RangeFlags.Register(cmd)
 	cmdline.RefuseEmpty(cmd.Flags(), "from", "omit --from to start at the first key")
 	cmdline.RefuseEmpty(cmd.Flags(), "to", "omit --to to continue to the last key")
 	cmd.Flags().BoolVar(&f.all, "all", false, "select all keys of the database")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "confirm the deletion")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count the keys (the default at a terminal)")
 	return cmd
-}
-
-func deleteRange(ctx context.Context, out *output.Printer, c *client.Client, keys client.Keys) (uint64, error) {
-	const parts = 1000
-	bar := out.NewBar("deleting", parts, false)
-	shown := 0
-	deleted, err := c.DeleteRange(ctx, keys, func(p client.DeleteProgress) {
-		now := int(p.Fraction * parts)
-		bar.Add(now - shown)
-		shown = now
-	})
-	bar.Finish()
-	if err != nil {
-		out.Note("%s keys were deleted before the error", humanize.Comma(int64(deleted)))
-	}
-	return deleted, err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/timeflag"
 )
 
 func expireCommand(env *cmdenv.Env) *cobra.Command {
@@ -29,7 +30,7 @@ means that the key does not exist.`,
 		Args:        cmdline.Arguments("KEY", "DURATION"),
 		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ttl, err := parseTTL("DURATION", args[1])
+			ttl, err := timeflag.ParseTTL("DURATION", args[1])
 			if err != nil {
 				return err
 			}

@@ -17,13 +17,15 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 	"github.com/ringfort/ringfort/internal/database"
 )
 
 type exportFlags struct {
 	output.Coding
-	readFlags
-	rangeFlags
+	keyspace.ReadFlags
+	keyspace.RangeFlags
 	database cmdline.DatabaseFlag
 	// implied says that all databases are selected only because nothing else is.
 	implied         bool
@@ -63,14 +65,14 @@ change that the export does not include. Counts are printed to standard error.
 By default, each shard is read at its own moment, so the export can have a part of a transaction.
 --consistent exports all shards as of one moment, with the TTLs of that moment. It needs the backup
 permission, pauses writes briefly at the start, and reads from the leaders. It can run beside a
-backup, but waits for another consistent export, for ` + killedFor.String() + ` or --timeout.
+backup, but waits for another consistent export, for ` + backups.SnapshotWait.String() + ` or --timeout.
 
-` + partialHelp + `
+` + keyspace.PartialHelp + `
 A partial export is kept even with --file, which must then name a new file. Its last line lists the
 missing slots, and kvctl import accepts it only with --allow-partial. With --level any, the command
 warns about each shard that has no leader and whose replicas have not applied all of their log.
 
-` + levelHelp,
+` + keyspace.LevelHelp,
 		Example: `  kvctl export --file all.ndjson.gz
   kvctl export --file users.ndjson user/
   kvctl export --consistent --file accounts.ndjson account/
@@ -85,11 +87,11 @@ warns about each shard that has no leader and whose replicas have not applied al
 					return err
 				}
 			}
-			keys, err := f.rangeFlags.keys(cmd, f.Coding, args)
+			keys, err := f.RangeFlags.Keys(cmd, f.Coding, args)
 			if err != nil {
 				return err
 			}
-			how, err := f.readFlags.options(cmd)
+			how, err := f.ReadFlags.Options(cmd)
 			if err != nil {
 				return err
 			}
@@ -99,7 +101,7 @@ warns about each shard that has no leader and whose replicas have not applied al
 			} else if bounded && f.database.Number == database.All {
 				return exit.Usagef("export each database separately", "--database all cannot be combined with PREFIX, --from or --to")
 			}
-			return suggestPartial(cmd.Context(), env, export(cmd.Context(), env, f, args, keys, how))
+			return keyspace.SuggestPartial(cmd.Context(), env, export(cmd.Context(), env, f, args, keys, how))
 		},
 	}
 	cmd.Flags().StringVar(&f.file, "file", "", "write to this file atomically; names that end in .gz or .zst are compressed")
@@ -107,15 +109,15 @@ warns about each shard that has no leader and whose replicas have not applied al
 	cmd.Flags().BoolVar(&f.Hex, "hex", false, "PREFIX, --from and --to are hexadecimal")
 	cmd.Flags().BoolVar(&f.Base64, "base64", false, "PREFIX, --from and --to are base64")
 	cmd.Flags().BoolVar(&f.consistent, "consistent", false, "export all shards as of one moment; needs the backup permission")
-	cmd.Flags().BoolVar(&f.partial, "partial", false, partialUsage)
+	cmd.Flags().BoolVar(&f.partial, "partial", false, keyspace.PartialUsage)
 	cmd.Flags().Var(&f.database, "database", "export only this database `number`; the default is all, or 0 with PREFIX, --from or --to")
-	f.rangeFlags.register(cmd)
-	f.readFlags.register(cmd)
+	f.RangeFlags.Register(cmd)
+	f.ReadFlags.Register(cmd)
 	cmd.Flags().BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
 	return cmd
 }
 
-func export(ctx context.Context, env *cmdenv.Env, f exportFlags, args []string, keys client.Keys, how levelAndPlace) error {
+func export(ctx context.Context, env *cmdenv.Env, f exportFlags, args []string, keys client.Keys, how keyspace.ReadOptions) error {
 	var to output.Export = output.NewExportStream(ctx, env.Out)
 	if f.file != "" {
 		if info, err := os.Stat(f.file); f.partial && err == nil && info.Size() > 0 {
@@ -144,11 +146,11 @@ func export(ctx context.Context, env *cmdenv.Env, f exportFlags, args []string, 
 	if err == nil && x.records == 0 && x.ephemeral == 0 && len(args) > 0 {
 		noteNoExport(env.Out, f, args[0])
 	}
-	if f.level == "any" && (err == nil || output.IsPartial(err)) {
+	if f.Level == "any" && (err == nil || output.IsPartial(err)) {
 		warnUnapplied(ctx, env, f.partial)
 	}
 	env.Out.Note("%s records, %s in %.1f s", humanize.Comma(int64(x.records)), humanize.IBytes(uint64(x.size)), time.Since(began).Seconds())
-	noteEphemeral(env.Out, "the export", x.ephemeral)
+	keyspace.NoteEphemeral(env.Out, "the export", x.ephemeral)
 	if err == nil && f.report {
 		x.report()
 	}
@@ -167,12 +169,12 @@ type exporter struct {
 }
 
 // scan exports each shard at its own moment.
-func (x *exporter) scan(ctx context.Context, keys client.Keys, how levelAndPlace) error {
+func (x *exporter) scan(ctx context.Context, keys client.Keys, how keyspace.ReadOptions) error {
 	env, f := x.env, &x.flags
 	var report client.ScanReport
-	x.report = func() { printReport(env.Out, report) }
+	x.report = func() { keyspace.PrintReport(env.Out, report) }
 	read := func(c *client.Client) error {
-		items := scanItems(ctx, env.Out, c, keys, f.partial, append(how.scan(), collectionclient.WithElements(), client.WithReport(&report))...)
+		items := keyspace.ScanItems(ctx, env.Out, c, keys, f.partial, append(how.Scan(), collectionclient.WithElements(), client.WithReport(&report))...)
 		left := &lifetimes{ctx: ctx, client: c}
 		return x.write(withoutEphemeral(items, &x.ephemeral), left.of)
 	}
@@ -224,7 +226,7 @@ func withoutEphemeral(items iter.Seq2[client.Item, error], dropped *int64) iter.
 
 // described is the choice of keys as the first line of a file has it.
 func (f exportFlags) described(args []string) (o output.Object) {
-	texts := []output.Member{{"from", f.from}, {"to", f.to}}
+	texts := []output.Member{{"from", f.From}, {"to", f.To}}
 	if len(args) > 0 {
 		texts = []output.Member{{"prefix", args[0]}}
 	}

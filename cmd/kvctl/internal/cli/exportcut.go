@@ -12,6 +12,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/feature"
@@ -28,14 +30,14 @@ func (x *exporter) readCut(ctx context.Context, args []string) error {
 		return err
 	}
 	// An older node would ignore the purpose of the cut and the selection.
-	if err := requireFeature(ctx, x.env.Cluster, feature.ConsistentExport, errExportLevel); err != nil {
+	if err := clusterops.RequireFeature(ctx, x.env.Cluster, feature.ConsistentExport, errExportLevel); err != nil {
 		return explainCut(ctx, err)
 	}
 	if x.env.Out.Stdout == os.Stdout { // a reader such as head must not kill kvctl before it releases the cut
 		signal.Ignore(syscall.SIGPIPE)
 	}
-	cluster := newCutCluster(x.env)
-	cluster.forExport = true
+	cluster := backups.NewCluster(x.env)
+	cluster.ForExport = true
 	cut, err := cluster.Cut(ctx)
 	if err != nil {
 		return explainCut(ctx, err)
@@ -67,8 +69,8 @@ func (f exportFlags) cutKeys(args []string) (*adminv1.CutKeys, error) {
 	if f.database.Number == database.All {
 		return nil, nil
 	}
-	from, badFrom := f.Decode("--from", f.from)
-	to, badTo := f.Decode("--to", f.to)
+	from, badFrom := f.Decode("--from", f.From)
+	to, badTo := f.Decode("--to", f.To)
 	if len(args) > 0 {
 		from, badFrom = f.Decode("PREFIX", args[0])
 		to = database.PrefixEnd(from)

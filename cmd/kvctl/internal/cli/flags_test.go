@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/timeflag"
 	"github.com/ringfort/ringfort/internal/durations"
 )
 
@@ -17,19 +18,19 @@ const oneDay = 24 * time.Hour
 
 // textDurations parses the duration flags that are declared as strings, as their commands do.
 var textDurations = map[string]func(string) (time.Duration, error){
-	"ttl":         func(text string) (time.Duration, error) { return parseTTL("--ttl", text) },
+	"ttl":         func(text string) (time.Duration, error) { return timeflag.ParseTTL("--ttl", text) },
 	"valid":       durations.ParseLifetime,
 	"keep":        backup.ParseWithin,
 	"keep-within": backup.ParseWithin,
 	"every":       durations.Parse, // see TestAScheduleTakesDays
 	"since": func(text string) (time.Duration, error) {
 		now := time.Unix(1e9, 0)
-		at, err := parseSince(text, now)
+		at, err := timeflag.ParseSince(text, now)
 		return now.Sub(at), err
 	},
 	"at": func(text string) (time.Duration, error) {
 		now := time.Unix(1e9, 0)
-		at, err := parseAt("-"+text, now)
+		at, err := timeflag.ParseAt("-"+text, now)
 		return now.Sub(at), err
 	},
 }

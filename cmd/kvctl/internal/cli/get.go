@@ -10,12 +10,13 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 )
 
 func getCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
 		output.Coding
-		readFlags
+		keyspace.ReadFlags
 		prefix  bool
 		explain explainFlag
 	}
@@ -34,7 +35,7 @@ Multiple keys are read independently and printed in the order given, in the form
 Keys that do not exist are listed on standard error, and the exit code is 3. --prefix reads all keys
 that start with the argument, like kvctl scan.
 
-` + explainHelp + "\n\n" + levelHelp,
+` + explainHelp + "\n\n" + keyspace.LevelHelp,
 		Example: `  kvctl get hello
   kvctl get photo -o raw > photo.jpg
   kvctl get user/17/name user/17/mail
@@ -49,7 +50,7 @@ that start with the argument, like kvctl scan.
 			if err != nil {
 				return err
 			}
-			how, err := f.readFlags.options(cmd)
+			how, err := f.ReadFlags.Options(cmd)
 			if err != nil {
 				return err
 			}
@@ -60,7 +61,7 @@ that start with the argument, like kvctl scan.
 				if len(keys) > 1 {
 					return exit.Usagef("", "--prefix requires a single prefix, but %d were given", len(keys))
 				}
-				_, err := scan(cmd.Context(), env, scanFlags{Coding: f.Coding}, client.Prefix(keys[0]), how.scan())
+				_, err := scan(cmd.Context(), env, scanFlags{Coding: f.Coding}, client.Prefix(keys[0]), how.Scan())
 				return err
 			}
 			return env.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -68,7 +69,7 @@ that start with the argument, like kvctl scan.
 					return getSeveral(ctx, env.Out, c, f.Coding, keys, how)
 				}
 				session := client.NewSession()
-				opts := append(how.read(), client.WithSession(session))
+				opts := append(how.Read(), client.WithSession(session))
 				if f.explain.wanted {
 					opts = append(opts, client.Explain(&f.explain.found))
 				}
@@ -82,7 +83,7 @@ that start with the argument, like kvctl scan.
 		},
 	}
 	f.Coding.Register(cmd)
-	f.readFlags.register(cmd)
+	f.ReadFlags.Register(cmd)
 	f.explain.register(cmd)
 	cmd.Flags().BoolVar(&f.prefix, "prefix", false, "read all keys that start with the argument")
 	return cmd

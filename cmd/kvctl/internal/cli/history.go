@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/timeflag"
 )
 
 func historyCommand(env *cmdenv.Env) *cobra.Command {
@@ -61,14 +61,14 @@ Without --yes or --dry-run, "purge" is a key like any other.`,
 				key: client.Key(key), out: &changes{lines: newLines(env.Out, encoding)}, strict: cmdline.Given(cmd, "since"),
 			}
 			if h.strict {
-				err = checkSince(since)
+				err = timeflag.CheckSince(since)
 			}
 			if err != nil {
 				return err
 			}
 			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				if h.strict {
-					if h.since, err = resolveSince(cmd.Context(), env, since); err != nil {
+					if h.since, err = timeflag.ResolveSince(cmd.Context(), env, since); err != nil {
 						return err
 					}
 				}
@@ -77,45 +77,10 @@ Without --yes or --dry-run, "purge" is a key like any other.`,
 		},
 	}
 	encoding.Register(cmd)
-	cmd.Flags().StringVar(&since, "since", "", sinceUsage)
+	cmd.Flags().StringVar(&since, "since", "", timeflag.SinceUsage)
 	cmd.Flags().BoolVar(&yes, "yes", false, "with purge: delete the history of all keys")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with purge: only explain the effects")
 	return cmd
-}
-
-const sinceUsage = "start this long ago (2h), or at this time (2026-12-23T09:30:00Z)"
-
-// checkSince checks the syntax before the cluster's time is known.
-func checkSince(text string) error {
-	_, err := parseSince(text, time.Now().AddDate(100, 0, 0))
-	return err
-}
-
-// resolveSince goes by shard time, because the clock of this machine may be wrong.
-func resolveSince(ctx context.Context, env *cmdenv.Env, text string) (time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, env.Timeout)
-	defer cancel()
-	now, err := env.Cluster.ShardTime(ctx)
-	if err != nil {
-		return now, err
-	}
-	at, err := parseSince(text, now)
-	if err != nil { // a time that a script has just read from this clock is not in the future
-		return parseSince(text, time.Now())
-	}
-	return at, nil
-}
-
-func parseSince(text string, now time.Time) (time.Time, error) {
-	if ago, err := durations.Parse(text); err == nil {
-		return now.Add(-ago.Abs()), nil
-	}
-	at, err := parseAt(text, now)
-	if err != nil || at.After(now) {
-		return at, exit.Usagef("use a duration (2h), a time with Z or an offset (2026-12-23T09:30:00Z), or Unix seconds",
-			"--since: %q is not a duration, or a past time with a time zone", text)
-	}
-	return at, nil
 }
 
 // keyHistory is one run of kvctl history.

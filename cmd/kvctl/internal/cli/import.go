@@ -18,6 +18,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/ndjson"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/textinput"
 	"github.com/ringfort/ringfort/internal/database"
 )
 
@@ -106,7 +108,7 @@ later record for the same key, which may have been written without being acknowl
 	flags.BoolVar(&f.allowPartial, "allow-partial", false, "accept a partial export, or an etcd dump made with --limit")
 	flags.BoolVar(&f.allowEmptyValues, "allow-empty-values", false, "accept an etcd dump in which every value is empty")
 	flags.Var(&f.database, "database", "database `number` to import into; a record whose \"db\" differs is invalid")
-	registerEncoding(cmd, &f.encoding)
+	textinput.RegisterEncoding(cmd, &f.encoding)
 	flags.StringVar(&f.acks, "acks", "", "file to append acknowledged records to; with --verify-only, check only those records")
 	return cmd
 }
@@ -132,7 +134,7 @@ func (f importFlags) validate() error {
 }
 
 func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string) error {
-	input, err := openText(ctx, env.Stdin, name, f.encoding)
+	input, err := textinput.Open(ctx, env.Stdin, name, f.encoding)
 	if err != nil {
 		return err
 	}
@@ -141,7 +143,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 		Database: f.database.Chosen(), Concurrency: f.concurrency, MaxBytes: f.inFlight, Rate: f.rate,
 		SkipBad: f.skipBad, KeepGoing: f.keepGoing, Timeout: env.TimeoutOr(cmdenv.FailoverTimeout),
 		AllowPartial: f.allowPartial, AllowEmptyValues: f.allowEmptyValues,
-		Notice: func(text string) { env.Out.Note("%s: %s", input.name, text) },
+		Notice: func(text string) { env.Out.Note("%s: %s", input.Name, text) },
 	}
 	skipped := noteFirst(env.Out, "further invalid lines are counted but not shown")
 	opts.Skipped = func(bad *ndjson.LineError) {
@@ -149,19 +151,19 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 		if errors.Is(bad, ndjson.ErrLease) {
 			note = env.Out.Note // their owners must recreate these keys, so all are named
 		}
-		note("%s: %v; skipped", input.name, bad)
+		note("%s: %v; skipped", input.Name, bad)
 	}
 	if f.keepGoing {
 		failed := noteFirst(env.Out, "further failed records are counted but not shown")
-		opts.Failed = func(bad *ndjson.RecordError) { failed("%s: %v", input.name, bad) }
+		opts.Failed = func(bad *ndjson.RecordError) { failed("%s: %v", input.Name, bad) }
 	}
-	if input.again && !f.skipBad {
+	if input.Reopenable && !f.skipBad {
 		err = checkFirst(ctx, env, f, name, func(r io.Reader) (err error) {
 			opts.Distinct, err = ndjson.CheckWhole(ctx, r, opts)
 			return err
 		})
 	}
-	if input.again && opts.Database != nil && err == nil {
+	if input.Reopenable && opts.Database != nil && err == nil {
 		err = checkFirst(ctx, env, f, name, func(r io.Reader) error { return ndjson.CheckDatabase(ctx, r, opts) })
 	}
 	if err != nil {
@@ -176,11 +178,11 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 	if f.verifyOnly {
 		what = "comparing"
 	}
-	bar := env.Out.NewBar(what, input.size, true)
+	bar := env.Out.NewBar(what, input.Size, true)
 	opts.Progress = bar.Add
 	to := records{
 		target:   backup.ClusterTarget{Client: c, Timeout: opts.Timeout, IfAbsent: f.ifAbsent},
-		extended: sync.OnceValue(func() error { return requireExtended(ctx, env) }),
+		extended: sync.OnceValue(func() error { return clusterops.RequireExtended(ctx, env) }),
 	}
 	if f.verifyOnly {
 		return verifyImport(ctx, env.Out, f, input, to, opts, bar)
@@ -190,19 +192,19 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 
 // checkFirst reads a file once before anything of it is written or compared.
 func checkFirst(ctx context.Context, env *cmdenv.Env, f importFlags, name string, check func(io.Reader) error) error {
-	input, err := openText(ctx, env.Stdin, name, f.encoding)
+	input, err := textinput.Open(ctx, env.Stdin, name, f.encoding)
 	if err != nil {
 		return err
 	}
 	defer input.Close()
-	bar := env.Out.NewBar("checking", input.size, true)
+	bar := env.Out.NewBar("checking", input.Size, true)
 	defer bar.Finish()
 	if err := check(shownReader{input, bar}); err != nil {
 		done := "written"
 		if f.verifyOnly {
 			done = "compared"
 		}
-		return inputError(fmt.Errorf("%s: nothing was %s: %w", input.name, done, err), "")
+		return textinput.UsageError(fmt.Errorf("%s: nothing was %s: %w", input.Name, done, err), "")
 	}
 	return nil
 }
@@ -231,7 +233,7 @@ func noteFirst(out *output.Printer, more string) func(format string, args ...any
 	}
 }
 
-func load(ctx context.Context, out *output.Printer, f importFlags, input *textInput, to ndjson.Store, opts ndjson.Options, bar *output.Bar) error {
+func load(ctx context.Context, out *output.Printer, f importFlags, input *textinput.File, to ndjson.Store, opts ndjson.Options, bar *output.Bar) error {
 	if f.acks != "" {
 		file, err := os.OpenFile(f.acks, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 		if err != nil {
@@ -243,7 +245,7 @@ func load(ctx context.Context, out *output.Printer, f importFlags, input *textIn
 	unfinished := &unfinishedKeys{Store: to}
 	defer warnUnfinished(out, unfinished)
 	result, err := ndjson.Load(ctx, input, unfinished, opts)
-	err = inFile(input.name, err)
+	err = textinput.InFile(input.Name, err)
 	bar.Finish()
 	if out.WantsJSON() {
 		if err := out.JSON(result); err != nil {
@@ -262,7 +264,7 @@ func load(ctx context.Context, out *output.Printer, f importFlags, input *textIn
 	return importError(f, input, err, result.Records, result.BadLines, result.Exports)
 }
 
-func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input *textInput, from records, opts ndjson.Options, bar *output.Bar) error {
+func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input *textinput.File, from records, opts ndjson.Options, bar *output.Bar) error {
 	var acked ndjson.Acked
 	if f.acks != "" {
 		file, err := os.Open(f.acks)
@@ -276,7 +278,7 @@ func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input
 		}
 	}
 	found, err := ndjson.Verify(ctx, input, from, acked, opts)
-	err = inFile(input.name, err)
+	err = textinput.InFile(input.Name, err)
 	bar.Finish()
 	if out.WantsJSON() {
 		if err := out.JSON(found); err != nil {
@@ -290,7 +292,7 @@ func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input
 		humanize.Comma(int64(found.Keys)), humanize.Comma(int64(found.Equal)), found.Missing, found.Different, found.Unreadable,
 		found.BadLines, found.Seconds, humanize.Comma(int64(found.PerSecond)))
 	// A line that ends the reading is told first: what is missing may be behind it.
-	if found.Missing+found.Different > 0 && (f.skipBad || !isInputError(err)) {
+	if found.Missing+found.Different > 0 && (f.skipBad || !textinput.IsInputError(err)) {
 		return &exit.Error{Code: exit.Unhealthy, Err: errors.Join(
 			fmt.Errorf("%d keys are missing and %d have a different value", found.Missing, found.Different), err)}
 	}
@@ -300,27 +302,19 @@ func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input
 	return importError(f, input, err, found.Records, found.BadLines, found.Exports)
 }
 
-// inFile says which file the line of an error is in.
-func inFile(name string, err error) error {
-	if failed := (*ndjson.RecordError)(nil); err == nil || !isInputError(err) && !errors.As(err, &failed) {
-		return err
-	}
-	return fmt.Errorf("%s: %w", name, err)
-}
-
 // importError is what an import ends with that met no trouble in the cluster: input that
 // was read to its end may still be none that was meant.
-func importError(f importFlags, input *textInput, err error, records, badLines, exports int) error {
+func importError(f importFlags, input *textinput.File, err error, records, badLines, exports int) error {
 	const forms = "see docs/develop/import.md for the supported formats"
 	switch {
 	case err != nil && records > badLines:
-		return inputError(err, "--skip-bad skips and counts invalid lines")
+		return textinput.UsageError(err, "--skip-bad skips and counts invalid lines")
 	case err != nil:
-		return inputError(err, "")
+		return textinput.UsageError(err, "")
 	case badLines > records:
-		return exit.Usagef(forms, "%s: only %d of %d lines were valid records", input.name, records, records+badLines)
+		return exit.Usagef(forms, "%s: only %d of %d lines were valid records", input.Name, records, records+badLines)
 	case records+exports == 0 && !f.allowEmpty:
-		return exit.Usagef("pass --allow-empty to accept empty input", "%s: no records found", input.name)
+		return exit.Usagef("pass --allow-empty to accept empty input", "%s: no records found", input.Name)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 // records is the cluster as an ndjson.Store. It writes as a restore does.
 type records struct {
 	target   backup.ClusterTarget
-	extended func() error // the result of requireExtended
+	extended func() error // the result of clusterops.RequireExtended
 }
 
 func (r records) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {

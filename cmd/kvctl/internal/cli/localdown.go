@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/contextfile"
 )
 
 func localDownCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
@@ -47,9 +48,9 @@ none, the context is removed and the previous current context is restored.`,
 // dropLocalContext takes a stopped cluster out of the context file, and says where later commands go.
 func dropLocalContext(env *cmdenv.Env, dir string, kept bool) {
 	var before, after, current string
-	_, ok := changeContext(env, func(file *config.File) bool {
+	_, ok := contextfile.Change(env, func(file *config.File) bool {
 		before = file.LocalDir()
-		changed := file.DropLocal(dir, kept, func(dir string) bool { return existing(dir) != nil })
+		changed := file.DropLocal(dir, kept, func(dir string) bool { return contextfile.ExistingLocal(dir) != nil })
 		after, current = file.LocalDir(), file.Current
 		return changed
 	})

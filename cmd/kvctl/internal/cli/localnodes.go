@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/contextfile"
 )
 
 func localKillCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
@@ -67,7 +68,7 @@ nodes are skipped. Every failed or skipped node is reported. --timeout applies p
 		// Also after a failure: some may have moved to other ports.
 		endpoints, err := c.Endpoints()
 		if err == nil {
-			changeContext(env, func(file *config.File) bool { return file.MoveLocal(c.Dir(), endpoints) })
+			contextfile.Change(env, func(file *config.File) bool { return file.MoveLocal(c.Dir(), endpoints) })
 		}
 		if failed != nil {
 			return failed

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/contextfile"
 )
 
 type localUpFlags struct {
@@ -94,7 +95,7 @@ func localUp(env *cmdenv.Env, cmd *cobra.Command, f *localFlags, up localUpFlags
 	if err != nil {
 		return err
 	}
-	current, ok := changeContext(env, func(file *config.File) bool { return file.SetLocal(c.Dir(), report.ClusterID, report.Endpoints()) })
+	current, ok := contextfile.Change(env, func(file *config.File) bool { return file.SetLocal(c.Dir(), report.ClusterID, report.Endpoints()) })
 	endpoints := "" // what kvctl needs to be told to find the cluster
 	if !ok {
 		endpoints = " --endpoints " + strings.Join(report.Endpoints(), ",")

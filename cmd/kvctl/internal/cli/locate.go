@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -65,7 +66,7 @@ func locate(ctx context.Context, env *cmdenv.Env, c output.Coding, key string) e
 		return env.Out.JSON(output.Object{c.Field("key", key), {"slot", slot}, {"shard", shard.ID}, {"leader", shard.Leader}, {"replicas", replicas}})
 	}
 	header := "SLOT\tSHARD\tLEADER\tREPLICAS\tSTATE"
-	row := output.Fields(slot, shard.ID, leaderCell(shard), strings.Join(output.Strings(replicas, zonedReplica.Label), " "), shardCondition(shard))
+	row := output.Fields(slot, shard.ID, leaderCell(shard), strings.Join(output.Strings(replicas, zonedReplica.Label), " "), tables.ShardCondition(shard))
 	if slices.ContainsFunc(replicas, func(r zonedReplica) bool { return r.Zone != "" }) {
 		zones := output.Strings(replicas, func(r zonedReplica) string { return cmp.Or(r.Zone, "-") })
 		header, row = output.Fields(header, "ZONES"), output.Fields(row, strings.Join(zones, " "))

@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/lockenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
 )
 
@@ -116,7 +117,7 @@ func acquire(ctx context.Context, env *cmdenv.Env, c *client.Client, f lockFlags
 	if !contended || errors.Is(err, lock.ErrNotALock) || waiting.Err() != nil {
 		return lease, err
 	}
-	if f.waitForever && runsUnderLock(ctx, env.Getenv, c, key) {
+	if f.waitForever && lockenv.RunsUnder(ctx, env.Getenv, c, key) {
 		return nil, fmt.Errorf("lock %q: %w", key, errOwnLock)
 	}
 	if env.Out.Progress { // cron would mail this

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/client/lock"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/lockenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
 )
 
@@ -43,7 +44,7 @@ func runLocked(ctx context.Context, env *cmdenv.Env, c *client.Client, f lockFla
 	}
 	result, err := supervise.Run(supervise.Command{
 		Args: command, Stdin: env.Stdin, Stdout: env.Out.Stdout, Stderr: env.Out.Stderr, Grace: f.grace, Signals: signals,
-		Policy: f.policy, Env: lockEnvironment(env, key, lease),
+		Policy: f.policy, Env: lockenv.Variables(env, key, lease),
 	}, lease)
 	if err != nil {
 		return &exit.Error{Code: exit.Other, Err: err, Hint: "the lock is left to expire; check that none of the command's processes is still running"}

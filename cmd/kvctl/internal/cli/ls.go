@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 )
 
 func lsCommand(env *cmdenv.Env) *cobra.Command {
@@ -39,7 +40,7 @@ values. The other output formats are:
 To get the next page, repeat the command with --after and the last name as it was printed. From
 cluster version 4, the nodes skip over the keys inside a folder, so their number does not matter.
 
-` + levelHelp,
+` + keyspace.LevelHelp,
 		Example: `  kvctl ls
   kvctl ls config/
   kvctl ls user: --separator :
@@ -66,10 +67,10 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 				return err
 			}
 			if report.Items == 0 {
-				notePattern(env.Out, f.Coding, args, "omit PREFIX to list the top level")
+				keyspace.NotePattern(env.Out, f.Coding, args, "omit PREFIX to list the top level")
 			}
 			if f.report {
-				printReport(env.Out, report)
+				keyspace.PrintReport(env.Out, report)
 			}
 			return nil
 		},
@@ -84,7 +85,7 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 	flags.BoolVar(&f.reverse, "reverse", false, "list in descending order")
 	flags.BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
 	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")
-	f.readFlags.register(cmd)
+	f.ReadFlags.Register(cmd)
 	return cmd
 }
 

@@ -136,26 +136,6 @@ func namedNode(cluster *admin.Cluster, named string, node *health.Node) admin.Ro
 	}
 }
 
-// findNode takes a name before an address before the beginning of an id.
-func findNode(nodes []health.Node, named string) (health.Node, error) {
-	for _, is := range []func(health.Node) bool{
-		func(n health.Node) bool { return n.Name == named },
-		func(n health.Node) bool { return n.Address == named },
-		func(n health.Node) bool { return named != "" && strings.HasPrefix(n.ID, named) },
-	} {
-		found := slices.DeleteFunc(slices.Clone(nodes), func(n health.Node) bool { return !is(n) })
-		switch len(found) {
-		case 0:
-			continue
-		case 1:
-			return found[0], nil
-		}
-		return health.Node{}, exit.Usagef("identify the node by its id", "%d nodes match %q", len(found), named)
-	}
-	return health.Node{}, &exit.Error{Code: exit.NotFound,
-		Err: fmt.Errorf("the cluster has no node %q; its nodes are %s", named, strings.Join(output.Strings(nodes, admin.NodeName), ", "))}
-}
-
 func detailOf(answer *adminv1.NodeStatusResponse) *nodeDetail {
 	d := &nodeDetail{
 		NodeRef: health.RefOf(answer.GetNode()), ClusterID: answer.GetClusterId(), GossipAddress: answer.GetNode().GetGossipAddress(),

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
@@ -89,7 +90,7 @@ func awaitSafeToStop(ctx context.Context, env *cmdenv.Env, node health.Node, lim
 			env.Out.Note("waiting for %s: %s", node.Label(), risk)
 			told = risk
 		}
-		if clock.Sleep(ctx, 2*settlePause) != nil {
+		if clock.Sleep(ctx, 2*clusterops.SettlePause) != nil {
 			return risk
 		}
 	}
@@ -100,7 +101,7 @@ func stopRisk(ctx context.Context, cluster *admin.Cluster, id string) string {
 	if err != nil {
 		return "the status of the cluster is unknown: " + err.Error()
 	}
-	if node, err := findNode(status.Nodes, id); err != nil || !node.Cordoned() {
+	if node, err := clusterops.FindNode(status.Nodes, id); err != nil || !node.Cordoned() {
 		return "its cordon has ended, or has not reached the queried node"
 	}
 	return status.StopRisk(id)

@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -42,13 +42,13 @@ Exit code 4 means that too few nodes would remain for the replication factor.`,
 			if err != nil {
 				return err
 			}
-			if err := markDraining(cmd.Context(), env, node, cancelled); err != nil {
+			if err := clusterops.MarkDraining(cmd.Context(), env, node, cancelled); err != nil {
 				return err
 			}
 			said, key := " holds no replicas", "drained"
 			if cancelled {
 				said, key = " can hold replicas again", "undrained"
-			} else if err := whileMoving(env, cmd, func(limit time.Duration) error { return awaitEmpty(cmd.Context(), env, node, limit) }); err != nil {
+			} else if err := clusterops.WhileMoving(env, cmd, func(limit time.Duration) error { return clusterops.AwaitEmpty(cmd.Context(), env, node, limit) }); err != nil {
 				return err
 			}
 			return printNodeDone(env.Out, key, node, said)
@@ -78,7 +78,7 @@ recover or kvctl shard recreate first.`,
 			if err != nil {
 				return err
 			}
-			node, err := findNode(status.Nodes, args[0])
+			node, err := clusterops.FindNode(status.Nodes, args[0])
 			if err != nil {
 				return err
 			}
@@ -93,7 +93,7 @@ recover or kvctl shard recreate first.`,
 			if node.Cordoned() {
 				return kverr.New(kverr.Conflict, "%s is cordoned for maintenance and is expected to return: if it is permanently lost, run kvctl node uncordon first", node.Label())
 			}
-			if err := needSystemQuorum(cmd.Context(), env.Cluster); err != nil {
+			if err := clusterops.NeedSystemQuorum(cmd.Context(), env.Cluster); err != nil {
 				return err
 			}
 			leader := env.Cluster.Guard(env.SystemLeader(env.Timeout), views.Stopped(advice, node.ID))
@@ -103,7 +103,7 @@ recover or kvctl shard recreate first.`,
 			if err := needReplaceable(cmd.Context(), env.Cluster, node); err != nil {
 				return err
 			}
-			if err := whileMoving(env, cmd, func(limit time.Duration) error { return awaitEmpty(cmd.Context(), env, node, limit) }); err != nil {
+			if err := clusterops.WhileMoving(env, cmd, func(limit time.Duration) error { return clusterops.AwaitEmpty(cmd.Context(), env, node, limit) }); err != nil {
 				return err
 			}
 			return removeNode(cmd.Context(), env, node)
@@ -116,52 +116,7 @@ func findClusterNode(ctx context.Context, cluster *admin.Cluster, named string) 
 	if err != nil {
 		return health.Node{}, err
 	}
-	return findNode(status.Nodes, named)
-}
-
-func markDraining(ctx context.Context, env *cmdenv.Env, node health.Node, cancelled bool) error {
-	request := &adminv1.DrainNodeRequest{Node: node.ID, Cancel: cancelled}
-	_, err := admin.Call(ctx, env.SystemLeader(env.Timeout), admin.Conn.DrainNode, request)
-	if err != nil {
-		return fmt.Errorf("drain %s: %w", node.Label(), err)
-	}
-	return nil
-}
-
-// awaitEmpty waits until no shard has a replica on a node, and says how many have.
-func awaitEmpty(ctx context.Context, env *cmdenv.Env, node health.Node, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	stuck, checked := "", time.Now()
-	for told := 0; ; {
-		status, err := env.Cluster.Status(ctx)
-		// A node with an empty data directory lists no shards, which says nothing about the drain.
-		if err == nil && len(status.Shards) > 0 {
-			left := admin.ReplicasOn(status, node)
-			if left == 0 {
-				noteZoneRisks(env.Out, status)
-				return nil
-			}
-			if left != told {
-				env.Out.Note("%s still has replicas of %s", node.Label(), output.ShardCount(left))
-				told = left
-			}
-			if time.Since(checked) >= stuckInterval {
-				if why := whyStuck(ctx, env, status, node); why != stuck && ctx.Err() == nil {
-					if stuck = why; stuck != "" {
-						env.Out.Note("stuck: %s", stuck)
-					}
-				}
-				checked = time.Now()
-			}
-		}
-		if clock.Sleep(ctx, settlePause) != nil {
-			if stuck != "" {
-				return kverr.New(kverr.Deadline, "%s still has replicas (%w), because %s", node.Label(), context.Cause(ctx), stuck)
-			}
-			return kverr.New(kverr.Deadline, "%s still has replicas; the moves continue in the background, and kvctl cluster plan shows their progress: %w", node.Label(), context.Cause(ctx))
-		}
-	}
+	return clusterops.FindNode(status.Nodes, named)
 }
 
 func printNodeDone(out *output.Printer, key string, node health.Node, said string) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 )
 
 func removeNodeCommand(env *cmdenv.Env) *cobra.Command {
@@ -43,12 +43,8 @@ while it is cut off from the cluster.`,
 	}
 }
 
-// removeTimeout is how long a removal may wait for a split or merge to end, unless --timeout
-// says otherwise.
-const removeTimeout = 2 * time.Minute
-
 func removeNode(ctx context.Context, env *cmdenv.Env, node health.Node) error {
-	leader := env.Cluster.Guard(env.SystemLeader(env.TimeoutOr(removeTimeout)), views.Drained(node.ID))
+	leader := env.Cluster.Guard(env.SystemLeader(env.TimeoutOr(clusterops.RemoveTimeout)), views.Drained(node.ID))
 	_, err := admin.Call(ctx, leader, admin.Conn.RemoveNode, &adminv1.RemoveNodeRequest{Node: node.ID})
 	var status *health.Report
 	if err == nil {
@@ -64,7 +60,7 @@ func removeNode(ctx context.Context, env *cmdenv.Env, node health.Node) error {
 // awaitGone waits until the node that is asked for the status knows that another one was
 // removed, or has had the time for it.
 func awaitGone(ctx context.Context, env *cmdenv.Env, id string) (*health.Report, error) {
-	return awaitStatus(ctx, env, func(s *health.Report) bool {
+	return clusterops.AwaitStatus(ctx, env, func(s *health.Report) bool {
 		return !slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.ID == id })
 	})
 }

@@ -5,20 +5,8 @@ import (
 	"strings"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 )
-
-// notePattern is for a PREFIX that no key has: other stores take patterns there.
-func notePattern(out *output.Printer, c output.Coding, args []string, forAll string) {
-	if len(args) == 0 || c.Hex || c.Base64 || !strings.Contains(args[0], "*") {
-		return
-	}
-	before, _, _ := strings.Cut(args[0], "*")
-	if before == "" {
-		out.Note("no key starts with %q: PREFIX is literal, not a pattern; %s", args[0], forAll)
-		return
-	}
-	out.Note("no key starts with %q: PREFIX is literal, not a pattern; did you mean %q?", args[0], before)
-}
 
 // noteNoExport is for an export whose PREFIX no key has: it may have been meant as the
 // file to write.
@@ -27,7 +15,7 @@ func noteNoExport(out *output.Printer, f exportFlags, prefix string) {
 	case f.file == "" && filepath.Ext(prefix) != "":
 		out.Note("no key starts with %q; to write to a file, run: kvctl export --file %s", prefix, prefix)
 	case strings.Contains(prefix, "*"):
-		notePattern(out, f.Coding, []string{prefix}, "omit PREFIX to select all keys")
+		keyspace.NotePattern(out, f.Coding, []string{prefix}, "omit PREFIX to select all keys")
 	default:
 		out.Note("no key starts with %q; omit PREFIX to select all keys, and use --file to write to a file", prefix)
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/textinput"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/timeflag"
 )
 
 // maxStdin bounds a value read from standard input, in bytes: more than any
@@ -119,7 +121,7 @@ func (f *putFlags) parse(cmd *cobra.Command, keyText string) (key string, opts [
 		return "", nil, err
 	}
 	if cmdline.Given(cmd, "ttl") {
-		ttl, err := parseTTL("--ttl", f.ttl)
+		ttl, err := timeflag.ParseTTL("--ttl", f.ttl)
 		if err != nil {
 			return "", nil, err
 		}
@@ -147,7 +149,7 @@ func valueOf(ctx context.Context, env *cmdenv.Env, c output.Coding, text string)
 }
 
 func readValue(ctx context.Context, env *cmdenv.Env) ([]byte, error) {
-	value, err := io.ReadAll(io.LimitReader(interruptible(ctx, env.Stdin), maxStdin+1))
+	value, err := io.ReadAll(io.LimitReader(textinput.Interruptible(ctx, env.Stdin), maxStdin+1))
 	if err != nil {
 		return nil, fmt.Errorf("read standard input: %w", err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/timeflag"
 	"github.com/ringfort/ringfort/internal/wake"
 )
 
@@ -70,7 +71,7 @@ it or, with --no-restore, it expired or was deleted. Exit code 13 means that --i
 }
 
 func (f registerFlags) parse(keyText string) (key string, ttl time.Duration, err error) {
-	if ttl, err = parseTTL("--ttl", f.ttl); err != nil {
+	if ttl, err = timeflag.ParseTTL("--ttl", f.ttl); err != nil {
 		return "", 0, err
 	}
 	if ttl < client.MinEphemeralTTL || ttl > client.MaxEphemeralTTL {

@@ -13,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -199,22 +198,4 @@ func TestUndoingFLUSHDBBringsBackQueuesThatAreInUse(t *testing.T) {
 		}
 		s.kvctl("delete-range", "undo:{jobs}", "--database", "1", "--yes")
 	})
-}
-
-func TestBK6_TheSuggestedRetryDoesNotMixTwoTimes(t *testing.T) {
-	into := &backup.Destination{Database: 9}
-	for _, c := range []struct {
-		at            time.Time
-		into          *backup.Destination
-		skipped, want string
-	}{
-		{at: time.Unix(0, 0), into: into, want: "--id b --at 1970-01-01T00:00:00Z --if-absent"},
-		{at: backup.Latest, into: into, want: "--at latest and an empty destination"},
-		{skipped: "file", want: "--id b (--skipped will then also list"},
-	} {
-		source := &restoreSource{past: &backup.Past{Manifest: &backup.Manifest{ID: "b"}, At: c.at}}
-		if got := retryAdvice(source, backup.Selection{Into: c.into}, c.skipped); !strings.Contains(got, c.want) {
-			t.Errorf("got %q, want %q in it", got, c.want)
-		}
-	}
 }

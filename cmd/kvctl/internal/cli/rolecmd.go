@@ -12,6 +12,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/feature"
 )
@@ -127,7 +129,7 @@ confirmed it; see kvctl user disable --help.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			role, err := f.role(args[0])
 			if err == nil && len(role.Databases) > 0 { // an older node would store the rules without applying them
-				err = requireFeature(cmd.Context(), env.Cluster, feature.Databases, cmdenv.ErrNoDatabases)
+				err = clusterops.RequireFeature(cmd.Context(), env.Cluster, feature.Databases, cmdenv.ErrNoDatabases)
 			}
 			if err != nil {
 				return err
@@ -135,7 +137,7 @@ confirmed it; see kvctl user disable --help.`,
 			warnLiteralPrefixes(env.Out, "--read", f.read)
 			warnLiteralPrefixes(env.Out, "--write", f.write)
 			changed := false
-			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
+			behind, err := accesstable.Change(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				i := slices.IndexFunc(t.GetRoles(), func(r *adminv1.AccessRole) bool { return r.GetName() == role.GetName() })
 				if changed = i >= 0; !changed {
 					t.Roles = append(t.Roles, role)
@@ -234,7 +236,7 @@ func roleListCommand(env *cmdenv.Env) *cobra.Command {
 -o json prints a list with name, rules (prefix, read, write) and may. These rules are for
 database 0. A role with rules for others also has databases, a list with database and rules.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			held, err := askAccess(cmd.Context(), env)
+			held, err := accesstable.Get(cmd.Context(), env)
 			if err != nil {
 				return err
 			}
@@ -259,7 +261,7 @@ func roleDeleteCommand(env *cmdenv.Env) *cobra.Command {
 nodes have not confirmed it; see kvctl user disable --help.`,
 		Args: cmdline.Arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
+			behind, err := accesstable.Change(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				before := len(t.GetRoles())
 				t.Roles = slices.DeleteFunc(t.GetRoles(), func(r *adminv1.AccessRole) bool { return r.GetName() == args[0] })
 				if len(t.GetRoles()) == before {

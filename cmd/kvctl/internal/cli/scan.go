@@ -4,7 +4,6 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
@@ -12,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 )
 
 // orders are the names that --order takes.
@@ -19,8 +19,8 @@ var orders = []string{"key", "slot"}
 
 type scanFlags struct {
 	output.Coding
-	readFlags
-	rangeFlags
+	keyspace.ReadFlags
+	keyspace.RangeFlags
 	after                     string
 	keysOnly, reverse, report bool
 	partial, spreadsheet      bool
@@ -65,7 +65,7 @@ Each shard is read from one consistent snapshot. --timeout limits how long the s
 progress, not its total duration. --report prints statistics to standard error, along with a token
 from which kvctl watch shows every change that the scan does not include.
 
-` + partialHelp + "\n" + levelHelp,
+` + keyspace.PartialHelp + "\n" + keyspace.LevelHelp,
 		Example: `  kvctl scan user/
   kvctl scan user/ --keys-only --limit 10 --reverse
   kvctl scan user/ --limit 100 --after "$LAST"          # the next page
@@ -81,19 +81,19 @@ from which kvctl watch shows every change that the scan does not include.
 			}
 			report, err := scan(cmd.Context(), env, f, keys, opts)
 			if err != nil {
-				return suggestPartial(cmd.Context(), env, err)
+				return keyspace.SuggestPartial(cmd.Context(), env, err)
 			}
 			if report.Items == 0 {
-				notePattern(env.Out, f.Coding, args, "omit PREFIX to select all keys")
+				keyspace.NotePattern(env.Out, f.Coding, args, "omit PREFIX to select all keys")
 			}
 			if f.report {
-				printReport(env.Out, report)
+				keyspace.PrintReport(env.Out, report)
 			}
 			return nil
 		},
 	}
 	f.Coding.Register(cmd)
-	f.rangeFlags.register(cmd)
+	f.RangeFlags.Register(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.keysOnly, "keys-only", false, "read only the keys, not their values")
 	flags.StringVar(&f.after, "after", "", "start after this key in the order of the scan; it does not have to exist")
@@ -102,9 +102,9 @@ from which kvctl watch shows every change that the scan does not include.
 	flags.BoolVar(&f.reverse, "reverse", false, "scan in descending order")
 	flags.StringVar(&f.order, "order", "key", "sort order: key, or slot to read one shard after another, which is cheaper")
 	flags.BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
-	flags.BoolVar(&f.partial, "partial", false, partialUsage)
+	flags.BoolVar(&f.partial, "partial", false, keyspace.PartialUsage)
 	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")
-	f.readFlags.register(cmd)
+	f.ReadFlags.Register(cmd)
 	cmdline.Complete(cmd, "order", orders)
 	return cmd
 }
@@ -117,7 +117,7 @@ func scan(ctx context.Context, env *cmdenv.Env, f scanFlags, keys client.Keys, o
 	}
 	out.spreadsheet = f.spreadsheet
 	err = env.WithStream(ctx, func(c *client.Client) error {
-		for item, err := range scanItems(ctx, env.Out, c, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
+		for item, err := range keyspace.ScanItems(ctx, env.Out, c, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
 			if err == nil {
 				err = out.item(item)
 			}
@@ -142,7 +142,7 @@ func noteCSV(printer *output.Printer, out *items) {
 }
 
 func (f *scanFlags) parse(cmd *cobra.Command, args []string, output string) (keys client.Keys, opts []client.ScanOption, err error) {
-	if keys, err = f.rangeFlags.keys(cmd, f.Coding, args); err != nil {
+	if keys, err = f.RangeFlags.Keys(cmd, f.Coding, args); err != nil {
 		return keys, nil, err
 	}
 	opts, err = f.scanOptions(cmd, output)
@@ -155,11 +155,11 @@ func (f *scanFlags) scanOptions(cmd *cobra.Command, output string) (opts []clien
 	if err != nil {
 		return nil, err
 	}
-	how, err := f.readFlags.options(cmd)
+	how, err := f.ReadFlags.Options(cmd)
 	if err != nil {
 		return nil, err
 	}
-	opts = append(how.scan(), client.StartAfter(after))
+	opts = append(how.Scan(), client.StartAfter(after))
 	if cmdline.Given(cmd, "limit") {
 		if f.limit < 1 {
 			return nil, exit.Usagef("", "--limit: %d is not positive", f.limit)
@@ -192,10 +192,4 @@ func (f *scanFlags) afterKey(output string) (string, error) {
 		return key, nil
 	}
 	return f.Decode("--after", f.after)
-}
-
-func printReport(out *output.Printer, r client.ScanReport) {
-	out.Note("%s keys returned, %s examined, %s seeks, %d streams, %d of them resumed",
-		humanize.Comma(int64(r.Items)), humanize.Comma(int64(r.Examined)), humanize.Comma(int64(r.Seeks)), r.Streams, r.Resumed)
-	out.Note("token: %s", r.Token())
 }

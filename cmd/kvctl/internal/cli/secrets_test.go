@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 )
 
 // Scheduled jobs log their errors, so a secret in the wrong flag must not be repeated.
@@ -18,7 +19,7 @@ func TestErrorsDoNotRepeatMisplacedSecrets(t *testing.T) {
 	}
 	env := withEmptyBucket(t)
 	for _, place := range []string{"S3://id:*@b", " s3://id:*@b", "s3://id:*/x@b", "sftp://me:*@store.test/b", "https://store.test/b?sig=*"} {
-		_, err := createLocation(env.Getenv, strings.Replace(place, "*", secret, 1))
+		_, err := backups.CreateLocation(env.Getenv, strings.Replace(place, "*", secret, 1))
 		check(place, err)
 	}
 	_, err := backup.ReadKeys("AGE-SECRET-KEY-1" + secret)

@@ -11,14 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/durations"
-	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 const settingJSONHelp = `name, description, default, cluster_value (null if it is not set), nodes (id, name, value and source)`
@@ -79,34 +77,8 @@ file or default again. The output and the exit codes are those of kvctl settings
 	return cmdline.Parent(&cobra.Command{Use: "settings", SuggestFor: []string{"config"}, Short: "Show and change cluster settings without a restart"}, list, get, set, reset)
 }
 
-// listSettings asks for one setting, or for all if name is empty.
-func listSettings(ctx context.Context, env *cmdenv.Env, name string) (report *adminv1.ListSettingsResponse, err error) {
-	report, err = admin.Call(ctx, env.Member(), admin.Conn.ListSettings, &adminv1.ListSettingsRequest{Name: name})
-	if kverr.KindOf(err) == kverr.Format {
-		return nil, advice.OlderVersion("the queried node", err)
-	}
-	return report, err
-}
-
-// storeSetting changes a setting, and warns about the nodes that do not use it.
-func storeSetting(ctx context.Context, env *cmdenv.Env, req *adminv1.SetSettingRequest) (set *adminv1.SetSettingResponse, err error) {
-	set, err = admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.SetSetting, req)
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range set.GetMissing() {
-		env.Out.Note("warning: %s will apply the change when it reaches the cluster again: %s", output.NodeLabel(n.GetName(), n.GetNodeId()), n.GetReason())
-	}
-	for _, n := range set.GetSetting().GetNodes() {
-		if set.GetSetting().GetClusterValue() != "" && n.GetSource() != "cluster" {
-			env.Out.Note("warning: %s keeps the value %s; restart it without --ignore-cluster-settings %s", n.GetNodeName(), n.GetValue(), req.GetName())
-		}
-	}
-	return set, nil
-}
-
 func showSettings(ctx context.Context, env *cmdenv.Env) error {
-	report, err := listSettings(ctx, env, "")
+	report, err := clusterops.ListSettings(ctx, env, "")
 	if err != nil {
 		return err
 	}
@@ -133,7 +105,7 @@ func showSetting(ctx context.Context, env *cmdenv.Env, name string) error {
 	if name == "" {
 		return exit.Usagef("kvctl settings list shows all settings", "NAME is empty")
 	}
-	report, err := listSettings(ctx, env, name)
+	report, err := clusterops.ListSettings(ctx, env, name)
 	if err != nil {
 		return err
 	}
@@ -158,7 +130,7 @@ func showSetting(ctx context.Context, env *cmdenv.Env, name string) error {
 }
 
 func changeSetting(ctx context.Context, env *cmdenv.Env, req *adminv1.SetSettingRequest) error {
-	set, err := storeSetting(ctx, env, req)
+	set, err := clusterops.StoreSetting(ctx, env, req)
 	if err != nil {
 		return err
 	}

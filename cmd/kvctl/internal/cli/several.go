@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 )
 
 // Verbs that take one key take several too, and then print a line or an object for each,
@@ -30,9 +31,9 @@ func missing(op string, keys []string) error {
 	return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s %s: key not found", op, strings.Join(output.Strings(keys, strconv.Quote), ", "))}
 }
 
-func getSeveral(ctx context.Context, printer *output.Printer, c *client.Client, coding output.Coding, keys []string, how levelAndPlace) error {
+func getSeveral(ctx context.Context, printer *output.Printer, c *client.Client, coding output.Coding, keys []string, how keyspace.ReadOptions) error {
 	session := client.NewSession()
-	results, err := c.GetMany(ctx, keys, append(how.read(), client.WithSession(session))...)
+	results, err := c.GetMany(ctx, keys, append(how.Read(), client.WithSession(session))...)
 	out := newLines(printer, coding)
 	var without []string
 	for i, r := range results {
@@ -52,11 +53,11 @@ func getSeveral(ctx context.Context, printer *output.Printer, c *client.Client, 
 	return missing("get", without)
 }
 
-func ttlSeveral(ctx context.Context, printer *output.Printer, c *client.Client, coding output.Coding, keys []string, how levelAndPlace) error {
+func ttlSeveral(ctx context.Context, printer *output.Printer, c *client.Client, coding output.Coding, keys []string, how keyspace.ReadOptions) error {
 	out := newLines(printer, coding)
 	var without []string
 	for _, key := range keys {
-		result, err := c.TTL(ctx, key, how.read()...)
+		result, err := c.TTL(ctx, key, how.Read()...)
 		switch {
 		case errors.Is(err, client.ErrNotFound):
 			without, err = append(without, key), nil

@@ -7,10 +7,11 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
 )
 
 func TestLocksAreListedOnlyWhileThereAreSome(t *testing.T) {
-	for name, print := range map[string]func(*output.Printer, *health.Report) error{"status": printStatus, "shards": printShards} {
+	for name, print := range map[string]func(*output.Printer, *health.Report) error{"status": printStatus, "shards": tables.PrintShards} {
 		printed := func(shards ...health.Shard) string {
 			var out bytes.Buffer
 			if err := print(&output.Printer{Stdout: &out}, &health.Report{Shards: shards}); err != nil {

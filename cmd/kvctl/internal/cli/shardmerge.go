@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 )
 
 func mergeShardCommand(env *cmdenv.Env) *cobra.Command {
@@ -54,12 +55,12 @@ func mergeShard(env *cmdenv.Env, cmd *cobra.Command, shard uint64, dryRun bool) 
 			}
 		}
 	}
-	resp, err := admin.Call(cmd.Context(), leaderWhileMoving(env, cmd), admin.Conn.MergeShard, req)
+	resp, err := admin.Call(cmd.Context(), clusterops.LeaderWhileMoving(env, cmd), admin.Conn.MergeShard, req)
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	if !dryRun {
-		if _, err := awaitStatus(cmd.Context(), env, func(s *health.Report) bool { return s.Shard(req.Right) == nil }); err != nil {
+		if _, err := clusterops.AwaitStatus(cmd.Context(), env, func(s *health.Report) bool { return s.Shard(req.Right) == nil }); err != nil {
 			return err
 		}
 	}

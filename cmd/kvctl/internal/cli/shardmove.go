@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 )
 
 func moveReplicaCommand(env *cmdenv.Env) *cobra.Command {
@@ -63,18 +64,18 @@ func moveReplicas(env *cmdenv.Env, cmd *cobra.Command, shards []uint64, fromName
 	if err != nil {
 		return err
 	}
-	from, err := findNode(status.Nodes, fromNamed)
+	from, err := clusterops.FindNode(status.Nodes, fromNamed)
 	if err != nil {
 		return err
 	}
-	to, err := findNode(status.Nodes, toNamed)
+	to, err := clusterops.FindNode(status.Nodes, toNamed)
 	if err != nil {
 		return err
 	}
 	moved := []movedReplica{}
 	for _, shard := range shards {
 		request := &adminv1.MoveReplicaRequest{Shard: shard, FromNode: from.ID, ToNode: to.ID}
-		done, moveErr := admin.Call(cmd.Context(), leaderWhileMoving(env, cmd), admin.Conn.MoveReplica, request)
+		done, moveErr := admin.Call(cmd.Context(), clusterops.LeaderWhileMoving(env, cmd), admin.Conn.MoveReplica, request)
 		if moveErr != nil {
 			err = fmt.Errorf("shard %d: %w", shard, moveErr)
 			break

@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 )
 
 func rebuildReplicaCommand(env *cmdenv.Env) *cobra.Command {
@@ -57,7 +58,7 @@ func rebuildReplica(env *cmdenv.Env, cmd *cobra.Command, shard uint64, named str
 	if err != nil {
 		return err
 	}
-	node, err := findNode(admin.Diagnose(status).Nodes, named)
+	node, err := clusterops.FindNode(admin.Diagnose(status).Nodes, named)
 	if err != nil {
 		return err
 	}
@@ -71,16 +72,16 @@ func rebuildReplica(env *cmdenv.Env, cmd *cobra.Command, shard uint64, named str
 			Err: fmt.Errorf("the replica of shard %d on %s may hold writes that no other replica has", shard, node.Label())}
 	}
 	req := &adminv1.RebuildReplicaRequest{Shard: shard, Node: node.ID, Replica: old}
-	resp, err := admin.Call(ctx, env.Cluster.Guard(leaderWhileMoving(env, cmd), premise), admin.Conn.RebuildReplica, req)
+	resp, err := admin.Call(ctx, env.Cluster.Guard(clusterops.LeaderWhileMoving(env, cmd), premise), admin.Conn.RebuildReplica, req)
 	if err != nil {
 		return err
 	}
-	if _, err := awaitStatus(ctx, env, func(s *health.Report) bool {
+	if _, err := clusterops.AwaitStatus(ctx, env, func(s *health.Report) bool {
 		return s.Shard(shard) != nil && s.Shard(shard).MemberEpoch >= resp.GetRecord().GetMemberEpoch()
 	}); err != nil {
 		return err
 	}
-	_, report, err := verifyShards(ctx, env, []uint{uint(shard)}, env.LongTimeoutOr(cmd, moveTimeout), cmd.Flags().Changed("timeout"))
+	_, report, err := clusterops.VerifyShards(ctx, env, []uint{uint(shard)}, env.LongTimeoutOr(cmd, clusterops.MoveTimeout), cmd.Flags().Changed("timeout"))
 	if err != nil {
 		return fmt.Errorf("the replica was rebuilt, but not verified: %w", err)
 	}
@@ -89,7 +90,7 @@ func rebuildReplica(env *cmdenv.Env, cmd *cobra.Command, shard uint64, named str
 		fmt.Sprintf("shard %d: rebuilt the replica on %s; verification: %s", shard, node.Label(), result)); err != nil {
 		return err
 	}
-	return verdictOf(report)
+	return clusterops.VerdictOf(report)
 }
 
 // replicaOn returns the id of a shard's replica on a node, or 0, and whether its data may differ

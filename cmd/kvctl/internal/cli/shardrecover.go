@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -86,7 +87,7 @@ type leftReplica struct {
 }
 
 func recoverShards(ctx context.Context, env *cmdenv.Env, shards []uint64, yes bool) error {
-	status, err := formedStatus(ctx, env.Cluster)
+	status, err := clusterops.FormedStatus(ctx, env.Cluster)
 	if err != nil {
 		return err
 	}
@@ -125,7 +126,7 @@ func recoverShards(ctx context.Context, env *cmdenv.Env, shards []uint64, yes bo
 		if problem == nil {
 			return true
 		}
-		if yes && shard == uint64(shardmap.SystemShard) && needSystemQuorum(ctx, env.Cluster) != nil {
+		if yes && shard == uint64(shardmap.SystemShard) && clusterops.NeedSystemQuorum(ctx, env.Cluster) != nil {
 			noSystem = errors.New("not recovered, because the system shard must be repaired first")
 		}
 		failed = append(failed, output.Object{{"shard", shard}, {"error", problem.Error()}})

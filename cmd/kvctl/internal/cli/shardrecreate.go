@@ -18,6 +18,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/restore"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -29,7 +31,7 @@ const recreateTimeout = 3 * time.Minute
 type recreateFlags struct {
 	shard, minVersion uint64
 	yes, discard      bool
-	source            sourceFlags
+	source            restore.SourceFlags
 	limit             time.Duration
 }
 
@@ -67,9 +69,9 @@ a usable replica, or that a node that was taken for lost is running.`,
 		RunE: cmdline.OnShard(func(cmd *cobra.Command, shard uint64) error {
 			f.shard = shard
 			switch {
-			case f.source.from == "" && f.source != sourceFlags{}:
+			case f.source.From == "" && f.source != restore.SourceFlags{}:
 				return exit.Usagef("name the backup location with --from", "--id, --at and --key-file need --from")
-			case f.source.from != "" && f.system():
+			case f.source.From != "" && f.system():
 				return exit.Usagef("omit --from", "the system shard is rebuilt from the surviving nodes, not from a backup")
 			}
 			f.limit = env.LongTimeoutOr(cmd, recreateTimeout)
@@ -80,9 +82,9 @@ a usable replica, or that a node that was taken for lost is running.`,
 	flags.BoolVar(&f.yes, "yes", false, "recreate the shard and discard the data of its lost replicas")
 	flags.BoolVar(&f.discard, "discard-replicas", false, "also discard surviving replicas that kvctl shard recover cannot use")
 	flags.Uint64Var(&f.minVersion, "min-version", 0, "start above this version, if the clocks of the lost nodes were ahead")
-	flags.StringVar(&f.source.from, "from", "", "backup location to restore the shard's keys from")
+	flags.StringVar(&f.source.From, "from", "", "backup location to restore the shard's keys from")
 	cmdline.RefuseEmpty(flags, "from", "name a backup location, or omit --from for an empty shard")
-	f.source.register(cmd)
+	f.source.Register(cmd)
 	return cmd
 }
 
@@ -91,12 +93,12 @@ func recreateShard(ctx context.Context, env *cmdenv.Env, f recreateFlags) error 
 	if err != nil {
 		return err
 	}
-	var source *restoreSource
-	if f.source.from != "" {
+	var source *restore.Source
+	if f.source.From != "" {
 		if source, err = verifiedSource(ctx, env, f.source, recreatedSlots(plan)); err != nil {
 			return err
 		}
-		if err := requireLimits(ctx, env, source, recreatedSlots(plan)); err != nil {
+		if err := restore.RequireLimits(ctx, env, source, recreatedSlots(plan)); err != nil {
 			return err
 		}
 	}
@@ -124,10 +126,10 @@ func recreateShard(ctx context.Context, env *cmdenv.Env, f recreateFlags) error 
 	switch {
 	case source == nil:
 	case !f.yes:
-		noteOmittedChanges(ctx, env.Out, source)
+		restore.NoteOmittedChanges(ctx, env.Out, source)
 		text += fmt.Sprintf("\nmissing keys in these slots would be restored from %s", source)
 	default:
-		if restored, err = writeLive(ctx, env, source, recreatedSlots(plan), true, ""); err != nil {
+		if restored, err = restore.WriteLive(ctx, env, source, recreatedSlots(plan), true, ""); err != nil {
 			return fmt.Errorf("%s, but %w", text, err)
 		}
 		text += fmt.Sprintf("\nrestored %d keys from %s", restored.Records, source)
@@ -160,7 +162,7 @@ func askRecreate(ctx context.Context, env *cmdenv.Env, f recreateFlags, plan *ad
 	}
 	switch {
 	case !f.system():
-		if err := needSystemQuorum(ctx, env.Cluster); err != nil {
+		if err := clusterops.NeedSystemQuorum(ctx, env.Cluster); err != nil {
 			return nil, err
 		}
 		return call(env.SystemLeader(f.limit))
@@ -177,31 +179,31 @@ func askRecreate(ctx context.Context, env *cmdenv.Env, f recreateFlags, plan *ad
 }
 
 // verifiedSource opens a backup and reads the selected part, before anything is given up for it.
-func verifiedSource(ctx context.Context, env *cmdenv.Env, f sourceFlags, only backup.Selection) (*restoreSource, error) {
-	source, err := openSource(ctx, env, f)
+func verifiedSource(ctx context.Context, env *cmdenv.Env, f restore.SourceFlags, only backup.Selection) (*restore.Source, error) {
+	source, err := restore.OpenSource(ctx, env, f)
 	if err != nil {
 		return nil, err
 	}
-	status, err := formedStatus(ctx, env.Cluster)
+	status, err := clusterops.FormedStatus(ctx, env.Cluster)
 	if err != nil {
 		return nil, err
 	}
-	if source.past.ClusterID != status.ClusterID && f.id == "" {
-		return nil, &exit.Error{Code: exit.Conflict, Hint: "to use it anyway, add --id " + source.past.ID,
-			Err: fmt.Errorf("backup %s belongs to cluster %s, but this is cluster %s", source.past.ID, source.past.ClusterID, status.ClusterID)}
+	if source.Past.ClusterID != status.ClusterID && f.ID == "" {
+		return nil, &exit.Error{Code: exit.Conflict, Hint: "to use it anyway, add --id " + source.Past.ID,
+			Err: fmt.Errorf("backup %s belongs to cluster %s, but this is cluster %s", source.Past.ID, source.Past.ClusterID, status.ClusterID)}
 	}
-	source.past.PartialTxns = true // the other shards keep their parts of a transaction
-	return source, source.verify(ctx, only, true)
+	source.Past.PartialTxns = true // the other shards keep their parts of a transaction
+	return source, source.Verify(ctx, only, true)
 }
 
 // refuseLaterBackup keeps a repeated command from "restoring" a backup of the emptied slots, which
 // a schedule may have made in the meantime.
-func refuseLaterBackup(ctx context.Context, env *cmdenv.Env, f recreateFlags, source *restoreSource) error {
+func refuseLaterBackup(ctx context.Context, env *cmdenv.Env, f recreateFlags, source *restore.Source) error {
 	log, err := admin.Call(ctx, env.SystemLeader(f.limit), admin.Conn.Events, &adminv1.EventsRequest{})
 	for _, e := range log.GetEvents() {
-		if e.GetKind() == "recreated" && e.GetShard() == f.shard && source.past.Time.UnixMicro() > int64(e.GetUnixUs()) {
+		if e.GetKind() == "recreated" && e.GetShard() == f.shard && source.Past.Time.UnixMicro() > int64(e.GetUnixUs()) {
 			return &exit.Error{Code: exit.Conflict, Hint: "choose an earlier one with --id or --at; see kvctl backup list",
-				Err: fmt.Errorf("backup %s was made after shard %d was recreated, so it does not have the lost keys", source.past.ID, f.shard)}
+				Err: fmt.Errorf("backup %s was made after shard %d was recreated, so it does not have the lost keys", source.Past.ID, f.shard)}
 		}
 	}
 	return err

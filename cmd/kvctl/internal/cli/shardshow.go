@@ -13,6 +13,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
 )
 
 func showShardCommand(env *cmdenv.Env) *cobra.Command {
@@ -42,32 +44,32 @@ func showShard(ctx context.Context, env *cmdenv.Env, id uint64) error {
 	if shard == nil {
 		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("there is no shard %d", id), Hint: "kvctl cluster shards lists the shards"}
 	}
-	steps, _, err := askPlan(ctx, env)
+	steps, _, err := clusterops.AskPlan(ctx, env)
 	if err != nil {
 		return err
 	}
-	steps = slices.DeleteFunc(steps, func(s planStep) bool { return s.Shard != id })
-	history, err := eventsAfter(ctx, env, 0)
+	steps = slices.DeleteFunc(steps, func(s clusterops.PlanStep) bool { return s.Shard != id })
+	history, err := clusterops.EventsAfter(ctx, env, 0)
 	if err != nil {
 		return err
 	}
 	history = slices.DeleteFunc(history, func(e events.Event) bool { return e.Shard != id })
-	addLoads(ctx, env, status)
+	clusterops.AddLoads(ctx, env, status)
 	if env.Out.WantsJSON() {
 		return env.Out.JSON(output.Object{{"shard", shard}, {"steps", steps}, {"events", history}})
 	}
 	status.Shards = []health.Shard{*shard}
-	if err := printShards(env.Out, status); err != nil {
+	if err := tables.PrintShards(env.Out, status); err != nil {
 		return err
 	}
 	if len(steps) > 0 {
 		fmt.Fprintln(env.Out.Stdout)
-		if err := printPlan(env.Out, steps); err != nil {
+		if err := tables.PrintPlan(env.Out, steps); err != nil {
 			return err
 		}
 	}
 	if len(history) > 0 {
 		fmt.Fprintln(env.Out.Stdout)
 	}
-	return printEvents(env.Out, history)
+	return tables.PrintEvents(env.Out, history)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -66,7 +67,7 @@ func splitShard(ctx context.Context, env *cmdenv.Env, shard uint64, at uint32, l
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	child := resp.GetChild()
-	if _, err := awaitStatus(ctx, env, func(s *health.Report) bool { return s.Shard(child.GetShard()) != nil }); err != nil {
+	if _, err := clusterops.AwaitStatus(ctx, env, func(s *health.Report) bool { return s.Shard(child.GetShard()) != nil }); err != nil {
 		return err
 	}
 	arc := child.GetArc()

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"io"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/textinput"
 )
 
 // The first interrupt ends a command that waits for its standard input.
@@ -31,28 +31,7 @@ func TestInterruptEndsReadingOfStdin(t *testing.T) {
 	if code := <-done; code != exit.Interrupted {
 		t.Errorf("put: exit code %d", code)
 	}
-	if _, err := openText(ctx, input, "-", ""); !errors.Is(err, exit.ErrInterrupted) {
+	if _, err := textinput.Open(ctx, input, "-", ""); !errors.Is(err, exit.ErrInterrupted) {
 		t.Errorf("import: %v", err)
-	}
-}
-
-func TestInterruptibleReadsEverything(t *testing.T) {
-	input, output, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer input.Close()
-	go func() {
-		_, _ = output.WriteString(strings.Repeat("x", 100_000))
-		output.Close()
-	}()
-	all, err := io.ReadAll(interruptible(t.Context(), input))
-	if err != nil || len(all) != 100_000 {
-		t.Errorf("%d bytes, %v", len(all), err)
-	}
-	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(exit.ErrInterrupted)
-	if _, err := io.ReadAll(interruptible(ctx, strings.NewReader("x"))); !errors.Is(err, exit.ErrInterrupted) {
-		t.Error(err)
 	}
 }

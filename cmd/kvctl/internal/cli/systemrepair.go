@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 )
 
 // noteSystemState follows a repair of the system shard, which may have undone recent changes without
@@ -43,7 +44,7 @@ func scheduleInForce(ctx context.Context, env *cmdenv.Env, address string) strin
 }
 
 func settingsInForce(ctx context.Context, env *cmdenv.Env) string {
-	report, err := listSettings(ctx, env, "")
+	report, err := clusterops.ListSettings(ctx, env, "")
 	if err != nil {
 		return fmt.Sprintf("unknown (%v); see kvctl settings list", err)
 	}

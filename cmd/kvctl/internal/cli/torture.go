@@ -24,6 +24,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/tests/torture"
 )
 
@@ -275,11 +276,11 @@ func verifyAt(ctx context.Context, env *cmdenv.Env, endpoints []string, certs st
 	if err != nil {
 		return err
 	}
-	report, err := verify.Run(ctx, newVerifiedCluster(there, nil), func(verify.Result) {})
+	report, err := verify.Run(ctx, clusterops.NewVerifiedCluster(there, nil), func(verify.Result) {})
 	if err != nil {
 		return err
 	}
-	err = verdictOf(report)
+	err = clusterops.VerdictOf(report)
 	if !report.Agree {
 		return fmt.Errorf("%w: %w", torture.ErrDiffer, err)
 	}

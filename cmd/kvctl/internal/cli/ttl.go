@@ -11,12 +11,13 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 )
 
 func ttlCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
 		output.Coding
-		readFlags
+		keyspace.ReadFlags
 	}
 	cmd := &cobra.Command{
 		Use:        "ttl KEY…",
@@ -38,7 +39,7 @@ is accurate to within the clock skew between the machines.`,
 			if err != nil {
 				return err
 			}
-			how, err := f.readFlags.options(cmd)
+			how, err := f.ReadFlags.Options(cmd)
 			if err != nil {
 				return err
 			}
@@ -46,7 +47,7 @@ is accurate to within the clock skew between the machines.`,
 				if len(keys) > 1 {
 					return ttlSeveral(ctx, env.Out, c, f.Coding, keys, how)
 				}
-				result, err := c.TTL(ctx, keys[0], how.read()...)
+				result, err := c.TTL(ctx, keys[0], how.Read()...)
 				if err != nil {
 					return err
 				}
@@ -55,7 +56,7 @@ is accurate to within the clock skew between the machines.`,
 		},
 	}
 	f.Coding.Register(cmd)
-	f.readFlags.register(cmd)
+	f.ReadFlags.Register(cmd)
 	return cmd
 }
 

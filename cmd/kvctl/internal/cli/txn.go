@@ -16,6 +16,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/lockenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/textinput"
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
@@ -94,7 +96,7 @@ Exit code 13 means that a comparison failed and "else" was applied; the error sa
 		Annotations:       map[string]string{cmdline.Outputs: "table json ndjson"},
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			if fenced {
-				if err := inheritLockFlags(env, cmd); err != nil {
+				if err := lockenv.InheritFlags(env, cmd); err != nil {
 					return err
 				}
 			}
@@ -103,7 +105,7 @@ Exit code 13 means that a comparison failed and "else" was applied; the error sa
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := readTxn(cmd.Context(), env, f, append(args, "-")[0], encoding)
 			if err == nil && fenced {
-				err = fence(env.Getenv, &t)
+				err = lockenv.Fence(env.Getenv, &t)
 			}
 			if err != nil {
 				return err
@@ -117,12 +119,12 @@ Exit code 13 means that a comparison failed and "else" was applied; the error sa
 	f.Register(cmd)
 	cmd.Flags().BoolVar(&crossSlot, "cross-slot", false, "allow keys in different slots")
 	cmd.Flags().BoolVar(&fenced, "fenced", false, "write only while the enclosing kvctl lock holds its lock")
-	registerEncoding(cmd, &encoding)
+	textinput.RegisterEncoding(cmd, &encoding)
 	return cmd
 }
 
 func readTxn(ctx context.Context, env *cmdenv.Env, c output.Coding, name, encoding string) (t kvjson.Txn, err error) {
-	input, err := openText(ctx, env.Stdin, name, encoding)
+	input, err := textinput.Open(ctx, env.Stdin, name, encoding)
 	if err != nil {
 		return t, err
 	}
@@ -130,9 +132,9 @@ func readTxn(ctx context.Context, env *cmdenv.Env, c output.Coding, name, encodi
 	text, err := io.ReadAll(io.LimitReader(input, maxStdin+1))
 	switch {
 	case err != nil:
-		return t, inputError(fmt.Errorf("read %s: %w", input.name, err), "")
+		return t, textinput.UsageError(fmt.Errorf("read %s: %w", input.Name, err), "")
 	case len(text) > maxStdin:
-		return t, exit.Usagef("", "%s is larger than %d MiB", input.name, maxStdin>>20)
+		return t, exit.Usagef("", "%s is larger than %d MiB", input.Name, maxStdin>>20)
 	}
 	if _, err := c.Decode("", ""); err != nil {
 		return t, err
@@ -149,10 +151,10 @@ func readTxn(ctx context.Context, env *cmdenv.Env, c output.Coding, name, encodi
 	switch {
 	case err == nil:
 		return t, nil
-	case isInputError(err):
-		return t, inputError(fmt.Errorf("%s: %w", input.name, err), forms)
+	case textinput.IsInputError(err):
+		return t, textinput.UsageError(fmt.Errorf("%s: %w", input.Name, err), forms)
 	}
-	return t, exit.Usagef(forms, "%s: %w", input.name, err)
+	return t, exit.Usagef(forms, "%s: %w", input.Name, err)
 }
 
 func commit(ctx context.Context, env *cmdenv.Env, c *client.Client, f output.Coding, t kvjson.Txn, fenced bool) error {
@@ -180,7 +182,7 @@ func commit(ctx context.Context, env *cmdenv.Env, c *client.Client, f output.Cod
 	}
 	why, then := "", `"else" was applied`
 	if fenced && result.FailedCompare == len(t.If) {
-		why = fmt.Sprintf("the lock %q is no longer held: ", lockKey(env.Getenv))
+		why = fmt.Sprintf("the lock %q is no longer held: ", lockenv.Key(env.Getenv))
 	} else if result.FailedCompare > 0 {
 		why = fmt.Sprintf("comparison %d of %d is false: ", result.FailedCompare, len(t.If))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
 	"github.com/ringfort/ringfort/internal/usertoken"
 )
 
@@ -46,12 +47,12 @@ func userListCommand(env *cmdenv.Env) *cobra.Command {
 -o json prints a list with name, roles, disabled, tokens and limits, as kvctl user show does. The
 table has a column for limits if any user has them.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			held, err := askAccess(cmd.Context(), env)
+			held, err := accesstable.Get(cmd.Context(), env)
 			if err != nil {
 				return err
 			}
 			users, header := []output.Object{}, "NAME\tROLES\tTOKENS\tSTATE"
-			limited := slices.ContainsFunc(held.GetTable().GetUsers(), hasLimits)
+			limited := slices.ContainsFunc(held.GetTable().GetUsers(), accesstable.HasLimits)
 			if limited {
 				header += "\tLIMITS"
 			}
@@ -59,7 +60,7 @@ table has a column for limits if any user has them.`,
 			for _, u := range held.GetTable().GetUsers() {
 				row := output.Fields(u.GetName(), strings.Join(u.GetRoles(), ","), len(u.GetTokens()), userState(u))
 				if limited {
-					row += "\t" + limitsText(u.GetLimits())
+					row += "\t" + accesstable.LimitsText(u.GetLimits())
 				}
 				users, rows = append(users, userJSON(u)), append(rows, row)
 			}
@@ -84,8 +85,8 @@ func userJSON(u *adminv1.AccessUser) output.Object {
 		tokens = append(tokens, output.Object{{"created", output.Instant(time.UnixMicro(int64(t.GetCreatedUs())))}})
 	}
 	user := output.Object{{"name", u.GetName()}, {"roles", append([]string{}, u.GetRoles()...)}, {"disabled", u.GetDisabled()}, {"tokens", tokens}}
-	if hasLimits(u) {
-		user = append(user, output.Member{"limits", limitsJSON(u.GetLimits())})
+	if accesstable.HasLimits(u) {
+		user = append(user, output.Member{"limits", accesstable.LimitsJSON(u.GetLimits())})
 	}
 	return user
 }
@@ -100,7 +101,7 @@ limits are max_connections, max_watches, max_rate, max_bandwidth and max_memory,
 The field is omitted for a user without any limit.`,
 		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			held, err := askAccess(cmd.Context(), env)
+			held, err := accesstable.Get(cmd.Context(), env)
 			if err != nil {
 				return err
 			}
@@ -109,7 +110,7 @@ The field is omitted for a user without any limit.`,
 				return err
 			}
 			return env.Out.Result(userJSON(u), fmt.Sprintf("name    %s\nstate   %s\nroles   %s\ntokens  %d\nlimits  %s",
-				u.GetName(), userState(u), cmp.Or(strings.Join(u.GetRoles(), ","), "none"), len(u.GetTokens()), limitsText(u.GetLimits())))
+				u.GetName(), userState(u), cmp.Or(strings.Join(u.GetRoles(), ","), "none"), len(u.GetTokens()), accesstable.LimitsText(u.GetLimits())))
 		},
 	}
 }
@@ -133,7 +134,7 @@ confirmed it; see kvctl user disable --help.`,
   kvctl user set billing --max-connections 50 --max-rate 1000`,
 		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			limits, err := parseLimitFlags(cmd)
+			limits, err := accesstable.ParseLimitFlags(cmd)
 			if err != nil {
 				return err
 			}
@@ -145,7 +146,7 @@ confirmed it; see kvctl user disable --help.`,
 		},
 	}
 	cmd.Flags().StringSliceVar(&roles, "roles", nil, "complete list of the user's roles")
-	addLimitFlags(cmd)
+	accesstable.AddLimitFlags(cmd)
 	return cmd
 }
 
@@ -154,13 +155,13 @@ type userChange struct {
 	name     string
 	setRoles bool
 	roles    []string
-	limits   limitChanges
+	limits   accesstable.LimitChanges
 }
 
 func setUser(ctx context.Context, env *cmdenv.Env, c userChange) error {
 	var user *adminv1.AccessUser
 	fewer := false
-	behind, err := changeAccess(ctx, env, func(t *adminv1.AccessTable) (err error) {
+	behind, err := accesstable.Change(ctx, env, func(t *adminv1.AccessTable) (err error) {
 		if user, err = findUser(t, c.name); err != nil {
 			if !c.setRoles && c.name != "root" { // probably a misspelled name; the node explains why root is refused
 				return err
@@ -172,8 +173,8 @@ func setUser(ctx context.Context, env *cmdenv.Env, c userChange) error {
 			fewer = slices.ContainsFunc(user.GetRoles(), func(role string) bool { return !slices.Contains(c.roles, role) })
 			user.Roles = c.roles
 		}
-		if c.limits.apply(user); len(c.limits) > 0 && hasLimits(user) {
-			return checkLimitsLevel(ctx, env.Cluster)
+		if c.limits.Apply(user); len(c.limits) > 0 && accesstable.HasLimits(user) {
+			return accesstable.RequireLimits(ctx, env.Cluster)
 		}
 		return nil
 	})
@@ -182,7 +183,7 @@ func setUser(ctx context.Context, env *cmdenv.Env, c userChange) error {
 		has = append(has, "the roles "+strings.Join(c.roles, ", "))
 	}
 	if len(c.limits) > 0 {
-		has = append(has, "these limits on each node: "+limitsText(user.GetLimits()))
+		has = append(has, "these limits on each node: "+accesstable.LimitsText(user.GetLimits()))
 	}
 	return accessChanged(env.Out, behind, err, fewer, "user", c.name, "set", "has "+strings.Join(has, " and "))
 }
@@ -197,7 +198,7 @@ func userAbleCommand(env *cmdenv.Env, disable bool) *cobra.Command {
 		Long: about + ".",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			mode := adminv1.AccessMode_ACCESS_MODE_ENFORCE
-			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
+			behind, err := accesstable.Change(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				user, err := findUser(t, args[0])
 				if err == nil {
 					user.Disabled, mode = disable, t.GetMode()
@@ -229,7 +230,7 @@ func userDeleteCommand(env *cmdenv.Env) *cobra.Command {
 some nodes have not confirmed it; see kvctl user disable --help.`,
 		Args: cmdline.Arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
+			behind, err := accesstable.Change(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 				_, err := findUser(t, args[0])
 				t.Users = slices.DeleteFunc(t.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetName() == args[0] })
 				return err
@@ -274,7 +275,7 @@ the change is saved but some nodes have not confirmed it; see kvctl user disable
 
 func dropTokens(env *cmdenv.Env, cmd *cobra.Command, name string, all bool) error {
 	left := 0
-	behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
+	behind, err := accesstable.Change(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 		user, err := findUser(t, name)
 		if err != nil {
 			return err
@@ -293,7 +294,7 @@ func makeToken(env *cmdenv.Env, cmd *cobra.Command, name string) error {
 	if err != nil {
 		return err
 	}
-	behind, err := changeAccess(cmd.Context(), env, func(t *adminv1.AccessTable) error {
+	behind, err := accesstable.Change(cmd.Context(), env, func(t *adminv1.AccessTable) error {
 		user, err := findUser(t, name)
 		if err != nil {
 			return err

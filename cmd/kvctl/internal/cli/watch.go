@@ -15,11 +15,13 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/timeflag"
 )
 
 type watchFlags struct {
 	output.Coding
-	rangeFlags
+	keyspace.RangeFlags
 	marks           bool
 	token, events   string
 	limit           int
@@ -91,12 +93,12 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 			if err != nil {
 				return err
 			}
-			if !f.prefix {
+			if !f.Prefix {
 				noteExactKeys(env.Out, args)
 			}
 			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				if cmdline.Given(cmd, "since") {
-					at, err := resolveSince(cmd.Context(), env, f.since)
+					at, err := timeflag.ResolveSince(cmd.Context(), env, f.since)
 					if err != nil {
 						return err
 					}
@@ -107,10 +109,10 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 		},
 	}
 	f.Coding.Register(cmd)
-	f.rangeFlags.register(cmd)
+	f.RangeFlags.Register(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.token, "token", "", "resume after the position of this token")
-	flags.StringVar(&f.since, "since", "", sinceUsage)
+	flags.StringVar(&f.since, "since", "", timeflag.SinceUsage)
 	flags.StringVar(&f.until, "until", "", `with "now", stop when the watch has reached the present`)
 	flags.BoolVar(&f.previous, "previous", false, "also print previous values, where they were recorded")
 	flags.StringVar(&f.events, "events", "", "print only these types of change, separated by commas")
@@ -136,21 +138,21 @@ func noteExactKeys(out *output.Printer, keys []string) {
 
 // selections returns one selection for each argument, or the one that the flags describe.
 func (f *watchFlags) selections(cmd *cobra.Command, args []string) ([]client.Keys, error) {
-	ranged := f.prefix || cmdline.Given(cmd, "from") || cmdline.Given(cmd, "to")
+	ranged := f.Prefix || cmdline.Given(cmd, "from") || cmdline.Given(cmd, "to")
 	switch {
 	case len(args) > client.MaxWatchSelections:
 		return nil, exit.Usagef("", "kvctl watch takes at most %d keys or prefixes", client.MaxWatchSelections)
 	case len(args) == 0 && !ranged:
 		return nil, exit.Usagef("kvctl watch --prefix watches every key", "kvctl watch needs a KEY, --prefix, --from or --to")
 	case len(args) == 0:
-		keys, err := f.rangeFlags.keys(cmd, f.Coding, nil)
+		keys, err := f.RangeFlags.Keys(cmd, f.Coding, nil)
 		return []client.Keys{keys}, err
 	}
 	all := make([]client.Keys, len(args))
 	for i, arg := range args {
 		var err error
 		if ranged {
-			all[i], err = f.rangeFlags.keys(cmd, f.Coding, []string{arg})
+			all[i], err = f.RangeFlags.Keys(cmd, f.Coding, []string{arg})
 		} else {
 			arg, err = f.Decode("KEY", arg)
 			all[i] = client.Key(arg)
@@ -203,7 +205,7 @@ func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys []client.Key
 		return keys, nil, err
 	}
 	if cmdline.Given(cmd, "since") {
-		if err := checkSince(f.since); err != nil {
+		if err := timeflag.CheckSince(f.since); err != nil {
 			return keys, nil, err
 		}
 	}

@@ -1,0 +1,64 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/internal/platform"
+)
+
+// advising is a place of backups whose errors say what to do, and do not pass for the cluster's.
+type advising struct {
+	backup.Storage
+	place string
+}
+
+// Put implements backup.Storage.
+func (s advising) Put(ctx context.Context, name string, data []byte) error {
+	return s.advise(s.Storage.Put(ctx, name, data))
+}
+
+// Get implements backup.Storage.
+func (s advising) Get(ctx context.Context, name string) ([]byte, error) {
+	data, err := s.Storage.Get(ctx, name)
+	return data, s.advise(err)
+}
+
+// List implements backup.Storage.
+func (s advising) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+	found, err := s.Storage.List(ctx, prefix)
+	return found, s.advise(err)
+}
+
+// Delete implements backup.Storage.
+func (s advising) Delete(ctx context.Context, name string) error {
+	return s.advise(s.Storage.Delete(ctx, name))
+}
+
+func (s advising) advise(err error) error {
+	switch code := exit.Code(context.Background(), err); {
+	case platform.IsNoSpace(err):
+		return &exit.Error{Code: exit.NoSpace, Err: err,
+			Hint: "free up space in " + s.place + ", for example with kvctl backup prune, and retry; the data already written is reused"}
+	case code == exit.Unavailable, code == exit.Timeout:
+		return &exit.Error{Code: code, Err: err, Hint: "check that " + s.place + " is reachable (AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_REGION) and retry"}
+	}
+	return err
+}
+
+// ExplainDamage gives damage an exit code of its own.
+func ExplainDamage(err error) error {
+	bad, is := errors.AsType[*backup.DamagedError](err)
+	if !is {
+		return err
+	}
+	hint := "replace the object with an intact copy, or move it out of the location and create a new backup"
+	if bad.InPack() {
+		hint = "remove the damaged packs if they are corrupt, so that they are not reused, and create a new backup"
+	}
+	return &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup is damaged: %w", err),
+		Hint: "kvctl backup list shows other backups to choose with --id; " + hint}
+}

@@ -1,0 +1,82 @@
+package backups
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// SnapshotWait is how long a backup whose kvctl was killed keeps others away, and somewhat more.
+const SnapshotWait = 70 * time.Second
+
+// Cluster implements backup.Cluster over the admin service of every node.
+type Cluster struct {
+	backup.Remote
+	env       *cmdenv.Env
+	conns     *admin.Pool
+	ForExport bool
+}
+
+// NewCluster returns the cluster of env as the source of a backup or an export.
+func NewCluster(env *cmdenv.Env) *Cluster {
+	conns := &admin.Pool{Cluster: env.Cluster}
+	holder := func(_ context.Context, of *adminv1.CutShard) (adminv1.AdminClient, error) {
+		return conns.Get(of.GetAddress())
+	}
+	return &Cluster{Remote: holder, env: env, conns: conns}
+}
+
+// Cut implements backup.Cluster. It waits for the end of a backup that was killed, or of a restore.
+func (c *Cluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
+	member := c.env.Cluster.Member().Within(c.env.TimeoutOr(backup.CutTimeout))
+	for began, told := time.Now(), false; ; told = true {
+		cut, err := admin.Call(ctx, member, admin.Conn.CreateCut, &adminv1.CreateCutRequest{ForExport: c.ForExport})
+		if err == nil && cut.Access == nil {
+			cut.Access = c.accessOfOlderNodes(ctx)
+		}
+		if kverr.KindOf(err) != kverr.Conflict || time.Since(began) > c.env.TimeoutOr(SnapshotWait) {
+			return cut, err
+		}
+		if !told {
+			c.env.Out.Note("waiting: %v", err)
+		}
+		if clock.Sleep(ctx, time.Second) != nil {
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// accessOfOlderNodes reads the access table from nodes that do not include it in a cut. They
+// require the grant permission for that. A backup without the table is better than none.
+func (c *Cluster) accessOfOlderNodes(ctx context.Context) (table []byte) {
+	ctx, cancel := context.WithTimeout(ctx, backup.CutTimeout) // the nodes drop an unread cut after a minute
+	defer cancel()
+	held, err := accesstable.Get(ctx, c.env)
+	if err == nil {
+		table, err = proto.Marshal(held.GetTable())
+	}
+	if err != nil {
+		c.env.Out.Note("warning: this backup will not contain users, roles or tokens, because older nodes did not supply them: %v; "+
+			"upgrade all nodes, or back up as a user with the grant permission", err)
+	}
+	return table
+}
+
+// End implements backup.Cluster.
+func (c *Cluster) End(cut []byte) {
+	member := c.env.Cluster.Member().Within(2 * admin.ProbeTimeout)
+	_, err := admin.Call(context.Background(), member, admin.Conn.EndCut, &adminv1.EndCutRequest{Cut: cut})
+	if err != nil {
+		c.env.Out.Note("cannot release the backup snapshot, so the nodes will keep it for another minute: %v", err)
+	}
+	c.conns.Close()
+}

@@ -1,0 +1,165 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+	"google.golang.org/protobuf/proto"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// restoredAccess is what a restore did to users, roles and the access mode.
+type restoredAccess struct {
+	Users     int      `json:"users"` // as in the backup now
+	Roles     int      `json:"roles"`
+	Mode      string   `json:"mode"`                // of the cluster now
+	Conflicts []string `json:"conflicts,omitempty"` // users and roles that the cluster defines differently
+
+	dropped []string // the roles that restored users did not get, in words
+	weaker  bool     // the cluster refused the backup's mode
+}
+
+// mergeAccess adds the saved users and roles that a table lacks, and raises its mode to at least
+// the given one. It never replaces an entry or weakens the mode (ADR 0017).
+func mergeAccess(table, saved *adminv1.AccessTable, mode adminv1.AccessMode) *restoredAccess {
+	saved = proto.CloneOf(saved)
+	dropped := dropRedefinedRoles(table, saved)
+	users, roles := addMissing(&table.Users, saved.GetUsers(), "user"), addMissing(&table.Roles, saved.GetRoles(), "role")
+	table.Mode = max(table.GetMode(), mode)
+	return &restoredAccess{
+		Users: len(saved.GetUsers()) - len(users), Roles: len(saved.GetRoles()) - len(roles),
+		Mode: accesstable.ModeName(table.GetMode()), Conflicts: slices.Concat(users, roles),
+		dropped: dropped, weaker: table.GetMode() < saved.GetMode(),
+	}
+}
+
+// dropRedefinedRoles removes, from the saved users that a table lacks, the roles that it defines
+// differently. Those would give them permissions that neither the backup nor the cluster granted.
+func dropRedefinedRoles(table, saved *adminv1.AccessTable) (dropped []string) {
+	users, roles, savedRoles := entriesByName(table.GetUsers()), entriesByName(table.GetRoles()), entriesByName(saved.GetRoles())
+	for _, user := range saved.GetUsers() {
+		user.Roles = slices.DeleteFunc(user.Roles, func(role string) bool {
+			if users[user.GetName()] != nil || roles[role] == nil || proto.Equal(roles[role], savedRoles[role]) {
+				return false
+			}
+			dropped = append(dropped, "user "+user.GetName()+" without role "+role)
+			return true
+		})
+	}
+	return dropped
+}
+
+func entriesByName[E interface{ GetName() string }](list []E) map[string]E {
+	entries := make(map[string]E)
+	for _, e := range list {
+		entries[e.GetName()] = e
+	}
+	return entries
+}
+
+func addMissing[E interface {
+	proto.Message
+	GetName() string
+}](list *[]E, saved []E, kind string) (conflicts []string) {
+	existing := entriesByName(*list)
+	for _, e := range saved {
+		if have, found := existing[e.GetName()]; !found {
+			*list = append(*list, e)
+		} else if !proto.Equal(have, e) {
+			conflicts = append(conflicts, kind+" "+e.GetName())
+		}
+	}
+	slices.SortFunc(*list, func(a, b E) int { return strings.Compare(a.GetName(), b.GetName()) })
+	return conflicts
+}
+
+// restoreAccess loads the users, roles, token hashes and access mode of a backup.
+func restoreAccess(ctx context.Context, env *cmdenv.Env, source *Source) (done *restoredAccess, err error) {
+	if err := source.checkKeys(); err != nil {
+		return nil, err
+	}
+	saved, err := source.Past.ReadAccess(source.keys)
+	if errors.Is(err, backup.ErrNoAccess) {
+		return nil, &exit.Error{Code: exit.NotFound, Err: err, Hint: "create them with kvctl role set and kvctl user set"}
+	}
+	if err != nil {
+		return nil, backups.ExplainDamage(err)
+	}
+	if err := dropUnsupportedLimits(ctx, env, saved); err != nil {
+		return nil, err
+	}
+	merge := func(mode adminv1.AccessMode) ([]*adminv1.AccessBehind, error) {
+		return accesstable.Change(ctx, env, func(table *adminv1.AccessTable) error {
+			done = mergeAccess(table, saved, mode)
+			return nil
+		})
+	}
+	behind, err := merge(saved.GetMode())
+	if errors.Is(err, kverr.Conflict) { // a scratch cluster without certificates cannot enforce permissions
+		env.Out.Note("warning: %v", err)
+		behind, err = merge(adminv1.AccessMode_ACCESS_MODE_OPEN)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("restore users and roles: %w", err)
+	}
+	if done.Users+done.Roles > 0 {
+		env.Out.Note("restored %s and %s as of the backup; revoke again any token or permission that was revoked after it",
+			english.Plural(done.Users, "user", ""), english.Plural(done.Roles, "role", ""))
+	}
+	if len(done.Conflicts) > 0 {
+		env.Out.Note("warning: kept the cluster's own definition of %s; to use the backup's, delete it and restore with --access-only", strings.Join(done.Conflicts, ", "))
+	}
+	for _, what := range done.dropped {
+		env.Out.Note("warning: restored %s, whose permissions differ from the backup's; kvctl user set --roles grants it", what)
+	}
+	if was := accesstable.ModeName(saved.GetMode()); was != done.Mode {
+		env.Out.Note("warning: the access mode is %s, but it was %s in the backup; kvctl access %[2]s changes it", done.Mode, was)
+	}
+	for _, b := range behind {
+		env.Out.Note("warning: %s has not received the users and roles yet: %s", b.GetNodeName(), b.GetReason())
+	}
+	return done, nil
+}
+
+// dropUnsupportedLimits lets a cluster of an older version have the users of a backup without their limits.
+func dropUnsupportedLimits(ctx context.Context, env *cmdenv.Env, saved *adminv1.AccessTable) error {
+	if !slices.ContainsFunc(saved.GetUsers(), accesstable.HasLimits) {
+		return nil
+	}
+	if err := accesstable.RequireLimits(ctx, env.Cluster); !errors.Is(err, accesstable.ErrNoLimits) {
+		return err
+	}
+	for _, user := range saved.GetUsers() {
+		if accesstable.HasLimits(user) {
+			env.Out.Note("warning: the limits of user %s (%s) are not restored: %v", user.GetName(), accesstable.LimitsText(user.GetLimits()), accesstable.ErrNoLimits)
+			user.Limits = nil
+		}
+	}
+	return nil
+}
+
+// restoreAccessIfPossible is the last step of a full restore. Backups without users and callers
+// without the grant permission could always restore the keys, so they get a warning, not an error.
+func restoreAccessIfPossible(ctx context.Context, env *cmdenv.Env, source *Source) (*restoredAccess, error) {
+	done, err := restoreAccess(ctx, env, source)
+	switch {
+	case errors.Is(err, backup.ErrNoAccess):
+		env.Out.Note("warning: users and roles were not restored: %v", err)
+	case errors.Is(err, kverr.Denied):
+		env.Out.Note("warning: users and roles were not restored, which needs the grant permission; as root, restore with --id %s --access-only", source.Past.ID)
+	default:
+		return done, err
+	}
+	return nil, nil
+}

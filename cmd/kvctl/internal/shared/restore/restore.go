@@ -1,0 +1,303 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// Flags are the flags of kvctl backup restore.
+type Flags struct {
+	SourceFlags
+	output.Coding
+	prefix, slots, database        string
+	intoPrefix, intoDatabase       string
+	skipped                        string
+	ifAbsent, noAccess, accessOnly bool
+	partialTxns, noSettings        bool
+	resumeTTLs                     bool
+}
+
+// restoreResult is what a restore did.
+type restoreResult struct {
+	backup.Restored
+	access   *restoredAccess // nil if users and roles were not restored
+	settings map[string]string
+}
+
+// Register defines all flags but --from.
+func (f *Flags) Register(cmd *cobra.Command) {
+	f.SourceFlags.Register(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.prefix, "prefix", "", "restore only the keys with this prefix, into a live cluster")
+	cmdline.RefuseEmpty(flags, "prefix", "omit --prefix to restore all keys")
+	flags.StringVar(&f.database, "database", "", "restore only this database `number`, into a live cluster; the default is all, or 0 with --prefix")
+	cmdline.RefuseEmpty(flags, "database", "omit --database to restore all keys")
+	flags.StringVar(&f.intoPrefix, "into-prefix", "", "replace --prefix with this prefix, or put it before each key of --database")
+	cmdline.RefuseEmpty(flags, "into-prefix", "omit --into-prefix to keep the names")
+	flags.StringVar(&f.intoDatabase, "into-database", "", "write the keys of --prefix or --database to this database `number`")
+	cmdline.RefuseEmpty(flags, "into-database", "omit --into-database to keep the keys in their database")
+	flags.StringVar(&f.skipped, "skipped", "", "list the keys that --if-absent skips in this `file`, as NDJSON")
+	cmdline.RefuseEmpty(flags, "skipped", "name a file, or omit --skipped")
+	flags.BoolVar(&f.Hex, "hex", false, "--prefix and --into-prefix are hexadecimal")
+	flags.BoolVar(&f.Base64, "base64", false, "--prefix and --into-prefix are base64")
+	flags.StringVar(&f.slots, "slots", "", "restore only the slots `FROM-TO`, both included, into a live cluster")
+	cmdline.RefuseEmpty(flags, "slots", "omit --slots to restore all keys")
+	flags.BoolVar(&f.ifAbsent, "if-absent", false, "restore only keys that do not exist, into a live cluster")
+	flags.BoolVar(&f.resumeTTLs, "resume-ttls", false, "give each key the TTL that it had left at the restored time, even if it has expired since")
+	flags.BoolVar(&f.noAccess, "no-access", false, "do not restore users, roles, tokens and the access mode")
+	flags.BoolVar(&f.noSettings, "no-settings", false, "do not restore the cluster settings or raise size limits")
+	flags.BoolVar(&f.accessOnly, "access-only", false, "restore only users, roles, tokens and the access mode, into a live cluster")
+	flags.BoolVar(&f.partialTxns, "partial-txns", false, "restore every change up to --at, even if the rest of its transaction is missing")
+}
+
+// Check refuses flags that do not go together.
+func (f Flags) Check(cmd *cobra.Command) error {
+	for _, other := range []string{"no-access", "database", "prefix", "slots", "if-absent", "resume-ttls"} {
+		if err := cmdline.Exclusive(cmd, "access-only", other); err != nil {
+			return err
+		}
+	}
+	if f.skipped != "" && !f.ifAbsent {
+		return exit.Usagef("", "--skipped needs --if-absent")
+	}
+	if f.partialTxns && f.at == "" {
+		return exit.Usagef("a backup alone always contains whole transactions", "%s needs --at", partialTxnsFlag)
+	}
+	return nil
+}
+
+func (f Flags) selection() (only backup.Selection, err error) {
+	if f.database != "" || f.prefix != "" {
+		if db, err := database.Parse(cmp.Or(f.database, "0")); err != nil {
+			return only, exit.Usagef("", "--database: %w", err)
+		} else if db != database.All {
+			only.Database = &db
+		}
+	}
+	prefix, err := f.Decode("--prefix", f.prefix)
+	if only.Prefix = []byte(prefix); err != nil || f.slots == "" {
+		return only, err
+	}
+	from, to, ranged := strings.Cut(f.slots, "-")
+	if !ranged {
+		to = from
+	}
+	first, badFirst := strconv.ParseUint(from, 10, 16)
+	last, badLast := strconv.ParseUint(to, 10, 16)
+	if badFirst != nil || badLast != nil || first > last || last >= shardmap.Slots {
+		return only, exit.Usagef("kvctl cluster status shows the slots of each shard", "--slots: %q is not a range within 0-%d", f.slots, shardmap.Slots-1)
+	}
+	only.Slots = shardmap.Arc{From: shardmap.Slot(first), To: shardmap.Slot(last + 1)}
+	return only, nil
+}
+
+var errBackupLevel = &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("the backup has collections in a newer format; %s", feature.LargeCollections.Requirement())}
+
+// Run restores what the flags select, and prints the result.
+func Run(ctx context.Context, env *cmdenv.Env, f Flags) error {
+	only, err := f.selection()
+	if err != nil {
+		return err
+	}
+	only.Into, err = f.destination(only)
+	if err != nil {
+		return err
+	}
+	source, err := OpenSource(ctx, env, f.SourceFlags)
+	if err != nil {
+		return err
+	}
+	source.Past.PartialTxns = f.partialTxns
+	if f.resumeTTLs {
+		source.Past.Now = source.time
+	}
+	if source.Past.Extended() && !f.accessOnly {
+		if err := clusterops.RequireExtended(ctx, env); err != nil {
+			return err
+		}
+	}
+	if source.Past.Extended5() && !f.accessOnly {
+		if err := clusterops.RequireFeature(ctx, env.Cluster, feature.LargeCollections, errBackupLevel); err != nil {
+			return err
+		}
+	}
+	var done restoreResult
+	switch {
+	case f.accessOnly:
+		source.Past = &backup.Past{Manifest: source.Past.Manifest} // changes to users are not recorded
+		env.Out.Note("restoring the users and roles of %s", source)
+		if done.access, err = restoreAccess(ctx, env, source); err == nil && done.access.weaker {
+			err = &exit.Error{Code: exit.Conflict, Err: errors.New("users and roles were restored, but their permissions are not enforced"),
+				Hint: "retry as root, once all nodes require certificates"}
+		}
+	case only.Database != nil || len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent:
+		done.Restored, err = restoreLive(ctx, env, source, only, f)
+	default:
+		if done, err = restoreFull(ctx, env, source, f); err == nil {
+			remindOfSchedule(ctx, env, source.Past.Manifest)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if len(only.Prefix) > 0 && done.Records+done.Due+done.Existing == 0 {
+		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s has no selected key with the prefix %q", source, only.Prefix),
+			Hint: "choose a state from before the keys were deleted with --at or --id; a prefix is not a pattern, and is in database 0 without --database"}
+	}
+	if only.Database != nil && done.Records+done.Due+done.Existing == 0 {
+		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s has no selected key in database %s", source, only.Database),
+			Hint: "choose a state from before the keys were deleted with --at or --id"}
+	}
+	if only.Into != nil && done.Records+done.Existing == 0 {
+		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("all selected keys of %s have expired", source),
+			Hint: "--resume-ttls restores the keys that had not expired at that time"}
+	}
+	return printRestored(env.Out, source, done)
+}
+
+func printRestored(out *output.Printer, source *Source, done restoreResult) error {
+	var until time.Time
+	back := source.wentBack(done.Txns)
+	if source.Past.At.Equal(backup.Latest) {
+		until = source.Past.Until.Add(-back)
+		out.Note("restored with all changes until %s", until.Format(time.RFC3339))
+	}
+	if !out.WantsJSON() {
+		return nil
+	}
+	return out.JSON(struct {
+		ID       string            `json:"id"`
+		Time     time.Time         `json:"time"`
+		Records  int64             `json:"records"`
+		Due      int64             `json:"due"`
+		Existing int64             `json:"existing"`
+		Access   *restoredAccess   `json:"access"`
+		Settings map[string]string `json:"settings,omitempty"`
+		Until    time.Time         `json:"until,omitzero"`
+		Omitted  int64             `json:"omitted,omitzero"`
+		WentBack int64             `json:"went_back_us,omitzero"`
+	}{source.Past.ID, source.time(), done.Records, done.Due, done.Existing, done.access, done.settings, until, done.Txns.Omitted, back.Microseconds()})
+}
+
+// restoreLive writes the selected keys into a cluster that may be in use. It deletes nothing and
+// does not mark the cluster, which would stop its backups.
+func restoreLive(ctx context.Context, env *cmdenv.Env, source *Source, only backup.Selection, f Flags) (done backup.Restored, err error) {
+	if err := source.Verify(ctx, only, false); err != nil {
+		return done, err
+	}
+	if only.Into != nil {
+		if err := checkDestination(ctx, env, only, f.ifAbsent); err != nil {
+			return done, err
+		}
+	}
+	if err := RequireLimits(ctx, env, source, only); err != nil {
+		return done, err
+	}
+	return WriteLive(ctx, env, source, only, f.ifAbsent, f.skipped)
+}
+
+// WriteLive is restoreLive for a source that has been verified and fits the size limits.
+func WriteLive(ctx context.Context, env *cmdenv.Env, source *Source, only backup.Selection, ifAbsent bool, skippedFile string) (done backup.Restored, err error) {
+	to, err := openRestoreTarget(ctx, env)
+	if err != nil {
+		return done, err
+	}
+	defer func() { err = errors.Join(err, to.Client.Close()) }()
+	to.IfAbsent = ifAbsent || only.Into != nil // BK6
+	skipped, err := newSkipRecorder(to, skippedFile)
+	if err != nil {
+		return done, err
+	}
+	done, err = writeKeys(ctx, env, source, only, skipped, -1)
+	if ifAbsent || done.Existing > 0 {
+		noteSkipped(env.Out, skipped, done.Existing)
+	}
+	if err != nil {
+		err = fmt.Errorf("the restore is incomplete; %s: %w", retryAdvice(source, only, skippedFile), backups.ExplainDamage(err))
+	}
+	return done, skipped.close(err)
+}
+
+// retryAdvice says how to complete a restore into a live cluster. A retry cannot tell the keys of the first
+// attempt from those of applications.
+func retryAdvice(source *Source, only backup.Selection, skippedFile string) string {
+	advice := "retry it with " + source.pinned()
+	if only.Into != nil && source.Past.At.Equal(backup.Latest) {
+		return advice + " and an empty destination, because the latest time moves on" // BK6
+	}
+	if only.Into != nil {
+		advice += " --if-absent"
+	}
+	if skippedFile != "" {
+		advice += " (--skipped will then also list the keys that this attempt has restored)"
+	}
+	return advice
+}
+
+// writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
+func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, only backup.Selection, to backup.Target, bytes int64) (backup.Restored, error) {
+	noteSource(ctx, env.Out, source)
+	if source.Past.Now == nil {
+		clusterClock := backups.ClusterClock(env)
+		clusterClock.Sync(ctx)
+		source.Past.Now = clusterClock.Now
+	}
+	bar, began := env.Out.NewBar("writing", bytes, true), time.Now()
+	done, err := source.Past.RestoreSelected(ctx, source.storage, source.keys, only, to, bar.Add)
+	bar.Finish()
+	env.Out.Note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
+	if errors.Is(err, client.ErrTooLarge) {
+		return done, &exit.Error{Code: exit.Usage, Err: err, Hint: "run kvctl settings set max-value-bytes 8MiB (or max-key-bytes 4096), retry, and then lower the limit again"}
+	}
+	if err == nil {
+		if done.Incomplete > 0 {
+			env.Out.Note("warning: a restore or import had not finished %s at that time; such keys refuse commands until they are replaced or deleted",
+				english.Plural(int(done.Incomplete), "collection", ""))
+		}
+		noteTxns(env.Out, source, done.Txns)
+		keyspace.NoteEphemeral(env.Out, "the backup", source.Past.EphemeralKeys())
+		if n := done.EphemeralWrites; n > 0 {
+			env.Out.Note("the recorded changes leave out %s of ephemeral keys", english.Plural(int(n), "write", ""))
+		}
+	}
+	return done, err
+}
+
+func openRestoreTarget(ctx context.Context, env *cmdenv.Env) (to backup.ClusterTarget, err error) {
+	to.Timeout = env.TimeoutOr(cmdenv.FailoverTimeout)
+	to.Client, err = env.OpenClient(ctx, database.All, client.WithUnreachableTimeout(to.Timeout))
+	return to, err
+}
+
+// remindOfSchedule follows a full restore. The schedule is not restored, because a rehearsal must
+// not start writing to the location of the original cluster.
+func remindOfSchedule(ctx context.Context, env *cmdenv.Env, restored *backup.Manifest) {
+	if !restored.Salted { // its cluster has had no schedule for this location
+		return
+	}
+	if status, err := env.Cluster.Status(ctx); err != nil || status.Backups == nil {
+		env.Out.Note("warning: the backup schedule of the original cluster was not restored; to back up this cluster, run kvctl backup schedule set")
+	}
+}

@@ -1,0 +1,163 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/timeflag"
+)
+
+// SourceFlags choose the backup and the point in time to restore.
+type SourceFlags struct{ From, ID, at, keyFile string }
+
+// Register defines all of them but --from, which not every command requires.
+func (f *SourceFlags) Register(cmd *cobra.Command) {
+	backups.IDFlag(cmd, &f.ID)
+	cmd.Flags().StringVar(&f.at, "at", "", "time to restore: 2026-12-23T09:30:00Z, Unix seconds, -10m or latest; --id then only chooses the cluster")
+	cmdline.RefuseEmpty(cmd.Flags(), "at", "specify a time or latest")
+	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "file with the private key of an encrypted backup, as age-keygen writes it")
+	cmdline.RefuseEmpty(cmd.Flags(), "key-file", "specify the key file from age-keygen")
+}
+
+// Source is the state that a restore reads.
+type Source struct {
+	storage backup.Storage
+	Past    *backup.Past
+	keys    backup.Keys
+}
+
+// OpenSource finds what the flags name. It contacts the cluster only for a relative time.
+func OpenSource(ctx context.Context, env *cmdenv.Env, f SourceFlags) (_ *Source, err error) {
+	var at time.Time
+	if f.at != "" {
+		if at, err = timeflag.ParseAt(f.at, time.Now()); err != nil {
+			return nil, err
+		}
+	}
+	storage, m, err := backups.Find(ctx, env.Getenv, f.From, f.ID)
+	if err != nil {
+		return nil, err
+	}
+	s := &Source{storage: storage, Past: &backup.Past{Manifest: m}}
+	if f.keyFile != "" {
+		if s.keys, err = backup.ReadKeys(f.keyFile); err != nil {
+			return nil, exit.Usagef("", "--key-file: %w", err)
+		}
+	}
+	if f.at == "" {
+		return s, nil
+	}
+	if strings.HasPrefix(f.at, "-") {
+		if at, err = backups.RelativeTime(ctx, env, f.at); err != nil {
+			return nil, err
+		}
+	}
+	s.Past, err = backup.FindPast(ctx, storage, m, at)
+	if gap, is := errors.AsType[*backup.GapError](err); is && gap.Cause == nil {
+		hint := "kvctl backup list shows which times can be restored"
+		if gap.After.IsZero() { // an earlier time would lose writes that may be about to arrive
+			hint += "; if kvctl backup follow is running, retry after it has written its next segment (--every)"
+		}
+		return nil, &exit.Error{Code: exit.NotFound, Err: err, Hint: hint}
+	} else if is && !gap.Before.IsZero() {
+		return nil, &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup is damaged: %w", err),
+			Hint: "if the location is a copy, wait until it is complete, or fetch the object from the original; otherwise --at " +
+				gap.Before.UTC().Format(time.RFC3339Nano) + " restores the last intact state, without the later writes"}
+	}
+	return s, backups.ExplainDamage(err)
+}
+
+// Verify checks that the selected data can be decrypted and is complete; with read, also its checksums.
+func (s *Source) Verify(ctx context.Context, only backup.Selection, read bool) error {
+	if err := s.checkKeys(); err != nil {
+		return err
+	}
+	return backups.ExplainDamage(s.Past.VerifySelected(ctx, s.storage, only, read))
+}
+
+func (s *Source) checkKeys() error {
+	key, what := s.Past.MissingKey(s.keys), "backup "+s.Past.ID+" is"
+	if key == "" {
+		return nil
+	}
+	if key != s.Past.ToKey {
+		what = "changes after backup " + s.Past.ID + " are"
+	}
+	if len(s.keys) == 0 {
+		return exit.Usagef("pass the private key with --key-file FILE", "%s encrypted for %s", what, backup.DescribeKeys(key))
+	}
+	return exit.Usagef("add that private key to the file, which may hold several", "%s encrypted for %s, whose private key is not in --key-file", what, backup.DescribeKeys(key))
+}
+
+// time is the time of the state.
+func (s *Source) time() time.Time {
+	switch at := s.Past.At; {
+	case at.IsZero():
+		return s.Past.Time.UTC()
+	case at.Equal(backup.Latest):
+		return s.Past.Until.UTC()
+	default:
+		return at.UTC()
+	}
+}
+
+// String names the backup and the time.
+func (s *Source) String() string {
+	return fmt.Sprintf("backup %s as of %s", s.Past.ID, s.time().Format(time.RFC3339Nano))
+}
+
+// mark identifies the source in the status of a cluster that is being restored: ID or ID@TIME,
+// and then partialTxnsMark if that applies.
+func (s *Source) mark() string {
+	if s.Past.PartialTxns {
+		return markOf(s.Past.ID, s.Past.At) + partialTxnsMark
+	}
+	return markOf(s.Past.ID, s.Past.At)
+}
+
+// pinned returns flags that choose this source again, although "newest" and "-10m" move on.
+func (s *Source) pinned() string { return flagsOfMark(s.mark()) }
+
+// noteSource says what is restored, and warns if that leaves recorded changes out.
+func noteSource(ctx context.Context, out *output.Printer, s *Source) {
+	out.Note("restoring %s, of cluster %s", s, s.Past.ClusterID)
+	NoteOmittedChanges(ctx, out, s)
+}
+
+// usualSpread is more than a recording that keeps up has at its default interval.
+const usualSpread = 2 * time.Minute
+
+// NoteOmittedChanges warns if the source leaves out recorded changes.
+func NoteOmittedChanges(ctx context.Context, out *output.Printer, s *Source) {
+	if lead, since := s.Past.Lead(); lead > 0 {
+		out.Note("warning: a shard's versions were at least %s ahead of the time at which they were recorded, so its changes between "+
+			"%s and --at may be missing; --at latest restores all recorded changes", lead.Truncate(time.Second), since.UTC().Format(time.RFC3339))
+	}
+	if spread := s.Past.Spread(); spread > usualSpread {
+		advice := ""
+		if !s.Past.VersionsAhead() {
+			advice = "; --at " + s.Past.Until.UTC().Format(time.RFC3339Nano) + " restores the same time in all"
+		}
+		out.Note("warning: some shards may be restored to a time up to %s later than others%s", spread.Round(time.Second), advice)
+	}
+	if !s.Past.At.IsZero() {
+		return
+	}
+	switch all, until, err := backup.Followed(ctx, s.storage, s.Past.Manifest); {
+	case all != nil && all.HasChanges():
+		out.Note("warning: changes were recorded until %s and are not restored; --at latest includes them", until.UTC().Format(time.RFC3339))
+	case err != nil: // the backup itself does not need them
+		out.Note("warning: cannot tell whether changes were recorded after this backup: %v", err)
+	}
+}

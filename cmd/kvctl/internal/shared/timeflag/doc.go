@@ -1,0 +1,2 @@
+// Package timeflag parses the values of --at, --since and --ttl.
+package timeflag
