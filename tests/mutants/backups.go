@@ -68,13 +68,13 @@ var backups = []Mutant{
 	{
 		Name:  "export-excludes-backups",
 		Bug:   "An export with a slow reader stops the scheduled backups (BK5).",
-		Edits: []Edit{{File: "cmd/kvctl/internal/cli/exportcut.go", Old: "cluster.ForExport = true", New: "cluster.ForExport = false"}},
+		Edits: []Edit{{File: "cmd/kvctl/internal/command/transfer/exportcut.go", Old: "cluster.ForExport = true", New: "cluster.ForExport = false"}},
 		Suite: []string{"collection-copies"},
 	},
 	{
 		Name:  "export-hides-a-failed-read",
 		Bug:   "A consistent export that has lost its snapshot exits with code 0 (BK5).",
-		Edits: []Edit{{File: "cmd/kvctl/internal/cli/exportcut.go", Old: "yield(client.Item{}, explainCut(ctx, err))", New: ""}},
+		Edits: []Edit{{File: "cmd/kvctl/internal/command/transfer/exportcut.go", Old: "yield(client.Item{}, explainCut(ctx, err))", New: ""}},
 		Suite: []string{"collection-copies"},
 	},
 	{

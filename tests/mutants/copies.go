@@ -96,7 +96,7 @@ var copies = []Mutant{
 		Name: "export-accepts-half-a-collection",
 		Bug:  "An export succeeds without the last pages of a collection (BK3).",
 		Edits: []Edit{{
-			File: "cmd/kvctl/internal/cli/exportlines.go",
+			File: "cmd/kvctl/internal/command/transfer/exportlines.go",
 			Old:  "x.open = key",
 			New:  "",
 		}},

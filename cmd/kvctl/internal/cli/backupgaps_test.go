@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
@@ -71,21 +70,5 @@ func TestBS5_FollowWritesNothingToAnEmptyMountPoint(t *testing.T) {
 				s.kvctl("get", "copy")
 			}
 		})
-	}
-}
-
-func TestAScheduleDoesNotDenyTheBackupsInAnUnusableLocation(t *testing.T) {
-	shown := describeSchedule(&health.Backups{Continuous: true, Warnings: []health.Problem{{Code: health.BackupLocationUnusable}}})
-	if strings.Contains(shown, "none") || strings.Count(shown, "unknown") != 2 {
-		t.Error(shown)
-	}
-}
-
-func TestAScheduleTakesDays(t *testing.T) {
-	const day = 24 * time.Hour
-	for text, want := range map[string]time.Duration{"24h": day, "1d": day, "2w": 14 * day} {
-		if s, err := (scheduleFlags{to: "/backups", every: text}).parse(); err != nil || s.GetEveryUs() != want.Microseconds() {
-			t.Errorf("--every %s: got %v, %v; want %v", text, s, err, want)
-		}
 	}
 }

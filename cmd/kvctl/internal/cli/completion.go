@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"slices"
-
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
@@ -31,21 +29,5 @@ func completionCommand(env *cmdenv.Env) *cobra.Command {
 			}
 			return exit.Usagef("usage: "+cmd.UseLine(), "completion is not available for shell %q", args[0])
 		},
-	}
-}
-
-// completeNodes offers the nodes of the local cluster that are not named yet.
-func completeNodes(getenv func(string) string, f *localFlags) func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		c, err := f.cluster(getenv)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		names, err := c.Names()
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(args, name) })
-		return names, cobra.ShellCompDirectiveNoFileComp
 	}
 }

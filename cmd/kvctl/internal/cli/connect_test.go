@@ -5,18 +5,15 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/cluster"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/shard"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
-var clusterProgram = cmdtest.Program{clusterCommand}
-
-var nodeProgram = cmdtest.Program{nodeGroupCommand}
-
-var inspectProgram = cmdtest.Program{topCommand, locateCommand, cacheCommand, slowlogCommand}
-
 // Nodes that restart without their disks cannot join while the system shard is lost.
 func TestAnEmptyNodeDoesNotHideTheCluster(t *testing.T) {
-	kvctl := cmdtest.Program{clusterCommand, backupCommand, shardCommand}
+	kvctl := cmdtest.Program{cluster.Command, backup.Command, shard.Command}
 	empty, member := cmdtest.ServeAdmin(t, cmdtest.Member{}), cmdtest.ServeAdmin(t, cmdtest.Member{Cluster: "c0ffee"})
 	if _, out := kvctl.RunAgainst(t, empty+","+member, "cluster", "status"); !strings.Contains(out, "c0ffee") {
 		t.Errorf("with a member among the endpoints: %s", out)

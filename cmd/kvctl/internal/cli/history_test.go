@@ -9,10 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
@@ -57,16 +54,6 @@ func TestHistoryAndWatchSince(t *testing.T) {
 		run(command+" --since 2000-01-01T00:00", exit.Usage, "time zone")
 	}
 	run("watch k --since 1h --initial", exit.Usage, "cannot be used together")
-}
-
-func TestHistorySuggestsATimeEvenIfTheNodesNameNone(t *testing.T) {
-	for _, retained := range []time.Time{{}, time.Unix(1, 0)} {
-		err := explainHistory(&client.Error{Kind: client.ErrCompacted, RetainedSince: retained})
-		code, hint := exit.Code(t.Context(), err), advice.Advisor{Cluster: &admin.Cluster{}}.Hint(err)
-		if code != exit.Compacted || !strings.Contains(hint, "--since") {
-			t.Errorf("retained since %s: exit code %d and the hint %q", retained, code, hint)
-		}
-	}
 }
 
 func TestAnInterruptedReplayIsNoSuccess(t *testing.T) {

@@ -5,6 +5,20 @@ import (
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/access"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/bench"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/cert"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/cluster"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/inspect"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/keys"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/local"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/lock"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/node"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/settings"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/shard"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/torture"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/transfer"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/version"
 )
@@ -40,14 +54,14 @@ To get started:
 			root.AddCommand(cmd)
 		}
 	}
-	group("data", env.InDatabase(keyCommands(env)...)...)
-	group("data", env.InDatabase(lockCommand(env), locateCommand(env))...)
-	group("data", exportCommand(env), importCommand(env))
-	group("clusters", clusterCommand(env), nodeGroupCommand(env), shardCommand(env), settingsCommand(env), backupCommand(env))
-	group("clusters", topCommand(env), cacheCommand(env), slowlogCommand(env), clientsCommand(env))
-	group("clusters", accessCommand(env), userCommand(env), roleCommand(env))
-	group("clusters", cmdline.Offline(certCommand(env)), cmdline.Offline(localCommand(env)))
-	group("other", debugCommand(env), benchCommand(env), cmdline.Offline(tortureCommand(env)))
+	group("data", env.InDatabase(keys.Commands(env)...)...)
+	group("data", env.InDatabase(lock.Command(env), inspect.LocateCommand(env))...)
+	group("data", transfer.ExportCommand(env), transfer.ImportCommand(env))
+	group("clusters", cluster.Command(env), node.Command(env), shard.Command(env), settings.Command(env), backup.Command(env))
+	group("clusters", inspect.TopCommand(env), inspect.CacheCommand(env), inspect.SlowlogCommand(env), inspect.ClientsCommand(env))
+	group("clusters", access.Command(env), access.UserCommand(env), access.RoleCommand(env))
+	group("clusters", cmdline.Offline(cert.Command(env)), cmdline.Offline(local.Command(env)))
+	group("other", inspect.DebugCommand(env), bench.Command(env), cmdline.Offline(torture.Command(env)))
 	group("other", cmdline.Offline(completionCommand(env)), versionCommand(env))
 	root.AddCommand( // without a Run a command is a help topic: kvctl help exit-codes
 		&cobra.Command{Use: "exit-codes", Short: "Exit codes and their meanings", Long: exit.Help},
@@ -57,14 +71,4 @@ To get started:
 	cmdline.SetDefaults(root)
 	strictHelp(root)
 	return root
-}
-
-// keyCommands returns the commands that read and write keys.
-func keyCommands(env *cmdenv.Env) []*cobra.Command {
-	return []*cobra.Command{
-		putCommand(env), getCommand(env), delCommand(env), addCommand(env), txnCommand(env),
-		ttlCommand(env), expireCommand(env), persistCommand(env), registerCommand(env),
-		scanCommand(env), lsCommand(env), countCommand(env), deleteRangeCommand(env),
-		watchCommand(env), historyCommand(env),
-	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/local"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
@@ -103,7 +104,7 @@ func Run(ctx context.Context, system System) int {
 	root := rootCommand(env)
 	root.SetArgs(negativeNumber(root, system.Args))
 	cmd, err := root.ExecuteContextC(ctx)
-	hints := advice.Advisor{Cluster: env.Cluster, LocalDir: localDirOf(cmd)}
+	hints := advice.Advisor{Cluster: env.Cluster, LocalDir: local.Dir(cmd)}
 	code := hints.Report(ctx, system.Stderr, env.WantsErrorJSON(), err)
 	// A shell goes on with its script after Ctrl-C, unless the signal has ended the command.
 	if cmd.Name() == "lock" && code == exit.Interrupted && ctx.Err() != nil && system.RaiseInterrupt != nil {

@@ -10,10 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 // listen lets kvctl reach a server that listens in memory only.
@@ -82,15 +80,6 @@ func TestInterruptedWatchEndsWithAWholeLine(t *testing.T) {
 	text := out.String()
 	if lines := strings.Count(text, "\n"); code != exit.OK || lines > 300 || !strings.HasSuffix(text, "}\n") {
 		t.Errorf("exit code %d, %d lines, the last ends with %q; %s", code, lines, text[len(text)-10:], stderr)
-	}
-}
-
-// With --resync, a shard may return after a repair has discarded some of its writes.
-func TestWatchDoesNotPromiseThatAReturningShardLostNothing(t *testing.T) {
-	var stderr bytes.Buffer
-	w := &watching{printer: &output.Printer{Stderr: &stderr}}
-	if err := w.show(client.Changes{Kind: client.Resumed, Shard: 4}); err != nil || stderr.String() != "shard 4 is available again\n" {
-		t.Errorf("%q, %v", &stderr, err)
 	}
 }
 

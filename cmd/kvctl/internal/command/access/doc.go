@@ -1,0 +1,2 @@
+// Package access implements kvctl access, kvctl user and kvctl role.
+package access

@@ -1,0 +1,171 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+)
+
+func listBackupsCommand(env *cmdenv.Env) *cobra.Command {
+	var from string
+	cmd := &cobra.Command{
+		Use:   "list --from DIR",
+		Short: "List backups, oldest first",
+		Long: `List backups, oldest first. Every time from a backup to its UNTIL can be restored. PROBLEM names
+missing, truncated and archived objects; kvctl backup verify --read also finds corrupt packs. CLUSTER
+is shown if there are several clusters, and KEY if any backup is encrypted. Each gap in the recorded
+changes causes a warning.
+
+-o json prints an array of id, time, cluster_id, records, bytes (of keys and values), until, to_keys
+(if encrypted), access (whether it contains users and roles), problem (if it is not restorable),
+changes_problem (if changes recorded after it are damaged) and gap (with from and to, if the recording
+has skipped times before the next backup).`,
+		RunE: func(cmd *cobra.Command, _ []string) error { return listBackups(cmd.Context(), env, from) },
+	}
+	storageFlag(cmd, &from, "from")
+	return cmd
+}
+
+// backupLine is a backup in JSON.
+type backupLine struct {
+	ID             string              `json:"id"`
+	Time           time.Time           `json:"time"`
+	Cluster        string              `json:"cluster_id,omitempty"`
+	Records        int64               `json:"records"`
+	Bytes          int64               `json:"bytes"`
+	EphemeralKeys  int64               `json:"ephemeral_keys,omitempty"`
+	Written        *int64              `json:"written_bytes,omitempty"`
+	ToKeys         []string            `json:"to_keys,omitempty"`
+	Access         bool                `json:"access"`
+	Until          time.Time           `json:"until,omitzero"`
+	Problem        string              `json:"problem,omitempty"`
+	ChangesProblem string              `json:"changes_problem,omitempty"`
+	Gap            health.RecordingGap `json:"gap,omitzero"`
+}
+
+func lineOf(m *backup.Manifest) backupLine {
+	records, data, _ := m.Totals()
+	line := backupLine{ID: m.ID, Time: m.Time, Cluster: m.ClusterID, Records: records, Bytes: data, Access: m.Access != nil}
+	line.EphemeralKeys = m.EphemeralKeys()
+	if m.ToKey != "" {
+		line.ToKeys = strings.Split(m.ToKey, ",")
+	}
+	return line
+}
+
+func linesOf(entries []backup.Entry) []backupLine {
+	lines := []backupLine{}
+	for _, e := range entries {
+		line := backupLine{ID: e.ID}
+		if e.Manifest != nil {
+			line = lineOf(e.Manifest)
+		}
+		line.Until, line.Problem, line.ChangesProblem = e.Until, firstDamage(e.Problem), firstDamage(e.ChangesProblem)
+		line.Gap = health.RecordingGap(e.Gap)
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// until formats the end of the restorable range. It rounds down to a second if that is within the range.
+func (l *backupLine) until() string {
+	switch second := l.Until.Truncate(time.Second); {
+	case second.After(l.Time):
+		return second.Format(time.RFC3339)
+	case l.Until.After(l.Time):
+		return l.Until.Format(time.RFC3339Nano)
+	}
+	return "-"
+}
+
+// firstDamage shortens an error that names one object per line.
+func firstDamage(err error) string {
+	if err == nil {
+		return ""
+	}
+	objects := strings.Split(err.Error(), "\n")
+	if len(objects) == 1 {
+		return objects[0]
+	}
+	return fmt.Sprintf("%s (and %d more)", objects[0], len(objects)-1)
+}
+
+func noBackups(place string) error {
+	return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("no backups in %s", place), Hint: "check the path; kvctl backup create makes the first backup"}
+}
+
+func listBackups(ctx context.Context, env *cmdenv.Env, place string) error {
+	from, err := backups.OpenLocation(env.Getenv, place)
+	if err != nil {
+		return err
+	}
+	catalog, err := backup.OpenCatalog(ctx, from)
+	if err != nil {
+		return err
+	}
+	if catalog.Empty() && strings.HasPrefix(place, backup.S3Scheme) { // the equivalent of a missing directory
+		return noBackups(place)
+	}
+	entries := catalog.Entries()
+	defer warnOfGaps(env.Out, entries)
+	lines := linesOf(entries)
+	if len(lines) == 0 {
+		env.Out.Note("no backups in %s", place)
+	}
+	if env.Out.Format == "json" {
+		return env.Out.JSON(lines)
+	}
+	return printBackups(env.Out, lines)
+}
+
+func warnOfGaps(out *output.Printer, entries []backup.Entry) {
+	for _, e := range entries {
+		if !e.Gap.From.IsZero() {
+			out.Note("warning: the changes after backup %s have a gap: times %s cannot be restored", e.ID, health.RecordingGap(e.Gap))
+		}
+	}
+}
+
+func printBackups(out *output.Printer, lines []backupLine) error {
+	clusters, encrypted := make(map[string]bool), false
+	for _, l := range lines {
+		clusters[l.Cluster], encrypted = true, encrypted || len(l.ToKeys) > 0
+	}
+	delete(clusters, "")
+	row := func(id, cluster, records, size, until, key, problem string) string {
+		cells := []any{id}
+		if len(clusters) > 1 {
+			cells = append(cells, cluster)
+		}
+		if cells = append(cells, records, size, until); encrypted {
+			cells = append(cells, key)
+		}
+		return output.Fields(append(cells, problem)...)
+	}
+	var rows []string
+	for _, l := range lines {
+		records, size, key, problem := fmt.Sprint(l.Records), humanize.IBytes(uint64(l.Bytes)), "-", ""
+		if !l.Time.IsZero() {
+			key = cmp.Or(backup.AbbreviateKeys(strings.Join(l.ToKeys, ","), 16), "unencrypted")
+		}
+		if l.Problem != "" {
+			records, size, problem = "-", "-", output.OneLine("", "not restorable: "+l.Problem)
+		} else if l.ChangesProblem != "" {
+			problem = output.OneLine("", "later changes: "+l.ChangesProblem)
+		}
+		rows = append(rows, row(l.ID, cmp.Or(l.Cluster, "-"), records, size, l.until(), key, problem))
+	}
+	return out.Table(row("ID", "CLUSTER", "RECORDS", "BYTES", "UNTIL", "KEY", "PROBLEM"), rows)
+}

@@ -1,0 +1,218 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// scheduleTimeout allows all nodes to check a slow location.
+const scheduleTimeout = time.Minute
+
+func scheduleCommand(env *cmdenv.Env) *cobra.Command {
+	return cmdline.Parent(&cobra.Command{Use: "schedule", Short: "Let the cluster back itself up regularly"},
+		setScheduleCommand(env), showScheduleCommand(env), removeScheduleCommand(env))
+}
+
+type scheduleFlags struct {
+	to, every, keep, rate string
+	continuous            bool
+}
+
+func setScheduleCommand(env *cmdenv.Env) *cobra.Command {
+	var f scheduleFlags
+	cmd := &cobra.Command{
+		Use:   "set --to LOCATION --every 1h --keep 30d",
+		Short: "Create or replace the backup schedule",
+		Long: `Create the cluster's backup schedule, or replace all of it. One node at a time runs it, and another
+takes over if that node fails. In a new location, the first backup starts at once. Otherwise the next
+one starts when it is due; kvctl backup schedule show reports it.
+
+LOCATION is s3://BUCKET/PATH, or the absolute path of a directory that all nodes share. The schedule
+is refused if a node cannot use it. The nodes take credentials from their own environment, using the
+same variables as kvctl backup create, and encrypt for the age public keys in RINGFORT_BACKUP_TO_KEY.
+
+--keep 30d keeps everything that is needed to restore any backup or time of the last 30 days. Older
+scheduled backups of this cluster are deleted, except for the last restorable one.
+
+It needs the grant permission.`,
+		Example: `  kvctl backup schedule set --to s3://backups/shop --every 1h --keep 30d --continuous`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			schedule, err := f.parse()
+			if err != nil {
+				return err
+			}
+			return setSchedule(cmd.Context(), env, schedule)
+		},
+	}
+	storageFlag(cmd, &f.to, "to")
+	rateFlag(cmd, &f.rate)
+	cmd.Flags().StringVar(&f.every, "every", "1h", "time between backups, such as 15m, 6h or 1d")
+	cmd.Flags().StringVar(&f.keep, "keep", "", "how long backups stay restorable, such as 36h, 30d or 8w (default forever)")
+	cmd.Flags().BoolVar(&f.continuous, "continuous", false, "also record every change, for point-in-time recovery")
+	return cmd
+}
+
+// parse validates the flags here too, so that a secret in the location never leaves this machine.
+func (f scheduleFlags) parse() (*adminv1.BackupSchedule, error) {
+	every, err := durations.Parse(f.every)
+	if err != nil {
+		return nil, exit.Usagef("", "--every: %q is not a duration such as 15m, 6h or 1d", f.every)
+	}
+	var keep time.Duration
+	if f.keep != "" {
+		if keep, err = backup.ParseWithin(f.keep); err != nil {
+			return nil, exit.Usagef("", "--keep: %w", err)
+		}
+	}
+	s := &adminv1.BackupSchedule{Location: f.to, EveryUs: every.Microseconds(), KeepUs: keep.Microseconds(), Continuous: f.continuous}
+	if s.Rate, err = parseBackupRate(f.rate); err != nil {
+		return nil, err
+	}
+	if err := backup.CheckSchedule(s); err != nil {
+		return nil, exit.Usagef("", "%w", err)
+	}
+	return s, nil
+}
+
+func setSchedule(ctx context.Context, env *cmdenv.Env, s *adminv1.BackupSchedule) error {
+	var previous health.Backups // only for warnings, which must not prevent the change
+	if status, err := env.Cluster.StatusUnless(ctx, func(*health.Report) bool { return true }); err == nil && status.Backups != nil {
+		previous = *status.Backups
+	}
+	request := &adminv1.SetBackupScheduleRequest{Schedule: s}
+	done, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(scheduleTimeout)), admin.Conn.SetBackupSchedule, request)
+	if err != nil {
+		return err
+	}
+	for _, node := range done.GetUnchecked() {
+		env.Out.Note("warning: %s did not answer; it will check the location when it returns", node)
+	}
+	if previous.Continuous && !s.GetContinuous() {
+		env.Out.Note("warning: changes are no longer recorded, so point-in-time recovery ends now; to keep it, repeat the command with --continuous")
+	}
+	inherited := previous.Location == s.GetLocation() && previous.Last != nil && previous.Last.Encrypted
+	if !done.GetEncrypted() && !inherited {
+		env.Out.Note("backups will not be encrypted, because the nodes have no RINGFORT_BACKUP_TO_KEY (a location that this cluster already encrypts keeps its key)")
+	}
+	if s.GetKeepUs() == 0 {
+		env.Out.Note("without --keep, no backup is ever removed")
+	}
+	return env.Out.Result(output.Object{{"location", s.GetLocation()}, {"unchecked", append([]string{}, done.GetUnchecked()...)}},
+		fmt.Sprintf("the cluster backs up to %s every %s; kvctl backup schedule show reports the progress", s.GetLocation(), output.Period(float64(s.GetEveryUs())/1e6)))
+}
+
+func removeScheduleCommand(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "remove",
+		Short: "Stop scheduled backups and their pruning",
+		Long: `Remove the backup schedule, and interrupt its backup if one is in progress. Finished backups stay
+in their location. It needs the grant permission.`,
+		Example: `  kvctl backup schedule remove`,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return removeSchedule(cmd.Context(), env) },
+	}
+}
+
+func removeSchedule(ctx context.Context, env *cmdenv.Env) error {
+	request := &adminv1.RemoveBackupScheduleRequest{}
+	done, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(scheduleTimeout)), admin.Conn.RemoveBackupSchedule, request)
+	if err != nil {
+		return err
+	}
+	text := errNoSchedule.Error()
+	if s := done.GetRemoved(); s != nil {
+		text = "the backup schedule was removed; its backups remain in " + s.GetLocation()
+	}
+	return env.Out.Result(output.Object{{"removed", done.GetRemoved() != nil}}, text)
+}
+
+var errNoSchedule = errors.New("the cluster has no backup schedule")
+
+func showScheduleCommand(env *cmdenv.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show",
+		Short: "Show the backup schedule and its last backup",
+		Long: `Show the backup schedule, the node that runs it, its last restorable backup and any warnings.
+The exit code is 3 if there is no schedule.`,
+		Example: `  kvctl backup schedule show`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			status, err := env.Cluster.Status(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if status.Backups == nil && len(status.Shards) == 0 {
+				return kverr.New(kverr.Unavailable, "no endpoint belongs to a formed cluster, so the schedule is unknown: see kvctl cluster status")
+			}
+			if status.Backups == nil {
+				return &exit.Error{Code: exit.NotFound, Err: errNoSchedule, Hint: "create one with kvctl backup schedule set"}
+			}
+			if status.Backups.Lost {
+				loss := status.Backups.Warnings[0]
+				return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%w: %s", errNoSchedule, loss.What), Hint: loss.Hint}
+			}
+			return env.Out.Result(status.Backups, describeSchedule(status.Backups))
+		},
+	}
+}
+
+func describeSchedule(b *health.Backups) string {
+	keep, rate, runner, last, changes := "forever", "unlimited", "no node at present", "none", "not recorded"
+	if b.Keep > 0 {
+		keep = output.Period(b.Keep)
+	}
+	if b.Rate > 0 {
+		rate = humanize.IBytes(uint64(b.Rate)) + "/s"
+	}
+	if b.Runner != nil {
+		if runner = b.Runner.Label(); !b.RunningSince.IsZero() {
+			runner += ", backing up since " + b.RunningSince.Format(time.RFC3339)
+		}
+	}
+	const unknown = "unknown while the location is unusable"
+	if b.Unknown() {
+		last = unknown
+	} else if l := b.Last; l != nil {
+		encryption := "not encrypted"
+		if l.Encrypted {
+			encryption = "encrypted"
+		}
+		last = fmt.Sprintf("%s (%s old, %s %s, %s, %s)", l.ID, output.Period(b.Age), humanize.Comma(l.Records),
+			english.PluralWord(int(l.Records), "record", ""), humanize.IBytes(uint64(l.Bytes)), encryption)
+	}
+	if b.Continuous {
+		if changes = "none recorded yet"; !b.ChangesUntil.IsZero() {
+			changes = "recorded until " + b.ChangesUntil.Format(time.RFC3339)
+		} else if b.Unknown() {
+			changes = unknown
+		}
+		for _, gap := range b.Gaps {
+			changes += "\ngap          " + gap.String()
+		}
+	}
+	return strings.Join(append([]string{
+		"location     " + b.Location,
+		"every        " + output.Period(b.Every),
+		"keep         " + keep,
+		"rate         " + rate,
+		"run by       " + runner,
+		"last backup  " + last,
+		"changes      " + changes,
+	}, output.WarningLines(b.Warnings)...), "\n")
+}

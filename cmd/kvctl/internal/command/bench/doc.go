@@ -1,0 +1,2 @@
+// Package bench implements kvctl bench. The load generator is in cmd/kvctl/internal/bench.
+package bench

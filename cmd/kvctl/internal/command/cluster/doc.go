@@ -1,0 +1,3 @@
+// Package cluster implements kvctl cluster, which forms, shows, verifies, resizes and upgrades a
+// cluster.
+package cluster

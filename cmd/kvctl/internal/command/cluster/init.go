@@ -1,0 +1,153 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// initTimeout is how long forming a cluster may take unless --timeout says
+// otherwise.
+const initTimeout = 60 * time.Second
+
+func clusterInitCommand(env *cmdenv.Env) *cobra.Command {
+	var request adminv1.InitRequest
+	var wait bool
+	cmd := &cobra.Command{
+		Use:   "init",
+		Short: "Form a cluster from the nodes that have discovered each other",
+		Long: `Form a cluster from the nodes that have discovered each other, and distribute the shards across
+them. The command returns when every shard has a leader, or reports the shards that still have
+none after ` + firstLeadersTimeout.String() + `. A cluster is formed only once; exit code 4 means that
+it already exists. If init is interrupted, run it again to finish.
+
+Start with --shards 1 if every node will hold all the data, as in etcd, and most requests are
+writes or transactions. Keep the default if the cluster will grow, so that applications meet
+several shards from the start (docs/operate/sizing.md).
+
+With --wait, the command waits until there are as many nodes as the replication factor, and
+succeeds if the cluster already exists, so a startup script can run it every time. It still exits
+with 4 if --replication-factor is given and differs from the cluster's.
+
+The command saves the cluster's id in the context "` + initContext + `" and shows how to use it. It
+never modifies an existing context, whether that has this name or supplied the endpoints; it
+prints the command that updates the context instead.`,
+		Example: "  kvctl cluster init --shards 12 --replication-factor 3",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return clusterInit(cmd.Context(), env, &request, wait, cmd.Flags().Changed("replication-factor"))
+		},
+	}
+	cmd.Flags().Uint32Var(&request.Shards, "shards", 0, "number of shards, 0 for two per node and at least six")
+	cmd.Flags().Uint32Var(&request.ReplicationFactor, "replication-factor", 3, "number of replicas of each shard")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait for enough nodes, and succeed if the cluster already exists")
+	return cmd
+}
+
+// firstLeadersTimeout bounds the wait for leaders after a cluster was formed.
+const firstLeadersTimeout = 20 * time.Second
+
+// awaitFirstLeaders waits until the new cluster serves every key and its replicas have caught
+// up, so that the command after this one does not fail. That it does not yet is no failure of init.
+func awaitFirstLeaders(ctx context.Context, env *cmdenv.Env) (nodes int) {
+	ctx, cancel := context.WithTimeout(ctx, firstLeadersTimeout)
+	defer cancel()
+	missing := "no node has reported its status"
+	for {
+		if status, err := env.Cluster.Status(ctx); err == nil {
+			nodes = len(status.Nodes)
+			if missing = status.Leaderless(); missing == "" && status.Lagging() == "" {
+				return nodes
+			}
+		}
+		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
+			if missing != "" {
+				env.Out.Note("warning: the cluster is formed but does not serve all keys yet: %s (check kvctl cluster status)", missing)
+			}
+			return nodes
+		}
+	}
+}
+
+// initPause is between two attempts to form a cluster of nodes that are still starting.
+const initPause = time.Second
+
+func clusterInit(ctx context.Context, env *cmdenv.Env, request *adminv1.InitRequest, wait, factorGiven bool) error {
+	if request.GetReplicationFactor() == 0 {
+		return exit.Usagef("", "--replication-factor: 0 is not positive")
+	}
+	ctx, cancel := context.WithTimeout(ctx, env.TimeoutOr(initTimeout))
+	defer cancel()
+	form := func() (*adminv1.InitResponse, error) {
+		return admin.Call(ctx, env.Cluster.Endpoint(wire.MaybeSent), admin.Conn.Init, request)
+	}
+	answer, err := form()
+	for told := ""; wait && errors.Is(err, kverr.Unavailable) && ctx.Err() == nil; {
+		if now := err.Error(); now != told {
+			env.Out.Note("waiting: %s", now)
+			told = now
+		}
+		if clock.Sleep(ctx, initPause) == nil {
+			answer, err = form()
+		}
+	}
+	if errors.Is(err, kverr.Conflict) {
+		switch status, e := env.Cluster.Status(ctx); {
+		case e != nil || status.ClusterID == "":
+		case factorGiven && status.Factor != 0 && status.Factor != request.GetReplicationFactor():
+			return otherFactor(err, status.Factor, request.GetReplicationFactor())
+		case wait:
+			if shards := len(status.Shards) - 1; request.GetShards() != 0 && shards != int(request.GetShards()) {
+				env.Out.Note("warning: --shards has no effect on a formed cluster, which has %s; see kvctl shard split and merge", output.ShardCount(shards))
+			}
+			return env.Out.Println(fmt.Sprintf("cluster %s was already formed", status.ClusterID))
+		}
+	}
+	if exit.Code(ctx, err) == exit.OutcomeUnknown {
+		return &exit.Error{Code: exit.OutcomeUnknown, Err: err, Hint: "run the command again to finish the interrupted init"}
+	}
+	if errors.Is(err, kverr.Conflict) {
+		return &exit.Error{Code: exit.Conflict, Err: err, Hint: "kvctl cluster status shows the existing cluster"}
+	}
+	if err != nil {
+		return err
+	}
+	nodes := max(len(answer.GetNodes()), awaitFirstLeaders(ctx, env)) // some come a moment later
+	if answer.GetResumed() {
+		env.Out.Note("finished an init that had been interrupted")
+	}
+	keepNewCluster(env, answer.GetClusterId(), output.Strings(answer.GetNodes(), (*kvv1.NodeInfo).GetAddress))
+	if factorGiven && answer.GetReplicationFactor() != request.GetReplicationFactor() {
+		return otherFactor(errors.New("the cluster was formed with the settings of an earlier init"), answer.GetReplicationFactor(), request.GetReplicationFactor())
+	}
+	if env.Out.WantsJSON() {
+		members := []health.NodeRef{}
+		for _, n := range answer.GetNodes() {
+			members = append(members, health.RefOf(n))
+		}
+		return env.Out.JSON(output.Object{{"cluster_id", answer.GetClusterId()}, {"shards", answer.GetShards()},
+			{"replication_factor", answer.GetReplicationFactor()}, {"resumed", answer.GetResumed()}, {"nodes", members}})
+	}
+	_, err = fmt.Fprintf(env.Out.Stdout, "formed cluster %s of %d nodes: %d shards, replication factor %d\n",
+		answer.GetClusterId(), nodes, answer.GetShards(), answer.GetReplicationFactor())
+	return err
+}
+
+// otherFactor is the error of an init that did not result in the requested replication factor.
+func otherFactor(cause error, has, requested uint32) error {
+	return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("%w: the replication factor is %d, not %d", cause, has, requested),
+		Hint: fmt.Sprintf("kvctl cluster replication-factor %d changes it", requested)}
+}

@@ -1,0 +1,143 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// shardChange is an automatic split or merge in what kvctl cluster plan prints.
+type shardChange struct {
+	Shard  uint64 `json:"shard"`
+	Kind   string `json:"kind"`
+	Right  uint64 `json:"right,omitempty"`
+	State  string `json:"state"` // running or next
+	Detail string `json:"detail"`
+}
+
+func shardChanges(plan *adminv1.PlacementPlanResponse) []shardChange {
+	changes := []shardChange{}
+	for _, c := range plan.GetShardChanges() {
+		change := shardChange{Shard: c.GetShard(), Kind: c.GetKind(), Right: c.GetRight(), State: "next", Detail: c.GetDetail()}
+		if c.GetRunning() {
+			change.State = "running"
+		}
+		changes = append(changes, change)
+	}
+	return changes
+}
+
+func (c shardChange) String() string {
+	if c.Right != 0 {
+		return fmt.Sprintf("%s of shards %d and %d (%s): %s", c.Kind, c.Shard, c.Right, c.State, c.Detail)
+	}
+	return fmt.Sprintf("%s of shard %d (%s): %s", c.Kind, c.Shard, c.State, c.Detail)
+}
+
+func clusterPlanCommand(env *cmdenv.Env) *cobra.Command {
+	var watch bool
+	cmd := &cobra.Command{
+		Use:        "plan",
+		SuggestFor: []string{"moves", "rebalance"},
+		Short:      "Show planned replica moves and their reasons",
+		Long: `Show the replica moves that the cluster makes automatically: those that are running, those that
+come next if nothing changes, and those that are stuck because no node can take the replica. A
+shard without a quorum is also listed as stuck, because its replicas cannot move. The plan is not
+stored; it is computed from the current nodes and replicas. For a running move, the command shows
+the data sent so far, the transfer rate and the estimated time remaining. If no move is left and
+nodes are short of disk space, it warns and says how much space or how many nodes are needed. Automatic
+splits and merges are listed on standard error, with their reasons.
+
+-o json prints steps, waits, space_needed and shard_changes. Each step has shard, from, to, reason
+(finish, missing, lost, leave, spread, even, no_quorum, no_replicas) and state (running, next, stuck).
+A running step may also have sent_bytes, total_bytes, bytes_per_second and seconds_left. The field
+waits explains why the replicas of an unreachable node are not being replaced yet. Each shard change
+has shard, kind (split, merge), state (running, next) and detail, and a merge also has right. With
+--watch or -o ndjson, each plan is one line.`,
+		Example: "  kvctl cluster plan --watch",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return clusterPlan(cmd.Context(), env, watch) },
+	}
+	cmd.Flags().BoolVar(&watch, "watch", false, "print the plan every second until no moves remain")
+	return cmd
+}
+
+func clusterPlan(ctx context.Context, env *cmdenv.Env, watch bool) error {
+	if watch && env.Out.Format == "json" {
+		env.Out.Format = "ndjson"
+	}
+	for {
+		steps, err := showPlan(ctx, env)
+		if err != nil || !watch || steps == 0 {
+			return err
+		}
+		if clock.Sleep(ctx, eventsPause) != nil {
+			return nil
+		}
+	}
+}
+
+// showPlan prints the plan once, and returns how many steps and splits it has.
+func showPlan(ctx context.Context, env *cmdenv.Env) (int, error) {
+	steps, plan, err := clusterops.AskPlan(ctx, env)
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kverr.Deadline) {
+		err = cmp.Or(clusterops.NeedSystemQuorum(ctx, env.Cluster), err)
+	}
+	if err != nil {
+		return 0, err
+	}
+	status, err := env.Cluster.Status(ctx)
+	if err != nil {
+		return 0, err
+	}
+	steps = append(steps, lostSteps(status)...)
+	waits, changes := plan.GetWaits(), shardChanges(plan)
+	// Moves follow a split, so the plan is not finished before it.
+	splits := len(slices.DeleteFunc(slices.Clone(changes), func(c shardChange) bool { return c.Kind != "split" }))
+	var spaceNeeded string
+	if !slices.ContainsFunc(steps, func(s clusterops.PlanStep) bool { return s.State != "stuck" }) { // moves may yet free the space
+		spaceNeeded = status.SpaceNeeded()
+	}
+	if env.Out.WantsJSON() {
+		return len(steps) + splits, env.Out.JSON(output.Object{{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}, {"shard_changes", changes}})
+	}
+	if spaceNeeded != "" {
+		env.Out.Note("warning: %s", spaceNeeded)
+	}
+	if waits != "" {
+		env.Out.Note("%s", waits)
+	}
+	for _, change := range changes {
+		env.Out.Note("%s", change)
+	}
+	if len(steps) == 0 && splits > 0 {
+		return splits, nil
+	}
+	if len(steps) == 0 {
+		return 0, env.Out.Println("nothing has to move")
+	}
+	return len(steps), tables.PrintPlan(env.Out, steps)
+}
+
+// lostSteps returns a stuck step for each shard that the controller cannot repair.
+func lostSteps(status *health.Report) (steps []clusterops.PlanStep) {
+	for _, s := range status.Shards {
+		if loss := admin.LossOf(s); loss != "" {
+			steps = append(steps, clusterops.PlanStep{Shard: s.ID, Reason: loss, State: "stuck"})
+		}
+	}
+	return steps
+}

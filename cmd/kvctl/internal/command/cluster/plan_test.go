@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// balancedCluster has three nodes with the given disk and a fourth with room, and plans no move.
+type balancedCluster struct {
+	cmdtest.Member
+	address string
+	disk    *adminv1.DiskUsage
+	spare   uint64 // data on the fourth node
+}
+
+func (c *balancedCluster) ClusterStatus(context.Context, *adminv1.ClusterStatusRequest) (*adminv1.ClusterStatusResponse, error) {
+	status := &adminv1.ClusterStatusResponse{ClusterId: c.Cluster, Shards: []*adminv1.ShardSummary{{
+		Record:     &kvv1.ShardRecord{Shard: uint64(shardmap.SystemShard), Replicas: []*kvv1.Replica{{Id: 1, NodeId: "n1", Role: kvv1.Role_ROLE_VOTER}}},
+		LeaderNode: "n1", Ready: true, Replicas: []*adminv1.ReplicaStatus{{Replica: 1, NodeId: "n1", State: "leader", Ready: true}},
+	}}}
+	for i, disk := range []*adminv1.DiskUsage{c.disk, c.disk, c.disk, {SpaceLevel: "ok", StateBytes: c.spare}} {
+		name := fmt.Sprint("n", i+1)
+		status.Nodes = append(status.Nodes, &adminv1.NodeSummary{
+			Node: &kvv1.NodeInfo{Id: name, Name: name, Address: c.address}, Reachable: true, Phase: "serving", Disk: disk,
+		})
+	}
+	return status, nil
+}
+
+func (*balancedCluster) PlacementPlan(context.Context, *adminv1.PlacementPlanRequest) (*adminv1.PlacementPlanResponse, error) {
+	return &adminv1.PlacementPlanResponse{}, nil
+}
+
+func TestThePlanOfAFullClusterSaysWhatIsNeeded(t *testing.T) {
+	const gib = 1 << 30
+	for _, tc := range []struct {
+		level       string
+		data, spare uint64
+		want        string
+	}{
+		{"ok", 12 * gib, 12 * gib, ""},
+		{"low", 12 * gib, 12 * gib, "free or add 4.0 GiB on n1, 4.0 GiB on n2, 4.0 GiB on n3, or add about 2 more nodes"},
+		{"low", 80 * gib, 80 * gib, "or add about 1 more node\n"},
+		{"low", 80 * gib, 0, "spread the data"},
+		{"critical", 3 * gib, 3 * gib, "more nodes would not help"},
+	} {
+		c := &balancedCluster{Member: cmdtest.Member{Cluster: "c"}, spare: tc.spare,
+			disk: &adminv1.DiskUsage{SpaceLevel: tc.level, FreeBytes: proto.Uint64(gib), LowBytes: 4 * gib, StateBytes: tc.data}}
+		c.address = cmdtest.ServeAdmin(t, c)
+		code, out := kvctl.RunAgainst(t, c.address, "cluster", "plan")
+		if code != exit.OK || !strings.Contains(out, tc.want) || !strings.Contains(out, "nothing has to move") || strings.Contains(out, "short of") != (tc.want != "") {
+			t.Errorf("%+v: exit code %d: %s", tc, code, out)
+		}
+	}
+}

@@ -1,0 +1,137 @@
+package keys
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
+)
+
+func lsCommand(env *cmdenv.Env) *cobra.Command {
+	f := scanFlags{keysOnly: true, order: "key"}
+	var separator string
+	cmd := &cobra.Command{
+		Use:        "ls [PREFIX]",
+		SuggestFor: []string{"dir", "list"},
+		Short:      "List the keys and folders directly below a prefix",
+		Long: `List one level of the keys that start with PREFIX, like a directory. Keys that contain the separator
+after PREFIX are grouped into a folder, which is printed once and ends with the separator. PREFIX is
+literal, so end it with the separator to look inside a folder. Without PREFIX, the command lists the
+top level.
+
+The command prints one full name per line in bytewise order, quoted as by kvctl scan. It reads no
+values. The other output formats are:
+
+  -o raw     the same lines without quoting
+  -o csv     a header and the columns key, is_prefix, version, expires and ephemeral
+  -o ndjson  one object per line with key (or key_base64) and either "is_prefix": true for a
+             folder, or version and, where they apply, expires and ephemeral
+  -o json    one array of those objects, which is left unclosed if the listing fails
+
+To get the next page, repeat the command with --after and the last name as it was printed. From
+cluster version 4, the nodes skip over the keys inside a folder, so their number does not matter.
+
+` + keyspace.LevelHelp,
+		Example: `  kvctl ls
+  kvctl ls config/
+  kvctl ls user: --separator :
+  kvctl ls logs/ --limit 100 --after "$LAST"    # the next page`,
+		Args:        cmdline.AtMostOne("PREFIX"),
+		Annotations: map[string]string{cmdline.Outputs: cmdline.ListOutputs},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			prefix, err := f.Decode("PREFIX", strings.Join(args, ""))
+			if err == nil && cmdline.Given(cmd, "separator") {
+				separator, err = f.Decode("--separator", separator)
+			}
+			if err != nil {
+				return err
+			}
+			opts, err := f.scanOptions(cmd, env.Out.Format)
+			if err == nil {
+				err = f.checkAfter(prefix, env.Out.Format)
+			}
+			if err != nil {
+				return err
+			}
+			var report client.ScanReport
+			if err := ls(cmd.Context(), env, f, prefix, separator, append(opts, client.WithReport(&report))); err != nil {
+				return err
+			}
+			if report.Items == 0 {
+				keyspace.NotePattern(env.Out, f.Coding, args, "omit PREFIX to list the top level")
+			}
+			if f.report {
+				keyspace.PrintReport(env.Out, report)
+			}
+			return nil
+		},
+	}
+	f.Coding.Register(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&separator, "separator", "/", "the text that ends the name of a folder")
+	cmdline.RefuseEmpty(flags, "separator", "kvctl scan --keys-only lists keys without grouping them")
+	flags.StringVar(&f.after, "after", "", "start after the key or folder with this full name; it does not have to exist")
+	cmdline.RefuseEmpty(flags, "after", "omit --after for the first page")
+	flags.IntVar(&f.limit, "limit", 0, "stop after this many keys and folders")
+	flags.BoolVar(&f.reverse, "reverse", false, "list in descending order")
+	flags.BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
+	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")
+	f.ReadFlags.Register(cmd)
+	return cmd
+}
+
+// checkAfter refuses a name that is relative to the prefix. It would sort before or after all
+// entries, so a loop over pages would repeat the first one forever or miss the others.
+func (f *scanFlags) checkAfter(prefix, output string) error {
+	after, err := f.afterKey(output)
+	if err != nil || after == "" || strings.HasPrefix(after, prefix) {
+		return err
+	}
+	return exit.Usagef(fmt.Sprintf("--after takes a full name; did you mean %q?", f.Encode(prefix+after)),
+		"--after: %q does not start with PREFIX %q", f.Encode(after), f.Encode(prefix))
+}
+
+// ls prints the entries of a listing.
+func ls(ctx context.Context, env *cmdenv.Env, f scanFlags, prefix, separator string, opts []client.ScanOption) error {
+	out := &items{lines: newLines(env.Out, f.Coding), keysOnly: true, spreadsheet: f.spreadsheet}
+	if out.output == "csv" {
+		if err := out.row(out.Name("key"), "is_prefix", "version", "expires", "ephemeral"); err != nil {
+			return err
+		}
+	}
+	defer noteCSV(env.Out, out)
+	return env.WithStream(ctx, func(c *client.Client) error {
+		for entry, err := range c.List(ctx, prefix, separator, opts...) {
+			if err == nil {
+				err = out.entry(entry)
+			}
+			if err != nil {
+				return out.end(err)
+			}
+		}
+		return out.end(nil)
+	})
+}
+
+func (i *items) entry(e client.Entry) error {
+	switch {
+	case i.output == "csv":
+		key, _, version, expires := i.csvCells(e.Item)
+		if e.IsPrefix {
+			return i.row(key, "true", "", "", "")
+		}
+		return i.row(key, "false", version, expires, strconv.FormatBool(e.Ephemeral))
+	case e.IsPrefix && (i.output == "json" || i.output == "ndjson"):
+		return i.object(output.Object{i.Field("key", e.Key), {"is_prefix", true}})
+	}
+	return i.item(e.Item)
+}

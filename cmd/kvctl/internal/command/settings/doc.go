@@ -1,0 +1,2 @@
+// Package settings implements kvctl settings, which shows and changes cluster settings.
+package settings

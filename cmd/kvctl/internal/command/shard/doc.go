@@ -1,0 +1,2 @@
+// Package shard implements kvctl shard, which shows, moves, splits, merges and repairs shards.
+package shard

@@ -1,0 +1,2 @@
+// Package torture implements kvctl torture. The faults and workloads are in tests/torture.
+package torture
