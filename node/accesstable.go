@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/access"
-	"github.com/ringfort/ringfort/node/audit"
+	"github.com/ringfort/ringfort/node/auth/audit"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore/replica"

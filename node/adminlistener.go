@@ -14,10 +14,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/ringfort/ringfort/internal/version"
-	"github.com/ringfort/ringfort/node/adminhttp"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/metrics"
+	"github.com/ringfort/ringfort/node/status/adminhttp"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/node/adminhttp"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/node/status/adminhttp"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

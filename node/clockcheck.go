@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringfort/ringfort/node/clockcheck"
+	"github.com/ringfort/ringfort/node/status/clockcheck"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )

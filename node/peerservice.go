@@ -13,8 +13,8 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/forward/stepstream"
 	"github.com/ringfort/ringfort/node/registry"
-	"github.com/ringfort/ringfort/node/stepstream"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -14,8 +14,8 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/forward/stepstream"
 	"github.com/ringfort/ringfort/node/kvserver"
-	"github.com/ringfort/ringfort/node/stepstream"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -3,7 +3,7 @@ package node
 import (
 	"math/rand/v2"
 
-	"github.com/ringfort/ringfort/node/traffic"
+	"github.com/ringfort/ringfort/node/status/traffic"
 )
 
 // newRecorder returns the recorder of this node's traffic.

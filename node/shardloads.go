@@ -7,7 +7,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/node/shardload"
+	"github.com/ringfort/ringfort/node/status/shardload"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
-	"github.com/ringfort/ringfort/node/slowlog"
+	"github.com/ringfort/ringfort/node/status/slowlog"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

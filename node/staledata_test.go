@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/node"
-	"github.com/ringfort/ringfort/node/generation"
+	"github.com/ringfort/ringfort/node/membership/generation"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/node/adminhttp"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/node/status/adminhttp"
 )
 
 // unfinished is why a rolling restart has to wait at a node, empty if it may go on.

@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
-	"github.com/ringfort/ringfort/node/traffic"
+	"github.com/ringfort/ringfort/node/status/traffic"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/registry"
-	"github.com/ringfort/ringfort/node/scrub"
+	"github.com/ringfort/ringfort/node/verification/scrub"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )

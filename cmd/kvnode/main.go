@@ -29,8 +29,8 @@ import (
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/faultinject"
-	"github.com/ringfort/ringfort/node/generation"
 	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/membership/generation"
 )
 
 // Exit codes. Scripts and kvctl rely on them.

@@ -22,7 +22,7 @@
 //	identity   text: format, node id, cluster id, checksum
 //	plan       the accepted plan, protobuf in an envelope
 //	map        the last shard map seen, a hint: lost or damaged it is ignored
-//	store/     the databases, and the generation file (package node/generation)
+//	store/     the databases, and the generation file (package node/membership/generation)
 //	lock
 //
 // Every file is replaced as a whole: written beside, synced, renamed, directory

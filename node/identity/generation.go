@@ -15,7 +15,7 @@ const (
 	generationMagic = "RFGN"
 )
 
-// SaveGenerations stores the state of package node/generation.
+// SaveGenerations stores the state of package node/membership/generation.
 func (d *Dir) SaveGenerations(file *peerv1.GenerationFile) error {
 	payload, err := proto.Marshal(file)
 	if err != nil {

@@ -30,7 +30,7 @@ type LogGuard interface {
 }
 
 // Generations compares the data directories of two nodes whenever a stream opens between them
-// (see package node/generation).
+// (see package node/membership/generation).
 type Generations interface {
 	// For returns what this node tells a peer.
 	For(peer shardmap.NodeID) *peerv1.Generations

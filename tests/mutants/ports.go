@@ -236,7 +236,7 @@ var ports = []Mutant{
 		Name: "history-not-taken-back",
 		Bug:  "A rolling restart erases the console's charts (UI6).",
 		Edits: []Edit{{
-			File: "node/traffic/replicator.go",
+			File: "node/status/traffic/replicator.go",
 			Old:  "return responsible && id",
 			New:  "return false && responsible && id",
 		}},
@@ -246,7 +246,7 @@ var ports = []Mutant{
 		Name: "history-copied-within-a-zone",
 		Bug:  "The loss of a zone rewrites the console's charts (UI6).",
 		Edits: []Edit{{
-			File: "node/traffic/replicator.go",
+			File: "node/status/traffic/replicator.go",
 			Old:  "rank[a.ID]-rank[b.ID], ",
 			New:  "",
 		}},

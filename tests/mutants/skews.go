@@ -5,13 +5,13 @@ var skews = []Mutant{
 	{
 		Name:  "delay-looks-like-a-wrong-clock",
 		Bug:   "A slow link or a pause is reported as a wrong clock.",
-		Edits: []Edit{{File: "node/clockcheck/checker.go", Old: "min(max(r.theirs, r.before), r.after)", New: "r.after"}},
+		Edits: []Edit{{File: "node/status/clockcheck/checker.go", Old: "min(max(r.theirs, r.before), r.after)", New: "r.after"}},
 		Suite: []string{"clock-check"},
 	},
 	{
 		Name:  "one-peer-outvotes-a-clock",
 		Bug:   "A correct clock is reported because a peer has a wrong one.",
-		Edits: []Edit{{File: "node/clockcheck/checker.go", Old: "needed := members/2 + 1", New: "needed := 1"}},
+		Edits: []Edit{{File: "node/status/clockcheck/checker.go", Old: "needed := members/2 + 1", New: "needed := 1"}},
 		Suite: []string{"clock-check"},
 	},
 	{

@@ -137,7 +137,7 @@ var transactions = []Mutant{
 		Name: "txn-sent-step-is-not-in-doubt",
 		Bug:  "A step whose stream breaks before the response is reported as not sent, so a commit is repeated (TX2).",
 		Edits: []Edit{{
-			File: "node/stepstream/link.go",
+			File: "node/forward/stepstream/link.go",
 			Old:  "return nil, kverr.New(kverr.OutcomeUnknown, ",
 			New:  "return nil, kverr.New(kverr.Unavailable, ",
 		}},

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/node/generation"
+	"github.com/ringfort/ringfort/node/membership/generation"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

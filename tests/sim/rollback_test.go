@@ -12,7 +12,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/generation"
+	"github.com/ringfort/ringfort/node/membership/generation"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"

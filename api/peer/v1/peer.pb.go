@@ -2492,7 +2492,7 @@ func (x *Hello) GetGenerations() *Generations {
 	return nil
 }
 
-// Generation identifies a moment in the life of a data directory (see package node/generation).
+// Generation identifies a moment in the life of a data directory (see package node/membership/generation).
 type Generation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies one process start. It increases with every start.
