@@ -267,7 +267,7 @@ func TestASplitThatARecoveryAbandonedDoesNotServeWhileItIsKept(t *testing.T) {
 				if n := leaders(c, 3); n != 0 {
 					t.Errorf("%d nodes lead the abandoned shard", n)
 				}
-				if rec, redirects := lost[0].Node().SplitOff(8192); redirects {
+				if rec, redirects := lost[0].Node().Parts().Local.DataShards().SplitOff(8192); redirects {
 					t.Errorf("%s redirects clients to shard %d", lost[0].Name, rec.Shard)
 				}
 				eachLink(lost, unreachable, c.Network.HealBoth)

@@ -20,7 +20,7 @@ import (
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/registry"
@@ -209,7 +209,7 @@ func refused(t *testing.T, err error) bool {
 }
 
 // secureCluster forms a cluster of nodes with certificates.
-func secureCluster(t *testing.T, dir string, hosts []string, audit func(index int) *node.AuditLog) *nodetest.Cluster {
+func secureCluster(t *testing.T, dir string, hosts []string, audit func(index int) *auth.AuditLog) *nodetest.Cluster {
 	t.Helper()
 	c := nodetest.Start(t, nodetest.Options{
 		Logger: logger(), Nodes: len(hosts), Shards: 1, Certs: dir, Audit: audit,

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/config"
 )
 
@@ -20,7 +20,7 @@ func TestTheAdminListenerAsksWhoItIs(t *testing.T) {
 	dir := testcert.Dir(t, testHosts, []string{"root", "reader", "operator"})
 	synctest.Test(t, func(t *testing.T) {
 		audit := new(journal)
-		c := secureCluster(t, dir, testHosts, func(int) *node.AuditLog { return &node.AuditLog{Write: audit.write, Queue: audit} })
+		c := secureCluster(t, dir, testHosts, func(int) *auth.AuditLog { return &auth.AuditLog{Write: audit.write, Queue: audit} })
 		table, tokens := cellTable(t)
 		setAccess(t, c, dir, table)
 		if err := c.Servers[0].Stop(); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/registry"
 )
 
@@ -57,7 +57,7 @@ func TestTheAuditLogIsWhole(t *testing.T) {
 	cells := readCells(t)
 	synctest.Test(t, func(t *testing.T) {
 		audit := new(journal)
-		c := secureCluster(t, dir, testHosts, func(int) *node.AuditLog { return &node.AuditLog{Write: audit.write, Queue: audit} })
+		c := secureCluster(t, dir, testHosts, func(int) *auth.AuditLog { return &auth.AuditLog{Write: audit.write, Queue: audit} })
 		table, _ := cellTable(t)
 		setAccess(t, c, dir, table)
 		leader := leaderOf(c, registry.FirstDataShard).Index

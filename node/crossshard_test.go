@@ -30,7 +30,7 @@ func commitLate(t *testing.T, c *nodetest.Cluster, value string, delay time.Dura
 	writer := newLeaseUser(t, c)
 	writer.write("warm", "up")
 	for _, s := range c.Servers {
-		if err := s.Node().PauseCommits(t.Context(), delay); err != nil {
+		if err := s.Node().Parts().KV.Coordinator().PauseCommits(t.Context(), [16]byte{}, delay); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -136,7 +136,7 @@ func TestTX6_APauseHoldsBackCommitsAndDoesNotWaitForBlockedOnes(t *testing.T) {
 		start("{bar}1", "{foo}1")
 		start("{bar}2", "{foo}1") // it waits for the first
 		for _, s := range c.Servers {
-			if err := s.Node().PauseCommits(t.Context(), 100*time.Millisecond); err != nil {
+			if err := s.Node().Parts().KV.Coordinator().PauseCommits(t.Context(), [16]byte{}, 100*time.Millisecond); err != nil {
 				t.Error(err)
 			}
 		}

@@ -1,49 +1,53 @@
-// Package node wires one server: data directory, stores, transport, gossip,
-// services, and the loops that turn the shard map into local replicas.
+// Package node builds, starts and stops one server.
 //
-// It decides nothing about data, which belongs to raftstore and kvserver, or about placement, which
-// belongs to packages controller and placement. It defines the order of starting, of stopping and of
-// becoming a member.
+//	n, err := node.New(config, deps)   // checks its arguments and opens nothing
+//	err = n.Run(ctx)                   // starts, serves until ctx ends, and stops
 //
-//	n, err := node.New(config, deps)   // checks what it is given, opens nothing
-//	err = n.Run(ctx)                   // starts, serves until ctx ends, stops
+// All access to the outside comes through [Deps], so a whole cluster can run in one testing/synctest
+// bubble. Package nodetest sets that up.
 //
-// Everything that touches the world comes in through Deps, so that a whole
-// cluster runs in one testing/synctest bubble (see node/nodetest).
+// # Services
+//
+// Packages kvserver and raftstore serve the data. The rest of a node's work belongs to the packages
+// below. Each owns its state, loops and RPC handlers, imports only earlier ones, and never sees the
+// Node.
+//
+//	maps           the shard map and its distribution
+//	replicas       which replicas this node holds; steps of moves, splits and merges
+//	auth           permission checks, user limits and the audit log
+//	membership     forming and joining a cluster; the cluster version
+//	forward        requests on their way to a shard's leader
+//	cuts           snapshots for backups
+//	verification   comparison of replicas
+//	ports          the HTTP and Redis ports
+//	status         status, readiness and reports
+//	controlplane   the controller's connections; the operator's calls on shards
+//
+// build.go constructs them, services.go joins their handlers, and loops.go lists their goroutines.
 //
 // # Order of starting
 //
-// Data directory (lock, identity) → listener → stored map → admin listener → HTTP and Redis listeners →
-// connections, transport → stores, which start the groups found on disk → gossip →
-// gRPC servers → loops. An address in use is so found before anything is replayed,
-// nobody is served before the groups exist, and a long replay can be looked into:
-// the admin listener answers from its opening on, "starting" at first.
+//  1. The data directory is locked and checked.
+//  2. The gRPC, admin, HTTP and Redis addresses are bound, so that one in use is found before the
+//     logs are replayed. The saved map is loaded, and the admin listener answers "starting".
+//  3. The transport, the data service and the store open. The store starts the replicas on disk.
+//  4. Gossip starts.
+//  5. The services are built. They get the open store, so no handler finds a part missing.
+//  6. The gRPC servers, the other ports and the loops start.
 //
 // # Order of stopping
 //
-//  1. Health says NOT_SERVING and clients are told that we go away.
-//  2. Leaderships are handed over; peers are still served.
-//  3. The client side closes, the HTTP and Redis ports first: what is in progress is answered.
-//  4. Loops end. 5. Groups stop, the state is flushed, the databases close.
-//  6. The transport closes. 7. Gossip tells the others that this node leaves.
-//  8. The peer side, the listener and connections close; then the admin listener,
-//     so that a stop that hangs can be looked into, and the directory.
+//  1. The health service says NOT_SERVING, and clients are told that the node is going away.
+//  2. Leaderships are transferred. Peers are still served.
+//  3. Requests in progress are answered, first on the HTTP and Redis ports.
+//  4. The server for clients stops, and the loops end.
+//  5. The replicas stop, the state is flushed, and the databases and the transport close.
+//  6. Gossip tells the others that this node leaves.
+//  7. The server for peers and all connections close. The admin listener follows, so that a stop that
+//     hangs can be inspected, and then the data directory.
 //
-// Steps 1 to 3 share Config.StopTimeout; after it the rest happens without grace,
-// which loses nothing: it is what a crash would do.
-//
-// # Becoming a member
-//
-//	uninitialized   knows only its id; gossips and answers init
-//	forming         holds a plan (rule F1), or waits for the first map
-//	serving         holds a map
-//	removed         others have taken it out of the cluster, and it serves nobody
-//	stopping
-//
-// A node is started by StartPlan, or finds out by itself that another node of its
-// plan has started; or it joins a formed cluster through a seed. The leader of the
-// system shard writes the first entries (the map and the members) as soon as it serves.
-// A new leader finishes what an earlier one began, and all would write the same.
+// Steps 1 to 3 share Config.StopTimeout. After it the rest happens without grace, which loses no more
+// than a crash would. Steps 4 to 7 unwind a stack of closers, as a failed start does too.
 //
 // # Invariants
 //
@@ -57,12 +61,7 @@
 //     stored and who is a member come from the shards.
 //   - N5: nothing is written, to disks or to other nodes, that a build of the cluster's
 //     level does not know. The level rises when all nodes know the next one, and never
-//     falls; then a node that does not know it is let in by nobody (levels.go).
+//     falls; then a node that does not know it is let in by nobody (package membership).
 //   - N6: a shard that has lost its majority is recovered from one replica only, the one
 //     that is written down first (package controller).
-//
-// # Goroutines and locks
-//
-// Node.Run owns all loops (see startLoops) and waits for them. The gRPC servers wait for
-// their handlers. Locks here are leaves: nothing is called, sent or written under them.
 package node

@@ -77,7 +77,7 @@ func TestALargeTransactionSurvivesASplitAFailoverAndRestarts(t *testing.T) {
 		})
 		time.Sleep(time.Second) // the watch has started
 		for _, s := range c.Servers {
-			if err := s.Node().PauseCommits(ctx, 3*time.Second); err != nil {
+			if err := s.Node().Parts().KV.Coordinator().PauseCommits(ctx, [16]byte{}, 3*time.Second); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -71,7 +71,7 @@ func TestAMapThatArrivesDuringTheStartIsSaved(t *testing.T) {
 		await(t, "there is a new map", func() bool { return witness.Map().Epoch() > outsider.Node().Map().Epoch() })
 		newer := witness.Map()
 
-		whileStarting = func() { outsider.Node().OfferMap(newer) }
+		whileStarting = func() { outsider.Node().Parts().Maps.Offer(newer) }
 		startAll(t, outsider)
 		synctest.Wait()
 		stop(outsider)

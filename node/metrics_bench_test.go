@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/node/nodetest/fixture"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -19,7 +19,7 @@ import (
 func BenchmarkScrape(b *testing.B) {
 	c := nodetest.Start(b, nodetest.Options{Nodes: 1, Shards: 12, Configure: withAdmin})
 	n := c.Servers[0].Node()
-	own, large := n.Map(), node.LargeMap(b, n.Map().ClusterID(), 300)
+	own, large := n.Map(), fixture.LargeMap(b, n.Map().ClusterID(), 300)
 	system, _ := own.Shard(shardmap.SystemShard)
 	records := slices.DeleteFunc(slices.Clone(large.Records()), func(r shardmap.Record) bool { return r.Shard == shardmap.SystemShard })
 	for i := range records {
@@ -32,7 +32,7 @@ func BenchmarkScrape(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	n.OfferMap(m)
+	n.Parts().Maps.Offer(m)
 	web := &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
 	}}

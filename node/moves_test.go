@@ -440,7 +440,7 @@ func TestTheCleanupOfAMoveThatWasGivenUpSparesTheNextLearner(t *testing.T) {
 		rec, _ := target.Map().Shard(2)
 		place := func(wanted shardmap.ReplicaID) shardmap.ReplicaID {
 			t.Helper()
-			placed, err := target.Place(t.Context(), rec, wanted)
+			placed, err := target.Parts().Replicas.Place(t.Context(), rec, wanted)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -479,7 +479,7 @@ func TestP11_ANodeWithAnAbandonedBlankReplicaForwardsRequests(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 4, Shards: 1})
 		with, without := holders(c, 2)
 		rec, _ := with[0].Node().Map().Shard(2)
-		if _, err := without[0].Node().Place(t.Context(), rec, 999_999); err != nil {
+		if _, err := without[0].Node().Parts().Replicas.Place(t.Context(), rec, 999_999); err != nil {
 			t.Fatal(err)
 		}
 		conn := c.Conn(without[0].Index)

@@ -1,21 +1,15 @@
 package node
 
 import (
-	"context"
-
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/settings"
-	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/history"
 )
-
-// This file connects package settings to the node.
 
 // subscribeToSettings passes changed settings to the components that keep a copy. The controller reads
 // its own for each pass, and the background verification has a subscription of its own.
-func subscribeToSettings(n *Node) {
-	store := n.store.Load()
+func (n *Node) subscribeToSettings() {
+	store := n.Store()
 	n.settings.Subscribe(func(before, now *config.Config) {
 		n.slow.SetThreshold(now.SlowRequestThreshold)
 		n.kv.SetSizeLimits(now.MaxKeyBytes, now.MaxValueBytes)
@@ -35,15 +29,12 @@ func subscribeToSettings(n *Node) {
 	})
 }
 
-func (n *Node) previousValues() state.PreviousPrefixes { return n.settings.Current().PreviousValues }
-
-func (n *Node) parallelPipelines(user string) bool {
-	return n.settings.Current().ParallelPipelinesFor(user)
-}
-
-func settingsService(n *Node) settings.Service {
-	ask := func(ctx context.Context, req *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode) {
-		return askOthers(ctx, n, adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, req)
-	}
-	return settings.Service{Self: n.self, Live: n.settings, Controller: n.controller, AskOthers: ask, History: purgeService(n)}
+// historyLimits returns the settings that bound the history files. They are provisional until the node
+// has asked its peers for their maps, since they may have been raised while it was down (HF8).
+func (n *Node) historyLimits() history.Limits {
+	unpolled := n.maps.Unpolled() // before the map, which the poll may replace
+	m := n.maps.Map()
+	cfg := n.settings.Of(m)
+	turnedOff := cfg.HistoryKeep == 0
+	return history.Limits{Keep: cfg.HistoryKeep, Bytes: cfg.HistoryBytes, Provisional: m == nil || unpolled && !turnedOff}
 }

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/membership/generation"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
@@ -93,7 +93,7 @@ func TestL8_ACopiedDataDirectoryIsRefused(t *testing.T) {
 		synctest.Wait() // the shard map is stored
 		original, clone := c.Servers[2], c.Add()
 		clone.SetImage(original.Image())
-		if err := clone.Start(); !errors.Is(err, node.ErrDuplicate) {
+		if err := clone.Start(); !errors.Is(err, membership.ErrDuplicate) {
 			t.Fatalf("the copy of a running node: %v", err)
 		}
 

@@ -9,7 +9,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
@@ -62,7 +62,7 @@ func TestHotKeysAreNamedOnlyToTheirReaders(t *testing.T) {
 	dir := testcert.Dir(t, testHosts, []string{"root", "reader"})
 	synctest.Test(t, func(t *testing.T) {
 		audit := new(journal)
-		c := secureCluster(t, dir, testHosts, func(int) *node.AuditLog { return &node.AuditLog{Write: audit.write, Queue: audit} })
+		c := secureCluster(t, dir, testHosts, func(int) *auth.AuditLog { return &auth.AuditLog{Write: audit.write, Queue: audit} })
 		table, _ := cellTable(t)
 		table.Roles[0].Rights = []adminv1.AccessRight{adminv1.AccessRight_ACCESS_RIGHT_VIEW} // The reader may read a/.
 		setAccess(t, c, dir, table)

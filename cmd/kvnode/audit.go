@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/logqueue"
-	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/auth"
 )
 
 // auditFile is the path of the audit log. It is opened for each line, so it can be moved away at
@@ -41,7 +41,7 @@ func (q *queued) Write(line []byte) (int, error) {
 }
 
 // openAudit returns the audit log at a path, and what writes the lines that wait.
-func openAudit(path string, l *log) (audit *node.AuditLog, flush func(), err error) {
+func openAudit(path string, l *log) (audit *auth.AuditLog, flush func(), err error) {
 	file := auditFile(path)
 	if err := file.append(nil); err != nil {
 		return nil, nil, fmt.Errorf("--audit-log: %w", err)
@@ -49,5 +49,5 @@ func openAudit(path string, l *log) (audit *node.AuditLog, flush func(), err err
 	queue := logqueue.New(&queued{file: file, log: l}, func(dropped int64) []byte {
 		return fmt.Appendf(nil, "{\"time\":%q,\"dropped\":%d}\n", time.Now().UTC().Format(time.RFC3339Nano), dropped)
 	})
-	return &node.AuditLog{Write: file.append, Queue: queue}, func() { queue.Flush(lastWords) }, nil
+	return &auth.AuditLog{Write: file.append, Queue: queue}, func() { queue.Flush(lastWords) }, nil
 }

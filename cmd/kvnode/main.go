@@ -30,6 +30,7 @@ import (
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/faultinject"
 	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/membership/generation"
 )
 
@@ -306,7 +307,7 @@ func exitCode(err error) int {
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.Is(err, identity.ErrLocked), errors.Is(err, node.ErrDuplicate):
+	case errors.Is(err, identity.ErrLocked), errors.Is(err, membership.ErrDuplicate):
 		return exitLocked
 	case errors.Is(err, syscall.EADDRINUSE):
 		return exitAddressInUse

@@ -1,7 +1,7 @@
 // Package access says who may do what: it holds the table of users and roles, and decides
 // from it without asking anybody.
 //
-// The table is one value in the system shard. Every node has a copy (see node/accesstable.go)
+// The table is one value in the system shard. Every node has a copy (see auth.Table)
 // and gives each newer one to Gate.Offer, which compiles it. A check then is a search among the
 // prefixes that the caller may read or write: below 100 ns, and without memory.
 //

@@ -33,7 +33,7 @@ func (c cluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
 	if err := c.checkLeaders(ctx); err != nil {
 		return nil, err
 	}
-	cut, err := c.r.o.Admin.CreateCut(ctx, &adminv1.CreateCutRequest{})
+	cut, err := c.r.o.Cuts.CreateCut(ctx, &adminv1.CreateCutRequest{})
 	if err == nil {
 		c.r.update(func(*adminv1.BackupProgress) { c.r.cut = cut.GetCut() })
 	}
@@ -42,7 +42,7 @@ func (c cluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
 
 // checkLeaders keeps retries during an outage from pausing the writes of the healthy shards.
 func (c cluster) checkLeaders(ctx context.Context) error {
-	status, err := c.r.o.Admin.ClusterStatus(ctx, &adminv1.ClusterStatusRequest{})
+	status, err := c.r.o.Status(ctx, &adminv1.ClusterStatusRequest{})
 	for _, shard := range status.GetShards() {
 		if !shard.GetReady() {
 			return kverr.New(kverr.Unavailable, "shard %d has no reachable leader", shard.GetRecord().GetShard())
@@ -53,5 +53,5 @@ func (c cluster) checkLeaders(ctx context.Context) error {
 
 // End implements backup.Cluster.
 func (c cluster) End(cut []byte) {
-	_, _ = c.r.o.Admin.EndCut(context.Background(), &adminv1.EndCutRequest{Cut: cut}) // it logs the nodes that fail
+	_, _ = c.r.o.Cuts.EndCut(context.Background(), &adminv1.EndCutRequest{Cut: cut}) // it logs the nodes that fail
 }

@@ -27,6 +27,12 @@ type Controller interface {
 	RecordEvent(context.Context, catalog.Catalog, *adminv1.Event)
 }
 
+// Cuts takes and releases backup snapshots of the cluster.
+type Cuts interface {
+	CreateCut(context.Context, *adminv1.CreateCutRequest) (*adminv1.CreateCutResponse, error)
+	EndCut(context.Context, *adminv1.EndCutRequest) (*adminv1.EndCutResponse, error)
+}
+
 // Disk keeps the node's copy of the entry.
 type Disk interface {
 	LoadBackupJob() (*peerv1.BackupJob, error)
@@ -40,7 +46,8 @@ type Options struct {
 	Map        func() *shardmap.Map // nil while the node has none
 	Controller Controller
 	Disk       Disk
-	Admin      adminv1.AdminServer // of this node
+	Cuts       Cuts
+	Status     func(context.Context, *adminv1.ClusterStatusRequest) (*adminv1.ClusterStatusResponse, error)
 	Pool       *peers.Pool
 	Dial       peers.Dialer // connects as a node
 	Clock      clock.Clock

@@ -153,6 +153,9 @@ type Config struct {
 // TLS reports whether the gRPC listener uses TLS.
 func (c *Config) TLS() bool { return c.Certs != "" || c.TLSCert != "" && c.TLSKey != "" }
 
+// Identifies reports whether every client needs a certificate or a token.
+func (c *Config) Identifies() bool { return c.Certs != "" && !c.CertsOptional }
+
 // problems says everything that is wrong with a complete configuration.
 func (c *Config) problems() []string {
 	var f problemList

@@ -87,7 +87,7 @@ func (c *Controller) move(ctx context.Context, system catalog.Catalog, shard sha
 
 // carryOut moves a shard's replica from one node to another. It only removes a replica if To is empty,
 // and only adds one if From is empty. While it moves a replica of the system shard, this node may
-// lose the leadership, and its successor then continues. The other nodes' part is in node/members.go.
+// lose the leadership, and its successor then continues. The other nodes' part is in package replicas.
 // The caller holds the shard's lock.
 //
 // Each change is derived from the record that the shard's leader has, so a retry of an interrupted

@@ -24,7 +24,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
-	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/raftstore"
@@ -62,7 +62,7 @@ type Options struct {
 	// that of the build.
 	NewestLevel func(index int) int
 	// Audit is a node's audit log, in each of its lives.
-	Audit func(index int) *node.AuditLog
+	Audit func(index int) *auth.AuditLog
 	// Backups is a node's environment for backups, in each of its lives; default: every location is
 	// the cluster's Bucket.
 	Backups func(index int) backupjob.Environment

@@ -18,7 +18,7 @@ import (
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/internal/usertoken"
-	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/auth"
 )
 
 // Root is the user that has every permission.
@@ -122,8 +122,8 @@ type AuditLine struct {
 	Request                      json.RawMessage
 }
 
-func (a *Audit) log(int) *node.AuditLog {
-	return &node.AuditLog{Queue: a, Write: func(line []byte) error {
+func (a *Audit) log(int) *auth.AuditLog {
+	return &auth.AuditLog{Queue: a, Write: func(line []byte) error {
 		_, err := a.Write(line)
 		return err
 	}}

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/hang"
 	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -130,7 +131,7 @@ func (s *Server) deps(l *life) node.Deps {
 	if c.options.NewestLevel != nil {
 		level = c.options.NewestLevel(s.Index)
 	}
-	var audit *node.AuditLog
+	var audit *auth.AuditLog
 	if c.options.Audit != nil {
 		audit = c.options.Audit(s.Index)
 	}

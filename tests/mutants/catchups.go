@@ -6,7 +6,7 @@ var catchUps = []Mutant{
 		Name: "shards-ignores-lag",
 		Bug:  "/shards succeeds while a replica needs a snapshot, so the next restart stops writes.",
 		Edits: []Edit{{
-			File: "node/adminlistener.go",
+			File: "node/status/readiness.go",
 			Old:  "if !s.NonVoter && !s.CaughtUp {",
 			New:  "if false {",
 		}},

@@ -6,7 +6,7 @@ var copies = []Mutant{
 		Name: "old-backup-misreads-collections",
 		Bug:  "An older kvctl backs up the pages of a collection as strings (BK4).",
 		Edits: []Edit{{
-			File: "node/cutrecords.go",
+			File: "node/cuts/read.go",
 			Old:  "!extended && (item.Collection || ",
 			New:  "!extended && (",
 		}},

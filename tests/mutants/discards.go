@@ -35,7 +35,7 @@ var discards = []Mutant{
 	{
 		Name:  "merged-replica-deleted",
 		Bug:   "A replica that a recovery gave up is deleted if its shard has been merged since (RC7).",
-		Edits: []Edit{{File: "node/members.go", Old: "store.SetAside(ctx, rec, r.ID, recovery.ReasonDisplaced)", New: "store.Retire(ctx, rec.Shard, r.ID)"}},
+		Edits: []Edit{{File: "node/replicas/retire.go", Old: "store.SetAside(ctx, rec, r.ID, recovery.ReasonDisplaced)", New: "store.Retire(ctx, rec.Shard, r.ID)"}},
 		Suite: []string{"operator"},
 	},
 	{

@@ -89,7 +89,7 @@ var fullDisks = []Mutant{
 	{
 		Name:  "revocation-is-not-saved-again",
 		Bug:   "A node whose disk was full restarts with the users from before a revocation (AD5).",
-		Edits: []Edit{{File: "node/accesstable.go", Old: "retry = time.After(saveRetry)", New: "retry = nil"}},
+		Edits: []Edit{{File: "node/auth/table.go", Old: "retry = time.After(identity.SaveRetry)", New: "retry = nil"}},
 		Suite: []string{"critical-disks"},
 	},
 	{

@@ -23,7 +23,7 @@ var historyLimits = []Mutant{
 	{
 		Name:  "history-trimmed-by-a-default",
 		Bug:   "A node that does not know the cluster's settings yet deletes history by its own (HF8).",
-		Edits: []Edit{{File: "node/historyfiles.go", Old: "Provisional: m == nil || ", New: "Provisional: "}},
+		Edits: []Edit{{File: "node/settings.go", Old: "Provisional: m == nil || ", New: "Provisional: "}},
 		Suite: []string{"settings"},
 	},
 }

@@ -6,7 +6,7 @@ var identities = []Mutant{
 		Name: "ready-with-expired-certificate",
 		Bug:  "A node whose certificate has expired stays ready, so load balancers keep sending it clients.",
 		Edits: []Edit{{
-			File: "node/adminlistener.go",
+			File: "node/status/readiness.go",
 			Old:  ` && r.Problem == ""`,
 			New:  "",
 		}},
@@ -36,8 +36,8 @@ var identities = []Mutant{
 		Name: "ask-only-who-claims-more",
 		Bug:  "Only nodes that claim a newer map in gossip are asked for one, so a false claim holds new maps back.",
 		Edits: []Edit{{
-			File: "node/maps.go",
-			Old:  "if n.maps.Map().Epoch() < source.epoch {",
+			File: "node/maps/fetch.go",
+			Old:  "if s.o.Maps.Map().Epoch() < source.epoch {",
 			New:  "if false {",
 		}},
 		Suite: []string{"maps"},

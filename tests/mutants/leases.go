@@ -174,7 +174,7 @@ var leases = []Mutant{
 		Name: "lease-without-the-permission",
 		Bug:  "Read permission is enough to hold leases, and so to delay writers.",
 		Edits: []Edit{{
-			File: "node/gate.go",
+			File: "node/auth/guard.go",
 			Old:  "if verb == kvserver.VerbLease {",
 			New:  "if false {",
 		}},

@@ -11,7 +11,7 @@ var maintenance = []Mutant{
 	{
 		Name:  "restart-ends-a-cordon",
 		Bug:   "A node that registers again overwrites its cordon (MT1).",
-		Edits: []Edit{{File: "node/peerservice.go", Old: "known.Draining, known.CordonedUntil", New: "known.Draining, 0"}},
+		Edits: []Edit{{File: "node/membership/registrar.go", Old: "known.Draining, known.CordonedUntil", New: "known.Draining, 0"}},
 		Suite: []string{"operator"},
 	},
 	{

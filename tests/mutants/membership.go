@@ -86,7 +86,7 @@ var membership = []Mutant{
 		Name: "lost-replica-reborn",
 		Bug:  "A replica whose members have changed since the shard was created is made again, blank, where it is missing (rule N1; tikv#5852).",
 		Edits: []Edit{{
-			File: "node/maps.go",
+			File: "node/replicas/create.go",
 			Old:  "case rec.MemberEpoch != 1:",
 			New:  "case rec.MemberEpoch == 0:",
 		}},

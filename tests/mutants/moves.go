@@ -230,7 +230,7 @@ var moves = []Mutant{
 		Name: "removed-node-returns",
 		Bug:  "A node that was removed finds that the map lacks it, and registers again.",
 		Edits: []Edit{{
-			File: "node/peerservice.go",
+			File: "node/membership/registrar.go",
 			Old:  "\t\tif removed {\n",
 			New:  "\t\tif removed && ctx == nil {\n",
 		}},
@@ -240,7 +240,7 @@ var moves = []Mutant{
 		Name: "removed-replica-stays",
 		Bug:  "A replica that was removed while its node was down runs there for ever (cockroachdb#31570, #31988).",
 		Edits: []Edit{{
-			File: "node/members.go",
+			File: "node/replicas/retire.go",
 			Old:  "!known || named && member.ID == held.Replica {",
 			New:  "!known || !named || member.ID == held.Replica {",
 		}},
@@ -250,9 +250,9 @@ var moves = []Mutant{
 		Name: "absence-deletes",
 		Bug:  "A node deletes its replica of a shard that the map does not have yet: all nodes do, after a split (rule F3; cockroachdb#31570, #31988).",
 		Edits: []Edit{{
-			File: "node/members.go",
-			Old:  "\t\trec, known := n.maps.Map().Shard(held.Shard)\n",
-			New:  "\t\trec, known := n.maps.Map().Shard(held.Shard)\n\t\tif !known && n.maps.Map() != nil {\n\t\t\tfailed = errors.Join(failed, n.store.Load().Retire(ctx, held.Shard, held.Replica))\n\t\t}\n",
+			File: "node/replicas/retire.go",
+			Old:  "\t\trec, known := s.o.Maps.Map().Shard(held.Shard)\n",
+			New:  "\t\trec, known := s.o.Maps.Map().Shard(held.Shard)\n\t\tif !known && s.o.Maps.Map() != nil {\n\t\t\tfailed = errors.Join(failed, s.o.Store.Retire(ctx, held.Shard, held.Replica))\n\t\t}\n",
 		}},
 		Suite: []string{"unfinished"},
 	},

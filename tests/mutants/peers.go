@@ -35,7 +35,7 @@ var peerCalls = []Mutant{
 	{
 		Name:  "wrong-node-stays-connected",
 		Bug:   "A connection that has reached another node is never dialed again.",
-		Edits: []Edit{{File: "node/run.go", Old: " Verify: true,", New: ""}},
+		Edits: []Edit{{File: "node/start.go", Old: " Verify: true,", New: ""}},
 		Suite: []string{"addresses"},
 	},
 	{

@@ -5,19 +5,19 @@ var rollbacks = []Mutant{
 	{
 		Name:  "stale-node-votes",
 		Bug:   "Streams between nodes do not compare generations, so a rolled-back node elects a leader that lacks acknowledged writes.",
-		Edits: []Edit{{File: "node/run.go", Old: "Generations: n.generations, ", New: ""}},
+		Edits: []Edit{{File: "node/start.go", Old: "Generations: n.generations, ", New: ""}},
 		Suite: []string{"stale"},
 	},
 	{
 		Name:  "lost-writes-unnoticed",
 		Bug:   "A follower that has lost acknowledged entries fetches them again without a word.",
-		Edits: []Edit{{File: "node/run.go", Old: ", LostWrites: n.generations.MarkStale", New: ""}},
+		Edits: []Edit{{File: "node/store.go", Old: ", LostWrites: n.generations.MarkStale", New: ""}},
 		Suite: []string{"stale"},
 	},
 	{
 		Name:  "clone-starts",
 		Bug:   "A copy of a running node's data directory starts and displaces that node.",
-		Edits: []Edit{{File: "node/staledata.go", Old: "if self < 0 {", New: "if self >= -1 {"}},
+		Edits: []Edit{{File: "node/membership/staledata.go", Old: "if self < 0 {", New: "if self >= -1 {"}},
 		Suite: []string{"stale"},
 	},
 	{
@@ -35,7 +35,7 @@ var rollbacks = []Mutant{
 	{
 		Name:  "diverged-replica-deleted",
 		Bug:   "Moving a diverged replica deletes the only copy of acknowledged writes.",
-		Edits: []Edit{{File: "node/members.go", Old: "case !q.Diverged():", New: "case q.Replica != 0:"}},
+		Edits: []Edit{{File: "node/replicas/members.go", Old: "case !q.Diverged():", New: "case q.Replica != 0:"}},
 		Suite: []string{"stale"},
 	},
 	{

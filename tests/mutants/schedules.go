@@ -99,9 +99,13 @@ var schedules = []Mutant{
 		Suite: []string{"schedule-rebuild"},
 	},
 	{
-		Name:  "cut-by-one-clock",
-		Bug:   "A backup is dated by the clock of the node that was asked (BS9).",
-		Edits: []Edit{{File: "node/cuts.go", Old: "uint64(n.backups.Clock().Now().UnixMicro())", New: "n.deps.Clock.WallMicros()"}},
+		Name: "cut-by-one-clock",
+		Bug:  "A backup is dated by the clock of the node that was asked (BS9).",
+		Edits: []Edit{
+			{File: "node/cuts/coordinator.go", Old: "uint64(c.Clock.Now().UnixMicro())", New: "c.Wall()"},
+			{File: "node/cuts/coordinator.go", Old: "type Coordinator struct {", New: "type Coordinator struct {\n\tWall func() uint64"},
+			{File: "node/build.go", Old: "Lead: n.controller.Lead,", New: "Lead: n.controller.Lead, Wall: n.deps.Clock.WallMicros,"},
+		},
 		Suite: []string{"follow"},
 	},
 	{

@@ -10,7 +10,7 @@ var stages = []Stage{
 	{Name: "liveness", Package: "./tests/sim", Args: []string{"-sim.kind=liveness", "-sim.n=11"}, Limit: 5 * time.Minute},
 	{Name: "damage", Package: "./tests/damage", Limit: 5 * time.Minute},
 	{Name: "kvtest", Package: "./client/kvtest", Limit: 3 * time.Minute},
-	{Name: "node", Package: "./node", Args: []string{"-run=^TestN[0-9]"}, Limit: time.Minute},
+	{Name: "node", Package: "./node/replicas", Args: []string{"-run=^TestN[0-9]"}, Limit: time.Minute},
 	{Name: "rules", Package: "./raftstore", Args: []string{"-run=^Test[A-Z]+[0-9]_"}, Limit: 5 * time.Minute},
 	{Name: "stalls", Package: "./node", Args: []string{"-run=^TestD3_|WithSlowSyncs"}, Limit: 2 * time.Minute},
 	{Name: "deadlines", Package: "./raftstore", Args: []string{"-run=Deadline|Due|Clock|Sweep"}, Limit: 3 * time.Minute},

@@ -77,7 +77,7 @@ var userLimits = []Mutant{
 	{
 		Name:  "limit-refuses-keep-alives",
 		Bug:   "A user at its rate limit loses its ephemeral keys (UL3).",
-		Edits: []Edit{{File: "node/clientlimits.go", Old: "method == kvv1.Ephemeral_KeepAlive_FullMethodName,", New: "false,"}},
+		Edits: []Edit{{File: "node/auth/clientlimits.go", Old: "method == kvv1.Ephemeral_KeepAlive_FullMethodName,", New: "false,"}},
 		Suite: []string{"user-limits"},
 	},
 	{

@@ -17,7 +17,7 @@ var views = []Mutant{
 	{
 		Name:  "low-leader-yields-to-broken-link",
 		Bug:   "A node that is low on space makes a leader of one that some nodes cannot reach (P11).",
-		Edits: []Edit{{File: "node/run.go", Old: "observer{n}.checkLinks", New: "nil"}},
+		Edits: []Edit{{File: "node/store.go", Old: "n.checkLinks", New: "nil"}},
 		Suite: []string{"broken-links"},
 	},
 	{
@@ -72,7 +72,7 @@ var views = []Mutant{
 		Name: "node-asks-no-witness",
 		Bug:  "For an older kvctl, a node gives up members that its peers reach.",
 		Edits: []Edit{{
-			File: "node/views.go",
+			File: "node/status/views.go",
 			Old:  "views.Network{Dial: p.dial}.Confirm(ctx, p.view(), premise)",
 			New:  "views.Network{Dial: p.dial}.Confirm(ctx, p.view(), func(*views.Survey) error { return nil })",
 		}},

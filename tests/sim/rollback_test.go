@@ -10,8 +10,8 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/membership/generation"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
@@ -150,7 +150,7 @@ func (r *rollback) stop(servers ...*nodetest.Server) {
 // exited accepts one error only: that the victim or its clone is refused.
 func (r *rollback) exited(s *nodetest.Server, err error) {
 	switch {
-	case (s == r.victim || s == r.clone) && (errors.Is(err, generation.ErrStale) || errors.Is(err, node.ErrDuplicate)):
+	case (s == r.victim || s == r.clone) && (errors.Is(err, generation.ErrStale) || errors.Is(err, membership.ErrDuplicate)):
 		r.refused++
 	case err != nil:
 		r.t.Fatalf("%s: %v", s.Name, err)

@@ -1,0 +1,123 @@
+package auth
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/security"
+	"github.com/ringfort/ringfort/node/userlimit"
+)
+
+// NewGate returns the gate of a node, without a table.
+func NewGate(identifies bool, holder *maps.Holder, now func() time.Time, logger *slog.Logger) *access.Gate {
+	return access.New(access.Options{
+		Identifies: identifies, Now: now, Logger: logger,
+		// The first level knows no table, and without certificates nobody can be told apart.
+		OpenWithout: func() bool {
+			return !identifies || holder.Map() != nil && holder.Map().Level() < feature.AccessControl.Level
+		},
+	})
+}
+
+// Options configure a Guard.
+type Options struct {
+	Config     *config.Config
+	Gate       *access.Gate
+	Security   *security.Guard        // nil without TLS
+	Audit      *AuditLog              // nil without an audit log
+	MaxClients int                    // connections to the gRPC port
+	Memory     func() *clientmem.Pool // first called when a client connects
+	Clock      clock.Clock
+	Logger     *slog.Logger
+}
+
+// Guard admits or refuses calls.
+type Guard struct {
+	o      Options
+	limits *clientLimits
+}
+
+var _ executor.Guard = (*Guard)(nil)
+
+// NewGuard returns a guard. The caller runs the loop of its Users.
+func NewGuard(o Options) *Guard { return &Guard{o: o, limits: newClientLimits(o)} }
+
+// Users returns the usage and the limits of each user.
+func (g *Guard) Users() *userlimit.Registry { return g.limits.users }
+
+// Connections returns how many client connections to the gRPC port are open, and how many were refused.
+func (g *Guard) Connections() (open, refused int64) { return g.limits.reserve.Counts() }
+
+// AuthorizeMethod checks and audits a gRPC method that the console calls for the user of ctx.
+func (g *Guard) AuthorizeMethod(ctx context.Context, method string, req any) error {
+	caller, right := access.From(ctx), access.OfMethod(method)
+	return g.audited(ctx, caller, method, right, req, nil, g.o.Gate.Call(caller, right))
+}
+
+// Authorize implements executor.Guard.
+func (g *Guard) Authorize(ctx context.Context, call string, right access.Right) error {
+	caller := access.From(ctx)
+	return g.audited(ctx, caller, call, right, nil, nil, g.o.Gate.Call(caller, right))
+}
+
+// Grants implements executor.Guard.
+func (g *Guard) Grants(ctx context.Context, right access.Right, key []byte) bool {
+	return g.o.Gate.Grants(access.From(ctx), right, key)
+}
+
+// rightOf is what verbs on keys need.
+var rightOf = map[kvserver.Verb]access.Right{
+	kvserver.VerbGet: access.Read, kvserver.VerbScan: access.Read, kvserver.VerbWatch: access.Read, kvserver.VerbLease: access.Read,
+	kvserver.VerbPut: access.Write, kvserver.VerbDelete: access.Write, kvserver.VerbAdd: access.Write, kvserver.VerbExpire: access.Write,
+	kvserver.VerbSubscribe: access.Read, kvserver.VerbPublish: access.Write,
+}
+
+// AuthorizeKey checks that the caller may apply a verb to a key.
+func (g *Guard) AuthorizeKey(ctx context.Context, verb kvserver.Verb, key []byte) error {
+	err := g.o.Gate.Key(access.From(ctx), rightOf[verb], key)
+	if err == nil {
+		return nil
+	}
+	return g.audited(ctx, access.From(ctx), string(verb), rightOf[verb], nil, key, err)
+}
+
+// AuthorizeRange checks that the caller may apply a verb to a range of keys.
+func (g *Guard) AuthorizeRange(ctx context.Context, verb kvserver.Verb, from, to []byte) error {
+	if verb == kvserver.VerbDeleteRange { // Its scan and each of its deletes are authorized separately.
+		g.auditRangeDelete(ctx, from, to)
+		return nil
+	}
+	if verb == kvserver.VerbLease {
+		if err := g.o.Gate.Call(access.From(ctx), access.Lease); err != nil {
+			return g.audited(ctx, access.From(ctx), string(verb), access.Lease, nil, database.From(ctx).Bound(from), err)
+		}
+	}
+	err := g.o.Gate.Range(access.From(ctx), rightOf[verb], database.From(ctx), from, to)
+	if err == nil {
+		return nil
+	}
+	return g.audited(ctx, access.From(ctx), string(verb), rightOf[verb], nil, database.From(ctx).Bound(from), err)
+}
+
+// ActingUser returns the user for whom a call acts. Only a node may act on behalf of another (EK5).
+func (g *Guard) ActingUser(ctx context.Context, onBehalfOf string) (string, error) {
+	caller := access.From(ctx)
+	user, right := caller.Name(), access.Keys
+	if onBehalfOf != "" {
+		user, right = onBehalfOf, access.Nodes
+	}
+	if err := g.o.Gate.Call(caller, right); err != nil {
+		return "", g.audited(ctx, caller, "keep-alive", right, nil, nil, err)
+	}
+	return user, nil
+}

@@ -1,0 +1,184 @@
+package auth
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// AccessService serves the calls that read, change and distribute the access table.
+type AccessService struct {
+	Self    shardmap.Node
+	Dir     *identity.Dir
+	Maps    *maps.Holder
+	Guard   *Guard
+	Table   *Table
+	Pool    *peers.Pool
+	Logger  *slog.Logger
+	Catalog func() (catalog.Catalog, bool) // the local replica of the system shard, if any
+	Poll    func(context.Context, []shardmap.Node) []peers.Status
+}
+
+// OfferAccess implements peerv1.PeerServer.
+func (s *AccessService) OfferAccess(_ context.Context, req *peerv1.OfferAccessRequest) (*peerv1.OfferAccessResponse, error) {
+	if err := s.Dir.CheckCluster(req.GetClusterId()); err != nil {
+		return nil, err
+	}
+	s.Table.Offer(req.GetAccess())
+	if held := s.Table.Held(); held.GetVersion() < req.GetAccess().GetVersion() {
+		return nil, kverr.New(kverr.Format, "node %s cannot use version %d of the access table; see its log for the reason", s.Self.Name, req.GetAccess().GetVersion())
+	}
+	return &peerv1.OfferAccessResponse{}, nil
+}
+
+// GetAccess implements adminv1.AdminServer.
+func (s *AccessService) GetAccess(ctx context.Context, _ *adminv1.GetAccessRequest) (*adminv1.GetAccessResponse, error) {
+	system, err := s.leadsSystemShard()
+	if err != nil {
+		return nil, err
+	}
+	held, err := readAccess(ctx, system)
+	if err != nil {
+		return nil, err
+	}
+	resp := &adminv1.GetAccessResponse{Table: held.GetTable(), Version: held.GetVersion()}
+	nodes := s.Maps.Map().Nodes()
+	for i, answer := range s.Poll(ctx, nodes) {
+		for _, refusal := range answer.GetRefusals() {
+			refusal.NodeId, refusal.NodeName = string(nodes[i].ID), nodes[i].Name
+			resp.Refusals = append(resp.Refusals, refusal)
+		}
+	}
+	return resp, nil
+}
+
+func (s *AccessService) leadsSystemShard() (catalog.Catalog, error) {
+	system, ok := s.Catalog()
+	if !ok || !system.Leads() {
+		return system, kverr.New(kverr.NotLeader, "node %s does not lead the system shard, which stores users and roles", s.Self.Name)
+	}
+	return system, nil
+}
+
+// readAccess reads the table linearizably.
+func readAccess(ctx context.Context, system catalog.Catalog) (*peerv1.VersionedAccess, error) {
+	v, err := system.Get(ctx, registry.AccessKey())
+	if err != nil || !v.Found {
+		return &peerv1.VersionedAccess{Table: &adminv1.AccessTable{}}, err
+	}
+	return registry.AccessOf(v.Data, v.Version)
+}
+
+// SetAccess implements adminv1.AdminServer.
+func (s *AccessService) SetAccess(ctx context.Context, req *adminv1.SetAccessRequest) (*adminv1.SetAccessResponse, error) {
+	system, err := s.leadsSystemShard()
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkAccess(ctx, req.GetTable()); err != nil {
+		return nil, err
+	}
+	err = system.Change(ctx, registry.AccessKey(), func(was replica.Value) ([]byte, error) {
+		if was.Version != req.GetIfVersion() {
+			return nil, kverr.New(kverr.CondFailed, "users or roles were changed concurrently: retry the command")
+		}
+		if err := s.Guard.auditAccessChange(ctx, was, req.GetTable()); err != nil {
+			return nil, err
+		}
+		return registry.AccessEntry(req.GetTable()).Value, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	// There may be a newer one by now, which has this one's changes.
+	written, err := readAccess(ctx, system)
+	if err != nil {
+		return nil, kverr.New(kverr.OutcomeUnknown, "the change was committed, but this node cannot confirm that all nodes have applied it: %w", err)
+	}
+	s.Logger.Info("users or roles were changed", "by", access.From(ctx).Name(), "version", written.GetVersion())
+	return &adminv1.SetAccessResponse{Version: written.GetVersion(), Behind: s.spreadAccess(ctx, written)}, nil
+}
+
+// checkAccess refuses a table that would not do what it says, or would lock out who writes it.
+func (s *AccessService) checkAccess(ctx context.Context, table *adminv1.AccessTable) error {
+	if err := feature.AccessControl.Require(s.Maps.Map().Level()); err != nil {
+		return err
+	}
+	for _, role := range table.GetRoles() {
+		if !slices.Contains(role.GetRights(), adminv1.AccessRight_ACCESS_RIGHT_LEASE) {
+			continue
+		}
+		if err := feature.CacheLeases.Require(s.Maps.Map().Level()); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(table.GetRoles(), func(r *adminv1.AccessRole) bool { return len(r.GetDatabases()) > 0 }) {
+		if err := feature.Databases.Require(s.Maps.Map().Level()); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(table.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetLimits() != nil }) {
+		if err := feature.UserLimits.Require(s.Maps.Map().Level()); err != nil {
+			return err
+		}
+	}
+	if err := access.Validate(table); err != nil || table.GetMode() != adminv1.AccessMode_ACCESS_MODE_ENFORCE {
+		return err
+	}
+	nodes := s.Maps.Map().Nodes()
+	var open []string
+	for i, answer := range s.Poll(ctx, nodes) {
+		if answer.NodeStatusResponse != nil && !answer.GetIdentifies() {
+			open = append(open, nodes[i].Name)
+		}
+	}
+	if len(open) > 0 {
+		return kverr.New(kverr.Conflict, "permissions cannot be enforced while nodes accept unauthenticated clients: restart %s with --certs and without --certs-optional",
+			strings.Join(open, ", "))
+	}
+	if caller := access.From(ctx); !access.May(table, caller, access.Grant) {
+		return kverr.New(kverr.Conflict, "this change would lock you out, because %s would lack the grant permission: use the certificate of %s (kvctl --certs certs/%s)",
+			called(caller), access.Root, access.Root)
+	}
+	return nil
+}
+
+func called(caller *access.Caller) string {
+	if caller.Name() == "" {
+		return "an unauthenticated client"
+	}
+	return "user " + caller.Name()
+}
+
+// spreadAccess gives all nodes a table, and returns those that have not said that they go by it.
+func (s *AccessService) spreadAccess(ctx context.Context, v *peerv1.VersionedAccess) (behind []*adminv1.AccessBehind) {
+	s.Table.Offer(v)
+	nodes := s.Maps.Others(s.Self.ID)
+	req := &peerv1.OfferAccessRequest{ClusterId: s.Dir.ClusterID(), Access: v}
+	_, errs := fanout.Try(fanout.Bounded, nodes, func(node shardmap.Node) (*peerv1.OfferAccessResponse, error) {
+		return s.Pool.Peer(node.ID, peers.StatusTimeout, wire.Unsent).OfferAccess(ctx, req)
+	})
+	for i, err := range errs {
+		if err != nil {
+			behind = append(behind, &adminv1.AccessBehind{NodeId: string(nodes[i].ID), NodeName: nodes[i].Name, Reason: fmt.Sprint(err)})
+		}
+	}
+	return behind
+}

@@ -1,0 +1,183 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/node/auth"
+	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/controller"
+	"github.com/ringfort/ringfort/node/controlplane"
+	"github.com/ringfort/ringfort/node/cuts"
+	"github.com/ringfort/ringfort/node/forward"
+	"github.com/ringfort/ringfort/node/keepalive"
+	"github.com/ringfort/ringfort/node/maintenance"
+	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/membership"
+	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/portmux"
+	"github.com/ringfort/ringfort/node/ports"
+	"github.com/ringfort/ringfort/node/purge"
+	"github.com/ringfort/ringfort/node/recovery"
+	"github.com/ringfort/ringfort/node/replicas"
+	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/node/status"
+	"github.com/ringfort/ringfort/node/verification"
+	"github.com/ringfort/ringfort/raftstore/transport"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file builds the components that need the open store or gossip. It starts none of them.
+
+func (n *Node) replicaClient() replicas.Client { return replicas.Client{Dir: n.dir, Pool: n.pool} }
+
+// buildMembership builds what makes the node a part of its cluster: its map, replicas, entry and users.
+func (n *Node) buildMembership(s *services, seeds *membership.Seeds) {
+	n.syncer = maps.NewSyncer(maps.Options{
+		Self: n.self, Dir: n.dir, Maps: n.maps, Access: n.table, Gossip: n.gossip, Pool: n.pool, Addresses: n.addresses, Logger: n.log,
+	})
+	n.replicas = replicas.NewService(replicas.Options{
+		Self: n.self, Dir: n.dir, Maps: n.maps, Syncer: n.syncer, Replicas: n.local, Store: n.Store(), Client: n.replicaClient(), Logger: n.log,
+	})
+	cluster := &status.Collector{Self: n.self, Dir: n.dir, Maps: n.maps, Pool: n.pool, Members: n.gossip.Members} // buildStatus sets Own
+	registrar := membership.NewRegistrar(membership.RegistrarOptions{
+		Self: n.self, NewestLevel: n.deps.NewestLevel, Dir: n.dir, Maps: n.maps, Replicas: n.local, Catalog: n.replicas.Catalog,
+		Cluster: cluster, Pool: n.pool, Forwarder: n.forwarder, Clock: n.deps.Clock, Logger: n.log,
+	})
+	n.agent = membership.NewAgent(membership.Options{
+		Self: n.self, NewestLevel: n.deps.NewestLevel, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
+		Replicas: n.local, Registrar: registrar, Seeds: seeds, Gossip: n.gossip, Pool: n.pool, Addresses: n.addresses, Network: n.network,
+		Random: n.deps.Random, Logger: n.log, Catalog: n.replicas.Catalog, Changed: n.changed, Fail: n.fail,
+	})
+	n.closers.reserve("formation").close = func(grace context.Context) error {
+		n.agent.Close(grace) // before the store, since peers may still ask it to create a replica
+		return nil
+	}
+	users := &auth.AccessService{
+		Self: n.self, Dir: n.dir, Maps: n.maps, Guard: n.guard, Table: n.table, Pool: n.pool, Logger: n.log,
+		Catalog: n.replicas.Catalog, Poll: cluster.Poll,
+	}
+	s.admin = adminService{Agent: n.agent, Registrar: registrar, AccessService: users, Collector: cluster}
+	s.peer = peerService{
+		Agent: n.agent, Registrar: registrar, AccessService: users, Syncer: n.syncer, Service: n.replicas, network: n.network,
+		StaleGuard: &membership.StaleGuard{Self: n.self, Maps: n.maps, Pool: n.pool, Tracker: n.generations, Logger: n.log},
+	}
+}
+
+// buildPorts builds what serves the clients that have no shard map.
+func (n *Node) buildPorts(s *services, listeners *ports.Listeners) (err error) {
+	s.keepAlive = &keepalive.Service{Registry: n.Store().Ephemeral(), User: n.guard.ActingUser, Locate: n.kv.Locate}
+	n.ports, err = ports.New(ports.Options{
+		Self: n.self, Config: &n.cfg, Settings: n.settings, Listeners: listeners, Dir: n.dir, Maps: n.maps, Replicas: n.local,
+		Store: n.Store(), KV: n.kv, KeepAlive: s.keepAlive, Gate: n.gate, Guard: n.guard, Security: n.security,
+		Pool: n.pool, Forwarder: n.forwarder, Members: n.gossip.Members, Phase: n.agent.Phase,
+		Version: n.deps.Version, Memory: n.deps.Memory, Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
+	})
+	s.peer.Ports = n.ports
+	s.peer.Server = &forward.Server{Dir: n.dir, Maps: n.maps, KV: n.kv}
+	return err
+}
+
+// buildControlPlane builds the controller, and the services that act through it.
+func (n *Node) buildControlPlane(s *services) {
+	cluster, client := s.admin.Collector, n.replicaClient()
+	s.results = verification.NewResults(n.maps, n.replicas.Catalog)
+	n.observer = &controlplane.Observer{
+		Maps: n.maps, Gate: n.gate, Cluster: cluster, Verifications: s.results, Leadership: n.changed,
+		SystemShard: n.replicas.Catalog, Members: n.gossip.Members,
+	}
+	live := func() controller.Settings {
+		c := n.settings.Current()
+		return controller.Settings{RepairAfter: c.RepairAfter, Balance: c.Balance, SplitBytes: c.SplitBytes, SplitLoad: c.SplitLoad}
+	}
+	n.controller = controller.New(controller.Config{Self: n.self, Settings: live, Clock: n.deps.Clock, Logger: n.log},
+		controlplane.Shards{Client: client, Agent: n.agent}, n.observer)
+	n.buildBackups(s)
+	n.buildMaintenance(s)
+	s.admin.Operations = &controlplane.Operations{
+		Self: n.self, Controller: n.controller, Cluster: cluster, Replicas: n.local, Client: client, Backups: n.backups, Catalog: n.replicas.Catalog,
+	}
+	s.admin.Recreator = &controlplane.Recreator{
+		Self: n.self, NewestLevel: n.deps.NewestLevel, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
+		Store: n.Store(), Replicas: n.replicas, Client: client, Gate: n.gate, Controller: n.controller, Cluster: cluster,
+		Backups: n.backups, Members: n.gossip.Members, Clock: n.deps.Clock,
+	}
+	s.peer.Recreator = s.admin.Recreator
+	s.admin.Verifier = &verification.Verifier{
+		Self: n.self, Maps: n.maps, Replicas: n.local, Store: n.Store(), Results: s.results, Controller: n.controller,
+		Settings: n.settings, Pool: n.pool, Status: cluster.Status, Now: n.now, Logger: n.log,
+	}
+}
+
+// buildBackups builds this node's part in backup snapshots and in the backup schedule.
+func (n *Node) buildBackups(s *services) {
+	snapshots := &cuts.Coordinator{
+		Self: n.self, Dir: n.dir, Map: n.maps.Map, Store: n.Store(), Pool: n.pool, Lead: n.controller.Lead, Random: n.deps.Random, Logger: n.log,
+	}
+	n.backups = backupjob.New(backupjob.Options{
+		Environment: n.deps.Backups, Self: n.self.ID, Map: n.maps.Map, Controller: n.controller, Disk: n.dir,
+		Cuts: snapshots, Status: s.admin.Collector.ClusterStatus, Pool: n.pool, Dial: n.security.Dialer(n.deps.Dial),
+		Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
+		Clocks: backupjob.Clocks{Live: n.ports.Live, Wall: n.wallClockOf, ShardTime: n.ports.ShardTime},
+	})
+	snapshots.Clock = n.backups.Clock()
+	s.admin.Coordinator, s.backups = snapshots, n.backups.AdminService()
+	s.peer.Participant = &cuts.Participant{Dir: n.dir, Store: n.Store(), Transactions: n.kv.Coordinator()}
+}
+
+// wallClockOf returns the clock of a peer in microseconds, or 0 if it does not answer.
+func (n *Node) wallClockOf(node shardmap.NodeID, timeout time.Duration) uint64 {
+	answer := make(chan uint64, 1)
+	n.network.Confirm(node, nil, timeout, func(c transport.Confirmation, _ error) { answer <- c.WallMicros })
+	select {
+	case wall := <-answer:
+		return wall
+	case <-time.After(timeout):
+		return 0
+	}
+}
+
+// buildMaintenance builds the services for purges, settings, cordons, set-aside replicas and the log level.
+func (n *Node) buildMaintenance(s *services) {
+	others := func() []shardmap.Node { return n.maps.Others(n.self.ID) }
+	s.history = purge.Service{
+		Self: n.self, Map: n.maps.Map, Controller: n.controller, Replicas: n.Store(), ShardTime: n.ports.ShardTime,
+		AskVersions: func(ctx context.Context) []*adminv1.LeaderVersionsResponse {
+			answers, _ := peers.AskAll(ctx, n.pool, others(), adminv1.NewHistoryClient, adminv1.HistoryClient.LeaderVersions, &adminv1.LeaderVersionsRequest{})
+			return answers
+		},
+		AskStatus: func(ctx context.Context, req *adminv1.PurgeStatusRequest) ([]*adminv1.PurgeStatusResponse, []*adminv1.MissingNode) {
+			return peers.AskAll(ctx, n.pool, others(), adminv1.NewHistoryClient, adminv1.HistoryClient.PurgeStatus, req)
+		},
+	}
+	s.settings = settings.Service{
+		Self: n.self, Live: n.settings, Controller: n.controller, History: s.history,
+		AskOthers: func(ctx context.Context, req *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode) {
+			return peers.AskAll(ctx, n.pool, others(), adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, req)
+		},
+	}
+	s.maintenance = maintenance.New(maintenance.Options{
+		Self: n.self.ID, Controller: n.controller, Store: n.Store(), Peers: n.pool, Logger: n.log, Metrics: sync.OnceValue(n.probes.Metrics),
+	})
+	s.setAside = recovery.SetAsideService{Archive: n.Store().Archive(), Now: n.now}
+	s.admin.LogLevels = &maintenance.LogLevels{Self: n.self, Level: n.deps.LogLevel, Logger: n.log}
+}
+
+// buildStatus comes last, because the status describes all other components.
+func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
+	s.admin.Reporter = status.NewReporter(status.Sources{
+		Self: n.self, Config: &n.cfg, Version: n.deps.Version, NewestLevel: n.deps.NewestLevel, Memory: n.deps.Memory,
+		AdminAddress: start.adminAddr, StartedAt: start.at, Restarted: start.restarted,
+		Dir: n.dir, Settings: n.settings, Maps: n.maps, Agent: n.agent, Replicas: n.local, Store: n.Store(), KV: n.kv,
+		Gate: n.gate, Guard: n.guard, Security: n.security, Network: n.network, Mux: mux, Ports: n.ports,
+		Controller: n.controller, Backups: n.backups, Verifications: s.results,
+		Lacking: n.replicas.Lacking, Members: n.gossip.Members, Usage: n.deps.Usage, Now: n.now, Clock: n.deps.Clock, Logger: n.log,
+	})
+	s.admin.Collector.Own = s.admin.Reporter.Status
+	s.admin.Activity = status.NewActivity(status.ActivityOptions{
+		Self: n.self, Maps: n.maps, Store: n.Store(), KV: n.kv, Gate: n.gate, Users: n.guard.Users(), SlowLog: n.slow, Recorder: n.traffic,
+		Pool: n.pool, Clock: n.deps.Clock, Logger: n.log,
+	})
+}

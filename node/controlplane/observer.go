@@ -1,0 +1,70 @@
+package controlplane
+
+import (
+	"context"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/gossip"
+	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/controller"
+	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/status"
+	"github.com/ringfort/ringfort/node/verification"
+	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// Observer implements controller.Observer.
+type Observer struct {
+	Maps          *maps.Holder
+	Gate          *access.Gate
+	Cluster       *status.Collector
+	Verifications *verification.Results
+	Leadership    *wake.Broadcast // of the system shard
+	SystemShard   func() (catalog.Catalog, bool)
+	Members       func() []gossip.Member // the live nodes
+}
+
+// Catalog implements controller.Observer.
+func (o *Observer) Catalog() (catalog.Catalog, bool) { return o.SystemShard() }
+
+// Map implements controller.Observer.
+func (o *Observer) Map() *shardmap.Map { return o.Maps.Map() }
+
+// AccessVersion implements controller.Observer.
+func (o *Observer) AccessVersion() uint64 { return o.Gate.Held().GetVersion() }
+
+// Changed implements controller.Observer.
+func (o *Observer) Changed() (leadership, shardMap <-chan struct{}) {
+	return o.Leadership.Next(), o.Maps.Changed()
+}
+
+// Status implements controller.Observer.
+func (o *Observer) Status(ctx context.Context) *adminv1.ClusterStatusResponse {
+	return o.Cluster.Status(ctx)
+}
+
+// Combine implements controller.Observer.
+func (o *Observer) Combine(ctx context.Context, own *adminv1.ClusterStatusResponse) *adminv1.ClusterStatusResponse {
+	return o.Cluster.Combine(ctx, own)
+}
+
+// CheckLinks implements raftstore.Options.CheckLinks.
+func (o *Observer) CheckLinks() raftstore.LinkCheck {
+	return controller.CheckLinks(o.Map(), o.Status(context.Background()))
+}
+
+// Alive implements controller.Observer.
+func (o *Observer) Alive() (alive []shardmap.NodeID) {
+	for _, m := range o.Members() {
+		alive = append(alive, m.ID)
+	}
+	return alive
+}
+
+// Suspects implements controller.Observer.
+func (o *Observer) Suspects(shard shardmap.ShardID) []string {
+	return o.Verifications.Latest()[shard].GetSuspectNodes()
+}

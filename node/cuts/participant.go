@@ -1,0 +1,128 @@
+package cuts
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/state/scan"
+	"github.com/ringfort/ringfort/raftstore/txn"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// Participant serves the calls of a Coordinator.
+type Participant struct {
+	Dir          *identity.Dir
+	Store        *raftstore.Store
+	Transactions *txn.Coordinator
+}
+
+// partOfCut is what every call between nodes about a cut begins with.
+func (p *Participant) partOfCut(cluster string, cut []byte) (*raftstore.Store, raftstore.CutID, error) {
+	if err := p.Dir.CheckCluster(cluster); err != nil {
+		return nil, raftstore.CutID{}, err
+	}
+	id, err := cutID(cut)
+	return p.Store, id, err
+}
+
+// PauseCommits implements peerv1.PeerServer.
+func (p *Participant) PauseCommits(ctx context.Context, req *peerv1.PauseCommitsRequest) (*peerv1.PauseCommitsResponse, error) {
+	_, id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
+	if err != nil {
+		return nil, err
+	}
+	limit := time.Duration(min(req.GetLimitUs(), 1e7)) * time.Microsecond
+	return &peerv1.PauseCommitsResponse{}, p.Transactions.PauseCommits(ctx, id, limit)
+}
+
+// HoldCut implements peerv1.PeerServer.
+func (p *Participant) HoldCut(ctx context.Context, req *peerv1.HoldCutRequest) (*peerv1.HoldCutResponse, error) {
+	store, id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
+	if err != nil {
+		return nil, err
+	}
+	limit := time.Duration(min(req.GetLimitUs(), 1e7)) * time.Microsecond
+	purpose := raftstore.ForBackup
+	if req.GetForExport() {
+		purpose = raftstore.ForExport
+	}
+	shards, err := store.HoldCut(ctx, id, purpose, limit)
+	if err != nil {
+		return nil, err
+	}
+	resp := &peerv1.HoldCutResponse{}
+	for _, h := range shards {
+		shard := &peerv1.HeldShard{
+			Shard: uint64(h.Record.Shard), From: uint32(h.Record.Arc.From), To: uint32(h.Record.Arc.To),
+			Term: h.Term, Version: h.Version, Bytes: h.Bytes,
+		}
+		if h.Err != nil {
+			shard.Problem = h.Err.Error()
+		}
+		resp.Shards = append(resp.Shards, shard)
+	}
+	return resp, nil
+}
+
+// ConfirmCut implements peerv1.PeerServer.
+func (p *Participant) ConfirmCut(ctx context.Context, req *peerv1.ConfirmCutRequest) (*peerv1.ConfirmCutResponse, error) {
+	store, id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
+	if err != nil {
+		return nil, err
+	}
+	p.Transactions.ResumeCommits(id)
+	var shards []shardmap.ShardID
+	for _, shard := range req.GetShards() {
+		shards = append(shards, shardmap.ShardID(shard))
+	}
+	resp := &peerv1.ConfirmCutResponse{}
+	if err = store.ConfirmCut(ctx, id, shards); err == nil && slices.Contains(shards, shardmap.SystemShard) {
+		return readSystemCut(ctx, store, id)
+	}
+	return resp, err
+}
+
+// readSystemCut returns the access table, the settings and the restore in progress, as of a cut.
+func readSystemCut(ctx context.Context, store *raftstore.Store, id raftstore.CutID) (*peerv1.ConfirmCutResponse, error) {
+	defer store.ReleaseCut(id, shardmap.SystemShard)
+	resp := &peerv1.ConfirmCutResponse{Access: &adminv1.AccessTable{}}
+	for after := []byte(nil); ; {
+		page, err := store.ReadCut(ctx, id, scan.Spec{Shard: shardmap.SystemShard, Slots: shardmap.SystemArc, After: after}, cutPage)
+		if err != nil {
+			return nil, err
+		}
+		for _, item := range page.Items {
+			resp.Settings = registry.AddSetting(resp.Settings, item.Key, item.Value)
+			switch string(item.Key) {
+			case string(registry.RestoringKey()):
+				resp.Restoring = string(item.Value)
+			case string(registry.AccessKey()):
+				held, err := registry.AccessOf(item.Value, item.Version)
+				if err != nil {
+					return nil, err
+				}
+				resp.Access = held.GetTable()
+			}
+		}
+		if page.Done {
+			return resp, nil
+		}
+		after = page.Last
+	}
+}
+
+// EndCut implements peerv1.PeerServer.
+func (p *Participant) EndCut(_ context.Context, req *peerv1.EndCutRequest) (*peerv1.EndCutResponse, error) {
+	store, id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
+	if err == nil {
+		p.Transactions.ResumeCommits(id)
+		store.EndCut(id)
+	}
+	return &peerv1.EndCutResponse{}, err
+}

@@ -1,0 +1,45 @@
+package cuts
+
+import (
+	"context"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/raftstore/replica"
+)
+
+// MarkRestore implements adminv1.AdminServer. Everybody sees the mark in the cluster's status, so that a
+// restore that was cut short does not pass for a whole one.
+func (c *Coordinator) MarkRestore(ctx context.Context, req *adminv1.MarkRestoreRequest) (*adminv1.MarkRestoreResponse, error) {
+	system, err := c.Lead()
+	if err != nil {
+		return nil, err
+	}
+	if err := feature.Restore.Require(c.Map().Level()); err != nil {
+		return nil, err
+	}
+	backup := req.GetBackup()
+	if backup == "" || len(backup) > 100 {
+		return nil, kverr.New(kverr.Invalid, "%q is not a backup id", backup)
+	}
+	err = system.Change(ctx, registry.RestoringKey(), func(was replica.Value) ([]byte, error) {
+		switch now := string(was.Data); {
+		case now != "" && now != backup:
+			return nil, kverr.New(kverr.Conflict, "the cluster has an unfinished restore of backup %s: complete it, or run kvctl backup abandon-restore", now)
+		case req.GetDone():
+			return registry.RestoringEntry("").Value, nil
+		}
+		return registry.RestoringEntry(backup).Value, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	// The next command reads the mark from the status, which comes from the published map.
+	if err := system.Publish(ctx); err != nil {
+		return nil, err
+	}
+	c.Logger.Info("restoring a backup", "backup", backup, "done", req.GetDone())
+	return &adminv1.MarkRestoreResponse{}, nil
+}

@@ -1,0 +1,249 @@
+package ports
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/cluster/gossip"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth"
+	"github.com/ringfort/ringfort/node/blocking"
+	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/console"
+	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/httpapi"
+	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/keepalive"
+	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/membership"
+	"github.com/ringfort/ringfort/node/metrics"
+	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/ports/shardclock"
+	"github.com/ringfort/ringfort/node/replicas"
+	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/resp/advisorylock"
+	"github.com/ringfort/ringfort/node/resp/pubsub"
+	"github.com/ringfort/ringfort/node/resp/sentinel"
+	"github.com/ringfort/ringfort/node/resp/topology"
+	"github.com/ringfort/ringfort/node/security"
+	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/node/userlimit"
+	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// Options configure the ports.
+type Options struct {
+	Self      shardmap.Node
+	Config    *config.Config
+	Settings  *settings.Live
+	Listeners *Listeners
+	Dir       *identity.Dir
+	Maps      *maps.Holder
+	Replicas  *replicas.Local
+	Store     *raftstore.Store
+	KV        *kvserver.Server
+	KeepAlive *keepalive.Service
+	Gate      *access.Gate
+	Guard     *auth.Guard
+	Security  *security.Guard // nil without TLS
+	Pool      *peers.Pool
+	Forwarder executor.Peers
+	Members   func() []gossip.Member // the live nodes
+	Phase     func() string          // see package membership
+	Version   string
+	Memory    uint64 // what the process may use, or 0
+	Clock     clock.Clock
+	Random    io.Reader
+	Logger    *slog.Logger
+}
+
+// Ports serves the HTTP API, the console and the Redis protocol.
+type Ports struct {
+	o Options
+
+	executor *executor.Executor
+	http     *httpapi.Server
+	console  *console.Console
+	redis    *resp.Server
+	refusals resp.SizeRefusals
+	broker   *pubsub.Broker
+	queues   *blocking.Server
+	waits    *blocking.Client
+	locks    *advisorylock.Locks // a node without ports hosts them too
+
+	directory *topology.Directory
+	sentinel  *sentinel.Monitor
+}
+
+// New builds what the ports share. It accepts no clients yet.
+func New(o Options) (p *Ports, err error) {
+	p = &Ports{o: o}
+	p.queues = blocking.NewServer(blocking.ServerOptions{Self: o.Self.ID, Map: o.Maps.Map, Group: o.Replicas.ForSlot, Memory: o.KV.Memory()})
+	p.locks = advisorylock.New(advisorylock.Options{Self: o.Self.ID, Host: p.leaderOf, Dial: o.Pool.Ready})
+	p.directory = topology.NewDirectory(topology.Options{
+		Self: o.Self.ID, Map: o.Maps.Map, Live: p.Live, Ask: p.leaderships, Hint: o.KV.Leader, Learn: o.KV.PushLeader, Now: o.Clock.Mono,
+	})
+	p.sentinel = sentinel.New(sentinel.Options{
+		Self: o.Self.ID, Names: o.Config.RedisSentinelNames, Map: o.Maps.Map, Topology: p.directory.Current, Exchange: p.exchangeMasters,
+		Clock: o.Clock, Logger: o.Logger, Ready: func() bool { return p.notReady() == "" },
+		ElectionTimeout: func() time.Duration { return o.Settings.Current().ElectionTimeout },
+	})
+	if len(o.Listeners.byName) > 0 {
+		p.executor, err = executor.New(executor.Options{
+			Self: o.Self.ID, Map: o.Maps.Map, Local: o.KV, Peers: o.Forwarder, Guard: o.Guard, Clock: o.Clock, Random: o.Random,
+			SyncTime: o.Store.SyncTime,
+		})
+		if err == nil && cmp.Or(o.Config.RedisListen, o.Config.RedisClusterListen, o.Config.RedisSentinelListen) != "" {
+			p.broker = pubsub.New(pubsub.Options{Self: o.Self.ID, Map: o.Maps.Map, Dial: o.Pool.Fresh, Memory: p.executor.Memory(), Logger: o.Logger})
+		}
+	}
+	return p, err
+}
+
+func (p *Ports) leaderOf(key []byte) shardmap.NodeID {
+	record, _ := p.o.Maps.Map().Lookup(shardmap.SlotOf(key))
+	return p.o.KV.Leader(record.Shard).Node
+}
+
+// tracked is listener with the connections counted for their users.
+func (p *Ports) tracked(name string) net.Listener {
+	l := p.o.Listeners.listener(name)
+	if l == nil {
+		return nil
+	}
+	return p.o.Guard.Users().Listen(l, userlimit.Port{Name: name, Crowded: p.o.Listeners.byName[name].Crowded})
+}
+
+// Serve begins to accept clients. registerAdmin supplies the admin services that the console calls.
+func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
+	shardClock := shardclock.New(p.o.Clock, p.ShardTime)
+	if l := p.tracked(httpPort); l != nil {
+		advertised, _, _ := net.SplitHostPort(p.o.Self.Address) // it was validated
+		bound, _, _ := net.SplitHostPort(p.o.Config.HTTPListen)
+		admin := &consoleAdmin{self: p.o.Self.ID, maps: p.o.Maps, guard: p.o.Guard, kv: p.o.KV, pool: p.o.Pool, methods: make(map[string]handler)}
+		registerAdmin(admin)
+		p.console = console.New(console.Options{
+			Admin: adminv1.NewAdminClient(admin), Settings: adminv1.NewSettingsClient(admin), Clients: adminv1.NewClientsClient(admin),
+			Gate: p.o.Gate, Executor: p.executor, ShardTime: shardClock.Now, Node: p.o.Self.Name,
+		})
+		p.http = httpapi.Start(httpapi.Options{
+			Listener: l, TLS: p.o.Security.AdminTLS(), Executor: p.executor, Console: p.console, NotReady: p.notReady, Logger: p.o.Logger,
+			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised)}, p.o.Config.HTTPAllowedHosts), Origins: p.o.Config.HTTPAllowedOrigins,
+			Owners: p.owners(), ShardTime: shardClock.Now,
+		})
+	}
+	plain, cluster, sentinelPort := p.tracked(redisPort), p.tracked(redisClusterPort), p.tracked(redisSentinelPort)
+	if plain != nil || cluster != nil || sentinelPort != nil {
+		p.waits = blocking.NewClient(blocking.ClientOptions{Local: p.queues, Dial: p.o.Pool.Ready, Hint: p.o.KV.Leader, Learn: p.o.KV.PushLeader})
+		p.redis = resp.Start(resp.Options{
+			Refusals: &p.refusals,
+			Plain:    plain, Cluster: cluster, TLS: p.o.Security.AdminTLS(), RequireAuth: p.o.Config.Identifies(), ParallelPipelines: p.parallelPipelines,
+			Executor: p.executor, ShardTime: shardClock.Now, Self: p.o.Self.ID, Version: p.o.Version, Seed: p.o.Clock.WallMicros(), Logger: p.o.Logger,
+			Broker: p.broker, Waits: p.waits, Locks: p.locks, SentinelPort: sentinelPort,
+			Directory: p.directory, Sentinel: p.sentinel, SystemMemory: p.o.Memory, MaxClients: p.o.Listeners.maxClients, RefusedClients: p.o.Listeners.refusedRedisClients,
+		})
+	}
+	for _, c := range p.o.Listeners.Connections() {
+		p.o.Logger.Info("serving clients", "port", c.Port, "address", p.o.Listeners.byName[c.Port].Addr().String())
+	}
+}
+
+// RunSentinel runs on nodes without Redis ports too, since they vote on whether a master has failed.
+func (p *Ports) RunSentinel(ctx context.Context) {
+	var clients sentinel.Clients
+	if p.redis != nil {
+		clients = p.redis.SentinelClients()
+	}
+	p.sentinel.Run(ctx, clients)
+}
+
+// notReady says why clients should use another node. Unlike the admin listener's readiness, it
+// includes the cluster version that the ports need, and does not look at every replica.
+func (p *Ports) notReady() string {
+	switch problem, phase := p.o.Security.Problem(time.UnixMicro(int64(p.o.Clock.WallMicros()))), p.o.Phase(); {
+	case problem != "":
+		return problem
+	case phase != membership.PhaseServing:
+		return "its phase is " + phase
+	case !feature.Ports.EnabledAt(p.o.Maps.Map().Level()):
+		return feature.Ports.Requirement()
+	}
+	return ""
+}
+
+// Shutdown lets requests finish until ctx ends.
+func (p *Ports) Shutdown(ctx context.Context) error {
+	defer p.queues.Close()
+	if p.executor == nil {
+		return nil
+	}
+	var running errgroup.Group
+	if p.http != nil {
+		running.Go(func() error { return p.http.Shutdown(ctx) })
+		running.Go(func() error { p.console.Close(); return nil })
+	}
+	if p.redis != nil {
+		running.Go(func() error {
+			defer p.broker.Close(ctx)
+			defer p.waits.Close()
+			return p.redis.Shutdown(ctx)
+		})
+	}
+	return errors.Join(running.Wait(), p.executor.Close())
+}
+
+// owners lets a port renew and release ephemeral keys on all nodes.
+func (p *Ports) owners() *keepalive.Cluster {
+	return &keepalive.Cluster{
+		Self: p.o.Self.ID, Local: p.o.KeepAlive, Map: p.o.Maps.Map, Peer: p.o.Pool.Ready,
+		Do: func(ctx context.Context, ops []*kvv1.Operation) []*kvv1.Answer {
+			return p.executor.Do(ctx, ops, executor.Mode{})
+		},
+	}
+}
+
+func (p *Ports) parallelPipelines(user string) bool {
+	return p.o.Settings.Current().ParallelPipelinesFor(user)
+}
+
+// Resign gives up this node's roles as a Sentinel master before it stops.
+func (p *Ports) Resign(ctx context.Context) { p.sentinel.Resign(ctx) }
+
+// RegisterPeerServices registers what the ports of other nodes call.
+func (p *Ports) RegisterPeerServices(server grpc.ServiceRegistrar) {
+	peerv1.RegisterBlockingServer(server, p.queues)
+	peerv1.RegisterAdvisoryLocksServer(server, p.locks)
+	if p.broker != nil {
+		peerv1.RegisterPubSubServer(server, p.broker)
+	}
+}
+
+// Connections returns the counts of each port, ordered by name.
+func (p *Ports) Connections() []metrics.PortConnections { return p.o.Listeners.Connections() }
+
+// Refusals returns the record of Redis commands that were too large.
+func (p *Ports) Refusals() *resp.SizeRefusals { return &p.refusals }
+
+// PubSub returns the figures of Redis subscriptions, which are zero without a Redis port.
+func (p *Ports) PubSub() metrics.PubSub {
+	if p.broker == nil {
+		return metrics.PubSub{}
+	}
+	return metrics.PubSub(p.broker.Stats())
+}

@@ -1,0 +1,118 @@
+package node
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/node/auth"
+	"github.com/ringfort/ringfort/node/controlplane"
+	"github.com/ringfort/ringfort/node/cuts"
+	"github.com/ringfort/ringfort/node/forward"
+	"github.com/ringfort/ringfort/node/keepalive"
+	"github.com/ringfort/ringfort/node/maintenance"
+	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/membership"
+	"github.com/ringfort/ringfort/node/ports"
+	"github.com/ringfort/ringfort/node/purge"
+	"github.com/ringfort/ringfort/node/recovery"
+	"github.com/ringfort/ringfort/node/replicas"
+	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/node/status"
+	"github.com/ringfort/ringfort/node/verification"
+	"github.com/ringfort/ringfort/raftstore/transport"
+)
+
+// services are the handlers of the node's gRPC services. They are complete before anything is served.
+type services struct {
+	admin       adminService
+	peer        peerService
+	settings    settings.Service
+	history     purge.Service
+	maintenance *maintenance.Service
+	setAside    recovery.SetAsideService
+	keepAlive   *keepalive.Service
+	backups     adminv1.BackupsServer
+	results     *verification.Results
+}
+
+// register adds the services that both clients and peers may call.
+func (s *services) register(server grpc.ServiceRegistrar) {
+	adminv1.RegisterAdminServer(server, &s.admin)
+	adminv1.RegisterClientsServer(server, &s.admin)
+	adminv1.RegisterSettingsServer(server, s.settings)
+	adminv1.RegisterHistoryServer(server, s.history)
+	adminv1.RegisterMaintenanceServer(server, s.maintenance)
+	adminv1.RegisterSetAsideServer(server, s.setAside)
+	adminv1.RegisterBackupsServer(server, s.backups)
+	kvv1.RegisterEphemeralServer(server, s.keepAlive)
+}
+
+// registerForConsole adds the services that the web console calls.
+func (s *services) registerForConsole(server grpc.ServiceRegistrar) {
+	adminv1.RegisterAdminServer(server, consoleService{&s.admin})
+	adminv1.RegisterClientsServer(server, &s.admin)
+	adminv1.RegisterSettingsServer(server, s.settings)
+}
+
+// adminService joins the handlers of admin.v1.Admin and admin.v1.Clients. It embeds gRPC's Unsafe
+// interfaces instead of the Unimplemented types, so an RPC without exactly one handler does not compile.
+type adminService struct {
+	adminv1.UnsafeAdminServer
+	adminv1.UnsafeClientsServer
+
+	*auth.AccessService
+	*controlplane.Operations
+	*controlplane.Recreator
+	*cuts.Coordinator
+	*maintenance.LogLevels
+	*membership.Agent
+	*membership.Registrar
+	*status.Activity
+	*status.Collector
+	*status.Reporter
+	*verification.Verifier
+}
+
+// peerService joins the handlers of peer.v1.Peer in the same way.
+type peerService struct {
+	peerv1.UnsafePeerServer
+
+	*auth.AccessService
+	*controlplane.Recreator
+	*cuts.Participant
+	*forward.Server
+	*maps.Syncer
+	*membership.Agent
+	*membership.Registrar
+	*membership.StaleGuard
+	*ports.Ports
+	*replicas.Service
+
+	network *transport.Network
+}
+
+// Exchange implements peerv1.PeerServer.
+func (s *peerService) Exchange(stream peerv1.Peer_ExchangeServer) error {
+	return s.network.Serve(stream)
+}
+
+// SendSnapshot implements peerv1.PeerServer.
+func (s *peerService) SendSnapshot(stream peerv1.Peer_SendSnapshotServer) error {
+	return s.network.ServeSnapshot(stream)
+}
+
+// consoleService is the admin service of the console, which cannot contact other nodes as kvctl does.
+type consoleService struct{ *adminService }
+
+// ClusterStatus implements adminv1.AdminServer with the combined views of this node and its peers.
+func (s consoleService) ClusterStatus(ctx context.Context, req *adminv1.ClusterStatusRequest) (*adminv1.ClusterStatusResponse, error) {
+	own, err := s.adminService.ClusterStatus(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return s.Collector.Combine(ctx, own), nil
+}
