@@ -1,0 +1,59 @@
+package forward
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/nodetest/fixture"
+)
+
+// leader fails with err, and otherwise serves only the user ann.
+type leader struct {
+	peerv1.UnimplementedPeerServer
+	err error
+}
+
+func (l leader) Forward(_ context.Context, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+	if req.GetCaller() != "ann" || req.GetClusterId() != fixture.Cluster {
+		return nil, kverr.New(kverr.Denied, "unexpected request %v", req)
+	}
+	return &peerv1.ForwardResponse{}, l.err
+}
+
+func TestAForwardedOperationIsUnavailableOnlyIfItWasNotServed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := fixture.Dir(t)
+		c := NewClient(dir, fixture.Holder(dir, nil), fixture.Peers(t, map[int]any{
+			1: leader{},
+			2: leader{err: kverr.New(kverr.Unavailable, "stopping")},
+			3: leader{err: kverr.New(kverr.Unauthenticated, "the node's certificate has expired")},
+		}), nil)
+		defer c.Close()
+		ctx := access.With(t.Context(), access.User("ann"))
+		if _, err := c.Forward(ctx, fixture.NodeID(1), &kvv1.Operation{}); err != nil {
+			t.Error(err)
+		}
+		for node, want := range map[int]kverr.Kind{2: kverr.OutcomeUnknown, 3: kverr.Unavailable, 4: kverr.Unavailable} {
+			if _, err := c.Forward(ctx, fixture.NodeID(node), &kvv1.Operation{}); kverr.KindOf(err) != want {
+				t.Errorf("node %d: got %v, want kind %v", node, err, want)
+			}
+		}
+	})
+}
+
+func TestTheServerRefusesForeignAndEmptyRequests(t *testing.T) {
+	s := &Server{Dir: fixture.Dir(t)}
+	for cluster, want := range map[string]kverr.Kind{"other": kverr.WrongCluster, fixture.Cluster: kverr.Invalid} {
+		_, single := s.Forward(t.Context(), &peerv1.ForwardRequest{ClusterId: cluster})
+		_, batch := s.ForwardBatch(t.Context(), &peerv1.ForwardBatchRequest{ClusterId: cluster})
+		if kverr.KindOf(single) != want || kverr.KindOf(batch) != want {
+			t.Errorf("cluster %s: got %v and %v, want kind %v", cluster, single, batch, want)
+		}
+	}
+}
