@@ -24,7 +24,7 @@ export GOFLAGS     += -trimpath
 # leaves out the other LONG and SOAKED ones. CI also runs the LONG ones, and make soak the SOAKED
 # ones. The slowest come first, so that they overlap with the others.
 SAMPLED    := ./tests/sim ./tests/cli
-LONG       := ./tests/cli ./node ./tests/upgrade ./cluster/backup ./tests/released ./cmd/kvctl ./cluster/local
+LONG       := ./tests/cli ./tests/integration/... ./tests/upgrade ./cluster/backup ./tests/released ./cmd/kvctl ./cluster/local
 SOAKED     := ./tests/sim ./tests/torture ./tests/faultinject ./tests/checker ./tests/contract ./tests/damage ./tests/leasemodel
 
 # Tests with real processes mostly wait, so more packages run at once than there are cores.

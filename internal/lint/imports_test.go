@@ -43,6 +43,7 @@ var directions = map[string][]string{
 	"tests/sim":          {"node/backupjob", "cluster/backup", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
 
 	"cluster/collectionclient": {"client", "internal"},
+	"tests/integration":        {"node", "node/backupjob", "node/kvserver", "raftstore", "raftstore/lease", "raftstore/replica", "raftstore/state", "client", "cluster", "cluster/backup", "cluster/collectionclient", "cluster/health", "shardmap", "api", "api/wire", "internal"},
 
 	"node/backupjob":       {"node/peers", "node", "client", "cluster/backup", "raftstore/replica", "shardmap", "api", "api/wire", "internal"},
 	"node/userlimit":       {"api", "internal"},

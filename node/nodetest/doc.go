@@ -7,7 +7,10 @@
 // Options.Production asks for the defaults of kvnode. StartSecure adds certificates,
 // users and an audit log.
 //
-// It checks nothing; tests do. It simulates no disk slowness: Pebble holds a
+// The helpers that take a *testing.T do what an operator or a client would, such as Move,
+// Split or Client. They wait in virtual time, and fail the test on errors that they do not return.
+//
+// It simulates no disk slowness: Pebble holds a
 // mutex over some file operations, and a goroutine that waits for a mutex stops a
 // bubble's time (rule M1).
 //

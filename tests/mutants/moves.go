@@ -114,7 +114,7 @@ var moves = []Mutant{
 			Old:  "case held.Replicas[0] != goal.Replicas[0]:",
 			New:  "case held.Replicas[0] != goal.Replicas[0] && ctx == nil:",
 		}},
-		Suite: []string{"levels"},
+		Suite: []string{"recovered"},
 	},
 	{
 		Name: "recovered-at-an-old-epoch",
@@ -124,7 +124,7 @@ var moves = []Mutant{
 			Old:  "return m.RaiseMemberEpoch(w, recoveredEpoch(l))",
 			New:  "return nil",
 		}},
-		Suite: []string{"levels"},
+		Suite: []string{"recovered"},
 	},
 	{
 		Name: "foreign-log-runs",

@@ -31,7 +31,7 @@ func TestEphemeralKeysUnderFaults(t *testing.T) {
 // and go within the TTL plus a second when their client is killed.
 func TestEphemeralKeysOfManyClients(t *testing.T) {
 	if testing.Short() {
-		t.Skip("for the soak; package node has a quick test of the same guarantees")
+		t.Skip("for the soak; tests/integration has a quick test of the same guarantees")
 	}
 	const clients, ttl = 20, 10 * time.Second
 	inBubble(t, func(t *testing.T) {
