@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/ringfort/ringfort/internal/bounded"
 )
 
 // Logger writes to RINGFORT_TEST_LOG when a test has to be looked into.
@@ -57,7 +59,7 @@ func (c *Cluster) HTTPGet(t *testing.T, index int, path string) (status int, bod
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	raw, err := io.ReadAll(resp.Body)
+	raw, err := bounded.ReadAll(resp.Body, 64<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
