@@ -1,7 +1,7 @@
 package raftstore
 
 import (
-	"github.com/ringfort/ringfort/raftstore/backfill"
+	"github.com/ringfort/ringfort/raftstore/history/backfill"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

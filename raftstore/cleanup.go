@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/feature"
-	"github.com/ringfort/ringfort/raftstore/cleanup"
+	"github.com/ringfort/ringfort/raftstore/group/cleanup"
 )
 
 // This file tells package cleanup about the replicas.

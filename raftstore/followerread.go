@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore/readindex"
+	"github.com/ringfort/ringfort/raftstore/group/readindex"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
 )

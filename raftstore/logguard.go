@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/raftstore/divergence"
+	"github.com/ringfort/ringfort/raftstore/group/divergence"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 )
 

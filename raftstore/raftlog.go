@@ -5,8 +5,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/raftstore/applybatch"
-	"github.com/ringfort/ringfort/raftstore/divergence"
+	"github.com/ringfort/ringfort/raftstore/group/applybatch"
+	"github.com/ringfort/ringfort/raftstore/group/divergence"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )

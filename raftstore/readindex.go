@@ -5,8 +5,8 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/leaderlease"
-	"github.com/ringfort/ringfort/raftstore/readindex"
+	"github.com/ringfort/ringfort/raftstore/group/readindex"
+	"github.com/ringfort/ringfort/raftstore/group/role/leaderlease"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )

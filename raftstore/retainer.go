@@ -1,7 +1,7 @@
 package raftstore
 
 import (
-	"github.com/ringfort/ringfort/raftstore/retention"
+	"github.com/ringfort/ringfort/raftstore/logs/retention"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )

@@ -6,9 +6,9 @@ import (
 
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/history/watchhistory"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
-	"github.com/ringfort/ringfort/raftstore/watchhistory"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

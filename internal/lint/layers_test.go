@@ -78,7 +78,7 @@ func TestImportsFollowTheDocumentedLayers(t *testing.T) {
 	}
 
 	for _, wrong := range [][2]string{
-		{"raftstore/cleanup", "raftstore"},
+		{"raftstore/group/cleanup", "raftstore"},
 		{"node/resp/glob", "raftstore/statedb"},
 		{"node/unlisted", "shardmap"},
 	} {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/raftstore/backfill"
+	"github.com/ringfort/ringfort/raftstore/history/backfill"
 )
 
 type historyFigures struct {

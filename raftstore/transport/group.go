@@ -11,7 +11,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/catchup"
+	"github.com/ringfort/ringfort/raftstore/transport/catchup"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

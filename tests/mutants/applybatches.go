@@ -5,7 +5,7 @@ var applyBatches = []Mutant{
 	{
 		Name:  "batch-passes-the-commit-index",
 		Bug:   "After a pause, a follower applies entries that are not committed.",
-		Edits: []Edit{{File: "raftstore/applybatch/collector.go", Old: "released, _ := c.env.Released()", New: "released, _ := c.env.Log.LastIndex()"}},
+		Edits: []Edit{{File: "raftstore/group/applybatch/collector.go", Old: "released, _ := c.env.Released()", New: "released, _ := c.env.Log.LastIndex()"}},
 		Suite: []string{"apply-batches"},
 	},
 	{

@@ -5,19 +5,19 @@ var backfill = []Mutant{
 	{
 		Name:  "history-sent-across-a-gap",
 		Bug:   "A replica sends history that is not contiguous with its present (HF4).",
-		Edits: []Edit{{File: "raftstore/backfill/service.go", Old: "found && s.opts.Files.Floor(part.Slots, r.Version) < part.UpTo:", New: "found:"}},
+		Edits: []Edit{{File: "raftstore/history/backfill/service.go", Old: "found && s.opts.Files.Floor(part.Slots, r.Version) < part.UpTo:", New: "found:"}},
 		Suite: []string{"backfill"},
 	},
 	{
 		Name:  "history-sent-to-a-former-member",
 		Bug:   "A replica that a repair gave up joins its discarded history to the shard's (HF4).",
-		Edits: []Edit{{File: "raftstore/backfill/service.go", Old: "return uint64(m.ID) == req.GetReceiver()", New: "return true"}},
+		Edits: []Edit{{File: "raftstore/history/backfill/service.go", Old: "return uint64(m.ID) == req.GetReceiver()", New: "return true"}},
 		Suite: []string{"backfill"},
 	},
 	{
 		Name:  "trimmed-history-fetched-again",
 		Bug:   "A node whose free space varies keeps fetching and deleting the same file.",
-		Edits: []Edit{{File: "raftstore/backfill/schedule.go", Old: "s.fetched.add(part, now)", New: ""}},
+		Edits: []Edit{{File: "raftstore/history/backfill/schedule.go", Old: "s.fetched.add(part, now)", New: ""}},
 		Suite: []string{"backfill"},
 	},
 	{

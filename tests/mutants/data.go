@@ -26,7 +26,7 @@ var data = []Mutant{
 		Name: "swept-never-again",
 		Bug:  "A key whose sweep failed once, because its shard was being handed over, outlives its deadline for good (etcd#10686, #9935).",
 		Edits: []Edit{{
-			File: "raftstore/cleanup/expiry.go",
+			File: "raftstore/group/cleanup/expiry.go",
 			Old:  "r.putBack(slots)",
 			New:  "_ = slots",
 		}},
@@ -35,7 +35,7 @@ var data = []Mutant{
 	{
 		Name:  "cleanup-waits-for-a-shard",
 		Bug:   "One shard whose reads or proposals hang stops expiration on all shards of its node (P11).",
-		Edits: []Edit{{File: "raftstore/cleanup/replica.go", Old: "jobs.Go(func() {", New: "func(job func()) { job() }(func() {"}},
+		Edits: []Edit{{File: "raftstore/group/cleanup/replica.go", Old: "jobs.Go(func() {", New: "func(job func()) { job() }(func() {"}},
 		Suite: []string{"cleanup"},
 	},
 	{
@@ -51,7 +51,7 @@ var data = []Mutant{
 		Name: "deadlines-unknown-to-heirs",
 		Bug:  "A leader after a restart knows of no deadline that was set before, and sweeps none of those keys (etcd#10686).",
 		Edits: []Edit{{
-			File: "raftstore/cleanup/expiry.go",
+			File: "raftstore/group/cleanup/expiry.go",
 			Old:  "if !indexRead {",
 			New:  "if !indexRead && false {",
 		}},
@@ -71,7 +71,7 @@ var data = []Mutant{
 		Name: "clocks-lag-by-the-round",
 		Bug:  "A leader uses clock readings as old as its clock round, so shard time lags, and TTLs end early when the next leader corrects it.",
 		Edits: []Edit{{
-			File: "raftstore/readindex/clocks.go",
+			File: "raftstore/group/readindex/clocks.go",
 			Old:  "wall[i] = r.at(mono)",
 			New:  "wall[i] = r.micros",
 		}},
@@ -81,7 +81,7 @@ var data = []Mutant{
 		Name: "slow-round-confirms-any-clock",
 		Bug:  "A leader whose clock is ahead attributes the whole difference to a slow clock round, and advances shard time by it.",
 		Edits: []Edit{{
-			File: "raftstore/readindex/clocks.go",
+			File: "raftstore/group/readindex/clocks.go",
 			Old:  " && now-micros <= uint64(maxTransit.Microseconds()) {",
 			New:  " {",
 		}},
@@ -206,7 +206,7 @@ var data = []Mutant{
 	{
 		Name:  "stale-entries-stay",
 		Bug:   "Every rewrite of a key with a TTL takes space until that TTL ends.",
-		Edits: []Edit{{File: "raftstore/cleanup/replica.go", Old: "if shard.Unindex &&", New: "if false &&"}},
+		Edits: []Edit{{File: "raftstore/group/cleanup/replica.go", Old: "if shard.Unindex &&", New: "if false &&"}},
 		Suite: []string{"stale-index"},
 	},
 }

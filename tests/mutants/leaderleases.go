@@ -30,7 +30,7 @@ var leaderLeases = []Mutant{
 		Name: "leader-lease-ignores-drift",
 		Bug:  "A new leader does not allow for its predecessor's slower clock (LL3).",
 		Edits: []Edit{{
-			File: "raftstore/leaderlease/lease.go",
+			File: "raftstore/group/role/leaderlease/lease.go",
 			Old:  "Duration * 6 / 5",
 			New:  "Duration",
 		}},
@@ -40,7 +40,7 @@ var leaderLeases = []Mutant{
 		Name: "leader-lease-by-any-switch",
 		Bug:  "An outdated switch enables the lease (LL2).",
 		Edits: []Edit{{
-			File: "raftstore/leaderlease/lease.go",
+			File: "raftstore/group/role/leaderlease/lease.go",
 			Old:  "id == l.pending",
 			New:  "id <= l.pending",
 		}},
@@ -70,7 +70,7 @@ var leaderLeases = []Mutant{
 		Name: "leader-lease-kept-when-off",
 		Bug:  "A leader keeps its lease while it turns the switch off (LL4).",
 		Edits: []Edit{{
-			File: "raftstore/leaderlease/lease.go",
+			File: "raftstore/group/role/leaderlease/lease.go",
 			Old:  "l.giveUp() // LL4",
 			New:  "// LL4",
 		}},

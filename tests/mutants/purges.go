@@ -53,7 +53,7 @@ var purges = []Mutant{
 	{
 		Name:  "slow-clock-decides-round",
 		Bug:   "One slow clock holds shard time back, although all voters are up (T1).",
-		Edits: []Edit{{File: "raftstore/readindex/round.go", Old: " && !r.awaitsClocksLocked(p)", New: ""}},
+		Edits: []Edit{{File: "raftstore/group/readindex/round.go", Old: " && !r.awaitsClocksLocked(p)", New: ""}},
 		Suite: []string{"history-purges"},
 	},
 	{

@@ -6,7 +6,7 @@ var reading = []Mutant{
 		Name: "leader-believes-itself",
 		Bug:  "A leader's own word is a majority, so one that was deposed and has not noticed answers (rqlite#1950, RedisLabs/redisraft#19).",
 		Edits: []Edit{{
-			File: "raftstore/readindex/round.go",
+			File: "raftstore/group/readindex/round.go",
 			Old:  "return p.yes > p.Voters/2 }",
 			New:  "return p.yes > p.Voters/2 || len(p.clocks) == 0 && p.yes > 0 }",
 		}},
@@ -86,7 +86,7 @@ var reading = []Mutant{
 		Name: "row-of-an-old-view",
 		Bug:  "A slow reader puts into the row cache what a write has replaced meanwhile.",
 		Edits: []Edit{{
-			File: "raftstore/rowcache/cache.go",
+			File: "raftstore/group/applied/rowcache/cache.go",
 			Old:  "index != s.index || !fits",
 			New:  "index > s.index || !fits",
 		}},

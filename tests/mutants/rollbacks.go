@@ -41,7 +41,7 @@ var rollbacks = []Mutant{
 	{
 		Name:  "same-term-same-entry",
 		Bug:   "Entries with the same index and term count as equal although the term had two leaders.",
-		Edits: []Edit{{File: "raftstore/divergence/probe.go", Old: "d.Checksum = sum.Sum64()", New: "d.Checksum = 0"}},
+		Edits: []Edit{{File: "raftstore/group/divergence/probe.go", Old: "d.Checksum = sum.Sum64()", New: "d.Checksum = 0"}},
 		Suite: []string{"rollbacks"},
 	},
 	{

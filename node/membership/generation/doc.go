@@ -17,5 +17,5 @@
 //   - The verdict is stored, so it holds while the peer that knew is down.
 //
 // A rollback goes unnoticed here if no reachable peer has seen a generation newer than the image.
-// Package raftstore/divergence limits the damage in that case.
+// Package raftstore/group/divergence limits the damage in that case.
 package generation

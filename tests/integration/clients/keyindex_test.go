@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/raftstore/keyindex"
+	"github.com/ringfort/ringfort/raftstore/storage/keyindex"
 )
 
 // dropIndexEntry restarts a node without the index entry of a key.

@@ -17,7 +17,7 @@ import (
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/raftstore/watchhistory"
+	"github.com/ringfort/ringfort/raftstore/history/watchhistory"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
