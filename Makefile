@@ -38,6 +38,7 @@ RACESKIP   := $(RACESKIP)|TakesFewLogEntries|PlainCommandsStarve|ALargeBusyList
 
 # Of raftstore and the Redis port, it runs the tests of these invariants, which move little data.
 RACERULES  := D|R|S|V|CL|LL|TX|BL|GC|PS
+RACESTORE  := ./raftstore ./raftstore/cut ./raftstore/group ./raftstore/group/reads ./raftstore/group/role ./raftstore/scans
 
 comma := ,
 
@@ -104,7 +105,7 @@ race: ## run tests under the race detector; all take about two hours on two core
 .PHONY: race-quick
 race-quick: ## run the most concurrent packages under the race detector, as CI does
 	@$(MAKE) --no-print-directory race PACKAGES='$(CONCURRENT)' SKIP='$(RACESKIP)'
-	@$(MAKE) --no-print-directory race PACKAGES='./raftstore ./node/resp ./node/resp/engine' ONLY='Test($(RACERULES))[0-9]+_.*' SKIP='$(RACESKIP)'
+	@$(MAKE) --no-print-directory race PACKAGES='$(RACESTORE) ./node/resp ./node/resp/engine' ONLY='Test($(RACERULES))[0-9]+_.*' SKIP='$(RACESKIP)'
 
 .PHONY: soak
 soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=random,fuzz JOBS=2)

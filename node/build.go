@@ -143,7 +143,8 @@ func (n *Node) wallClockOf(node shardmap.NodeID, timeout time.Duration) uint64 {
 func (n *Node) buildMaintenance(s *services) {
 	others := func() []shardmap.Node { return n.maps.Others(n.self.ID) }
 	s.history = purge.Service{
-		Self: n.self, Map: n.maps.Map, Controller: n.controller, Replicas: n.Store(), ShardTime: n.ports.ShardTime,
+		Self: n.self, Map: n.maps.Map, Controller: n.controller, ShardTime: n.ports.ShardTime,
+		Replicas: n.Store().Keeper(), HasStoppedReplicas: n.Store().HasStoppedReplicas,
 		AskVersions: func(ctx context.Context) []*adminv1.LeaderVersionsResponse {
 			answers, _ := peers.AskAll(ctx, n.pool, others(), adminv1.NewHistoryClient, adminv1.HistoryClient.LeaderVersions, &adminv1.LeaderVersionsRequest{})
 			return answers

@@ -58,7 +58,7 @@ func (n *Node) applyMap(m *shardmap.Map) {
 	n.network.KeepConnected(peers.IDs(m.Nodes()))
 	n.kv.PushMap(m)
 	n.gossip.SetEpoch(m.Epoch())
-	if err := n.Store().RaiseLevel(m.Level()); err != nil {
+	if err := n.Store().Engine().RaiseClusterVersion(m.Level()); err != nil {
 		n.log.Error("could not save the cluster version", "level", m.Level(), "error", err)
 	}
 }

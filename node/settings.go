@@ -20,7 +20,7 @@ func (n *Node) subscribeToSettings() {
 			store.SetLeaderLeases(now.LeaderLeases)
 		}
 		turnedOff := now.HistoryKeep == 0 && before.HistoryKeep != 0
-		if turnedOff && feature.HistoryFiles.EnabledAt(store.Level()) { // the operator may be purging a secret
+		if turnedOff && feature.HistoryFiles.EnabledAt(store.Engine().ClusterVersion()) { // the operator may be purging a secret
 			store.ClearChangeBuffers()
 		}
 		if now.SnapshotRate != before.SnapshotRate {

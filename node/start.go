@@ -17,7 +17,7 @@ import (
 	"github.com/ringfort/ringfort/node/ports"
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/settings"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -154,7 +154,7 @@ func (n *Node) openTransport() {
 	n.network = transport.New(transport.Options{
 		Self: n.self.ID, ClusterID: n.dir.WireClusterID, NewestLevel: n.deps.NewestLevel, Level: func() int { return n.maps.Map().Level() },
 		Dial: n.pool.Conn, Failure: n.pool.Failure, Generations: n.generations, Logger: n.log,
-		MayCampaign: n.local.MayCampaign, Accepts: n.local.Accepts, MaxSnapshotsOut: raftstore.MaxSnapshots,
+		MayCampaign: n.local.MayCampaign, Accepts: n.local.Accepts, MaxSnapshotsOut: storage.MaxSnapshots,
 		HeartbeatTimeout: n.settings.Current().ElectionTimeout, Intercept: n.deps.Intercept,
 	})
 	n.closers.pushFunc(n.network.Close)

@@ -43,7 +43,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		LeaderLeases:    n.settings.Current().LeaderLeases,
 		EntriesInFlight: n.cfg.EntriesInFlight,
 		MaxLogBytes:     n.cfg.MaxLogBytes, LogBytesPerShard: n.cfg.LogBytesPerShard, FlushInterval: n.cfg.FlushInterval,
-		Fatal: n.deps.Fatal, Failpoints: n.deps.Failpoints, Locks: n.kv.LockMonitor(),
+		Fatal: n.deps.Fatal, Hooks: raftstore.Hooks{Failpoints: n.deps.Failpoints}, Locks: n.kv.LockMonitor(),
 		Events: raftstore.Events{
 			Leader: n.leader, Ready: n.leadershipChanged, LostWrites: n.generations.MarkStale,
 			Applied: func(shardmap.ShardID) { n.maps.SystemShardApplied() },

@@ -2,16 +2,12 @@ package raftstore
 
 import (
 	"cmp"
-	"context"
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
-	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/transport"
+	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -20,53 +16,16 @@ import (
 func (s *Store) newAdmission() *admission.Controller {
 	o := &s.opts
 	return admission.New(admission.Options{
-		Node: o.Self, Name: cmp.Or(o.Name, o.Self.Short()), Dir: o.Dir, Disk: s.space, RenewedKey: o.RenewedKey,
+		Node: o.Self, Name: cmp.Or(o.Name, o.Self.Short()), Dir: o.Dir, Disk: s.engine.Space(), RenewedKey: o.RenewedKey,
 		Stalling:       func() bool { return s.events.state.Stalling() || s.events.log.Stalling() },
-		ClusterVersion: s.Level, Now: time.Now, Mono: o.Clock.Mono, Logger: o.Logger,
+		ClusterVersion: s.engine.ClusterVersion, Now: time.Now, Mono: o.Clock.Mono, Logger: o.Logger,
 		Writes: admission.Limits{
 			ShardOps: o.MaxQueuedOps, ShardBytes: o.MaxQueuedBytes, NodeOps: int64(o.MaxNodeQueuedOps), NodeBytes: o.MaxNodeQueuedBytes,
 		},
 		Reads:  admission.Limits{ShardOps: o.MaxQueuedReads, NodeOps: int64(o.MaxNodeQueuedReads)},
-		Queued: s.waitBegun, MemTableBytes: o.MemTableBytes,
+		Queued: s.waitBegun, MemTableBytes: s.engine.MemTableBytes(),
 		MaxBacklogBytes: max(o.MaxRetainedLogBytes, 0) + 2*o.MaxLogBytes, // no follower can lack more
 	})
-}
-
-// Admits returns why this replica, if it leads, would refuse an operation now. Propose refuses a Write
-// as a whole, so a caller that wants the rest applied asks first.
-func (g *Group) Admits(op *state.Op) error {
-	if g.leadership.Load() == nil {
-		return nil
-	}
-	return g.admission.Check(op)
-}
-
-// checkFollowers notes the pressure on a leader's quorum. The entry that is being offered to a follower
-// shows when it no longer declines.
-func (g *Group) checkFollowers() {
-	t, pressed := g.leadership.Load(), false
-	if t != nil {
-		g.trans.Followers(func(_ raft.ServerID, f transport.Progress) { pressed = pressed || f.Declines() || f.LowSpace })
-	}
-	if !pressed {
-		g.admission.ObserveFollowers(nil)
-		return
-	}
-	set, err := g.voterSet()
-	if err != nil {
-		return // what was known still is
-	}
-	followers := make([]admission.Follower, len(set.others))
-	for i, v := range set.others {
-		followers[i].Reachable = true // until it has had time to answer this leader
-		if p, known := g.trans.FollowerProgress(transport.ServerID(v.node, v.replica)); known && p.Term == t.term {
-			silent := min(time.Since(p.LastContact), time.Since(p.Moved))
-			followers[i] = admission.Follower{
-				Reachable: silent <= max(g.store.election.Timeout(), g.store.electionTime()), LowSpace: p.LowSpace, NoSpace: p.NoSpace, WriteStall: p.WriteStall,
-			}
-		}
-	}
-	g.admission.ObserveFollowers(followers)
 }
 
 // takesEntries decides for the transport whether a follower here has disk space for entries.
@@ -86,7 +45,7 @@ func (s *Store) takesEntries(group uint64, bytes int) (taken bool) {
 func (s *Store) spaceChanged(level diskspace.Level) {
 	s.opts.Network.SetLowSpace(level > diskspace.OK)
 	if level > diskspace.OK {
-		signal(s.flusher.lowSpace)
+		s.flusher.SpaceLow()
 	} else {
 		s.admission.SpaceReturned()
 	}
@@ -102,38 +61,23 @@ func NoBrokenLinks(shardmap.ShardID, []shardmap.NodeID, int) []shardmap.NodeID {
 func (s *Store) leaderships(visit func(admission.Leadership) bool) {
 	checkLinks := sync.OnceValue(s.opts.CheckLinks)
 	for _, g := range s.Groups() {
-		t := g.leadership.Load()
-		set, err := g.voterSet()
+		t := g.Role().Leadership()
+		set, err := g.Role().Voters()
 		if t == nil || err != nil {
 			continue
 		}
 		var withSpace []shardmap.NodeID
-		for _, v := range set.others {
-			if g.unfit(t, v, false) == nil && !g.lowSpace(v) {
-				withSpace = append(withSpace, v.node)
+		for _, v := range set.Others {
+			if g.Role().Unfit(t, v, false) == nil && !g.Role().LowSpace(v) {
+				withSpace = append(withSpace, v.Node)
 			}
 		}
 		transfer := func() {
 			poorlyLinked := checkLinks()
-			g.yield(t, successor{withSpace: true, not: poorlyLinked(g.shard, withSpace, set.voters)})
+			g.Yield(t, role.Successor{WithSpace: true, Not: poorlyLinked(g.Shard(), withSpace, set.Count)})
 		}
-		if !visit(admission.Leadership{Shard: g.shard, Voters: set.voters, WithRoom: len(withSpace), Transfer: transfer}) {
+		if !visit(admission.Leadership{Shard: g.Shard(), Voters: set.Count, WithRoom: len(withSpace), Transfer: transfer}) {
 			return
 		}
 	}
-}
-
-func (g *Group) yield(t *leadership, who successor) {
-	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
-	defer cancel()
-	logger := g.store.opts.Logger.With("shard", g.shard)
-	_, err := g.fitVoter(t, who, false) // the other shards must not wait for a voter that is excluded
-	if err == nil {
-		err = g.transfer(ctx, t, who)
-	}
-	if err != nil {
-		logger.Warn("this node is low on disk space and could not transfer leadership", "err", err, "nodes_with_broken_links", who.not)
-		return
-	}
-	logger.Info("this node is low on disk space and transferred leadership")
 }

@@ -1,4 +1,4 @@
-package raftstore
+package raftstore_test
 
 import (
 	"runtime"
@@ -6,51 +6,26 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
+	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storetest"
 )
-
-func TestBackgroundWorkGivesWayOnlyWhileItKeepsUp(t *testing.T) {
-	const memTable = 64 << 20
-	for _, c := range []struct {
-		name                           string
-		applied, read, debt, memTables uint64
-		sublevels                      int32
-		want                           bool
-	}{
-		{name: "no clients"},
-		{name: "readers", read: 1, want: true},
-		{name: "few writes, during a flush", applied: 1 << 20, memTables: 2, sublevels: 4, want: true},
-		{name: "many writes", applied: 3 << 20},
-		{name: "flushes are behind", read: 1, memTables: 3},
-		{name: "level 0 is deep", read: 1, sublevels: 9},
-		{name: "compactions are behind", read: 1, debt: 1 << 30},
-	} {
-		before := activity{at: time.Unix(1, 0), applied: 1 << 30, read: 7}
-		now := activity{at: time.Unix(3, 0), applied: before.applied + c.applied, read: before.read + c.read}
-		var m pebble.Metrics
-		m.Levels[0].Sublevels, m.Compact.EstimatedDebt, m.MemTable.Size = c.sublevels, c.debt, c.memTables*memTable
-		if got := givesWay(before, now, &m, memTable); got != c.want {
-			t.Errorf("%s: %t", c.name, got)
-		}
-	}
-}
 
 func TestTheThrottleFollowsClients(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // a large machine has none
 	synctest.Test(t, func(t *testing.T) {
-		_, g := hangingDisk(t)
-		s := g.store
+		_, g := storetest.HangingDisk(t)
+		s := storetest.StoreOf(g)
 		expect := func(when string, rests bool) {
 			t.Helper()
-			job := s.throttle.NewJob()
-			time.Sleep(3 * sampleAge)
+			job := s.Engine().Throttle().NewJob()
+			time.Sleep(3 * storage.SampleAge)
 			began := time.Now()
 			if job.Step(); time.Now().After(began) != rests {
 				t.Errorf("%s: a job rests for %v", when, time.Since(began))
 			}
 		}
 		expect("idle", false)
-		defer writeSteadily(t, g, 200*time.Millisecond)()
+		defer storetest.WriteSteadily(t, g, 200*time.Millisecond)()
 		expect("with clients", true)
 	})
 }

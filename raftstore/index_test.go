@@ -1,4 +1,4 @@
-package raftstore
+package raftstore_test
 
 import (
 	"context"
@@ -17,34 +17,35 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/raftstore/storage/keyindex"
+	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func (c *testCluster) enableIndexes() {
-	for _, n := range c.nodes {
-		if err := n.store.RaiseLevel(shardmap.IndexLevel); err != nil {
-			c.t.Fatal(err)
+func enableIndexes(c *storetest.Cluster) {
+	for _, n := range c.Nodes {
+		if err := n.Store.Engine().RaiseClusterVersion(shardmap.IndexLevel); err != nil {
+			c.T.Fatal(err)
 		}
 	}
 }
 
-func (n *testNode) indexEntries() (keys []string) {
+func indexEntries(n *storetest.Node) (keys []string) {
 	from, to := keyindex.Span(nil, nil)
-	if err := statedb.Read(n.store.state).Scan(from, to, func(entry, _ []byte) error {
+	if err := statedb.Read(n.Store.Engine().State()).Scan(from, to, func(entry, _ []byte) error {
 		keys = append(keys, string(keyindex.UserKey(entry)))
 		return nil
 	}); err != nil {
-		n.cluster.t.Fatal(err)
+		n.Cluster.T.Fatal(err)
 	}
 	return keys
 }
 
 // wantIndexOf waits until shard 2 is covered, and wants exactly these keys in the index then.
-func (n *testNode) wantIndexOf(keys map[string]string) {
-	n.cluster.t.Helper()
-	n.cluster.await("the replica is indexed", time.Minute, func() bool { return n.group(2).Status().Indexed })
-	if got := n.indexEntries(); !slices.Equal(got, slices.Sorted(maps.Keys(keys))) {
-		n.cluster.t.Errorf("the index has %d entries for %d keys: %.20q", len(got), len(keys), got)
+func wantIndexOf(n *storetest.Node, keys map[string]string) {
+	n.Cluster.T.Helper()
+	n.Cluster.Await("the replica is indexed", time.Minute, func() bool { return n.Group(2).Status().Indexed })
+	if got := indexEntries(n); !slices.Equal(got, slices.Sorted(maps.Keys(keys))) {
+		n.Cluster.T.Errorf("the index has %d entries for %d keys: %.20q", len(got), len(keys), got)
 	}
 }
 
@@ -52,22 +53,22 @@ func TestIX1_AReplicaIsIndexedAgainAfterASnapshot(t *testing.T) {
 	for _, crashAt := range []failpoint.Name{"", failpoint.IngestDone} {
 		t.Run(fmt.Sprintf("crash=%s", crashAt), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newTestCluster(t, 3)
-				tinyLogs(c)
-				c.enableIndexes()
-				c.create(record(2, wholeRing, 1, 2, 3))
-				leader, behind := c.leader(2), c.nodes[nodeID(3)]
-				c.isolate(behind.id, true)
-				keys := fill(t, leader, "k", 200)
-				cutLogs(c, leader, 50)
-				cut := behind.cutPowerAt(crashAt, 0, 1)
-				c.isolate(behind.id, false)
+				c := storetest.NewCluster(t, 3)
+				storetest.TinyLogs(c)
+				enableIndexes(c)
+				c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+				leader, behind := c.Leader(2), c.Nodes[storetest.NodeID(3)]
+				c.Isolate(behind.ID, true)
+				keys := storetest.Fill(t, leader, "k", 200)
+				storetest.CutLogs(c, leader, 50)
+				cut := behind.CutPowerAt(crashAt, 0, 1)
+				c.Isolate(behind.ID, false)
 				if crashAt != "" {
-					c.await("the crash", time.Minute, cut.happened)
-					cut.restart()
+					c.Await("the crash", time.Minute, cut.Happened)
+					cut.Restart()
 				}
-				c.agree(2)
-				behind.wantIndexOf(keys)
+				c.Agree(2)
+				wantIndexOf(behind, keys)
 			})
 		})
 	}
@@ -75,71 +76,71 @@ func TestIX1_AReplicaIsIndexedAgainAfterASnapshot(t *testing.T) {
 
 func TestANewShardIsIndexedAtOnceAndSweptAfterItsRemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 1)
-		c.enableIndexes()
-		c.create(record(2, wholeRing, 1))
-		n := c.nodes[nodeID(1)]
-		if n.group(2).Indexing() {
+		c := storetest.NewCluster(t, 1)
+		enableIndexes(c)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1))
+		n := c.Nodes[storetest.NodeID(1)]
+		if n.Group(2).Indexing() {
 			t.Error("a new shard has to wait for the builder")
 		}
-		n.wantIndexOf(fill(t, c.leader(2), "k", 10))
-		if err := n.store.Retire(context.Background(), 2, n.group(2).replica); err != nil {
+		wantIndexOf(n, storetest.Fill(t, c.Leader(2), "k", 10))
+		if err := n.Store.Retire(context.Background(), 2, n.Group(2).Replica()); err != nil {
 			t.Fatal(err)
 		}
-		n.crash()
-		n.start()
-		c.await("the entries are swept", time.Minute, func() bool { return len(n.indexEntries()) == 0 })
+		n.Crash()
+		n.Start()
+		c.Await("the entries are swept", time.Minute, func() bool { return len(indexEntries(n)) == 0 })
 	})
 }
 
 func TestTheIndexIsNotBuiltOnADiskThatIsLow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, disks := withSmallDisks(t)
-		c.create(record(2, wholeRing, 1, 2, 3))
-		keys := fill(t, c.leader(2), "k", 10)
-		c.agree(2)
-		fillAll(c, disks, 12<<20, diskspace.Low)
-		c.enableIndexes()
+		c, disks := storetest.WithSmallDisks(t)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		keys := storetest.Fill(t, c.Leader(2), "k", 10)
+		c.Agree(2)
+		storetest.FillAll(c, disks, 12<<20, diskspace.Low)
+		enableIndexes(c)
 		time.Sleep(5 * time.Second)
-		n := c.nodes[nodeID(1)]
-		if got := n.indexEntries(); len(got) > 0 || !n.group(2).Indexing() {
+		n := c.Nodes[storetest.NodeID(1)]
+		if got := indexEntries(n); len(got) > 0 || !n.Group(2).Indexing() {
 			t.Errorf("the builder has written %d entries", len(got))
 		}
 		for _, d := range disks {
 			d.Fill(0)
 		}
-		n.wantIndexOf(keys)
+		wantIndexOf(n, keys)
 	})
 }
 
 func TestIX2_ADamagedIndexTableIsRebuiltAndQuarantinesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 1)
-		c.enableIndexes()
-		c.create(record(2, wholeRing, 1))
-		n := c.nodes[nodeID(1)]
+		c := storetest.NewCluster(t, 1)
+		enableIndexes(c)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1))
+		n := c.Nodes[storetest.NodeID(1)]
 		keys := make(map[string]string)
 		for i := range 40 { // long random keys make tables of many blocks
-			keys[incompressible(i, 3000)] = "v"
-			mustPut(t, c.leader(2), incompressible(i, 3000), "v")
+			keys[storetest.Incompressible(i, 3000)] = "v"
+			storetest.MustPut(t, c.Leader(2), storetest.Incompressible(i, 3000), "v")
 		}
-		tables := indexTables(t, n.store.state)
-		n.crash()
+		tables := indexTables(t, n.Store.Engine().State())
+		n.Crash()
 		for _, name := range tables {
-			if content, large := largeTables(t, n.fs)[name]; large {
-				rewrite(t, n.fs, name, flipped(content, len(content)/2))
+			if content, large := largeTables(t, n.FS)[name]; large {
+				rewrite(t, n.FS, name, flipped(content, len(content)/2))
 			}
 		}
-		n.start()
-		g, id := c.leader(2), state.VerifyID{1}
-		wait := expect(t, n, 2, id)
-		mark(t, g, id)
-		if got := received(t, wait.Done()); got.Err != nil || got.Keys < 40 || !pebble.IsCorruptionError(got.IndexDamage) {
+		n.Start()
+		g, id := c.Leader(2), state.VerifyID{1}
+		wait := storetest.ExpectVerify(t, n, 2, id)
+		storetest.MarkVerify(t, g, id)
+		if got := storetest.Received(t, wait.Done()); got.Err != nil || got.Keys < 40 || !pebble.IsCorruptionError(got.IndexDamage) {
 			t.Fatalf("the verification found %+v", got)
 		}
-		n.wantIndexOf(keys)
-		if held := n.store.Quarantined(); len(held) > 0 || n.store.Counters().IndexRebuilds == 0 {
-			t.Errorf("%d rebuilds, and quarantined: %+v", n.store.Counters().IndexRebuilds, held)
+		wantIndexOf(n, keys)
+		if held := n.Store.Quarantined(); len(held) > 0 || n.Store.Counters().IndexRebuilds == 0 {
+			t.Errorf("%d rebuilds, and quarantined: %+v", n.Store.Counters().IndexRebuilds, held)
 		}
 	})
 }
@@ -167,31 +168,31 @@ func indexTables(t *testing.T, db *statedb.DB) (names []string) {
 // A flush has to wait for space, which only the removals can free.
 func TestABootFinishesRemovalsOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, disks := withSmallDisks(t)
-		c.enableIndexes()
-		c.create(record(2, lowerHalf, 1, 2, 3), record(3, upperHalf, 1, 2, 3))
-		n, disk := c.nodes[nodeID(3)], disks[2]
+		c, disks := storetest.WithSmallDisks(t)
+		enableIndexes(c)
+		c.Create(storetest.Record(2, storetest.LowerHalf, 1, 2, 3), storetest.Record(3, storetest.UpperHalf, 1, 2, 3))
+		n, disk := c.Nodes[storetest.NodeID(3)], disks[2]
 		for _, shard := range []shardmap.ShardID{2, 3} {
-			mustPut(t, c.leader(shard), keyIn(n.group(shard).Record().Arc), "v")
-			c.agree(shard)
+			storetest.MustPut(t, c.Leader(shard), storetest.KeyIn(n.Group(shard).Record().Arc), "v")
+			c.Agree(shard)
 		}
-		for _, g := range n.store.Groups() { // as if the node had crashed after each tombstone
-			n.store.unregister(g)
-			if err := errors.Join(n.store.stopUnregistered(g), n.store.log.Retire(uint64(g.shard), uint64(g.replica))); err != nil {
+		for _, g := range n.Store.Groups() { // as if the node had crashed after each tombstone
+			n.Store.Unregister(g)
+			if err := errors.Join(n.Store.StopUnregistered(g), n.Store.Engine().Log().Retire(uint64(g.Shard()), uint64(g.Replica()))); err != nil {
 				t.Fatal(err)
 			}
 		}
-		n.stop()
+		n.Stop()
 		disk.FillUp(1 << 20)
-		n.listen()
+		n.Listen()
 		rescue := time.AfterFunc(time.Minute, func() { disk.FillUp(50 << 20) })
-		if n.start(); !rescue.Stop() {
+		if n.Start(); !rescue.Stop() {
 			t.Error("the boot waited for space")
 		}
-		if keys := n.keysOf(wholeRing); keys != 0 {
+		if keys := keysOf(n, storetest.WholeRing); keys != 0 {
 			t.Errorf("%d keys are left", keys)
 		}
 		disk.FillUp(50 << 20)
-		c.await("the entries are swept", time.Minute, func() bool { return len(n.indexEntries()) == 0 })
+		c.Await("the entries are swept", time.Minute, func() bool { return len(indexEntries(n)) == 0 })
 	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -25,25 +26,25 @@ func (s *Store) Inventory(ctx context.Context) ([]StoredReplica, error) {
 		return nil, err
 	}
 	defer release()
-	stored, err := s.storedRecords()
+	stored, err := s.engine.ReadDescriptors()
 	if err != nil {
 		return nil, err
 	}
 	var all []StoredReplica
-	for _, rec := range stored.records {
-		r := StoredReplica{ID: s.residentOf(rec), Record: rec}
+	for _, rec := range stored.Records {
+		r := StoredReplica{ID: s.engine.ResidentOf(rec), Record: rec}
 		if g, runs := s.Group(rec.Shard); runs {
-			now := g.applied.Load()
+			now := g.Applied().Current()
 			_, led := g.Leader()
-			r.Record, r.Lineage, r.Version = now.record, now.lineage, now.version
+			r.Record, r.Lineage, r.Version = now.Record, now.Lineage, now.Version
 			r.Readable, r.HasLeader = !g.Blank(), led || g.Leads()
 		} else {
-			applied, _, err := state.LoadPosition(statedb.Read(s.state), rec.Arc.From)
-			if err != nil && !damaged(err) {
+			applied, _, err := state.LoadPosition(statedb.Read(s.engine.State()), rec.Arc.From)
+			if err != nil && !storage.Damaged(err) {
 				return nil, err
 			}
 			r.Version = applied.LastVersion
-			r.Readable = r.ID != 0 && applied.Index >= initialIndex && !s.RetiredOrQuarantined(rec.Shard, r.ID) // it is about to start
+			r.Readable = r.ID != 0 && applied.Index >= storage.InitialIndex && !s.RetiredOrQuarantined(rec.Shard, r.ID) // it is about to start
 		}
 		all = append(all, r)
 	}

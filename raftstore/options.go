@@ -1,29 +1,20 @@
 package raftstore
 
 import (
-	"bytes"
-	"context"
-	"fmt"
 	"log/slog"
 	"runtime"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/hashicorp/go-hclog"
-	"golang.org/x/time/rate"
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/raftstore/history/backfill"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -57,9 +48,6 @@ type Options struct {
 	Network *transport.Network
 	Events  Events
 	Locks   *locks.Monitor // gives each replica its lock table; default: one that nobody watches
-
-	// ephemeral gives each replica its table of ephemeral keys.
-	ephemeral *ephemeral.Registry
 
 	// Fatal is called when the node must not go on (rule P10: a failed log
 	// write, a corrupt entry). In production it ends the process; in tests it
@@ -150,10 +138,7 @@ type Options struct {
 	SnapshotBytesPerSecond int64
 	// SnapshotFileBytes is about how much of a snapshot an interruption can cost. Default 32 MiB.
 	SnapshotFileBytes int
-	// unwatched leaves the watchdogs out, to see in tests what they are good for.
-	unwatched bool
-	// cleanupEvery replaces cleanup.Interval, for tests of what reads do with expired keys.
-	cleanupEvery time.Duration
+
 	// DiskStallTimeout and DiskExitTimeout are rule D1: for how long a log sync, or the
 	// oldest committed entry of a shard that is not applied, may be under way before the
 	// replicas concerned step down, so that others lead, and before Fatal is called with
@@ -175,19 +160,8 @@ type Options struct {
 	// taken for one that hangs. The wait is below Pebble, with its locks held, so not in
 	// bubbles (M1).
 	FullDiskTimeout time.Duration
-	// BeforeSync and BeforeApply inject delays and hangs in tests (M1): before each
-	// synced commit of the log, and before each state batch of a shard. They may
-	// block and must not call back into the store. Nil in production.
-	BeforeSync  func()
-	BeforeApply func(shardmap.ShardID)
-	// BatchDespiteReaders lets a follower pause again right after a read, so that tests with constant
-	// readers cover its batches. False in production.
-	BatchDespiteReaders bool
-	// UnlimitedMemTables prevents write stalls of the state database, which stop virtual time (M1).
-	// Admission control still acts at the usual sizes. False in production.
-	UnlimitedMemTables bool
-	// Failpoints let a test crash the node between steps. Nil in production.
-	Failpoints *failpoint.Set
+	// Hooks are for tests.
+	Hooks Hooks
 
 	// Cordoned reports whether a node is the last choice for a leader. It may be nil, and must not block.
 	Cordoned func(shardmap.NodeID) bool
@@ -196,12 +170,30 @@ type Options struct {
 	CheckLinks func() LinkCheck
 }
 
+// Hooks let tests disturb a store or switch parts of it off. All are zero in production.
+type Hooks struct {
+	// BeforeSync and BeforeApply inject delays and hangs in tests (M1): before each
+	// synced commit of the log, and before each state batch of a shard. They may
+	// block and must not call back into the store.
+	BeforeSync  func()
+	BeforeApply func(shardmap.ShardID)
+	// BatchDespiteReaders lets a follower pause again right after a read, so that tests with constant
+	// readers cover its batches.
+	BatchDespiteReaders bool
+	// UnlimitedMemTables prevents write stalls of the state database, which stop virtual time (M1).
+	// Admission control still acts at the usual sizes.
+	UnlimitedMemTables bool
+	// Failpoints let a test crash the node between steps.
+	Failpoints *failpoint.Set
+	// NoWatchdog leaves the watchdog out, to show what it is needed for.
+	NoWatchdog bool
+	// CleanupEvery replaces cleanup.Interval, for tests of what reads do with expired keys.
+	CleanupEvery time.Duration
+}
+
 func (o Options) withDefaults() Options {
 	if o.CheckLinks == nil {
 		o.CheckLinks = func() LinkCheck { return NoBrokenLinks }
-	}
-	if o.Clock != nil {
-		o.ephemeral = ephemeral.NewRegistry(o.Clock.Boot)
 	}
 	if o.Locks == nil && o.Clock != nil {
 		o.Locks = locks.NewMonitor(o.Clock.Mono, nil)
@@ -248,16 +240,6 @@ func setDefault[T comparable](field *T, value T) {
 // rowCacheShare is how many times smaller than CacheBytes the row cache is, which comes on top.
 const rowCacheShare = 4
 
-// knownKeysBytes is the part of CacheBytes in which the key index remembers recently written keys.
-// The upper limit keeps the pauses in which that set grows short.
-func (o Options) knownKeysBytes() int64 { return min(o.CacheBytes/32, 128<<20) }
-
-// blockCacheBytes is the size of the state database's block cache. Pebble takes memtables
-// out of it, so it has room for those that there may be before puts are refused.
-func (o Options) blockCacheBytes() int64 {
-	return o.CacheBytes - o.knownKeysBytes() + (statedb.StopMemTables-1)*int64(o.MemTableBytes)
-}
-
 func (o Options) validate() error {
 	switch {
 	case o.Dir == "":
@@ -275,97 +257,4 @@ func (o Options) validate() error {
 		return kverr.New(kverr.Invalid, "raftstore: the process nonce must be random, not 0")
 	}
 	return nil
-}
-
-// raftLogger gives raft's log lines to slog, one level down: what raft calls
-// info is news only to someone who debugs a group. So is everything that it says
-// once the group is closing: it has no network any more and complains of that.
-func raftLogger(logger *slog.Logger, shard shardmap.ShardID, closing <-chan struct{}, limiter *lineLimiter) hclog.Logger {
-	if !logger.Enabled(context.Background(), slog.LevelWarn) {
-		return hclog.NewNullLogger()
-	}
-	return hclog.New(&hclog.LoggerOptions{
-		Name:        fmt.Sprintf("shard-%d", shard),
-		Level:       hclog.Info,
-		Output:      lineWriter{logger: logger.With("shard", shard), closing: closing, limiter: limiter},
-		DisableTime: true,
-	})
-}
-
-// lineWriter takes hclog's "[LEVEL] text" lines.
-type lineWriter struct {
-	logger  *slog.Logger
-	closing <-chan struct{}
-	limiter *lineLimiter
-}
-
-func (w lineWriter) Write(line []byte) (int, error) {
-	n := len(line)
-	level := slog.LevelDebug
-	if end := bytes.IndexByte(line, ']'); len(line) > 0 && line[0] == '[' && end > 0 {
-		switch string(line[1:end]) {
-		case "ERROR":
-			level = slog.LevelWarn // a lost vote or heartbeat; our own errors are errors
-		case "WARN":
-			level = slog.LevelInfo
-		}
-		line = line[end+1:]
-	}
-	select {
-	case <-w.closing:
-		level = slog.LevelDebug
-	default:
-	}
-	text := string(bytes.TrimSpace(line))
-	var more []any
-	if level > slog.LevelDebug {
-		leftOut, ok := w.limiter.allow(text)
-		if !ok {
-			return n, nil
-		}
-		if leftOut > 0 {
-			more = []any{"left_out", leftOut}
-		}
-	}
-	w.logger.Log(context.Background(), level, text, more...)
-	return n, nil
-}
-
-// repeatsPerMinute is how many lines of one kind all groups of a node log a minute, and
-// at once. A peer that is away has each group say the same several times a second.
-const repeatsPerMinute = 10
-
-// lineLimiter bounds how many lines of each kind are logged. The kinds are raft's
-// messages without what differs from one time to the next.
-type lineLimiter struct {
-	mu    sync.Mutex
-	kinds map[string]*repeated
-}
-
-type repeated struct {
-	pace    *rate.Limiter
-	leftOut int
-}
-
-// allow says whether a line may be logged, and how many of its kind were not since the
-// last one that was.
-func (r *lineLimiter) allow(line string) (leftOut int, ok bool) {
-	_, kind, _ := strings.Cut(line, ": ") // after the group's name
-	kind, _, _ = strings.Cut(kind, "=")
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	k := r.kinds[kind]
-	if k == nil {
-		if r.kinds == nil {
-			r.kinds = make(map[string]*repeated)
-		}
-		k = &repeated{pace: rate.NewLimiter(rate.Every(time.Minute/repeatsPerMinute), repeatsPerMinute)}
-		r.kinds[kind] = k
-	}
-	if !k.pace.Allow() {
-		k.leftOut++
-		return 0, false
-	}
-	leftOut, k.leftOut = k.leftOut, 0
-	return leftOut, true
 }

@@ -1,4 +1,4 @@
-package raftstore
+package raftstore_test
 
 import (
 	"errors"
@@ -8,28 +8,31 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/history"
+	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // splitHistory is three files: one from before a split, and one each of shards 2 and 3.
 type splitHistory struct {
-	node        *testNode
-	left, right *Group
+	node        *storetest.Node
+	left, right *group.Group
 	spans       map[string]history.Span
 }
 
 func newSplitHistory(t *testing.T) *splitHistory {
-	c, n := newRecordingNode(t)
+	c, n := storetest.NewRecordingNode(t)
 	h := &splitHistory{node: n, spans: make(map[string]history.Span)}
-	write := func(name string, g *Group) *Group {
-		h.spans[name] = history.Span{Slots: g.Record().Arc, UpTo: mustPut(t, g, keyIn(g.Record().Arc), name)}
+	write := func(name string, g *group.Group) *group.Group {
+		h.spans[name] = history.Span{Slots: g.Record().Arc, UpTo: storetest.MustPut(t, g, storetest.KeyIn(g.Record().Arc), name)}
 		return g
 	}
-	write("both", c.leader(2))
-	c.split(2, 3, 8000)
-	h.left, h.right = write("left", c.leader(2)), write("right", c.leader(3))
-	if err := n.store.flush(); err != nil {
+	write("both", c.Leader(2))
+	c.Split(2, 3, 8000)
+	h.left, h.right = write("left", c.Leader(2)), write("right", c.Leader(3))
+	if err := n.Store.Engine().Flush(); err != nil {
 		t.Fatal(err)
 	}
 	return h
@@ -38,82 +41,77 @@ func newSplitHistory(t *testing.T) *splitHistory {
 func (h *splitHistory) want(t *testing.T, kept ...string) {
 	t.Helper()
 	for name, span := range h.spans {
-		if _, found := h.node.store.History().Newest(span); found != slices.Contains(kept, name) {
+		if _, found := h.node.Store.Engine().History().Newest(span); found != slices.Contains(kept, name) {
 			t.Errorf("file %q exists: %t, want only %q", name, found, kept)
 		}
 	}
 }
 
 func TestHF5_FilesGoWithTheirReplica(t *testing.T) {
-	mark := func(s *Store, g *Group) error {
-		return s.quarantineReplica(Quarantined{Shard: g.shard, Replica: g.replica, Reason: "damaged"})
+	mark := func(s *raftstore.Store, g *group.Group) error {
+		return s.QuarantineReplica(raftstore.Quarantined{Shard: g.Shard(), Replica: g.Replica(), Reason: "damaged"})
 	}
-	retire := func(s *Store, g *Group) error { return s.Retire(s.running, g.shard, g.replica) }
+	retire := func(s *raftstore.Store, g *group.Group) error {
+		return s.Retire(s.Engine().Context(), g.Shard(), g.Replica())
+	}
 	for name, test := range map[string]struct {
-		end         func(*Store, *Group) error
+		end         func(*raftstore.Store, *group.Group) error
 		interrupted bool
 		kept        []string
 	}{
 		"removed": {end: retire, kept: []string{"both", "left"}},
-		"crash after the tombstone": {interrupted: true, kept: []string{"both", "left"}, end: func(s *Store, g *Group) error {
-			return s.log.Retire(uint64(g.shard), uint64(g.replica))
+		"crash after the tombstone": {interrupted: true, kept: []string{"both", "left"}, end: func(s *raftstore.Store, g *group.Group) error {
+			return s.Engine().Log().Retire(uint64(g.Shard()), uint64(g.Replica()))
 		}},
-		"quarantined": {kept: []string{"left"}, end: func(s *Store, g *Group) error {
+		"quarantined": {kept: []string{"left"}, end: func(s *raftstore.Store, g *group.Group) error {
 			s.Quarantine(g, errors.New("damaged"))
 			return nil
 		}},
 		"crash after the mark": {end: mark, interrupted: true, kept: []string{"left"}},
-		"removed after a failed deletion": {kept: []string{"left"}, end: func(s *Store, g *Group) error {
+		"removed after a failed deletion": {kept: []string{"left"}, end: func(s *raftstore.Store, g *group.Group) error {
 			return errors.Join(mark(s, g), retire(s, g))
 		}},
-		"set aside": {kept: []string{"left"}, end: func(s *Store, g *Group) error {
-			return s.SetAside(s.running, g.Record(), g.replica, "given up")
+		"set aside": {kept: []string{"left"}, end: func(s *raftstore.Store, g *group.Group) error {
+			return s.SetAside(s.Engine().Context(), g.Record(), g.Replica(), "given up")
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := newSplitHistory(t)
-				if err := test.end(h.node.store, h.right); err != nil {
+				if err := test.end(h.node.Store, h.right); err != nil {
 					t.Fatal(err)
 				}
 				if !test.interrupted {
 					h.want(t, test.kept...)
 				}
-				h.node.crash()
-				h.node.start()
+				h.node.Crash()
+				h.node.Start()
 				h.want(t, test.kept...)
 			})
 		})
 	}
 }
 
-func TestHF5_AnUnreadableReplicaMayOwnAnyOtherSlot(t *testing.T) {
-	owners := slotOwners{sound: []shardmap.Arc{{From: 10, To: 20}, {To: 10}}, unreadable: true}
-	if owners.unwanted(shardmap.Arc{To: 20}) || !owners.unwanted(shardmap.Arc{To: 21}) {
-		t.Error("exactly the files within the sound replicas must be kept")
-	}
-}
-
 func TestHF3_ARollbackLeavesAGapInTheFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, n := newRecordingNode(t)
-		mustPut(t, c.leader(2), "k", "in the image")
-		n.store.History().Sync()
+		c, n := storetest.NewRecordingNode(t)
+		storetest.MustPut(t, c.Leader(2), "k", "in the image")
+		n.Store.Engine().History().Sync()
 		time.Sleep(time.Minute)
-		lost := n.store.opts.Clock.WallMicros() // the version of a write after the image
-		n.crash()
+		lost := n.Store.Options().Clock.WallMicros() // the version of a write after the image
+		n.Crash()
 		time.Sleep(time.Minute)
-		recording := n.opts
-		n.opts = func(o *Options) {
+		recording := n.Tune
+		n.Tune = func(o *raftstore.Options) {
 			recording(o)
 			o.MaybeRolledBack = true
 		}
-		n.start()
-		if files := n.store.History().Stats().Files; files != 0 {
+		n.Start()
+		if files := n.Store.Engine().History().Stats().Files; files != 0 {
 			t.Errorf("%d files of the image were kept", files)
 		}
-		first := mustPut(t, c.leader(2), "k", "first")
-		if floor := n.store.History().Floor(wholeRing, mustPut(t, c.leader(2), "k", "second")); floor <= lost || floor > first {
+		first := storetest.MustPut(t, c.Leader(2), "k", "first")
+		if floor := n.Store.Engine().History().Floor(storetest.WholeRing, storetest.MustPut(t, c.Leader(2), "k", "second")); floor <= lost || floor > first {
 			t.Errorf("the floor is %d, want it between %d and %d", floor, lost, first)
 		}
 	})
@@ -121,26 +119,26 @@ func TestHF3_ARollbackLeavesAGapInTheFiles(t *testing.T) {
 
 func TestHF3_TheGapOfARollbackOutlastsARestartAndAMerge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, n := newRecordingNode(t)
-		c.split(2, 3, 8000)
-		left, right := c.leader(2).Record().Arc, c.leader(3).Record().Arc
+		c, n := storetest.NewRecordingNode(t)
+		c.Split(2, 3, 8000)
+		left, right := c.Leader(2).Record().Arc, c.Leader(3).Record().Arc
 		time.Sleep(time.Minute)
-		lost, recording := n.store.opts.Clock.WallMicros(), n.opts
+		lost, recording := n.Store.Options().Clock.WallMicros(), n.Tune
 		for _, rolledBack := range []bool{true, false} {
-			n.crash()
+			n.Crash()
 			time.Sleep(time.Minute)
-			n.opts = func(o *Options) {
+			n.Tune = func(o *raftstore.Options) {
 				recording(o)
 				o.MaybeRolledBack = rolledBack
 			}
-			n.start()
+			n.Start()
 		}
-		mustPut(t, c.leader(2), keyIn(left), "the right shard stays idle")
-		c.leader(3)
-		c.mergeNow(2, 3)
-		last := mustPut(t, c.leader(2), "k", "merged")
+		storetest.MustPut(t, c.Leader(2), storetest.KeyIn(left), "the right shard stays idle")
+		c.Leader(3)
+		c.MergeNow(2, 3)
+		last := storetest.MustPut(t, c.Leader(2), "k", "merged")
 		for _, slots := range []shardmap.Arc{left, right} {
-			if floor := n.store.History().Floor(slots, last); floor <= lost || floor >= last {
+			if floor := n.Store.Engine().History().Floor(slots, last); floor <= lost || floor >= last {
 				t.Errorf("the floor of slots %s is %d, want it between %d and %d", slots, floor, lost, last)
 			}
 		}
@@ -149,29 +147,29 @@ func TestHF3_TheGapOfARollbackOutlastsARestartAndAMerge(t *testing.T) {
 
 func TestHF3_NoReplicaAcceptsATokenThatARollbackHasLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3)
-		c.create(record(2, wholeRing, 1, 2, 3))
-		lost := mustPut(t, c.leader(2), "k", "in the images") + 1000
-		for _, n := range c.nodes {
-			if err := n.store.RaiseLevel(shardmap.HistoryLevel); err != nil {
+		c := storetest.NewCluster(t, 3)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		lost := storetest.MustPut(t, c.Leader(2), "k", "in the images") + 1000
+		for _, n := range c.Nodes {
+			if err := n.Store.Engine().RaiseClusterVersion(shardmap.HistoryLevel); err != nil {
 				t.Fatal(err)
 			}
-			n.crash()
+			n.Crash()
 		}
 		time.Sleep(time.Minute)
-		for _, n := range c.nodes {
-			n.opts = func(o *Options) { o.MaybeRolledBack = true }
-			n.start()
+		for _, n := range c.Nodes {
+			n.Tune = func(o *raftstore.Options) { o.MaybeRolledBack = true }
+			n.Start()
 		}
-		first := c.leader(2)
-		later := mustPut(t, first, "k", "later")
+		first := c.Leader(2)
+		later := storetest.MustPut(t, first, "k", "later")
 		if err := first.TransferLeadership(t.Context(), ""); err != nil { // the successor must not discard again
 			t.Fatal(err)
 		}
-		mustPut(t, c.leader(2, first.store.opts.Self), "k", "last")
-		c.agree(2)
-		for id, n := range c.nodes {
-			g, _ := n.store.Group(2)
+		storetest.MustPut(t, c.Leader(2, first.Node()), "k", "last")
+		c.Agree(2)
+		for id, n := range c.Nodes {
+			g, _ := n.Store.Group(2)
 			for token, want := range map[uint64]kverr.Kind{lost: kverr.Compacted, later: kverr.None} {
 				if _, err := g.Watch(t.Context(), token, false); kverr.KindOf(err) != want {
 					t.Errorf("on node %s, a watch after version %d got %v, want %v", id, token, err, want)
@@ -183,26 +181,26 @@ func TestHF3_NoReplicaAcceptsATokenThatARollbackHasLost(t *testing.T) {
 
 func TestHF3_AFastClockIsNotTakenForARollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3)
-		c.create(record(2, wholeRing, 1, 2, 3))
-		for _, n := range c.nodes {
-			if err := n.store.RaiseLevel(shardmap.HistoryLevel); err != nil {
+		c := storetest.NewCluster(t, 3)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		for _, n := range c.Nodes {
+			if err := n.Store.Engine().RaiseClusterVersion(shardmap.HistoryLevel); err != nil {
 				t.Fatal(err)
 			}
 		}
-		first, restored := c.leader(2), c.follower(2).store.opts.Self
-		n := c.nodes[restored]
-		n.crash()
-		n.wall, n.opts = time.Hour, func(o *Options) { o.MaybeRolledBack = true }
-		n.start()
+		first, restored := c.Leader(2), c.Follower(2).Node()
+		n := c.Nodes[restored]
+		n.Crash()
+		n.Wall, n.Tune = time.Hour, func(o *raftstore.Options) { o.MaybeRolledBack = true }
+		n.Start()
 		time.Sleep(5 * time.Second)
-		token := mustPut(t, first, "k", "led with current data")
-		c.agree(2)
+		token := storetest.MustPut(t, first, "k", "led with current data")
+		c.Agree(2)
 		if err := first.TransferLeadership(t.Context(), restored); err != nil {
 			t.Fatal(err)
 		}
-		mustPut(t, c.leader(2, first.store.opts.Self), "k", "led by the restored node")
-		c.agree(2)
+		storetest.MustPut(t, c.Leader(2, first.Node()), "k", "led by the restored node")
+		c.Agree(2)
 		if _, err := first.Watch(t.Context(), token, false); err != nil {
 			t.Errorf("nothing was lost, but a watch got: %v", err)
 		}

@@ -1,4 +1,4 @@
-package raftstore
+package raftstore_test
 
 import (
 	"bytes"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -24,56 +25,56 @@ import (
 // shard goes on with the others, and so do the node's other shards.
 func TestAQuarantinedReplicaNeitherServesNorVotes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3)
+		c := storetest.NewCluster(t, 3)
 		low, high := shardmap.Arc{From: 0, To: 8000}, shardmap.Arc{From: 8000, To: shardmap.Slots}
-		c.create(record(2, low, 1, 2, 3), record(3, high, 1, 2, 3))
-		g := c.leader(2)
-		mustPut(t, g, keyIn(low), "v")
-		bad := c.nodes[g.store.opts.Self] // the leader, of all
-		bad.store.Quarantine(g, errors.New("a test says so"))
-		next := c.leader(2, bad.id)
-		mustPut(t, next, keyIn(low), "w")
+		c.Create(storetest.Record(2, low, 1, 2, 3), storetest.Record(3, high, 1, 2, 3))
+		g := c.Leader(2)
+		storetest.MustPut(t, g, storetest.KeyIn(low), "v")
+		bad := c.Nodes[g.Node()] // the leader, of all
+		bad.Store.Quarantine(g, errors.New("a test says so"))
+		next := c.Leader(2, bad.ID)
+		storetest.MustPut(t, next, storetest.KeyIn(low), "w")
 		for range 2 {
-			if held := bad.store.Quarantined(); len(held) != 1 || held[0].Shard != 2 || held[0].Reason != "a test says so" {
+			if held := bad.Store.Quarantined(); len(held) != 1 || held[0].Shard != 2 || held[0].Reason != "a test says so" {
 				t.Fatalf("quarantined: %+v", held)
 			}
-			if _, runs := bad.store.Group(2); runs {
+			if _, runs := bad.Store.Group(2); runs {
 				t.Fatal("it runs")
 			}
-			if _, runs := bad.store.Group(3); !runs {
+			if _, runs := bad.Store.Group(3); !runs {
 				t.Fatal("the other shard does not run")
 			}
-			if err := bad.store.Create(context.Background(), []shardmap.Record{record(2, low, 1, 2, 3)}); kverr.KindOf(err) != kverr.Conflict {
+			if err := bad.Store.Create(context.Background(), []shardmap.Record{storetest.Record(2, low, 1, 2, 3)}); kverr.KindOf(err) != kverr.Conflict {
 				t.Fatalf("it was created again: %v", err)
 			}
-			if !bad.store.RetiredOrQuarantined(2, g.replica) || bad.store.RetiredOrQuarantined(2, g.replica+1) || bad.store.RetiredOrQuarantined(3, 300) {
+			if !bad.Store.RetiredOrQuarantined(2, g.Replica()) || bad.Store.RetiredOrQuarantined(2, g.Replica()+1) || bad.Store.RetiredOrQuarantined(3, 300) {
 				t.Fatal("another replica than the quarantined one is refused")
 			}
-			bad.crash()
-			bad.start()
+			bad.Crash()
+			bad.Start()
 		}
 		// With one of the two sound replicas gone there is no quorum: the quarantined
 		// one would make it, if it voted.
-		other := c.nodes[next.store.opts.Self]
-		var third *testNode
-		for id, n := range c.nodes {
-			if id != bad.id && id != other.id {
+		other := c.Nodes[next.Node()]
+		var third *storetest.Node
+		for id, n := range c.Nodes {
+			if id != bad.ID && id != other.ID {
 				third = n
 			}
 		}
-		c.isolate(third.id, true)
+		c.Isolate(third.ID, true)
 		time.Sleep(10 * time.Second)
-		if _, err := put(next, keyIn(low), "x"); err == nil {
+		if _, err := storetest.Put(next, storetest.KeyIn(low), "x"); err == nil {
 			t.Error("a write was acknowledged with the quarantined replica's help")
 		}
-		c.isolate(third.id, false)
-		mustPut(t, c.leader(2, bad.id), keyIn(low), "y")
+		c.Isolate(third.ID, false)
+		storetest.MustPut(t, c.Leader(2, bad.ID), storetest.KeyIn(low), "y")
 		// Retiring it takes what was kept.
-		if err := bad.store.Retire(context.Background(), 2, g.replica); err != nil {
+		if err := bad.Store.Retire(context.Background(), 2, g.Replica()); err != nil {
 			t.Fatal(err)
 		}
-		if left := bad.traces(2, low); left != nil || len(bad.store.Quarantined()) != 0 {
-			t.Errorf("left after its retirement: %v, %+v", left, bad.store.Quarantined())
+		if left := bad.Traces(2, low); left != nil || len(bad.Store.Quarantined()) != 0 {
+			t.Errorf("left after its retirement: %v, %+v", left, bad.Store.Quarantined())
 		}
 	})
 }
@@ -94,49 +95,49 @@ func TestL2_BootQuarantinesADamagedRecord(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newTestCluster(t, 3)
-				c.create(record(2, low, 1, 2, 3), record(3, high, 1, 2, 3))
-				mustPut(t, c.leader(2), keyIn(low), "v")
-				c.leader(3)
-				n := c.nodes[nodeID(2)]
-				batch := n.store.state.DB.NewBatch()
-				if err := errors.Join(damage(batch), batch.Commit(pebble.NoSync), n.store.state.Flush()); err != nil {
+				c := storetest.NewCluster(t, 3)
+				c.Create(storetest.Record(2, low, 1, 2, 3), storetest.Record(3, high, 1, 2, 3))
+				storetest.MustPut(t, c.Leader(2), storetest.KeyIn(low), "v")
+				c.Leader(3)
+				n := c.Nodes[storetest.NodeID(2)]
+				batch := n.Store.Engine().State().DB.NewBatch()
+				if err := errors.Join(damage(batch), batch.Commit(pebble.NoSync), n.Store.Engine().State().Flush()); err != nil {
 					t.Fatal(err)
 				}
-				n.crash()
-				n.start()
-				held := n.store.Quarantined()
+				n.Crash()
+				n.Start()
+				held := n.Store.Quarantined()
 				if len(held) != 1 || held[0].Shard != 2 || held[0].Replica != 201 {
 					t.Fatalf("quarantined: %+v", held)
 				}
 				t.Log(held[0].Reason)
-				if _, runs := n.store.Group(3); !runs {
+				if _, runs := n.Store.Group(3); !runs {
 					t.Error("the sound shard does not run")
 				}
-				mustPut(t, c.leader(2), keyIn(low), "w")
+				storetest.MustPut(t, c.Leader(2), storetest.KeyIn(low), "w")
 				// Its data stays when it is retired, and that is said, each time; a replica
 				// that never was here is retired without a word of that.
 				if name == "applied position gone" { // its record says what is its own
-					if err := n.store.Retire(t.Context(), 2, 201); err != nil || n.traces(2, low) != nil || len(n.store.Quarantined()) != 0 {
-						t.Errorf("retired: %v, %v, %+v", err, n.traces(2, low), n.store.Quarantined())
+					if err := n.Store.Retire(t.Context(), 2, 201); err != nil || n.Traces(2, low) != nil || len(n.Store.Quarantined()) != 0 {
+						t.Errorf("retired: %v, %v, %+v", err, n.Traces(2, low), n.Store.Quarantined())
 					}
 					return
 				}
 				for range 2 {
 					var e *kverr.Error
-					err := n.store.Retire(t.Context(), 2, 201)
+					err := n.Store.Retire(t.Context(), 2, 201)
 					if !errors.As(err, &e) || e.Kind != kverr.Internal || e.Shard != 2 || !strings.Contains(err.Error(), "its data remains in data") {
 						t.Errorf("retired with an unreadable record: %v", err)
 					}
-					held = n.store.Quarantined()
+					held = n.Store.Quarantined()
 					if len(held) != 1 || held[0].Shard != 2 || !strings.HasPrefix(held[0].Reason, "retired, but") {
 						t.Errorf("quarantined then: %+v", held)
 					}
 				}
-				if err := n.store.Retire(t.Context(), 9, 901); err != nil {
+				if err := n.Store.Retire(t.Context(), 9, 901); err != nil {
 					t.Error(err)
 				}
-				if !n.store.RetiredOrQuarantined(2, 201) || !n.store.RetiredOrQuarantined(9, 901) {
+				if !n.Store.RetiredOrQuarantined(2, 201) || !n.Store.RetiredOrQuarantined(9, 901) {
 					t.Error("a retired replica could run")
 				}
 			})
@@ -149,10 +150,10 @@ func TestL2_BootQuarantinesADamagedRecord(t *testing.T) {
 // damage, and its shard goes on. Boot reads the first block only, which is sound.
 func TestADamagedTableQuarantinesTheReplicaInIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3)
+		c := storetest.NewCluster(t, 3)
 		low, high := shardmap.Arc{From: 0, To: 8000}, shardmap.Arc{From: 8000, To: shardmap.Slots}
-		c.create(record(2, low, 1, 2, 3), record(3, high, 1, 2, 3))
-		n := c.nodes[nodeID(3)]
+		c.Create(storetest.Record(2, low, 1, 2, 3), storetest.Record(3, high, 1, 2, 3))
+		n := c.Nodes[storetest.NodeID(3)]
 		written := make(map[string]string)
 		for i := 0; len(written) < 300; i++ {
 			if key := fmt.Sprint("key", i); low.Contains(shardmap.SlotOf([]byte(key))) {
@@ -161,44 +162,44 @@ func TestADamagedTableQuarantinesTheReplicaInIt(t *testing.T) {
 				rng := rand.NewChaCha8([32]byte{byte(i), byte(i >> 8)})
 				_, _ = rng.Read(value)
 				written[key] = string(value)
-				mustPut(t, c.leader(2), key, string(value))
+				storetest.MustPut(t, c.Leader(2), key, string(value))
 			}
 		}
-		c.agree(2)
-		if err := n.store.state.Flush(); err != nil {
+		c.Agree(2)
+		if err := n.Store.Engine().State().Flush(); err != nil {
 			t.Fatal(err)
 		}
-		n.crash()
-		large := largeTables(t, n.fs) // a compaction may have left an obsolete one
+		n.Crash()
+		large := largeTables(t, n.FS) // a compaction may have left an obsolete one
 		if len(large) == 0 {
 			t.Fatal("no large table was written; the test shows nothing")
 		}
 		for name, content := range large {
-			rewrite(t, n.fs, name, flipped(content, len(content)/2))
+			rewrite(t, n.FS, name, flipped(content, len(content)/2))
 		}
-		n.start()
-		if held := n.store.Quarantined(); len(held) != 0 {
+		n.Start()
+		if held := n.Store.Quarantined(); len(held) != 0 {
 			t.Fatalf("boot met the damage, the test is about a running replica: %+v", held)
 		}
-		c.leader(2)
-		c.leader(3)
-		if _, _, err := n.group(2).Hash(); err == nil {
+		c.Leader(2)
+		c.Leader(3)
+		if _, _, err := n.Group(2).Applied().Hash(); err == nil {
 			t.Fatal("the damaged replica could be read")
 		}
-		c.await("the replica is quarantined", time.Minute, func() bool {
-			held := n.store.Quarantined()
+		c.Await("the replica is quarantined", time.Minute, func() bool {
+			held := n.Store.Quarantined()
 			return len(held) == 1 && held[0].Shard == 2
 		})
-		if _, state := n.store.DatabaseEvents(); state.Corruptions == 0 {
+		if _, state := n.Store.DatabaseEvents(); state.Corruptions == 0 {
 			t.Error("the damage that was met is not counted")
 		}
-		if _, runs := n.store.Group(3); !runs {
+		if _, runs := n.Store.Group(3); !runs {
 			t.Error("the sound shard does not run")
 		}
 		for key, value := range written {
-			mustGet(t, c.leader(2), key, value)
+			storetest.MustGet(t, c.Leader(2), key, value)
 		}
-		mustPut(t, c.leader(2), keyIn(low), "w")
+		storetest.MustPut(t, c.Leader(2), storetest.KeyIn(low), "w")
 	})
 }
 

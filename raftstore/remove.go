@@ -7,7 +7,6 @@ import (
 
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -43,7 +42,7 @@ func (s *Store) retire(ctx context.Context, shard shardmap.ShardID, replica shar
 	if replica == 0 {
 		return kverr.New(kverr.Invalid, "raftstore: shard %d: no replica specified", shard)
 	}
-	if g, here := s.Group(shard); here && g.replica == replica { // nobody else knows whom it has taken in
+	if g, here := s.Group(shard); here && g.Replica() == replica { // nobody else knows whom it has taken in
 		if err := s.endTakenIn(ctx, g.Lineage().Merge); err != nil {
 			return err
 		}
@@ -53,18 +52,18 @@ func (s *Store) retire(ctx context.Context, shard shardmap.ShardID, replica shar
 		return fmt.Errorf("raftstore: retire shard %d: %w", shard, err)
 	}
 	defer release()
-	if s.dead.Load() { // an earlier call may have left raft running, which needs its log
+	if s.engine.Failed() { // an earlier call may have left raft running, which needs its log
 		return errors.Join(errFailed, kverr.New(kverr.Unavailable, "raftstore: retire shard %d", shard))
 	}
 	held := s.holds(shard, replica)
-	if g, here := s.Group(shard); here && g.replica == replica && s.unregister(g) {
+	if g, here := s.Group(shard); here && g.Replica() == replica && s.unregister(g) {
 		if err := s.stopUnregistered(g); err != nil {
 			return err
 		}
 		rec := g.Record()
-		known = &rec       // it ran until now, and knows what is its own
-		g.excisions.Add(1) // and stays odd: for a read that is still under way
-		s.opts.Failpoints.Hit(failpoint.RemovalStopped)
+		known = &rec                // it ran until now, and knows what is its own
+		g.Applied().BeginExcision() // and never ends: for a read that is still under way
+		s.opts.Hooks.Failpoints.Hit(failpoint.RemovalStopped)
 	}
 	if err := s.keepSplitOffs(ctx, shard); err != nil {
 		return fmt.Errorf("raftstore: shard %d: persist the shards split from it: %w", shard, err)
@@ -75,11 +74,11 @@ func (s *Store) retire(ctx context.Context, shard shardmap.ShardID, replica shar
 		}
 	}
 	s.opts.Network.Retire(uint64(shard), replica)
-	if err := s.log.Retire(uint64(shard), uint64(replica)); err != nil {
+	if err := s.engine.Log().Retire(uint64(shard), uint64(replica)); err != nil {
 		return fmt.Errorf("raftstore: shard %d: retire replica %d: %w", shard, replica, err)
 	}
-	s.opts.Failpoints.Hit(failpoint.RemovalTombstoned)
-	rec, found, damage, err := s.recordOf(shard, replica)
+	s.opts.Hooks.Failpoints.Hit(failpoint.RemovalTombstoned)
+	rec, found, damage, err := s.engine.DescriptorOf(shard, replica)
 	switch {
 	case err != nil:
 		return err
@@ -93,13 +92,13 @@ func (s *Store) retire(ctx context.Context, shard shardmap.ShardID, replica shar
 		return nil
 	}
 	s.quarantined.remove(shard, replica)
-	s.warnUnpruned(s.pruneHistory())
+	s.keeper.WarnUnpruned(s.pruneHistory())
 	return s.finishRemoval(ctx, rec)
 }
 
 // holds reports whether anything of a replica is here.
 func (s *Store) holds(shard shardmap.ShardID, replica shardmap.ReplicaID) bool {
-	info := s.log.Info(uint64(shard))
+	info := s.engine.Log().Info(uint64(shard))
 	m, held := s.quarantined.get(shard)
 	return info.Exists && info.Replica == uint64(replica) || held && m.Replica == replica
 }
@@ -119,43 +118,11 @@ func (s *Store) keepsData(shard shardmap.ShardID, replica shardmap.ReplicaID, da
 
 // finishRemoval takes the data of a replica whose retirement is on disk.
 func (s *Store) finishRemoval(ctx context.Context, rec shardmap.Record) error {
-	if err := s.excise(ctx, rec.Arc); err != nil {
+	if err := s.engine.Excise(ctx, rec.Arc); err != nil {
 		return fmt.Errorf("raftstore: shard %d: remove its data: %w", rec.Shard, err)
 	}
-	s.opts.Failpoints.Hit(failpoint.RemovalExcised)
+	s.opts.Hooks.Failpoints.Hit(failpoint.RemovalExcised)
 	s.opts.Logger.Info("removed a retired replica", "shard", rec.Shard, "arc", rec.Arc)
-	s.opts.Failpoints.Hit(failpoint.RemovalNoted)
+	s.opts.Hooks.Failpoints.Hit(failpoint.RemovalNoted)
 	return nil
-}
-
-// excise takes an arc out of the state database, durably. The flush first: an
-// overlapping memtable would make all shards' applies wait for one during the
-// excise, and Pebble 2.1.7 panics, or takes data from it, where a snapshot for a follower
-// is opened meanwhile that needs a memtable too. On a full disk it waits for space until
-// ctx ends.
-func (s *Store) excise(ctx context.Context, arc shardmap.Arc) error {
-	defer s.space.ForceFlushes()() // or moving a replica away would not relieve a full disk (AD5)
-	if err := s.flushWithin(ctx); err != nil {
-		return err
-	}
-	from, to := state.Span(arc)
-	return s.index.Remove(ctx, arc, func() error { return s.state.Excise(context.Background(), from, to) })
-}
-
-// recordOf finds the stored record of a replica that does not run. damage is what
-// could not be read meanwhile: it may have been that record.
-func (s *Store) recordOf(shard shardmap.ShardID, replica shardmap.ReplicaID) (rec shardmap.Record, found bool, damage, err error) {
-	stored, err := s.storedRecords()
-	if err != nil {
-		return shardmap.Record{}, false, nil, err
-	}
-	for _, rec := range stored.records {
-		// One that its shard has removed is not in the record any more, and has no log.
-		member, ok := rec.On(s.opts.Self)
-		left := !ok && s.log.Info(uint64(shard)).Replica == 0
-		if rec.Shard == shard && (left || ok && member.ID == replica) {
-			return rec, true, nil, nil
-		}
-	}
-	return shardmap.Record{}, false, stored.damage, nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -55,12 +56,12 @@ func (h *restartHistory) of(shard shardmap.ShardID) (count uint64, last string) 
 	return r.count, r.last
 }
 
-// restart replaces a group by a new one on the same replica, as if its node had
+// Restart replaces a group by a new one on the same replica, as if its node had
 // been restarted: a supervised way out of states that raft cannot leave. While it
 // runs the store does not have the shard; what waited is answered as unknown if it
 // was proposed and as not applied if not. It does nothing when g is not the
 // replica that runs, and is refused within a minute of the last one.
-func (s *Store) restart(g *Group, why string) error {
+func (s *Store) Restart(g *group.Group, why string) error {
 	return s.restartAfter(g, why, func() error { return nil })
 }
 
@@ -70,7 +71,7 @@ func (s *Store) lifecycleTurn(ctx context.Context) (release func(), err error) {
 	select {
 	case s.lifecycle <- struct{}{}:
 		return func() { <-s.lifecycle }, nil
-	case <-s.stopping:
+	case <-s.engine.Stopping():
 		return nil, kverr.New(kverr.Closed, "raftstore: the store is stopped")
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -78,31 +79,31 @@ func (s *Store) lifecycleTurn(ctx context.Context) (release func(), err error) {
 }
 
 // restartAfter is restart with something to be done while the replica does not run.
-func (s *Store) restartAfter(g *Group, why string, meanwhile func() error) error {
+func (s *Store) restartAfter(g *group.Group, why string, meanwhile func() error) error {
 	release, err := s.lifecycleTurn(context.Background())
 	if err != nil { // the store is stopping
 		return nil
 	}
 	defer release()
-	if now, here := s.Group(g.shard); !here || now != g {
+	if now, here := s.Group(g.Shard()); !here || now != g {
 		return nil // stopped, removed or restarted meanwhile
 	}
-	if err := s.history.begin(g.shard, why, s.opts.Clock.Mono()); err != nil {
+	if err := s.restarted.begin(g.Shard(), why, s.opts.Clock.Mono()); err != nil {
 		return err
 	}
 	if !s.unregister(g) {
 		return nil // the store is being stopped
 	}
 	s.counters.groupRestarts.Add(1)
-	s.opts.Logger.Warn("restarting a group in place", "shard", g.shard, "reason", why)
+	s.opts.Logger.Warn("restarting a group in place", "shard", g.Shard(), "reason", why)
 	if err := s.stopUnregistered(g); err != nil {
 		return err
 	}
 	if err := meanwhile(); err != nil {
-		s.fatal(err)
+		s.engine.Fatal(err)
 		return err
 	}
-	if s.isStopping() {
+	if s.engine.IsStopping() {
 		return nil
 	}
 	return s.reopen(g)
@@ -114,44 +115,33 @@ func (s *Store) Restarts(shard shardmap.ShardID) bool {
 	if _, runs := s.Group(shard); runs {
 		return false
 	}
-	info := s.log.Info(uint64(shard))
+	info := s.engine.Log().Info(uint64(shard))
 	return info.Replica != 0 && !s.RetiredOrQuarantined(shard, shardmap.ReplicaID(info.Replica))
 }
 
-// pause waits, or until the store is stopped.
-func (s *Store) pause(d time.Duration) error {
-	over := time.NewTimer(d)
-	defer over.Stop()
-	select {
-	case <-over.C:
-	case <-s.stopping:
-	}
-	return nil
-}
-
 // reopen starts a stopped replica again. It passes the same checks as at boot.
-func (s *Store) reopen(g *Group) error {
+func (s *Store) reopen(g *group.Group) error {
 	rec := g.Record() // only now: it may have changed until the group had stopped
-	_, damage, err := s.recoverReplica(rec)
-	if damage != nil && !s.takenIn(rec) {
-		defer func() { s.warnUnpruned(s.pruneHistory()) }()
-		return s.quarantineReplica(Quarantined{Shard: g.shard, Replica: g.replica, Reason: damage.Error()})
+	_, damage, err := s.engine.RecoverReplica(rec)
+	if damage != nil && !s.engine.MergedAway(rec) {
+		defer func() { s.keeper.WarnUnpruned(s.pruneHistory()) }()
+		return s.quarantineReplica(Quarantined{Shard: g.Shard(), Replica: g.Replica(), Reason: damage.Error()})
 	}
-	var fresh *Group
+	var fresh *group.Group
 	if damage == nil && err == nil {
-		fresh, err = s.open(rec, g.replica)
+		fresh, err = s.open(rec, g.Replica())
 	}
-	if damage != nil || err != nil && s.takenIn(rec) {
+	if damage != nil || err != nil && s.engine.MergedAway(rec) {
 		return nil // endTakenIn does the rest
 	}
 	if err != nil {
 		// The replica would be missing until the process restarts, so it restarts now.
-		err = fmt.Errorf("raftstore: restart shard %d: %w", g.shard, err)
-		s.fatal(err)
+		err = fmt.Errorf("raftstore: restart shard %d: %w", g.Shard(), err)
+		s.engine.Fatal(err)
 		return err
 	}
 	if err := s.register(fresh); err != nil {
-		return errors.Join(err, fresh.stop())
+		return errors.Join(err, fresh.Stop())
 	}
 	s.reportStarted(fresh)
 	return nil
@@ -159,24 +149,24 @@ func (s *Store) reopen(g *Group) error {
 
 // stopUnregistered stops a group that is no longer in the table, and does the
 // sweeper's work for it: raft may be waiting for a slow disk meanwhile.
-func (s *Store) stopUnregistered(g *Group) error {
+func (s *Store) stopUnregistered(g *group.Group) error {
 	stopped := make(chan error, 1)
-	why := &kverr.Error{Kind: kverr.Unavailable, Shard: uint64(g.shard),
-		Message: fmt.Sprintf("shard %d: its replica on this node is being restarted or removed", g.shard)}
-	s.restarts.Go(func() { stopped <- g.stopWith(why) })
-	tick := time.NewTicker(sweepEvery)
+	why := &kverr.Error{Kind: kverr.Unavailable, Shard: uint64(g.Shard()),
+		Message: fmt.Sprintf("shard %d: its replica on this node is being restarted or removed", g.Shard())}
+	s.restarts.Go(func() { stopped <- g.StopWith(why) })
+	tick := time.NewTicker(SweepEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case err := <-stopped:
 			if err != nil {
-				return fmt.Errorf("raftstore: stop shard %d: %w", g.shard, err)
+				return fmt.Errorf("raftstore: stop shard %d: %w", g.Shard(), err)
 			}
 			return nil
 		case now := <-tick.C:
-			g.proposals.expire(now)
-		case <-s.died: // raft waits for a log write that is never answered; Stop ends that
-			return errors.Join(errFailed, kverr.New(kverr.Unavailable, "raftstore: stop shard %d", g.shard))
+			g.Writes().Proposals().Expire(now)
+		case <-s.engine.Died(): // raft waits for a log write that is never answered; Stop ends that
+			return errors.Join(errFailed, kverr.New(kverr.Unavailable, "raftstore: stop shard %d", g.Shard()))
 		}
 	}
 }

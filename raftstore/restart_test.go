@@ -1,4 +1,4 @@
-package raftstore
+package raftstore_test
 
 import (
 	"errors"
@@ -10,14 +10,17 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // load is clients that write and read one key each through whoever leads, and
 // check the answers.
 type load struct {
-	c       *testCluster
+	c       *storetest.Cluster
 	stop    chan struct{}
 	clients sync.WaitGroup
 
@@ -27,28 +30,12 @@ type load struct {
 	refused int
 }
 
-func startLoad(c *testCluster, shard shardmap.ShardID, clients int) *load {
+func startLoad(c *storetest.Cluster, shard shardmap.ShardID, clients int) *load {
 	l := &load{c: c, stop: make(chan struct{})}
 	for i := range clients {
 		l.clients.Go(func() { l.client(shard, fmt.Sprint("client", i)) })
 	}
 	return l
-}
-
-// ready is any replica that would take a request now.
-func (c *testCluster) ready(shard shardmap.ShardID) *Group {
-	for _, n := range c.nodes {
-		c.mu.Lock()
-		store := n.store
-		c.mu.Unlock()
-		if store == nil {
-			continue
-		}
-		if g, ok := store.Group(shard); ok && g.Status().Ready {
-			return g
-		}
-	}
-	return nil
 }
 
 // client writes rising numbers. What it reads must be the last one that was
@@ -61,12 +48,12 @@ func (l *load) client(shard shardmap.ShardID, key string) {
 			return
 		case <-time.After(20 * time.Millisecond):
 		}
-		g := l.c.ready(shard)
+		g := l.c.Ready(shard)
 		if g == nil {
 			continue
 		}
 		tried++
-		r, err := put(g, key, fmt.Sprintf("%08d", tried))
+		r, err := storetest.Put(g, key, fmt.Sprintf("%08d", tried))
 		l.mu.Lock()
 		switch kind := kverr.KindOf(err); {
 		case err == nil && r.Verdict == state.Applied:
@@ -78,23 +65,23 @@ func (l *load) client(shard shardmap.ShardID, key string) {
 			l.refused++
 			tried-- // it says that it was not applied: a later read must not find it
 		default:
-			l.c.t.Errorf("put: %v, %v", r.Verdict, err)
+			l.c.T.Errorf("put: %v, %v", r.Verdict, err)
 		}
 		l.mu.Unlock()
-		if g = l.c.ready(shard); g == nil {
+		if g = l.c.Ready(shard); g == nil {
 			continue
 		}
-		v, err := get(g, key)
+		v, err := storetest.Get(g, key)
 		switch kind := kverr.KindOf(err); {
 		case err == nil:
 			var read int
 			_, _ = fmt.Sscanf(string(v.Data), "%d", &read)
 			if read < acked || read > tried {
-				l.c.t.Errorf("%s: read %d, acknowledged were %d, tried %d", key, read, acked, tried)
+				l.c.T.Errorf("%s: read %d, acknowledged were %d, tried %d", key, read, acked, tried)
 			}
 		case kind == kverr.NotLeader, kind == kverr.Unavailable, kind == kverr.Closed, kind == kverr.Overloaded:
 		default:
-			l.c.t.Errorf("get: %v", err)
+			l.c.T.Errorf("get: %v", err)
 		}
 	}
 }
@@ -103,37 +90,37 @@ func (l *load) client(shard shardmap.ShardID, key string) {
 func (l *load) end(atLeast int) {
 	close(l.stop)
 	l.clients.Wait()
-	l.c.t.Logf("%d writes acknowledged, %d unknown, %d refused", l.acked, l.unknown, l.refused)
+	l.c.T.Logf("%d writes acknowledged, %d unknown, %d refused", l.acked, l.unknown, l.refused)
 	if l.acked < atLeast {
-		l.c.t.Errorf("only %d writes were acknowledged: the test was too quiet", l.acked)
+		l.c.T.Errorf("only %d writes were acknowledged: the test was too quiet", l.acked)
 	}
 }
 
 func TestRestart_UnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3)
-		c.create(record(2, wholeRing, 1, 2, 3))
-		c.leader(2)
-		c.slowDown(4 * time.Millisecond)
+		c := storetest.NewCluster(t, 3)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		c.Leader(2)
+		c.SlowDown(4 * time.Millisecond)
 		l := startLoad(c, 2, 6)
 		restarts := make(map[shardmap.NodeID]uint64)
 		for i := range 30 {
 			time.Sleep(time.Duration(rand.Int64N(int64(10 * time.Second))))
-			g := c.leader(2) // restart the leader more often than the others
+			g := c.Leader(2) // restart the leader more often than the others
 			if i%3 == 0 {
-				g = c.nodes[nodeID(i/3%3+1)].group(2)
+				g = c.Nodes[storetest.NodeID(i/3%3+1)].Group(2)
 			}
 			// Left to luck, some node might have no restart, and no restart meet a write.
-			c.await("a write is in flight at the leader", time.Minute, func() bool { return !g.serves() || !g.admission.Writes.Empty() })
-			err := g.store.restart(g, fmt.Sprint("test ", i))
+			c.Await("a write is in flight at the leader", time.Minute, func() bool { return !g.Role().Serves() || !g.Admission().Writes.Empty() })
+			err := storetest.StoreOf(g).Restart(g, fmt.Sprint("test ", i))
 			switch {
 			case err == nil:
-				restarts[g.store.opts.Self]++
-				st := c.nodes[g.store.opts.Self].group(2).Status()
-				if st.Restarts != restarts[g.store.opts.Self] || st.LastRestart != fmt.Sprint("test ", i) {
+				restarts[g.Node()]++
+				st := c.Nodes[g.Node()].Group(2).Status()
+				if st.Restarts != restarts[g.Node()] || st.LastRestart != fmt.Sprint("test ", i) {
 					t.Errorf("status after restart %d: %+v", i, st)
 				}
-			case !errors.Is(err, errRestartedLately):
+			case !errors.Is(err, raftstore.ErrRestartedLately):
 				t.Fatal(err)
 			}
 		}
@@ -142,16 +129,16 @@ func TestRestart_UnderLoad(t *testing.T) {
 			t.Error("no write was disturbed: the test was too quiet")
 		}
 		total := uint64(0)
-		for _, n := range c.nodes {
-			total += n.store.Counters().GroupRestarts
-			if got := n.store.Counters().GroupRestarts; got != restarts[n.id] {
-				t.Errorf("node %s counts %d restarts, %d were made", n.id, got, restarts[n.id])
+		for _, n := range c.Nodes {
+			total += n.Store.Counters().GroupRestarts
+			if got := n.Store.Counters().GroupRestarts; got != restarts[n.ID] {
+				t.Errorf("node %s counts %d restarts, %d were made", n.ID, got, restarts[n.ID])
 			}
 		}
 		if total < 4 {
 			t.Errorf("%d restarts: the test was too quiet", total)
 		}
-		c.agree(2)
+		c.Agree(2)
 	})
 }
 
@@ -160,34 +147,34 @@ func TestRestart_UnderLoad(t *testing.T) {
 // meanwhile and the log is long.
 func TestRestart_TheLogIsNotCutAheadOfTheReplay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3)
-		c.create(record(2, wholeRing, 1, 2, 3))
-		n := c.nodes[nodeID(3)]
-		c.leader(2, n.id)
+		c := storetest.NewCluster(t, 3)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		n := c.Nodes[storetest.NodeID(3)]
+		c.Leader(2, n.ID)
 		for i := range 300 {
-			mustPut(t, c.leader(2, n.id), fmt.Sprint("key", i), "v")
+			storetest.MustPut(t, c.Leader(2, n.ID), fmt.Sprint("key", i), "v")
 		}
-		c.agree(2)
-		old := n.group(2)
-		c.isolate(n.id, true) // nobody tells it what is committed
-		if err := n.store.restart(old, "test"); err != nil {
+		c.Agree(2)
+		old := n.Group(2)
+		c.Isolate(n.ID, true) // nobody tells it what is committed
+		if err := n.Store.Restart(old, "test"); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.store.flush(); err != nil {
+		if err := n.Store.Engine().Flush(); err != nil {
 			t.Fatal(err)
 		}
-		for _, g := range []*Group{old, n.group(2)} { // a flusher may know both
-			if err := g.truncate(0, 1); err != nil {
+		for _, g := range []*group.Group{old, n.Group(2)} { // a flusher may know both
+			if err := g.Truncate(0, 1); err != nil {
 				t.Error(err)
 			}
 		}
-		c.isolate(n.id, false)
-		mustPut(t, c.leader(2), "after", "v")
-		c.agree(2)
-		if err := n.group(2).truncate(0, 1); err != nil {
+		c.Isolate(n.ID, false)
+		storetest.MustPut(t, c.Leader(2), "after", "v")
+		c.Agree(2)
+		if err := n.Group(2).Truncate(0, 1); err != nil {
 			t.Error(err)
 		}
-		if first, err := n.group(2).log.FirstIndex(); err != nil || first < 200 {
+		if first, err := n.Group(2).Log().FirstIndex(); err != nil || first < 200 {
 			t.Errorf("the log begins at %d, %v", first, err)
 		}
 	})
@@ -196,26 +183,26 @@ func TestRestart_TheLogIsNotCutAheadOfTheReplay(t *testing.T) {
 // L6: whatever waits when its group is restarted is answered at once, and says the
 // truth. Raft's futures would not tell: some never resolve (upstream #498, #145).
 func TestLive_498_EverythingIsAnsweredAtARestartAndAtAStop(t *testing.T) {
-	for what, end := range map[string]func(n *testNode, g *Group) error{
-		"restart": func(_ *testNode, g *Group) error { return g.store.restart(g, "test") },
-		"stop":    func(n *testNode, _ *Group) error { n.stop(); return nil },
+	for what, end := range map[string]func(n *storetest.Node, g *group.Group) error{
+		"restart": func(_ *storetest.Node, g *group.Group) error { return storetest.StoreOf(g).Restart(g, "test") },
+		"stop":    func(n *storetest.Node, _ *group.Group) error { n.Stop(); return nil },
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newTestCluster(t, 3)
-				c.create(record(2, wholeRing, 1, 2, 3))
-				g := c.leader(2)
-				self := c.nodes[g.store.opts.Self]
-				c.isolate(self.id, true) // nothing is committed from here on
+				c := storetest.NewCluster(t, 3)
+				c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+				g := c.Leader(2)
+				self := c.Nodes[g.Node()]
+				c.Isolate(self.ID, true) // nothing is committed from here on
 				synctest.Wait()
 				kinds := make(chan kverr.Kind, 200)
 				for i := range 100 {
 					go func() {
-						_, err := put(g, fmt.Sprint("k", i), "v")
+						_, err := storetest.Put(g, fmt.Sprint("k", i), "v")
 						kinds <- kverr.KindOf(err)
 					}()
 					go func() {
-						_, err := get(g, "k0")
+						_, err := storetest.Get(g, "k0")
 						kinds <- kverr.KindOf(err)
 					}()
 				}
@@ -251,49 +238,49 @@ func TestLive_498_EverythingIsAnsweredAtARestartAndAtAStop(t *testing.T) {
 // Meanwhile the other shards work and callers hear in time.
 func TestRestart_WaitsForARaftThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3)
+		c := storetest.NewCluster(t, 3)
 		hang := make(chan struct{})
 		var hanging sync.Mutex
 		blocked := false
-		for _, n := range c.nodes {
-			n.stop()
-			n.listen()
-			n.opts = func(o *Options) {
+		for _, n := range c.Nodes {
+			n.Stop()
+			n.Listen()
+			n.Tune = func(o *raftstore.Options) {
 				o.Events.Applied = func(shardmap.ShardID) {
 					hanging.Lock()
-					hangs := blocked && n.id == nodeID(1)
+					hangs := blocked && n.ID == storetest.NodeID(1)
 					hanging.Unlock()
 					if hangs {
 						<-hang
 					}
 				}
 			}
-			n.start()
+			n.Start()
 		}
-		system := record(shardmap.SystemShard, shardmap.Arc{From: shardmap.SystemSlot, To: shardmap.SlotEnd}, 1, 2, 3)
-		c.create(system, record(2, wholeRing, 1, 2, 3))
-		c.leader(2)
-		g := c.leader(shardmap.SystemShard)
-		if g.store.opts.Self != nodeID(1) {
+		system := storetest.Record(shardmap.SystemShard, shardmap.Arc{From: shardmap.SystemSlot, To: shardmap.SlotEnd}, 1, 2, 3)
+		c.Create(system, storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		c.Leader(2)
+		g := c.Leader(shardmap.SystemShard)
+		if g.Node() != storetest.NodeID(1) {
 			t.Fatal("the test needs node 1 to lead")
 		}
 		hanging.Lock()
 		blocked = true
 		hanging.Unlock()
 		written := make(chan error, 2)
-		go func() { _, err := put(g, "a", "1"); written <- err }()
-		go func() { _, err := put(g, "b", "1"); written <- err }()
+		go func() { _, err := storetest.Put(g, "a", "1"); written <- err }()
+		go func() { _, err := storetest.Put(g, "b", "1"); written <- err }()
 		synctest.Wait()
 
 		restarted := make(chan error, 1)
-		go func() { restarted <- g.store.restart(g, "test") }()
+		go func() { restarted <- storetest.StoreOf(g).Restart(g, "test") }()
 		time.Sleep(10 * time.Second)
 		select {
 		case err := <-restarted:
 			t.Fatalf("the restart did not wait for raft: %v", err)
 		default:
 		}
-		if _, here := g.store.Group(shardmap.SystemShard); here {
+		if _, here := storetest.StoreOf(g).Group(shardmap.SystemShard); here {
 			t.Error("the store offers a replica that is being restarted")
 		}
 		for range 2 {
@@ -306,37 +293,37 @@ func TestRestart_WaitsForARaftThatHangs(t *testing.T) {
 				t.Error("a write waits for a raft that hangs, past its deadline")
 			}
 		}
-		mustPut(t, c.leader(2), keyIn(wholeRing), "works")
-		mustPut(t, c.leader(shardmap.SystemShard), "c", "another leads")
+		storetest.MustPut(t, c.Leader(2), storetest.KeyIn(storetest.WholeRing), "works")
+		storetest.MustPut(t, c.Leader(shardmap.SystemShard), "c", "another leads")
 		close(hang)
 		if err := <-restarted; err != nil {
 			t.Fatal(err)
 		}
-		c.agree(shardmap.SystemShard)
+		c.Agree(shardmap.SystemShard)
 	})
 }
 
 func TestRestart_IsRefusedWithinAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3)
-		c.create(record(2, wholeRing, 1, 2, 3))
-		n := c.nodes[nodeID(3)]
-		old := n.group(2)
-		if err := n.store.restart(old, "first"); err != nil {
+		c := storetest.NewCluster(t, 3)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		n := c.Nodes[storetest.NodeID(3)]
+		old := n.Group(2)
+		if err := n.Store.Restart(old, "first"); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.store.restart(old, "of one that is gone"); err != nil || n.group(2).Status().Restarts != 1 {
-			t.Errorf("restarting a group that does not run: %v, %d restarts", err, n.group(2).Status().Restarts)
+		if err := n.Store.Restart(old, "of one that is gone"); err != nil || n.Group(2).Status().Restarts != 1 {
+			t.Errorf("restarting a group that does not run: %v, %d restarts", err, n.Group(2).Status().Restarts)
 		}
-		time.Sleep(restartEvery - time.Second)
-		if err := n.store.restart(n.group(2), "second"); !errors.Is(err, errRestartedLately) {
+		time.Sleep(raftstore.RestartEvery - time.Second)
+		if err := n.Store.Restart(n.Group(2), "second"); !errors.Is(err, raftstore.ErrRestartedLately) {
 			t.Errorf("a second restart within a minute: %v", err)
 		}
 		time.Sleep(2 * time.Second)
-		if err := n.store.restart(n.group(2), "third"); err != nil {
+		if err := n.Store.Restart(n.Group(2), "third"); err != nil {
 			t.Errorf("a restart after a minute: %v", err)
 		}
-		if st := n.group(2).Status(); st.Restarts != 2 || st.LastRestart != "third" {
+		if st := n.Group(2).Status(); st.Restarts != 2 || st.LastRestart != "third" {
 			t.Errorf("status: %+v", st)
 		}
 	})
@@ -346,18 +333,18 @@ func TestRestart_IsRefusedWithinAMinute(t *testing.T) {
 // back.
 func TestRestart_IsKnownOfWhileItLasts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3)
-		defer c.stop()
-		c.create(record(2, wholeRing, 1, 2, 3))
-		g := c.leader(2)
-		err := g.store.restartAfter(g, "test", func() error {
-			if !g.store.Restarts(2) || g.store.Restarts(3) {
-				t.Errorf("shard 2 restarts: %t, shard 3, which is not here: %t", g.store.Restarts(2), g.store.Restarts(3))
+		c := storetest.NewCluster(t, 3)
+		defer c.Stop()
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		g := c.Leader(2)
+		err := storetest.StoreOf(g).RestartAfter(g, "test", func() error {
+			if !storetest.StoreOf(g).Restarts(2) || storetest.StoreOf(g).Restarts(3) {
+				t.Errorf("shard 2 restarts: %t, shard 3, which is not here: %t", storetest.StoreOf(g).Restarts(2), storetest.StoreOf(g).Restarts(3))
 			}
 			return nil
 		})
-		if err != nil || g.store.Restarts(2) {
-			t.Errorf("afterwards: %t, %v", g.store.Restarts(2), err)
+		if err != nil || storetest.StoreOf(g).Restarts(2) {
+			t.Errorf("afterwards: %t, %v", storetest.StoreOf(g).Restarts(2), err)
 		}
 	})
 }

@@ -8,7 +8,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -22,7 +25,7 @@ func (s *Store) Seed(ctx context.Context, rec shardmap.Record, seed state.Seed) 
 	if err := s.createSeeded(ctx, rec, seed); err != nil {
 		return fmt.Errorf("raftstore: seed shard %d: %w", rec.Shard, err)
 	}
-	_, err := s.awaitRecovered(ctx, rec.Shard, Recovery{MemberEpoch: rec.MemberEpoch})
+	_, err := s.awaitRecovered(ctx, rec.Shard, group.Recovery{MemberEpoch: rec.MemberEpoch})
 	return err
 }
 
@@ -32,7 +35,7 @@ func (s *Store) createSeeded(ctx context.Context, rec shardmap.Record, seed stat
 		return err
 	}
 	defer release()
-	if len(rec.Replicas) != 1 || s.log.Info(uint64(rec.Shard)).Replica != 0 {
+	if len(rec.Replicas) != 1 || s.engine.Log().Info(uint64(rec.Shard)).Replica != 0 {
 		return kverr.New(kverr.Conflict, "the shard already has a replica")
 	}
 	records, err := s.admitCreate([]shardmap.Record{rec})
@@ -40,15 +43,15 @@ func (s *Store) createSeeded(ctx context.Context, rec shardmap.Record, seed stat
 		return err
 	}
 	// A replica with an unreadable record may have left keys behind.
-	if err := s.excise(ctx, rec.Arc); err != nil {
+	if err := s.engine.Excise(ctx, rec.Arc); err != nil {
 		return err
 	}
-	batch := s.index.NewBatch() // the slots may still be covered
-	if err = state.CreateSeeded(batch, rec, initial.Index, initial.Term, raft.EncodeConfiguration(configurationOf(rec)), seed); err == nil {
+	batch := s.engine.Index().NewBatch() // the slots may still be covered
+	if err = state.CreateSeeded(batch, rec, storage.Initial.Index, storage.Initial.Term, raft.EncodeConfiguration(transport.ConfigurationOf(rec)), seed); err == nil {
 		err = batch.Commit()
 	}
 	if err := errors.Join(err, batch.Close()); err != nil {
 		return err
 	}
-	return s.createAll(context.WithoutCancel(ctx), records, initial) // finds the state and starts the log
+	return s.createAll(context.WithoutCancel(ctx), records, storage.Initial) // finds the state and starts the log
 }

@@ -4,14 +4,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/setaside"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -20,7 +21,7 @@ func (s *Store) Archive() *setaside.Archive { return s.quarantined.archive }
 
 func (s *Store) openArchive() (err error) {
 	s.quarantined.archive, err = setaside.Open(setaside.Options{
-		FS: s.space.FS(), StoreDir: s.opts.Dir, Logger: s.opts.Logger, Room: s.space.Room, Fatal: s.fatal,
+		FS: s.engine.Space().FS(), StoreDir: s.opts.Dir, Logger: s.opts.Logger, Room: s.engine.Space().Room, Fatal: s.engine.Fatal,
 	})
 	return err
 }
@@ -31,7 +32,7 @@ func (s *Store) openArchive() (err error) {
 // The replica is quarantined first, so that it cannot accept writes that the copy lacks. It stays so
 // after an error or a crash, until the call is repeated.
 func (s *Store) SetAside(ctx context.Context, rec shardmap.Record, replica shardmap.ReplicaID, reason string) error {
-	if g, runs := s.Group(rec.Shard); runs && g.replica == replica {
+	if g, runs := s.Group(rec.Shard); runs && g.Replica() == replica {
 		if err := s.endTakenIn(ctx, g.Lineage().Merge); err != nil {
 			return err
 		}
@@ -56,54 +57,37 @@ func (s *Store) saveReplica(ctx context.Context, r setaside.Replica) (unreadable
 		return false, err
 	}
 	defer release()
-	if g, runs := s.Group(r.Shard); runs && g.replica == r.ID {
+	if g, runs := s.Group(r.Shard); runs && g.Replica() == r.ID {
 		return false, kverr.New(kverr.Unavailable, "the replica has just started, so the node will retry")
 	}
-	stored, err := s.storedRecords()
+	stored, err := s.engine.ReadDescriptors()
 	if err != nil {
 		return false, err
 	}
-	at := slices.IndexFunc(stored.records, func(rec shardmap.Record) bool { return rec.Shard == r.Shard && s.residentOf(rec) == r.ID })
-	unreadable = at < 0 && stored.damage != nil && s.holds(r.Shard, r.ID)
+	at := slices.IndexFunc(stored.Records, func(rec shardmap.Record) bool { return rec.Shard == r.Shard && s.engine.ResidentOf(rec) == r.ID })
+	unreadable = at < 0 && stored.Damage != nil && s.holds(r.Shard, r.ID)
 	hasData := unreadable
 	if at >= 0 {
-		r.Slots = stored.records[at].Arc
-		applied, _, err := state.LoadPosition(statedb.Read(s.state), r.Slots.From)
-		hasData = err != nil || applied.Index != blankIndex
+		r.Slots = stored.Records[at].Arc
+		applied, _, err := state.LoadPosition(statedb.Read(s.engine.State()), r.Slots.From)
+		hasData = err != nil || applied.Index != storage.BlankIndex
 	}
-	retired := s.log.IsRetired(logstore.Member{Group: uint64(r.Shard), Replica: uint64(r.ID)})
+	retired := s.engine.Log().IsRetired(logstore.Member{Group: uint64(r.Shard), Replica: uint64(r.ID)})
 	if !hasData || retired || r.Shard == shardmap.SystemShard {
 		return unreadable, nil
 	}
-	if err := s.flushWithin(ctx); err != nil {
+	if err := s.engine.FlushWithin(ctx); err != nil {
 		return unreadable, err
 	}
-	ctx, cancel := s.untilStop(ctx)
+	ctx, cancel := s.engine.UntilStop(ctx)
 	defer cancel()
-	source := setaside.Source{Self: s.opts.Self, State: s.state.DB, Log: s.logOf, ApplyConfiguration: applyConfiguration}
+	source := setaside.Source{Self: s.opts.Self, State: s.engine.State().DB, Log: s.logOf, ApplyConfiguration: group.ApplyConfiguration}
 	return unreadable, s.Archive().Save(ctx, source, r)
 }
 
 func (s *Store) logOf(shard shardmap.ShardID, replica shardmap.ReplicaID) setaside.Log {
-	if info := s.log.Info(uint64(shard)); !info.Exists || info.Replica != uint64(replica) {
+	if info := s.engine.Log().Info(uint64(shard)); !info.Exists || info.Replica != uint64(replica) {
 		return nil
 	}
-	return s.log.Group(uint64(shard))
-}
-
-// untilStop returns a context that also ends when the store begins to stop.
-func (s *Store) untilStop(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		select {
-		case <-s.stopping:
-			cancel()
-		case <-ctx.Done():
-		}
-	})
-	return ctx, func() {
-		cancel()
-		watcher.Wait()
-	}
+	return s.engine.Log().Group(uint64(shard))
 }

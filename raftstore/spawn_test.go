@@ -1,26 +1,28 @@
-package raftstore
+package raftstore_test
 
 import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringfort/ringfort/raftstore/storetest"
 )
 
 func TestStopWaitsForSpawnedWorkAndAdmitsNoMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 1)
-		defer c.stop()
-		n := c.nodes[nodeID(1)]
-		s := n.store
+		c := storetest.NewCluster(t, 1)
+		defer c.Stop()
+		n := c.Nodes[storetest.NodeID(1)]
+		s := n.Store
 		var finished, late atomic.Bool
-		s.spawn(func() {
-			<-s.stopping
-			s.spawn(func() { late.Store(true) })
+		s.Spawn(func() {
+			<-s.Engine().Stopping()
+			s.Spawn(func() { late.Store(true) })
 			time.Sleep(time.Second)
 			finished.Store(true)
 		})
-		n.stop()
+		n.Stop()
 		if !finished.Load() || late.Load() {
 			t.Errorf("earlier work has finished: %t; work from during the stop has run: %t", finished.Load(), late.Load())
 		}

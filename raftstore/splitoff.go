@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/hashicorp/raft"
-
-	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -20,7 +18,7 @@ import (
 // then leave a log without a record. That is no loss: the record is written in one batch with the
 // applied index of the shard that was split, so if it is gone, that shard's log still has the
 // split. That it was committed is sure: the new shard's log has begun. So the next start applies it
-// again without asking anybody (applySplits), and startChild finds the log that is there. What follows
+// again without asking anybody (applySplits), and StartChild finds the log that is there. What follows
 // in that log is applied again too.
 //
 // So the log of the shard that was split must not go before the record is durable: truncations go
@@ -42,7 +40,7 @@ func (s *Store) keepSplitOffs(ctx context.Context, of shardmap.ShardID) error {
 		_, settled := s.quarantined.get(shard)
 		if !settled {
 			var err error
-			if _, settled, err = s.durableApplied(shard, b.from); err != nil {
+			if _, settled, err = s.engine.DurableApplied(shard, b.from); err != nil {
 				return err
 			}
 		}
@@ -50,14 +48,14 @@ func (s *Store) keepSplitOffs(ctx context.Context, of shardmap.ShardID) error {
 			delete(s.splitOffs, shard)
 			continue
 		}
-		rec, found, err := state.ReadRecord(statedb.Read(s.state), b.from)
+		rec, found, err := state.ReadRecord(statedb.Read(s.engine.State()), b.from)
 		switch {
 		case err != nil:
 			return err
 		case found && rec.Shard == shard:
-			err = s.flushWithin(ctx)
-		case s.log.Info(uint64(shard)).Replica != 0:
-			err = s.quarantineReplica(Quarantined{Shard: shard, Replica: shardmap.ReplicaID(s.log.Info(uint64(shard)).Replica),
+			err = s.engine.FlushWithin(ctx)
+		case s.engine.Log().Info(uint64(shard)).Replica != 0:
+			err = s.quarantineReplica(Quarantined{Shard: shard, Replica: shardmap.ReplicaID(s.engine.Log().Info(uint64(shard)).Replica),
 				Reason: "the shard that it was split off has left this node before it had applied the split again"})
 		}
 		if err != nil {
@@ -77,7 +75,7 @@ func (s *Store) awaitSplits(sound []resident, known map[uint64]bool) error {
 	}
 	var sources []source
 	for _, r := range sound {
-		applied, _, err := state.LoadApplied(statedb.Read(s.state), r.record.Arc.From)
+		applied, _, err := state.LoadApplied(statedb.Read(s.engine.State()), r.record.Arc.From)
 		if err != nil {
 			return fmt.Errorf("raftstore: shard %d: read its applied index: %w", r.record.Shard, err)
 		}
@@ -85,12 +83,12 @@ func (s *Store) awaitSplits(sound []resident, known map[uint64]bool) error {
 	}
 	for i := 0; i < len(sources); i++ { // it grows
 		of := sources[i]
-		for _, group := range s.log.Groups() {
-			child, info := shardmap.ShardID(group), s.log.Info(group)
+		for _, group := range s.engine.Log().Groups() {
+			child, info := shardmap.ShardID(group), s.engine.Log().Info(group)
 			if _, found := s.splitOffs[child]; found || known[group] || info.Replica == 0 || info.Quarantined != "" || info.Boundary <= of.applied {
 				continue
 			}
-			if from, made := s.madeBy(of.shard, child, info); made {
+			if from, made := s.engine.MadeBy(of.shard, child, info); made {
 				s.splitOffs[child] = splitOff{of: of.shard, index: info.Boundary, from: from}
 				sources = append(sources, source{child, info.Boundary})
 			}
@@ -99,78 +97,8 @@ func (s *Store) awaitSplits(sound []resident, known map[uint64]bool) error {
 	return nil
 }
 
-// applySplits applies a shard's log again up to the last split that has made another shard here, before
-// its raft starts: that may have lost its majority, or its members may have dropped this replica, and
-// what was split off needs neither.
-func (g *Group) applySplits() error {
-	until := uint64(0)
-	for _, b := range g.store.splitOffs {
-		if b.of == g.shard {
-			until = max(until, b.index)
-		}
-	}
-	var entries []*raft.Log
-	for index := g.applied.Load().index + 1; index <= until; index++ {
-		entry := new(raft.Log)
-		if err := g.log.GetLog(index, entry); err != nil {
-			return err
-		}
-		if entry.Type == raft.LogCommand && state.IsMerge(entry.Data) { // it needs its neighbour, which has not started
-			break
-		}
-		if entry.Type == raft.LogCommand || entry.Type == raft.LogConfiguration { // the rest is raft's own
-			entries = append(entries, entry)
-		}
-	}
-	for len(entries) > 0 {
-		n, err := g.applySome(entries)
-		if err != nil {
-			return err
-		}
-		entries = entries[n:]
-	}
-	return nil
-}
-
-// madeBy reports whether a shard's log has the split that made another one: its log begins at the
-// position of that entry.
-func (s *Store) madeBy(of, child shardmap.ShardID, info logstore.Info) (from shardmap.Slot, made bool) {
-	var entry raft.Log
-	if s.log.Group(uint64(of)).GetLog(info.Boundary, &entry) != nil ||
-		entry.Type != raft.LogCommand || entry.Term != info.BoundaryTerm || !state.IsSplit(entry.Data) {
-		return 0, false
-	}
-	split, err := state.DecodeSplit(entry.Data)
-	member, _ := split.Child.On(s.opts.Self)
-	return split.Child.Arc.From, err == nil && split.Child.Shard == child && uint64(member.ID) == info.Replica
-}
-
-// durableApplied is what raft takes for the replica's snapshot: what is durable or, of one that was just split off, what
-// comes back after a crash.
-func (g *Group) durableApplied(from shardmap.Slot) (state.AppliedState, bool, error) {
-	applied, found, err := g.store.durableApplied(g.shard, from)
-	if err == nil && !found && g.begun != nil {
-		return *g.begun, true, nil
-	}
-	return applied, found, err
-}
-
-// noteBegun notes the state that a replica begins with, if that is not durable.
-func (g *Group) noteBegun(from shardmap.Slot) error {
-	_, found, err := g.store.durableApplied(g.shard, from)
-	if err != nil || found {
-		return err
-	}
-	begun, found, err := state.LoadApplied(statedb.Read(g.store.state), from)
-	if err == nil && !found {
-		err = kverr.New(kverr.Internal, "shard %d: the applied position is missing", g.shard)
-	}
-	g.begun = &begun
-	return err
-}
-
 // hasLeft reports whether a replica was retired or quarantined, so that its log is not applied again.
-func (s *Store) hasLeft(g *Group) bool {
-	q, held := s.quarantined.get(g.shard)
-	return held && q.Replica == g.replica || s.log.IsRetired(logstore.Member{Group: uint64(g.shard), Replica: uint64(g.replica)})
+func (s *Store) hasLeft(g *group.Group) bool {
+	q, held := s.quarantined.get(g.Shard())
+	return held && q.Replica == g.Replica() || s.engine.Log().IsRetired(logstore.Member{Group: uint64(g.Shard()), Replica: uint64(g.Replica())})
 }

@@ -1,4 +1,4 @@
-package raftstore
+package raftstore_test
 
 import (
 	"errors"
@@ -15,7 +15,10 @@ import (
 	"github.com/ringfort/ringfort/internal/hang"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/group"
+	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -26,11 +29,11 @@ type slowTables struct {
 	sync atomic.Int64
 }
 
-func (n *testNode) watchTables() *slowTables {
+func watchTables(n *storetest.Node) *slowTables {
 	tables := new(slowTables)
-	n.stop()
-	n.listen()
-	n.opts = func(o *Options) {
+	n.Stop()
+	n.Listen()
+	n.Tune = func(o *raftstore.Options) {
 		o.FlushInterval, o.FlushBytes = time.Hour, 1<<40
 		o.FS = errorfs.Wrap(o.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 			syncs := op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData
@@ -41,8 +44,8 @@ func (n *testNode) watchTables() *slowTables {
 			return nil
 		}))
 	}
-	n.start()
-	n.cluster.t.Cleanup(tables.heal)
+	n.Start()
+	n.Cluster.T.Cleanup(tables.heal)
 	return tables
 }
 
@@ -51,26 +54,17 @@ func (s *slowTables) heal() {
 	s.End()
 }
 
-// fillMemTables writes seven memtables' worth of values, with a pause after each.
-func fillMemTables(t *testing.T, g *Group, pause time.Duration) {
-	t.Helper()
-	for i := range 7 * 16 {
-		mustPut(t, g, fmt.Sprint("k", i), incompressible(i, 64<<10))
-		time.Sleep(pause)
-	}
-}
-
 // slowFollowers returns the leader of a new shard, and count followers whose tables are slow.
-func slowFollowers(t *testing.T, count int, sync time.Duration) (g *Group, nodes []*testNode, tables []*slowTables) {
-	c := newTestCluster(t, 3)
-	all := make(map[*testNode]*slowTables)
-	for _, n := range c.nodes {
-		all[n] = n.watchTables()
+func slowFollowers(t *testing.T, count int, sync time.Duration) (g *group.Group, nodes []*storetest.Node, tables []*slowTables) {
+	c := storetest.NewCluster(t, 3)
+	all := make(map[*storetest.Node]*slowTables)
+	for _, n := range c.Nodes {
+		all[n] = watchTables(n)
 	}
-	c.create(record(2, wholeRing, 1, 2, 3))
-	g = c.leader(2)
+	c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+	g = c.Leader(2)
 	for n, s := range all {
-		if n.store != g.store && len(nodes) < count {
+		if n.Store != storetest.StoreOf(g) && len(nodes) < count {
 			s.sync.Store(int64(sync))
 			nodes, tables = append(nodes, n), append(tables, s)
 		}
@@ -78,18 +72,18 @@ func slowFollowers(t *testing.T, count int, sync time.Duration) (g *Group, nodes
 	return g, nodes, tables
 }
 
-func slowFollower(t *testing.T, sync time.Duration) (*Group, *testNode, *slowTables) {
+func slowFollower(t *testing.T, sync time.Duration) (*group.Group, *storetest.Node, *slowTables) {
 	g, nodes, tables := slowFollowers(t, 1, sync)
 	return g, nodes[0], tables[0]
 }
 
-func (n *testNode) catchesUpWith(leader *Group) {
-	n.cluster.t.Helper()
-	n.cluster.await("the follower catches up", time.Minute, func() bool {
-		g, ok := n.store.Group(leader.shard)
-		return ok && g.applied.Load().index == leader.applied.Load().index
+func catchesUpWith(n *storetest.Node, leader *group.Group) {
+	n.Cluster.T.Helper()
+	n.Cluster.Await("the follower catches up", time.Minute, func() bool {
+		g, ok := n.Store.Group(leader.Shard())
+		return ok && g.Applied().Current().Index == leader.Applied().Current().Index
 	})
-	n.cluster.agree(leader.shard)
+	n.Cluster.Agree(leader.Shard())
 }
 
 // A burst of writes stalls the database before the follower can decline anything. Each sync
@@ -102,12 +96,12 @@ func TestD3_AWriteStallIsNoHungDisk(t *testing.T) {
 	for round := 0; round < 10 && stalled < longStall; round++ {
 		synctest.Test(t, func(t *testing.T) {
 			g, n, tables := slowFollower(t, 8*time.Second)
-			fillMemTables(t, g, 0)
+			storetest.FillMemTables(t, g, 0)
 			time.Sleep(40 * time.Second)
-			_, state := n.store.DatabaseEvents()
+			_, state := n.Store.DatabaseEvents()
 			stalled = state.Stalled
 			tables.heal()
-			n.catchesUpWith(g)
+			catchesUpWith(n, g)
 		})
 	}
 	if stalled < longStall {
@@ -119,16 +113,16 @@ func TestAFollowerDeclinesEntriesNearAWriteStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, n, tables := slowFollower(t, 8*time.Second)
 		term := g.Status().Term
-		fillMemTables(t, g, 50*time.Millisecond)
-		if _, state := n.store.DatabaseEvents(); state.Stalls > 0 || n.store.Disk().DeclinedAppends == 0 {
-			t.Errorf("%d write stalls, %d declined appends", state.Stalls, n.store.Disk().DeclinedAppends)
+		storetest.FillMemTables(t, g, 50*time.Millisecond)
+		if _, state := n.Store.DatabaseEvents(); state.Stalls > 0 || n.Store.Disk().DeclinedAppends == 0 {
+			t.Errorf("%d write stalls, %d declined appends", state.Stalls, n.Store.Disk().DeclinedAppends)
 		}
 		time.Sleep(30 * time.Second) // longer than any watchdog waits
-		if st := g.Status(); !st.Ready || st.Term != term || n.store.Counters().GroupRestarts > 0 {
+		if st := g.Status(); !st.Ready || st.Term != term || n.Store.Counters().GroupRestarts > 0 {
 			t.Errorf("the shard was disturbed: %+v", st)
 		}
 		tables.heal()
-		n.catchesUpWith(g)
+		catchesUpWith(n, g)
 	})
 }
 
@@ -136,11 +130,11 @@ func TestAFollowerDeclinesEntriesNearAWriteStall(t *testing.T) {
 func TestD1_AHungFlushEndsTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, n, tables := slowFollower(t, 0)
-		n.mayDie = true
+		n.MayDie = true
 		tables.Begin()
 		start := time.Now()
-		fillMemTables(t, g, 50*time.Millisecond)
-		if _, hung := errors.AsType[*HungDiskError](n.awaitDeath()); !hung {
+		storetest.FillMemTables(t, g, 50*time.Millisecond)
+		if _, hung := errors.AsType[*raftstore.HungDiskError](awaitDeath(n)); !hung {
 			t.Error("the node did not exit for a hung disk")
 		}
 		within(t, "the end", time.Since(start), 15*time.Second, 20*time.Second)
@@ -152,17 +146,17 @@ func TestD1_AHungFlushEndsTheNode(t *testing.T) {
 func TestALeaderRejectsWritesWhileItsQuorumIsNearAWriteStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, nodes, tables := slowFollowers(t, 2, 12*time.Second)
-		nodes[0].cluster.lose(func(_, _ shardmap.NodeID, m *peerv1.Message) bool {
+		nodes[0].Cluster.Lose(func(_, _ shardmap.NodeID, m *peerv1.Message) bool {
 			if a := m.GetAppend(); a != nil {
 				a.Needed = false
 			}
 			return false
 		})
-		mustPut(t, g, "a", "1")
+		storetest.MustPut(t, g, "a", "1")
 		var err error
 		for i := 0; err == nil && i < 200; i++ {
 			select {
-			case err = <-propose(g, fmt.Sprint("k", i), incompressible(i, 64<<10)):
+			case err = <-storetest.Propose(g, fmt.Sprint("k", i), storetest.Incompressible(i, 64<<10)):
 				time.Sleep(50 * time.Millisecond)
 			case <-time.After(time.Second): // it waits for the followers
 			}
@@ -170,62 +164,62 @@ func TestALeaderRejectsWritesWhileItsQuorumIsNearAWriteStall(t *testing.T) {
 		if !errors.Is(err, kverr.Overloaded) {
 			t.Errorf("a put: %v; want overloaded", err)
 		}
-		mustGet(t, g, "a", "1")
+		storetest.MustGet(t, g, "a", "1")
 		for _, s := range tables {
 			s.heal()
 		}
 		time.Sleep(15 * time.Second)
-		mustPut(t, g, "a", "2")
+		storetest.MustPut(t, g, "a", "2")
 	})
 }
 
 // This test runs in real time, because the second shard waits for Pebble's commit mutex (M1).
 func TestLogReplayResumesAfterAWriteStallOnAFullDisk(t *testing.T) {
 	const values, valueBytes = 128, 64 << 10
-	c := newTestCluster(t, 1)
-	n := c.nodes[nodeID(1)]
-	n.stop()
-	n.listen()
+	c := storetest.NewCluster(t, 1)
+	n := c.Nodes[storetest.NodeID(1)]
+	n.Stop()
+	n.Listen()
 	// Nothing is flushed, so the restart replays more than its smaller memtables can hold.
-	n.opts = func(o *Options) { o.MemTableBytes, o.FlushInterval, o.FlushBytes = 64<<20, time.Hour, 1<<40 }
-	n.start()
-	records := []shardmap.Record{record(2, lowerHalf, 1), record(3, upperHalf, 1)}
-	c.create(records...)
-	leaderOf := func(key string) *Group {
-		if lowerHalf.Contains(shardmap.SlotOf([]byte(key))) {
-			return c.leader(2)
+	n.Tune = func(o *raftstore.Options) { o.MemTableBytes, o.FlushInterval, o.FlushBytes = 64<<20, time.Hour, 1<<40 }
+	n.Start()
+	records := []shardmap.Record{storetest.Record(2, storetest.LowerHalf, 1), storetest.Record(3, storetest.UpperHalf, 1)}
+	c.Create(records...)
+	leaderOf := func(key string) *group.Group {
+		if storetest.LowerHalf.Contains(shardmap.SlotOf([]byte(key))) {
+			return c.Leader(2)
 		}
-		return c.leader(3)
+		return c.Leader(3)
 	}
 	for i := range values {
 		key := fmt.Sprint("k", i)
-		mustPut(t, leaderOf(key), key, incompressible(i, valueBytes))
+		storetest.MustPut(t, leaderOf(key), key, storetest.Incompressible(i, valueBytes))
 	}
-	n.crash()
+	n.Crash()
 
-	disk, err := quotafs.New(n.fs, "data", 1<<30)
+	disk, err := quotafs.New(n.FS, "data", 1<<30)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer disk.Fill(0)
-	n.opts = func(o *Options) { o.FS, o.LowSpaceBytes, o.BallastBytes = disk, 16<<20, 4<<20 }
-	n.apply.Begin()
-	n.start()
-	fillAll(c, []*quotafs.FS{disk}, 512<<10, diskspace.Critical)
-	n.apply.End()
-	c.await("the replay stalls", time.Minute, func() bool {
-		_, state := n.store.DatabaseEvents()
+	n.Tune = func(o *raftstore.Options) { o.FS, o.LowSpaceBytes, o.BallastBytes = disk, 16<<20, 4<<20 }
+	n.Apply.Begin()
+	n.Start()
+	storetest.FillAll(c, []*quotafs.FS{disk}, 512<<10, diskspace.Critical)
+	n.Apply.End()
+	c.Await("the replay stalls", time.Minute, func() bool {
+		_, state := n.Store.DatabaseEvents()
 		return state.Stalling
 	})
 
 	disk.Fill(0)
 	for i := range values {
 		key := fmt.Sprint("k", i)
-		mustGet(t, leaderOf(key), key, incompressible(i, valueBytes))
+		storetest.MustGet(t, leaderOf(key), key, storetest.Incompressible(i, valueBytes))
 	}
 	for _, rec := range records {
-		c.await("the shard accepts writes", time.Minute, func() bool {
-			_, err := put(c.leader(rec.Shard), keyIn(rec.Arc), "v")
+		c.Await("the shard accepts writes", time.Minute, func() bool {
+			_, err := storetest.Put(c.Leader(rec.Shard), storetest.KeyIn(rec.Arc), "v")
 			return err == nil
 		})
 	}

@@ -175,7 +175,7 @@ func sleeper(bubbles map[string]bool) rule {
 func TestTestsDoNotSleep(t *testing.T) {
 	bubbles := map[string]bool{}
 	for _, f := range allFiles(t) {
-		if f.isTest() && f.imports("testing/synctest") {
+		if f.isTest() && f.imports("testing/synctest") || f.imports(module+"/raftstore/group/grouptest") { // its Run opens a bubble
 			bubbles[f.dir()] = true
 		}
 	}

@@ -12,12 +12,13 @@ import (
 type layering struct {
 	mayImport map[string][]string // by layer
 	layers    map[string]string   // by package
+	rows      map[string]int      // the line of each package
 }
 
 func parseLayering(lines []string) layering {
-	l := layering{mayImport: make(map[string][]string), layers: make(map[string]string)}
+	l := layering{mayImport: make(map[string][]string), layers: make(map[string]string), rows: make(map[string]int)}
 	section := ""
-	for _, line := range lines {
+	for row, line := range lines {
 		if m := heading.FindStringSubmatch(line); m != nil {
 			section = m[1]
 		}
@@ -30,7 +31,7 @@ func parseLayering(lines []string) layering {
 			l.mayImport[first] = strings.Split(last, ", ")
 		} else if l.mayImport[section] != nil {
 			for _, m := range codeSpan.FindAllStringSubmatch(first, -1) {
-				l.layers[m[1]] = section
+				l.layers[m[1]], l.rows[m[1]] = section, row
 			}
 		}
 	}
@@ -46,6 +47,16 @@ func (l layering) layerOf(name string) string {
 	return l.layers[area]
 }
 
+// orderedLayer is the layer whose packages may import only those in later rows.
+const orderedLayer = "Store"
+
+// precedes reports whether a package has an earlier row than another, or both belong to one entry.
+func (l layering) precedes(a, b string) bool {
+	a, _ = areaOf(l.rows, a)
+	b, _ = areaOf(l.rows, b)
+	return a == b || l.rows[a] < l.rows[b]
+}
+
 func (l layering) check(p *pkg) (messages []string) {
 	if !within(p.area(), "node") && !within(p.area(), "raftstore") {
 		return nil
@@ -59,6 +70,9 @@ func (l layering) check(p *pkg) (messages []string) {
 		to := l.layerOf(imported)
 		if to != "" && to != from && !slices.Contains(l.mayImport[from], to) {
 			messages = append(messages, fmt.Sprintf("%s imports %s, but the layer %s may not import %s", p.area(), imported, from, to))
+		}
+		if from == orderedLayer && to == orderedLayer && !l.precedes(p.area(), imported) {
+			messages = append(messages, fmt.Sprintf("%s imports %s, which is not in a later row of the layer %s", p.area(), imported, from))
 		}
 	}
 	return messages
@@ -79,6 +93,10 @@ func TestImportsFollowTheDocumentedLayers(t *testing.T) {
 
 	for _, wrong := range [][2]string{
 		{"raftstore/group/cleanup", "raftstore"},
+		{"raftstore/watchdog", "raftstore"},
+		{"raftstore/group", "raftstore/verify"},
+		{"raftstore/group/role", "raftstore/group/reads"},
+		{"raftstore/scans", "raftstore/cut"},
 		{"node/resp/glob", "raftstore/statedb"},
 		{"node/unlisted", "shardmap"},
 	} {

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -22,7 +22,7 @@ const (
 // feed connects the queues of a shard to its leading replica.
 type feed struct {
 	server *Server
-	group  *raftstore.Group
+	group  *group.Group
 	leader shardmap.LeaderHint
 	queues map[string]map[audience]*queue // by key
 }
@@ -70,7 +70,7 @@ func (f *feed) forgetLocked(q *queue) {
 }
 
 // follow runs until the feed is not needed or may miss a change. A split or merge ends the watch.
-func (f *feed) follow(changes *raftstore.Watch) {
+func (f *feed) follow(changes *group.Watch) {
 	defer f.close()
 	check := time.NewTicker(checkInterval)
 	defer check.Stop()

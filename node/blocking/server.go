@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/peers"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -23,7 +23,7 @@ var errLinkEnded = kverr.New(kverr.Unavailable, "this node is stopping, or the c
 type ServerOptions struct {
 	Self   shardmap.NodeID
 	Map    func() *shardmap.Map
-	Group  func(shardmap.Slot) (*raftstore.Group, bool)
+	Group  func(shardmap.Slot) (*group.Group, bool)
 	Memory *clientmem.Pool
 }
 

@@ -8,7 +8,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/recovery"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -43,7 +43,7 @@ type Shards interface {
 	RelayTransfer(ctx context.Context, from shardmap.NodeID, shard shardmap.ShardID, to shardmap.NodeID) error
 
 	// Position returns the end of a replica's log, or a zero position if the node has no replica.
-	Position(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID) (p raftstore.Position, hasLeader bool, err error)
+	Position(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID) (p group.Position, hasLeader bool, err error)
 	// Recover makes the only replica of goal the only voter of its shard, in the given term.
 	Recover(ctx context.Context, goal shardmap.Record, term uint64) (shardmap.Record, error)
 	// Inventory lists the replicas that a node stores.

@@ -9,7 +9,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -17,7 +17,7 @@ import (
 type remains struct {
 	record   shardmap.Record // the newest that any node has
 	term     uint64          // the highest that any replica has seen
-	left     map[shardmap.NodeID]raftstore.Position
+	left     map[shardmap.NodeID]group.Position
 	answered map[shardmap.NodeID]bool
 	alive    map[shardmap.NodeID]bool // according to gossip
 	led      bool
@@ -29,7 +29,7 @@ type remains struct {
 // change.
 func (c *Controller) remainsOf(ctx context.Context, known shardmap.Record) *remains {
 	s := &remains{
-		record: known, nameOf: c.NameOf, left: make(map[shardmap.NodeID]raftstore.Position),
+		record: known, nameOf: c.NameOf, left: make(map[shardmap.NodeID]group.Position),
 		answered: make(map[shardmap.NodeID]bool), alive: make(map[shardmap.NodeID]bool),
 	}
 	var mu sync.Mutex
@@ -47,7 +47,7 @@ func (c *Controller) remainsOf(ctx context.Context, known shardmap.Record) *rema
 	return s
 }
 
-func (s *remains) add(node shardmap.NodeID, p raftstore.Position, hasLeader bool) {
+func (s *remains) add(node shardmap.NodeID, p group.Position, hasLeader bool) {
 	s.answered[node] = true
 	if p.Replica == 0 || p.Blank {
 		return
@@ -112,7 +112,7 @@ func (s *remains) choose() error {
 	return nil
 }
 
-func better(a, b raftstore.Position) bool {
+func better(a, b group.Position) bool {
 	return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex), cmp.Compare(b.Replica, a.Replica)) > 0
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/cut"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -76,8 +77,8 @@ func (c *Coordinator) CreateCut(ctx context.Context, req *adminv1.CreateCutReque
 
 // createCut has all shards rest at once, and keeps them if none was written to elsewhere. There is no cut
 // while a backup is being restored: the system shard rests as well, so that it says what goes for this moment.
-func (c *Coordinator) createCut(ctx context.Context, forExport bool, limit time.Duration) (cut *adminv1.CreateCutResponse, restoring string, err error) {
-	var id raftstore.CutID
+func (c *Coordinator) createCut(ctx context.Context, forExport bool, limit time.Duration) (resp *adminv1.CreateCutResponse, restoring string, err error) {
+	var id cut.ID
 	if _, err := io.ReadFull(c.Random, id[:]); err != nil {
 		return nil, "", kverr.New(kverr.Internal, "generate a random id: %w", err)
 	}
@@ -89,10 +90,10 @@ func (c *Coordinator) createCut(ctx context.Context, forExport bool, limit time.
 	if err == nil {
 		system, err = c.confirmAll(ctx, id, parts)
 	}
-	cut = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: c.Dir.ClusterID(), UnixUs: moment, SlotRanges: feature.SlotRanges.EnabledAt(c.Map().Level())}
-	cut.Settings, cut.TimeAgreed = system.GetSettings(), agreed
+	resp = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: c.Dir.ClusterID(), UnixUs: moment, SlotRanges: feature.SlotRanges.EnabledAt(c.Map().Level())}
+	resp.Settings, resp.TimeAgreed = system.GetSettings(), agreed
 	if table := system.GetAccess(); table != nil {
-		cut.Access, err = proto.Marshal(table)
+		resp.Access, err = proto.Marshal(table)
 	}
 	if restoring = system.GetRestoring(); err != nil || restoring != "" {
 		c.endCut(id, limit)
@@ -102,17 +103,17 @@ func (c *Coordinator) createCut(ctx context.Context, forExport bool, limit time.
 		if p.GetShard() == uint64(shardmap.SystemShard) {
 			continue
 		}
-		cut.Shards = append(cut.Shards, &adminv1.CutShard{
+		resp.Shards = append(resp.Shards, &adminv1.CutShard{
 			Shard: p.GetShard(), From: p.GetFrom(), To: p.GetTo(), Version: p.GetVersion(), Bytes: p.GetBytes(),
 			NodeId: string(p.node.ID), Address: p.node.Address,
 		})
 	}
-	return cut, "", nil
+	return resp, "", nil
 }
 
 // pauseCommits asks all nodes to finish the cross-shard transactions that have committed, and to commit
 // no more until the cut is taken. It is best effort: a shard with an unfinished one cannot be held.
-func (c *Coordinator) pauseCommits(ctx context.Context, id raftstore.CutID, limit time.Duration) {
+func (c *Coordinator) pauseCommits(ctx context.Context, id cut.ID, limit time.Duration) {
 	m := c.Map()
 	if !feature.CrossSlotTxns.EnabledAt(m.Level()) {
 		return
@@ -134,7 +135,7 @@ type heldShard struct {
 
 // holdAll asks all nodes to hold what they lead, and returns once that is the whole ring. Who does not
 // answer by then does not count: it is down, or was deposed.
-func (c *Coordinator) holdAll(ctx context.Context, id raftstore.CutID, forExport bool, limit time.Duration) ([]heldShard, error) {
+func (c *Coordinator) holdAll(ctx context.Context, id cut.ID, forExport bool, limit time.Duration) ([]heldShard, error) {
 	type answer struct {
 		node   shardmap.Node
 		shards []*peerv1.HeldShard
@@ -211,7 +212,7 @@ func inRing(held map[uint64]heldShard) (ring []heldShard, missing uint32) {
 }
 
 // confirmAll asks, once all shards rest, whether they still do. It returns what the system shard holds.
-func (c *Coordinator) confirmAll(ctx context.Context, id raftstore.CutID, parts []heldShard) (system *peerv1.ConfirmCutResponse, err error) {
+func (c *Coordinator) confirmAll(ctx context.Context, id cut.ID, parts []heldShard) (system *peerv1.ConfirmCutResponse, err error) {
 	shards := make(map[shardmap.NodeID][]uint64)
 	for _, p := range parts {
 		shards[p.node.ID] = append(shards[p.node.ID], p.GetShard())
@@ -236,7 +237,7 @@ func (c *Coordinator) confirmAll(ctx context.Context, id raftstore.CutID, parts 
 
 // endCut tells all nodes that a cut is of no use any more. Who does not hear it within timeout ends its
 // part later.
-func (c *Coordinator) endCut(id raftstore.CutID, timeout time.Duration) {
+func (c *Coordinator) endCut(id cut.ID, timeout time.Duration) {
 	req := &peerv1.EndCutRequest{ClusterId: c.Dir.ClusterID(), Cut: id[:]}
 	fanout.Each(fanout.AtOnce, c.Map().Nodes(), func(_ int, node shardmap.Node) {
 		if _, err := c.Pool.Peer(node.ID, timeout, wire.Unsent).EndCut(context.Background(), req); err != nil {
@@ -245,11 +246,11 @@ func (c *Coordinator) endCut(id raftstore.CutID, timeout time.Duration) {
 	})
 }
 
-func cutID(raw []byte) (raftstore.CutID, error) {
-	if len(raw) != len(raftstore.CutID{}) {
-		return raftstore.CutID{}, kverr.New(kverr.Invalid, "the backup snapshot id has %d bytes, but must have %d", len(raw), len(raftstore.CutID{}))
+func cutID(raw []byte) (cut.ID, error) {
+	if len(raw) != len(cut.ID{}) {
+		return cut.ID{}, kverr.New(kverr.Invalid, "the backup snapshot id has %d bytes, but must have %d", len(raw), len(cut.ID{}))
 	}
-	return raftstore.CutID(raw), nil
+	return cut.ID(raw), nil
 }
 
 // EndCut implements adminv1.AdminServer.

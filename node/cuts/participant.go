@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/cut"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/raftstore/txn"
 	"github.com/ringfort/ringfort/shardmap"
@@ -23,11 +24,11 @@ type Participant struct {
 }
 
 // partOfCut is what every call between nodes about a cut begins with.
-func (p *Participant) partOfCut(cluster string, cut []byte) (*raftstore.Store, raftstore.CutID, error) {
+func (p *Participant) partOfCut(cluster string, raw []byte) (*raftstore.Store, cut.ID, error) {
 	if err := p.Dir.CheckCluster(cluster); err != nil {
-		return nil, raftstore.CutID{}, err
+		return nil, cut.ID{}, err
 	}
-	id, err := cutID(cut)
+	id, err := cutID(raw)
 	return p.Store, id, err
 }
 
@@ -48,11 +49,11 @@ func (p *Participant) HoldCut(ctx context.Context, req *peerv1.HoldCutRequest) (
 		return nil, err
 	}
 	limit := time.Duration(min(req.GetLimitUs(), 1e7)) * time.Microsecond
-	purpose := raftstore.ForBackup
+	purpose := cut.ForBackup
 	if req.GetForExport() {
-		purpose = raftstore.ForExport
+		purpose = cut.ForExport
 	}
-	shards, err := store.HoldCut(ctx, id, purpose, limit)
+	shards, err := store.Cuts().Hold(ctx, id, purpose, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -82,18 +83,18 @@ func (p *Participant) ConfirmCut(ctx context.Context, req *peerv1.ConfirmCutRequ
 		shards = append(shards, shardmap.ShardID(shard))
 	}
 	resp := &peerv1.ConfirmCutResponse{}
-	if err = store.ConfirmCut(ctx, id, shards); err == nil && slices.Contains(shards, shardmap.SystemShard) {
+	if err = store.Cuts().Confirm(ctx, id, shards); err == nil && slices.Contains(shards, shardmap.SystemShard) {
 		return readSystemCut(ctx, store, id)
 	}
 	return resp, err
 }
 
 // readSystemCut returns the access table, the settings and the restore in progress, as of a cut.
-func readSystemCut(ctx context.Context, store *raftstore.Store, id raftstore.CutID) (*peerv1.ConfirmCutResponse, error) {
-	defer store.ReleaseCut(id, shardmap.SystemShard)
+func readSystemCut(ctx context.Context, store *raftstore.Store, id cut.ID) (*peerv1.ConfirmCutResponse, error) {
+	defer store.Cuts().Release(id, shardmap.SystemShard)
 	resp := &peerv1.ConfirmCutResponse{Access: &adminv1.AccessTable{}}
 	for after := []byte(nil); ; {
-		page, err := store.ReadCut(ctx, id, scan.Spec{Shard: shardmap.SystemShard, Slots: shardmap.SystemArc, After: after}, cutPage)
+		page, err := store.Cuts().Read(ctx, id, scan.Spec{Shard: shardmap.SystemShard, Slots: shardmap.SystemArc, After: after}, cutPage)
 		if err != nil {
 			return nil, err
 		}
@@ -122,7 +123,7 @@ func (p *Participant) EndCut(_ context.Context, req *peerv1.EndCutRequest) (*pee
 	store, id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
 	if err == nil {
 		p.Transactions.ResumeCommits(id)
-		store.EndCut(id)
+		store.Cuts().End(id)
 	}
 	return &peerv1.EndCutResponse{}, err
 }

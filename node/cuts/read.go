@@ -8,7 +8,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/cut"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -25,19 +25,19 @@ func (c *Coordinator) ReadCut(ctx context.Context, req *adminv1.ReadCutRequest) 
 	store := c.Store
 	switch shardmap.ShardID(req.GetShard()) {
 	case 0:
-		return &adminv1.ReadCutResponse{}, store.KeepCut(id)
+		return &adminv1.ReadCutResponse{}, store.Cuts().Keep(id)
 	case shardmap.SystemShard: // CreateCut returns the part of it that a backup needs
 		return nil, kverr.New(kverr.Invalid, "the system shard is not included in backups")
 	}
 	if req.GetRelease() {
-		store.ReleaseCut(id, shardmap.ShardID(req.GetShard()))
+		store.Cuts().Release(id, shardmap.ShardID(req.GetShard()))
 		return &adminv1.ReadCutResponse{}, nil
 	}
 	spec, err := cutSpec(req)
 	if err != nil {
 		return nil, err
 	}
-	page, err := store.ReadCut(ctx, id, spec, cutPage)
+	page, err := store.Cuts().Read(ctx, id, spec, cutPage)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func (c *Coordinator) ReadCut(ctx context.Context, req *adminv1.ReadCutRequest) 
 var errOldBackup = kverr.New(kverr.Invalid, "the cluster has collections or keys in databases other than 0, which this kvctl cannot back up: use a newer kvctl")
 
 // cutRecords returns a page of a cut, unless its reader would misunderstand it (BK4).
-func cutRecords(page *raftstore.CutPage, extended bool) (*adminv1.ReadCutResponse, error) {
+func cutRecords(page *cut.Page, extended bool) (*adminv1.ReadCutResponse, error) {
 	resp := &adminv1.ReadCutResponse{Last: page.Last, Done: page.Done, ShardTimeUs: page.ShardTime, Records: make([]*adminv1.CutRecord, 0, len(page.Items))}
 	if extended {
 		resp.Last = append(protowire.AppendBytes(nil, page.Last), page.Within...)

@@ -251,12 +251,12 @@ func TestStallReachesTheStore(t *testing.T) {
 	i, d := wrapped(t)
 	var o raftstore.Options
 	d.TuneStore(&o)
-	o.BeforeApply(1)
+	o.Hooks.BeforeApply(1)
 	if err := i.Put(faults.Set{StallApplyMS: 30}); err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	o.BeforeApply(1)
+	o.Hooks.BeforeApply(1)
 	if took := time.Since(began); took < 30*time.Millisecond || i.Report().Struck.AppliesStalled != 1 {
 		t.Errorf("%s, %+v", took, i.Report().Struck)
 	}

@@ -290,7 +290,7 @@ func (i *Injector) Wrap(d node.Deps, dataDir string) (node.Deps, error) {
 		if tune != nil {
 			tune(o)
 		}
-		o.BeforeApply = i.beforeApply
+		o.Hooks.BeforeApply = i.beforeApply
 	}
 	return d, nil
 }

@@ -38,7 +38,7 @@ type Shards interface {
 	SplitOff(shardmap.Slot) (shardmap.Record, bool)
 }
 
-// Group is the local replica of one shard, as *raftstore.Group is.
+// Group is the local replica of one shard, as *group.Group is.
 type Group interface {
 	Propose(*replica.Write)
 	Get(*replica.Read)
@@ -64,10 +64,10 @@ type Group interface {
 	Seams() []state.Seam
 }
 
-// Watch is a position in the changes of a shard, as *raftstore.Watch is.
+// Watch is a position in the changes of a shard, as *group.Watch is.
 type Watch = watchhub.Reader
 
-// View is one moment of a shard's replica, as *raftstore.View is.
+// View is one moment of a shard's replica, as *group.View is.
 type View interface {
 	Info() replica.ViewInfo
 	// Use gives the cursor to fn, which waits for nobody. An error of kind Unavailable

@@ -18,7 +18,7 @@ import (
 
 // This file serves kv.v1.Ranges: scans of all the replicas of this node in one call.
 
-// NodeView is one moment of several replicas, as *raftstore.NodeView is. Its methods are those of a View.
+// NodeView is one moment of several replicas, as *scans.NodeView is. Its methods are those of a View.
 type NodeView interface {
 	Info() *replica.NodeViewInfo
 	Use(fn func(scan.NodeCursors) error) error

@@ -5,13 +5,13 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/node/registry"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // FollowSystemShard reads again whatever the applied writes may have changed. Events and counters
 // change nothing.
-func (s *Syncer) FollowSystemShard(ctx context.Context, local func(shardmap.ShardID) (*raftstore.Group, bool), loadVerifications func(registry.Scan) error) {
+func (s *Syncer) FollowSystemShard(ctx context.Context, local func(shardmap.ShardID) (*group.Group, bool), loadVerifications func(registry.Scan) error) {
 	var changes systemChanges
 	for {
 		select {
@@ -56,13 +56,13 @@ func (s *Syncer) readMap(scan registry.Scan) bool {
 
 // systemChanges is a position in the changes of the system shard. The zero value has none.
 type systemChanges struct {
-	group *raftstore.Group
-	tail  *raftstore.Watch
+	group *group.Group
+	tail  *group.Watch
 }
 
 // take returns what the changes since the last call concern. That is everything if they are not all
 // known, as after a snapshot or with another replica.
-func (c *systemChanges) take(g *raftstore.Group) (concern registry.Concern) {
+func (c *systemChanges) take(g *group.Group) (concern registry.Concern) {
 	const batchBytes = 1 << 20
 	for c.group == g && c.tail != nil {
 		entries, err := c.tail.Take(batchBytes)

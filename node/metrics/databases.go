@@ -8,10 +8,11 @@ import (
 
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/storage"
 )
 
 func addDatabases(b *catalog, from Sources) {
-	read := func(s *raftstore.Store) raftstore.Databases { return s.Databases(sampleTimeout) }
+	read := func(s *raftstore.Store) storage.Databases { return s.Databases(sampleTimeout) }
 	both := section(b, "Pebble databases",
 		"Each node has two Pebble databases: log holds the Raft logs and is synced, and state holds the data and is flushed "+
 			"periodically. During a disk stall, these metrics keep their last sampled values.",
@@ -31,7 +32,7 @@ func addDatabases(b *catalog, from Sources) {
 	}
 	gauge("disk_bytes", "Size of all files of the database.",
 		"If it grows faster than the data, compactions are not keeping up.",
-		func(m *pebble.Metrics) float64 { return float64(raftstore.DiskBytes(m)) })
+		func(m *pebble.Metrics) float64 { return float64(storage.DiskBytes(m)) })
 	gauge("tables", "SSTables on disk.", "",
 		func(m *pebble.Metrics) float64 { return float64(m.Total().TablesCount) })
 	gauge("l0_sublevels", "Sublevels of level 0. A read may have to check each of them.",
@@ -79,15 +80,15 @@ func addDatabases(b *catalog, from Sources) {
 		"The block cache that both databases share, and the age of the values in this and the previous section.",
 		one(from.Store, read))
 	shared.gauge("ringfort_pebble_block_cache_bytes", "Size of the blocks in the block cache.", "",
-		func(d raftstore.Databases) float64 { return float64(d.State.BlockCache.Size) })
+		func(d storage.Databases) float64 { return float64(d.State.BlockCache.Size) })
 	shared.counter("ringfort_pebble_block_cache_hits_total", "Block cache hits.", "",
-		func(d raftstore.Databases) float64 { return float64(d.State.BlockCache.Hits) })
+		func(d storage.Databases) float64 { return float64(d.State.BlockCache.Hits) })
 	shared.counter("ringfort_pebble_block_cache_misses_total", "Block cache misses.",
 		"If there are many per read, a larger --cache-size would help.",
-		func(d raftstore.Databases) float64 { return float64(d.State.BlockCache.Misses) })
+		func(d storage.Databases) float64 { return float64(d.State.BlockCache.Misses) })
 	shared.gauge("ringfort_pebble_sample_age_seconds", "Age of the last sample of Pebble's metrics.",
 		"Above a few seconds, a disk stall is blocking Pebble.",
-		func(d raftstore.Databases) float64 { return math.Max(0, time.Since(d.At).Seconds()) })
+		func(d storage.Databases) float64 { return math.Max(0, time.Since(d.At).Seconds()) })
 }
 
 func addDisk(b *catalog, from Sources) {

@@ -7,17 +7,18 @@ import (
 
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/history/backfill"
+	"github.com/ringfort/ringfort/raftstore/history/keeper"
 )
 
 type historyFigures struct {
-	raftstore.HistoryStatus
+	keeper.Status
 	fetch backfill.Stats
 }
 
 func addHistory(b *catalog, from Sources) {
 	s := section(b, "Change history", "The files from which watches and continuous backups resume.",
 		one(from.Store, func(store *raftstore.Store) historyFigures {
-			return historyFigures{store.HistoryStatus(), store.Backfill().Stats()}
+			return historyFigures{store.Keeper().Status(), store.Keeper().Backfill().Stats()}
 		}))
 	s.gauge("ringfort_history_reach_seconds",
 		"How far back this node has all changes of all its replicas, at most --history-keep; absent if it keeps none.",

@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/internal/histogram"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/admission"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
 
@@ -171,48 +172,48 @@ const sampleTimeout = 500 * time.Millisecond
 func addShards(b *catalog, from Sources) {
 	s := section(b, "Replicas by shard",
 		"One series for each replica on this node. To measure replication lag, compare the same shard across nodes.",
-		rows(from.Store, func(store *raftstore.Store) []row[raftstore.Status] {
-			var rows []row[raftstore.Status]
+		rows(from.Store, func(store *raftstore.Store) []row[group.Status] {
+			var rows []row[group.Status]
 			for _, g := range store.Groups() {
 				st := g.Status()
-				rows = append(rows, row[raftstore.Status]{[]string{strconv.FormatUint(uint64(st.Shard), 10)}, st})
+				rows = append(rows, row[group.Status]{[]string{strconv.FormatUint(uint64(st.Shard), 10)}, st})
 			}
 			return rows
 		}), "shard")
-	gauge := func(name, help, look string, read func(raftstore.Status) float64) {
+	gauge := func(name, help, look string, read func(group.Status) float64) {
 		s.gauge("ringfort_shard_"+name, help, look, read)
 	}
 	gauge("leader", "1 if this replica is the leader.",
 		"The sum over all nodes is 1 for each shard that has a leader.",
-		func(st raftstore.Status) float64 { return truth(st.State == "leader") })
+		func(st group.Status) float64 { return truth(st.State == "leader") })
 	gauge("ready", "1 if this replica is a serving leader or follows a leader.",
 		"If it is 0 on all nodes, the shard is unavailable.",
-		func(st raftstore.Status) float64 { return truth(st.Ready || st.State == "follower" && st.Leader != "") })
+		func(st group.Status) float64 { return truth(st.Ready || st.State == "follower" && st.Leader != "") })
 	gauge("caught_up", "1 if this replica is a serving leader or is at most a few seconds behind its leader.",
 		"While it is 0 for a voter, stopping another node may stop the shard's writes.",
-		func(st raftstore.Status) float64 { return truth(st.CaughtUp) })
+		func(st group.Status) float64 { return truth(st.CaughtUp) })
 	gauge("no_quorum_seconds", "How long this replica has been without a known leader; 0 if it knows one.",
 		"Above a few seconds, the other replicas are down or unreachable.",
-		func(st raftstore.Status) float64 { return st.NoQuorumFor.Seconds() })
+		func(st group.Status) float64 { return st.NoQuorumFor.Seconds() })
 	gauge("term", "Raft term.",
 		"If it keeps rising, a slow disk or network is causing elections.",
-		func(st raftstore.Status) float64 { return float64(st.Term) })
+		func(st group.Status) float64 { return float64(st.Term) })
 	gauge("commit_index", "Highest committed log index that this replica knows.", "",
-		func(st raftstore.Status) float64 { return float64(st.Commit) })
+		func(st group.Status) float64 { return float64(st.Commit) })
 	gauge("applied_index", "Highest applied log index.",
 		"If it is far below the value on other nodes, the replica is lagging.",
-		func(st raftstore.Status) float64 { return float64(st.Applied) })
+		func(st group.Status) float64 { return float64(st.Applied) })
 	gauge("commit_lag_entries", "Uncommitted entries in this replica's log.",
 		"If it grows on the leader, followers are not acknowledging entries.",
-		func(st raftstore.Status) float64 { return lag(st.LastIndex, st.Commit) })
+		func(st group.Status) float64 { return lag(st.LastIndex, st.Commit) })
 	gauge("apply_lag_entries", "Committed entries that this replica has not applied.",
 		"If it grows, the state database is slow or stalled.",
-		func(st raftstore.Status) float64 { return lag(st.Commit, st.Applied) })
+		func(st group.Status) float64 { return lag(st.Commit, st.Applied) })
 	gauge("log_entries", "Entries in the replica's log.", "",
-		func(st raftstore.Status) float64 { return lag(st.LastIndex, st.FirstIndex) })
+		func(st group.Status) float64 { return lag(st.LastIndex, st.FirstIndex) })
 	gauge("log_bytes", "Size of the replica's log; absent while it is unknown.",
 		"If it keeps growing, the log is not being truncated.",
-		func(st raftstore.Status) float64 {
+		func(st group.Status) float64 {
 			if st.LogBytes < 0 {
 				return math.NaN()
 			}
@@ -220,24 +221,24 @@ func addShards(b *catalog, from Sources) {
 		})
 	gauge("queued_writes", "Writes that are waiting to be proposed or are in flight.",
 		"Near 16384, the shard rejects writes as overloaded.",
-		func(st raftstore.Status) float64 { return float64(st.QueuedWrites) })
+		func(st group.Status) float64 { return float64(st.QueuedWrites) })
 	gauge("queued_bytes", "Size of the writes that are waiting to be proposed or are in flight.",
 		"Near 32 MiB, the shard rejects writes as overloaded.",
-		func(st raftstore.Status) float64 { return float64(st.QueuedBytes) })
+		func(st group.Status) float64 { return float64(st.QueuedBytes) })
 	gauge("queued_read_keys", "Keys of reads that are waiting for a ReadIndex round or for entries to be applied.",
 		"Near 16384, the shard rejects reads as overloaded.",
-		func(st raftstore.Status) float64 { return float64(st.QueuedReads) })
+		func(st group.Status) float64 { return float64(st.QueuedReads) })
 	gauge("request_records", "Results retained to deduplicate retried writes.",
 		"Near 262144, the shard rejects writes that carry a request number as overloaded.",
-		func(st raftstore.Status) float64 { return float64(st.Requests.Records) })
+		func(st group.Status) float64 { return float64(st.Requests.Records) })
 	gauge("request_clients", "Clients that have results in the deduplication table.",
 		"Near 65536, the shard rejects such writes from new clients as overloaded.",
-		func(st raftstore.Status) float64 { return float64(st.Requests.Clients) })
+		func(st group.Status) float64 { return float64(st.Requests.Clients) })
 	gauge("watch_bytes", "Memory of the recent changes that are retained for watches.",
 		"The oldest changes are dropped at 4 MiB or at this shard's share of 256 MiB. A lagging watch of all keys adds up to 64 MiB per node.",
-		func(st raftstore.Status) float64 { return float64(st.WatchBytes) })
+		func(st group.Status) float64 { return float64(st.WatchBytes) })
 	gauge("request_bytes", "Estimated memory of the deduplication table.", "",
-		func(st raftstore.Status) float64 { return float64(st.Requests.Bytes) })
+		func(st group.Status) float64 { return float64(st.Requests.Bytes) })
 }
 
 // lag is how far one index is ahead of another, which may have been read earlier

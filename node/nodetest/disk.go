@@ -182,11 +182,11 @@ func (s *Server) Unhang() {
 func (s *Server) SlowLog(sync time.Duration) { s.syncTime.Store(int64(sync)) }
 
 func (s *Server) tuneHangs(o *raftstore.Options) {
-	o.BeforeSync = func() {
+	o.Hooks.BeforeSync = func() {
 		s.logHang.Pass()
 		time.Sleep(time.Duration(s.syncTime.Load()))
 	}
-	o.BeforeApply = func(shard shardmap.ShardID) {
+	o.Hooks.BeforeApply = func(shard shardmap.ShardID) {
 		if hung := s.hungShard.Load(); hung == 0 || hung == uint64(shard) {
 			s.applyHang.Pass()
 		}

@@ -107,7 +107,7 @@ func New(o Options) (p *Ports, err error) {
 	if len(o.Listeners.byName) > 0 {
 		p.executor, err = executor.New(executor.Options{
 			Self: o.Self.ID, Map: o.Maps.Map, Local: o.KV, Peers: o.Forwarder, Guard: o.Guard, Clock: o.Clock, Random: o.Random,
-			SyncTime: o.Store.SyncTime,
+			SyncTime: o.Store.Engine().Log().SyncTime,
 		})
 		if err == nil && cmp.Or(o.Config.RedisListen, o.Config.RedisClusterListen, o.Config.RedisSentinelListen) != "" {
 			p.broker = pubsub.New(pubsub.Options{Self: o.Self.ID, Map: o.Maps.Map, Dial: o.Pool.Fresh, Memory: p.executor.Memory(), Logger: o.Logger})

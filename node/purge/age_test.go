@@ -59,7 +59,7 @@ func TestHF9_OneWrongClockDecidesNothing(t *testing.T) {
 			c.startAll()
 			c.wantReplay(skew.String()+", past the limit", "secret", 0, true, false)
 			time.Sleep(settle)
-			if files := wrong.Node().Store().History().Stats().Files; files > 0 {
+			if files := wrong.Node().Store().Engine().History().Stats().Files; files > 0 {
 				t.Errorf("%v: %d files are kept past the limit", skew, files)
 			}
 		})

@@ -122,7 +122,7 @@ func (c cluster) wantReplay(when, key string, after uint64, fromTime, want bool)
 func (c cluster) wantInFiles(when string, want bool) {
 	c.t.Helper()
 	for _, s := range c.Running() {
-		s.Node().Store().History().Sync()
+		s.Node().Store().Engine().History().Sync()
 		disk, found := s.Image(), false
 		names, _ := disk.List("/data/store/history") // it may not exist
 		for _, name := range names {

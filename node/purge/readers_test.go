@@ -59,7 +59,7 @@ func TestANodeWithoutReplicasReportsNoShortenedHistory(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 4}, func(t *testing.T, c cluster) {
 		time.Sleep(settle)
 		for _, s := range c.Servers {
-			if limit := s.Node().Store().HistoryStatus().LimitedBy; limit != "" {
+			if limit := s.Node().Store().Keeper().Status().LimitedBy; limit != "" {
 				t.Errorf("the history of %s is limited by %s", s.Name, limit)
 			}
 		}

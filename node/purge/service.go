@@ -20,8 +20,6 @@ type Replicas interface {
 	LeaderVersions(context.Context) []shardmap.PurgeFloor
 	// CompletePurge returns nil once the purge in the node's map is durable here, and otherwise the reason.
 	CompletePurge(context.Context) error
-	// HasStoppedReplicas reports whether any replica is quarantined or set aside.
-	HasStoppedReplicas() bool
 }
 
 // Service implements adminv1.HistoryServer. All fields are required.
@@ -31,6 +29,8 @@ type Service struct {
 	Map        func() *shardmap.Map
 	Controller *controller.Controller
 	Replicas   Replicas
+	// HasStoppedReplicas reports whether any replica is quarantined or set aside.
+	HasStoppedReplicas func() bool
 	// ShardTime returns the time of some shard, or 0 if no leader answers.
 	ShardTime func() uint64
 	// AskVersions and AskStatus call all other nodes, with a timeout.
@@ -71,7 +71,7 @@ func (s Service) localStatus(ctx context.Context, epoch uint64) *adminv1.PurgeSt
 	if pending != nil {
 		status.Pending = []*adminv1.MissingNode{{NodeId: string(s.Self.ID), Name: s.Self.Name, Reason: pending.Error()}}
 	}
-	if s.Replicas.HasStoppedReplicas() {
+	if s.HasStoppedReplicas() {
 		status.NodesWithCopies = []string{s.Self.Name}
 	}
 	return status

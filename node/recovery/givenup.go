@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -65,7 +66,7 @@ func Unmapped(ctx context.Context, store *raftstore.Store, m *shardmap.Map) ([]r
 		_, known := m.Shard(shard)
 		return !known
 	}
-	running := slices.ContainsFunc(store.Groups(), func(g *raftstore.Group) bool { return unknown(g.Shard()) })
+	running := slices.ContainsFunc(store.Groups(), func(g *group.Group) bool { return unknown(g.Shard()) })
 	quarantined := slices.ContainsFunc(store.Quarantined(), func(q raftstore.Quarantined) bool { return unknown(q.Shard) })
 	if !running && !quarantined { // the usual case needs no read from disk
 		return nil, nil

@@ -286,7 +286,7 @@ func (c *contents) add(k, value []byte, version uint64) error {
 	return nil
 }
 
-// Scan walks keys in order, as (*raftstore.Group).ScanLocal does. Slices are
+// Scan walks keys in order, as (*group.Group).ScanLocal does. Slices are
 // valid during the call only.
 type Scan func(fn func(key, value []byte, version uint64) error) error
 

@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/recovery"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -147,13 +147,13 @@ func (c Client) RelayTransfer(ctx context.Context, from shardmap.NodeID, shard s
 }
 
 // Position implements controller.Shards.
-func (c Client) Position(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID) (p raftstore.Position, hasLeader bool, err error) {
+func (c Client) Position(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID) (p group.Position, hasLeader bool, err error) {
 	req := &peerv1.RecoverReplicaRequest{ClusterId: c.Dir.ClusterID(), Shard: uint64(shard)}
 	resp, err := c.Pool.Peer(node, peers.StatusTimeout, wire.Unsent).RecoverReplica(ctx, req)
 	if err != nil || resp.GetReplica() == 0 {
 		return p, false, err
 	}
-	p = raftstore.Position{
+	p = group.Position{
 		Replica: shardmap.ReplicaID(resp.GetReplica()), Term: resp.GetTerm(), LastTerm: resp.GetLastTerm(), LastIndex: resp.GetLastIndex(),
 		Applied: resp.GetApplied(), Blank: resp.GetBlank(),
 	}

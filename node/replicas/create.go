@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -51,7 +52,7 @@ func (s *Service) createMissing(ctx context.Context) error {
 		return nil
 	}
 	// maps.Syncer.Publish may not have got this far yet, and new shards are indexed only at a stored version.
-	if err := store.RaiseLevel(s.o.Maps.Map().Level()); err != nil {
+	if err := store.Engine().RaiseClusterVersion(s.o.Maps.Map().Level()); err != nil {
 		return err
 	}
 	if err := store.Create(ctx, missing); err != nil {
@@ -89,7 +90,7 @@ func (s *Service) createSplitOff(ctx context.Context) (waits bool, failed error)
 		if _, runs := store.Group(rec.Shard); !here || runs || rec.ArcEpoch == 1 || store.RetiredOrQuarantined(rec.Shard, member.ID) {
 			continue
 		}
-		covered := slices.ContainsFunc(store.Groups(), func(g *raftstore.Group) bool { return g.Record().Arc.Overlaps(rec.Arc) })
+		covered := slices.ContainsFunc(store.Groups(), func(g *group.Group) bool { return g.Record().Arc.Overlaps(rec.Arc) })
 		if left, _, blank := store.Leftover(rec); covered || left != 0 && !blank { // it is being started
 			waits = true
 			continue

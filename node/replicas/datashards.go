@@ -5,7 +5,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -76,7 +76,7 @@ func (s DataShards) NodeView(ctx context.Context, spec *replica.NodeReadSpec) (k
 		return nil, kverr.New(kverr.Unavailable, "this node is still starting; use another node")
 	}
 	polled := !s.local.maps.Unpolled()
-	v, err := store.NodeView(ctx, spec, func(rec *shardmap.Record) bool { return polled && !s.local.ruledOut(*rec) })
+	v, err := store.Scans().NodeView(ctx, spec, func(rec *shardmap.Record) bool { return polled && !s.local.ruledOut(*rec) })
 	if err != nil {
 		return nil, err // without a typed nil
 	}
@@ -84,7 +84,7 @@ func (s DataShards) NodeView(ctx context.Context, spec *replica.NodeReadSpec) (k
 }
 
 // dataGroup is a replica as clients' operations use it.
-type dataGroup struct{ *raftstore.Group }
+type dataGroup struct{ *group.Group }
 
 // View implements kvserver.Group.
 func (g dataGroup) View(ctx context.Context, spec replica.ReadSpec) (kvserver.View, error) {
@@ -104,14 +104,14 @@ func (g dataGroup) Watch(ctx context.Context, after uint64, now bool) (kvserver.
 func (g dataGroup) Tail() (kvserver.Watch, error) { return dataWatchOf(g.Group.Tail()) }
 
 // dataWatch is a position in a replica's changes, as the watch hub uses it.
-type dataWatch struct{ *raftstore.Watch }
+type dataWatch struct{ *group.Watch }
 
 // Fork implements kvserver.Watch.
 func (w dataWatch) Fork(after uint64) (kvserver.Watch, error) {
 	return dataWatchOf(w.Watch.Fork(after))
 }
 
-func dataWatchOf(w *raftstore.Watch, err error) (kvserver.Watch, error) {
+func dataWatchOf(w *group.Watch, err error) (kvserver.Watch, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -36,12 +37,12 @@ func (l *Local) Started(shardmap.ShardID) { wake.Up(l.started) }
 // a new leader without waiting for the timeout.
 func (l *Local) Refused(node shardmap.NodeID) {
 	if store := l.store.Load(); store != nil {
-		store.Succeed(node)
+		store.Watchdog().Succeed(node)
 	}
 }
 
 // Group returns the running local replica of a shard, unless the map rules it out.
-func (l *Local) Group(id shardmap.ShardID) (*raftstore.Group, bool) {
+func (l *Local) Group(id shardmap.ShardID) (*group.Group, bool) {
 	store := l.store.Load()
 	if store == nil {
 		return nil, false
@@ -84,7 +85,7 @@ func (l *Local) Accepts(shard uint64, sender shardmap.ReplicaID) bool {
 }
 
 // ForSlot returns this node's replica for a slot, even if the shard map lags behind a split.
-func (l *Local) ForSlot(slot shardmap.Slot) (*raftstore.Group, bool) {
+func (l *Local) ForSlot(slot shardmap.Slot) (*group.Group, bool) {
 	g, here := l.DataShards().LocalFor(slot)
 	if !here {
 		return nil, false

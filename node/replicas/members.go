@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -41,7 +42,7 @@ func (s *Service) changeMembers(ctx context.Context, req *peerv1.ChangeMembersRe
 	if !here || !g.Status().Ready {
 		return rec, kverr.New(kverr.NotLeader, "shard %d: node %s is not the leader", req.GetShard(), s.o.Self.Name)
 	}
-	c := raftstore.MemberChange{Epoch: req.GetMemberEpoch(), Promote: shardmap.ReplicaID(req.GetPromote()), Remove: shardmap.ReplicaID(req.GetRemove()),
+	c := group.MemberChange{Epoch: req.GetMemberEpoch(), Promote: shardmap.ReplicaID(req.GetPromote()), Remove: shardmap.ReplicaID(req.GetRemove()),
 		After: shardmap.ReplicaID(req.GetAfter()), Source: shardmap.NodeID(req.GetSnapshotSource())}
 	if l := req.GetLearn(); l != nil {
 		c.Learn = shardmap.Replica{ID: shardmap.ReplicaID(l.GetId()), Node: shardmap.NodeID(l.GetNodeId())}

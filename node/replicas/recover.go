@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/recovery"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -22,7 +22,7 @@ func (s *Service) RecoverReplica(ctx context.Context, req *peerv1.RecoverReplica
 	if req.GetReplica() != 0 {
 		s.o.Logger.Warn("making the local replica the only voter of its shard", "shard", shard, "replica", req.GetReplica())
 		_, err := s.o.Store.Recover(ctx, shard, shardmap.ReplicaID(req.GetReplica()),
-			raftstore.Recovery{MemberEpoch: req.GetMemberEpoch(), Term: req.GetTerm()})
+			group.Recovery{MemberEpoch: req.GetMemberEpoch(), Term: req.GetTerm()})
 		if err != nil {
 			return nil, err
 		}

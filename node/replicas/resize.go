@@ -55,7 +55,7 @@ func (s *Service) PrepareSplit(ctx context.Context, req *peerv1.PrepareSplitRequ
 			return nil, fmt.Errorf("shard %d: prepare to change its slot range: %w", req.GetShard(), err)
 		}
 	}
-	bytes, middle, before, err := g.Size()
+	bytes, middle, before, err := g.Applied().Size()
 	if err != nil {
 		return nil, err
 	}

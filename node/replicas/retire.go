@@ -9,6 +9,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -74,7 +75,7 @@ func (s *Service) RetireUnnamed(ctx context.Context) {
 
 // withdraw has the shard add a blank replica and remove it again, and then retires it. So the order
 // to add it, should that still come, meets another epoch (F2).
-func (s *Service) withdraw(ctx context.Context, rec shardmap.Record, blank *raftstore.Group) error {
+func (s *Service) withdraw(ctx context.Context, rec shardmap.Record, blank *group.Group) error {
 	ctx, cancel := context.WithTimeout(ctx, removedTimeout)
 	defer cancel()
 	self := &kvv1.Replica{Id: uint64(blank.Replica()), NodeId: string(s.o.Self.ID)}

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -49,7 +50,7 @@ func (s *Service) Catalog() (catalog.Catalog, bool) {
 
 // systemReplica implements catalog.Replica.
 type systemReplica struct {
-	*raftstore.Group
+	*group.Group
 	syncer *maps.Syncer
 }
 

@@ -16,7 +16,7 @@ type WatchFiles struct{ local *Local }
 // WatchFiles returns the history files as the watch hub uses them.
 func (l *Local) WatchFiles() WatchFiles { return WatchFiles{l} }
 
-func (w WatchFiles) files() *history.Store { return w.local.store.Load().History() }
+func (w WatchFiles) files() *history.Store { return w.local.store.Load().Engine().History() }
 
 // Recording implements watchhub.History.
 func (w WatchFiles) Recording() bool { return w.files().Recording() }
@@ -31,7 +31,7 @@ func (w WatchFiles) Floor(slots shardmap.Arc, upTo uint64) uint64 {
 
 // Expects implements watchhub.History.
 func (w WatchFiles) Expects(shard shardmap.ShardID, slots shardmap.Arc, after uint64) bool {
-	return w.local.store.Load().Backfill().Expects(shard, slots, after)
+	return w.local.store.Load().Keeper().Backfill().Expects(shard, slots, after)
 }
 
 // Read implements watchhub.History.
@@ -53,5 +53,5 @@ func (w WatchFiles) Expired(shard shardmap.ShardID, fromTime bool) (uint64, bool
 	if !runs {
 		return 0, false
 	}
-	return g.ExpiredUpTo(fromTime)
+	return w.local.store.Load().Keeper().ExpiredUpTo(g, fromTime)
 }

@@ -48,7 +48,7 @@ func withOldBoards(t *testing.T, keys []string, test func(*session, *quotafs.FS)
 		c.must(c.AwaitLeaders(t.Context()))
 		c.eventually("the upgrade is finished", func() bool {
 			_, _ = c.adminAt(shardmap.SystemShard).FinishUpgrade(t.Context(), new(adminv1.FinishUpgradeRequest))
-			return c.Servers[0].Node().Store().Level() == shardmap.NewestLevel
+			return c.Servers[0].Node().Store().Engine().ClusterVersion() == shardmap.NewestLevel
 		})
 		test(c.connect(plainPort, 0), disk)
 	})

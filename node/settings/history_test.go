@@ -94,8 +94,8 @@ func TestHF8_ANodeWithoutItsMapKeepsItsHistory(t *testing.T) {
 			_, canRebuildMap := s.Node().Store().Group(shardmap.SystemShard)
 			return !canRebuildMap
 		})]
-		s.Node().Store().History().Sync()
-		before := s.Node().Store().History().Bytes()
+		s.Node().Store().Engine().History().Sync()
+		before := s.Node().Store().Engine().History().Bytes()
 		for _, s := range c.Servers {
 			s.Crash(0, nil)
 		}
@@ -104,7 +104,7 @@ func TestHF8_ANodeWithoutItsMapKeepsItsHistory(t *testing.T) {
 		s.SetImage(image)
 		must(t, s.Start())
 		time.Sleep(takesEffect)
-		if h := s.Node().Store().HistoryStatus(); before == 0 || h.Bytes < before {
+		if h := s.Node().Store().Keeper().Status(); before == 0 || h.Bytes < before {
 			t.Errorf("%d bytes of history became %+v", before, h)
 		}
 		for _, s := range c.Servers {
@@ -128,7 +128,7 @@ func TestHF8_StoredHistoryLimitsAreProvisional(t *testing.T) {
 			s.Crash(0, nil)
 			must(t, s.Start())
 			time.Sleep(takesEffect)
-			if later := s.Node().Store().HistoryStatus().Limits; beforeReplay != want || later.Provisional {
+			if later := s.Node().Store().Keeper().Status().Limits; beforeReplay != want || later.Provisional {
 				t.Errorf("the limits were %+v and then %+v, want %+v at first", beforeReplay, later, want)
 			}
 		}
@@ -197,7 +197,7 @@ func TestHF7_TheHistoryYieldsToData(t *testing.T) {
 		s := c.Servers[0]
 		c.writeHistory(15 * mib)
 		c.wantHistory("covers the last 24h", "in total")
-		disk.history.Store(s.Node().Store().History())
+		disk.history.Store(s.Node().Store().Engine().History())
 		disk.FillUp(0)
 		c.writeHistory(mib)
 		report := c.wantHistory("covers the last", "limited by disk space on n1")

@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/status/adminhttp"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -29,7 +29,7 @@ func (rep *Reporter) readiness() adminhttp.Readiness {
 
 // votes reports whether a replica is a voter. Neither source suffices alone: a removed replica is
 // not told, and the map of a node that has just started is old.
-func (rep *Reporter) votes(g *raftstore.Group) bool {
+func (rep *Reporter) votes(g *group.Group) bool {
 	rec := g.Record()
 	if mapped, ok := rep.o.Maps.Map().Shard(rec.Shard); ok && mapped.MemberEpoch >= rec.MemberEpoch {
 		rec = mapped
@@ -38,7 +38,7 @@ func (rep *Reporter) votes(g *raftstore.Group) bool {
 	return ok && member.ID == g.Replica() && member.Role == shardmap.Voter
 }
 
-func shardReadiness(st raftstore.Status, votes bool) adminhttp.Shard {
+func shardReadiness(st group.Status, votes bool) adminhttp.Shard {
 	return adminhttp.Shard{
 		Shard: uint64(st.Shard), Replica: uint64(st.Replica), State: st.State, Leader: string(st.Leader), Term: st.Term,
 		Ready:    st.Ready || st.State == "follower" && st.Leader != "",

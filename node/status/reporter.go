@@ -33,6 +33,7 @@ import (
 	"github.com/ringfort/ringfort/node/verification"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -133,7 +134,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 			State: controller.StateQuarantined, Problem: q.Reason, Diverged: q.Diverged(),
 		})
 	}
-	resp.StoredLevel, resp.Flow = uint32(store.Level()), flowStatus(store.Flow())
+	resp.StoredLevel, resp.Flow = uint32(store.Engine().ClusterVersion()), flowStatus(store.Flow())
 	resp.SetAside = recovery.SetAsideStatus(store.Archive())
 	resp.Disk = diskUsage(store.Disk(), rep.o.Dir.StoreDir())
 	resp.Disk.LogBytes, resp.Disk.StateBytes, resp.Disk.IndexBytes = db.LogBytes(), db.StateBytes(), db.IndexBytes
@@ -184,7 +185,7 @@ func diskUsage(d raftstore.Disk, dir string) *adminv1.DiskUsage {
 	return u
 }
 
-func (rep *Reporter) replicaStatus(st raftstore.Status, rec shardmap.Record, held locks.Stats) *adminv1.ReplicaStatus {
+func (rep *Reporter) replicaStatus(st group.Status, rec shardmap.Record, held locks.Stats) *adminv1.ReplicaStatus {
 	r := &adminv1.ReplicaStatus{
 		Shard: uint64(st.Shard), Replica: uint64(st.Replica), NodeId: string(rep.o.Self.ID), State: st.State,
 		Term: st.Term, FirstIndex: st.FirstIndex, LastIndex: st.LastIndex, Commit: st.Commit, Applied: st.Applied,
@@ -245,13 +246,13 @@ func flowStatus(f raftstore.Flow) *adminv1.FlowStatus {
 
 // addHistoryStatus completes a status that lists the running replicas.
 func addHistoryStatus(status *adminv1.NodeStatusResponse, store *raftstore.Store) {
-	if !feature.HistoryFiles.EnabledAt(store.Level()) {
+	if !feature.HistoryFiles.EnabledAt(store.Engine().ClusterVersion()) {
 		return
 	}
-	h := store.HistoryStatus()
+	h := store.Keeper().Status()
 	status.History = &adminv1.HistoryStatus{
 		KeepUs: uint64(h.Limits.Keep.Microseconds()), Bytes: uint64(h.Bytes), LimitBytes: uint64(h.Limits.Bytes),
-		LimitedBy: string(h.LimitedBy), Fetching: uint32(store.Backfill().Stats().Fetching),
+		LimitedBy: string(h.LimitedBy), Fetching: uint32(store.Keeper().Backfill().Stats().Fetching),
 	}
 	if h.Problem != nil {
 		status.History.Problem = h.Problem.Error()

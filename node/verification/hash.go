@@ -8,9 +8,9 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
-	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/verify"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -35,25 +35,25 @@ func (v *Verifier) VerifyReplica(req *adminv1.VerifyReplicaRequest, stream grpc.
 		return kverr.New(kverr.Invalid, "node %s has no replica of shard %d", v.Self.Name, shard)
 	}
 	slots := state.Range{From: shardmap.Slot(min(req.GetFromSlot(), uint32(shardmap.SlotEnd))), Bytes: req.GetRangeBytes()}
-	wait, err := v.Store.ExpectVerifyRange(shard, id, slots)
+	wait, err := v.Store.Verifier().ExpectRange(shard, id, slots)
 	if err != nil {
 		return err
 	}
 	defer wait.Close()
 	wait.Limit(req.GetBytesPerSecond())
-	say := func(stage adminv1.VerifyStage, result raftstore.Verified) error {
+	say := func(stage adminv1.VerifyStage, result verify.Result) error {
 		return stream.Send(&adminv1.VerifyReplicaResponse{
 			Stage: stage, NodeId: string(v.Self.ID), Replica: uint64(result.Replica), Index: result.Index,
 			Hash: result.Hash, Keys: result.Keys, Bytes: result.Bytes, IndexDamaged: result.IndexDamage != nil, NextSlot: uint32(result.Next), EndSlot: uint32(result.End),
 		})
 	}
-	if err := say(adminv1.VerifyStage_VERIFY_STAGE_WAITING, raftstore.Verified{Replica: group.Replica()}); err != nil {
+	if err := say(adminv1.VerifyStage_VERIFY_STAGE_WAITING, verify.Result{Replica: group.Replica()}); err != nil {
 		return err
 	}
 	for {
 		select {
 		case index := <-wait.Taken():
-			if err := say(adminv1.VerifyStage_VERIFY_STAGE_TAKEN, raftstore.Verified{Replica: group.Replica(), Index: index}); err != nil {
+			if err := say(adminv1.VerifyStage_VERIFY_STAGE_TAKEN, verify.Result{Replica: group.Replica(), Index: index}); err != nil {
 				return err
 			}
 		case result := <-wait.Done():

@@ -29,7 +29,7 @@ type Replica interface {
 	Watch(ctx context.Context, after uint64, now bool) (Reader, error)
 }
 
-// Reader is a position in a replica's change buffer, as *raftstore.Watch is.
+// Reader is a position in a replica's change buffer, as *group.Watch is.
 type Reader interface {
 	Ready() <-chan struct{}
 	Take(most int) ([][]state.Change, error)

@@ -59,7 +59,7 @@ func newBase(t testing.TB, seed uint64, step failpoint.Name, flushes time.Durati
 	}
 	b.cluster = nodetest.Start(t, nodetest.Options{
 		Seed: seed, Tune: func(i int, o *raftstore.Options) {
-			o.MemTableBytes, o.Failpoints = 256<<10, b.fails[i]
+			o.MemTableBytes, o.Hooks.Failpoints = 256<<10, b.fails[i]
 			if step != "" {
 				o.LogBytesPerShard, o.FlushBytes, o.MaxLogBytes = 2<<10, 4<<10, 256<<10
 			}

@@ -126,8 +126,8 @@ func (b *base) differences(srv *nodetest.Server) (behind bool, differ error) {
 		if !ok {
 			continue
 		}
-		index, hash, err := g.Hash()
-		soundIndex, soundHash, soundErr := sound.Hash()
+		index, hash, err := g.Applied().Hash()
+		soundIndex, soundHash, soundErr := sound.Applied().Hash()
 		if err != nil || soundErr != nil {
 			continue
 		}

@@ -47,7 +47,7 @@ func withCluster(t *testing.T, nodes, shards int, configure func(*config.Config)
 		o := nodetest.Options{
 			Nodes: nodes, Shards: shards, Seed: *seed, Production: true, Latency: latency,
 			Intercept: c.meters.intercept, WrapDisk: c.meters.wrapDisk,
-			Tune: func(_ int, o *raftstore.Options) { o.BeforeSync = awaitSync },
+			Tune: func(_ int, o *raftstore.Options) { o.Hooks.BeforeSync = awaitSync },
 		}
 		if configure != nil {
 			o.Configure = func(_ int, cfg *config.Config) { configure(cfg) }

@@ -23,25 +23,25 @@ var backfill = []Mutant{
 	{
 		Name:  "quarantined-history-is-kept",
 		Bug:   "A file that a quarantined replica shares with a sound one stays in use (HF5).",
-		Edits: []Edit{{File: "raftstore/prunehistory.go", Old: "slices.ContainsFunc(o.quarantined, slots.Overlaps) || ", New: ""}},
+		Edits: []Edit{{File: "raftstore/history/keeper/prune.go", Old: "slices.ContainsFunc(o.Quarantined, slots.Overlaps) || ", New: ""}},
 		Suite: []string{"history-recording"},
 	},
 	{
 		Name:  "history-covers-a-rollback",
 		Bug:   "The files cover the versions of the writes that an old data directory lacks (HF3).",
-		Edits: []Edit{{File: "raftstore/prunehistory.go", Old: "MarkLost(s.opts.Clock.WallMicros())", New: "MarkLost(0)"}},
+		Edits: []Edit{{File: "raftstore/history/keeper/prune.go", Old: "MarkLost(k.opts.Clock.WallMicros())", New: "MarkLost(0)"}},
 		Suite: []string{"history-recording"},
 	},
 	{
 		Name:  "rollback-keeps-lost-tokens",
 		Bug:   "A watch continues from a write that an old data directory has lost (V1).",
-		Edits: []Edit{{File: "raftstore/leadership.go", Old: "!g.discardRolledBack(t) || ", New: ""}},
+		Edits: []Edit{{File: "raftstore/group/leadership.go", Old: "!g.discardRolledBack(t) || ", New: ""}},
 		Suite: []string{"history-recording"},
 	},
 	{
 		Name:  "fast-clock-looks-like-a-rollback",
 		Bug:   "A restored node whose clock is ahead discards a sound history whenever it is elected (HF3).",
-		Edits: []Edit{{File: "raftstore/discard.go", Old: "started := now - ", New: "started := s.opts.Clock.WallMicros() - "}},
+		Edits: []Edit{{File: "raftstore/group/discard.go", Old: "started := now - ", New: "started := g.env.Clock.WallMicros() - "}},
 		Suite: []string{"history-recording"},
 	},
 	{
@@ -53,7 +53,7 @@ var backfill = []Mutant{
 	{
 		Name:  "lost-node-keeps-its-history",
 		Bug:   "A node that returns after a lossy recovery keeps the discarded writes in its files (HF5).",
-		Edits: []Edit{{File: "raftstore/prunehistory.go", Old: "return s.dropHistoryFiles(s.slotOwners(stored.records).unwanted)", New: "return stored.damage"}},
+		Edits: []Edit{{File: "raftstore/prunehistory.go", Old: "return s.keeper.Prune(s.slotOwners(stored.Records))", New: "return stored.Damage"}},
 		Suite: []string{"history-moves"},
 	},
 	{

@@ -7,9 +7,9 @@ var backups = []Mutant{
 		Name: "cut-not-confirmed",
 		Bug:  "A deposed leader that has not noticed gives its old state to a backup, which so lacks what others have acknowledged.",
 		Edits: []Edit{{
-			File: "raftstore/hold.go",
-			Old:  "g.await(ctx, replica.ReadSpec{Level: replica.Linearizable})",
-			New:  "g.await(ctx, replica.ReadSpec{Level: replica.Any})",
+			File: "raftstore/group/writes/hold.go",
+			Old:  "w.reads.Await(ctx, replica.ReadSpec{Level: replica.Linearizable})",
+			New:  "w.reads.Await(ctx, replica.ReadSpec{Level: replica.Any})",
 		}},
 		Suite: []string{"cuts"},
 	},
@@ -17,9 +17,9 @@ var backups = []Mutant{
 		Name: "hold-not-looked-at",
 		Bug:  "A shard's writes went on before the other shards rested, and a backup has what followed from them without themselves.",
 		Edits: []Edit{{
-			File: "raftstore/hold.go",
-			Old:  "if committed != h.view.Applied().Index {",
-			New:  "if committed < h.view.Applied().Index {",
+			File: "raftstore/group/writes/hold.go",
+			Old:  "if committed != h.View.Applied().Index {",
+			New:  "if committed < h.View.Applied().Index {",
 		}},
 		Suite: []string{"cuts"},
 	},
@@ -80,7 +80,7 @@ var backups = []Mutant{
 	{
 		Name:  "export-fills-the-disk",
 		Bug:   "An export that nobody reads keeps old tables on a low disk (BK5).",
-		Edits: []Edit{{File: "raftstore/cut.go", Old: "err == nil { // its next read", New: "false { // its next read"}},
+		Edits: []Edit{{File: "raftstore/cut/cut.go", Old: "err == nil { // its next read", New: "false { // its next read"}},
 		Suite: []string{"collection-copies"},
 	},
 }

@@ -96,7 +96,7 @@ var consensus = []Mutant{
 		Name: "no-first-entry-of-term",
 		Bug:  "A new leader serves before an entry of its own term is applied, and does not know all that its predecessor acknowledged (RedisLabs/redisraft#18, #19).",
 		Edits: []Edit{{
-			File: "raftstore/leadership.go",
+			File: "raftstore/group/writes/proposer.go",
 			Old:  "for committed := false; !committed; {",
 			New:  "for committed := true; !committed; {",
 		}},
@@ -186,7 +186,7 @@ var consensus = []Mutant{
 		Name: "single-voter-unsynced",
 		Bug:  "A shard's only voter commits what its disk does not have yet.",
 		Edits: []Edit{{
-			File: "raftstore/raftlog.go",
+			File: "raftstore/group/raftlog.go",
 			Old:  "return voters > 1",
 			New:  "return voters > 0",
 		}},
@@ -196,7 +196,7 @@ var consensus = []Mutant{
 		Name: "last-removal-unsynced",
 		Bug:  "A change that leaves a single voter is committed by that one before its disk has it.",
 		Edits: []Edit{{
-			File: "raftstore/raftlog.go",
+			File: "raftstore/group/raftlog.go",
 			Old:  "if e.Type == raft.LogConfiguration {",
 			New:  "if e.Type == raft.LogBarrier {",
 		}},

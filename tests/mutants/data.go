@@ -42,8 +42,8 @@ var data = []Mutant{
 		Name: "deadline-noted-before-commit",
 		Bug:  "A sweep looks for a key before the index has it, and never again.",
 		Edits: []Edit{
-			{File: "raftstore/apply.go", Old: "g.cleanup.Applied(e.changed, e.garbage)", New: ""},
-			{File: "raftstore/apply.go", Old: "g.store.appliedBytes.Add(", New: "g.cleanup.Applied(e.changed, e.garbage)\ng.store.appliedBytes.Add("},
+			{File: "raftstore/group/apply.go", Old: "g.cleanup.Applied(e.changed, e.garbage)", New: ""},
+			{File: "raftstore/group/apply.go", Old: "g.engine.AddAppliedBytes(", New: "g.cleanup.Applied(e.changed, e.garbage)\ng.engine.AddAppliedBytes("},
 		},
 		Suite: []string{"deadlines"},
 	},
@@ -61,7 +61,7 @@ var data = []Mutant{
 		Name: "one-wrong-clock",
 		Bug:  "The time of a shard follows the fastest clock of its voters, so that one that is wrong lets keys expire (etcd#17132, Aerospike 3.99, cockroachdb#23104).",
 		Edits: []Edit{{
-			File: "raftstore/leadership.go",
+			File: "raftstore/group/role/clock.go",
 			Old:  "return sorted[len(sorted)-1-f], true",
 			New:  "return sorted[len(sorted)-1], true",
 		}},
@@ -91,7 +91,7 @@ var data = []Mutant{
 		Name: "time-goes-back",
 		Bug:  "A leader whose clock went back while it was down takes the shard's time back with it (cockroachdb#23104, #83345).",
 		Edits: []Edit{{
-			File: "raftstore/leadership.go",
+			File: "raftstore/group/role/clock.go",
 			Old:  "\tnow := floor\n\tif c.base != 0 {",
 			New:  "\tnow := uint64(0)\n\tif c.base != 0 {",
 		}},

@@ -5,13 +5,13 @@ var discards = []Mutant{
 	{
 		Name:  "recovery-continues-history",
 		Bug:   "A recovered shard continues below the lost versions, so watches, backups and caches keep the lost writes.",
-		Edits: []Edit{{File: "raftstore/recover.go", Old: "DiscardedHistory.EnabledAt(g.store.Level())", New: "DiscardedHistory.EnabledAt(0)"}},
+		Edits: []Edit{{File: "raftstore/group/recover.go", Old: "DiscardedHistory.EnabledAt(g.engine.ClusterVersion())", New: "DiscardedHistory.EnabledAt(0)"}},
 		Suite: []string{"discards"},
 	},
 	{
 		Name:  "discard-keeps-watches",
 		Bug:   "Watches pass a discard as if it were an entry without changes.",
-		Edits: []Edit{{File: "raftstore/apply.go", Old: "g.changes.Load().Reset(g.machine.LastVersion())", New: "g.changes.Load().Append(e.changed, g.machine.LastVersion())"}},
+		Edits: []Edit{{File: "raftstore/group/apply.go", Old: "g.changes.Load().Reset(g.machine.LastVersion())", New: "g.changes.Load().Append(e.changed, g.machine.LastVersion())"}},
 		Suite: []string{"discards"},
 	},
 	{

@@ -17,13 +17,13 @@ var events = []Mutant{
 	{
 		Name:  "scan-passes-entry-in-flight",
 		Bug:   "A scan hides a key that an earlier entry then replaces without an expiration.",
-		Edits: []Edit{{File: "raftstore/scantime.go", Old: "limit = min(limit, p.stamp)", New: ""}},
+		Edits: []Edit{{File: "raftstore/group/writes/scantime.go", Old: "limit = min(limit, p.stamp)", New: ""}},
 		Suite: []string{"events"},
 	},
 	{
 		Name:  "scan-time-outruns-its-locks",
 		Bug:   "A scan hides a key that a transaction has locked before its deadline (EV1).",
-		Edits: []Edit{{File: "raftstore/view.go", Old: "v.Version = applied.LastVersion", New: "v.Version, v.ShardTime = applied.LastVersion, max(v.ShardTime, applied.ShardTime)"}},
+		Edits: []Edit{{File: "raftstore/group/applied/open.go", Old: "info.Version = applied.LastVersion", New: "info.Version, info.ShardTime = applied.LastVersion, max(info.ShardTime, applied.ShardTime)"}},
 		Suite: []string{"history-recording"},
 	},
 	{

@@ -26,7 +26,7 @@ var exactlyOnce = []Mutant{
 		Name: "answer-of-another-entry",
 		Bug:  "A write is answered by an entry of another replica or of an earlier process that had the same number (rule L6).",
 		Edits: []Edit{{
-			File: "raftstore/proposer.go",
+			File: "raftstore/group/writes/proposals.go",
 			Old:  "if p == nil || p.id != id {",
 			New:  "if p == nil || p.id.Counter != id.Counter {",
 		}},
@@ -36,7 +36,7 @@ var exactlyOnce = []Mutant{
 		Name: "stopped-means-not-applied",
 		Bug:  "Writes that are under way when a group stops are said not to be applied, although their entries may be committed (Aerospike 3.99).",
 		Edits: []Edit{{
-			File: "raftstore/proposer.go",
+			File: "raftstore/group/writes/proposals.go",
 			Old:  "kverr.OutcomeUnknown, \"the replica stopped",
 			New:  "kverr.NotLeader, \"the replica stopped",
 		}},

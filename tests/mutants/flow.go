@@ -41,7 +41,7 @@ var flowControl = []Mutant{
 	{
 		Name:  "watchdog-deposes-a-waiting-leader",
 		Bug:   "A leader steps down while the follower that it needs catches up, which stops reads too (FC4).",
-		Edits: []Edit{{File: "raftstore/watchdog.go", Old: " || c.group.quorumCatchesUp(c.moved)", New: ""}},
+		Edits: []Edit{{File: "raftstore/watchdog/watchdog.go", Old: " || c.group.Role().QuorumCatchesUp(c.moved)", New: ""}},
 		Suite: []string{"rules"},
 	},
 }

@@ -59,7 +59,7 @@ var fullDisks = []Mutant{
 	{
 		Name:  "compaction-skips-deleted-lists",
 		Bug:   "A manual compaction succeeds without freeing a collection that was just deleted (MT4).",
-		Edits: []Edit{{File: "raftstore/compaction.go", Old: "c.awaitReclaimed(ctx);", New: "ctx.Err();"}},
+		Edits: []Edit{{File: "raftstore/compaction/compaction.go", Old: "c.awaitReclaimed(ctx);", New: "ctx.Err();"}},
 		Suite: []string{"full-disk"},
 	},
 	{
@@ -83,7 +83,7 @@ var fullDisks = []Mutant{
 	{
 		Name:  "moved-replica-keeps-a-full-disk",
 		Bug:   "A node without room for a flush never deletes a replica that has moved away (AD5).",
-		Edits: []Edit{{File: "raftstore/remove.go", Old: "defer s.space.ForceFlushes()()", New: ""}},
+		Edits: []Edit{{File: "raftstore/storage/flush.go", Old: "defer e.space.ForceFlushes()()", New: ""}},
 		Suite: []string{"critical-disks"},
 	},
 	{
@@ -113,7 +113,7 @@ var fullDisks = []Mutant{
 	{
 		Name:  "history-keeps-its-inodes",
 		Bug:   "The history files make a disk low by their number (HF7).",
-		Edits: []Edit{{File: "raftstore/flush.go", Old: "f.shedHistoryForInodes()", New: ""}},
+		Edits: []Edit{{File: "raftstore/logs/flusher.go", Old: "f.shedHistoryForInodes()", New: ""}},
 		Suite: []string{"critical-disks"},
 	},
 	{
@@ -125,7 +125,7 @@ var fullDisks = []Mutant{
 	{
 		Name:  "backup-retains-a-full-disk",
 		Bug:   "A backup keeps deletes from freeing a full disk (AD7).",
-		Edits: []Edit{{File: "raftstore/cut.go", Old: "ZombieSize > disk.Free/4", New: "ZombieSize > disk.Total"}},
+		Edits: []Edit{{File: "raftstore/cut/cut.go", Old: "ZombieSize > disk.Free/4", New: "ZombieSize > disk.Total"}},
 		Suite: []string{"critical-disks"},
 	},
 }

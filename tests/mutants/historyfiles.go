@@ -41,13 +41,13 @@ var historyFiles = []Mutant{
 	{
 		Name:  "history-covers-a-discard",
 		Bug:   "The files cover the versions that a discard skips, so lost positions are served (HF3).",
-		Edits: []Edit{{File: "raftstore/apply.go", Old: "if e.discard == nil { // HF3", New: "if true {"}},
+		Edits: []Edit{{File: "raftstore/group/apply.go", Old: "if e.discard == nil { // HF3", New: "if true {"}},
 		Suite: []string{"history-recording"},
 	},
 	{
 		Name:  "merge-leaves-a-history-gap",
 		Bug:   "A merge ends the history of the shard with the lower version.",
-		Edits: []Edit{{File: "raftstore/recordhistory.go", Old: "if found {", New: "if !found {"}},
+		Edits: []Edit{{File: "raftstore/group/recordhistory.go", Old: "if found {", New: "if !found {"}},
 		Suite: []string{"history-recording"},
 	},
 }

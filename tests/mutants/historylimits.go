@@ -17,7 +17,7 @@ var historyLimits = []Mutant{
 	{
 		Name:  "history-prevents-a-start",
 		Bug:   "A node waits for space to start, although it could delete history (HF7).",
-		Edits: []Edit{{File: "raftstore/store.go", Old: "s.space.SetExpendable(s.unopenedHistory())", New: ""}},
+		Edits: []Edit{{File: "raftstore/storage/open.go", Old: "e.space.SetExpendable(e.unopenedHistory())", New: ""}},
 		Suite: []string{"settings"},
 	},
 	{

@@ -65,7 +65,7 @@ var indexes = []Mutant{
 	{
 		Name:  "index-precedes-the-upgrade",
 		Bug:   "Slots are covered at a cluster version whose nodes may add keys without entries.",
-		Edits: []Edit{{File: "raftstore/index.go", Old: "if feature.KeyIndex.EnabledAt(s.Level()) {", New: "if true {"}},
+		Edits: []Edit{{File: "raftstore/storage/version.go", Old: "if feature.KeyIndex.EnabledAt(e.ClusterVersion()) {", New: "if feature.KeyIndex.EnabledAt(e.ClusterVersion()) || true {"}},
 		Suite: []string{"sim"},
 	},
 }

@@ -90,11 +90,11 @@ var leases = []Mutant{
 		Name: "lease-after-a-writes-deadline",
 		Bug:  "A proposed write stops counting as in flight at its deadline, and commits after its key was leased (CL2).",
 		Edits: []Edit{{
-			File: "raftstore/proposer.go",
+			File: "raftstore/group/writes/proposer.go",
 			Old:  "\tdata := encode(&entry, bytes)\n",
 			New: `	data := encode(&entry, bytes)
 	if ticket != 0 {
-		time.AfterFunc(time.Until(calls[0].Deadline), func() { t.leases.Applied(ticket, g.applied.Load().leasePrefixes) })
+		time.AfterFunc(time.Until(calls[0].Deadline), func() { t.CacheLeases.Applied(ticket, w.applied.Current().LeasePrefixes) })
 	}
 `,
 		}},
@@ -296,16 +296,16 @@ var leases = []Mutant{
 		Name: "lease-gate-before-the-queue",
 		Bug:  "Writes pass the gate when they are queued, which a new leader allows before it knows the prefixes (CL6).",
 		Edits: []Edit{{
-			File: "raftstore/write.go",
+			File: "raftstore/group/writes/write.go",
 			Old:  "type writeCall struct {\n",
 			New:  "type writeCall struct {\n\tticket lease.Ticket\n",
 		}, {
-			File: "raftstore/write.go",
-			Old:  "\tc := &writeCall{Write: w}\n",
-			New:  "\tc := &writeCall{Write: w}\n\tif table := g.Leases(); table != nil {\n\t\tc.blocked, c.ticket = table.Admit(w.Ops)\n\t}\n",
+			File: "raftstore/group/writes/write.go",
+			Old:  "\tc := &writeCall{Write: write}\n",
+			New:  "\tc := &writeCall{Write: write}\n\tif table := w.role.Leases(); table != nil {\n\t\tc.blocked, c.ticket = table.Admit(write.Ops)\n\t}\n",
 		}, {
-			File: "raftstore/leases.go",
-			Old:  "c.blocked, own = t.leases.Admit(c.Ops)",
+			File: "raftstore/group/writes/leases.go",
+			Old:  "c.blocked, own = t.CacheLeases.Admit(c.Ops)",
 			New:  "own = c.ticket",
 		}},
 		Suite: []string{"lease-store"},
@@ -334,7 +334,7 @@ var leases = []Mutant{
 		Name: "lease-kept-in-a-transfer",
 		Bug:  "A planned transfer does not release the leases, and costs writers a grace period (CL6).",
 		Edits: []Edit{{
-			File: "raftstore/transfer.go",
+			File: "raftstore/group/transfer.go",
 			Old:  "resume := g.offerLeasesBack(ctx, t)",
 			New:  "resume := func() {}",
 		}},
@@ -390,7 +390,7 @@ var leases = []Mutant{
 		Name: "lease-kept-in-a-split",
 		Bug:  "A shard is split without releasing its leases, and the new shard writes at once (CL8).",
 		Edits: []Edit{{
-			File: "raftstore/split.go",
+			File: "raftstore/group/split.go",
 			Old:  "resume, err := g.releaseLeases(ctx, t)",
 			New:  "resume, err := func() {}, ctx.Err()",
 		}},
@@ -400,7 +400,7 @@ var leases = []Mutant{
 		Name: "lease-kept-in-a-merge",
 		Bug:  "A shard is frozen without releasing its leases, and the shard that absorbs it writes at once (CL8).",
 		Edits: []Edit{{
-			File: "raftstore/merge.go",
+			File: "raftstore/group/merge.go",
 			Old:  "resume, err = g.releaseLeases(ctx, t);",
 			New:  "err = ctx.Err();",
 		}},

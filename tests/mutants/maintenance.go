@@ -35,13 +35,13 @@ var maintenance = []Mutant{
 	{
 		Name:  "compaction-does-not-catch-up",
 		Bug:   "A follower compacts before it has applied the latest deletes (MT4).",
-		Edits: []Edit{{File: "raftstore/compaction.go", Old: "\tc.catchUp(ctx)\n", New: ""}},
+		Edits: []Edit{{File: "raftstore/compaction/compaction.go", Old: "\tc.catchUp(ctx)\n", New: ""}},
 		Suite: []string{"rules"},
 	},
 	{
 		Name:  "compaction-ignores-held-tables",
 		Bug:   "A compaction continues although a reader keeps it from freeing space (MT4).",
-		Edits: []Edit{{File: "raftstore/compaction.go", Old: "(!space.Known || ", New: "(true || "}},
+		Edits: []Edit{{File: "raftstore/compaction/compaction.go", Old: "(!space.Known || ", New: "(true || "}},
 		Suite: []string{"rules"},
 	},
 	{

@@ -77,8 +77,8 @@ var membership = []Mutant{
 		Bug:  "A replica that was removed is born again, blank, by a message that came late (tikv#5852, #7475, #11457).",
 		Edits: []Edit{{
 			File: "raftstore/quarantine.go",
-			Old:  "\tif s.log.IsRetired(",
-			New:  "\tif replica == 0 && s.log.IsRetired(",
+			Old:  "\tif s.engine.Log().IsRetired(",
+			New:  "\tif replica == 0 && s.engine.Log().IsRetired(",
 		}},
 		Suite: []string{"rules"},
 	},
@@ -106,7 +106,7 @@ var membership = []Mutant{
 		Name: "nobody-succeeds",
 		Bug:  "The shards of a node whose process was killed wait for the election timeout, although its machine says that it is gone.",
 		Edits: []Edit{{
-			File: "raftstore/succession.go",
+			File: "raftstore/watchdog/succession.go",
 			Old:  "\t\t\tif 0 <= place && place <= turn {\n",
 			New:  "\t\t\tif 0 <= place && place <= turn && turn > last {\n",
 		}},

@@ -24,7 +24,7 @@ var merges = []Mutant{
 		Edits: []Edit{{
 			File: "raftstore/merge.go",
 			Old:  "if now := right.Lineage(); now.Frozen() && now.Merge.Same(&m) {",
-			New:  "if right.shard != g.shard {",
+			New:  "if right.Shard() != g.Shard() {",
 		}},
 		Suite: []string{"merges"},
 	},
@@ -42,9 +42,9 @@ var merges = []Mutant{
 		Name: "right-thaws-alone",
 		Bug:  "A frozen shard goes on although the merge may still come about, and what it takes then is lost (CockroachDB waits for the left range's decision).",
 		Edits: []Edit{{
-			File: "raftstore/merge.go",
-			Old:  "l.record.ArcEpoch <= s.Left.ArcEpoch ||",
-			New:  "l.record.ArcEpoch == 0 ||",
+			File: "raftstore/group/merge.go",
+			Old:  "l.Record.ArcEpoch <= s.Left.ArcEpoch ||",
+			New:  "l.Record.ArcEpoch == 0 ||",
 		}},
 		Suite: []string{"merges"},
 	},
@@ -62,8 +62,8 @@ var merges = []Mutant{
 		Name: "time-jumps",
 		Bug:  "Shards are merged whose times are an hour apart, and the deadlines of one come an hour early.",
 		Edits: []Edit{{
-			File: "raftstore/merge.go",
-			Old:  "apart > limit && right.frozen() != nil || apart < -limit {",
+			File: "raftstore/group/merge.go",
+			Old:  "apart > limit && right.applied.Frozen() != nil || apart < -limit {",
 			New:  "apart > limit && apart < -limit {",
 		}},
 		Suite: []string{"merges"},

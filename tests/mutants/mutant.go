@@ -37,8 +37,9 @@ func (e *Edit) Apply(source string) (string, error) {
 type Stage struct {
 	Name    string
 	Package string   // as go test takes it
+	Also    []string // further packages, which run in turn until one is red
 	Args    []string // for the test binary
-	// Limit is how long its tests may take. A mutant that makes them take longer is
+	// Limit is how long the tests of a package may take. A mutant that makes them take longer is
 	// not caught, unless Hangs says that this is how it shows: then somebody waits
 	// for ever.
 	Limit time.Duration

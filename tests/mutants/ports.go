@@ -96,7 +96,7 @@ var ports = []Mutant{
 		Name: "port-batch-divided-by-lease",
 		Bug:  "The writes behind one that waits for a cache lease overtake it (RP2).",
 		Edits: []Edit{{
-			File: "raftstore/leases.go",
+			File: "raftstore/group/writes/leases.go",
 			Old:  "if c.Indivisible {",
 			New:  "if false {",
 		}},

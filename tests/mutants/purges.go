@@ -11,13 +11,13 @@ var purges = []Mutant{
 	{
 		Name:  "purge-without-flush",
 		Bug:   "After a complete purge and a power cut, a weak read returns a deleted value (HF10).",
-		Edits: []Edit{{File: "raftstore/purge.go", Old: "err = g.store.flushWithin(ctx)", New: "err = ctx.Err()"}},
+		Edits: []Edit{{File: "raftstore/group/applied/durable.go", Old: "err = a.engine.FlushWithin(ctx)", New: "err = ctx.Err()"}},
 		Suite: []string{"history-purges"},
 	},
 	{
 		Name:  "purge-ignores-lag",
 		Bug:   "A purge is complete although a replica has yet to apply the deletion (HF10).",
-		Edits: []Edit{{File: "raftstore/purge.go", Old: "if applied.version < floor {", New: "if false {"}},
+		Edits: []Edit{{File: "raftstore/group/applied/durable.go", Old: "if now.Version < version {", New: "if false {"}},
 		Suite: []string{"history-purges"},
 	},
 	{
@@ -29,13 +29,13 @@ var purges = []Mutant{
 	{
 		Name:  "purge-spares-scans",
 		Bug:   "A slow scan returns a value after its purge is complete (HF10).",
-		Edits: []Edit{{File: "raftstore/purge.go", Old: "\ts.purgeViews(floors)\n", New: ""}},
+		Edits: []Edit{{File: "raftstore/history/keeper/purge.go", Old: "\tk.purgeViews(floors)\n", New: ""}},
 		Suite: []string{"history-purges"},
 	},
 	{
 		Name:  "purge-ignores-cuts",
 		Bug:   "A running export returns a value after its purge is complete (HF10).",
-		Edits: []Edit{{File: "raftstore/purge.go", Old: "if c.precedes(floors) {", New: "if false {"}},
+		Edits: []Edit{{File: "raftstore/cut/cut.go", Old: "if c.precedes(floors) {", New: "if false {"}},
 		Suite: []string{"history-purges"},
 	},
 	{
@@ -47,7 +47,7 @@ var purges = []Mutant{
 	{
 		Name:  "history-by-wall-clock",
 		Bug:   "A node whose clock is ahead deletes its history (HF9).",
-		Edits: []Edit{{File: "raftstore/historyage.go", Old: "told.at(reached.mono)", New: "g.store.opts.Clock.WallMicros()"}},
+		Edits: []Edit{{File: "raftstore/group/role/time.go", Old: "told.At(reached.Mono)", New: "r.shared.Clock.WallMicros()"}},
 		Suite: []string{"history-purges"},
 	},
 	{
@@ -59,7 +59,7 @@ var purges = []Mutant{
 	{
 		Name:  "only-leaders-discard",
 		Bug:   "Tokens of lost writes are accepted unless the leader has --allow-stale-data (V1).",
-		Edits: []Edit{{File: "raftstore/discard.go", Old: "leader.Term == g.openedTerm", New: "leader.Term >= g.openedTerm"}},
+		Edits: []Edit{{File: "raftstore/group/discard.go", Old: "leader.Term == g.openedTerm", New: "leader.Term >= g.openedTerm"}},
 		Suite: []string{"discards"},
 	},
 }

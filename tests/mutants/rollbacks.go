@@ -23,13 +23,13 @@ var rollbacks = []Mutant{
 	{
 		Name:  "applied-entry-deleted",
 		Bug:   "A follower deletes entries that it has applied, and keeps their effects.",
-		Edits: []Edit{{File: "raftstore/logguard.go", Old: "from <= first ||", New: "from <= first || from > 0 ||"}},
+		Edits: []Edit{{File: "raftstore/group/logguard.go", Old: "from <= first ||", New: "from <= first || from > 0 ||"}},
 		Suite: []string{"stale"},
 	},
 	{
 		Name:  "crash-forgets-commits",
 		Bug:   "After a crash, a follower gives up the committed entries that it had not flushed.",
-		Edits: []Edit{{File: "raftstore/logguard.go", Old: "max(l.Applied(), l.group.log.Committed())", New: "l.Applied()"}},
+		Edits: []Edit{{File: "raftstore/group/logguard.go", Old: "max(l.Applied(), l.group.log.Committed())", New: "l.Applied()"}},
 		Suite: []string{"stale"},
 	},
 	{

@@ -38,7 +38,7 @@ var skews = []Mutant{
 		Name: "slow-clock-shortens-idempotency",
 		Bug:  "A slow clock shortens the life of an idempotency key, and a retry is applied again.",
 		Edits: []Edit{{
-			File: "raftstore/proposer.go",
+			File: "raftstore/group/writes/proposer.go",
 			Old:  "\tentry.ProlongIdempotency()\n",
 			New:  "",
 		}},

@@ -21,7 +21,7 @@ var resumptions = []Mutant{
 		Bug:  "A leader installs a view without checking that its log has the view's index and term (SN7).",
 		Edits: []Edit{{
 			File: "raftstore/snapshot.go",
-			Old:  "return g.log.GetLog(index, &entry) == nil && entry.Term == term",
+			Old:  "return g.Log().GetLog(index, &entry) == nil && entry.Term == term",
 			New:  "return entry.Term == 0",
 		}},
 		Suite: []string{"rules"},

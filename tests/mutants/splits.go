@@ -27,7 +27,7 @@ var splits = []Mutant{
 		Bug:  "The log of a shard that was split goes before the new shard's record is durable, and a crash takes what the node has of the new one.",
 		Edits: []Edit{{
 			File: "raftstore/splitoff.go",
-			Old:  "err = s.flushWithin(ctx)",
+			Old:  "err = s.engine.FlushWithin(ctx)",
 			New:  "err = ctx.Err()",
 		}},
 		Suite: []string{"splits"},
@@ -37,8 +37,8 @@ var splits = []Mutant{
 		Bug:  "A replica whose record a crash took is quarantined, although the log of the shard that was split brings the record back: all replicas at once.",
 		Edits: []Edit{{
 			File: "raftstore/splitoff.go",
-			Old:  "if from, made := s.madeBy(of.shard, child, info); made {",
-			New:  "if from, made := s.madeBy(of.shard, child, info); made && from == 0 {",
+			Old:  "if from, made := s.engine.MadeBy(of.shard, child, info); made {",
+			New:  "if from, made := s.engine.MadeBy(of.shard, child, info); made && from == 0 {",
 		}},
 		Suite: []string{"splits"},
 	},
@@ -46,9 +46,9 @@ var splits = []Mutant{
 		Name: "split-off-waits-for-raft",
 		Bug:  "After a crash a shard comes back only when the one that it was split off has a leader again: it may never have one.",
 		Edits: []Edit{{
-			File: "raftstore/splitoff.go",
-			Old:  "until = max(until, b.index)",
-			New:  "until = max(until, 0*b.index)",
+			File: "raftstore/host.go",
+			Old:  "max(o.LastSplit, b.index)",
+			New:  "max(o.LastSplit, 0*b.index)",
 		}},
 		Suite: []string{"splits"},
 	},
@@ -136,7 +136,7 @@ var splits = []Mutant{
 		Name: "split-off-without-a-log",
 		Bug:  "A crash in a split leaves the new shard's record without a log, and the next start does not make one (cockroachdb#20629).",
 		Edits: []Edit{{
-			File: "raftstore/boot.go",
+			File: "raftstore/storage/recovery.go",
 			Old:  " || applied.Index == born {",
 			New:  " {",
 		}},
@@ -186,7 +186,7 @@ var splits = []Mutant{
 		Name: "half-a-batch-dropped",
 		Bug:  "Of reads that were routed by an old map, those of keys that a split has given away find nothing, without an error (cockroachdb#153357).",
 		Edits: []Edit{{
-			File: "raftstore/read.go",
+			File: "raftstore/group/reads/execute.go",
 			Old:  "values[i].WrongShard = true",
 			New:  "values[i].Found = false",
 		}},

@@ -7,9 +7,10 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/verify"
 )
 
 // compareFor is how long a comparison waits for replicas to come to its entry.
@@ -37,10 +38,10 @@ func (c *comparer) run(stop <-chan struct{}) {
 }
 
 func (c *comparer) once() {
-	var leader *raftstore.Group
+	var leader *group.Group
 	var id state.VerifyID
 	binary.BigEndian.PutUint64(id[:], c.rng.Uint64())
-	waits := make(map[string]*raftstore.Verification)
+	waits := make(map[string]*verify.Verification)
 	for _, i := range c.rng.Perm(len(c.cluster.Servers)) {
 		n := c.cluster.Servers[i].Running()
 		if n == nil || leader != nil {
@@ -57,7 +58,7 @@ func (c *comparer) once() {
 	}
 	for _, srv := range c.cluster.Servers {
 		if n := srv.Running(); n != nil {
-			if w, err := n.Store().ExpectVerify(leader.Shard(), id); err == nil {
+			if w, err := n.Store().Verifier().Expect(leader.Shard(), id); err == nil {
 				defer w.Close()
 				waits[srv.Name] = w
 			}
@@ -70,7 +71,7 @@ func (c *comparer) once() {
 	})
 	<-proposed
 	timeout := time.After(compareFor)
-	var first raftstore.Verified
+	var first verify.Result
 	for name, w := range waits {
 		select {
 		case got := <-w.Done():

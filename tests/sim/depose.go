@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/node"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/fault"
 )
@@ -14,7 +14,7 @@ const openingTime = 2 * time.Second
 
 // lead is a replica's leadership of one term.
 type lead struct {
-	group *raftstore.Group
+	group *group.Group
 	term  uint64
 }
 

@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/history"
@@ -76,7 +76,7 @@ func (p *probe) pester(l lead, until time.Duration) {
 }
 
 // laterLeader is the replica that serves the shard in a later term, if one does.
-func (p *probe) laterLeader(l lead) *raftstore.Group {
+func (p *probe) laterLeader(l lead) *group.Group {
 	for _, g := range replicas(p.cluster, l.group.Shard()) {
 		if st := g.Status(); st.Ready && st.Term > l.term {
 			return g

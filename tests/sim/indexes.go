@@ -11,8 +11,9 @@ import (
 
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/scans"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -57,7 +58,7 @@ func (c *indexChecker) run(stop <-chan struct{}) {
 func (c *indexChecker) finish() error {
 	deadline := time.Now().Add(time.Minute)
 	for _, srv := range c.s.cluster.Servers {
-		for store := srv.Node().Store(); store.Level() < shardmap.IndexLevel || slices.ContainsFunc(store.Groups(), (*raftstore.Group).Indexing); {
+		for store := srv.Node().Store(); store.Engine().ClusterVersion() < shardmap.IndexLevel || slices.ContainsFunc(store.Groups(), (*group.Group).Indexing); {
 			if time.Now().After(deadline) {
 				return fmt.Errorf("%s has not indexed its replicas a minute after the last fault", srv.Name)
 			}
@@ -86,9 +87,9 @@ func (c *indexChecker) compare(srv *nodetest.Server) error {
 	if n == nil {
 		return nil
 	}
-	past.old = n.Store().Level() < shardmap.IndexLevel
+	past.old = n.Store().Engine().ClusterVersion() < shardmap.IndexLevel
 	var records []shardmap.Record
-	view, err := n.Store().NodeView(context.Background(), &replica.NodeReadSpec{
+	view, err := n.Store().Scans().NodeView(context.Background(), &replica.NodeReadSpec{
 		ReadSpec: replica.ReadSpec{Level: replica.Any, Range: new(replica.KeyRange)},
 		Slots:    c.drawArcs(),
 	}, func(rec *shardmap.Record) bool { records = append(records, *rec); return true })
@@ -99,8 +100,8 @@ func (c *indexChecker) compare(srv *nodetest.Server) error {
 	parts := view.Info().Parts
 	merged := slices.Clone(parts)
 	for i := range merged {
-		if parts[i].Indexed && n.Store().Level() < shardmap.IndexLevel {
-			return fmt.Errorf("slots %s are indexed at cluster version %d", parts[i].Slots, n.Store().Level())
+		if parts[i].Indexed && n.Store().Engine().ClusterVersion() < shardmap.IndexLevel {
+			return fmt.Errorf("slots %s are indexed at cluster version %d", parts[i].Slots, n.Store().Engine().ClusterVersion())
 		}
 		merged[i].Indexed = false
 	}
@@ -129,7 +130,7 @@ func (c *indexChecker) drawArcs() []shardmap.Arc {
 	return []shardmap.Arc{{To: cut}, {From: cut, To: shardmap.Slots}}
 }
 
-func scanParts(view *raftstore.NodeView, spec scan.Spec, parts []scan.Part) (items []scan.Item, err error) {
+func scanParts(view *scans.NodeView, spec scan.Spec, parts []scan.Part) (items []scan.Item, err error) {
 	err = view.Use(func(cursors scan.NodeCursors) error {
 		for s := scan.NewNode(spec, parts, cursors); ; {
 			page, err := s.Page(scan.Bounds{Items: 100, Bytes: 1 << 20, Steps: 1000})

@@ -82,7 +82,7 @@ func (s *scenario) usurp(step fault.Step) {
 	time.Sleep(time.Millisecond)
 	for i, srv := range s.cluster.Servers {
 		if n := srv.Running(); n != nil && i != victim {
-			n.Store().Succeed(s.ids[victim])
+			n.Store().Watchdog().Succeed(s.ids[victim])
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -40,7 +40,7 @@ func (l *leasedReads) run(quit <-chan struct{}) {
 			return
 		case <-time.After(leasedEvery):
 		}
-		var groups []*raftstore.Group
+		var groups []*group.Group
 		for _, srv := range l.s.cluster.Servers {
 			if n := srv.Running(); n != nil {
 				groups = append(groups, n.Store().Groups()...)
@@ -53,10 +53,10 @@ func (l *leasedReads) run(quit <-chan struct{}) {
 }
 
 // visit reads one key from all its replicas, and perhaps writes it.
-func (l *leasedReads) visit(groups []*raftstore.Group, i int, write bool) {
+func (l *leasedReads) visit(groups []*group.Group, i int, write bool) {
 	key := fmt.Append(nil, "leased", i)
 	slot := shardmap.SlotOf(key)
-	var leaders []*raftstore.Group
+	var leaders []*group.Group
 	for _, g := range groups {
 		if !g.Record().Arc.Contains(slot) {
 			continue
@@ -67,7 +67,7 @@ func (l *leasedReads) visit(groups []*raftstore.Group, i int, write bool) {
 		}
 	}
 	for _, g := range leaders {
-		deposed := slices.ContainsFunc(leaders, func(o *raftstore.Group) bool {
+		deposed := slices.ContainsFunc(leaders, func(o *group.Group) bool {
 			return o != g && o.Shard() == g.Shard() && o.Status().Term > g.Status().Term
 		})
 		l.read(g, i, key, replica.Linearizable, deposed)
@@ -80,7 +80,7 @@ func (l *leasedReads) visit(groups []*raftstore.Group, i int, write bool) {
 	}
 }
 
-func (l *leasedReads) read(g *raftstore.Group, i int, key []byte, level replica.ReadLevel, deposed bool) {
+func (l *leasedReads) read(g *group.Group, i int, key []byte, level replica.ReadLevel, deposed bool) {
 	l.mu.Lock()
 	least := l.shown[i]
 	l.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -73,7 +73,7 @@ func (p *probe) run(stop <-chan struct{}) {
 }
 
 // group is a replica of the key's shard on a random node, nil when it is down.
-func (p *probe) group(key string) *raftstore.Group {
+func (p *probe) group(key string) *group.Group {
 	n := p.cluster.Servers[p.rng.IntN(len(p.cluster.Servers))].Running()
 	if n == nil {
 		return nil
@@ -87,7 +87,7 @@ func (p *probe) group(key string) *raftstore.Group {
 }
 
 // replicas is all running replicas of a shard.
-func replicas(c *nodetest.Cluster, shard shardmap.ShardID) (groups []*raftstore.Group) {
+func replicas(c *nodetest.Cluster, shard shardmap.ShardID) (groups []*group.Group) {
 	for _, srv := range c.Servers {
 		if n := srv.Running(); n != nil {
 			if g, here := n.Store().Group(shard); here && !commitsWithoutPower(c, g) {
@@ -101,7 +101,7 @@ func replicas(c *nodetest.Cluster, shard shardmap.ShardID) (groups []*raftstore.
 // commitsWithoutPower reports whether a replica is the only voter of its shard, on a node whose
 // power was cut. Such a replica keeps committing to its discarded disk. No client can hear its
 // answers, and probes, which bypass the network, must not either.
-func commitsWithoutPower(c *nodetest.Cluster, g *raftstore.Group) bool {
+func commitsWithoutPower(c *nodetest.Cluster, g *group.Group) bool {
 	voters := slices.DeleteFunc(g.Record().Clone().Replicas, func(r shardmap.Replica) bool { return r.Role != shardmap.Voter })
 	return len(voters) == 1 && voters[0].ID == g.Replica() && !slices.ContainsFunc(c.Servers, func(srv *nodetest.Server) bool {
 		n := srv.Running()
@@ -117,7 +117,7 @@ type standing struct {
 	ahead, last uint64 // the highest version applied, and term known, on any replica
 }
 
-func (p *probe) standing(g *raftstore.Group) standing {
+func (p *probe) standing(g *group.Group) standing {
 	own := g.Status()
 	s := standing{ready: own.Ready, version: own.Version, term: own.Term}
 	for _, other := range replicas(p.cluster, g.Shard()) {
@@ -132,7 +132,7 @@ func (s standing) lagging() bool { return s.ready && s.term == s.last && s.versi
 
 // get reads the key from one replica. If another one is ahead, that is recorded
 // first: the read may be served late or not at all, but not from behind.
-func (p *probe) get(g *raftstore.Group, key string) {
+func (p *probe) get(g *group.Group, key string) {
 	s := p.standing(g)
 	for _, other := range replicas(p.cluster, g.Shard()) { // after the look at their versions
 		if !other.Record().Arc.Contains(shardmap.SlotOf([]byte(key))) {
@@ -185,7 +185,7 @@ func (p *probe) put(key, value string) history.Outcome {
 }
 
 // putOnce sends one write once, to one replica.
-func (p *probe) putOnce(g *raftstore.Group, key, value string) history.Outcome {
+func (p *probe) putOnce(g *group.Group, key, value string) history.Outcome {
 	p.number++
 	op := history.Op{Client: p.id, Kind: history.Put, Shard: p.work.ShardOf(key), Key: key, Value: value, Call: p.work.Now()}
 	op.Outcome, op.Version = p.propose(g, key, value)
@@ -195,7 +195,7 @@ func (p *probe) putOnce(g *raftstore.Group, key, value string) history.Outcome {
 }
 
 // propose sends a write under the probe's current number.
-func (p *probe) propose(g *raftstore.Group, key, value string) (history.Outcome, uint64) {
+func (p *probe) propose(g *group.Group, key, value string) (history.Outcome, uint64) {
 	if g == nil {
 		return history.NotApplied, 0
 	}

@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/history"
 	"github.com/ringfort/ringfort/tests/workload"
@@ -36,7 +36,7 @@ func newRegisters(p Plan, shardOf func(key string) shardmap.ShardID) *registers 
 }
 
 // keyIn is a fresh key of the replica's shard that no worker uses.
-func (w *registers) keyIn(g *raftstore.Group) string {
+func (w *registers) keyIn(g *group.Group) string {
 	arc := g.Record().Arc
 	for {
 		if key := w.Keys.Fresh(); arc.Contains(shardmap.SlotOf([]byte(key))) {

@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/node/membership/generation"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -161,7 +162,7 @@ func (r *rollback) exited(s *nodetest.Server, err error) {
 // replica without a leader may lag, and only if it has applied nothing since the sides parted.
 // A clone and its original may both exit and leave a shard without quorum, which is then not compared.
 func (r *rollback) check() (pairs, diverged int) {
-	running := make(map[shardmap.ShardID][]*raftstore.Group)
+	running := make(map[shardmap.ShardID][]*group.Group)
 	led := make(map[shardmap.ShardID]bool)
 	for _, s := range r.cluster.Servers {
 		if !s.Up() {
@@ -184,13 +185,13 @@ func (r *rollback) check() (pairs, diverged int) {
 		if r.clone != nil && !led[shard] {
 			continue
 		}
-		groups = slices.DeleteFunc(groups, func(g *raftstore.Group) bool { return !led[shard] && g.Status().Applied <= r.common[shard] })
+		groups = slices.DeleteFunc(groups, func(g *group.Group) bool { return !led[shard] && g.Status().Applied <= r.common[shard] })
 		if len(groups) == 0 {
 			continue
 		}
-		firstIndex, firstHash, firstErr := groups[0].Hash()
+		firstIndex, firstHash, firstErr := groups[0].Applied().Hash()
 		for _, g := range groups[1:] {
-			index, hash, err := g.Hash()
+			index, hash, err := g.Applied().Hash()
 			if err = errors.Join(err, firstErr); err != nil || index != firstIndex || hash != firstHash {
 				r.t.Errorf("shard %d (led: %t): replica %d has %x at index %d, replica %d has %x at %d (%v)",
 					shard, led[shard], groups[0].Replica(), firstHash, firstIndex, g.Replica(), hash, index, err)

@@ -120,12 +120,12 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 			if p.Liveness != nil && i != p.Liveness.Faulty {
 				o.DiskExitTimeout = 2 * slowestTable // a slow disk must not count as hung
 			}
-			o.UnlimitedMemTables = p.Liveness == nil // the liveness plans must avoid a write stall by themselves
-			o.BatchDespiteReaders = p.Seed%2 == 1
+			o.Hooks.UnlimitedMemTables = p.Liveness == nil // the liveness plans must avoid a write stall by themselves
+			o.Hooks.BatchDespiteReaders = p.Seed%2 == 1
 			p.Storage.tune(o)
 			p.Retention.tune(o)
-			hang := o.BeforeApply
-			o.BeforeApply = func(shard shardmap.ShardID) {
+			hang := o.Hooks.BeforeApply
+			o.Hooks.BeforeApply = func(shard shardmap.ShardID) {
 				hang(shard)
 				s.lags[i].beforeApply(shard)
 			}
@@ -579,7 +579,7 @@ func (s *scenario) compareReplicas() error {
 			seen := make(map[state][]string)
 			for _, srv := range s.cluster.Servers {
 				if g, ok := srv.Node().Store().Group(rec.Shard); ok {
-					index, hash, err := g.Hash()
+					index, hash, err := g.Applied().Hash()
 					if err != nil && !errors.Is(err, kverr.Unavailable) { // it is being given a snapshot
 						return err
 					}

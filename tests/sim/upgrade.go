@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/fault"
 )
@@ -97,7 +97,7 @@ func (u *upgrader) awaitBuild(at time.Duration) {
 	s := u.s
 	s.after(fault.Step{At: at}, func() error {
 		for _, i := range u.rng.Perm(s.plan.Nodes) {
-			if n := s.cluster.Servers[i].Running(); n != nil && slices.ContainsFunc(n.Store().Groups(), (*raftstore.Group).Indexing) {
+			if n := s.cluster.Servers[i].Running(); n != nil && slices.ContainsFunc(n.Store().Groups(), (*group.Group).Indexing) {
 				s.indexes.hurry <- struct{}{}
 				cut := fault.Step{At: at + between(u.rng, 0, 2*buildTime), For: restartEvery, Nodes: []int{i}}
 				s.after(fault.Step{At: cut.At}, func() error { return s.crash(cut, 50*u.rng.IntN(3)) })

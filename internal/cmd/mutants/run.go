@@ -124,7 +124,18 @@ func (r *runner) run(ctx context.Context, m mutants.Mutant) (verdict, error) {
 const exitTime = time.Minute
 
 // stage runs one, with a mutant unless that is empty, until its first red test.
-func (r *runner) stage(ctx context.Context, s mutants.Stage, b *build, mutant string) (finding, error) {
+func (r *runner) stage(ctx context.Context, s mutants.Stage, b *build, mutant string) (f finding, err error) {
+	for _, pkg := range append([]string{s.Package}, s.Also...) {
+		s.Package = pkg
+		if f, err = r.runPackage(ctx, s, b, mutant); err != nil || f.red() {
+			break
+		}
+	}
+	return f, err
+}
+
+// runPackage runs the tests of a stage in s.Package.
+func (r *runner) runPackage(ctx context.Context, s mutants.Stage, b *build, mutant string) (finding, error) {
 	binary, err := b.tests(ctx, s.Package)
 	if err != nil {
 		return finding{}, err
@@ -173,7 +184,7 @@ func (r *runner) stage(ctx context.Context, s mutants.Stage, b *build, mutant st
 	case err != nil:
 		return f, fmt.Errorf("the stage %s failed without reporting a failed test: %w\n%s", s.Name, err, f.tail)
 	case f.passed == 0:
-		return f, fmt.Errorf("the stage %s ran no test", s.Name)
+		return f, fmt.Errorf("the stage %s ran no test in %s", s.Name, s.Package)
 	}
 	return f, nil
 }

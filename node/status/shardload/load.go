@@ -8,7 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -19,11 +19,11 @@ const Window = 500 * time.Millisecond
 const minHits = 8
 
 // Measure returns the load of each replica that has data. It takes Window.
-func Measure(ctx context.Context, groups []*raftstore.Group) ([]*adminv1.ShardLoad, error) {
-	groups = slices.DeleteFunc(slices.Clone(groups), (*raftstore.Group).Blank)
+func Measure(ctx context.Context, groups []*group.Group) ([]*adminv1.ShardLoad, error) {
+	groups = slices.DeleteFunc(slices.Clone(groups), (*group.Group).Blank)
 	loads, before := make([]*adminv1.ShardLoad, len(groups)), make([]uint64, len(groups))
 	for i, g := range groups {
-		size, _, _, err := g.Size()
+		size, _, _, err := g.Applied().Size()
 		if err != nil {
 			return nil, err
 		}

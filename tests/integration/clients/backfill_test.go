@@ -76,7 +76,7 @@ func TestHF6_ATokenSurvivesMovingEveryReplica(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, s := range former {
-				if files := s.Node().Store().History().Stats().Files; files > 0 {
+				if files := s.Node().Store().Engine().History().Stats().Files; files > 0 {
 					t.Errorf("%s has no data shard, but %d history files", s.Name, files)
 				}
 			}
@@ -150,7 +150,7 @@ func TestHF3_ALossyRecoveryNeverServesDiscardedHistory(t *testing.T) {
 				g, _ := l.others[0].Node().Store().Group(2)
 				discarded := history.Span{Slots: g.Record().Arc, UpTo: g.Status().Version}
 				for _, s := range l.others {
-					s.Node().Store().History().Sync()
+					s.Node().Store().Engine().History().Sync()
 				}
 				repair(l, t)
 				verify := l.app.writeBacklog()
@@ -165,7 +165,7 @@ func TestHF3_ALossyRecoveryNeverServesDiscardedHistory(t *testing.T) {
 				}
 				time.Sleep(10 * time.Second)
 				for _, s := range l.Servers {
-					if part, found := s.Node().Store().History().Newest(discarded); found {
+					if part, found := s.Node().Store().Engine().History().Newest(discarded); found {
 						t.Errorf("%s has the discarded %s", s.Name, part)
 					}
 				}

@@ -18,8 +18,8 @@ func TestV1_HF3_DiscardedFilesAreNeverServed(t *testing.T) {
 		l.app.put("ghost", "2")
 		time.Sleep(time.Second)
 		for _, s := range l.others {
-			s.Node().Store().History().Sync()
-			if s.Node().Store().History().Stats().Bytes == 0 {
+			s.Node().Store().Engine().History().Sync()
+			if s.Node().Store().Engine().History().Stats().Bytes == 0 {
 				t.Fatalf("%s has no history files", s.Name)
 			}
 		}

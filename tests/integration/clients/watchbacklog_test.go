@@ -88,7 +88,7 @@ func TestWH9_AMirrorListsItsKeysAfterALongBacklog(t *testing.T) {
 		if err := errors.Join(err, m.Wait(t.Context())); err != nil {
 			t.Fatal(err)
 		}
-		stats := c.Servers[0].Node().Store().History().Stats()
+		stats := c.Servers[0].Node().Store().Engine().History().Stats()
 		if _, stale := m.Get("deleted"); stale || stats.Read > stats.Written*3/4 {
 			t.Errorf("%d of %d bytes were replayed; the mirror has the deleted key: %v", stats.Read, stats.Written, stale)
 		}

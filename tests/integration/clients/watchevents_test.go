@@ -43,7 +43,7 @@ func TestEV1_AKeyThatAScanMissedHasExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var syncTime atomic.Int64
 		c := nodetest.Start(t, nodetest.Options{Nodes: 3, Logger: nodetest.Logger(), Tune: func(_ int, o *raftstore.Options) {
-			o.BeforeSync = func() { time.Sleep(time.Duration(syncTime.Load())) }
+			o.Hooks.BeforeSync = func() { time.Sleep(time.Duration(syncTime.Load())) }
 		}})
 		app := openApplication(t, c)
 		// The second put is proposed after the scan, or is in flight from before the deadline until after it.

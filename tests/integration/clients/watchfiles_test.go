@@ -163,7 +163,7 @@ func TestASlowConsumerDoesNotReadTheFilesOverAndOver(t *testing.T) {
 		app.putLarge("slow/", puts)
 		buffer := clientmem.NewPool(18<<20, func() error { return kverr.Overloaded }).NewAccount() // holds 2 MiB
 		app.wantEachOnce(clientmem.WithWatchAccount(t.Context(), buffer), "slow/", token, puts, func() { time.Sleep(10 * time.Millisecond) })
-		stats := c.Servers[0].Node().Store().History().Stats()
+		stats := c.Servers[0].Node().Store().Engine().History().Stats()
 		if stats.Read > 3*stats.Written {
 			t.Errorf("%d bytes were read for a history of %d", stats.Read, stats.Written)
 		}

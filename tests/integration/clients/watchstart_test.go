@@ -57,7 +57,7 @@ func TestP11_AWatchStartsWhileAllReplicasAreBehind(t *testing.T) {
 		var slow atomic.Pointer[nodetest.Cluster]
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 1, Tune: func(i int, o *raftstore.Options) {
 			o.DiskStallTimeout, o.DiskExitTimeout = time.Minute, 2*time.Minute
-			o.BeforeApply = func(shard shardmap.ShardID) { // every reader finds the replica 4 s behind
+			o.Hooks.BeforeApply = func(shard shardmap.ShardID) { // every reader finds the replica 4 s behind
 				idle := time.Now()
 				for c := slow.Load(); c != nil && shard == 2 && time.Since(idle) < 4*time.Second; c = slow.Load() {
 					if c.Servers[i].Node().Store().Backpressure().ReadKeys == 0 {

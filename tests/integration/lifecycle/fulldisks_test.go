@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/cut"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/shardmap"
@@ -198,9 +199,9 @@ func TestAD7_ABackupOfAFullDiskLastsUntilItRetainsMuch(t *testing.T) {
 		c.putRandom(values)
 		c.fill(nodetest.LowSpace/16, diskspace.Critical)
 		c.fill(nodetest.LowSpace/4, diskspace.Critical)
-		cut, err := c.Cluster.Client(t, 0).CreateCut(t.Context(), &adminv1.CreateCutRequest{})
+		created, err := c.Cluster.Client(t, 0).CreateCut(t.Context(), &adminv1.CreateCutRequest{})
 		c.must(err)
-		keep := func() error { return c.Servers[0].Node().Store().KeepCut(raftstore.CutID(cut.GetCut())) }
+		keep := func() error { return c.Servers[0].Node().Store().Cuts().Keep(cut.ID(created.GetCut())) }
 		c.must(keep())
 		for i := range values {
 			_, err := c.kv.Delete(t.Context(), fmt.Sprint(i))
@@ -215,16 +216,16 @@ func TestAD6_TheHistoryYieldsItsInodes(t *testing.T) {
 		store := c.Servers[0].Node().Store()
 		for i := range 300 { // each range of slots has its own file
 			slot, now := shardmap.Slot(i), uint64(time.Now().UnixMicro())
-			store.History().Append(history.Span{Slots: shardmap.Arc{From: slot, To: slot + 1}, After: now - 1, UpTo: now}, nil)
+			store.Engine().History().Append(history.Span{Slots: shardmap.Arc{From: slot, To: slot + 1}, After: now - 1, UpTo: now}, nil)
 		}
-		store.History().Sync()
+		store.Engine().History().Sync()
 		c.disks[0].LeaveInodes(200)
 		nodetest.Await(t, "the disk has inodes again", func() bool {
 			space := store.Disk().Space
 			return space.Inodes.Known && space.Level == diskspace.OK
 		})
 		time.Sleep(10 * time.Second)
-		if files := store.History().Stats().Files; files < 100 {
+		if files := store.Engine().History().Stats().Files; files < 100 {
 			t.Errorf("only %d files of the history remain", files)
 		}
 	})

@@ -27,7 +27,7 @@ import (
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -105,7 +105,7 @@ func TestAMoveKeepsTheClusterHealthy(t *testing.T) {
 		// Before its first heartbeat, a follower counts as lagging whenever an entry is on its way.
 		nodetest.Await(t, "all replicas have caught up", func() bool {
 			return !slices.ContainsFunc(c.Servers, func(s *nodetest.Server) bool {
-				return slices.ContainsFunc(s.Node().Store().Groups(), func(g *raftstore.Group) bool { return !g.Status().CaughtUp })
+				return slices.ContainsFunc(s.Node().Store().Groups(), func(g *group.Group) bool { return !g.Status().CaughtUp })
 			})
 		})
 		nodetest.Await(t, "the cluster is healthy", func() bool { return diagnosis(t, admin) == nil })

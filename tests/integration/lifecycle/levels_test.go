@@ -41,7 +41,7 @@ func TestUpgradeIsFinishedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range c.Servers {
-			if got := s.Node().Store().Level(); got != 1 {
+			if got := s.Node().Store().Engine().ClusterVersion(); got != 1 {
 				t.Errorf("%s has stored level %d before the end", s.Name, got)
 			}
 		}
@@ -52,8 +52,8 @@ func TestUpgradeIsFinishedOnce(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second) // maps arrive
 		for _, s := range c.Servers {
-			if s.Node().Map().Level() != shardmap.NewestLevel || s.Node().Store().Level() != shardmap.NewestLevel {
-				t.Errorf("%s knows level %d and has stored %d", s.Name, s.Node().Map().Level(), s.Node().Store().Level())
+			if s.Node().Map().Level() != shardmap.NewestLevel || s.Node().Store().Engine().ClusterVersion() != shardmap.NewestLevel {
+				t.Errorf("%s knows level %d and has stored %d", s.Name, s.Node().Map().Level(), s.Node().Store().Engine().ClusterVersion())
 			}
 		}
 		if _, err := c.Move(t, 2, with[0], without[0]); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 )
 
 // An election takes several syncs in series. The next replica in line must not spoil it meanwhile.
@@ -14,9 +15,9 @@ func TestSuccessionOnSlowDisksTakesOneElection(t *testing.T) {
 	for _, sync := range []time.Duration{10 * time.Millisecond, 25 * time.Millisecond, 40 * time.Millisecond, 80 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 3, Tune: func(_ int, o *raftstore.Options) {
-				o.BeforeSync = func() { time.Sleep(sync) }
+				o.Hooks.BeforeSync = func() { time.Sleep(sync) }
 			}})
-			killed, terms := c.Servers[0], make(map[*raftstore.Group]uint64)
+			killed, terms := c.Servers[0], make(map[*group.Group]uint64)
 			for _, g := range killed.Node().Store().Groups() {
 				c.LeadBy(t, g.Shard(), killed)
 			}

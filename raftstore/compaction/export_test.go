@@ -1,0 +1,3 @@
+package compaction
+
+const SettleTimeout = settleTimeout

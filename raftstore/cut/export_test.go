@@ -1,0 +1,3 @@
+package cut
+
+const CutIdle = cutIdle

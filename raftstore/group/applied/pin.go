@@ -1,0 +1,114 @@
+package applied
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	// viewIdle is how long a view may be unused, viewAge how long it may be open: what it
+	// pins is bounded by how many views there are and by how old they may get.
+	viewIdle = 30 * time.Second
+	viewAge  = 5 * time.Minute
+	// viewsFullRetry is about the time of a short scan.
+	viewsFullRetry = 100 * time.Millisecond
+)
+
+// Pin holds the iterators of a long-lived view, so that they are counted and closed in time.
+type Pin struct {
+	views    *Views
+	replicas []*Replica       // the view ends when one of them stops
+	shard    shardmap.ShardID // for errors; 0 for a view of the node
+	opened   time.Time
+
+	mu struct {
+		sync.Mutex
+		Iterators
+		why  error // it is closed
+		used time.Time
+	}
+}
+
+// Iterators are what a Pin closes. They may be used only within Views.Open and Pin.Use.
+type Iterators struct {
+	Data  *pebble.Iterator
+	Index *pebble.Iterator // a clone of Data, or nil
+}
+
+// Errorf returns an error that names the view's shard, if it has one.
+func (v *Pin) Errorf(kind kverr.Kind, format string, args ...any) error {
+	if v.shard != 0 {
+		format = fmt.Sprintf("shard %d: %s", v.shard, format)
+	}
+	err := kverr.New(kind, format, args...)
+	err.Shard = uint64(v.shard)
+	return err
+}
+
+// Use calls fn while the iterators cannot be closed, and returns their error or its own.
+func (v *Pin) Use(fn func() error) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.mu.why != nil {
+		return v.mu.why
+	}
+	err := fn()
+	if e := v.mu.Data.Error(); e != nil {
+		v.views.engine.ReadFailed(e)
+		err = v.Errorf(kverr.Internal, "read: %w", e)
+	} else if v.mu.Index != nil && v.mu.Index.Error() != nil { // a damaged index is rebuilt, and the data can be read without it
+		v.views.engine.ReadFailed(v.mu.Index.Error())
+		err = v.Errorf(kverr.Unavailable, "read the key index: %w; try again", v.mu.Index.Error())
+	}
+	if v.views.engine.Failed() {
+		err = v.Errorf(kverr.Unavailable, "the node has failed")
+	}
+	v.mu.used = time.Now()
+	return err
+}
+
+var errViewClosed = kverr.New(kverr.Closed, "the view is closed")
+
+// Close gives up what the view pins. It may be called again.
+func (v *Pin) Close() { v.end(errViewClosed) }
+
+func (v *Pin) end(why error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.endLocked(why)
+}
+
+func (v *Pin) endLocked(why error) {
+	if v.mu.why != nil {
+		return
+	}
+	v.mu.why = why
+	for _, it := range []*pebble.Iterator{v.mu.Data, v.mu.Index} {
+		if it == nil {
+			continue
+		}
+		if err := it.Close(); err != nil { // of a read, which was told already
+			v.views.logger.Warn("could not close a read view", "shard", v.shard, "err", err)
+		}
+	}
+	v.mu.Data, v.mu.Index = nil, nil
+	v.views.leave(v)
+}
+
+// closeIfOld ends a view that was unused or open for too long, unless it is in use this
+// moment.
+func (v *Pin) closeIfOld(now time.Time) {
+	if !v.mu.TryLock() {
+		return
+	}
+	defer v.mu.Unlock()
+	if now.Sub(v.mu.used) >= viewIdle || now.Sub(v.opened) >= viewAge {
+		v.endLocked(v.Errorf(kverr.Unavailable, "the read view expired (idle for %s or older than %s); continue with a new one", viewIdle, viewAge))
+	}
+}

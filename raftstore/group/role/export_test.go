@@ -1,0 +1,6 @@
+package role
+
+var (
+	SameVoters = sameVoters
+	VotersOf   = votersOf
+)
