@@ -28,7 +28,7 @@ func createBackupCommand(env *cmdenv.Env) *cobra.Command {
 shards. Writes pause briefly at the start; the data is then read while the cluster keeps serving.
 
 Backups are incremental, but each can be restored on its own. If the command is interrupted, run it
-again: it reuses what was written. Ephemeral keys, cluster settings and certificates are left out.
+again: it reuses what was written. Ephemeral keys and certificates are left out.
 
 DIR may be s3://BUCKET/PATH. Credentials come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and
 AWS_SESSION_TOKEN. RINGFORT_S3_CREDENTIALS=chain uses the AWS SDK credential chain instead, for IAM
