@@ -71,7 +71,8 @@ func (n *Node) buildPorts(s *services, listeners *ports.Listeners) (err error) {
 	s.keepAlive = &keepalive.Service{Registry: n.Store().Ephemeral(), User: n.guard.ActingUser, Locate: n.kv.Locate}
 	n.ports, err = ports.New(ports.Options{
 		Self: n.self, Config: &n.cfg, Settings: n.settings, Listeners: listeners, Dir: n.dir, Maps: n.maps, Replicas: n.local,
-		Store: n.Store(), KV: n.kv, KeepAlive: s.keepAlive, Gate: n.gate, Guard: n.guard, Security: n.security,
+		Groups: n.Store().Groups, SyncTime: n.Store().Engine().Log().SyncTime,
+		KV: n.kv, KeepAlive: s.keepAlive, Gate: n.gate, Guard: n.guard, Security: n.security,
 		Pool: n.pool, Forwarder: n.forwarder, Members: n.gossip.Members, Phase: n.agent.Phase,
 		Version: n.deps.Version, Memory: n.deps.Memory, Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
 	})
@@ -101,12 +102,12 @@ func (n *Node) buildControlPlane(s *services) {
 	}
 	s.admin.Recreator = &controlplane.Recreator{
 		Self: n.self, NewestLevel: n.deps.NewestLevel, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
-		Store: n.Store(), Replicas: n.replicas, Client: client, Gate: n.gate, Controller: n.controller, Cluster: cluster,
+		Stored: n.Store().Inventory, Replicas: n.replicas, Client: client, Gate: n.gate, Controller: n.controller, Cluster: cluster,
 		Backups: n.backups, Members: n.gossip.Members, Clock: n.deps.Clock,
 	}
 	s.peer.Recreator = s.admin.Recreator
 	s.admin.Verifier = &verification.Verifier{
-		Self: n.self, Maps: n.maps, Replicas: n.local, Store: n.Store(), Results: s.results, Controller: n.controller,
+		Self: n.self, Maps: n.maps, Replicas: n.local, Verifier: n.Store().Verifier(), Results: s.results, Controller: n.controller,
 		Settings: n.settings, Pool: n.pool, Status: cluster.Status, Now: n.now, Logger: n.log,
 	}
 }
@@ -114,7 +115,7 @@ func (n *Node) buildControlPlane(s *services) {
 // buildBackups builds this node's part in backup snapshots and in the backup schedule.
 func (n *Node) buildBackups(s *services) {
 	snapshots := &cuts.Coordinator{
-		Self: n.self, Dir: n.dir, Map: n.maps.Map, Store: n.Store(), Pool: n.pool, Lead: n.controller.Lead, Random: n.deps.Random, Logger: n.log,
+		Self: n.self, Dir: n.dir, Map: n.maps.Map, Local: n.Store().Cuts(), Pool: n.pool, Lead: n.controller.Lead, Random: n.deps.Random, Logger: n.log,
 	}
 	n.backups = backupjob.New(backupjob.Options{
 		Environment: n.deps.Backups, Self: n.self.ID, Map: n.maps.Map, Controller: n.controller, Disk: n.dir,
@@ -124,7 +125,7 @@ func (n *Node) buildBackups(s *services) {
 	})
 	snapshots.Clock = n.backups.Clock()
 	s.admin.Coordinator, s.backups = snapshots, n.backups.AdminService()
-	s.peer.Participant = &cuts.Participant{Dir: n.dir, Store: n.Store(), Transactions: n.kv.Coordinator()}
+	s.peer.Participant = &cuts.Participant{Dir: n.dir, Local: n.Store().Cuts(), Transactions: n.kv.Coordinator()}
 }
 
 // wallClockOf returns the clock of a peer in microseconds, or 0 if it does not answer.

@@ -94,7 +94,7 @@ func TestASplitOffComesBackWithoutTheShardThatWasSplit(t *testing.T) {
 		if !led {
 			t.Error("shard 3 has no leader, with two of its three nodes up and whole")
 		}
-		if err := n.Store.Retire(t.Context(), 2, old.ID); err != nil { // as node/members.go does
+		if err := n.Store.Retire(t.Context(), 2, old.ID); err != nil { // as node/replicas does
 			t.Error(err)
 		}
 		if q := n.Store.Quarantined(); len(q) > 0 {
@@ -144,7 +144,7 @@ func TestADamagedSplitOffKeepsNobodyHere(t *testing.T) {
 	})
 }
 
-// A node that had only the first of two splits gets the shard as a snapshot from after both. node/splits.go
+// A node that had only the first of two splits gets the shard as a snapshot from after both. node/replicas
 // wants the first one durable everywhere before the second; here nobody does.
 func TestTwoSplitsWhileANodeIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

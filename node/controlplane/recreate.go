@@ -32,7 +32,7 @@ type Recreator struct {
 	Dir         *identity.Dir
 	Maps        *maps.Holder
 	Syncer      *maps.Syncer
-	Store       *raftstore.Store
+	Stored      func(context.Context) ([]raftstore.StoredReplica, error)
 	Replicas    *replicas.Service
 	Client      replicas.Client
 	Gate        *access.Gate
@@ -115,7 +115,7 @@ func (r *Recreator) Inventory(ctx context.Context, req *peerv1.InventoryRequest)
 	if err := r.Dir.CheckCluster(req.GetClusterId()); err != nil {
 		return nil, err
 	}
-	replicas, err := r.Store.Inventory(ctx)
+	replicas, err := r.Stored(ctx)
 	if err != nil {
 		return nil, err
 	}

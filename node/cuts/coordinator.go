@@ -25,7 +25,6 @@ import (
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/peers"
-	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/cut"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -35,7 +34,7 @@ type Coordinator struct {
 	Self   shardmap.Node
 	Dir    *identity.Dir
 	Map    func() *shardmap.Map
-	Store  *raftstore.Store
+	Local  *cut.Set
 	Pool   *peers.Pool
 	Clock  *backup.Clock                   // on which the nodes agree
 	Lead   func() (catalog.Catalog, error) // fails unless this node leads the system shard

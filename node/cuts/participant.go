@@ -9,7 +9,6 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/registry"
-	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/cut"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/raftstore/txn"
@@ -19,22 +18,21 @@ import (
 // Participant serves the calls of a Coordinator.
 type Participant struct {
 	Dir          *identity.Dir
-	Store        *raftstore.Store
+	Local        *cut.Set
 	Transactions *txn.Coordinator
 }
 
 // partOfCut is what every call between nodes about a cut begins with.
-func (p *Participant) partOfCut(cluster string, raw []byte) (*raftstore.Store, cut.ID, error) {
+func (p *Participant) partOfCut(cluster string, raw []byte) (cut.ID, error) {
 	if err := p.Dir.CheckCluster(cluster); err != nil {
-		return nil, cut.ID{}, err
+		return cut.ID{}, err
 	}
-	id, err := cutID(raw)
-	return p.Store, id, err
+	return cutID(raw)
 }
 
 // PauseCommits implements peerv1.PeerServer.
 func (p *Participant) PauseCommits(ctx context.Context, req *peerv1.PauseCommitsRequest) (*peerv1.PauseCommitsResponse, error) {
-	_, id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
+	id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +42,7 @@ func (p *Participant) PauseCommits(ctx context.Context, req *peerv1.PauseCommits
 
 // HoldCut implements peerv1.PeerServer.
 func (p *Participant) HoldCut(ctx context.Context, req *peerv1.HoldCutRequest) (*peerv1.HoldCutResponse, error) {
-	store, id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
+	id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +51,7 @@ func (p *Participant) HoldCut(ctx context.Context, req *peerv1.HoldCutRequest) (
 	if req.GetForExport() {
 		purpose = cut.ForExport
 	}
-	shards, err := store.Cuts().Hold(ctx, id, purpose, limit)
+	shards, err := p.Local.Hold(ctx, id, purpose, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +71,7 @@ func (p *Participant) HoldCut(ctx context.Context, req *peerv1.HoldCutRequest) (
 
 // ConfirmCut implements peerv1.PeerServer.
 func (p *Participant) ConfirmCut(ctx context.Context, req *peerv1.ConfirmCutRequest) (*peerv1.ConfirmCutResponse, error) {
-	store, id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
+	id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
 	if err != nil {
 		return nil, err
 	}
@@ -83,18 +81,18 @@ func (p *Participant) ConfirmCut(ctx context.Context, req *peerv1.ConfirmCutRequ
 		shards = append(shards, shardmap.ShardID(shard))
 	}
 	resp := &peerv1.ConfirmCutResponse{}
-	if err = store.Cuts().Confirm(ctx, id, shards); err == nil && slices.Contains(shards, shardmap.SystemShard) {
-		return readSystemCut(ctx, store, id)
+	if err = p.Local.Confirm(ctx, id, shards); err == nil && slices.Contains(shards, shardmap.SystemShard) {
+		return p.readSystemCut(ctx, id)
 	}
 	return resp, err
 }
 
 // readSystemCut returns the access table, the settings and the restore in progress, as of a cut.
-func readSystemCut(ctx context.Context, store *raftstore.Store, id cut.ID) (*peerv1.ConfirmCutResponse, error) {
-	defer store.Cuts().Release(id, shardmap.SystemShard)
+func (p *Participant) readSystemCut(ctx context.Context, id cut.ID) (*peerv1.ConfirmCutResponse, error) {
+	defer p.Local.Release(id, shardmap.SystemShard)
 	resp := &peerv1.ConfirmCutResponse{Access: &adminv1.AccessTable{}}
 	for after := []byte(nil); ; {
-		page, err := store.Cuts().Read(ctx, id, scan.Spec{Shard: shardmap.SystemShard, Slots: shardmap.SystemArc, After: after}, cutPage)
+		page, err := p.Local.Read(ctx, id, scan.Spec{Shard: shardmap.SystemShard, Slots: shardmap.SystemArc, After: after}, cutPage)
 		if err != nil {
 			return nil, err
 		}
@@ -120,10 +118,10 @@ func readSystemCut(ctx context.Context, store *raftstore.Store, id cut.ID) (*pee
 
 // EndCut implements peerv1.PeerServer.
 func (p *Participant) EndCut(_ context.Context, req *peerv1.EndCutRequest) (*peerv1.EndCutResponse, error) {
-	store, id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
+	id, err := p.partOfCut(req.GetClusterId(), req.GetCut())
 	if err == nil {
 		p.Transactions.ResumeCommits(id)
-		store.Cuts().End(id)
+		p.Local.End(id)
 	}
 	return &peerv1.EndCutResponse{}, err
 }

@@ -22,22 +22,21 @@ func (c *Coordinator) ReadCut(ctx context.Context, req *adminv1.ReadCutRequest) 
 	if err != nil {
 		return nil, err
 	}
-	store := c.Store
 	switch shardmap.ShardID(req.GetShard()) {
 	case 0:
-		return &adminv1.ReadCutResponse{}, store.Cuts().Keep(id)
+		return &adminv1.ReadCutResponse{}, c.Local.Keep(id)
 	case shardmap.SystemShard: // CreateCut returns the part of it that a backup needs
 		return nil, kverr.New(kverr.Invalid, "the system shard is not included in backups")
 	}
 	if req.GetRelease() {
-		store.Cuts().Release(id, shardmap.ShardID(req.GetShard()))
+		c.Local.Release(id, shardmap.ShardID(req.GetShard()))
 		return &adminv1.ReadCutResponse{}, nil
 	}
 	spec, err := cutSpec(req)
 	if err != nil {
 		return nil, err
 	}
-	page, err := store.Cuts().Read(ctx, id, spec, cutPage)
+	page, err := c.Local.Read(ctx, id, spec, cutPage)
 	if err != nil {
 		return nil, err
 	}

@@ -67,7 +67,7 @@ func (p *Ports) Leaderships(_ context.Context, req *peerv1.LeadershipsRequest) (
 	if req.GetSentinel() {
 		response.Sentinel = p.sentinel.Exchange(req.SentinelMasters)
 	}
-	for _, g := range p.o.Store.Groups() {
+	for _, g := range p.o.Groups() {
 		if hint, known := g.Leader(); known && hint.Node == p.o.Self.ID {
 			if now, ok := g.ShardTime(); ok {
 				response.ShardTimeUs = max(response.ShardTimeUs, now)

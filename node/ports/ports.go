@@ -43,7 +43,7 @@ import (
 	"github.com/ringfort/ringfort/node/security"
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/userlimit"
-	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -56,7 +56,8 @@ type Options struct {
 	Dir       *identity.Dir
 	Maps      *maps.Holder
 	Replicas  *replicas.Local
-	Store     *raftstore.Store
+	Groups    func() []*group.Group
+	SyncTime  func() time.Duration
 	KV        *kvserver.Server
 	KeepAlive *keepalive.Service
 	Gate      *access.Gate
@@ -107,7 +108,7 @@ func New(o Options) (p *Ports, err error) {
 	if len(o.Listeners.byName) > 0 {
 		p.executor, err = executor.New(executor.Options{
 			Self: o.Self.ID, Map: o.Maps.Map, Local: o.KV, Peers: o.Forwarder, Guard: o.Guard, Clock: o.Clock, Random: o.Random,
-			SyncTime: o.Store.Engine().Log().SyncTime,
+			SyncTime: o.SyncTime,
 		})
 		if err == nil && cmp.Or(o.Config.RedisListen, o.Config.RedisClusterListen, o.Config.RedisSentinelListen) != "" {
 			p.broker = pubsub.New(pubsub.Options{Self: o.Self.ID, Map: o.Maps.Map, Dial: o.Pool.Fresh, Memory: p.executor.Memory(), Logger: o.Logger})

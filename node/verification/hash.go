@@ -35,7 +35,7 @@ func (v *Verifier) VerifyReplica(req *adminv1.VerifyReplicaRequest, stream grpc.
 		return kverr.New(kverr.Invalid, "node %s has no replica of shard %d", v.Self.Name, shard)
 	}
 	slots := state.Range{From: shardmap.Slot(min(req.GetFromSlot(), uint32(shardmap.SlotEnd))), Bytes: req.GetRangeBytes()}
-	wait, err := v.Store.Verifier().ExpectRange(shard, id, slots)
+	wait, err := v.Verifier.ExpectRange(shard, id, slots)
 	if err != nil {
 		return err
 	}

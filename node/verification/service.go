@@ -22,8 +22,8 @@ import (
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/verification/scrub"
-	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/state"
+	storeverify "github.com/ringfort/ringfort/raftstore/verify"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -32,7 +32,7 @@ type Verifier struct {
 	Self       shardmap.Node
 	Maps       *maps.Holder
 	Replicas   *replicas.Local
-	Store      *raftstore.Store
+	Verifier   *storeverify.Verifier
 	Results    *Results
 	Controller *controller.Controller
 	Settings   *settings.Live
