@@ -22,7 +22,7 @@ var (
 
 const (
 	rounds = 8
-	// coveringCommands is enough for every command to succeed in every mode.
+	// coveringCommands is usually enough for every command to succeed in every mode.
 	coveringCommands = 50_000
 	// A long run has more sessions in a round, which is faster because they share commits.
 	minSessions, maxSessions, commandsPerSession = 12, 48, 2500
@@ -58,10 +58,10 @@ func TestRepliesMatchRedis(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("%d commands, of which %d got an error; tolerated differences: %v", r.record.commands, r.record.errors, r.record.tolerated)
 	if *commandsWanted >= coveringCommands {
 		r.checkCoverage()
 	}
+	t.Logf("%d commands, of which %d got an error; tolerated differences: %v", r.record.commands, r.record.errors, r.record.tolerated)
 	r.checkMissingCommands()
 }
 
@@ -120,11 +120,23 @@ func (r *run) round(round int) error {
 	return nil
 }
 
-// checkCoverage fails if the run has left out a command, or did not need a rule.
+// checkCoverage fails if gaps remain after more rounds, which some seeds need for the rarest commands.
 func (r *run) checkCoverage() {
+	for round := rounds; round < 3*rounds && len(r.coverageGaps()) > 0; round++ {
+		if err := r.round(round); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	for _, gap := range r.coverageGaps() {
+		r.t.Error(gap)
+	}
+}
+
+// coverageGaps describes the commands that the run has left out, and the rules that it did not need.
+func (r *run) coverageGaps() (gaps []string) {
 	for _, rule := range rules {
 		if r.record.tolerated[rule.name] == 0 {
-			r.t.Errorf("the rule %q never applied", rule.name)
+			gaps = append(gaps, fmt.Sprintf("the rule %q never applied", rule.name))
 		}
 	}
 	names := []string{"MULTI", "EXEC", "DISCARD", "WATCH", "EVAL", "EVALSHA", "EVAL_RO", "EVALSHA_RO", "SCRIPT"}
@@ -139,12 +151,12 @@ func (r *run) checkCoverage() {
 		singly, pipelined := mode{protocol, false}, mode{protocol, true}
 		for _, name := range names {
 			if !r.record.succeeded[success{name, singly}] || !r.record.succeeded[success{name, pipelined}] {
-				r.t.Errorf("%s did not succeed both singly and in a pipeline in RESP%d", name, protocol)
+				gaps = append(gaps, fmt.Sprintf("%s did not succeed both singly and in a pipeline in RESP%d", name, protocol))
 			}
 		}
 		for _, name := range []string{"SCAN", "DBSIZE", "RANDOMKEY", "FLUSHALL", "FLUSHDB"} {
 			if !r.record.succeeded[success{name, singly}] && !r.record.succeeded[success{name, pipelined}] {
-				r.t.Errorf("%s never succeeded in RESP%d", name, protocol)
+				gaps = append(gaps, fmt.Sprintf("%s never succeeded in RESP%d", name, protocol))
 			}
 		}
 	}
@@ -156,7 +168,8 @@ func (r *run) checkCoverage() {
 	for _, entry := range table.items {
 		name, firstKey := strings.ToUpper(entry.items[0].text), entry.items[3].text
 		if firstKey != "0" && !slices.Contains(names, name) && name != "MEMORY" { // Sizes cannot be compared.
-			r.t.Errorf("Ringfort has the command %s, which the generator does not know", name)
+			gaps = append(gaps, fmt.Sprintf("Ringfort has the command %s, which the generator does not know", name))
 		}
 	}
+	return gaps
 }
