@@ -39,7 +39,7 @@ func (s host) StartChild(parent *group.Group, made state.Lineage, known *changes
 		return
 	}
 	defer release()
-	child, begins := made.Child, storage.Position{made.SplitIndex, made.SplitTerm}
+	child, begins := made.Child, storage.Position{Index: made.SplitIndex, Term: made.SplitTerm}
 	member, ok := child.On(s.opts.Self)
 	if m, held := s.quarantined.get(child.Shard); ok && held && m.Replica == member.ID {
 		return // its log was not sound, and it is replaced
