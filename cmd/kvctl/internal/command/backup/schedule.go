@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // scheduleTimeout allows all nodes to check a slow location.
@@ -167,13 +169,15 @@ The exit code is 3 if there is no schedule.`,
 				loss := status.Backups.Warnings[0]
 				return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%w: %s", errNoSchedule, loss.What), Hint: loss.Hint}
 			}
-			return env.Out.Result(status.Backups, describeSchedule(status.Backups))
+			return env.Out.Result(status.Backups, describeSchedule(status.Backups, status.Shard(uint64(shardmap.SystemShard))))
 		},
 	}
 }
 
-func describeSchedule(b *health.Backups) string {
-	keep, rate, runner, last, changes := "forever", "unlimited", "no node at present", "none", "not recorded"
+// describeSchedule formats a schedule. The system shard, which may be nil, stores its progress. Without
+// a leader there, the nodes report their own copies, which may be old.
+func describeSchedule(b *health.Backups, system *health.Shard) string {
+	keep, rate, runner, changes := "forever", "unlimited", "no node at present", "not recorded"
 	if b.Keep > 0 {
 		keep = output.Period(b.Keep)
 	}
@@ -185,10 +189,14 @@ func describeSchedule(b *health.Backups) string {
 			runner += ", backing up since " + b.RunningSince.Format(time.RFC3339)
 		}
 	}
-	const unknown = "unknown while the location is unusable"
+	var unknown string
 	if b.Unknown() {
-		last = unknown
-	} else if l := b.Last; l != nil {
+		unknown = "unknown while the location is unusable"
+	} else if system != nil && system.Leader == nil {
+		unknown = "unknown while the system shard has no leader"
+	}
+	last := cmp.Or(unknown, "none")
+	if l := b.Last; l != nil {
 		encryption := "not encrypted"
 		if l.Encrypted {
 			encryption = "encrypted"
@@ -197,10 +205,8 @@ func describeSchedule(b *health.Backups) string {
 			english.PluralWord(int(l.Records), "record", ""), humanize.IBytes(uint64(l.Bytes)), encryption)
 	}
 	if b.Continuous {
-		if changes = "none recorded yet"; !b.ChangesUntil.IsZero() {
+		if changes = cmp.Or(unknown, "none recorded yet"); !b.ChangesUntil.IsZero() {
 			changes = "recorded until " + b.ChangesUntil.Format(time.RFC3339)
-		} else if b.Unknown() {
-			changes = unknown
 		}
 		for _, gap := range b.Gaps {
 			changes += "\ngap          " + gap.String()

@@ -9,9 +9,17 @@ import (
 )
 
 func TestAScheduleDoesNotDenyTheBackupsInAnUnusableLocation(t *testing.T) {
-	shown := describeSchedule(&health.Backups{Continuous: true, Warnings: []health.Problem{{Code: health.BackupLocationUnusable}}})
+	shown := describeSchedule(&health.Backups{Continuous: true, Warnings: []health.Problem{{Code: health.BackupLocationUnusable}}}, nil)
 	if strings.Contains(shown, "none") || strings.Count(shown, "unknown") != 2 {
 		t.Error(shown)
+	}
+}
+
+func TestAScheduleDoesNotDenyTheBackupsWithoutAQuorum(t *testing.T) {
+	for want, system := range map[string]*health.Shard{"unknown": {}, "none": {Leader: &health.NodeRef{}}} {
+		if shown := describeSchedule(&health.Backups{Continuous: true}, system); strings.Count(shown, want) != 2 {
+			t.Errorf("want %q twice in:\n%s", want, shown)
+		}
 	}
 }
 
