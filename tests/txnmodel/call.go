@@ -84,9 +84,10 @@ const (
 	sessionGet
 	getAtomic
 	backup
+	scan // a consistent one
 )
 
-var kindNames = [...]string{"txn", "write", "expiry", "get", "session", "atomic", "backup"}
+var kindNames = [...]string{"txn", "write", "expiry", "get", "session", "atomic", "backup", "scan"}
 
 // call is a request of a client. Every kind has the meaning of a transaction.
 type call struct {
@@ -97,12 +98,24 @@ type call struct {
 	onOutdated      onOutdated
 	retried         bool // a second attempt may begin under the same request id
 	follows         bool // it starts after the previous call has been answered
+
+	// A transaction with a range is an Update that has scanned it, unless ifEmpty is set. It is not retried.
+	span      slotSet // the keys of its range
+	ifEmpty   bool    // it compares the range with Empty
+	laterPage slotSet // the keys of a scan's second page
+	holds     bool    // it first asks for a hold on its range
 }
 
 func (c *call) keys() slotSet {
 	then, _ := c.then.keys()
 	otherwise, _ := c.otherwise.keys()
 	return c.compared | then | otherwise
+}
+
+func (c *call) written() slotSet {
+	_, then := c.then.keys()
+	_, otherwise := c.otherwise.keys()
+	return then | otherwise
 }
 
 func (c *call) mayWrite(slot int) bool { return c.then[slot].writes || c.otherwise[slot].writes }
@@ -120,12 +133,18 @@ type answer struct {
 	read   values
 }
 
-// evaluate returns the answer of the call, given the values of the keys in known.
-func (c *call) evaluate(v values, known slotSet) (a answer) {
+// evaluate returns the answer of the call, given the values of the keys in known and in its range.
+func (c *call) evaluate(v values, known slotSet, inRange values) (a answer) {
+	for slot := range c.span.all {
+		a.failed = a.failed || c.ifEmpty && inRange[slot] != 0
+	}
 	for slot := range (c.compared & known).all {
 		a.failed = a.failed || v[slot] != c.equals[slot]
 	}
 	for slot, l := range c.branch(a.failed) {
+		if c.span.has(slot) && !a.failed {
+			a.read[slot] = inRange[slot]
+		}
 		if l.reads {
 			a.read[slot] = v[slot]
 		}

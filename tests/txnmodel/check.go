@@ -13,14 +13,17 @@ const (
 	leftBehind      violation = "an intent or a record is left"
 	neverAnswered   violation = "a write or a get is never answered"
 	overtaken       violation = "a later transaction locks a key for which a write is waiting"
+	starved         violation = "no call with a range succeeds"
 	answersDiffer   violation = "two answers to one request differ"
 	notSerializable violation = "no serial order explains the answers and the stored values"
 )
 
 // check returns the violation in a state in which the protocol has nothing left to do.
 func (m *model) check(s *state) violation {
+	succeeded := false
 	for i, c := range m.calls {
 		p := &s.calls[i]
+		succeeded = succeeded || c.span != 0 && p.answered
 		for _, a := range p.attempts {
 			if a.record != noRecord || a.intents != [slots]uint8{} {
 				return leftBehind
@@ -31,6 +34,8 @@ func (m *model) check(s *state) violation {
 		}
 	}
 	switch {
+	case m.oneSucceeds && !succeeded:
+		return starved
 	case s.overtaken:
 		return overtaken
 	case s.contradicted:
@@ -55,8 +60,11 @@ func (m *model) explains(s *state, serial state, placed uint8) bool {
 		if p.after&^placed != 0 {
 			continue
 		}
-		next := serial
-		if a := next.execute(&m.calls[i]); (!p.answered || a == p.answer) && m.explains(s, next, placed|1<<i) {
+		next, want, known := serial, p.answer, p.answered
+		if !known && m.calls[i].span != 0 { // its writes depend on what it has scanned
+			want, known = p.record, p.recorded
+		}
+		if a := next.execute(&m.calls[i]); (!known || a == want) && m.explains(s, next, placed|1<<i) {
 			return true
 		}
 	}

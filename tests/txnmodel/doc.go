@@ -10,7 +10,7 @@
 //
 //	go test -v ./tests/txnmodel
 //
-// The two largest scenarios have only ordered attempts unless -txnmodel.full is added.
+// The largest scenarios have only ordered attempts unless -txnmodel.full is added.
 //
 // # Abstractions
 //
@@ -23,9 +23,21 @@
 //   - There is no clock. Recovery may act at any time, even while the coordinator runs, and a
 //     coordinator may give up or die at any time.
 //   - Intents, records and the request table follow their slots through a split or merge.
-//   - A backup sees all shards at one moment (ADR 0010). The pause of commits only helps it to succeed.
+//   - A backup sees all shards at one moment (ADR 0010). Its pause of commits is modeled only as a
+//     wait for the transactions that have begun to check a range.
+//
+// # Ranges
+//
+// A range is a set of the three keys. The steps of a check (ADR 0093) are separate for each slot, so
+// any entry, split, merge or loss of history can come between them. One replica may stop applying
+// entries and still be asked. A call whose check fails ends without an effect, which also stands for
+// a false Unchanged. Holds may end, and writes may pass them, at any time. Scenarios without faults and
+// timeouts show that a holder succeeds, and that one of two rivals does.
+//
+// # Limits
 //
 // A finite search cannot show starvation, so the check is that no later transaction overtakes a waiting
-// write. A deadlock shows as locks that are left. Limits, reservations, permissions, cache leases, scans
-// and point-in-time restores are not modeled.
+// write. A deadlock shows as locks that are left. Limits, reservations, permissions, cache leases, the
+// budgets and queues of holds, retries of transactions with ranges, and point-in-time restores are not
+// modeled.
 package txnmodel

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-var full = flag.Bool("txnmodel.full", false, "mix all protocols in the two largest scenarios too")
+var full = flag.Bool("txnmodel.full", false, "mix all protocols in the largest scenarios too")
 
 var (
 	apart    = only(x) | only(y) | only(z)
@@ -104,6 +104,16 @@ var scenarios = map[string]scenario{
 }
 
 func TestEveryRunIsStrictlySerializableAndLeavesNoLock(t *testing.T) {
+	searchAll(t, scenarios, []string{
+		"prepares, leaving a duplicate,", "has a late prepare applied to", "has its commit applied late", "dies after its commit",
+		"is aborted", "is released from", "is forgotten", "splits before", "merges before", "is sent to another shard for",
+		"prepares early", "falls back at", "decides", "has its decision applied late", "completes", "completes without writes",
+		"queues for", "begins and then sends all its prepares", "is outdated at", "records its failure",
+	})
+}
+
+// searchAll demands that no scenario has a violation, and that each of the steps is taken in some.
+func searchAll(t *testing.T, scenarios map[string]scenario, steps []string) {
 	taken := make(map[string]bool)
 	for name, sc := range scenarios {
 		r := search(sc, correct)
@@ -117,25 +127,22 @@ func TestEveryRunIsStrictlySerializableAndLeavesNoLock(t *testing.T) {
 			taken[step] = true
 		}
 	}
-	for _, step := range []string{
-		"prepares, leaving a duplicate,", "has a late prepare applied to", "has its commit applied late", "dies after its commit",
-		"is aborted", "is released from", "is forgotten", "splits before", "merges before", "is sent to another shard for",
-		"prepares early", "falls back at", "decides", "has its decision applied late", "completes", "completes without writes",
-		"queues for", "begins and then sends all its prepares", "is outdated at", "records its failure",
-	} {
+	for _, step := range steps {
 		if !taken[step] {
 			t.Errorf("no search took the step %q", step)
 		}
 	}
 }
 
+type mutantCase struct {
+	name     string
+	mutant   mutant
+	scenario string
+	want     violation
+}
+
 func TestMutantsBreakAGuarantee(t *testing.T) {
-	for _, row := range []struct {
-		name     string
-		mutant   mutant
-		scenario string
-		want     violation
-	}{
+	searchMutants(t, scenarios, []mutantCase{
 		{"compared keys are not locked", comparedKeysNotLocked, "write skew", notSerializable},
 		{"absent keys are not locked", absentKeysNotLocked, "write skew", notSerializable},
 		{"a put ignores locks", putIgnoresLocks, "single keys", notSerializable},
@@ -181,7 +188,11 @@ func TestMutantsBreakAGuarantee(t *testing.T) {
 		{"a retry is refused as outdated while an attempt is in doubt", refusedInDoubt, "outdated home", notSerializable},
 		{"an outdated retry fails without asking the request table", failureIgnoresRetries, "outdated home", notSerializable},
 		{"the answer precedes a resolve that writes", answeredBeforeWrites, "retry and session", notSerializable},
-	} {
+	})
+}
+
+func searchMutants(t *testing.T, scenarios map[string]scenario, rows []mutantCase) {
+	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			r := search(scenarios[row.scenario], row.mutant)
 			if r.violation != row.want {

@@ -50,4 +50,34 @@ const (
 	refusedInDoubt
 	failureIgnoresRetries
 	answeredBeforeWrites
+
+	// Ranges and holds.
+	rangeCheckIgnoresLocks
+	ownLocksCount
+	historyPrecedesLocks
+	releasePrecedesAppend
+	historyNotReadAgain
+	gapIgnored
+	contentsCompared
+	rangeCheckIgnoresMove
+	replicaNotCurrent
+	checkPrecedesLastView
+	oneShardUnchecked
+	viewNotAwaited
+	pageUsesOwnToken
+	pageAwaitsFirstToken
+	dueKeysHidden
+	checkPrecedesLastLock
+	emptyCheckedOnce
+	lockedKeyCounts
+	nobodyWaits
+	everybodyWaits
+	waitUnbounded
+	pauseExcludesChecks
+	holdReplacesCheck
+	holdNeverExpires
+	holdGrantedAtOnce
+	expiryIgnoresHolds
+	preparesAwaitHolds
+	holderPassesOnlyItsHold
 )

@@ -31,18 +31,22 @@ func (s *state) wakeReads(slot int) {
 		if r := &s.calls[i].reads.keys[slot]; r.phase == waiting {
 			r.phase = cleared
 		}
+		s.calls[i].scan.checks[slot].holder = 0
 	}
 }
 
 // writeLocked reports whether a transaction that may write the key has locked it.
-func (m *model) writeLocked(slot int) bool {
+func (m *model) writeLocked(slot int) bool { return m.writer(slot, noCall) != noCall }
+
+// writer returns the call other than except that has locked a key and may write it, or noCall.
+func (m *model) writer(slot, except int) int {
 	for i := range m.calls {
 		a := &m.from.calls[i].attempts
-		if (a[0].locks | a[1].locks).has(slot) && m.calls[i].mayWrite(slot) {
-			return true
+		if (i != except || m.mutant == ownLocksCount) && (a[0].locks | a[1].locks).has(slot) && m.calls[i].mayWrite(slot) {
+			return i
 		}
 	}
-	return false
+	return noCall
 }
 
 func (m *model) readSteps(i, slot int) {

@@ -17,6 +17,9 @@ type scenario struct {
 	sharing     bool    // keys that are only read have shared locks
 	queued      bool    // waiters are served in order; no call may be retried
 	silent      slotSet // shards that never have a quorum; all coordinators are of this release
+	lagging     bool    // a replica may fall behind
+	faultless   bool    // only required steps are taken, and nothing times out
+	oneSucceeds bool    // some call with a range must be answered
 }
 
 const (
@@ -40,6 +43,9 @@ type model struct {
 // offer visits the successor that change makes of next. The protocol may be relied on to take a
 // required step eventually; faults, retries and delayed messages are not required.
 func (m *model) offer(required bool, what string, slot int, change func()) {
+	if m.faultless && !required {
+		return
+	}
 	m.next = m.from
 	change()
 	if m.next != m.from {
@@ -60,12 +66,19 @@ func (m *model) expand(s *state) {
 		m.actor = actor{call: i}
 		switch c := &m.calls[i]; {
 		case !m.mayStart(s, i):
+		case c.holds && !m.holdSteps(i):
+		case m.unread(i) != 0:
+			m.viewSteps(i)
+		case m.needsAdmission(i):
+			m.admissionSteps(i)
 		case c.kind == transaction:
 			m.txnSteps(i, 0)
 			m.txnSteps(i, 1)
 		case s.calls[i].answered:
 		case c.kind == write, c.kind == expiry:
 			m.writeSteps(i)
+		case c.kind == scan:
+			m.scanSteps(i)
 		case c.kind == backup:
 			m.backupSteps(i)
 		case c.kind == sessionGet:

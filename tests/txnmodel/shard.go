@@ -32,6 +32,9 @@ func (m *model) writeSteps(i int) {
 
 // backupSteps offers an incremental backup, which reuses each slot whose version has not changed.
 func (m *model) backupSteps(i int) {
+	if m.from.validating() && m.mutant != pauseExcludesChecks {
+		return
+	}
 	seen := m.from.stored
 	for j := range m.calls {
 		for n := range m.from.calls[j].attempts {
@@ -64,12 +67,14 @@ func (m *model) backupSteps(i int) {
 func (m *model) shardSteps() {
 	s := &m.next
 	m.actor = actor{call: noCall}
+	m.replicaSteps()
 	for slot := 1; slot < slots; slot++ {
 		switch boundary := m.from.starts.has(slot); {
 		case !boundary && m.from.left.splits > 0:
 			m.may("splits before", slot, func() {
 				s.left.splits--
 				s.starts |= only(slot)
+				s.moveChecks(s.arc(slot))
 				if m.mutant != queueOutlastsSplit {
 					s.dismiss(s.arc(slot-1), s.arc(slot))
 				}
@@ -84,6 +89,7 @@ func (m *model) shardSteps() {
 		case boundary && m.from.left.merges > 0:
 			m.may("merges before", slot, func() {
 				s.left.merges--
+				s.moveChecks(s.arc(slot))
 				s.recheckReads(s.arc(slot))
 				s.starts &^= only(slot)
 			})

@@ -8,6 +8,8 @@ type state struct {
 	version  [slots]uint8 // counts the prepares and writes of each slot
 	modified [slots]uint8 // the version of each key, or 0 if it is absent
 	starts   slotSet      // the first slot of each shard, which also names the shard
+	history  changeHistory
+	laggard  replicaState
 
 	calls [maxCalls]progress
 	left  budget
@@ -23,7 +25,7 @@ type state struct {
 }
 
 // budget bounds the events that could otherwise repeat forever.
-type budget struct{ splits, merges, duplicates uint8 }
+type budget struct{ splits, merges, duplicates, gaps uint8 }
 
 // progress is the state of one call.
 type progress struct {
@@ -45,6 +47,10 @@ type progress struct {
 
 	attempts [2]attempt // of a transaction
 	reads    reads      // of a get or GetAtomic
+	scan     rangeRead
+
+	hold     holdPhase
+	admitted bool // its writes have passed the holds
 }
 
 // arc returns the slots of the shard that owns a slot.
@@ -71,6 +77,7 @@ func (s *state) apply(slot int, l leaf) {
 		return
 	}
 	s.version[slot]++
+	s.history.last[slot] = s.version[slot]
 	s.stored[slot], s.modified[slot] = l.apply(s.stored[slot]), s.version[slot]
 	if s.stored[slot] == 0 {
 		s.modified[slot] = 0
@@ -79,7 +86,7 @@ func (s *state) apply(slot int, l leaf) {
 
 // execute applies a whole call in one step.
 func (s *state) execute(c *call) answer {
-	a := c.evaluate(s.stored, c.keys())
+	a := c.evaluate(s.stored, c.keys(), s.stored)
 	for slot, l := range c.branch(a.failed) {
 		s.apply(slot, l)
 	}

@@ -59,8 +59,11 @@ type txn struct {
 	sharing bool
 }
 
-func (t txn) home() slotSet    { return t.arc(t.call.keys().first()) }
-func (t txn) decision() answer { return t.call.evaluate(t.votes, t.voted) }
+func (t txn) home() slotSet { return t.arc(t.call.keys().first()) }
+
+func (t txn) decision() answer {
+	return t.call.evaluate(t.votes, t.voted, t.calls[t.index].scan.seen)
+}
 
 // unprepared returns the slots that still have to vote. After a failed compare, the coordinator stops
 // as soon as it has the keys of the else branch.
@@ -94,7 +97,7 @@ func (t txn) begin() {
 	t.start(t.index)
 	t.leave(t.index)
 	p := &t.calls[t.index]
-	if !p.recorded && t.call.keys()&^t.home() == 0 {
+	if !p.recorded && t.call.keys()&^t.home() == 0 && t.call.span == 0 {
 		p.recorded, p.record = true, t.execute(t.call)
 	}
 	if p.recorded {
@@ -149,7 +152,11 @@ func (t txn) commit() bool {
 
 func (t txn) resolve(slot int) {
 	if v := t.intents[slot]; v != 0 && (v == t.versions[slot] || t.mutant == prepareVersionIgnored) {
+		before := t.history.last[slot]
 		t.apply(slot, t.call.branch(t.decision().failed)[slot])
+		if h := &t.history; t.mutant == releasePrecedesAppend {
+			h.last[slot], h.withheld[slot] = before, h.last[slot]
+		}
 	}
 	t.drop(slot)
 }
@@ -219,7 +226,7 @@ func (m *model) firstSteps(now, next txn, retry bool) {
 	}
 
 	// Only a coordinator of 0.4.0 starts in the remaining ways.
-	mixed := m.silent == 0
+	mixed := m.silent == 0 && now.call.span == 0
 	if (mixed || m.mutant == secondShardDecides) && mayBegin && now.mayDelegate() {
 		m.may("delegates", noSlot, next.delegate)
 	}
@@ -233,6 +240,12 @@ func (m *model) coordinatorSteps(now, next txn) {
 	switch rest := now.unprepared(); {
 	case now.phase == preparing && rest != 0:
 		slot := rest.first()
+		if m.mutant == checkPrecedesLastLock {
+			m.offerCheck(now.index)
+		}
+		if m.mutant == preparesAwaitHolds && m.held(now.index) {
+			return
+		}
 		if now.mustWait(only(slot)) {
 			m.offerToQueue(next, only(slot))
 		} else if !m.silent.has(slot) {
@@ -250,6 +263,8 @@ func (m *model) coordinatorSteps(now, next txn) {
 			next.phase = refused
 			next.latePrepares |= only(slot)
 		})
+
+	case now.phase == preparing && m.offerValidation(now, next):
 
 	case now.phase == preparing, now.phase == repeating:
 		_, written := now.call.branch(now.decision().failed).keys()
