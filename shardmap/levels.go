@@ -79,6 +79,8 @@ const (
 	ConsistentExportLevel = 5
 	// HistoryPurgeLevel is needed to record a purge of the change history in the shard map.
 	HistoryPurgeLevel = 6
+	// RangeCheckLevel is needed to check and hold key ranges, for consistent scans and in transactions.
+	RangeCheckLevel = 6
 	// IdempotencyPerKeyLevel is needed to accept one idempotency key for writes to different keys of a shard.
 	IdempotencyPerKeyLevel = 6
 	// UnindexLevel is needed to remove the earlier expiration times of a key before they are due.

@@ -8,6 +8,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/rangecheck"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
@@ -31,6 +32,22 @@ func (r rangesService) Scan(rpc kvv1.Ranges_ScanServer) error {
 	}
 	req.KeepOpen = false // so that every scan passes the faults above
 	return r.server.node.Ranges().Scan(&nodeScan{rpc, req, faults.drop})
+}
+
+func (r rangesService) Check(ctx context.Context, req *kvv1.CheckRequest) (*kvv1.CheckResponse, error) {
+	return r.server.node.Ranges().Check(ctx, req)
+}
+
+func (r rangesService) Hold(req *kvv1.HoldRequest, rpc kvv1.Ranges_HoldServer) error {
+	return r.server.node.Ranges().Hold(req, rpc)
+}
+
+// currentReplicas returns all shards, because each has only one replica.
+func (s *Server) currentReplicas(context.Context, *replica.NodeReadSpec) (all []rangecheck.Current, _ error) {
+	for _, sh := range s.shards {
+		all = append(all, rangecheck.Current{Replica: sh, Slots: sh.record.Arc, Epoch: sh.record.ArcEpoch})
+	}
+	return all, nil
 }
 
 // nodeScan is a stream whose request was already read. It breaks before its first page if drop is set.

@@ -75,6 +75,7 @@ var ofService = map[string]Right{
 	peerv1.Blocking_ServiceDesc.ServiceName:      Nodes,
 	peerv1.PubSub_ServiceDesc.ServiceName:        Nodes,
 	peerv1.Peer_ServiceDesc.ServiceName:          Nodes,
+	peerv1.RangeChecks_ServiceDesc.ServiceName:   Nodes,
 	peerv1.AdvisoryLocks_ServiceDesc.ServiceName: Nodes,
 
 	// A schedule makes the nodes write all data to a place of the caller's choice, with their own credentials.

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
+	"github.com/ringfort/ringfort/raftstore/holds"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -19,17 +20,18 @@ import (
 // batch is what the writes and the reads of a shard batch have in common. Operations
 // and answers are slabs: a few allocations per batch, none per key.
 type batch struct {
-	server    *Server
-	responder responder
-	shard     shardmap.ShardID
-	quota     *shardQuota // nil for a unary call
-	arcEpoch  uint64      // that all operations were sent by, 0 if they were not
-	arrived   time.Time
-	answers   []kvv1.Answer // one per operation, ids set
-	charge    int
-	failed    [numOps]int   // operations that were refused
-	explained bool          // some operation asked for its timing
-	leaseWait time.Duration // how long a write has waited for cache leases
+	server              *Server
+	responder           responder
+	shard               shardmap.ShardID
+	quota               *shardQuota // nil for a unary call
+	arcEpoch            uint64      // that all operations were sent by, 0 if they were not
+	arrived             time.Time
+	answers             []kvv1.Answer // one per operation, ids set
+	charge              int
+	failed              [numOps]int   // operations that were refused
+	explained           bool          // some operation asked for its timing
+	leaseWait           time.Duration // how long a write has waited for cache leases
+	holdWait, checkTime time.Duration // see Timing
 }
 
 // writeBatch is one replica.Write and its answers.
@@ -43,6 +45,7 @@ type writeBatch struct {
 	// deadlines are those of the operations, while the shard has leases or locks. The write has the latest one.
 	deadlines   []time.Time
 	coordinated bool // it is a transaction over several slots
+	inFlight    holds.Write
 }
 
 // readBatch is one replica.Read and its answers.
@@ -65,10 +68,12 @@ type readOptions struct {
 func (s *Server) submitShard(t *shardBatch, in requestBatch) {
 	writes, reads := t.writes[t.submitted.writes:t.admitted.writes], t.reads[t.submitted.reads:t.admitted.reads]
 	t.submitted = t.admitted
-	for len(writes) > 0 {
-		n := writesInOneProposal(writes, in)
-		s.write(t, writes[:n], in)
-		writes = writes[n:]
+	for _, writes := range s.separateHeld(writes, in) {
+		for len(writes) > 0 {
+			n := writesInOneProposal(writes, in)
+			s.write(t, writes[:n], in)
+			writes = writes[n:]
+		}
 	}
 	t.classify(reads, in)
 	for i := range t.classes {
@@ -100,16 +105,22 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 		b.prepare(i, op)
 		b.charge += requestBytes(op, in.estimate)
 	}
-	if kvop.SpansSlots(in.ops[writes[0]]) {
+	if b.coordinated = kvop.SpansSlots(in.ops[writes[0]]); b.coordinated {
 		b.write.Deadline = in.deadline(in.ops[writes[0]])
-		s.coordinate(b)
-		return
-	}
-	if t.group.Leases().Active() || t.group.Locks().Busy() {
+	} else if t.group.Leases().Active() || t.group.Locks().Busy() {
 		b.deadlines = make([]time.Time, n)
 		for i, index := range writes {
 			b.deadlines[i] = in.deadline(in.ops[index])
 		}
+	}
+	s.startAfterHolds(b, writes, in)
+}
+
+// start proposes or coordinates the batch. t is the transaction of its first operation, if any.
+func (b *writeBatch) start(t *kvv1.Txn) {
+	if b.coordinated {
+		b.server.coordinate(b, t)
+		return
 	}
 	b.proposeOrQueue()
 }
@@ -173,6 +184,7 @@ func (b *batch) tellRecord(rec shardmap.Record) {
 
 // done is the Write's Done.
 func (b *writeBatch) done(results []state.Result, shardVersion uint64, err error) {
+	b.server.holds().Leave(&b.inFlight)
 	ops := b.write.Ops
 	if err == nil && len(results) != len(ops) {
 		err = kverr.New(kverr.OutcomeUnknown, "shard %d answered %d of %d writes", b.shard, len(results), len(ops))

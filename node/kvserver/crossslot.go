@@ -42,8 +42,7 @@ func (s *Server) lockingOf(t *kvv1.Txn) state.Locking {
 
 // coordinate runs a batch that consists of one transaction over several slots. It counts as parked,
 // which bounds its goroutine and makes Close wait for it.
-func (s *Server) coordinate(b *writeBatch) {
-	b.coordinated = true
+func (s *Server) coordinate(b *writeBatch, t *kvv1.Txn) {
 	if err := s.enterParked(b); err != nil {
 		b.done(nil, 0, err)
 		return
@@ -53,7 +52,7 @@ func (s *Server) coordinate(b *writeBatch) {
 	line.Synced = line.Begun // all its Raft rounds are reported as the wait for a quorum
 	s.transactions.Go(func() {
 		defer s.leaveParked()
-		s.coordinator.Run(s.life, localShard{b.group, s.coordinator}, b.write.Ops[0], b.write.Deadline, func(out txn.Outcome, err error) {
+		s.coordinator.RunChecked(s.life, localShard{b.group, s.coordinator}, b.write.Ops[0], b.rangeCheck(t), b.write.Deadline, func(out txn.Outcome, err error) {
 			s.unpark(b)
 			a := &b.answers[0]
 			a.VersionsLost = out.VersionsLost

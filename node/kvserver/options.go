@@ -9,11 +9,14 @@ import (
 	"log/slog"
 	"time"
 
+	"google.golang.org/grpc"
+
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/rangecheck"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/lease"
@@ -128,6 +131,9 @@ type Options struct {
 	Shards    Shards
 	// NodeView opens a view of several local replicas. If it is nil, kv.v1.Ranges is not implemented.
 	NodeView func(context.Context, *replica.NodeReadSpec) (NodeView, error)
+	// CurrentReplicas and Connect are those of rangecheck.Options. Without the former, no range can be checked.
+	CurrentReplicas func(context.Context, *replica.NodeReadSpec) ([]rangecheck.Current, error)
+	Connect         func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
 	// History may be nil: then watches have only the change buffers of the replicas.
 	History watchhub.History
 	// Peers may be nil: then nothing is forwarded.
@@ -164,6 +170,8 @@ type Options struct {
 	LeasesEnabled func() bool
 	// User names the caller, who owns the request ids that it sends. It may be nil.
 	User func(context.Context) string
+	// ActingUser is User for a call that a node may make on behalf of a user. It may be nil.
+	ActingUser func(ctx context.Context, onBehalfOf string) (string, error)
 	// Usage returns what the caller's user uses of this node. The server admits the contents of streams
 	// against it, and expects that each other call has been admitted as one request. It may be nil.
 	Usage func(context.Context) *userlimit.User

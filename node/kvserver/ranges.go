@@ -10,6 +10,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/rangecheck"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
@@ -18,12 +19,8 @@ import (
 
 // This file serves kv.v1.Ranges: scans of all the replicas of this node in one call.
 
-// NodeView is one moment of several replicas, as *scans.NodeView is. Its methods are those of a View.
-type NodeView interface {
-	Info() *replica.NodeViewInfo
-	Use(fn func(scan.NodeCursors) error) error
-	Close()
-}
+// NodeView is one moment of several replicas.
+type NodeView = replica.NodeView
 
 const (
 	// MaxScanArcs bounds the slot ranges of a node scan, and its minimum versions, and thereby the size
@@ -97,7 +94,17 @@ func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
 		return err
 	}
 	defer view.Close()
-	pages, err := n.pager(view)
+	check, err := n.checkNow(r, view.Info())
+	if err != nil {
+		return err
+	}
+	if check != nil && check.Verdict != rangecheck.Unchanged {
+		n.keepOpen = false
+		return n.call.guardSend(func() error {
+			return n.rpc.Send(&kvv1.NodeScanPage{Served: servedSlots(view.Info()), Check: check, Done: true})
+		})
+	}
+	pages, err := n.pager(view, r.GetForCheck(), check)
 	if err != nil {
 		return err
 	}
@@ -145,9 +152,9 @@ func (s *Server) authorizeNodeScan(ctx context.Context, r *kvv1.NodeScanRequest)
 	return s.authorizeRange(ctx, VerbDeleteRange, r.GetFrom(), r.GetTo())
 }
 
-func (n *nodeScan) pager(view NodeView) (*pager, error) {
+func (n *nodeScan) pager(view NodeView, forCheck bool, check *kvv1.CheckResponse) (*pager, error) {
 	info := view.Info()
-	page := &kvv1.NodeScanPage{Served: servedSlots(info), Refused: n.call.server.refusedSlots(info.Refused)}
+	page := &kvv1.NodeScanPage{Served: servedSlots(info), Refused: n.call.server.refusedSlots(info.Refused), Check: check}
 	p := &pager{call: n.call, from: n.spec.From, to: n.spec.To}
 	p.held = arcOverhead * (len(n.read.Slots) + len(n.read.MinVersions) + len(info.Parts) + len(page.Refused))
 	p.inView = func(fn func() error) error { return view.Use(func(scan.NodeCursors) error { return fn() }) }
@@ -167,8 +174,12 @@ func (n *nodeScan) pager(view NodeView) (*pager, error) {
 		return n.rpc.Send(message)
 	}
 	n.spec.Locked = info.Locked
+	parts := info.Parts
+	if forCheck {
+		parts = info.UnexpiredParts()
+	}
 	return p, view.Use(func(at scan.NodeCursors) error {
-		p.scan = scan.NewNode(n.spec, info.Parts, at)
+		p.scan = scan.NewNode(n.spec, parts, at)
 		return nil
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/workers"
+	"github.com/ringfort/ringfort/node/rangecheck"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/lease"
@@ -40,6 +41,7 @@ type Server struct {
 	leaseCounters    leaseCounters
 	lockMonitor      *locks.Monitor
 	coordinator      *txn.Coordinator
+	checker          *rangecheck.Checker
 	transactions     workers.Group
 	valueDropped     *kvv1.Error // shared by all answers whose value was dropped
 
@@ -96,7 +98,7 @@ func New(opts Options) (*Server, error) {
 	s.valueDropped = s.failure(0, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: overflowRetry,
 		Message: "the values exceed this stream's limit for unread responses; read fewer keys at a time"})
 	s.memory = clientmem.NewPool(s.limits.MaxClientMemory, s.refuseForMemory)
-	s.hub = s.newHub()
+	s.hub, s.checker = s.newHub(), s.newChecker()
 	s.mu.streams = make(map[*stream]struct{})
 	return s, nil
 }

@@ -24,11 +24,12 @@ const (
 	watchStream
 	sharedWatchStream
 	idleScanStream
+	holdStream
 	numStreamKinds
 )
 
 func (k streamKind) String() string {
-	return [...]string{"scan", "watch", "Watches.Stream", "idle scan"}[k]
+	return [...]string{"scan", "watch", "Watches.Stream", "idle scan", "hold"}[k]
 }
 
 // serverStream is one such call. What it sends comes from one goroutine, which the

@@ -18,6 +18,8 @@ type Timing struct {
 	replica.Stages
 	// Lease is how long a write waited for cache leases. It is not part of Queue.
 	Lease time.Duration
+	// Hold is the part of Queue that a write waited for holds, and Check the part of Quorum for its ranges.
+	Hold, Check time.Duration
 }
 
 // Proto converts the timing to whole microseconds, which add up to the total exactly.
@@ -31,6 +33,7 @@ func (t Timing) Proto() *kvv1.Timing {
 		return pb.TotalUs - before
 	}
 	pb.QueueUs, pb.LeaseUs, pb.SyncUs, pb.QuorumUs, pb.ApplyUs = next(t.Queue), next(t.Lease), next(t.Sync), next(t.Quorum), next(t.Apply)
+	pb.HoldUs, pb.CheckUs = uint64(t.Hold.Microseconds()), uint64(t.Check.Microseconds())
 	return pb
 }
 
@@ -77,6 +80,7 @@ func (b *batch) report(line *replica.Timeline, took time.Duration, op Op, key []
 	timing := Timing{Stages: line.Stages(took)}
 	timing.Lease = min(b.leaseWait, timing.Queue) // all of it came before the last proposal
 	timing.Queue -= timing.Lease
+	timing.Hold, timing.Check = min(b.holdWait, timing.Queue), min(b.checkTime, timing.Quorum)
 	if b.explained {
 		pb := timing.Proto()
 		for i := range b.answers {

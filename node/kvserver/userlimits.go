@@ -8,6 +8,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/node/watchhub"
+	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
@@ -21,12 +22,12 @@ func (s *Server) usage(ctx context.Context) *userlimit.User {
 	return s.opts.Usage(ctx)
 }
 
-// costOf counts a transaction as the operations of its longer branch.
+// costOf counts a transaction as the operations of its longer branch, and its ranges.
 func costOf(op *kvv1.Operation) userlimit.Cost {
 	then, otherwise := len(op.Txn.GetThen()), len(op.Txn.GetOtherwise())
-	overhead := leafOverhead * (len(op.Txn.GetCompares()) + then + otherwise)
+	_, data := kvop.MeasureTxn(op.Txn)
 	return userlimit.Cost{
-		Requests: max(1, then, otherwise), Bytes: len(op.Key) + len(op.Value) + txnBytes(op.Txn) - overhead,
+		Requests: max(1, then, otherwise) + kvop.CountRanges(op.Txn), Bytes: len(op.Key) + len(op.Value) + data,
 		Renewal: userlimit.RenewalOf(op),
 	}
 }
@@ -37,7 +38,7 @@ func returnedBytes(a *kvv1.Answer) int { return valueBytes(a) - leafOverhead*len
 // chargeRewritten charges the user of a stream. Any other write may have been forwarded, so the node that
 // has admitted it charges what its answer says (UL1, UL7).
 func (b *writeBatch) chargeRewritten(a *kvv1.Answer, op *state.Op, rewritten int) {
-	a.RewrittenBytes = uint64(rewritten)
+	a.RewrittenBytes += uint64(rewritten)
 	if st, ok := b.responder.(*stream); ok {
 		st.outbox.usage.ChargeRewritten(rewritten, renewalOf(op))
 	}

@@ -144,6 +144,9 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	default:
 		return kverr.New(kverr.Invalid, "operation kind %d is not known to this node", op.Kind)
 	}
+	if err := s.admitRanges(op.Txn); err != nil {
+		return err
+	}
 	sizes := s.sizes.Load().Limits
 	key, maxKey := kvop.Key(op), sizes.KeyLimit(op.Kind)
 	switch {
@@ -231,7 +234,11 @@ func (s *Server) authorize(ctx context.Context, verb Verb, key []byte, asks bool
 // authorizeTxn asks for each compare, which reads, and each leaf.
 func (s *Server) authorizeTxn(ctx context.Context, t *kvv1.Txn) error {
 	for _, c := range t.Compares {
-		if err := s.opts.Authorize(ctx, VerbGet, c.GetKey()); err != nil {
+		if kvop.IsRange(c) {
+			if err := s.authorizeKeyRange(ctx, c.Range); err != nil {
+				return err
+			}
+		} else if err := s.opts.Authorize(ctx, VerbGet, c.GetKey()); err != nil {
 			return err
 		}
 	}

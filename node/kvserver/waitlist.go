@@ -98,6 +98,7 @@ func (s *Server) park(b *writeBatch, why state.Verdict) {
 		b.done(nil, 0, err)
 		return
 	}
+	s.holds().Enter(&b.inFlight, b.write.Ops)
 	resume := func(err error) {
 		defer s.leaveParked()
 		s.unpark(b)

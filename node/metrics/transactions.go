@@ -48,6 +48,7 @@ func addTransactions(b *catalog, from Sources) {
 	held.gauge("ringfort_txn_oldest_lock_age_seconds", "Age of the oldest lock, or 0 if there is none.",
 		"It is normally milliseconds. Above a few seconds, kvctl cluster status names the shard that the lock waits for.",
 		func(l locks.Stats) float64 { return l.Oldest.Age.Seconds() })
+	addRangeChecks(b, from)
 }
 
 func abortReasons(kv *kvserver.Server) []row[uint64] {

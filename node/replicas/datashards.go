@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/rangecheck"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
@@ -73,14 +74,31 @@ func (s DataShards) SplitOff(slot shardmap.Slot) (shardmap.Record, bool) {
 func (s DataShards) NodeView(ctx context.Context, spec *replica.NodeReadSpec) (kvserver.NodeView, error) {
 	store := s.local.store.Load()
 	if store == nil {
-		return nil, kverr.New(kverr.Unavailable, "this node is still starting; use another node")
+		return nil, errNoStore
 	}
-	polled := !s.local.maps.Unpolled()
-	v, err := store.Scans().NodeView(ctx, spec, func(rec *shardmap.Record) bool { return polled && !s.local.ruledOut(*rec) })
+	v, err := store.Scans().NodeView(ctx, spec, s.usable)
 	if err != nil {
 		return nil, err // without a typed nil
 	}
 	return v, nil
+}
+
+// Current is NodeView without the view, for kvserver.Options.CurrentReplicas.
+func (s DataShards) Current(ctx context.Context, spec *replica.NodeReadSpec) (current []rangecheck.Current, err error) {
+	store := s.local.store.Load()
+	if store == nil {
+		return nil, errNoStore
+	}
+	err = store.Scans().Current(ctx, spec, s.usable, func(g *group.Group, slots shardmap.Arc, epoch uint64) {
+		current = append(current, rangecheck.Current{Replica: dataGroup{g}, Slots: slots, Epoch: epoch})
+	})
+	return current, err
+}
+
+var errNoStore = kverr.New(kverr.Unavailable, "this node is still starting; use another node")
+
+func (s DataShards) usable(rec *shardmap.Record) bool {
+	return !s.local.maps.Unpolled() && !s.local.ruledOut(*rec)
 }
 
 // dataGroup is a replica as clients' operations use it.

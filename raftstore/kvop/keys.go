@@ -10,6 +10,11 @@ func StoreKeys(op *kvv1.Operation, db database.Number) {
 	if db != 0 || MayHaveMarkedKey(op) {
 		VisitKeys(op, func(key *[]byte) { *key = db.Store(*key) })
 	}
+	for _, c := range op.Txn.GetCompares() {
+		if c.Range != nil {
+			c.Range.Database = uint32(db)
+		}
+	}
 }
 
 // MayHaveMarkedKey spares ordinary operations the cost of VisitKeys.

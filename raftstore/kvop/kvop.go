@@ -38,7 +38,7 @@ var stateKind = map[kvv1.OperationKind]state.OpKind{
 func Key(op *kvv1.Operation) []byte {
 	t := op.Txn
 	switch {
-	case t != nil && t.CrossSlot:
+	case t != nil && (t.CrossSlot || HasRanges(t)):
 		return homeKey(t)
 	case t == nil || len(op.Key) > 0:
 		return op.Key
@@ -53,8 +53,11 @@ func Key(op *kvv1.Operation) []byte {
 }
 
 // SpansSlots reports whether an operation is a cross-slot transaction whose keys are in more than one
-// slot. It needs a coordinator, and must not be proposed as it is.
+// slot, or has ranges. It needs a coordinator, and must not be proposed as it is.
 func SpansSlots(op *kvv1.Operation) bool {
+	if HasRanges(op.Txn) {
+		return true
+	}
 	if !op.Txn.GetCrossSlot() {
 		return false
 	}
@@ -80,11 +83,11 @@ func homeKey(t *kvv1.Txn) (home []byte) {
 	return home
 }
 
-// partsOf yields the key and value of each comparison and operation.
+// partsOf yields the key and value of each comparison and operation, except for ranges.
 func partsOf(t *kvv1.Txn) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		for _, c := range t.Compares {
-			if !yield(c.GetKey(), c.GetValue()) {
+			if !IsRange(c) && !yield(c.GetKey(), c.GetValue()) {
 				return
 			}
 		}
@@ -130,7 +133,15 @@ func txnOf(t *kvv1.Txn) *state.Txn {
 	if len(t.Compares) > 0 {
 		txn.Compares = make([]state.Compare, len(t.Compares))
 	}
+	var home []byte
 	for i, c := range t.Compares {
+		if IsRange(c) { // a comparison that always holds keeps the numbers of the others
+			if home == nil {
+				home = homeKey(t)
+			}
+			txn.Compares[i] = state.Compare{Kind: state.CompareVersionLess, Key: home, Version: state.MaxVersion}
+			continue
+		}
 		txn.Compares[i] = state.Compare{Kind: state.CompareKind(c.Kind), Key: c.Key, Version: c.Version, Value: c.Value}
 	}
 	return txn
@@ -255,6 +266,12 @@ func MeasureTxn(t *kvv1.Txn) (parts, data int) {
 	for key, value := range partsOf(t) {
 		parts, data = parts+1, data+len(key)+len(value)
 	}
+	for _, c := range t.Compares {
+		if IsRange(c) {
+			n, bytes := MeasureRange(c.Range)
+			parts, data = parts+n, data+bytes
+		}
+	}
 	return parts, data
 }
 
@@ -271,6 +288,9 @@ func (l Limits) checkTxn(t *kvv1.Txn) error {
 		return nil
 	}
 	for _, c := range t.Compares {
+		if IsRange(c) {
+			continue // see CheckRanges
+		}
 		if c.GetKind() < 0 || c.GetKind() > kvv1.CompareKind_COMPARE_KIND_VALUE_GREATER {
 			return kverr.New(kverr.Invalid, "comparison type %d is not supported by this node", c.GetKind())
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/raftstore/holds"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -18,6 +19,7 @@ type Monitor struct {
 	shardOf         func(shardmap.Slot) shardmap.ShardID
 	opened          chan struct{}
 	waits, timeouts atomic.Uint64
+	holds           holds.Table
 
 	mu   sync.Mutex
 	busy map[*Table]struct{}
@@ -31,6 +33,12 @@ func NewMonitor(now func() time.Duration, shardOf func(shardmap.Slot) shardmap.S
 	}
 	return &Monitor{now: now, shardOf: shardOf, opened: make(chan struct{}, 1), busy: make(map[*Table]struct{})}
 }
+
+// Holds returns the node's holds on key ranges.
+func (m *Monitor) Holds() *holds.Table { return &m.holds }
+
+// Holds returns those of the table's node.
+func (t *Table) Holds() *holds.Table { return &t.monitor.holds }
 
 // Opened delivers a notice after a table has become busy. It has one reader.
 func (m *Monitor) Opened() <-chan struct{} { return m.opened }

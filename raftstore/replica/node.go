@@ -1,13 +1,15 @@
 package replica
 
 import (
+	"slices"
+
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // NodeReadSpec says what a view of several replicas of one node must show.
 type NodeReadSpec struct {
-	// ReadSpec holds for each replica. Its Range is required; MinVersion and AnyReplica are not used.
+	// ReadSpec holds for each replica. A view requires its Range; MinVersion and AnyReplica are not used.
 	ReadSpec
 	// Slots are sorted and disjoint.
 	Slots []shardmap.Arc
@@ -30,6 +32,23 @@ type NodeViewInfo struct {
 	// Served is the weakest way in which a part was served.
 	Served ServedBy
 	Locked map[string]bool // keys that transactions hold, which do not expire meanwhile
+}
+
+// UnexpiredParts returns the parts for a scan that shows every key until it is removed (RG2).
+func (v *NodeViewInfo) UnexpiredParts() []scan.Part {
+	parts := slices.Clone(v.Parts)
+	for i := range parts {
+		parts[i].Now = 0
+	}
+	return parts
+}
+
+// NodeView is one moment of several replicas, as *scans.NodeView is.
+type NodeView interface {
+	Info() *NodeViewInfo
+	// Use gives the cursors to fn, which must not block.
+	Use(fn func(scan.NodeCursors) error) error
+	Close()
 }
 
 // Refusal is slots that a view does not show.

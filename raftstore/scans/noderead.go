@@ -52,6 +52,22 @@ func (s *Service) sharesOf(slots []shardmap.Arc, usable func(*shardmap.Record) b
 	return shares
 }
 
+// Current makes the local replicas of some slots as new as spec asks, like NodeView. It calls ready for
+// those that get there in time, with the slots and their epoch from before the wait.
+func (s *Service) Current(ctx context.Context, spec *replica.NodeReadSpec, usable func(*shardmap.Record) bool,
+	ready func(g *group.Group, slots shardmap.Arc, epoch uint64)) error {
+	shares := s.sharesOf(spec.Slots, usable)
+	if err := s.makeCurrent(ctx, spec, shares); err != nil {
+		return err
+	}
+	for i := range shares {
+		if sh := &shares[i]; sh.err == nil {
+			ready(sh.group, sh.arc, sh.epoch)
+		}
+	}
+	return nil
+}
+
 // nodeRead brings shares to the level of a spec.
 type nodeRead struct {
 	spec     *replica.NodeReadSpec
@@ -150,6 +166,9 @@ func (r *nodeRead) follow(sh *share, proof *readindex.Proof) {
 
 // meetsWriters reports whether a replica that has applied its read index must wait for transactions (TX5).
 func (r *nodeRead) meetsWriters(g *group.Group) bool {
+	if r.spec.Range == nil {
+		return false
+	}
 	return r.spec.Level == replica.Linearizable && g.Locks().Busy() && len(g.Locks().WritersIn(r.spec.Range.From, r.spec.Range.To)) > 0
 }
 

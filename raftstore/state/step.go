@@ -56,9 +56,13 @@ const (
 	StepComplete StepKind = 12
 	// StepFence is a StepInquire that raises the shard's fence if there is no record.
 	StepFence StepKind = 13
-
-	lastStep = StepFence
 )
+
+// StepBeginLocked is a StepBegin that takes locks and writes a record even without Parts, so that ranges
+// can be checked before the commit (ADR 0093). It needs shardmap.RangeCheckLevel.
+const StepBeginLocked StepKind = 14
+
+const lastStep = StepBeginLocked
 
 // Step is the content of an OpStep.
 type Step struct {
@@ -139,7 +143,7 @@ func (s *Step) prepares() bool { return s.begins() || s.conditional() || s.Kind 
 
 // begins reports whether the step is the first of its attempt in the home shard.
 func (s *Step) begins() bool {
-	return s.Kind == StepBegin || s.Kind == StepTryBegin || s.Kind == StepDelegate
+	return s.Kind == StepBegin || s.Kind == StepTryBegin || s.Kind == StepDelegate || s.Kind == StepBeginLocked
 }
 
 // tries reports whether the step must not wait for a lock.
@@ -234,7 +238,7 @@ func (o *Op) validateStep() error {
 	if s.Kind == StepDecide && (!s.validPlaces(len(o.Txn.Then)) || s.Written+len(o.Txn.Then) > MaxTxnOps) {
 		return kverr.New(kverr.Invalid, "the answer of the transaction does not fit its operations")
 	}
-	if s.Kind == StepBegin || s.Kind == StepTryBegin {
+	if s.begins() && s.Kind != StepDelegate {
 		own := o.Txn.Slots()
 		if own[0] != s.Home || len(own)+len(s.Parts) > MaxTxnOps || len(s.Parts) > 0 && s.Parts[0].Slot <= own[len(own)-1] {
 			return kverr.New(kverr.Invalid, "a transaction must begin with its lowest slots")

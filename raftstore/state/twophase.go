@@ -82,7 +82,7 @@ func (m *Machine) begin(b Batch, op *Op, out *StepResult) (res Result, err error
 		}
 	}
 	switch {
-	case len(s.Parts) == 0 && s.Kind != StepDelegate:
+	case len(s.Parts) == 0 && s.Kind != StepDelegate && s.Kind != StepBeginLocked:
 		res, err = m.applyWhole(b, op)
 	case len(m.open.records) >= MaxTxnRecords || m.open.records[s.Attempt] != nil:
 		res.Verdict = LocksFull

@@ -24,6 +24,7 @@ type attempt struct {
 	plan      *plan
 	requested *plan // what planFailure has replaced, or nil
 	versions  versions
+	check     RangeCheck // nil without ranges
 
 	asked   []state.Part // the slots that may have an intent
 	left    leftover     // when the client is answered
@@ -46,9 +47,12 @@ func (a *attempt) home() shardmap.Slot { return a.plan.parts[0].Slot }
 // errFallBack ends a parallel attempt that an ordered one has to replace.
 var errFallBack = errors.New("the shards must be locked in slot order")
 
+var errPaused = errors.New("its deadline expired while a backup had paused commits")
+
 // run locks the home shard first, so that no other shard is locked unless the home has shown a quorum
 // (TX11). It returns errFallBack only if it may lock the others in parallel.
 func (a *attempt) run(ctx context.Context, home Shard, parallel bool) (Outcome, error) {
+	began := time.Now()
 	own := a.plan.next(home.Arc().To)
 	others := a.byShard(a.plan.parts[own.slots:])
 	if 1+len(others) > MaxShards {
@@ -72,6 +76,9 @@ func (a *attempt) run(ctx context.Context, home Shard, parallel bool) (Outcome, 
 		}
 		a.opts.Failpoints.Hit(failpoint.TxnPrepared)
 	}
+	if err := a.checkRanges(ctx, began); err != nil {
+		return Outcome{}, err
+	}
 	if !a.prepaid && a.plan.grows() { // AD2
 		return Outcome{}, kverr.New(kverr.NoSpace, "%v", state.NoSpace)
 	}
@@ -79,7 +86,11 @@ func (a *attempt) run(ctx context.Context, home Shard, parallel bool) (Outcome, 
 }
 
 func (a *attempt) beginStep(own *fragment) *state.Step {
-	return &state.Step{Kind: state.StepBegin, Attempt: a.id, Home: a.home(), Parts: slices.Clone(a.plan.parts[own.slots:])}
+	kind := state.StepBegin
+	if a.check != nil {
+		kind = state.StepBeginLocked
+	}
+	return &state.Step{Kind: kind, Attempt: a.id, Home: a.home(), Parts: slices.Clone(a.plan.parts[own.slots:])}
 }
 
 // begin applies the first step in the home shard, and adds its vote to the plan if it has one.
@@ -188,9 +199,9 @@ func notAppliedEverywhere(cause error) error {
 func (a *attempt) commit(ctx context.Context) (Outcome, error) {
 	step := a.plan.decide()
 	step.Attempt, step.Home = a.id, a.home()
-	if step.Written > 0 {
+	if step.Written > 0 && !a.entered {
 		if a.entered = a.commits.enter(ctx, a.deadline); !a.entered {
-			return Outcome{}, aborted(errors.New("its deadline expired while a backup had paused commits"))
+			return Outcome{}, aborted(errPaused)
 		}
 	}
 	res, err := a.applyAtHome(ctx, state.Op{Kind: state.OpStep, Step: step, Request: a.request})

@@ -114,6 +114,11 @@ type ArcVersion struct {
 // the deadline, and gives up everything when ctx ends. An error of any kind but OutcomeUnknown means
 // that this attempt was not applied and will not be.
 func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline time.Time, answer func(Outcome, error)) {
+	c.RunChecked(ctx, home, op, nil, deadline, answer)
+}
+
+// RunChecked is Run for a transaction that may also compare ranges. If it does not, check is nil.
+func (c *Coordinator) RunChecked(ctx context.Context, home Shard, op state.Op, check RangeCheck, deadline time.Time, answer func(Outcome, error)) {
 	// Reservations are taken in slot order like locks, and a fallback would give them up.
 	reserves := op.Txn.Locking.Reservation != 0
 	parallel, measured := feature.FastCommits.EnabledAt(c.opts.Level()) && !reserves, false
@@ -121,7 +126,7 @@ func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline
 	for {
 		// A fallback has a new id, so that a late release of the first attempt's locks cannot end its own.
 		a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, prepaid: op.Prepaid, deadline: deadline, plan: newPlan(op.Txn)}
-		a.plan.measured = measured
+		a.plan.measured, a.check = measured, check
 		if outdated == nil {
 			a.plan.endsEarly = mayEndEarly(op.Txn)
 		} else {

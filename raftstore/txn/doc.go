@@ -51,6 +51,7 @@
 //     and restores see it as one whole transaction (ADR 0062).
 //   - TX13: an outdated transaction does not lock the key that has changed. It is refused only if its
 //     client says that no attempt is in doubt. Otherwise the request table decides (ADR 0085).
+//   - RG3: ranges are checked after the last lock is taken, and before any is released (ADR 0093).
 //
 // # Goroutines and locks
 //

@@ -49,6 +49,7 @@ func (a *attempt) planFailure(o *kverr.Outdated) {
 			break
 		}
 	}
+	a.check = nil
 	a.requested = a.plan
 	a.plan = newPlan(&state.Txn{Compares: append(slices.Clone(t.Compares[:o.Compare-1]), never), Locking: t.Locking})
 	slot := shardmap.SlotOf(changed.Key)

@@ -544,7 +544,7 @@ var transactions = []Mutant{
 		Bug:  "Transactions go on committing while a backup takes its cut, so that it cannot succeed under load.",
 		Edits: []Edit{{
 			File: "raftstore/txn/attempt.go",
-			Old:  "if step.Written > 0 {",
+			Old:  "if step.Written > 0 && !a.entered {",
 			New:  "if false {",
 		}},
 		Suite: []string{"txn"},

@@ -445,6 +445,12 @@ const (
 	CompareKind_COMPARE_KIND_VALUE_NOT_EQUAL CompareKind = 8
 	CompareKind_COMPARE_KIND_VALUE_LESS      CompareKind = 9
 	CompareKind_COMPARE_KIND_VALUE_GREATER   CompareKind = 10
+	// These have a range instead of a key, and require cluster version 6. They are evaluated only if all
+	// other comparisons hold. A transaction can have 64 of them, needs at least one key, and is answered
+	// like one over several slots.
+	CompareKind_COMPARE_KIND_RANGE_EMPTY CompareKind = 11
+	// No key was written, deleted or expired after the range's versions.
+	CompareKind_COMPARE_KIND_RANGE_UNCHANGED CompareKind = 12
 )
 
 // Enum value maps for CompareKind.
@@ -461,6 +467,8 @@ var (
 		8:  "COMPARE_KIND_VALUE_NOT_EQUAL",
 		9:  "COMPARE_KIND_VALUE_LESS",
 		10: "COMPARE_KIND_VALUE_GREATER",
+		11: "COMPARE_KIND_RANGE_EMPTY",
+		12: "COMPARE_KIND_RANGE_UNCHANGED",
 	}
 	CompareKind_value = map[string]int32{
 		"COMPARE_KIND_UNSPECIFIED":       0,
@@ -474,6 +482,8 @@ var (
 		"COMPARE_KIND_VALUE_NOT_EQUAL":   8,
 		"COMPARE_KIND_VALUE_LESS":        9,
 		"COMPARE_KIND_VALUE_GREATER":     10,
+		"COMPARE_KIND_RANGE_EMPTY":       11,
+		"COMPARE_KIND_RANGE_UNCHANGED":   12,
 	}
 )
 
@@ -1895,8 +1905,12 @@ type Txn struct {
 	// so never set this if the request may have been applied before. It is ignored by older nodes, within
 	// one slot, with otherwise, and with a reservation.
 	RefuseOutdated bool `protobuf:"varint,7,opt,name=refuse_outdated,json=refuseOutdated,proto3" json:"refuse_outdated,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// A range comparison is false, instead of an error, if a lock or a gap in the history leaves it undecided.
+	Optimistic bool `protobuf:"varint,8,opt,name=optimistic,proto3" json:"optimistic,omitempty"`
+	// The ID of the caller's hold, or 0. While that lasts, the transaction waits for no hold.
+	Hold          uint64 `protobuf:"fixed64,9,opt,name=hold,proto3" json:"hold,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Txn) Reset() {
@@ -1978,6 +1992,20 @@ func (x *Txn) GetRefuseOutdated() bool {
 	return false
 }
 
+func (x *Txn) GetOptimistic() bool {
+	if x != nil {
+		return x.Optimistic
+	}
+	return false
+}
+
+func (x *Txn) GetHold() uint64 {
+	if x != nil {
+		return x.Hold
+	}
+	return 0
+}
+
 // ArcVersion is a shard version that holds for a range of slots.
 type ArcVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2037,6 +2065,7 @@ type Compare struct {
 	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	Value         []byte                 `protobuf:"bytes,4,opt,name=value,proto3" json:"value,omitempty"`
+	Range         *KeyRange              `protobuf:"bytes,5,opt,name=range,proto3" json:"range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2099,6 +2128,93 @@ func (x *Compare) GetValue() []byte {
 	return nil
 }
 
+func (x *Compare) GetRange() *KeyRange {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+// KeyRange is the keys in [from, to). An empty to has no bound.
+type KeyRange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	From  []byte                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To    []byte                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	// Only the keys in these slots. The default is the slot of the range's hash tag, or else all slots.
+	Slots *Arc `protobuf:"bytes,3,opt,name=slots,proto3" json:"slots,omitempty"`
+	// The versions at which a scan has read the slots, in ascending order and without gaps.
+	Versions []*ArcVersion `protobuf:"bytes,4,rep,name=versions,proto3" json:"versions,omitempty"`
+	// Between nodes only. The node that receives a request sets it to the database of the call.
+	Database      uint32 `protobuf:"varint,5,opt,name=database,proto3" json:"database,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyRange) Reset() {
+	*x = KeyRange{}
+	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyRange) ProtoMessage() {}
+
+func (x *KeyRange) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyRange.ProtoReflect.Descriptor instead.
+func (*KeyRange) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *KeyRange) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *KeyRange) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *KeyRange) GetSlots() *Arc {
+	if x != nil {
+		return x.Slots
+	}
+	return nil
+}
+
+func (x *KeyRange) GetVersions() []*ArcVersion {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *KeyRange) GetDatabase() uint32 {
+	if x != nil {
+		return x.Database
+	}
+	return 0
+}
+
 // Leaf is one operation of a transaction: get, put, delete, add or expire. It
 // sees what the leaves before it did.
 type Leaf struct {
@@ -2126,7 +2242,7 @@ type Leaf struct {
 
 func (x *Leaf) Reset() {
 	*x = Leaf{}
-	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	mi := &file_kv_v1_kv_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2254,7 @@ func (x *Leaf) String() string {
 func (*Leaf) ProtoMessage() {}
 
 func (x *Leaf) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	mi := &file_kv_v1_kv_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2267,7 @@ func (x *Leaf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leaf.ProtoReflect.Descriptor instead.
 func (*Leaf) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{12}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Leaf) GetKind() OperationKind {
@@ -2251,7 +2367,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_kv_v1_kv_proto_msgTypes[13]
+	mi := &file_kv_v1_kv_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2379,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[13]
+	mi := &file_kv_v1_kv_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2392,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{13}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Error) GetKind() ErrorKind {
@@ -2431,7 +2547,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_kv_v1_kv_proto_msgTypes[14]
+	mi := &file_kv_v1_kv_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2559,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[14]
+	mi := &file_kv_v1_kv_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2456,7 +2572,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -2676,14 +2792,18 @@ type Timing struct {
 	// From then until a quorum had the entry; for a read, until a quorum confirmed the leader.
 	QuorumUs uint64 `protobuf:"varint,5,opt,name=quorum_us,json=quorumUs,proto3" json:"quorum_us,omitempty"`
 	// The entry was applied, or the value was read.
-	ApplyUs       uint64 `protobuf:"varint,6,opt,name=apply_us,json=applyUs,proto3" json:"apply_us,omitempty"`
+	ApplyUs uint64 `protobuf:"varint,6,opt,name=apply_us,json=applyUs,proto3" json:"apply_us,omitempty"`
+	// The part of queue_us in which a write waited for holds on ranges.
+	HoldUs uint64 `protobuf:"varint,7,opt,name=hold_us,json=holdUs,proto3" json:"hold_us,omitempty"`
+	// The part of quorum_us in which a transaction's ranges were checked.
+	CheckUs       uint64 `protobuf:"varint,8,opt,name=check_us,json=checkUs,proto3" json:"check_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Timing) Reset() {
 	*x = Timing{}
-	mi := &file_kv_v1_kv_proto_msgTypes[15]
+	mi := &file_kv_v1_kv_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2695,7 +2815,7 @@ func (x *Timing) String() string {
 func (*Timing) ProtoMessage() {}
 
 func (x *Timing) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[15]
+	mi := &file_kv_v1_kv_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2708,7 +2828,7 @@ func (x *Timing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timing.ProtoReflect.Descriptor instead.
 func (*Timing) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{15}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Timing) GetTotalUs() uint64 {
@@ -2753,6 +2873,20 @@ func (x *Timing) GetApplyUs() uint64 {
 	return 0
 }
 
+func (x *Timing) GetHoldUs() uint64 {
+	if x != nil {
+		return x.HoldUs
+	}
+	return 0
+}
+
+func (x *Timing) GetCheckUs() uint64 {
+	if x != nil {
+		return x.CheckUs
+	}
+	return 0
+}
+
 // Previous is what a write replaced.
 type Previous struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2767,7 +2901,7 @@ type Previous struct {
 
 func (x *Previous) Reset() {
 	*x = Previous{}
-	mi := &file_kv_v1_kv_proto_msgTypes[16]
+	mi := &file_kv_v1_kv_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +2913,7 @@ func (x *Previous) String() string {
 func (*Previous) ProtoMessage() {}
 
 func (x *Previous) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[16]
+	mi := &file_kv_v1_kv_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +2926,7 @@ func (x *Previous) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Previous.ProtoReflect.Descriptor instead.
 func (*Previous) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{16}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Previous) GetFound() bool {
@@ -2847,7 +2981,7 @@ type LeafAnswer struct {
 
 func (x *LeafAnswer) Reset() {
 	*x = LeafAnswer{}
-	mi := &file_kv_v1_kv_proto_msgTypes[17]
+	mi := &file_kv_v1_kv_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2859,7 +2993,7 @@ func (x *LeafAnswer) String() string {
 func (*LeafAnswer) ProtoMessage() {}
 
 func (x *LeafAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[17]
+	mi := &file_kv_v1_kv_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2872,7 +3006,7 @@ func (x *LeafAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeafAnswer.ProtoReflect.Descriptor instead.
 func (*LeafAnswer) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{17}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LeafAnswer) GetFound() bool {
@@ -2946,7 +3080,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[18]
+	mi := &file_kv_v1_kv_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2958,7 +3092,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[18]
+	mi := &file_kv_v1_kv_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3105,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{18}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetRequest) GetKey() []byte {
@@ -3043,7 +3177,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[19]
+	mi := &file_kv_v1_kv_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3189,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[19]
+	mi := &file_kv_v1_kv_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3202,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{19}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetResponse) GetFound() bool {
@@ -3159,7 +3293,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[20]
+	mi := &file_kv_v1_kv_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3305,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[20]
+	mi := &file_kv_v1_kv_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3318,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{20}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PutRequest) GetKey() []byte {
@@ -3264,7 +3398,7 @@ type PutResponse struct {
 
 func (x *PutResponse) Reset() {
 	*x = PutResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[21]
+	mi := &file_kv_v1_kv_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3276,7 +3410,7 @@ func (x *PutResponse) String() string {
 func (*PutResponse) ProtoMessage() {}
 
 func (x *PutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[21]
+	mi := &file_kv_v1_kv_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3289,7 +3423,7 @@ func (x *PutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResponse.ProtoReflect.Descriptor instead.
 func (*PutResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{21}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PutResponse) GetVersion() uint64 {
@@ -3349,7 +3483,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[22]
+	mi := &file_kv_v1_kv_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3361,7 +3495,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[22]
+	mi := &file_kv_v1_kv_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3374,7 +3508,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{22}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteRequest) GetKey() []byte {
@@ -3433,7 +3567,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[23]
+	mi := &file_kv_v1_kv_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3445,7 +3579,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[23]
+	mi := &file_kv_v1_kv_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3458,7 +3592,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{23}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteResponse) GetVersion() uint64 {
@@ -3514,7 +3648,7 @@ type AddRequest struct {
 
 func (x *AddRequest) Reset() {
 	*x = AddRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[24]
+	mi := &file_kv_v1_kv_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +3660,7 @@ func (x *AddRequest) String() string {
 func (*AddRequest) ProtoMessage() {}
 
 func (x *AddRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[24]
+	mi := &file_kv_v1_kv_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +3673,7 @@ func (x *AddRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRequest.ProtoReflect.Descriptor instead.
 func (*AddRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{24}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AddRequest) GetKey() []byte {
@@ -3576,7 +3710,7 @@ type AddResponse struct {
 
 func (x *AddResponse) Reset() {
 	*x = AddResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[25]
+	mi := &file_kv_v1_kv_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3588,7 +3722,7 @@ func (x *AddResponse) String() string {
 func (*AddResponse) ProtoMessage() {}
 
 func (x *AddResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[25]
+	mi := &file_kv_v1_kv_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3601,7 +3735,7 @@ func (x *AddResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddResponse.ProtoReflect.Descriptor instead.
 func (*AddResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{25}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AddResponse) GetCounter() int64 {
@@ -3652,7 +3786,7 @@ type ExpireRequest struct {
 
 func (x *ExpireRequest) Reset() {
 	*x = ExpireRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[26]
+	mi := &file_kv_v1_kv_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3664,7 +3798,7 @@ func (x *ExpireRequest) String() string {
 func (*ExpireRequest) ProtoMessage() {}
 
 func (x *ExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[26]
+	mi := &file_kv_v1_kv_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3677,7 +3811,7 @@ func (x *ExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireRequest.ProtoReflect.Descriptor instead.
 func (*ExpireRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{26}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExpireRequest) GetKey() []byte {
@@ -3721,7 +3855,7 @@ type ExpireResponse struct {
 
 func (x *ExpireResponse) Reset() {
 	*x = ExpireResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[27]
+	mi := &file_kv_v1_kv_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3733,7 +3867,7 @@ func (x *ExpireResponse) String() string {
 func (*ExpireResponse) ProtoMessage() {}
 
 func (x *ExpireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[27]
+	mi := &file_kv_v1_kv_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3746,7 +3880,7 @@ func (x *ExpireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireResponse.ProtoReflect.Descriptor instead.
 func (*ExpireResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{27}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExpireResponse) GetFound() bool {
@@ -3794,7 +3928,7 @@ type TxnRequest struct {
 
 func (x *TxnRequest) Reset() {
 	*x = TxnRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[28]
+	mi := &file_kv_v1_kv_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3806,7 +3940,7 @@ func (x *TxnRequest) String() string {
 func (*TxnRequest) ProtoMessage() {}
 
 func (x *TxnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[28]
+	mi := &file_kv_v1_kv_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3819,7 +3953,7 @@ func (x *TxnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnRequest.ProtoReflect.Descriptor instead.
 func (*TxnRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{28}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TxnRequest) GetTxn() *Txn {
@@ -3856,7 +3990,7 @@ type TxnResponse struct {
 
 func (x *TxnResponse) Reset() {
 	*x = TxnResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[29]
+	mi := &file_kv_v1_kv_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +4002,7 @@ func (x *TxnResponse) String() string {
 func (*TxnResponse) ProtoMessage() {}
 
 func (x *TxnResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[29]
+	mi := &file_kv_v1_kv_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4015,7 @@ func (x *TxnResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnResponse.ProtoReflect.Descriptor instead.
 func (*TxnResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{29}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TxnResponse) GetOtherwise() bool {
@@ -3991,7 +4125,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[30]
+	mi := &file_kv_v1_kv_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4003,7 +4137,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[30]
+	mi := &file_kv_v1_kv_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4016,7 +4150,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{30}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ScanRequest) GetShard() uint64 {
@@ -4162,7 +4296,7 @@ type ScanItem struct {
 
 func (x *ScanItem) Reset() {
 	*x = ScanItem{}
-	mi := &file_kv_v1_kv_proto_msgTypes[31]
+	mi := &file_kv_v1_kv_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4174,7 +4308,7 @@ func (x *ScanItem) String() string {
 func (*ScanItem) ProtoMessage() {}
 
 func (x *ScanItem) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[31]
+	mi := &file_kv_v1_kv_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4187,7 +4321,7 @@ func (x *ScanItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanItem.ProtoReflect.Descriptor instead.
 func (*ScanItem) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{31}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ScanItem) GetKey() []byte {
@@ -4267,7 +4401,7 @@ type ScanPage struct {
 
 func (x *ScanPage) Reset() {
 	*x = ScanPage{}
-	mi := &file_kv_v1_kv_proto_msgTypes[32]
+	mi := &file_kv_v1_kv_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4279,7 +4413,7 @@ func (x *ScanPage) String() string {
 func (*ScanPage) ProtoMessage() {}
 
 func (x *ScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[32]
+	mi := &file_kv_v1_kv_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4292,7 +4426,7 @@ func (x *ScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanPage.ProtoReflect.Descriptor instead.
 func (*ScanPage) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{32}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ScanPage) GetError() *Error {
@@ -4400,7 +4534,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[33]
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4412,7 +4546,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[33]
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4425,7 +4559,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{33}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WatchRequest) GetShard() uint64 {
@@ -4523,7 +4657,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4535,7 +4669,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4548,7 +4682,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Change) GetKind() ChangeKind {
@@ -4616,7 +4750,7 @@ type ChangeSet struct {
 
 func (x *ChangeSet) Reset() {
 	*x = ChangeSet{}
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4628,7 +4762,7 @@ func (x *ChangeSet) String() string {
 func (*ChangeSet) ProtoMessage() {}
 
 func (x *ChangeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4641,7 +4775,7 @@ func (x *ChangeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSet.ProtoReflect.Descriptor instead.
 func (*ChangeSet) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChangeSet) GetVersion() uint64 {
@@ -4688,7 +4822,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4700,7 +4834,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4713,7 +4847,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WatchFrame) GetError() *Error {
@@ -4764,7 +4898,7 @@ type RequestId struct {
 
 func (x *RequestId) Reset() {
 	*x = RequestId{}
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4776,7 +4910,7 @@ func (x *RequestId) String() string {
 func (*RequestId) ProtoMessage() {}
 
 func (x *RequestId) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4789,7 +4923,7 @@ func (x *RequestId) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestId.ProtoReflect.Descriptor instead.
 func (*RequestId) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RequestId) GetClientId() []byte {
@@ -4831,7 +4965,7 @@ type Arc struct {
 
 func (x *Arc) Reset() {
 	*x = Arc{}
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4843,7 +4977,7 @@ func (x *Arc) String() string {
 func (*Arc) ProtoMessage() {}
 
 func (x *Arc) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4856,7 +4990,7 @@ func (x *Arc) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arc.ProtoReflect.Descriptor instead.
 func (*Arc) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Arc) GetFrom() uint32 {
@@ -4884,7 +5018,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4896,7 +5030,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4909,7 +5043,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -4947,7 +5081,7 @@ type ShardRecord struct {
 
 func (x *ShardRecord) Reset() {
 	*x = ShardRecord{}
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4959,7 +5093,7 @@ func (x *ShardRecord) String() string {
 func (*ShardRecord) ProtoMessage() {}
 
 func (x *ShardRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4972,7 +5106,7 @@ func (x *ShardRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRecord.ProtoReflect.Descriptor instead.
 func (*ShardRecord) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ShardRecord) GetShard() uint64 {
@@ -5021,7 +5155,7 @@ type LeaderHint struct {
 
 func (x *LeaderHint) Reset() {
 	*x = LeaderHint{}
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5033,7 +5167,7 @@ func (x *LeaderHint) String() string {
 func (*LeaderHint) ProtoMessage() {}
 
 func (x *LeaderHint) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5046,7 +5180,7 @@ func (x *LeaderHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderHint.ProtoReflect.Descriptor instead.
 func (*LeaderHint) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LeaderHint) GetShard() uint64 {
@@ -5091,7 +5225,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5103,7 +5237,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5116,7 +5250,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -5206,7 +5340,7 @@ type ShardMap struct {
 
 func (x *ShardMap) Reset() {
 	*x = ShardMap{}
-	mi := &file_kv_v1_kv_proto_msgTypes[43]
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5218,7 +5352,7 @@ func (x *ShardMap) String() string {
 func (*ShardMap) ProtoMessage() {}
 
 func (x *ShardMap) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[43]
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5231,7 +5365,7 @@ func (x *ShardMap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardMap.ProtoReflect.Descriptor instead.
 func (*ShardMap) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ShardMap) GetEpoch() uint64 {
@@ -5315,7 +5449,7 @@ type PurgeFloor struct {
 
 func (x *PurgeFloor) Reset() {
 	*x = PurgeFloor{}
-	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5327,7 +5461,7 @@ func (x *PurgeFloor) String() string {
 func (*PurgeFloor) ProtoMessage() {}
 
 func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5340,7 +5474,7 @@ func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeFloor.ProtoReflect.Descriptor instead.
 func (*PurgeFloor) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PurgeFloor) GetArc() *Arc {
@@ -5370,7 +5504,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	mi := &file_kv_v1_kv_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5382,7 +5516,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	mi := &file_kv_v1_kv_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5395,7 +5529,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Fence) GetShard() uint64 {
@@ -5528,7 +5662,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x12\x18\n" +
 	"\aprepaid\x18+ \x01(\bR\aprepaid\x120\n" +
 	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12-\n" +
-	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservationJ\x04\b\x1d\x10)\"\x86\x02\n" +
+	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservationJ\x04\b\x1d\x10)\"\xba\x02\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
@@ -5538,17 +5672,29 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vreservation\x18\x05 \x01(\x06R\vreservation\x12\x1d\n" +
 	"\n" +
 	"reserve_us\x18\x06 \x01(\x04R\treserveUs\x12'\n" +
-	"\x0frefuse_outdated\x18\a \x01(\bR\x0erefuseOutdated\"D\n" +
+	"\x0frefuse_outdated\x18\a \x01(\bR\x0erefuseOutdated\x12\x1e\n" +
+	"\n" +
+	"optimistic\x18\b \x01(\bR\n" +
+	"optimistic\x12\x12\n" +
+	"\x04hold\x18\t \x01(\x06R\x04hold\"D\n" +
 	"\n" +
 	"ArcVersion\x12\x1c\n" +
 	"\x03arc\x18\x01 \x01(\v2\n" +
 	".kv.v1.ArcR\x03arc\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"s\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\x9a\x01\n" +
 	"\aCompare\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.kv.v1.CompareKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05value\x18\x04 \x01(\fR\x05value\"\xac\x02\n" +
+	"\x05value\x18\x04 \x01(\fR\x05value\x12%\n" +
+	"\x05range\x18\x05 \x01(\v2\x0f.kv.v1.KeyRangeR\x05range\"\x9b\x01\n" +
+	"\bKeyRange\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\fR\x02to\x12 \n" +
+	"\x05slots\x18\x03 \x01(\v2\n" +
+	".kv.v1.ArcR\x05slots\x12-\n" +
+	"\bversions\x18\x04 \x03(\v2\x11.kv.v1.ArcVersionR\bversions\x12\x1a\n" +
+	"\bdatabase\x18\x05 \x01(\rR\bdatabase\"\xac\x02\n" +
 	"\x04Leaf\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
@@ -5612,14 +5758,16 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"collection\x18\x1c \x01(\v2\x11.kv.v1.CollectionR\n" +
 	"collection\x12'\n" +
-	"\x0frewritten_bytes\x18) \x01(\x04R\x0erewrittenBytesJ\x04\b\x1d\x10)\"\xaa\x01\n" +
+	"\x0frewritten_bytes\x18) \x01(\x04R\x0erewrittenBytesJ\x04\b\x1d\x10)\"\xde\x01\n" +
 	"\x06Timing\x12\x19\n" +
 	"\btotal_us\x18\x01 \x01(\x04R\atotalUs\x12\x19\n" +
 	"\bqueue_us\x18\x02 \x01(\x04R\aqueueUs\x12\x19\n" +
 	"\blease_us\x18\x03 \x01(\x04R\aleaseUs\x12\x17\n" +
 	"\async_us\x18\x04 \x01(\x04R\x06syncUs\x12\x1b\n" +
 	"\tquorum_us\x18\x05 \x01(\x04R\bquorumUs\x12\x19\n" +
-	"\bapply_us\x18\x06 \x01(\x04R\aapplyUs\"\x8d\x01\n" +
+	"\bapply_us\x18\x06 \x01(\x04R\aapplyUs\x12\x17\n" +
+	"\ahold_us\x18\a \x01(\x04R\x06holdUs\x12\x19\n" +
+	"\bcheck_us\x18\b \x01(\x04R\acheckUs\"\x8d\x01\n" +
 	"\bPrevious\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
@@ -5938,7 +6086,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x17READ_LEVEL_LINEARIZABLE\x10\x00\x12\x16\n" +
 	"\x12READ_LEVEL_SESSION\x10\x01\x12\x1c\n" +
 	"\x18READ_LEVEL_BOUNDED_STALE\x10\x02\x12\x12\n" +
-	"\x0eREAD_LEVEL_ANY\x10\x03\"\x04\b\x04\x10\a*\xe0\x02\n" +
+	"\x0eREAD_LEVEL_ANY\x10\x03\"\x04\b\x04\x10\a*\xa0\x03\n" +
 	"\vCompareKind\x12\x1c\n" +
 	"\x18COMPARE_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13COMPARE_KIND_ABSENT\x10\x01\x12\x18\n" +
@@ -5951,7 +6099,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x1cCOMPARE_KIND_VALUE_NOT_EQUAL\x10\b\x12\x1b\n" +
 	"\x17COMPARE_KIND_VALUE_LESS\x10\t\x12\x1e\n" +
 	"\x1aCOMPARE_KIND_VALUE_GREATER\x10\n" +
-	"*\xea\x05\n" +
+	"\x12\x1c\n" +
+	"\x18COMPARE_KIND_RANGE_EMPTY\x10\v\x12 \n" +
+	"\x1cCOMPARE_KIND_RANGE_UNCHANGED\x10\f*\xea\x05\n" +
 	"\tErrorKind\x12\x13\n" +
 	"\x0fERROR_KIND_NONE\x10\x00\x12\x16\n" +
 	"\x12ERROR_KIND_INVALID\x10\x01\x12\x1a\n" +
@@ -6027,7 +6177,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(LeaseResult)(0),       // 0: kv.v1.LeaseResult
 	(OperationKind)(0),     // 1: kv.v1.OperationKind
@@ -6053,50 +6203,51 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*Txn)(nil),            // 21: kv.v1.Txn
 	(*ArcVersion)(nil),     // 22: kv.v1.ArcVersion
 	(*Compare)(nil),        // 23: kv.v1.Compare
-	(*Leaf)(nil),           // 24: kv.v1.Leaf
-	(*Error)(nil),          // 25: kv.v1.Error
-	(*Answer)(nil),         // 26: kv.v1.Answer
-	(*Timing)(nil),         // 27: kv.v1.Timing
-	(*Previous)(nil),       // 28: kv.v1.Previous
-	(*LeafAnswer)(nil),     // 29: kv.v1.LeafAnswer
-	(*GetRequest)(nil),     // 30: kv.v1.GetRequest
-	(*GetResponse)(nil),    // 31: kv.v1.GetResponse
-	(*PutRequest)(nil),     // 32: kv.v1.PutRequest
-	(*PutResponse)(nil),    // 33: kv.v1.PutResponse
-	(*DeleteRequest)(nil),  // 34: kv.v1.DeleteRequest
-	(*DeleteResponse)(nil), // 35: kv.v1.DeleteResponse
-	(*AddRequest)(nil),     // 36: kv.v1.AddRequest
-	(*AddResponse)(nil),    // 37: kv.v1.AddResponse
-	(*ExpireRequest)(nil),  // 38: kv.v1.ExpireRequest
-	(*ExpireResponse)(nil), // 39: kv.v1.ExpireResponse
-	(*TxnRequest)(nil),     // 40: kv.v1.TxnRequest
-	(*TxnResponse)(nil),    // 41: kv.v1.TxnResponse
-	(*ScanRequest)(nil),    // 42: kv.v1.ScanRequest
-	(*ScanItem)(nil),       // 43: kv.v1.ScanItem
-	(*ScanPage)(nil),       // 44: kv.v1.ScanPage
-	(*WatchRequest)(nil),   // 45: kv.v1.WatchRequest
-	(*Change)(nil),         // 46: kv.v1.Change
-	(*ChangeSet)(nil),      // 47: kv.v1.ChangeSet
-	(*WatchFrame)(nil),     // 48: kv.v1.WatchFrame
-	(*RequestId)(nil),      // 49: kv.v1.RequestId
-	(*Arc)(nil),            // 50: kv.v1.Arc
-	(*Replica)(nil),        // 51: kv.v1.Replica
-	(*ShardRecord)(nil),    // 52: kv.v1.ShardRecord
-	(*LeaderHint)(nil),     // 53: kv.v1.LeaderHint
-	(*NodeInfo)(nil),       // 54: kv.v1.NodeInfo
-	(*ShardMap)(nil),       // 55: kv.v1.ShardMap
-	(*PurgeFloor)(nil),     // 56: kv.v1.PurgeFloor
-	(*Fence)(nil),          // 57: kv.v1.Fence
-	nil,                    // 58: kv.v1.ShardMap.SettingsEntry
+	(*KeyRange)(nil),       // 24: kv.v1.KeyRange
+	(*Leaf)(nil),           // 25: kv.v1.Leaf
+	(*Error)(nil),          // 26: kv.v1.Error
+	(*Answer)(nil),         // 27: kv.v1.Answer
+	(*Timing)(nil),         // 28: kv.v1.Timing
+	(*Previous)(nil),       // 29: kv.v1.Previous
+	(*LeafAnswer)(nil),     // 30: kv.v1.LeafAnswer
+	(*GetRequest)(nil),     // 31: kv.v1.GetRequest
+	(*GetResponse)(nil),    // 32: kv.v1.GetResponse
+	(*PutRequest)(nil),     // 33: kv.v1.PutRequest
+	(*PutResponse)(nil),    // 34: kv.v1.PutResponse
+	(*DeleteRequest)(nil),  // 35: kv.v1.DeleteRequest
+	(*DeleteResponse)(nil), // 36: kv.v1.DeleteResponse
+	(*AddRequest)(nil),     // 37: kv.v1.AddRequest
+	(*AddResponse)(nil),    // 38: kv.v1.AddResponse
+	(*ExpireRequest)(nil),  // 39: kv.v1.ExpireRequest
+	(*ExpireResponse)(nil), // 40: kv.v1.ExpireResponse
+	(*TxnRequest)(nil),     // 41: kv.v1.TxnRequest
+	(*TxnResponse)(nil),    // 42: kv.v1.TxnResponse
+	(*ScanRequest)(nil),    // 43: kv.v1.ScanRequest
+	(*ScanItem)(nil),       // 44: kv.v1.ScanItem
+	(*ScanPage)(nil),       // 45: kv.v1.ScanPage
+	(*WatchRequest)(nil),   // 46: kv.v1.WatchRequest
+	(*Change)(nil),         // 47: kv.v1.Change
+	(*ChangeSet)(nil),      // 48: kv.v1.ChangeSet
+	(*WatchFrame)(nil),     // 49: kv.v1.WatchFrame
+	(*RequestId)(nil),      // 50: kv.v1.RequestId
+	(*Arc)(nil),            // 51: kv.v1.Arc
+	(*Replica)(nil),        // 52: kv.v1.Replica
+	(*ShardRecord)(nil),    // 53: kv.v1.ShardRecord
+	(*LeaderHint)(nil),     // 54: kv.v1.LeaderHint
+	(*NodeInfo)(nil),       // 55: kv.v1.NodeInfo
+	(*ShardMap)(nil),       // 56: kv.v1.ShardMap
+	(*PurgeFloor)(nil),     // 57: kv.v1.PurgeFloor
+	(*Fence)(nil),          // 58: kv.v1.Fence
+	nil,                    // 59: kv.v1.ShardMap.SettingsEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	15, // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
 	20, // 1: kv.v1.ClientFrame.operations:type_name -> kv.v1.Operation
 	13, // 2: kv.v1.ClientFrame.leases:type_name -> kv.v1.LeaseUpdate
 	18, // 3: kv.v1.ServerFrame.hello:type_name -> kv.v1.ServerHello
-	26, // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
-	55, // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
-	53, // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
+	27, // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
+	56, // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
+	54, // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
 	14, // 7: kv.v1.ServerFrame.leases:type_name -> kv.v1.LeaseNotice
 	17, // 8: kv.v1.ServerFrame.size_limits:type_name -> kv.v1.SizeLimits
 	2,  // 9: kv.v1.Collection.type:type_name -> kv.v1.CollectionType
@@ -6106,99 +6257,102 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	4,  // 13: kv.v1.Operation.expiry:type_name -> kv.v1.Expiry
 	21, // 14: kv.v1.Operation.txn:type_name -> kv.v1.Txn
 	23, // 15: kv.v1.Txn.compares:type_name -> kv.v1.Compare
-	24, // 16: kv.v1.Txn.then:type_name -> kv.v1.Leaf
-	24, // 17: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
-	50, // 18: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
+	25, // 16: kv.v1.Txn.then:type_name -> kv.v1.Leaf
+	25, // 17: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
+	51, // 18: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
 	6,  // 19: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
-	1,  // 20: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
-	4,  // 21: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
-	7,  // 22: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
-	7,  // 23: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
-	25, // 24: kv.v1.Answer.error:type_name -> kv.v1.Error
-	8,  // 25: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
-	52, // 26: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
-	53, // 27: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
-	28, // 28: kv.v1.Answer.previous:type_name -> kv.v1.Previous
-	29, // 29: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
-	0,  // 30: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
-	27, // 31: kv.v1.Answer.timing:type_name -> kv.v1.Timing
-	22, // 32: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
-	19, // 33: kv.v1.Answer.collection:type_name -> kv.v1.Collection
-	28, // 34: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
-	19, // 35: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
-	5,  // 36: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
-	8,  // 37: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
-	19, // 38: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
-	49, // 39: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
-	3,  // 40: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
-	4,  // 41: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
-	8,  // 42: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
-	28, // 43: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
-	49, // 44: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
-	3,  // 45: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
-	8,  // 46: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
-	28, // 47: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
-	49, // 48: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
-	8,  // 49: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
-	4,  // 50: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
-	49, // 51: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
-	8,  // 52: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
-	21, // 53: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
-	49, // 54: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
-	29, // 55: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
-	8,  // 56: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
-	22, // 57: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
-	50, // 58: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
-	9,  // 59: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
-	5,  // 60: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
-	19, // 61: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
-	25, // 62: kv.v1.ScanPage.error:type_name -> kv.v1.Error
-	52, // 63: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
-	53, // 64: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
-	43, // 65: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
-	8,  // 66: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
-	50, // 67: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
-	10, // 68: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
-	2,  // 69: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
-	28, // 70: kv.v1.Change.previous:type_name -> kv.v1.Previous
-	46, // 71: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	25, // 72: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	52, // 73: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	53, // 74: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	47, // 75: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	11, // 76: kv.v1.Replica.role:type_name -> kv.v1.Role
-	50, // 77: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	51, // 78: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	52, // 79: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	54, // 80: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	57, // 81: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	58, // 82: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	56, // 83: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
-	50, // 84: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
-	50, // 85: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12, // 86: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	30, // 87: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	32, // 88: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	34, // 89: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	36, // 90: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	38, // 91: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	40, // 92: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	42, // 93: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	45, // 94: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16, // 95: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	31, // 96: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	33, // 97: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	35, // 98: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	37, // 99: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	39, // 100: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	41, // 101: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	44, // 102: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	48, // 103: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	95, // [95:104] is the sub-list for method output_type
-	86, // [86:95] is the sub-list for method input_type
-	86, // [86:86] is the sub-list for extension type_name
-	86, // [86:86] is the sub-list for extension extendee
-	0,  // [0:86] is the sub-list for field type_name
+	24, // 20: kv.v1.Compare.range:type_name -> kv.v1.KeyRange
+	51, // 21: kv.v1.KeyRange.slots:type_name -> kv.v1.Arc
+	22, // 22: kv.v1.KeyRange.versions:type_name -> kv.v1.ArcVersion
+	1,  // 23: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
+	4,  // 24: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
+	7,  // 25: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
+	7,  // 26: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
+	26, // 27: kv.v1.Answer.error:type_name -> kv.v1.Error
+	8,  // 28: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
+	53, // 29: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
+	54, // 30: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
+	29, // 31: kv.v1.Answer.previous:type_name -> kv.v1.Previous
+	30, // 32: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
+	0,  // 33: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
+	28, // 34: kv.v1.Answer.timing:type_name -> kv.v1.Timing
+	22, // 35: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
+	19, // 36: kv.v1.Answer.collection:type_name -> kv.v1.Collection
+	29, // 37: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
+	19, // 38: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
+	5,  // 39: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
+	8,  // 40: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
+	19, // 41: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
+	50, // 42: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
+	3,  // 43: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
+	4,  // 44: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
+	8,  // 45: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
+	29, // 46: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
+	50, // 47: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
+	3,  // 48: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
+	8,  // 49: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
+	29, // 50: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
+	50, // 51: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
+	8,  // 52: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
+	4,  // 53: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
+	50, // 54: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
+	8,  // 55: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
+	21, // 56: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
+	50, // 57: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
+	30, // 58: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
+	8,  // 59: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
+	22, // 60: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
+	51, // 61: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
+	9,  // 62: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
+	5,  // 63: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
+	19, // 64: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
+	26, // 65: kv.v1.ScanPage.error:type_name -> kv.v1.Error
+	53, // 66: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
+	54, // 67: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
+	44, // 68: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
+	8,  // 69: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
+	51, // 70: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
+	10, // 71: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
+	2,  // 72: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
+	29, // 73: kv.v1.Change.previous:type_name -> kv.v1.Previous
+	47, // 74: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	26, // 75: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	53, // 76: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	54, // 77: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	48, // 78: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	11, // 79: kv.v1.Replica.role:type_name -> kv.v1.Role
+	51, // 80: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	52, // 81: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	53, // 82: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	55, // 83: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	58, // 84: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	59, // 85: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	57, // 86: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
+	51, // 87: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
+	51, // 88: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12, // 89: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	31, // 90: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	33, // 91: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	35, // 92: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	37, // 93: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	39, // 94: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	41, // 95: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	43, // 96: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	46, // 97: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16, // 98: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	32, // 99: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	34, // 100: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	36, // 101: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	38, // 102: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	40, // 103: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	42, // 104: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	45, // 105: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	49, // 106: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	98, // [98:107] is the sub-list for method output_type
+	89, // [89:98] is the sub-list for method input_type
+	89, // [89:89] is the sub-list for extension type_name
+	89, // [89:89] is the sub-list for extension extendee
+	0,  // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -6212,7 +6366,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/holds"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -14,6 +15,9 @@ import (
 // sweepBatch is how many entries of the expiration index one proposal sweeps. With batchPause, a shard
 // removes some ten thousand keys per second.
 const sweepBatch = 512
+
+// maxSweepDelay bounds the wait for holds, so that keys are still removed within a second of their TTL.
+const maxSweepDelay = 500 * time.Millisecond
 
 // sweep proposes one batch of expired keys. What may not have been applied is read again at the next tick.
 func (r *Replica) sweep() (pause time.Duration, more bool) {
@@ -24,7 +28,10 @@ func (r *Replica) sweep() (pause time.Duration, more bool) {
 	if len(ops) == 0 {
 		return 0, false
 	}
+	var write holds.Write
+	r.env.Locks.Holds().Await(&write, ops, maxSweepDelay)
 	applied := r.propose(ops)
+	r.env.Locks.Holds().Leave(&write)
 	if !applied {
 		r.putBack(slots)
 	}

@@ -1,0 +1,49 @@
+package keyrange
+
+import (
+	"strings"
+
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// MaxRanges bounds the ranges of one transaction, check or hold.
+const MaxRanges = 64
+
+// Range is the keys of a database that are in [From, To) and in some slots. An empty To has no bound.
+type Range struct {
+	Database database.Number
+	From, To string
+	Slots    shardmap.Arc
+}
+
+// TagSlot returns the slot of all keys within the bounds, if they share a hash tag.
+func (r Range) TagSlot() (shardmap.Slot, bool) {
+	before, rest, _ := strings.Cut(r.From, "{")
+	tag, _, closed := strings.Cut(rest, "}")
+	prefix := before + "{" + tag + "}"
+	return shardmap.SlotOf([]byte(prefix)), closed && tag != "" && r.To != "" && r.To <= database.PrefixEnd(prefix)
+}
+
+// Contains reports whether a stored key is in the range.
+func (r Range) Contains(stored []byte) bool {
+	key, ok := r.Database.Load(stored)
+	return ok && string(key) >= r.From && (r.To == "" || string(key) < r.To) && r.Slots.Contains(shardmap.SlotOf(stored))
+}
+
+// Overlaps reports whether two ranges of one database may have a common key.
+func (r Range) Overlaps(other Range) bool {
+	return r.Database == other.Database && r.Slots.Overlaps(other.Slots) &&
+		(r.To == "" || other.From < r.To) && (other.To == "" || r.From < other.To)
+}
+
+// InSlots returns the part of the range in some slots, or false if there is none.
+func (r Range) InSlots(slots shardmap.Arc) (Range, bool) {
+	r.Slots = shardmap.Arc{From: max(r.Slots.From, slots.From), To: min(r.Slots.To, slots.To)}
+	return r, r.Slots.Valid()
+}
+
+// Stored returns the bounds of the range's stored keys.
+func (r Range) Stored() []database.Range {
+	return r.Database.StoreRange(database.Range{From: r.From, To: r.To})
+}

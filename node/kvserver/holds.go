@@ -1,0 +1,65 @@
+package kvserver
+
+import (
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/raftstore/holds"
+	"github.com/ringfort/ringfort/raftstore/kvop"
+	"github.com/ringfort/ringfort/raftstore/state"
+)
+
+// This file makes new writes wait for the holds on their keys (RG4).
+
+func (s *Server) holds() *holds.Table { return s.lockMonitor.Holds() }
+
+// separateHeld keeps the writes that have to wait from delaying the others, unless their order matters.
+func (s *Server) separateHeld(writes []int32, in requestBatch) [2][]int32 {
+	if len(writes) < 2 || in.ordered || !s.holds().Active() {
+		return [2][]int32{writes}
+	}
+	var free, held []int32
+	for _, index := range writes {
+		if s.holds().Covers([]state.Op{kvop.Write(in.ops[index], state.RequestID{})}) {
+			held = append(held, index)
+		} else {
+			free = append(free, index)
+		}
+	}
+	return [2][]int32{free, held}
+}
+
+// passesHolds is true for a holder, and for the owner of a reservation, for whom a holder may be waiting.
+func (s *Server) passesHolds(t *kvv1.Txn) bool {
+	return s.holds().Has(t.GetHold()) || t.GetReservation() != 0 && t.GetReserveUs() == 0
+}
+
+// startAfterHolds starts a batch with these writes. It leaves each of them at least half of its time.
+func (s *Server) startAfterHolds(b *writeBatch, writes []int32, in requestBatch) {
+	t := in.ops[writes[0]].Txn
+	if len(writes) == 1 && s.passesHolds(t) {
+		s.holds().Enter(&b.inFlight, b.write.Ops)
+		b.start(t)
+		return
+	}
+	if s.holds().TryEnter(&b.inFlight, b.write.Ops) {
+		b.start(t)
+		return
+	}
+	if err := s.enterParked(b); err != nil {
+		b.done(nil, 0, err)
+		return
+	}
+	limit := holds.MaxHold
+	for _, index := range writes {
+		limit = min(limit, time.Until(in.deadline(in.ops[index]))/2)
+	}
+	go s.awaitHolds(b, t, limit)
+}
+
+func (s *Server) awaitHolds(b *writeBatch, t *kvv1.Txn, limit time.Duration) {
+	defer s.leaveParked()
+	b.holdWait = s.holds().Await(&b.inFlight, b.write.Ops, limit)
+	s.unpark(b)
+	b.start(t)
+}

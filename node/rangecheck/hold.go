@@ -1,0 +1,118 @@
+package rangecheck
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/keyrange"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/holds"
+	"github.com/ringfort/ringfort/raftstore/kvop"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file places a hold on all nodes, since any of them may coordinate a write in its ranges.
+
+// maxDrain bounds the wait for earlier writes and for silent nodes, so that the holder has time left.
+const maxDrain = holds.MaxHold / 2
+
+// Hold waits for its turn, and calls granted once the hold is in effect. It returns when the hold has
+// expired or ctx has ended. The request must name its user.
+func (c *Checker) Hold(ctx context.Context, req *kvv1.HoldRequest, granted func() error) error {
+	return c.queue.InTurn(ctx, req.OnBehalfOf, kvop.RangeOf(req.Ranges[0]), req.Id != 0, func() error {
+		for {
+			began := time.Now()
+			err := c.tryHold(ctx, req, granted)
+			refusal, ok := errors.AsType[*kverr.Error](err)
+			if !ok || refusal.Kind != kverr.Overloaded {
+				return err
+			}
+			// The nodes that have accepted this try must also recover from it.
+			if clock.Sleep(ctx, max(refusal.RetryAfter, holds.Recovery(time.Since(began)))) != nil {
+				return err
+			}
+		}
+	})
+}
+
+// tryHold gives up as soon as a node refuses, but does without those that it cannot reach.
+func (c *Checker) tryHold(ctx context.Context, req *kvv1.HoldRequest, granted func() error) error {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	h, err := c.place(req)
+	if err != nil {
+		return err
+	}
+	defer h.Release()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	type answer struct {
+		node shardmap.NodeID
+		err  error
+	}
+	nodes := c.opts.Map().Nodes()
+	answers := make(chan answer, len(nodes))
+	var awaited []shardmap.NodeID
+	for _, node := range nodes {
+		if node.ID == c.opts.Self {
+			continue
+		}
+		if !c.silent.has(node.ID) { // otherwise it would lengthen every hold
+			awaited = append(awaited, node.ID)
+		}
+		calls.Go(func() {
+			err := c.holdOnPeer(ctx, node.ID, req)
+			if err == nil {
+				c.silent.remove(node.ID)
+			}
+			answers <- answer{node.ID, err}
+		})
+	}
+	deadline := time.Now().Add(maxDrain)
+	for late := time.After(maxDrain); len(awaited) > 0; {
+		select {
+		case a := <-answers:
+			if kverr.KindOf(a.err) == kverr.Overloaded {
+				return a.err
+			}
+			awaited = slices.DeleteFunc(awaited, func(node shardmap.NodeID) bool { return node == a.node })
+		case <-late:
+			c.silent.add(awaited...)
+			awaited = nil
+		}
+	}
+	return serveHold(ctx, h, deadline, granted)
+}
+
+func (c *Checker) place(req *kvv1.HoldRequest) (*holds.Hold, error) {
+	ranges := make([]keyrange.Range, len(req.Ranges))
+	for i, r := range req.Ranges {
+		ranges[i] = kvop.RangeOf(r)
+	}
+	return c.opts.Holds.Place(req.OnBehalfOf, req.Id, ranges)
+}
+
+// serveHold calls granted when the earlier writes have ended or at the deadline, and then waits for the
+// end of the hold.
+func serveHold(ctx context.Context, h *holds.Hold, deadline time.Time, granted func() error) error {
+	select {
+	case <-h.Drained():
+	case <-time.After(time.Until(deadline)):
+	case <-ctx.Done():
+		return nil
+	}
+	if err := granted(); err != nil {
+		return err
+	}
+	select {
+	case <-h.Ended():
+	case <-ctx.Done():
+	}
+	return nil
+}

@@ -1,0 +1,165 @@
+package rangecheck
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/keyrange"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/watchhub"
+	"github.com/ringfort/ringfort/raftstore/locks"
+	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file is the check of one node's replicas (RG1).
+
+// Replica is a replica on this node.
+type Replica interface {
+	Record() shardmap.Record
+	Locks() *locks.Table
+	// Tail begins after the last change that was applied here.
+	Tail() (watchhub.Reader, error)
+}
+
+// Current is a replica that has become current for the slots that it had at an epoch.
+type Current struct {
+	Replica
+	Slots shardmap.Arc
+	Epoch uint64
+}
+
+var errResized = kverr.New(kverr.Unavailable, "the shard was split or merged during the check")
+
+// localCheck is one node's part of a check.
+type localCheck struct {
+	*Request
+	checker   *Checker
+	waitUntil time.Time
+	fileBytes int
+}
+
+// checkReplicas checks as many of the slots as it can. The error says why it has left some out.
+func (c *Checker) checkReplicas(ctx context.Context, req *Request, slots []shardmap.Arc) (res Result, refusal error) {
+	spec := &replica.NodeReadSpec{Slots: slots}
+	if req.oneView { // a view can be ahead of the lock table
+		spec.Level, spec.MinVersions = replica.Session, req.Conditions[0].Since
+	}
+	replicas, err := c.opts.CurrentReplicas(ctx, spec)
+	if err != nil {
+		return res, err
+	}
+	l := localCheck{Request: req, checker: c, waitUntil: time.Now().Add(req.LockWait)}
+	defer func() { res.HistoryBytes = l.fileBytes }()
+	for _, r := range replicas {
+		for _, arc := range slots {
+			if !arc.Overlaps(r.Slots) {
+				continue
+			}
+			part := r
+			part.Slots = shardmap.Arc{From: max(arc.From, r.Slots.From), To: min(arc.To, r.Slots.To)}
+			one, err := l.checkReplica(ctx, part)
+			res.add(one)
+			if one.Verdict == Changed || kverr.KindOf(err) == kverr.Invalid {
+				return res, err
+			}
+			refusal = cmp.Or(refusal, err)
+		}
+	}
+	return res, refusal
+}
+
+// checkReplica notes the locks before it reads the history, because a change is recorded before its
+// lock is released. Later locks belong to transactions that are ordered after this check.
+func (l *localCheck) checkReplica(ctx context.Context, r Current) (Result, error) {
+	writers, condition := l.writersIn(r)
+	res, err := l.evaluate(ctx, r, writers)
+	if err != nil || res.Verdict != Unchanged || len(writers) == 0 {
+		return res, err
+	}
+	if l.outranks(writers) {
+		released := make(chan error, 1)
+		r.Locks().Await(writers, l.waitUntil, func(err error) { released <- err })
+		switch err := <-released; {
+		case err == nil:
+			return l.evaluate(ctx, r, nil)
+		case errors.Is(err, locks.ErrMoved):
+			return Result{}, errResized
+		}
+	}
+	res.Verdict, res.Condition = Locked, condition
+	return res, nil
+}
+
+// writersIn returns the locks of other transactions that may write in the ranges, and one such range.
+func (l *localCheck) writersIn(r Current) (writers []*locks.Lock, condition int) {
+	for i, cond := range l.Conditions {
+		keys, ok := cond.InSlots(r.Slots)
+		if !ok || !r.Locks().Busy() {
+			continue
+		}
+		for _, bounds := range keys.Stored() {
+			for _, lock := range r.Locks().WritersIn([]byte(bounds.From), []byte(bounds.To)) {
+				if lock.Attempt != l.Attempt && keys.Slots.Contains(lock.Slot) {
+					writers, condition = append(writers, lock), i
+				}
+			}
+		}
+	}
+	return writers, condition
+}
+
+// outranks lets only one of the transactions that block each other wait.
+func (l *localCheck) outranks(writers []*locks.Lock) bool {
+	return !slices.ContainsFunc(writers, func(lock *locks.Lock) bool { return bytes.Compare(lock.Attempt[:], l.Attempt[:]) < 0 })
+}
+
+// evaluate looks for a change, or for a key that none of the writers may delete.
+func (l *localCheck) evaluate(ctx context.Context, r Current, writers []*locks.Lock) (Result, error) {
+	tail, err := r.Tail()
+	if err != nil {
+		return Result{}, err
+	}
+	// The locks and the buffer may belong to other slots by now.
+	buffered := tail.Record().Arc
+	if r.Record().ArcEpoch != r.Epoch || r.Slots.From < buffered.From || r.Slots.To > buffered.To {
+		return Result{}, errResized
+	}
+	res := Result{Verdict: Unchanged, checked: []replica.ArcVersion{{Arc: r.Slots, Version: tail.UpTo()}}}
+	for i, cond := range l.Conditions {
+		keys, ok := cond.InSlots(r.Slots)
+		if !ok || res.Verdict == Changed {
+			continue
+		}
+		verdict, err := l.evaluateRange(ctx, tail, cond, keys, writers)
+		if err != nil {
+			return Result{}, err
+		}
+		res.add(Result{Verdict: verdict, Condition: i})
+	}
+	return res, nil
+}
+
+// evaluateRange evaluates a condition for its keys in one replica.
+func (l *localCheck) evaluateRange(ctx context.Context, tail watchhub.Reader, cond Condition, keys keyrange.Range, writers []*locks.Lock) (Verdict, error) {
+	if cond.Empty && len(cond.Since) == 0 {
+		return l.checker.findKey(ctx, keys, tail.UpTo(), writers)
+	}
+	highest := Unchanged
+	for _, since := range cond.Since { // several apply after a merge
+		part, ok := keys.InSlots(since.Arc)
+		if !ok {
+			continue
+		}
+		verdict, err := l.findChange(ctx, tail, search{keys: part, after: since.Version, onlyPuts: cond.Empty})
+		if err != nil {
+			return 0, err
+		}
+		highest = max(highest, verdict)
+	}
+	return highest, nil
+}

@@ -1,0 +1,128 @@
+package rangecheck
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file divides a check among nodes.
+
+// nodeTimeout is how long a node may take before another is asked.
+const nodeTimeout = 2 * time.Second
+
+var errNoReplica = kverr.New(kverr.Unavailable, "no replica could confirm that it is up to date")
+
+// share is the slots that one node checks.
+type share struct {
+	node  shardmap.NodeID
+	slots []shardmap.Arc
+}
+
+// round has each slot of the conditions checked once.
+func (c *Checker) round(ctx context.Context, req *Request) (Result, error) {
+	var slots []shardmap.Arc
+	for _, cond := range req.Conditions {
+		slots = append(without(slots, cond.Slots), cond.Slots)
+	}
+	slices.SortFunc(slots, func(a, b shardmap.Arc) int { return cmp.Compare(a.From, b.From) })
+	return c.checkSlots(ctx, req, slots, nil, errNoReplica)
+}
+
+// checkSlots asks the nodes that have not been tried. cause is why the last one has failed.
+func (c *Checker) checkSlots(ctx context.Context, req *Request, slots []shardmap.Arc, tried []shardmap.NodeID, cause error) (res Result, _ error) {
+	var shares []share
+	for _, rest := range slots {
+		for rest.From < rest.To {
+			rec, known := c.opts.Map().Lookup(rest.From)
+			node := c.choose(rec, tried)
+			if !known || node == "" || ctx.Err() != nil {
+				e := kverr.New(kverr.Unavailable, "could not check the range in shard %d: %v; see kvctl cluster status", rec.Shard, cause)
+				e.Shard = uint64(rec.Shard)
+				return res, e
+			}
+			i := slices.IndexFunc(shares, func(s share) bool { return s.node == node })
+			if i < 0 {
+				i, shares = len(shares), append(shares, share{node: node})
+			}
+			shares[i].slots = append(shares[i].slots, shardmap.Arc{From: rest.From, To: min(rest.To, rec.Arc.To)})
+			rest.From = rec.Arc.To
+		}
+	}
+	if len(shares) == 1 {
+		return c.checkShare(ctx, req, shares[0], tried)
+	}
+	results, errs := fanout.Try(fanout.AtOnce, shares, func(s share) (Result, error) { return c.checkShare(ctx, req, s, tried) })
+	for _, r := range results {
+		res.add(r)
+	}
+	if res.Verdict == Changed {
+		return res, nil
+	}
+	return res, cmp.Or(errs...)
+}
+
+// checkShare asks one node, and then others for the slots that it has not checked.
+func (c *Checker) checkShare(ctx context.Context, req *Request, s share, tried []shardmap.NodeID) (res Result, err error) {
+	if s.node == c.opts.Self {
+		res, err = c.checkReplicas(ctx, req, s.slots)
+	} else {
+		res, err = c.checkOnPeer(ctx, req, s)
+	}
+	if res.Verdict == Changed || kverr.KindOf(err) == kverr.Invalid {
+		return res, err
+	}
+	rest := s.slots
+	for _, done := range res.checked {
+		rest = without(rest, done.Arc)
+	}
+	if len(rest) == 0 {
+		return res, nil
+	}
+	if ctx.Err() != context.Canceled {
+		c.failed.add(s.node)
+	}
+	other, err := c.checkSlots(ctx, req, rest, append(slices.Clip(tried), s.node), cmp.Or[error](err, errNoReplica))
+	res.add(other)
+	return res, err
+}
+
+// choose returns the best untried node with a replica of the shard, or "".
+func (c *Checker) choose(rec shardmap.Record, tried []shardmap.NodeID) (fallback shardmap.NodeID) {
+	self := c.opts.Self
+	if _, here := rec.On(self); here && !slices.Contains(tried, self) && !c.failed.has(self) {
+		return self
+	}
+	candidates := []shardmap.NodeID{c.opts.Leader(rec.Shard).Node}
+	for _, r := range rec.Replicas {
+		candidates = append(candidates, r.Node)
+	}
+	for _, node := range candidates {
+		if node == "" || slices.Contains(tried, node) {
+			continue
+		}
+		if !c.failed.has(node) {
+			return node
+		}
+		fallback = cmp.Or(fallback, node)
+	}
+	return fallback
+}
+
+// without returns the slots that are not in gone.
+func without(slots []shardmap.Arc, gone shardmap.Arc) (rest []shardmap.Arc) {
+	for _, arc := range slots {
+		if arc.From < gone.From {
+			rest = append(rest, shardmap.Arc{From: arc.From, To: min(arc.To, gone.From)})
+		}
+		if arc.To > gone.To {
+			rest = append(rest, shardmap.Arc{From: max(arc.From, gone.To), To: arc.To})
+		}
+	}
+	return rest
+}

@@ -1,0 +1,9 @@
+// Package holds delays the writes in key ranges, so that a reader can find those ranges unchanged
+// (ADR 0093). A node has one [Table], which its writes enter before they take any lock. Holds are
+// advisory: no result depends on them.
+//
+//   - RG4: a hold lasts at most [MaxHold], and no write waits for longer. The holds of one user delay a
+//     node's writes for at most a quarter of the time.
+//
+// The package starts no goroutines except for timers. Its mutexes are leaves.
+package holds

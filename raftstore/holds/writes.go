@@ -1,0 +1,110 @@
+package holds
+
+import (
+	"time"
+
+	"github.com/ringfort/ringfort/raftstore/state"
+)
+
+// Write is the entry of some operations among a table's writes in flight. The table borrows them until Leave.
+type Write struct {
+	ops        []state.Op // nil outside the table
+	prev, next *Write
+	awaitedBy  []*Hold
+}
+
+// Covers reports whether the operations would have to wait now.
+func (t *Table) Covers(ops []state.Op) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.holdOn(ops) != nil
+}
+
+// TryEnter enters a write unless it has to wait.
+func (t *Table) TryEnter(w *Write, ops []state.Op) bool { return t.enterOrDelay(w, ops) == nil }
+
+// Await enters a write when no hold covers it, but at the latest after limit or MaxHold.
+func (t *Table) Await(w *Write, ops []state.Op, limit time.Duration) (waited time.Duration) {
+	h := t.enterOrDelay(w, ops)
+	if h == nil {
+		return 0
+	}
+	began, late := time.Now(), time.After(min(limit, MaxHold))
+	for h != nil {
+		select {
+		case <-h.ended:
+			h = t.enterOrDelay(w, ops)
+		case <-late:
+			t.Enter(w, ops)
+			h = nil
+		}
+	}
+	waited = time.Since(began)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stats.DelayedWrites += uint64(len(ops))
+	t.stats.Delay += time.Duration(len(ops)) * waited
+	return waited
+}
+
+// enterOrDelay enters a write, or returns a hold that is charged for its wait from now on.
+func (t *Table) enterOrDelay(w *Write, ops []state.Op) *Hold {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h := t.holdOn(ops)
+	if h == nil {
+		t.link(w, ops)
+	} else if !h.delaying {
+		h.delaying = true
+		h.budget.beginDelay(time.Now())
+	}
+	return h
+}
+
+func (t *Table) holdOn(ops []state.Op) *Hold {
+	for _, h := range t.holds {
+		if h.covers(ops) {
+			return h
+		}
+	}
+	return nil
+}
+
+// Enter enters a write regardless of any hold.
+func (t *Table) Enter(w *Write, ops []state.Op) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.link(w, ops)
+}
+
+func (t *Table) link(w *Write, ops []state.Op) {
+	w.ops, w.next = ops, t.writes
+	if w.next != nil {
+		w.next.prev = w
+	}
+	t.writes = w
+}
+
+// Leave ends a write. It does nothing for one that has not entered.
+func (t *Table) Leave(w *Write) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if w.ops == nil {
+		return
+	}
+	if w.prev == nil {
+		t.writes = w.next
+	} else {
+		w.prev.next = w.next
+	}
+	if w.next != nil {
+		w.next.prev = w.prev
+	}
+	for _, h := range w.awaitedBy {
+		h.earlier--
+		if h.earlier == 0 {
+			close(h.drained)
+		}
+	}
+	*w = Write{}
+}
