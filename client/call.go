@@ -293,6 +293,7 @@ const (
 	verbUpdate
 	verbGetAtomic
 	verbCommand
+	verbView
 )
 
 // verbs has each verb's name in errors, its kind on the wire, and the options that it
@@ -319,6 +320,7 @@ var verbs = [...]struct {
 	verbUpdate:      {"update", 0, optIdentity | optSession | optCrossSlot},
 	verbGetAtomic:   {"get atomic", 0, optReads&^optKeysOnly | optWithoutCache},
 	verbCommand:     {"command", kvv1.OperationKind_OPERATION_KIND_COLLECTION, 0},
+	verbView:        {"view", 0, optSession},
 }
 
 func (v verb) String() string { return verbs[v].name }

@@ -196,7 +196,11 @@ func frameParts(c *call) int {
 	if c.txn == nil {
 		return 1
 	}
-	return 1 + len(c.txn.Compares) + len(c.txn.Then) + len(c.txn.Otherwise)
+	parts := 1 + len(c.txn.Compares) + len(c.txn.Then) + len(c.txn.Otherwise)
+	for _, compare := range c.txn.Compares {
+		parts += len(compare.GetRange().GetVersions())
+	}
+	return parts
 }
 
 // nextFrame builds the next frame from the queues: as much as fits the frame and the bounds

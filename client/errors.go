@@ -46,8 +46,12 @@ var (
 	// ErrWrongType means that the call needs the value of a key that holds a Collection.
 	// Nothing was changed.
 	ErrWrongType = errors.New("wrong type")
-	// ErrCompacted means that a watch needs changes that no replica retains any longer.
+	// ErrCompacted means that a watch needs changes that no replica retains any longer, or that the
+	// change history cannot show whether a range is unchanged.
 	ErrCompacted = errors.New("change history compacted")
+	// ErrChanged means that a consistent scan cannot continue, because the rest of its range has
+	// changed. What it has returned is from one moment, but incomplete.
+	ErrChanged = errors.New("range changed")
 	// ErrKeyLost means that a Registration has ended because its key no longer belongs to
 	// this client.
 	ErrKeyLost = errors.New("ephemeral key lost")

@@ -26,6 +26,9 @@ type Explanation struct {
 	// Stages divides the part of RoundTrip that was spent on the node. It is nil without a
 	// response, or if the node runs a version that does not report stages.
 	Stages *Stages
+	// Hold is the part of Stages.Queue in which a write waited for readers that held its range. Check is
+	// the part of Stages.Quorum in which the ranges of a transaction were checked.
+	Hold, Check time.Duration
 }
 
 // Stages divides the time that an operation spent on a node into consecutive parts. If the
@@ -87,6 +90,7 @@ func (d *driver) explainAnswer(c *call) {
 	if t := answer.GetTiming(); t != nil {
 		us := func(n uint64) time.Duration { return time.Duration(n) * time.Microsecond }
 		e.Stages = &Stages{Queue: us(t.QueueUs), Lease: us(t.LeaseUs), Sync: us(t.SyncUs), Quorum: us(t.QuorumUs), Apply: us(t.ApplyUs)}
+		e.Hold, e.Check = us(t.HoldUs), us(t.CheckUs)
 	}
 }
 

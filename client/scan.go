@@ -25,6 +25,11 @@ type scanConfig struct {
 
 	startAfter string
 	paged      bool // StartAfter was given, possibly with an empty key
+
+	forCheck   bool // it is consistent, or part of a transaction
+	consistent bool
+	at         Token
+	onBehalfOf string
 }
 
 type scanOption func(c *scanConfig)
@@ -71,6 +76,12 @@ type ScanReport struct {
 	Examined uint64 // keys that the nodes examined
 	Streams  int    // streams used: one per node or shard, plus one per interruption and batch
 	Resumed  int    // streams that resumed where an earlier stream ended
+	// These describe a [Consistent] scan.
+	Checks       int    // times that it checked its range
+	Restarts     int    // times that it began again because the range had changed
+	Holds        int    // times that it asked writers to wait
+	HistoryBytes uint64 // bytes of history files that its checks read
+
 	position Token
 }
 
@@ -92,6 +103,7 @@ func (r *ScanReport) Token() Token { return r.position }
 // different shards are taken at different times. If a stream is interrupted, by a leader
 // change or a slow loop, the scan resumes after the last key from a newer snapshot. Keys
 // that did not change are never repeated or skipped. Expired keys are not returned.
+// For one snapshot of all shards, pass [Consistent]. Inside [Client.Update], use [Tx.Scan].
 //
 // Canceling ctx ends the whole scan. If ctx has no deadline, the scan fails with
 // [ErrTimeout] when it receives nothing for the client's timeout.
@@ -112,7 +124,9 @@ func (c *Client) Scan(ctx context.Context, keys Keys, opts ...ScanOption) iter.S
 func (c *Client) scanInto(ctx context.Context, v verb, keys Keys, opts []ScanOption, yield func(Item, error) bool) {
 	s, err := c.newScan(ctx, v, keys, opts)
 	defer s.end(&err)
-	if err == nil {
+	if err == nil && s.consistent {
+		err = s.runConsistent(func(trial *scan) error { return trial.merge(yield) })
+	} else if err == nil {
 		err = s.run(yield)
 	}
 	if err == errStop {
@@ -124,14 +138,17 @@ func (c *Client) scanInto(ctx context.Context, v verb, keys Keys, opts []ScanOpt
 }
 
 // Count returns the number of selected keys without transferring their values. Like a scan
-// in [BySlot] order, it reads one snapshot per shard, each taken at a different time.
+// in [BySlot] order, it reads one snapshot per shard, each taken at a different time, unless
+// it is [Consistent].
 func (c *Client) Count(ctx context.Context, keys Keys, opts ...ScanOption) (uint64, error) {
 	s, err := c.newScan(ctx, verbCount, keys, opts)
 	defer s.end(&err)
 	if err != nil {
 		return 0, err
 	}
-	if err = s.countSmall(); err == nil {
+	if s.consistent {
+		err = s.runConsistent((*scan).countConsistent)
+	} else if err = s.countSmall(); err == nil {
 		err = s.countAll()
 	}
 	return s.given, err

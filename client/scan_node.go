@@ -106,6 +106,7 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		Limit: src.limitStream(s.remaining()), KeysOnly: s.keysOnly || src.withoutValues, CountOnly: s.count,
 		Separator: []byte(s.tree.separator), PrefixLength: uint32(s.tree.prefixLen),
 		Level: s.wireLevel(&s.client.topology), MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
+		ForCheck: s.forCheck, CheckNow: src.wantsNodeCheck(),
 	}
 	for _, arc := range src.slots {
 		req.Slots = append(req.Slots, &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)})
@@ -190,6 +191,7 @@ func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource
 		s.extendPosition(versions)
 	}
 	s.sawVersions(versions)
+	s.noteView(served, p.GetCheck())
 	return nil
 }
 

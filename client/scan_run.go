@@ -29,6 +29,7 @@ type scan struct {
 	given        uint64        // items given out, counted or deleted
 	pending      []*scanSource // in the order of the scan
 	merger                     // of a scan by key
+	snapshot                   // of a consistent scan
 }
 
 // newScan begins a scan, which its caller ends, even if there is an error.
@@ -61,11 +62,16 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 			return s, err
 		}
 	}
+	if s.forCheck {
+		if err := s.admitChecked(); err != nil {
+			return s, err
+		}
+	}
 	if s.report == nil {
 		s.report = new(ScanReport)
 	}
-	*s.report = ScanReport{}
-	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount || v == verbDeleteRange
+	*s.report = ScanReport{position: s.at}
+	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount && !s.consistent || v == verbDeleteRange
 	return s, s.start()
 }
 
@@ -234,6 +240,9 @@ func (s *scan) merge(yield func(Item, error) bool) error {
 	h := &s.heads
 	for {
 		if err := s.fillHeap(); err != nil {
+			return err
+		}
+		if err := s.confirm(); err != nil {
 			return err
 		}
 		if h.Len() == 0 {

@@ -236,7 +236,7 @@ func (src *scanSource) close() {
 // afterFailure prepares the next attempt, or returns the error that ends the scan.
 func (src *scanSource) afterFailure(cause error, also func([]*scanSource)) error {
 	s, kind := src.scan, kverr.KindOf(cause)
-	if kind == kverr.Format && src.viaRanges { // the node does not have the service
+	if kind == kverr.Format && src.viaRanges && !s.forCheck { // the node does not have the service
 		s.ranges, src.viaRanges = false, false
 		return nil
 	}

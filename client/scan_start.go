@@ -57,7 +57,7 @@ func (s *scan) start() error {
 // slot is in key order anyway. A rescue reads from shards, because that asks their leaders first.
 func (s *scan) chooseService(first *scanSource) error {
 	t, arc := &s.client.topology, s.keys.arc()
-	if s.keys.one && !s.tree.groups() || s.rescues() {
+	if s.keys.one && !s.tree.groups() && !s.forCheck || s.rescues() {
 		return nil
 	}
 	if t.epoch() == 0 { // the first connection brings the map, and with it the cluster version
@@ -65,7 +65,12 @@ func (s *scan) chooseService(first *scanSource) error {
 			return err
 		}
 	}
-	s.ranges = feature.KeyIndex.EnabledAt(t.level())
+	if s.forCheck {
+		if err := s.client.requireRangeChecks(s.verb); err != nil {
+			return err
+		}
+	}
+	s.ranges = feature.KeyIndex.EnabledAt(t.level()) || s.forCheck
 	// Within one shard the route is best: it leads to the leader, which answers soonest.
 	if s.ranges && t.lookup(arc.From) != t.lookup(arc.To-1) {
 		first.routed = false

@@ -24,7 +24,9 @@ type Txn struct {
 	// Only Update sets these.
 	reservation    uint64
 	reserveFor     time.Duration
+	hold           uint64
 	refuseOutdated bool
+	optimistic     bool
 }
 
 // Txn returns an empty transaction. Nothing is sent until [Txn.Commit] is called.
@@ -94,10 +96,10 @@ type TxnResult struct {
 	// false if the Else operations were applied.
 	Succeeded bool
 	// FailedCompare is the 1-based index of the first comparison that failed, or 0 if all
-	// held.
+	// held. It names a range, not necessarily the first false one, only if all others held.
 	FailedCompare int
 	// Version is the version of all writes in the transaction. It is 0 if the keys are in
-	// several slots; each write then has its own version in Results.
+	// several slots or a range is compared; each write then has its own version in Results.
 	Version  uint64
 	Repeated bool // an earlier attempt with the same request ID produced this result
 	// Results holds one result for each operation that was applied, in order. It is nil if
@@ -128,13 +130,14 @@ type OpResult struct {
 	Previous *Item
 }
 
-// Compare is a condition on one key, for use with [Txn.If]. In version comparisons, a key
+// Compare is a condition on one key or range, for use with [Txn.If]. In version comparisons, a key
 // that does not exist has version 0. Values are compared bytewise.
 type Compare struct {
 	kind    kvv1.CompareKind
 	key     string
 	version uint64
 	value   []byte
+	of      *rangeRead // nil unless it is of a range
 	problem string
 }
 

@@ -40,6 +40,8 @@ func (t *Txn) fill(c *call) {
 	for i := range t.otherwise {
 		pb.Otherwise = append(pb.Otherwise, b.operation(&t.otherwise[i]))
 	}
+	pb.Hold, pb.Optimistic = t.hold, t.optimistic
+	b.addRanges(c, pb)
 	if problem := c.params.check(t.verb); problem != "" {
 		b.refuse(invalid(t.verb.String(), b.key, "%s", problem))
 	}
@@ -124,6 +126,9 @@ func (b *txnBuilder) take(op verb, key string, value []byte, problem string) []b
 }
 
 func (b *txnBuilder) compare(c *Compare) *kvv1.Compare {
+	if c.of != nil {
+		return nil // see addRanges
+	}
 	key := b.take(verbGet, c.key, c.value, c.problem)
 	return &kvv1.Compare{Kind: c.kind, Key: key, Version: c.version, Value: append([]byte(nil), c.value...)}
 }

@@ -29,6 +29,7 @@ const (
 // that every key that it read still has the same version. Otherwise Update pauses briefly and runs
 // the function again. From cluster version 5, repeated conflicts make other writers of its keys wait
 // for one run, but at most a second. Calls of one client that read and write the same key take turns.
+// Only reads through tx are protected, so read ranges with [Tx.Scan].
 //
 // Because fn may run several times, it should have no effects other than on tx and on variables
 // that each run overwrites. A run that is going to be repeated may see values that never existed
@@ -42,8 +43,12 @@ const (
 //
 // The keys read and the keys written count toward the limits of [Txn.Commit]. Keys in several slots
 // require cluster version 3. Update accepts [WithGuard], [WithSession] and [WithoutRequestID].
-func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...WriteOption) (err error) {
-	ctx, t := c.trace(ctx, verbUpdate, 0)
+func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...WriteOption) error {
+	return c.transact(ctx, verbUpdate, fn, opts)
+}
+
+func (c *Client) transact(ctx context.Context, v verb, fn func(tx *Tx) error, opts []WriteOption) (err error) {
+	ctx, t := c.trace(ctx, v, 0)
 	defer t.end(nil, &err)
 	var asked params
 	var guards []Compare
@@ -54,18 +59,25 @@ func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...Writ
 			opt.write(&asked)
 		}
 	}
-	if problem := asked.check(verbUpdate); problem != "" {
-		return invalid(verbUpdate.String(), "", "%s", problem)
+	if slices.ContainsFunc(guards, func(g Compare) bool { return g.of != nil }) {
+		asked.reject("a guard cannot be a range; read the range with Tx.Scan")
+	}
+	if problem := asked.check(v); problem != "" {
+		return invalid(v.String(), "", "%s", problem)
 	}
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
-	u := update{rounds: rounds{client: c, verb: verbUpdate, trace: &t, session: asked.session}, identity: asked.identity, guards: guards}
+	u := update{rounds: rounds{client: c, verb: v, trace: &t, session: asked.session}, identity: asked.identity, guards: guards}
 	deadline, _ := ctx.Deadline()
 	u.ticket, u.timeout = c.turns.NewTicket(), time.Until(deadline)
 	defer u.ticket.Leave()
+	defer u.releaseHold()
 	u.reserveFrom = time.Now().Add(u.timeBeforeReserving())
 	for {
 		changed, fnErr, err := u.try(ctx, fn)
+		if u.held {
+			u.releaseHold()
+		}
 		switch {
 		case errors.Is(err, errQueued):
 			err = u.awaitTurn(ctx)
@@ -97,6 +109,10 @@ type update struct {
 	reservation uint64 // that the last commit has asked for, or 0
 	reserveFrom time.Time
 
+	scanned *Tx        // the last run, if it has scanned
+	hold    *rangeHold // which takes the place of a reservation for such runs
+	held    bool       // the current run began under it
+
 	ticket     *turns.Ticket
 	timeout    time.Duration // of the whole call
 	runBegan   instant
@@ -117,9 +133,14 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 	tx := newTx(ctx, &u.rounds, snapshot)
 	fnErr = tx.run(fn)
 	u.trace.info.Keys = len(tx.reads) + len(tx.writes)
-	u.prefetch = nil
+	u.prefetch, u.scanned = nil, nil
+	if len(tx.scans) > 0 {
+		u.scanned, tx.latest = tx, nil // all its keys must outlast its scans
+	} else {
+		u.releaseHold()
+	}
 	switch {
-	case tx.err != nil && !errors.Is(tx.err, ErrInvalid) && !errors.Is(tx.err, ErrDenied):
+	case tx.err != nil && !mayFollowFromReads(tx.err):
 		return "", nil, tx.err
 	case tx.err != nil && !errors.Is(fnErr, tx.err):
 		fnErr = tx.err // it is validated like any verdict: a bad key may come from inconsistent reads
@@ -134,13 +155,18 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 		}
 		return changed, nil, err
 	}
-	if changed, err = u.validate(ctx, tx); changed != "" {
+	if changed, err = u.validate(ctx, tx); changed != "" && u.scanned == nil {
 		u.prefetch = slices.Sorted(maps.Keys(tx.reads))
 	}
 	if changed == "" && fnErr == nil && err == nil {
 		err = u.checkGuards(ctx)
 	}
 	return changed, fnErr, err
+}
+
+// mayFollowFromReads reports whether a run with consistent reads might not have had the error.
+func mayFollowFromReads(err error) bool {
+	return errors.Is(err, ErrInvalid) || errors.Is(err, ErrDenied) || errors.Is(err, ErrNotANumber) || errors.Is(err, ErrOverflow)
 }
 
 // commitIfUnchanged applies the writes if all reads still hold, and otherwise returns a key that
@@ -162,6 +188,11 @@ func (u *update) commitIfUnchanged(ctx context.Context, tx *Tx, writes []Op) (ch
 	for _, r := range reads {
 		t.If(VersionIs(r.key, tx.reads[r.key].Version))
 	}
+	t.If(tx.rangeConditions()...)
+	t.optimistic = u.scanned != nil
+	if u.hold != nil {
+		t.hold = u.hold.id
+	}
 	if len(writes) == 0 {
 		return u.commitGuarded(ctx, t, nil) // the function's own error takes precedence over a guard
 	}
@@ -182,6 +213,7 @@ func (u *update) reserveOrRedeem(t *Txn) {
 		if starved {
 			u.ticket.NoteStarved()
 		}
+	case u.scanned != nil:
 	case len(t.then) > 0 && (starved || u.ticket.StarvedWithin(maxTimeBeforeReserving)):
 		run := cmp.Or(u.lastRun, u.ticket.Usual().Run)
 		u.reservation = 1 + u.client.random.below(math.MaxUint64)
@@ -192,6 +224,9 @@ func (u *update) reserveOrRedeem(t *Txn) {
 // validate checks that the reads of a run with nothing to commit held at one moment, and otherwise
 // returns a key that has changed. It locks only if reading again cannot tell.
 func (u *update) validate(ctx context.Context, tx *Tx) (changed string, err error) {
+	if changed, err := u.validateRanges(ctx, tx); changed != "" || err != nil {
+		return changed, err
+	}
 	var all, earlier []Item
 	for _, key := range slices.Sorted(maps.Keys(tx.reads)) {
 		all = append(all, tx.reads[key])

@@ -28,7 +28,7 @@ var errQueued = errors.New("the call waits for its turn")
 
 // admitCommit returns nil if the run may commit now. A reservation keeps others waiting, so its owner may.
 func (u *update) admitCommit(ctx context.Context, tx *Tx) error {
-	if u.hasReservation() {
+	if u.hasReservation() || u.hold != nil {
 		return nil
 	}
 	var keys []string
@@ -53,6 +53,9 @@ func (u *update) pause(ctx context.Context) error {
 	if u.hasReservation() {
 		return nil
 	}
+	if u.scanned != nil && u.conflicts >= failuresBeforeHold {
+		return u.awaitRanges(ctx)
+	}
 	run, runs, backlog := u.lastRun, maxPauseRuns, u.ticket.Backlog()
 	if backlog > 0 {
 		run, runs = max(run, u.ticket.Usual().Run), min(runs+2*backlog, maxBacklogRuns)
@@ -64,7 +67,7 @@ func (u *update) pause(ctx context.Context) error {
 	}
 	paused, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
-	if backlog > 0 {
+	if backlog > 0 && u.scanned == nil {
 		u.awaitQuiet(paused, max(run, minPauseBound))
 		cancel()
 	}

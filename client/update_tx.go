@@ -8,7 +8,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 )
 
-// Tx is one run of the function of [Client.Update]. It remembers what the function reads and
+// Tx is one run of the function of [Client.Update] or [Client.View]. It remembers what the function reads and
 // buffers what it writes. After a read has failed with an error other than [ErrNotFound], or a
 // write was invalid, the run cannot commit, even if the function ignores the error.
 //
@@ -23,6 +23,7 @@ type Tx struct {
 	// latest has keys that were fetched at one moment, after all other reads. The reads are
 	// consistent if the others have not changed since.
 	latest map[string]Item
+	scans  []*txScan
 
 	writes  []Op           // the last one of each key
 	written map[string]int // index into writes
@@ -91,7 +92,7 @@ func (tx *Tx) fetch(keys []string) error {
 	var missing []string
 	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
 		_, read := tx.reads[key]
-		if _, written := tx.written[key]; read || written {
+		if _, written := tx.written[key]; read || written && tx.adds(key) == nil {
 			continue
 		}
 		if it, ok := tx.snapshot[key]; ok {
@@ -120,6 +121,13 @@ func (tx *Tx) fetch(keys []string) error {
 	}
 	for _, it := range items {
 		tx.reads[it.Key] = it
+	}
+	for _, key := range keys {
+		if op := tx.adds(key); op != nil {
+			if err := tx.resolveAdd(op); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
@@ -152,6 +160,10 @@ func (tx *Tx) write(op Op) {
 		tx.err = err
 		return
 	}
+	if tx.rounds.verb == verbView {
+		tx.err = invalid(verbView.String(), op.key, "a view cannot write; use Update")
+		return
+	}
 	if op.problem != "" {
 		tx.err = invalid(verbUpdate.String(), op.key, "%s", op.problem)
 		return
@@ -163,7 +175,7 @@ func (tx *Tx) write(op Op) {
 		return
 	}
 	if op.expiry == kvv1.Expiry_EXPIRY_KEEP { // it keeps what the replaced write would have left
-		op.expiry, op.ttl = tx.writes[at].expiry, tx.writes[at].ttl
+		op.expiry, op.ttl = expiryAfter(&tx.writes[at])
 	}
 	tx.writes[at] = op
 }

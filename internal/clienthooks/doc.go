@@ -18,6 +18,8 @@ var (
 	WithCommand func(command []byte) any
 	// WithElements returns a client.ScanOption that asks for the pages of collections.
 	WithElements func() any
+	// OnBehalfOf returns a client.ScanOption with which a node charges the holds of a scan to a user.
+	OnBehalfOf func(user string) any
 	// WithPatches returns a client.WatchOption that asks for the changed elements of collections.
 	WithPatches func() any
 )

@@ -1,0 +1,135 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file asks a node to check or hold ranges (ADR 0093).
+
+const (
+	verdictUnchanged = kvv1.CheckVerdict_CHECK_VERDICT_UNCHANGED
+	verdictLocked    = kvv1.CheckVerdict_CHECK_VERDICT_LOCKED
+	verdictCompacted = kvv1.CheckVerdict_CHECK_VERDICT_COMPACTED
+
+	// failuresBeforeHold is how many checks fail before a call makes the writers wait.
+	failuresBeforeHold = 2
+	// maxHoldWait is how long a call waits for its hold before it tries once more without.
+	maxHoldWait = time.Second
+)
+
+var errRangeLocked = kverr.New(kverr.Overloaded, "a transaction keeps a key in the range locked; if this persists, see kvctl cluster status")
+
+// proto returns the keys with the versions that a token, which may be zero, has for their slots.
+func (k Keys) proto(since Token) *kvv1.KeyRange {
+	slots := k.arc()
+	pb := &kvv1.KeyRange{From: []byte(k.from), To: []byte(k.to), Slots: &kvv1.Arc{From: uint32(slots.From), To: uint32(slots.To)}}
+	for arc, version := range since.Versions() {
+		if arc.Overlaps(slots) {
+			pb.Versions = append(pb.Versions, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)}, Version: version})
+		}
+	}
+	return pb
+}
+
+// checkPosition returns why a token cannot show whether the keys have changed, or nil.
+func (k Keys) checkPosition(v verb, t Token) *Error {
+	rest := k.arc()
+	for arc := range t.Versions() {
+		if arc.Contains(rest.From) {
+			rest.From = arc.To
+		}
+	}
+	if k.nothing || t.exact && rest.From >= rest.To {
+		return nil
+	}
+	return badToken(v.String(), "the token is not the position of a scan of these keys; take it from ScanReport.Token")
+}
+
+// routingSlot spreads checks over the nodes, and sends all holds on a range to the same one.
+func routingSlot(r *kvv1.KeyRange) shardmap.Slot {
+	return shardmap.Slot(r.Slots.From + uint32(shardmap.SlotOf(r.From))%(r.Slots.To-r.Slots.From))
+}
+
+// checkRanges retries until the ranges are known to be unchanged, changed or compacted.
+func (c *Client) checkRanges(ctx context.Context, v verb, ranges ...*kvv1.KeyRange) (*kvv1.CheckResponse, error) {
+	ctx, cancel := c.withTimeout(ctx)
+	defer cancel()
+	retry := newStreamRetry(c, v, routingSlot(ranges[0]), replicaLeader)
+	for {
+		service, _, err := retry.connect(ctx)
+		if err != nil {
+			return nil, err
+		}
+		attempt, cancel := context.WithTimeout(ctx, scanIdleTimeout)
+		response, err := kvv1.NewRangesClient(service.channel).Check(attempt, &kvv1.CheckRequest{Ranges: ranges})
+		cancel()
+		switch {
+		case err != nil:
+			err = streamError(err)
+		case response.GetVerdict() == verdictLocked:
+			err = errRangeLocked
+		case int(response.GetRange()) >= len(ranges):
+			return nil, &Error{Op: v.String(), Kind: ErrInternal, Err: errors.New("the response names a range that was not checked")}
+		default:
+			return response, nil
+		}
+		if err := retry.afterFailure(ctx, err); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// rangeHold is a hold that has been requested. A nil one is neither requested nor granted.
+type rangeHold struct {
+	id       uint64
+	answered chan struct{} // closed when it has been granted, or has failed
+	cancel   context.CancelFunc
+}
+
+// requestHold does not wait. A hold only helps checks to pass, so their errors are the ones to report.
+func (c *Client) requestHold(ctx context.Context, v verb, req *kvv1.HoldRequest) *rangeHold {
+	ctx, cancel := context.WithCancel(ctx)
+	h := &rangeHold{id: req.Id, answered: make(chan struct{}), cancel: cancel}
+	c.spawn(func() {
+		defer close(h.answered)
+		retry := newStreamRetry(c, v, routingSlot(req.Ranges[0]), replicaLeader)
+		for {
+			service, _, err := retry.connect(ctx)
+			if err != nil {
+				return
+			}
+			stream, err := kvv1.NewRangesClient(service.channel).Hold(ctx, req)
+			if err == nil {
+				_, err = stream.Recv()
+			}
+			if err == nil || retry.afterFailure(ctx, streamError(err)) != nil {
+				return
+			}
+		}
+	})
+	return h
+}
+
+// awaitHold reports whether the next try is the one that uses the hold. Otherwise the request keeps its place.
+func (c *Client) awaitHold(ctx context.Context, h *rangeHold) bool {
+	select {
+	case <-h.answered:
+		return true
+	case <-time.After(maxHoldWait):
+	case <-ctx.Done():
+	case <-c.closing:
+	}
+	return false
+}
+
+func (h *rangeHold) release() {
+	if h != nil {
+		h.cancel()
+	}
+}

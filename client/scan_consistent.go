@@ -1,0 +1,195 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clienthooks"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// Consistent makes a Scan, List or Count show all shards as they were at one moment during the call.
+// It sees each transaction completely or not at all, and sees an expired key until that is removed.
+//
+// If the range keeps changing while the scan starts, its writers are made to wait briefly. They do not
+// wait while the results are read. A scan that is interrupted continues only if the rest of its range
+// is unchanged, and otherwise fails with [ErrChanged] or [ErrCompacted]. For further pages, use [At].
+//
+// It requires cluster version 6, and excludes [BySlot], [SkipUnavailable] and the weaker consistency levels.
+func Consistent() ScanOption {
+	return scanOption(func(c *scanConfig) { c.consistent, c.forCheck = true, true })
+}
+
+// At is like [Consistent], but shows the moment of an earlier consistent scan, whose [ScanReport.Token]
+// is t. Use it with [StartAfter] for later pages. No old versions are kept, so the scan fails with
+// [ErrChanged] if any key that is still to come has changed. The zero Token starts a new listing.
+func At(t Token) ScanOption {
+	return scanOption(func(c *scanConfig) { c.consistent, c.forCheck, c.at = true, true, t.flat() })
+}
+
+func init() {
+	clienthooks.OnBehalfOf = func(user string) any { return scanOption(func(c *scanConfig) { c.onBehalfOf = user }) }
+}
+
+// errStartAgain ends a try that has returned nothing yet.
+var errStartAgain = errors.New("the range has changed while the scan was starting")
+
+// snapshot is what a consistent scan knows about its views (RG2).
+type snapshot struct {
+	unchecked shardmap.Arc        // includes the slots of all views that were opened since the last check
+	nodeCheck *kvv1.CheckResponse // that came with a view of all slots
+	hold      *rangeHold          // until the first check
+}
+
+// admitChecked refuses a scan that cannot be checked.
+func (s *scan) admitChecked() *Error {
+	if s.bySlot || s.missing != nil || s.level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE {
+		return invalid(s.verb.String(), "", "BySlot, SkipUnavailable and weaker consistency levels cannot be used in a consistent scan or a transaction")
+	}
+	if s.at.IsZero() {
+		return nil
+	}
+	if err := s.client.checkCluster(s.ctx, &params{token: &s.at}); err != nil {
+		err.Op = s.verb.String()
+		return err
+	}
+	return s.keys.checkPosition(s.verb, s.at)
+}
+
+// requireRangeChecks returns an error if the cluster is known to be too old.
+func (c *Client) requireRangeChecks(v verb) *Error {
+	if c.topology.epoch() == 0 || feature.RangeChecks.EnabledAt(c.topology.level()) {
+		return nil
+	}
+	c.topology.refreshMap()
+	return invalid(v.String(), "", "%s", feature.RangeChecks.Requirement())
+}
+
+// runConsistent calls read with new views until they pass their first check.
+func (s *scan) runConsistent(read func(*scan) error) error {
+	var hold *rangeHold
+	defer func() { hold.release() }()
+	_, hasDeadline := s.ctx.Deadline()
+	for began, held := s.client.now(), false; ; {
+		err := s.try(read, hold)
+		if s.report.Restarts > 0 && s.given == 0 && errors.Is(err, ErrTimeout) {
+			return s.tooBusy(err)
+		}
+		if err != errStartAgain {
+			return err
+		}
+		s.given, s.report.Items, s.report.position = 0, 0, Token{}
+		s.report.Restarts++
+		if !hasDeadline && s.client.now()-began >= s.client.cfg.timeout {
+			return s.tooBusy(err)
+		}
+		if s.report.Restarts < failuresBeforeHold {
+			continue
+		}
+		if hold == nil || held {
+			hold.release()
+			hold = s.client.requestHold(s.ctx, s.verb, &kvv1.HoldRequest{Ranges: []*kvv1.KeyRange{s.keys.proto(Token{})}, OnBehalfOf: s.onBehalfOf})
+			s.report.Holds++
+		}
+		held = s.client.awaitHold(s.ctx, hold)
+	}
+}
+
+func (s *scan) tooBusy(last error) error {
+	return &Error{Op: s.verb.String(), Kind: ErrTimeout, Err: fmt.Errorf(
+		"writes to the range have restarted the scan %d times; allow more time, or scan fewer keys; the last try ended with: %w", s.report.Restarts, last)}
+}
+
+func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
+	trial := &scan{scanConfig: s.scanConfig, client: s.client, verb: s.verb, keys: s.keys, snapshot: snapshot{hold: hold}}
+	trial.ctx, trial.cancel = context.WithCancel(s.ctx)
+	defer trial.cancel()
+	err := trial.start()
+	if err == nil {
+		err = read(trial)
+	}
+	s.given = trial.given
+	return err
+}
+
+// countConsistent opens all views before the check, so that writers need not wait for the counting.
+func (s *scan) countConsistent() error {
+	var opened []*scanSource
+	err := s.eachSource(func(src *scanSource) error {
+		for i := 0; i < len(s.pending); i++ {
+			if err := s.pending[i].open(s.insertAfter(i)); err != nil {
+				return err
+			}
+		}
+		n, err := src.receive(s.addNext)
+		s.given, opened = s.given+n, append(opened, src)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := s.confirm(); err != nil {
+		return err
+	}
+	s.pending, s.report.Items = opened, s.given
+	if err := s.countAll(); err != nil {
+		return err
+	}
+	return s.confirm()
+}
+
+// wantsNodeCheck reports whether the source's next view is the whole snapshot.
+func (src *scanSource) wantsNodeCheck() bool {
+	s := src.scan
+	return s.consistent && s.at.IsZero() && !src.started && slotCount(src.slots) == s.keys.arc().Len()
+}
+
+// noteView takes the slots of a view that was just opened, and the node's check of it if there is one.
+func (s *snapshot) noteView(slots []shardmap.Arc, check *kvv1.CheckResponse) {
+	from, to := slots[0].From, slots[len(slots)-1].To
+	switch {
+	case check != nil:
+		s.nodeCheck = check
+	case s.unchecked.Valid():
+		s.unchecked = shardmap.Arc{From: min(s.unchecked.From, from), To: max(s.unchecked.To, to)}
+	default:
+		s.unchecked = shardmap.Arc{From: from, To: to}
+	}
+}
+
+// confirm comes before a consistent scan returns anything, or ends. All its sources must have a view.
+func (s *scan) confirm() (err error) {
+	if !s.consistent || s.nodeCheck == nil && !s.unchecked.Valid() {
+		return nil
+	}
+	if !s.at.IsZero() {
+		s.report.position = s.at
+	}
+	result, rest := s.nodeCheck, s.keys
+	if len(s.last) > 0 {
+		rest = s.tree.following(rest, string(s.last), s.reverse)
+	}
+	if s.unchecked.Valid() && !rest.nothing {
+		result, err = s.client.checkRanges(s.ctx, s.verb, rest.InSlots(s.unchecked).proto(s.report.position))
+	}
+	s.nodeCheck, s.unchecked = nil, shardmap.Arc{}
+	if result == nil {
+		return err
+	}
+	s.report.Checks++
+	s.report.HistoryBytes += result.GetHistoryBytes()
+	const advice = "start again from the first key, and read a busy range in one scan without long pauses"
+	switch {
+	case result.GetVerdict() == verdictUnchanged:
+		s.hold.release()
+		return nil
+	case s.at.IsZero() && len(s.last) == 0:
+		return errStartAgain
+	case result.GetVerdict() == verdictCompacted:
+		return &Error{Op: s.verb.String(), Kind: ErrCompacted, Err: errors.New("the history does not reach back to the start of the listing; " + advice)}
+	}
+	return &Error{Op: s.verb.String(), Kind: ErrChanged, Err: errors.New("the remaining keys are no longer as they were when the listing began; " + advice)}
+}

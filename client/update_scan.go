@@ -1,0 +1,147 @@
+package client
+
+import (
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/keyrange"
+)
+
+// txScan is one scan of a run. Its keys are the part of selected that the function has seen.
+type txScan struct {
+	rangeRead
+	selected Keys
+}
+
+// Scan reads a range as part of the transaction. If any key is created, changed or deleted in the part
+// that the loop has passed, the function runs again. A [Limit] or a break thus lowers the chance of a
+// conflict. A scan through the [Client] has no such protection.
+//
+// Scan includes the writes that the run has made before the loop starts, without versions. It sees an
+// expired key until that is removed. It accepts [Limit], [Reverse], [StartAfter], [KeysOnly] and
+// [AnyType]. A run can have 64 scans, which require cluster version 6.
+func (tx *Tx) Scan(keys Keys, opts ...ScanOption) iter.Seq2[Item, error] {
+	return func(yield func(Item, error) bool) {
+		tx.checkRunning()
+		err := tx.err
+		if err == nil {
+			err = tx.scan(keys, opts, yield)
+		}
+		if err == nil {
+			return
+		}
+		if tx.err == nil {
+			tx.err = err
+		}
+		yield(Item{}, err)
+	}
+}
+
+func (tx *Tx) scan(keys Keys, opts []ScanOption, yield func(Item, error) bool) error {
+	if len(tx.scans) == keyrange.MaxRanges {
+		return tooLarge(tx.rounds.verb, "", "a transaction can scan at most %d ranges; scan a common prefix instead", keyrange.MaxRanges)
+	}
+	inTx := scanOption(func(c *scanConfig) {
+		if c.consistent {
+			c.reject("Consistent and At cannot be used in a transaction, which checks its ranges itself")
+		}
+		if tx.rounds.session != nil {
+			c.setSession(tx.rounds.session)
+		}
+		c.forCheck = true
+	})
+	s, err := tx.rounds.client.newScan(tx.ctx, verbScan, keys, append(slices.Clip(opts), inTx))
+	defer s.end(&err)
+	if err != nil || s.keys.nothing {
+		return err
+	}
+	o := overlay{scan: s, yield: yield, left: s.limit, read: &txScan{selected: s.keys}}
+	if o.own, err = tx.writesIn(s); err != nil {
+		return err
+	}
+	if s.limit > 0 {
+		s.limit += uint64(len(o.own)) // each may hide a stored key
+	}
+	tx.scans = append(tx.scans, o.read)
+	if err = o.run(); err == errStop {
+		err = nil
+	}
+	return err
+}
+
+// writesIn returns what the run has written in the range of a scan, in its order.
+func (tx *Tx) writesIn(s *scan) ([]GetResult, error) {
+	selected := keyrange.Range{Database: database.All, From: s.keys.from, To: s.keys.to, Slots: s.keys.arc()}
+	var keys []string
+	for key := range tx.written {
+		if selected.Contains([]byte(key)) {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	if s.reverse {
+		slices.Reverse(keys)
+	}
+	own, err := tx.GetMany(keys...)
+	for i := 0; i < len(own) && s.keysOnly; i++ {
+		own[i].Item.Value = nil
+	}
+	return own, err
+}
+
+// overlay merges a run's own writes into a scan, and records how far the function has read.
+type overlay struct {
+	scan  *scan
+	own   []GetResult // that are still to come
+	left  uint64      // of the caller's limit; 0 for none
+	read  *txScan
+	yield func(Item, error) bool
+}
+
+func (o *overlay) run() error {
+	err := o.scan.run(func(stored Item, _ error) bool {
+		for len(o.own) > 0 && o.scan.before([]byte(o.own[0].Item.Key), []byte(stored.Key)) {
+			if !o.emitOwn() {
+				return false
+			}
+		}
+		if len(o.own) > 0 && o.own[0].Item.Key == stored.Key {
+			return o.emitOwn()
+		}
+		return o.emit(stored)
+	})
+	if err != nil {
+		return err
+	}
+	for len(o.own) > 0 {
+		if !o.emitOwn() {
+			return errStop
+		}
+	}
+	o.read.rangeRead = rangeRead{o.read.selected, o.scan.position}
+	return nil
+}
+
+func (o *overlay) emitOwn() bool {
+	next := o.own[0]
+	o.own = o.own[1:]
+	return errors.Is(next.Err, ErrNotFound) || o.emit(next.Item)
+}
+
+func (o *overlay) emit(item Item) bool {
+	o.read.rangeRead = rangeRead{o.read.selected, o.scan.position}
+	if o.scan.reverse {
+		o.read.keys.from = item.Key
+	} else {
+		o.read.keys.to = item.Key + "\x00"
+	}
+	if !o.yield(item, nil) || o.left == 1 {
+		return false
+	}
+	if o.left > 0 {
+		o.left--
+	}
+	return true
+}
