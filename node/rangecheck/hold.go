@@ -33,7 +33,7 @@ func (c *Checker) Hold(ctx context.Context, req *kvv1.HoldRequest, granted func(
 				return err
 			}
 			// The nodes that have accepted this try must also recover from it.
-			if clock.Sleep(ctx, max(refusal.RetryAfter, holds.Recovery(time.Since(began)))) != nil {
+			if clock.Sleep(ctx, max(refusal.RetryAfter, holds.Recovery(time.Since(began)), time.Millisecond)) != nil {
 				return err
 			}
 		}
