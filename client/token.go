@@ -31,6 +31,7 @@ type Token struct {
 }
 
 func init() {
+	clienthooks.IsPosition = func(token any) bool { return token.(Token).exact }
 	clienthooks.ClusterOf = func(token any) string { return token.(Token).cluster }
 	clienthooks.Position = func(cluster string, versions map[shardmap.Arc]uint64) any {
 		t := Token{cluster: cluster, exact: true}

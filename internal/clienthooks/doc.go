@@ -8,6 +8,8 @@ import "github.com/ringfort/ringfort/shardmap"
 var (
 	// Position returns the client.Token from which a watch delivers the changes after these versions.
 	Position func(cluster string, versions map[shardmap.Arc]uint64) any
+	// IsPosition reports whether a client.Token comes from a scan or a watch, and not from a session.
+	IsPosition func(token any) bool
 	// ClusterOf returns the ID of the cluster that a client.Token belongs to.
 	ClusterOf func(token any) string
 	// LooksLate reports whether a version is some seconds old by the clocks that a *client.Client knows.
