@@ -81,7 +81,7 @@ var testsMay = map[string][]string{
 	"cmd/kvctl":       {"node", "client/kvtest", "tests"},
 	"client":          {"client/kvtest"},
 	"client/kvotel":   {"client/kvtest"},
-	"tests":           {"client/kvtest"},
+	"tests":           {"client/kvtest", "client/examples"},
 
 	"node/userlimit":     {"node", "client", "client/readthrough", "tests", "api/wire"},
 	"client/examples":    {"client/kvtest", "internal"},
