@@ -35,7 +35,8 @@
 //     the call, and GetAtomic read all its keys at one such moment.
 //   - Scan and Count read one snapshot of each shard, at the requested consistency level.
 //     After an interruption they resume after the last key, from a newer snapshot. Keys
-//     that did not change are returned exactly once.
+//     that did not change are returned exactly once. With [Consistent], all shards are read
+//     at one moment.
 //   - DeleteRange deleted every key that it found, each with an independent Delete.
 //
 // GetMany, PutMany and DeleteMany treat each key as an independent call and are not atomic.
@@ -45,7 +46,7 @@
 // [Client.Update] runs a function that reads and writes any keys as one transaction, and
 // [Client.GetAtomic] reads any keys at one moment. [Client.Txn] and [Client.Batch] send
 // comparisons and operations in one request. Their keys must be in one slot, unless
-// [CrossSlot] is passed to [Txn.Commit].
+// [CrossSlot] is passed to [Txn.Commit]. For ranges, see [Tx.Scan], [Client.View] and [Empty].
 //
 // Keys share a slot if they have the same hash tag, which is the text between the first {
 // and the next }. A transaction in one slot costs as much as one write. A transaction over
