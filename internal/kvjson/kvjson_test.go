@@ -95,3 +95,23 @@ func TestCountElements(t *testing.T) {
 		}
 	}
 }
+
+func TestMalformedRangesAreRefused(t *testing.T) {
+	for compare, want := range map[string]string{
+		`"empty": true`:                                "needs either prefix",
+		`"prefix": null, "empty": true`:                "needs either prefix",
+		`"prefix": "a", "to": "b", "empty": true`:      "needs either prefix",
+		`"key": "a", "empty": true`:                    "accepts only",
+		`"prefix": "a", "empty": true, "is": "!="`:     "accepts only",
+		`"prefix": "a", "empty": false`:                "exactly one of",
+		`"from": "a", "empty": true, "unchanged": "p"`: "exactly one of",
+		`"prefix": "a", "unchanged": ""`:               "needs the position",
+		`"prefix": "a", "unchanged": true`:             `: "unchanged" is a JSON bool`,
+		`"from": "b", "to": "a", "empty": true`:        "must sort before",
+		`"from": "a", "to_hex": "6", "empty": true`:    "to_hex: ",
+	} {
+		if _, err := ParseTxn([]byte(`{"if": [{`+compare+`}]}`), 10); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", compare, err, want)
+		}
+	}
+}

@@ -15,6 +15,7 @@ type txnJSON struct {
 type compareJSON struct {
 	Key
 	Value
+	rangeJSON
 	Is      string  `json:"is"`
 	Version *uint64 `json:"version"`
 	Absent  bool    `json:"absent"`
@@ -98,6 +99,9 @@ func convertAll[In, Out any](noun, list string, in []In, convert func(In) (Out, 
 }
 
 func (c compareJSON) compare() (Compare, error) {
+	if c.rangeJSON != (rangeJSON{}) {
+		return c.compareRange()
+	}
 	key, err := c.Key.bytes()
 	if err != nil {
 		return Compare{}, err

@@ -155,7 +155,7 @@ func wrongType(subject string, err error) error {
 	// Embedded structs are part of the path, with the names of their types.
 	var path []string
 	for part := range strings.SplitSeq(wrong.Field, ".") {
-		if part != "Key" && part != "Value" {
+		if part != "Key" && part != "Value" && part != "rangeJSON" {
 			path = append(path, part)
 		}
 	}

@@ -15,8 +15,20 @@ type Txn struct {
 	CrossSlot  bool // the keys may be in any slots
 }
 
-// Compare is a condition on a key. It has exactly one of Version, Value, Absent and Present.
+// Ranges returns the number of range comparisons.
+func (t Txn) Ranges() (n int) {
+	for _, c := range t.If {
+		if c.Range != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// Compare is a condition. It has only a Range, or a Key with exactly one of Version, Value, Absent and
+// Present.
 type Compare struct {
+	Range           *Range
 	Key             string
 	Is              string // of Version and Value: "=", "!=", "<" or ">"
 	Version         *uint64
@@ -24,7 +36,7 @@ type Compare struct {
 	Absent, Present bool
 }
 
-// Checked returns the comparison with the default operator filled in, or says what is wrong with it.
+// Checked returns the comparison of a key with the default operator filled in, or says what is wrong with it.
 func (c Compare) Checked() (Compare, error) {
 	subjects := 0
 	for _, given := range []bool{c.Version != nil, c.Value != nil, c.Absent, c.Present} {

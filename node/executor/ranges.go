@@ -139,6 +139,8 @@ func fromClient(err error) error {
 		kind = kverr.Invalid
 	case errors.Is(err, client.ErrWrongType):
 		kind = kverr.WrongType
+	case errors.Is(err, client.ErrChanged):
+		kind = kverr.Conflict
 	case errors.Is(err, client.ErrCompacted):
 		kind = kverr.Compacted
 	case errors.Is(err, client.ErrOverloaded) || err == errSlowWatch:

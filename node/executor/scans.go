@@ -9,8 +9,10 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -29,6 +31,12 @@ func (e *Executor) List(ctx context.Context, prefix, separator string, opts ...c
 	return stream(ctx, e, kvserver.VerbScan, client.Prefix(prefix), func(c *client.Client) iter.Seq2[client.Entry, error] {
 		return c.List(ctx, prefix, separator, opts...)
 	})
+}
+
+// Consistent returns the options of a consistent scan. For a later page, first is the position of the
+// first one. The scan runs as this node, so the options name the caller, who pays for its holds (RG4).
+func Consistent(ctx context.Context, first client.Token) []client.ScanOption {
+	return []client.ScanOption{client.At(first), clienthooks.OnBehalfOf(access.From(ctx).Name()).(client.ScanOption)}
 }
 
 // AuthorizeScan reports whether the caller may scan the keys.

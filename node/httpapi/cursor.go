@@ -9,28 +9,37 @@ import (
 )
 
 // cursor is where a scan continues. Its text is the key in base64, followed by a dot and the token
-// if there is one.
+// if there is one, and then by consistentSuffix if the scan is consistent.
 type cursor struct {
 	after string // the last key of the previous page; empty for the first page
 	// first is the position of the first page, if that was read at a weak level. No later page may
 	// be older, because a watch from that position would never correct it.
 	first client.Token
+	// consistent means that the first page was a consistent scan. Its position is then in first too, and
+	// every later page must show the same moment (RG2).
+	consistent bool
 }
+
+const consistentSuffix = ".c"
 
 func parseCursor(text string) (cursor, error) {
 	key, token, hasToken := strings.Cut(text, ".")
+	token, consistent := strings.CutSuffix(token, consistentSuffix)
 	after, keyErr := base64.RawURLEncoding.Strict().DecodeString(key)
 	first, tokenErr := client.ParseToken(token)
 	if keyErr != nil || tokenErr != nil || hasToken && (key == "" || token == "") {
 		return cursor{}, invalid.errorf("cursor: %.64q is not the cursor of a page", text)
 	}
-	return cursor{string(after), first}, nil
+	return cursor{string(after), first, consistent}, nil
 }
 
 func (c cursor) String() string {
 	text := base64.RawURLEncoding.EncodeToString([]byte(c.after))
 	if !c.first.IsZero() {
 		text += "." + c.first.String()
+	}
+	if c.consistent {
+		text += consistentSuffix
 	}
 	return text
 }

@@ -193,6 +193,7 @@ paths:
           in: query
           description: The cursor of the previous page. Repeat the other parameters with it.
           schema: {type: string}
+        - $ref: "#/components/parameters/Consistent"
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/MaxAge"
@@ -247,6 +248,7 @@ paths:
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/From"
         - $ref: "#/components/parameters/To"
+        - $ref: "#/components/parameters/Consistent"
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/MaxAge"
@@ -479,6 +481,13 @@ components:
       in: query
       description: Reports Redis collections without a value. Without this or keys_only, one causes wrong-type.
       schema: {type: boolean, default: false}
+    Consistent:
+      name: consistent
+      in: query
+      description: >-
+        Reads all shards as of one moment, at the level linearizable. A cursor keeps this setting. A
+        later page fails with 409 (changed) or 410 (compacted) if it cannot show the same moment.
+      schema: {type: boolean}
     Consistency:
       name: consistency
       in: query
@@ -579,8 +588,8 @@ components:
     Problem:
       description: |
         The request was not applied: 400 (invalid, cross-slot), 401 (unauthenticated), 403 (denied,
-        host-not-allowed, cross-origin), 408 (too-slow), 409 (wrong-type), 413 (too-large), 415 (unsupported-encoding),
-        422 (idempotency-key-reused),
+        host-not-allowed, cross-origin), 408 (too-slow), 409 (wrong-type, changed), 410 (compacted),
+        413 (too-large), 415 (unsupported-encoding), 422 (idempotency-key-reused),
         429 (overloaded), 500 (internal), 503 (unavailable) or 507 (no-space).
       content: *problem
 
@@ -601,7 +610,7 @@ components:
           enum: [invalid, cross-slot, unauthenticated, denied, host-not-allowed, cross-origin,
             not-found, no-route, method-not-allowed, too-slow, not-a-number, overflow, wrong-type, compacted,
             condition-failed, too-large, unsupported-encoding, outcome-unknown, overloaded, internal,
-            unavailable, no-space, idempotency-key-reused]
+            unavailable, no-space, idempotency-key-reused, changed]
         outcome:
           type: string
           enum: [not-applied, unknown]
@@ -651,7 +660,7 @@ components:
           description: With a separator, the common prefixes of the keys that are not items.
           items: {$ref: "#/components/schemas/CommonPrefix"}
         cursor: {type: string, description: Present if another page follows.}
-        position: {type: string, description: "On the first page, where a watch continues the scan."}
+        position: {type: string, description: "On the first page, for a watch or the comparison unchanged."}
     CommonPrefix:
       type: object
       properties:
@@ -749,10 +758,13 @@ components:
         cross_slot:
           type: boolean
           description: >-
-            Allows keys in any slots; otherwise they must share one. Each write then reports its own
+            Allows keys and ranges in any slots; otherwise they must share one. Each write then reports its own
             version. If the keys are in several slots, the version of the transaction is 0.
     Compare:
-      description: A key with exactly one of version, value, absent and present.
+      description: >-
+        A key with exactly one of version, value, absent and present, or a range with exactly one of
+        empty and unchanged. A range is a prefix, or one or both of from (inclusive) and to (exclusive).
+        With a range, each write reports its own version, and that of the transaction is 0.
       type: object
       additionalProperties: false
       properties:
@@ -766,6 +778,17 @@ components:
         value_hex: {type: string, contentEncoding: base16}
         absent: {type: boolean}
         present: {type: boolean}
+        prefix: {type: string}
+        prefix_base64: {type: string, contentEncoding: base64}
+        prefix_hex: {type: string, contentEncoding: base16}
+        from: {type: string}
+        from_base64: {type: string, contentEncoding: base64}
+        from_hex: {type: string, contentEncoding: base16}
+        to: {type: string}
+        to_base64: {type: string, contentEncoding: base64}
+        to_hex: {type: string, contentEncoding: base16}
+        empty: {type: boolean, description: The range has no keys.}
+        unchanged: {type: string, description: No key in the range has changed since this position of a scan.}
     Op:
       type: object
       additionalProperties: false

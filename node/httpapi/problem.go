@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -28,6 +29,7 @@ var (
 	noRoute             = class{http.StatusNotFound, "no-route"}
 	methodNotAllowed    = class{http.StatusMethodNotAllowed, "method-not-allowed"}
 	tooSlow             = class{http.StatusRequestTimeout, "too-slow"}
+	changed             = class{http.StatusConflict, "changed"}
 	conditionFailed     = class{http.StatusPreconditionFailed, "condition-failed"}
 	tooLarge            = class{http.StatusRequestEntityTooLarge, "too-large"}
 	unsupportedEncoding = class{http.StatusUnsupportedMediaType, "unsupported-encoding"}
@@ -100,6 +102,8 @@ func problemOf(err error) *problem {
 	c := cmp.Or(classOf[kverr.KindOf(err)], internal)
 	if errors.Is(err, wire.ErrReusedID) {
 		c = reusedKey
+	} else if errors.Is(err, client.ErrChanged) {
+		c = changed
 	}
 	return c.errorf("%v%s", err, advice[c])
 }

@@ -133,6 +133,20 @@ func (q query) consistency() (c consistency, err error) {
 	return c, err
 }
 
+// consistent reports whether a scan or count must show one moment. A cursor decides that for its page.
+func (q query) consistent(level kvv1.ReadLevel, at cursor) (bool, error) {
+	asked, err := q.flag("consistent")
+	switch {
+	case err != nil:
+		return false, err
+	case at.after != "" && q.has("consistent") && asked != at.consistent:
+		return false, invalid.errorf("the cursor belongs to a scan with consistent=%t; to change that, start again without the cursor", at.consistent)
+	case (asked || at.consistent) && level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE:
+		return false, invalid.errorf("a consistent scan or count is always linearizable; remove consistency=%s", q["consistency"])
+	}
+	return asked || at.consistent, nil
+}
+
 // keys returns the selection of a scan or a watch. Without parameters, it is all keys.
 func (q query) keys() (client.Keys, error) {
 	ranged := q.has("from") || q.has("to")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -22,8 +23,17 @@ func (x *exchange) count() error {
 	if err != nil {
 		return err
 	}
+	consistent, err := x.query.consistent(c.level, cursor{})
+	if err != nil {
+		return err
+	}
 	var report client.ScanReport
-	n, err := x.executor.Count(x.ctx, keys, append(c.scanOptions(client.Token{}), client.WithReport(&report))...)
+	opts := append(c.scanOptions(client.Token{}), client.WithReport(&report))
+	if consistent {
+		opts = append(opts, executor.Consistent(x.ctx, client.Token{})...)
+	}
+	n, err := x.executor.Count(x.ctx, keys, opts...)
+	x.chargeHistory(&report)
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,8 @@ const keyPattern = "{key}"
 var (
 	readParams     = []string{"consistency", "session", "max_age"}
 	rangeParams    = []string{"database", "prefix", "from", "to"}
-	scanParams     = slices.Concat(rangeParams, []string{"separator", "reverse", "keys_only", "any_type", "limit", "cursor"}, readParams)
+	countParams    = slices.Concat(rangeParams, readParams, []string{"consistent"})
+	scanParams     = slices.Concat(countParams, []string{"separator", "reverse", "keys_only", "any_type", "limit", "cursor"})
 	bothConditions = []string{ifMatch, ifNoneMatch}
 )
 
@@ -54,7 +55,7 @@ var routes = slices.Concat(
 		{method: http.MethodGet, path: "/v1/kv", serve: (*exchange).scan, params: scanParams},
 		{method: http.MethodHead, path: "/v1/kv", serve: (*exchange).scan, params: scanParams},
 		{method: http.MethodDelete, path: "/v1/kv", serve: (*exchange).deleteRange, params: slices.Concat(rangeParams, []string{"all"})},
-		{method: http.MethodGet, path: "/v1/count", serve: (*exchange).count, params: slices.Concat(rangeParams, readParams)},
+		{method: http.MethodGet, path: "/v1/count", serve: (*exchange).count, params: countParams},
 		{method: http.MethodPost, path: "/v1/owners/{owner}", serve: (*exchange).renewOwner, params: []string{"expect"}, keepAlive: true},
 		{method: http.MethodDelete, path: "/v1/owners/{owner}", serve: (*exchange).closeOwner},
 		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, params: []string{"database"}, body: true},

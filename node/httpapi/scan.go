@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"iter"
 	"net/http"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/node/executor"
 )
 
 const (
@@ -44,6 +47,7 @@ type scanRequest struct {
 	cursor            cursor
 	limit             int
 	keysOnly, anyType bool
+	consistent        bool
 	consistency
 }
 
@@ -59,13 +63,16 @@ func (x *exchange) scan() error {
 		request.level = kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
 		p, position, err = x.readPage(request)
 	}
+	if errors.Is(err, client.ErrChanged) || errors.Is(err, client.ErrCompacted) {
+		return fmt.Errorf("%w; over HTTP, discard the earlier pages and repeat the request without the cursor", err)
+	}
 	if err != nil {
 		return err
 	}
-	next := cursor{p.last, request.cursor.first}
+	next := cursor{p.last, request.cursor.first, request.consistent}
 	if request.cursor.after == "" {
 		p.Position = position.String()
-		if request.mayBeStale() && feature.ScanCursors.EnabledAt(x.executor.Map().Level()) {
+		if request.consistent || request.mayBeStale() && feature.ScanCursors.EnabledAt(x.executor.Map().Level()) {
 			next.first = position
 		}
 	}
@@ -105,6 +112,9 @@ func parseScan(q query) (r scanRequest, err error) {
 		return r, err
 	}
 	if r.cursor, err = parseCursor(q["cursor"]); err != nil {
+		return r, err
+	}
+	if r.consistent, err = q.consistent(r.level, r.cursor); err != nil {
 		return r, err
 	}
 	limit, err := q.integer("limit", defaultPageItems, 1, maxPageItems)
@@ -148,6 +158,9 @@ func (c consistency) scanOptions(first client.Token) []client.ScanOption {
 // entries runs a listing, or a scan whose items it presents as entries.
 func (x *exchange) entries(r scanRequest, report *client.ScanReport) iter.Seq2[client.Entry, error] {
 	opts := append(r.options(), client.WithReport(report))
+	if r.consistent {
+		opts = append(opts, executor.Consistent(x.ctx, r.cursor.first)...)
+	}
 	if r.separator != "" {
 		return x.executor.List(x.ctx, r.prefix, r.separator, opts...)
 	}
@@ -163,6 +176,7 @@ func (x *exchange) entries(r scanRequest, report *client.ScanReport) iter.Seq2[c
 // readPage collects a whole page before any of it is sent, so that a slow client holds no scan.
 func (x *exchange) readPage(r scanRequest) (p page, position client.Token, _ error) {
 	var report client.ScanReport
+	defer x.chargeHistory(&report)
 	var count, size int
 	var last string
 	if p.Items = []json.RawMessage{}; r.separator != "" {

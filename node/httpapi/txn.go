@@ -17,8 +17,12 @@ func (x *exchange) txn() error {
 	if err != nil {
 		return err
 	}
-	x.usage.Charge(userlimit.Cost{Requests: max(len(t.Then), len(t.Else)) - 1}) // the first has been counted
-	a, err := x.write(txnOperation(&kvv1.Txn{Compares: compares(t.If), Then: leaves(t.Then), Otherwise: leaves(t.Else), CrossSlot: t.CrossSlot}))
+	x.usage.Charge(userlimit.Cost{Requests: max(len(t.Then), len(t.Else)) + t.Ranges() - 1}) // the first has been counted
+	compares, err := x.compares(t.If)
+	if err != nil {
+		return err
+	}
+	a, err := x.write(txnOperation(&kvv1.Txn{Compares: compares, Then: leaves(t.Then), Otherwise: leaves(t.Else), CrossSlot: t.CrossSlot}))
 	if err != nil {
 		return err
 	}
@@ -107,10 +111,14 @@ var (
 	}
 )
 
-func compares(list []kvjson.Compare) (all []*kvv1.Compare) {
+func (x *exchange) compares(list []kvjson.Compare) (all []*kvv1.Compare, err error) {
 	for _, c := range list {
 		pb := &kvv1.Compare{Key: []byte(c.Key)}
 		switch {
+		case c.Range != nil:
+			if pb, err = x.compareRange(c.Range); err != nil {
+				return nil, err
+			}
 		case c.Absent:
 			pb.Kind = kvv1.CompareKind_COMPARE_KIND_ABSENT
 		case c.Present:
@@ -122,7 +130,7 @@ func compares(list []kvjson.Compare) (all []*kvv1.Compare) {
 		}
 		all = append(all, pb)
 	}
-	return all
+	return all, nil
 }
 
 func leaves(ops []kvjson.Op) (all []*kvv1.Leaf) {
@@ -149,12 +157,13 @@ func txnResult(t kvjson.Txn, a *kvv1.Answer) kvjson.TxnResult {
 		result.ResultsLost = true
 		return result
 	}
+	ownVersions := t.CrossSlot || t.Ranges() > 0
 	for i, leaf := range a.Leaves {
 		o := kvjson.Outcome{
 			Found: leaf.Found, Value: leaf.Value, Version: leaf.Version, Expires: instant(leaf.ExpiresUs), Number: leaf.Counter,
 			PreviousValue: leaf.Previous.GetValue(), PreviousVersion: leaf.Previous.GetVersion(),
 		}
-		if t.CrossSlot {
+		if ownVersions {
 			o.WriteVersion = cmp.Or(a.Version, leaf.Version)
 		}
 		result.Results = append(result.Results, kvjson.Text.Result(applied[i], o))

@@ -44,7 +44,7 @@ const Help = `Exit codes of kvctl:
        transaction is too large, or a transaction reads too much data
     3  not found: the key, cluster or node does not exist
     4  conflict: the object already exists or is in the wrong state; for add, the value is not
-       a 64-bit integer or the sum would overflow
+       a 64-bit integer or the sum would overflow; for a consistent scan, the keys have changed
     5  unavailable: no node or leader could serve the request, or the cluster is overloaded
     6  timeout: no response arrived in time and no node reported a cause; a write that times
        out after it was sent exits with 7 instead
@@ -60,7 +60,8 @@ const Help = `Exit codes of kvctl:
    13  condition failed: --if-absent, --if-present or --if-version was not met and nothing was
        changed; for txn, a comparison failed and the "else" branch was applied; for lock, the
        lock was still held after --wait
-   14  compacted: the changes that a watch needs in order to resume are no longer retained
+   14  compacted: the changes that a watch, a consistent scan or the comparison "unchanged"
+       needs are no longer retained
    15  partial: export or scan with --partial wrote everything except the listed slots, or
        debug bundle everything except the listed files
    16  lost: the key of register was replaced by another writer, or has vanished under --no-restore;
@@ -116,7 +117,7 @@ var codeTable = []struct {
 	{OutcomeUnknown, []error{kverr.OutcomeUnknown}},
 	{Usage, []error{client.ErrInvalid, kverr.Invalid, kverr.CrossSlot, kverr.TooLarge, kverr.TxnTooLarge}},
 	{NotFound, []error{client.ErrNotFound, local.ErrNoCluster, local.ErrUnknownNode}},
-	{Conflict, []error{kverr.Conflict, local.ErrNotRunning}},
+	{Conflict, []error{kverr.Conflict, client.ErrChanged, local.ErrNotRunning}},
 	{Conflict, []error{client.ErrNotANumber, client.ErrOverflow, client.ErrWrongType, kverr.NotANumber, kverr.Overflow, kverr.WrongType}},
 	{Condition, []error{client.ErrConditionFailed, kverr.CondFailed}},
 	{Compacted, []error{client.ErrCompacted, kverr.Compacted}},

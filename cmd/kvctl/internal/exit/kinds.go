@@ -31,6 +31,7 @@ var errorKinds = []struct {
 	{"expired", []error{client.ErrExpired, kverr.Expired}},
 	{"format", []error{client.ErrFormat, kverr.Format}},
 	{"internal", []error{client.ErrInternal, kverr.Internal}},
+	{"changed", []error{client.ErrChanged}},
 }
 
 var exitKinds = map[int]string{

@@ -48,7 +48,8 @@ are never recorded.
 
 -o json prints threshold_us (of the queried node), complete and requests (time, node, node_name,
 shard, operation, key, operations, error and stages, the last as for kvctl put --explain). key is
-null if it is hidden, and unlike in the table it is never shortened.
+null if it is hidden, and unlike in the table it is never shortened. hold_us is the part of QUEUE
+spent waiting for readers of a range, and check_us the part of QUORUM spent comparing ranges.
 
 Exit code 5 means that the requests of a node are missing; those of the others are still printed.
 Exit code 4 means that the queried node runs a version without this log.`,
@@ -135,7 +136,7 @@ func slowlogJSON(c output.Coding, report *adminv1.SlowRequestsResponse) output.O
 		requests = append(requests, output.Object{
 			{"time", output.Instant(time.UnixMicro(int64(r.GetUnixUs())))}, {"node", r.GetNodeId()}, {"node_name", r.GetNodeName()},
 			{"shard", r.GetShard()}, {"operation", r.GetOperation()}, key, {"operations", r.GetOperations()},
-			{"error", r.GetError()}, {"stages", output.StagesJSON(stages)},
+			{"error", r.GetError()}, {"stages", output.StagesJSON(stages)}, {"hold_us", t.GetHoldUs()}, {"check_us", t.GetCheckUs()},
 		})
 	}
 	return output.Object{{"threshold_us", report.GetThresholdUs()}, {"complete", len(report.GetMissing()) == 0}, {"requests", requests}}

@@ -17,7 +17,8 @@ func countCommand(env *cmdenv.Env) *cobra.Command {
 		output.Coding
 		keyspace.ReadFlags
 		keyspace.RangeFlags
-		report bool
+		consistent consistentFlags
+		report     bool
 	}
 	cmd := &cobra.Command{
 		Use:        "count [PREFIX]",
@@ -27,9 +28,9 @@ func countCommand(env *cmdenv.Env) *cobra.Command {
 command prints the number; -o json prints {"count": …}.
 
 The keys are not transferred to kvctl, but the nodes examine every key that they count. Each shard
-is counted from one consistent snapshot.
+is counted from a snapshot of its own.
 
-` + keyspace.LevelHelp,
+` + consistentHelp + keyspace.LevelHelp,
 		Example: `  kvctl count
   kvctl count user/
   kvctl count --from a --to b`,
@@ -44,11 +45,16 @@ is counted from one consistent snapshot.
 			if err != nil {
 				return err
 			}
+			opts, err := f.consistent.options(cmd)
+			if err != nil {
+				return err
+			}
+			opts = append(opts, how.Scan()...)
 			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				var report client.ScanReport
-				count, err := c.Count(cmd.Context(), keys, append(how.Scan(), client.WithReport(&report))...)
+				count, err := c.Count(cmd.Context(), keys, append(opts, client.WithReport(&report))...)
 				if err != nil {
-					return err
+					return suggestRestart(err)
 				}
 				if f.report {
 					keyspace.PrintReport(env.Out, report)
@@ -63,6 +69,7 @@ is counted from one consistent snapshot.
 	f.Coding.Register(cmd)
 	f.RangeFlags.Register(cmd)
 	f.ReadFlags.Register(cmd)
+	f.consistent.register(cmd)
 	cmd.Flags().BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
 	return cmd
 }

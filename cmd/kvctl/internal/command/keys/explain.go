@@ -15,8 +15,8 @@ import (
 const explainHelp = `--explain prints the route of the request and the time of each stage on standard error, also if the
 request fails. With -o json, a successful request has an explain field instead, with slot, shard,
 node, node_name, served_by, attempts, total_us, client_us, network_us and stages (total_us, queue_us,
-lease_us, sync_us, quorum_us, apply_us; null if the node reports none).
-See docs/operate/monitoring.md.`
+lease_us, sync_us, quorum_us, apply_us; null if the node reports none). hold_us is the part of
+queue_us that a write spent waiting for readers of its range. See docs/operate/monitoring.md.`
 
 // explainFlag is --explain, and what the request has found out for it.
 type explainFlag struct {
@@ -59,7 +59,7 @@ func explanationJSON(e client.Explanation) output.Object {
 	return output.Object{
 		{"slot", e.Slot}, {"shard", e.Shard}, {"node", e.Node}, {"node_name", e.NodeName}, {"served_by", e.By.String()},
 		{"attempts", e.Attempts}, {"total_us", e.Total.Microseconds()}, {"client_us", inClient.Microseconds()},
-		{"network_us", network.Microseconds()}, {"stages", stages},
+		{"network_us", network.Microseconds()}, {"stages", stages}, {"hold_us", e.Hold.Microseconds()},
 	}
 }
 
@@ -81,6 +81,9 @@ func explanationText(e client.Explanation, write bool) string {
 	row("network", network, "to the node and back")
 	if s := e.Stages; write {
 		row("queue", s.Queue, "waiting to be proposed")
+		if e.Hold > 0 {
+			row("  hold", e.Hold, "of which waiting for a reader that holds the key's range")
+		}
 		row("lease", s.Lease, "waiting for cache leases to be revoked")
 		row("sync", s.Sync, "the leader syncing its log")
 		row("quorum", s.Quorum, "waiting for a majority to have the write")

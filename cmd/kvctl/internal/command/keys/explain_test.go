@@ -29,6 +29,10 @@ Time:  20.00 ms
   sync        6.00 ms   30%  the leader syncing its log
   quorum      2.00 ms   10%  waiting for a majority to have the write
   apply       1.00 ms    5%  applying the write`)
+	e.Hold = ms
+	if got := explanationText(e, true); !strings.Contains(got, "\n    hold      1.00 ms    5%") {
+		t.Errorf("the hold is missing:\n%s", got)
+	}
 	e.Attempts, e.Total = 10, time.Second
 	check("see kvctl slowlog and kvctl cluster status.")
 	e.Total, e.Stages = 20*ms, nil

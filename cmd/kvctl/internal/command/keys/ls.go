@@ -40,7 +40,7 @@ values. The other output formats are:
 To get the next page, repeat the command with --after and the last name as it was printed. From
 cluster version 4, the nodes skip over the keys inside a folder, so their number does not matter.
 
-` + keyspace.LevelHelp,
+` + consistentHelp + keyspace.LevelHelp,
 		Example: `  kvctl ls
   kvctl ls config/
   kvctl ls user: --separator :
@@ -64,7 +64,7 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 			}
 			var report client.ScanReport
 			if err := ls(cmd.Context(), env, f, prefix, separator, append(opts, client.WithReport(&report))); err != nil {
-				return err
+				return suggestRestart(err)
 			}
 			if report.Items == 0 {
 				keyspace.NotePattern(env.Out, f.Coding, args, "omit PREFIX to list the top level")
@@ -86,6 +86,7 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 	flags.BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
 	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")
 	f.ReadFlags.Register(cmd)
+	f.consistent.register(cmd)
 	return cmd
 }
 

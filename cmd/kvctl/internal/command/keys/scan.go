@@ -21,6 +21,7 @@ type scanFlags struct {
 	output.Coding
 	keyspace.ReadFlags
 	keyspace.RangeFlags
+	consistent                consistentFlags
 	after                     string
 	keysOnly, reverse, report bool
 	partial, spreadsheet      bool
@@ -61,14 +62,15 @@ To get the next page in any order, repeat the command with --after and the last 
 printed. To watch from the first page's token afterward, read the later pages at the default level
 or with that token as --token.
 
-Each shard is read from one consistent snapshot. --timeout limits how long the scan may go without
+Each shard is read from a snapshot of its own. --timeout limits how long the scan may go without
 progress, not its total duration. --report prints statistics to standard error, along with a token
 from which kvctl watch shows every change that the scan does not include.
 
-` + keyspace.PartialHelp + "\n" + keyspace.LevelHelp,
+` + consistentHelp + keyspace.PartialHelp + "\n" + keyspace.LevelHelp,
 		Example: `  kvctl scan user/
   kvctl scan user/ --keys-only --limit 10 --reverse
   kvctl scan user/ --limit 100 --after "$LAST"          # the next page
+  kvctl scan user/ --consistent --report                # one moment, and its token
   kvctl scan --from a --to b -o csv > keys.csv
   kvctl scan '{user17}' -o ndjson | jq -c '{key, value}'
   kvctl scan --hex 00ff`,
@@ -80,6 +82,9 @@ from which kvctl watch shows every change that the scan does not include.
 				return err
 			}
 			report, err := scan(cmd.Context(), env, f, keys, opts)
+			if err != nil && f.consistent.enabled() {
+				return suggestRestart(err)
+			}
 			if err != nil {
 				return keyspace.SuggestPartial(cmd.Context(), env, err)
 			}
@@ -105,6 +110,7 @@ from which kvctl watch shows every change that the scan does not include.
 	flags.BoolVar(&f.partial, "partial", false, keyspace.PartialUsage)
 	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")
 	f.ReadFlags.Register(cmd)
+	f.consistent.register(cmd)
 	cmdline.Complete(cmd, "order", orders)
 	return cmd
 }
@@ -159,7 +165,11 @@ func (f *scanFlags) scanOptions(cmd *cobra.Command, output string) (opts []clien
 	if err != nil {
 		return nil, err
 	}
-	opts = append(how.Scan(), client.StartAfter(after))
+	if opts, err = f.consistent.options(cmd); err != nil {
+		return nil, err
+	}
+	opts = append(opts, how.Scan()...)
+	opts = append(opts, client.StartAfter(after))
 	if cmdline.Given(cmd, "limit") {
 		if f.limit < 1 {
 			return nil, exit.Usagef("", "--limit: %d is not positive", f.limit)

@@ -51,6 +51,8 @@ spaces or unprintable bytes as Go strings ("a b\x00") or with single quotes.
     value KEY = VALUE        also != < >; compared bytewise
     absent KEY
     present KEY
+    empty PREFIX             no key starts with PREFIX
+    unchanged PREFIX TOKEN   none has changed since kvctl scan --report printed TOKEN
   then:
     put KEY VALUE [--ttl D | --keep-ttl] [--prev]
     del KEY [--prev]
@@ -61,13 +63,19 @@ spaces or unprintable bytes as Go strings ("a b\x00") or with single quotes.
   else:
     …
 
+In place of PREFIX, --from KEY --to KEY selects a range; "" is no bound. Range comparisons require
+cluster version 6, and --cross-slot unless they have the hash tag of the keys. They are evaluated
+after the comparisons of keys. Exit code 14 means that TOKEN is too old and nothing was applied.
+
 "then:" may be omitted if it is the only section. --hex and --base64 apply to keys and values in the
 text format and in the output. The JSON format has the same structure, with key_base64 and
 value_base64 (or key_hex and value_hex) for binary data:
 
   {"if":   [{"key": "{a}/lock", "absent": true},
             {"key": "{a}/n", "version": 17},
-            {"key": "{a}/state", "is": "!=", "value": "closed"}],
+            {"key": "{a}/state", "is": "!=", "value": "closed"},
+            {"prefix": "{a}/jobs/", "empty": true},
+            {"from": "{a}/1", "to": "{a}/5", "unchanged": "TOKEN"}],
    "then": [{"op": "put", "key": "{a}/lock", "value": "me", "ttl": "30s"},
             {"op": "add", "key": "{a}/n", "by": 1}],
    "else": [{"op": "get", "key": "{a}/lock"}]}
@@ -75,8 +83,8 @@ value_base64 (or key_hex and value_hex) for binary data:
 The command prints a tab-separated line for each applied operation: its name, the key and the
 result, which is OK, a number, a value or (none). -o json prints succeeded, version, results and, if
 a comparison failed, failed_compare: the position of the first one that failed, starting at 1.
-With --cross-slot, each write has its own version in results. If the keys are in several slots,
-there is no common version, and version is 0.
+With --cross-slot or a range, each write has its own version in results. With a range or keys in
+several slots, there is no common version, and version is 0.
 
 Exit code 13 means that a comparison failed and "else" was applied; the error says which comparison.`,
 		Example: `  kvctl txn <<'END'
@@ -158,14 +166,21 @@ func readTxn(ctx context.Context, env *cmdenv.Env, c output.Coding, name, encodi
 }
 
 func commit(ctx context.Context, env *cmdenv.Env, c *client.Client, f output.Coding, t kvjson.Txn, fenced bool) error {
+	compares, err := clientCompares(t.If)
+	if err != nil {
+		return err
+	}
 	session := client.NewSession()
 	opts := []client.WriteOption{client.WithSession(session)}
 	if t.CrossSlot {
 		opts = append(opts, client.CrossSlot())
 	}
-	result, err := c.Txn().If(clientCompares(t.If)...).Then(clientOps(t.Then)...).Else(clientOps(t.Else)...).Commit(ctx, opts...)
+	result, err := c.Txn().If(compares...).Then(clientOps(t.Then)...).Else(clientOps(t.Else)...).Commit(ctx, opts...)
 	if t.CrossSlot && errors.Is(err, client.ErrCrossSlot) {
 		return &exit.Error{Code: exit.Usage, Err: err, Hint: "kvctl cluster upgrade shows the cluster version and how to raise it"}
+	}
+	if errors.Is(err, client.ErrCompacted) && !errors.Is(err, client.ErrInDoubt) {
+		return &exit.Error{Code: exit.Compacted, Err: err, Hint: "read the range again with kvctl scan --consistent --report, and compare with the new token"}
 	}
 	if err != nil {
 		return err

@@ -79,6 +79,26 @@ else:
 	}
 }
 
+func TestTxnRangeForms(t *testing.T) {
+	for _, tc := range []struct {
+		hex, json string
+		want      kvjson.Range
+	}{
+		{"empty ff", `"prefix_base64": "/w==", "empty": true`, kvjson.Range{Prefix: "\xff"}},
+		{"empty --from 61 --to ''", `"from": "a", "empty": true`, kvjson.Range{From: "a"}},
+		{"unchanged '' T", `"prefix": "", "unchanged": "T"`, kvjson.Range{Unchanged: new("T")}},
+		{"unchanged --from 61 --to 62 T", `"from_hex": "61", "to": "b", "unchanged": "T"`, kvjson.Range{From: "a", To: "b", Unchanged: new("T")}},
+	} {
+		want := []kvjson.Compare{{Range: &tc.want}}
+		if got, err := parseTxnText(output.Coding{Hex: true}, "if:\n"+tc.hex); err != nil || !reflect.DeepEqual(got.If, want) {
+			t.Errorf("%s: %+v, %v", tc.hex, got, err)
+		}
+		if got, err := parseTxnJSON([]byte(`{"if": [{` + tc.json + `}]}`)); err != nil || !reflect.DeepEqual(got.If, want) {
+			t.Errorf("%s: %+v, %v", tc.json, got, err)
+		}
+	}
+}
+
 // Text from web pages has spaces of other kinds.
 func TestTxnWordsAfterNoBreakSpaces(t *testing.T) {
 	a, err := parseTxnText(output.Coding{}, "put\u00a0\"a\"\u00a0'b'")
@@ -103,6 +123,11 @@ func TestBadTxns(t *testing.T) {
 		"get a --prev":                "expected: get",
 		"expire a":                    "expected: expire",
 		"if:\nput a b":                "line 2: unknown comparison \"put\"",
+		"if:\nempty my dir/":          "expected: empty",
+		"if:\nempty --from=a":         "expected: empty",
+		"if:\nunchanged":              "expected: unchanged",
+		"if:\nunchanged a":            "expected: unchanged",
+		"if:\nunchanged a ''":         "needs the position",
 		"if:\nversion a 5":            "expected: version",
 		"if:\nversion a = x":          "not a valid version",
 		"if:\nvalue a ~ x":            `"~" is not one of = != < >`,

@@ -19,7 +19,7 @@ func parseTxnJSON(text []byte) (kvjson.Txn, error) {
 	return kvjson.ParseTxn(text, math.MaxInt) // the client library enforces the limits
 }
 
-func clientCompares(compares []kvjson.Compare) (all []client.Compare) {
+func clientCompares(compares []kvjson.Compare) (all []client.Compare, _ error) {
 	byVersion := map[string]func(string, uint64) client.Compare{
 		"=": client.VersionIs, "!=": client.VersionIsNot, "<": client.VersionBelow, ">": client.VersionAbove,
 	}
@@ -28,6 +28,12 @@ func clientCompares(compares []kvjson.Compare) (all []client.Compare) {
 	}
 	for _, c := range compares {
 		switch {
+		case c.Range != nil:
+			compare, err := clientRange(c.Range)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, compare)
 		case c.Absent:
 			all = append(all, client.KeyAbsent(c.Key))
 		case c.Present:
@@ -38,7 +44,19 @@ func clientCompares(compares []kvjson.Compare) (all []client.Compare) {
 			all = append(all, byValue[c.Is](c.Key, []byte(*c.Value)))
 		}
 	}
-	return all
+	return all, nil
+}
+
+func clientRange(r *kvjson.Range) (client.Compare, error) {
+	keys := client.Range(r.From, r.To)
+	if r.Prefix != "" {
+		keys = client.Prefix(r.Prefix)
+	}
+	if r.Unchanged == nil {
+		return client.Empty(keys), nil
+	}
+	token, err := client.ParseToken(*r.Unchanged)
+	return client.Unchanged(keys, token), err
 }
 
 func clientOps(ops []kvjson.Op) (all []client.Op) {
@@ -87,7 +105,7 @@ func txnResultJSON(f output.Coding, applied []kvjson.Op, r client.TxnResult, tok
 	for i, result := range r.Results {
 		o := kvjson.Outcome{Found: result.Found, Value: result.Value, Version: result.Version, Expires: result.Expires, Number: result.Number}
 		if applied[i].Name != "get" {
-			o.WriteVersion = result.Version // the client reports it only with CrossSlot
+			o.WriteVersion = result.Version // the client reports it only with CrossSlot or a range
 		}
 		if p := result.Previous; p != nil {
 			o.PreviousValue, o.PreviousVersion = p.Value, p.Version

@@ -102,7 +102,9 @@ func splitWords(line string) (words []string, err error) {
 var forms = map[string]string{
 	"version": "version KEY = N, or != < >", "value": "value KEY = VALUE, or != < >",
 	"absent": "absent KEY", "present": "present KEY",
-	"put": "put KEY VALUE [--ttl D | --keep-ttl] [--prev]", "del": "del KEY [--prev]", "add": "add KEY N",
+	"empty":     "empty PREFIX, or empty --from KEY --to KEY",
+	"unchanged": "unchanged PREFIX TOKEN, or unchanged --from KEY --to KEY TOKEN",
+	"put":       "put KEY VALUE [--ttl D | --keep-ttl] [--prev]", "del": "del KEY [--prev]", "add": "add KEY N",
 	"get": "get KEY", "expire": "expire KEY D", "persist": "persist KEY",
 }
 
@@ -112,8 +114,10 @@ func compareOf(c output.Coding, words []string) (none kvjson.Compare, err error)
 	name, args := words[0], words[1:]
 	want := map[string]int{"absent": 1, "present": 1, "version": 3, "value": 3}[name]
 	switch {
+	case name == "empty" || name == "unchanged":
+		return rangeOf(c, name, args)
 	case want == 0:
-		return none, fmt.Errorf("unknown comparison %q; use version, value, absent or present", name)
+		return none, fmt.Errorf("unknown comparison %q; use version, value, absent, present, empty or unchanged", name)
 	case len(args) != want:
 		return none, badForm(name)
 	}
@@ -140,6 +144,27 @@ func compareOf(c output.Coding, words []string) (none kvjson.Compare, err error)
 		spec.Is, spec.Value = args[1], &value
 	}
 	return spec.Checked()
+}
+
+func rangeOf(c output.Coding, name string, args []string) (none kvjson.Compare, err error) {
+	var r kvjson.Range
+	if last := len(args) - 1; name == "unchanged" && last >= 0 {
+		args, r.Unchanged = args[:last], &args[last]
+	}
+	switch {
+	case len(args) == 1 && !strings.HasPrefix(args[0], "--from=") && !strings.HasPrefix(args[0], "--to="):
+		r.Prefix, err = c.Decode("PREFIX", args[0])
+	case len(args) == 4 && args[0] == "--from" && args[2] == "--to":
+		if r.From, err = c.Decode("--from", args[1]); err == nil {
+			r.To, err = c.Decode("--to", args[3])
+		}
+	default:
+		err = badForm(name)
+	}
+	if err != nil {
+		return none, err
+	}
+	return r.Checked()
 }
 
 func operationOf(c output.Coding, words []string) (none kvjson.Op, err error) {

@@ -62,6 +62,9 @@ func SuggestPartial(ctx context.Context, env *cmdenv.Env, err error) error {
 func PrintReport(out *output.Printer, r client.ScanReport) {
 	out.Note("%s keys returned, %s examined, %s seeks, %d streams, %d of them resumed",
 		humanize.Comma(int64(r.Items)), humanize.Comma(int64(r.Examined)), humanize.Comma(int64(r.Seeks)), r.Streams, r.Resumed)
+	if r.Checks > 0 {
+		out.Note("%s, %s, %s", english.Plural(r.Checks, "range check", ""), english.Plural(r.Restarts, "restart", ""), english.Plural(r.Holds, "hold", ""))
+	}
 	out.Note("token: %s", r.Token())
 }
 
