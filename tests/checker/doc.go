@@ -26,6 +26,7 @@
 //	Lock       locks with fencing tokens                 lock.go
 //	Watch      watches                                   watch.go
 //	Scan       scans                                     scan.go
+//	Ranges     transactions with ranges, by porcupine    ranges.go
 //	Kept       what is there in the end                  kept.go
 //	Errors     operations that failed                    errors.go
 //
@@ -41,8 +42,8 @@
 // tells how many operations it had a say about, and a run should fail when that is
 // none. No checker can tell that a run was too quiet to bring anything about.
 //
-// All but Register take n log n time and hold a history once; they keep pointers into
-// it. Register is exact, and exponential where a bad key has many unknown operations:
+// All but Register and Ranges take n log n time and hold a history once; they keep pointers into
+// it. Those two are exact, and exponential where a bad key has many unknown operations:
 // keep to MaxOpsPerKey and MaxUnknownPerKey.
 //
 // # How they work

@@ -42,6 +42,7 @@
 //	deadlines      Put with TTL, Expire, Persist, Get; and watches for EventExpire
 //	lock           Acquire, Release, Use, each with the fencing Token
 //	scan           Scan, with the Items in the order in which they came
+//	directories    Txn, whose leaves are Get, Put, Delete and Add, or have a Range
 //
 // A list has no verb of its own in the client library: an append reads the keys,
 // writes them longer and compares their versions, all in one transaction. It is

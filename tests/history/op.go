@@ -148,13 +148,14 @@ const (
 
 // Leaf is one part of a transaction.
 type Leaf struct {
-	Kind  Kind          `json:"kind"` // Append, Get, Put, Delete, Add or Expire
+	Kind  Kind          `json:"kind"` // Append, Get, Put, Delete, Add, Expire, or one with a Range
 	Key   string        `json:"key"`
 	Value string        `json:"value,omitempty"` // written, read, or put at the end of the list
 	List  []string      `json:"list,omitempty"`  // of Get in an append-list workload: what was read
 	Delta int64         `json:"delta,omitempty"`
 	Sum   int64         `json:"sum,omitempty"`
-	TTL   time.Duration `json:"ttl,omitempty"` // of Expire
+	TTL   time.Duration `json:"ttl,omitempty"` // of Expire or Put
+	Range *Range        `json:"range,omitempty"`
 	// Version is that of what was read. A transaction over several slots has no version, so its
 	// writes have theirs here: 0 if it was not returned, or was lost after a retry.
 	Version uint64 `json:"version,omitempty"`
@@ -195,7 +196,7 @@ func (op *Op) Writes() bool {
 		return true
 	case Txn:
 		for i := range op.Leaves {
-			if op.Leaves[i].Kind != Get {
+			if op.Leaves[i].Kind != Get && op.Leaves[i].Range == nil {
 				return true
 			}
 		}
@@ -289,6 +290,10 @@ func (l *Leaf) String() string {
 		return fmt.Sprintf("(r %s %v)", l.Key, l.List)
 	case Add:
 		return fmt.Sprintf("(add %s %+d: %d)", l.Key, l.Delta, l.Sum)
+	case Scan, Empty, Unchanged:
+		return fmt.Sprintf("(%s %v)", l.Kind, l.Range)
+	case Count:
+		return fmt.Sprintf("(count %v: %d)", l.Range, l.Sum)
 	case Expire:
 		return fmt.Sprintf("(expire %s %v)", l.Key, l.TTL)
 	}
