@@ -65,6 +65,8 @@ func (m *model) checkSteps(i, slot int) {
 		m.must("has waited for", slot, func() { next.phase = passed })
 	case m.calls[i].ifEmpty && !r.second:
 		m.must("looks for the key", slot, func() { m.lookForKey(i, slot) })
+	case m.calls[i].ifEmpty && m.from.history.last[slot] > r.token[slot]: // no scenario deletes an absent key
+		m.must("finds a later put of", slot, func() { m.next.calls[i].scan = notEmptyAt(slot) })
 	default:
 		m.must("reads the history of", slot, func() {
 			if m.changed(i, slot) {
@@ -90,13 +92,18 @@ func (m *model) changed(i, slot int) bool {
 
 func (m *model) lookForKey(i, slot int) {
 	r := &m.next.calls[i].scan
-	if value := m.visible(slot); value != 0 && (r.checks[slot].holder == 0 || m.mutant == lockedKeyCounts) {
-		*r = rangeRead{}
-		r.seen[slot], r.checks[slot].phase = value, passed
+	if m.visible(slot) != 0 && (r.checks[slot].holder == 0 || m.mutant == lockedKeyCounts) {
+		*r = notEmptyAt(slot)
 		return
 	}
 	r.token[slot] = m.from.version[slot]
 	m.passOrWait(i, slot)
+}
+
+// notEmptyAt returns the state of a comparison that a key has made false.
+func notEmptyAt(slot int) (r rangeRead) {
+	r.seen[slot], r.checks[slot].phase = 1, passed
+	return r
 }
 
 // passOrWait follows a step that has found nothing. The order of the calls is that of their attempt IDs.

@@ -5,7 +5,7 @@ package txnmodel
 // rangeRead is the state of a call that reads a range.
 type rangeRead struct {
 	opened   slotSet      // the slots whose views are open
-	seen     values       // what the views, or the first check of Empty, have found
+	seen     values       // what the views, or the checks of Empty, have found
 	token    [slots]uint8 // the versions of the first views
 	viewed   [slots]uint8 // the versions of the latest views
 	oneShard bool         // a single view has served the scan

@@ -66,7 +66,8 @@ var rangeScenarios = map[string]scenario{
 func TestRG3_RunsWithRangesAreStrictlySerializable(t *testing.T) {
 	searchAll(t, rangeScenarios, []string{
 		"passes on a lagging replica of", "is refused by the former owner of", "loses the history of", "stops waiting for",
-		"asks for its next page", "begins its second check", "gives up after its check", "is granted its hold",
+		"asks for its next page", "begins its second check", "finds a later put of",
+		"gives up after its check", "is granted its hold",
 	})
 }
 
