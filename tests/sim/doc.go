@@ -97,6 +97,14 @@
 // cross-shard commit fails, and so does a run of 50 or more scenarios without a split, a merge, a
 // move, a snapshot or a kill after each step.
 //
+// # Directories
+//
+// These plans run the workload that reads ranges, on three, five or six nodes. Four in five have tiny
+// change buffers, half of those have no history files, and a third of all plans purge the history.
+// Clients delay their RPCs, so that writes come between the steps of a scan. A scenario in which too few
+// operations on ranges succeed fails. After the faults, the readers and writers of a range that is
+// written without pause must all finish within the progress bound.
+//
 // # Leases
 //
 // With leader leases, every replica that believes it leads is asked for 16 keys every 4 ms. No answer

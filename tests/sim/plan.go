@@ -41,6 +41,7 @@ type Plan struct {
 	Movers     int      // further operators who move replicas at the same time, see crowd
 	NoMirrors  bool     // saves their time where their keys are of no interest
 	Holder     bool     // one client holds leases although there is no cache workload
+	SlowCalls  bool     // the RPCs of the loads are delayed, see slowCalls
 	// ApplyDelay is the longest that every replica waits before it applies entries, apart from faults.
 	ApplyDelay time.Duration
 	// LeaderLeases starts the nodes with leader leases, see leasedReads.

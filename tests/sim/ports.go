@@ -41,6 +41,9 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 	if name == workload.ReadThrough {
 		return new(workload.Origin), nil
 	}
+	if name == workload.Directories {
+		return workload.NewDirectories(directoryWorkers), nil
+	}
 	if !s.plan.Ports {
 		return workload.New(name, workers)
 	}

@@ -28,6 +28,7 @@ type Report struct {
 	BankBackups                            int // those that had accounts of the cross-shard bank
 	SpanningWrites                         int // acknowledged transactions that wrote and had keys in several slots
 	Merges                                 int
+	Purges                                 int // of the history, completed among the faults
 	MergesRefused                          int // at the end, since clocks had been wrong
 	OffersRefused                          int // snapshots that nodes did not take on, in their last lives
 	ResumedBytes                           int // of snapshots, in the receivers' last lives
@@ -37,10 +38,11 @@ type Report struct {
 	Failpoints                             map[failpoint.Name]int // how often they were come to
 	CutAt                                  map[failpoint.Name]int // where they cut a node's power
 	Mirror                                 model.Report
-	Waits                                  Waits // of one plan with Liveness
+	Waits                                  Waits // of one plan with Liveness or directories
 	Index                                  IndexReport
 	Cache                                  workload.CacheActivity
 	Queues                                 workload.QueueActivity
+	Ranges                                 workload.RangeActivity
 	Ports                                  map[workload.Port]workload.PortActivity // of one plan with Ports
 	Traffic                                map[string]int                          // operations of each workload of package workload
 }
@@ -60,6 +62,7 @@ func (s *scenario) report(ops []history.Op) Report {
 	r.Transfers, r.FactorChanges, r.SettingChanges = s.transfers, s.factors.done, s.settings.done
 	r.Cordons, r.Compactions = s.maintainer.cordons, s.maintainer.compactions
 	r.Splits, r.Backups, r.BankBackups = s.splitter.done, s.cutter.done, s.cutter.banks
+	r.Purges = s.secrets.purges
 	r.Merges, r.MergesRefused = s.merger.done, s.merger.refused
 	for _, srv := range s.cluster.Servers {
 		if n := srv.Running(); n != nil {
@@ -122,6 +125,7 @@ func (r *Report) add(o Report) {
 	r.SettingChanges += o.SettingChanges
 	r.Transfers += o.Transfers
 	r.Splits += o.Splits
+	r.Purges += o.Purges
 	r.Merges += o.Merges
 	r.BankBackups += o.BankBackups
 	r.SpanningWrites += o.SpanningWrites

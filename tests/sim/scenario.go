@@ -166,6 +166,9 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	if err == nil {
 		err = s.recover()
 	}
+	if err == nil {
+		err = s.demandBusyRanges()
+	}
 	well := err == nil
 	err = errors.Join(err, s.mirrors.finish(well), s.upgrader.close(well))
 	ops := s.work.history.Ops()

@@ -19,6 +19,7 @@ var secretValue = []byte("secret")
 type secrets struct {
 	s       *scenario
 	deleted []secret // since the last complete purge
+	purges  int
 
 	mu     sync.Mutex
 	purged []secret
@@ -76,6 +77,7 @@ func (x *secrets) purge(limit time.Duration) error {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.purges++
 	x.purged, x.deleted = append(x.purged, x.deleted...), nil
 	return nil
 }

@@ -49,6 +49,9 @@ type load struct {
 
 func (s *scenario) startLoads(running *sync.WaitGroup, quit <-chan struct{}) error {
 	for i, more := range [][]client.Option{nil, nil, {client.WithCache(cacheBytes)}} {
+		if s.plan.SlowCalls {
+			more = append(more, s.slowCalls())
+		}
 		c, err := s.open(uint64(0xa0+i), more...)
 		if err != nil {
 			return err
@@ -129,6 +132,9 @@ func (l *loads) finish(well bool, p *Plan, quiet time.Duration, report *Report) 
 		report.SpanningWrites += workload.SpanningWrites(ops, slotOf, p.Length)
 		if one.name == workload.Queues {
 			report.Queues = workload.QueueActivityOf(ops, quiet)
+		}
+		if one.name == workload.Directories {
+			report.Ranges = workload.RangeActivityOf(ops, p.Length)
 		}
 		if counter, is := one.workload.(interface{ Counts() map[string]int }); is {
 			maps.Copy(report.Traffic, counter.Counts())

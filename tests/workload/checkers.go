@@ -93,6 +93,8 @@ func checkers(workload string, r Run) []Checker {
 		return []Checker{{"lock", func(ops []history.Op) checker.Verdict { return checker.Lock(ops, r.Honest) }}}
 	case "scans":
 		return []Checker{{"scan", checker.Scan}, {"versions", checker.Versions}, kept}
+	case Directories:
+		return []Checker{{"ranges", checker.Ranges}}
 	case Queues:
 		return []Checker{{"queue", checker.Queue}}
 	case Cache:

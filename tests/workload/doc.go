@@ -37,6 +37,10 @@
 // count once. In the cache workload, a hit is a violation if an operation that ended before it began
 // has shown a later state of its key.
 //
+// NewDirectories mixes consistent scans, their later pages, View, Update and the comparisons of ranges
+// with plain reads and writes, on a few keys with and without a hash tag. All operations on a directory
+// must have one order that agrees with real time.
+//
 // Mix has plain operations on single keys, for long runs that look for lost writes. Start runs it, or
 // any other workload, in the background of a test.
 //
