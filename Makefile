@@ -160,6 +160,10 @@ damage: ## damage files of a stopped node; N=trials SEED=first
 contract: ## counters and watches through kill -9 and lost answers (ADDS=100000 EVENTS=1000000 SEED=drawn)
 	$(GO) test -count=1 -v -timeout 60m ./tests/contract -contract.adds $(or $(ADDS),100000) -contract.events $(or $(EVENTS),1000000) -contract.seed $(or $(SEED),0)
 
+.PHONY: filetree
+filetree: ## check the file tree example through kills, pauses, splits and merges (DURATION=2m SEED=drawn)
+	$(GO) test -count=1 -v -timeout 120m ./tests/contract -run FileTrees -contract.tree-duration $(or $(DURATION),2m) -contract.seed $(or $(SEED),0)
+
 .PHONY: bank-backups
 bank-backups: ## restore N backups and N points in time of a bank under cross-shard transfers (N=50 SEED=drawn)
 	$(GO) test -count=1 -v -timeout 60m ./tests/contract -run TestRestores -contract.backups $(or $(N),50) -contract.seed $(or $(SEED),0)
@@ -358,6 +362,10 @@ bench: ## micro-benchmarks of the hot path
 .PHONY: bench-catchup
 bench-catchup: linux-only ## benchmark watches that read the history files (MIB=2048 DURATION=10s)
 	$(GO) test -count=1 -v -timeout 30m ./tests/catchup -catchup.mib $(or $(MIB),2048) $(DURATION:%=-catchup.duration %)
+
+.PHONY: bench-ranges
+bench-ranges: ## benchmark consistent scans and ranges in transactions on three nodes (ONLY=list|create|busy|quota ROUNDS=3 DURATION=1s)
+	$(GO) test -count=1 -v -timeout 60m ./tests/contract -run 'TestRangeRates/($(ONLY))' -contract.bench-rounds $(or $(ROUNDS),3) $(DURATION:%=-contract.bench-duration %)
 
 .PHONY: bench-peers
 bench-peers: linux-only build peers-tool ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|txn|prefixes|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
