@@ -131,6 +131,7 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 	b := &readBatch{batch: s.newBatch(t, class.ops, in)}
 	b.read = replica.Read{ReadSpec: class.spec, Keys: make([][]byte, n), MaxBytes: s.limits.MaxInFlightBytes, Deadline: t.deadline, Done: b.done}
 	b.read.Timeline.Start, b.read.WantTime, b.read.OnlyCheap = in.arrived, in.caller.port, in.onlyCheap
+	b.read.WantLocks = in.caller.port
 	for i, index := range class.ops {
 		op := in.ops[index]
 		b.read.Keys[i] = op.Key
@@ -260,6 +261,7 @@ func (b *readBatch) done(values []replica.Value, shardVersion uint64, err error)
 			default:
 				a.Found, a.Version, a.ExpiresUs, a.ServedBy = v.Found, v.Version, v.Expires, servedBy(b.read.Served)
 				a.NotModified, a.Ephemeral, a.AgeUs, a.ShardTimeUs = known, v.Ephemeral, age, b.read.ShardTime
+				a.LockedMeanwhile = b.read.LockedMeanwhile
 				if !bare {
 					a.Value = v.Data
 				}

@@ -90,3 +90,28 @@ func TestTX5_AWaitingReadDoesNotSeeKeysThatAMergeBringsIn(t *testing.T) {
 		})
 	}
 }
+
+// The put of b may follow the transaction that locks a, so new b and old a are not one moment.
+func TestTX5_AReadReportsALockThatWasTakenWhileItWaited(t *testing.T) {
+	for locked, want := range map[string]bool{"a": true, "other": false} {
+		synctest.Test(t, func(t *testing.T) {
+			c := storetest.NewCluster(t, 1)
+			c.Create(storetest.Record(2, storetest.WholeRing, 1))
+			g := c.Leader(2)
+			resolve := storetest.Prepare(t, g, 1, storetest.PutOp("c", "new"))
+			done := make(chan storetest.Answer, 1)
+			read := &replica.Read{
+				Keys: [][]byte{[]byte("a"), []byte("b"), []byte("c")}, WantLocks: true, Deadline: time.Now().Add(time.Second),
+				Done: func(_ []replica.Value, _ uint64, err error) { done <- storetest.Answer{Err: err} },
+			}
+			g.Get(read)
+			storetest.WantWaiting(t, done)
+			storetest.Prepare(t, g, 2, storetest.PutOp(locked, "new"))
+			storetest.MustPut(t, g, "b", "new")
+			storetest.MustDo(t, g, resolve, state.Applied)
+			if a := <-done; a.Err != nil || read.LockedMeanwhile != want {
+				t.Errorf("with a lock on %s: %t, %v", locked, read.LockedMeanwhile, a.Err)
+			}
+		})
+	}
+}

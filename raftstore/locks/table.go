@@ -20,12 +20,14 @@ type Table struct {
 	leads   func() bool
 	busy    atomic.Bool
 	queued  atomic.Bool // some key has a queue
+	taken   atomic.Uint64
 
 	mu       sync.Mutex
 	locks    map[*state.Intent]*Lock
 	keys     map[string][]holder     // the oldest first
 	attempts map[state.AttemptID]int // how many of the locks each has
 	records  map[state.AttemptID]*state.TxnRecord
+	recent   [recentLocks]uint64 // hashes of keys
 	closed   bool
 	queueState
 }
@@ -123,6 +125,7 @@ func (t *Table) add(c state.LockChanges) {
 		t.records[r.Attempt] = r
 	}
 	t.noteBusy()
+	t.noteTaken(c.Locked)
 }
 
 // remove returns the waiters that have nothing left to wait for.

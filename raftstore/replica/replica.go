@@ -129,6 +129,9 @@ type Read struct {
 	OnlyCheap bool
 	// WantTime asks for ShardTime.
 	WantTime bool
+	// WantLocks asks for LockedMeanwhile, which says that the values of a Linearizable read may lack a
+	// transaction that is ordered before one of them. Each by itself is still linearizable.
+	WantLocks, LockedMeanwhile bool
 	// AllowLease lets the leader serve a Linearizable read under its lease. That proves that the values
 	// are current, but not that the replica still leads, so nothing else may be concluded from it (LL6).
 	AllowLease bool

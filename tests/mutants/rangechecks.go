@@ -3,6 +3,18 @@ package mutants
 // rangeChecks: the checks and holds of ADR 0093.
 var rangeChecks = []Mutant{
 	{
+		Name:  "read-hides-a-later-lock",
+		Bug:   "A read of several keys shows a put without the transaction before it (RP5).",
+		Edits: []Edit{{File: "raftstore/locks/table.go", Old: "t.noteTaken(c.Locked)", New: ""}},
+		Suite: []string{"later-locks"},
+	},
+	{
+		Name:  "mget-ignores-a-later-lock",
+		Bug:   "MGET trusts one shard version although a key was locked meanwhile (RP5).",
+		Edits: []Edit{{File: "node/resp/command/reads.go", Old: "if len(reads) > 1 && LockedMeanwhile(answers) {", New: "if false {"}},
+		Suite: []string{"later-locks"},
+	},
+	{
 		Name:  "check-on-a-lagging-replica",
 		Bug:   "A replica answers a check without becoming current (RG1).",
 		Edits: []Edit{{File: "node/rangecheck/replica.go", Old: "if req.oneView {", New: "if len(req.Conditions) > 0 {"}},

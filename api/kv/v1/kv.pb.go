@@ -2536,6 +2536,9 @@ type Answer struct {
 	VersionsLost bool `protobuf:"varint,26,opt,name=versions_lost,json=versionsLost,proto3" json:"versions_lost,omitempty"`
 	// Of a get: the key is ephemeral.
 	Ephemeral bool `protobuf:"varint,27,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	// Between nodes only, of a get: a transaction may have locked a key of the batch during the read. Its
+	// answers then need not show one moment, even if they have the same shard_version.
+	LockedMeanwhile bool `protobuf:"varint,42,opt,name=locked_meanwhile,json=lockedMeanwhile,proto3" json:"locked_meanwhile,omitempty"`
 	// Of a get without a command: the key holds a collection.
 	Collection *Collection `protobuf:"bytes,28,opt,name=collection,proto3" json:"collection,omitempty"`
 	// Of a write: about how many stored bytes it has written again, as a new TTL does with its value.
@@ -2760,6 +2763,13 @@ func (x *Answer) GetVersionsLost() bool {
 func (x *Answer) GetEphemeral() bool {
 	if x != nil {
 		return x.Ephemeral
+	}
+	return false
+}
+
+func (x *Answer) GetLockedMeanwhile() bool {
+	if x != nil {
+		return x.LockedMeanwhile
 	}
 	return false
 }
@@ -5723,7 +5733,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x10long_reservation\x18P \x01(\bR\x0flongReservation\x12)\n" +
 	"\x10outdated_compare\x18Z \x01(\rR\x0foutdatedCompare\x12\x1f\n" +
 	"\voutdated_at\x18[ \x01(\x04R\n" +
-	"outdatedAt\"\xfe\a\n" +
+	"outdatedAt\"\xa9\b\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +
@@ -5754,7 +5764,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06timing\x18\x18 \x01(\v2\r.kv.v1.TimingR\x06timing\x12-\n" +
 	"\bversions\x18\x19 \x03(\v2\x11.kv.v1.ArcVersionR\bversions\x12#\n" +
 	"\rversions_lost\x18\x1a \x01(\bR\fversionsLost\x12\x1c\n" +
-	"\tephemeral\x18\x1b \x01(\bR\tephemeral\x121\n" +
+	"\tephemeral\x18\x1b \x01(\bR\tephemeral\x12)\n" +
+	"\x10locked_meanwhile\x18* \x01(\bR\x0flockedMeanwhile\x121\n" +
 	"\n" +
 	"collection\x18\x1c \x01(\v2\x11.kv.v1.CollectionR\n" +
 	"collection\x12'\n" +

@@ -12,8 +12,16 @@ func OneState(reads []*kvv1.Operation, answers []*kvv1.Answer) bool {
 	if slices.ContainsFunc(answers, unconfirmed) { // LR1
 		return false
 	}
+	if len(reads) > 1 && LockedMeanwhile(answers) {
+		return false
+	}
 	return len(reads) < 2 || InOneSlot(reads) &&
 		!slices.ContainsFunc(answers, func(a *kvv1.Answer) bool { return a.ShardVersion != answers[0].ShardVersion })
+}
+
+// LockedMeanwhile reports whether the answers may show a write without a transaction that came before it.
+func LockedMeanwhile(answers []*kvv1.Answer) bool {
+	return slices.ContainsFunc(answers, (*kvv1.Answer).GetLockedMeanwhile)
 }
 
 func unconfirmed(a *kvv1.Answer) bool { return a.GetServedBy() == kvv1.ServedBy_SERVED_BY_REPLICA }

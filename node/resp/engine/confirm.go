@@ -243,10 +243,17 @@ func (s *Session) readTogether(reads []*keyRead, reservation uint64) (atOnce boo
 	exceedsBatch := len(ops) > s.executor.Limits().MaxOpsPerFrame && slices.ContainsFunc(ops, kvop.IsCommand)
 	if command.InOneSlot(ops) && !exceedsBatch {
 		answers = s.forward(ops)
-		if problem := firstRefusal(answers...); problem.IsError() || !command.OneState(ops, answers) {
+		switch problem := firstRefusal(answers...); {
+		case problem.IsError():
 			return false, problem
+		case command.OneState(ops, answers):
+		case command.LockedMeanwhile(answers):
+			answers = nil
+		default:
+			return false, protocol.Null
 		}
-	} else {
+	}
+	if answers == nil {
 		op := command.LockingRead(ops)
 		op.Txn.Reservation = reservation
 		answer := s.forward([]*kvv1.Operation{op})[0]

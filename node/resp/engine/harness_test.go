@@ -43,7 +43,8 @@ type world struct {
 	mu      sync.Mutex
 	stored  map[string]*kvv1.LeafAnswer
 	version uint64
-	txns    int // including refused ones
+	locked  bool // every read says that a key was locked meanwhile
+	txns    int  // including refused ones
 	// before, if set, sees each operation under mu. It may call put, or return a refusal.
 	before func(*kvv1.Operation) kverr.Kind
 }
@@ -111,7 +112,7 @@ func (w *world) serve(op *kvv1.Operation) *kvv1.Answer {
 	}
 	if op.Txn == nil {
 		l := w.apply(&kvv1.Leaf{Kind: op.Kind, Key: op.Key, Value: op.Value})
-		return &kvv1.Answer{Found: l.Found, Value: l.Value, Version: l.Version, ShardVersion: w.version}
+		return &kvv1.Answer{Found: l.Found, Value: l.Value, Version: l.Version, ShardVersion: w.version, LockedMeanwhile: w.locked}
 	}
 	a, branch := &kvv1.Answer{}, op.Txn.Then
 	for _, c := range op.Txn.Compares {

@@ -189,7 +189,7 @@ func (s *Session) runTurn(commands []Command) (answered int) {
 	squeezed := false
 	for ; answered < len(commands) && s.client.Err() == nil; answered++ {
 		c := &commands[answered]
-		if !squeezed && len(commands) > 1 && c.reads() && (slices.ContainsFunc(c.answers, lacksRoom) || c.mayBeTorn()) {
+		if !squeezed && len(commands) > 1 && c.reads() && (slices.ContainsFunc(c.answers, lacksRoom) || c.mayBeTorn() || command.LockedMeanwhile(c.answers)) {
 			squeezed = true
 			forgetReads(commands[answered:])
 			s.client.ReplyMemory.Release()

@@ -48,6 +48,7 @@ type readCall struct {
 	// those of other slots, which a merge may bring in before it reads.
 	checked  bool
 	arc      shardmap.Arc
+	taken    uint64 // the count of locks before it looked
 	progress readProgress
 }
 

@@ -16,6 +16,7 @@ func (rd *Reader) awaitsWriters(c *readCall) bool {
 	if c.Level != replica.Linearizable || c.checked {
 		return false
 	}
+	c.taken = rd.applied.Locks().Taken()
 	var writers []*locks.Lock
 	for stable := false; !stable; {
 		before := rd.applied.Current()
@@ -34,6 +35,22 @@ func (rd *Reader) awaitsWriters(c *readCall) bool {
 		rd.runAfter(c, writers)
 	}
 	return len(writers) > 0
+}
+
+// lockedMeanwhile reports whether the state at an index may have a lock on the read's keys that it has
+// not waited for.
+func (rd *Reader) lockedMeanwhile(c *readCall, index uint64) bool {
+	if !c.checked {
+		return false
+	}
+	// The table may still lack the locks of that index. Only on the leader do their transactions wait for it.
+	if index > rd.applied.Current().Index {
+		t := rd.role.Leadership()
+		if term, leads := rd.role.Leading(); !leads || t == nil || t.Term != term || !t.Ready() {
+			return true
+		}
+	}
+	return rd.applied.Locks().TakenSince(c.taken, c.Keys)
 }
 
 func (rd *Reader) writersOf(r *replica.Read) []*locks.Lock {

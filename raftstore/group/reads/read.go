@@ -141,6 +141,7 @@ func (rd *Reader) putBack(c *readCall) bool {
 // answer completes a busy read with values of the shard as it was at an index.
 func (rd *Reader) answer(c *readCall, values []replica.Value, rec shardmap.Record, index, version uint64) {
 	c.Served, c.Record, c.Age = c.served(), rec, c.ageIn(rd, index)
+	c.LockedMeanwhile = c.WantLocks && rd.lockedMeanwhile(c, index)
 	if c.WantTime && (c.led || rd.role.Serves()) {
 		c.ShardTime = rd.role.ReachedTime().Base
 	}
