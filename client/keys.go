@@ -123,6 +123,10 @@ func (k Keys) InSlots(arc shardmap.Arc) Keys {
 // empty to means that there is no upper bound.
 func (k Keys) Bounds() (from, to string) { return k.from, k.to }
 
+func (k Keys) contains(key string) bool {
+	return !k.nothing && key >= k.from && (k.to == "" || key < k.to) && k.arc().Contains(slotOf(key))
+}
+
 // tagSlot is the slot of every key that begins with p, if p decides it.
 func tagSlot(p string) (shardmap.Slot, bool) {
 	_, rest, ok := strings.Cut(p, "{")

@@ -19,7 +19,7 @@ const (
 
 	// failuresBeforeHold is how many checks fail before a call makes the writers wait.
 	failuresBeforeHold = 2
-	// maxHoldWait is how long a call waits for its hold before it tries once more without.
+	// maxHoldWait is how long a scan waits for its hold before it tries once more without.
 	maxHoldWait = time.Second
 )
 
@@ -117,11 +117,11 @@ func (c *Client) requestHold(ctx context.Context, v verb, req *kvv1.HoldRequest)
 }
 
 // awaitHold reports whether the next try is the one that uses the hold. Otherwise the request keeps its place.
-func (c *Client) awaitHold(ctx context.Context, h *rangeHold) bool {
+func (c *Client) awaitHold(ctx context.Context, h *rangeHold, limit time.Duration) bool {
 	select {
 	case <-h.answered:
 		return true
-	case <-time.After(maxHoldWait):
+	case <-time.After(limit):
 	case <-ctx.Done():
 	case <-c.closing:
 	}

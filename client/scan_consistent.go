@@ -94,7 +94,7 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 			hold = s.client.requestHold(s.ctx, s.verb, &kvv1.HoldRequest{Ranges: []*kvv1.KeyRange{s.keys.proto(Token{})}, OnBehalfOf: s.onBehalfOf})
 			s.report.Holds++
 		}
-		held = s.client.awaitHold(s.ctx, hold)
+		held = s.client.awaitHold(s.ctx, hold, maxHoldWait)
 	}
 }
 
@@ -164,9 +164,6 @@ func (s *snapshot) noteView(slots []shardmap.Arc, check *kvv1.CheckResponse) {
 func (s *scan) confirm() (err error) {
 	if !s.consistent || s.nodeCheck == nil && !s.unchecked.Valid() {
 		return nil
-	}
-	if !s.at.IsZero() {
-		s.report.position = s.at
 	}
 	result, rest := s.nodeCheck, s.keys
 	if len(s.last) > 0 {

@@ -92,7 +92,9 @@ func (s *scan) extendPosition(versions []versionRange) {
 			s.position.ranges = joined(s.position.ranges, m)
 		}
 	}
-	s.report.position = s.position
+	if s.at.IsZero() {
+		s.report.position = s.position
+	}
 }
 
 // run gives out all items in the order of the scan. The error is errStop if the loop or the limit

@@ -28,8 +28,11 @@ var errQueued = errors.New("the call waits for its turn")
 
 // admitCommit returns nil if the run may commit now. A reservation keeps others waiting, so its owner may.
 func (u *update) admitCommit(ctx context.Context, tx *Tx) error {
-	if u.hasReservation() || u.hold != nil {
+	if u.hasReservation() {
 		return nil
+	}
+	if u.hold != nil { // it must not wait for a turn while writers wait for it
+		return u.requireTime(ctx, min(u.lastRun, u.timeout/4))
 	}
 	var keys []string
 	for i := 0; i < len(tx.writes) && len(keys) < maxTurnKeys; i++ {
@@ -37,6 +40,7 @@ func (u *update) admitCommit(ctx context.Context, tx *Tx) error {
 			keys = append(keys, tx.writes[i].key)
 		}
 	}
+	keys = tx.appendWrittenRanges(keys)
 	if busy := u.ticket.Enter(keys); busy != "" {
 		u.lastChanged = busy
 		return errQueued
@@ -112,6 +116,7 @@ func (u *update) requireTime(ctx context.Context, needed time.Duration) error {
 		return nil
 	}
 	u.ticket.Leave()
+	u.releaseHold()
 	u.crowdedOut = true
 	return u.await(ctx, nil)
 }

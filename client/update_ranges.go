@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/keyrange"
@@ -30,11 +31,25 @@ func (tx *Tx) rangeConditions() (conditions []Compare) {
 	for _, s := range tx.scans {
 		if !s.since.IsZero() {
 			c := Unchanged(s.keys, s.since)
-			c.key = cmp.Or(s.selected.from, "\x00") // a conflict needs a name
+			c.key = s.name()
 			conditions = append(conditions, c)
 		}
 	}
 	return conditions
+}
+
+// name stands for the range in conflicts and in the client's turns.
+func (s *txScan) name() string { return cmp.Or(s.selected.from, "\x00") }
+
+// appendWrittenRanges adds the names of the ranges that the run has both read and written.
+func (tx *Tx) appendWrittenRanges(names []string) []string {
+	for _, s := range tx.scans {
+		written := slices.ContainsFunc(tx.writes, func(op Op) bool { return s.keys.contains(op.key) })
+		if written && !slices.Contains(names, s.name()) {
+			names = append(names, s.name())
+		}
+	}
+	return names
 }
 
 // validateRanges returns the start of a range that is not known to be unchanged.
@@ -63,7 +78,8 @@ func (u *update) awaitRanges(ctx context.Context) error {
 		}
 		u.hold = u.client.requestHold(ctx, u.verb, req)
 	}
-	u.held = u.client.awaitHold(ctx, u.hold)
+	deadline, _ := ctx.Deadline() // a run without the hold would mostly disturb those whose turn it is
+	u.held = u.client.awaitHold(ctx, u.hold, min(max(time.Until(deadline)/2, maxHoldWait), 5*maxHoldWait))
 	return u.checkAlive(ctx)
 }
 

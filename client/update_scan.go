@@ -5,7 +5,6 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/keyrange"
 )
 
@@ -73,10 +72,9 @@ func (tx *Tx) scan(keys Keys, opts []ScanOption, yield func(Item, error) bool) e
 
 // writesIn returns what the run has written in the range of a scan, in its order.
 func (tx *Tx) writesIn(s *scan) ([]GetResult, error) {
-	selected := keyrange.Range{Database: database.All, From: s.keys.from, To: s.keys.to, Slots: s.keys.arc()}
 	var keys []string
 	for key := range tx.written {
-		if selected.Contains([]byte(key)) {
+		if s.keys.contains(key) {
 			keys = append(keys, key)
 		}
 	}

@@ -173,7 +173,7 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "page-checks-its-own-token",
 		Bug:   "A later page shows its own moment (RG2).",
-		Edits: []Edit{{File: "client/scan_consistent.go", Old: "s.report.position = s.at", New: ""}},
+		Edits: []Edit{{File: "client/scan_run.go", Old: "if s.at.IsZero() {", New: "if true {"}},
 		Suite: []string{"range-client"},
 	},
 	{

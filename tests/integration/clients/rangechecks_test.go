@@ -76,6 +76,40 @@ func TestRG5_ReadersOfABusyRangeFinish(t *testing.T) {
 	})
 }
 
+func TestRG5_ABurstUnderOneQuotaFinishes(t *testing.T) {
+	for _, clients := range []int{1, 20} {
+		synctest.Test(t, func(t *testing.T) {
+			c := nodetest.Start(t, nodetest.Options{Latency: 3 * time.Millisecond})
+			const calls, quota = 60, 50
+			var callers sync.WaitGroup
+			var app application
+			began := time.Now()
+			for i := range calls {
+				if i%(calls/clients) == 0 {
+					app = openApplication(t, c)
+				}
+				caller := app
+				callers.Go(func() {
+					err := caller.Update(t.Context(), func(tx *client.Tx) error {
+						if countIn(tx) < quota {
+							tx.Put(fmt.Sprint("d/", i), nil)
+						}
+						return nil
+					})
+					if err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			callers.Wait()
+			t.Logf("%d clients took %v", clients, time.Since(began))
+			if n, err := app.Count(t.Context(), busyDir); n != quota || err != nil {
+				t.Errorf("%d clients created %d files: %v", clients, n, err)
+			}
+		})
+	}
+}
+
 func TestRG5_ExpirationsWaitForAHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{})), t.Context()
