@@ -43,9 +43,10 @@ type writeBatch struct {
 	parked *parkedWrites // of the stream
 	turn   *locks.Turn   // nil until it has to wait for a lock
 	// deadlines are those of the operations, while the shard has leases or locks. The write has the latest one.
-	deadlines   []time.Time
-	coordinated bool // it is a transaction over several slots
-	inFlight    holds.Write
+	deadlines    []time.Time
+	coordinated  bool // it is a transaction over several slots
+	held, holder bool // it waits for a hold, or has one
+	inFlight     holds.Write
 }
 
 // readBatch is one replica.Read and its answers.
@@ -185,7 +186,8 @@ func (b *batch) tellRecord(rec shardmap.Record) {
 
 // done is the Write's Done.
 func (b *writeBatch) done(results []state.Result, shardVersion uint64, err error) {
-	b.server.holds().Leave(&b.inFlight)
+	awaitedBy := b.server.holds().Detach(&b.inFlight)
+	defer b.server.holds().Finish(awaitedBy) // after blocked writes have been parked
 	ops := b.write.Ops
 	if err == nil && len(results) != len(ops) {
 		err = kverr.New(kverr.OutcomeUnknown, "shard %d answered %d of %d writes", b.shard, len(results), len(ops))

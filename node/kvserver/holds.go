@@ -29,15 +29,13 @@ func (s *Server) separateHeld(writes []int32, in requestBatch) [2][]int32 {
 	return [2][]int32{free, held}
 }
 
-// passesHolds is true for a holder, and for the owner of a reservation, for whom a holder may be waiting.
-func (s *Server) passesHolds(t *kvv1.Txn) bool {
-	return s.holds().Has(t.GetHold()) || t.GetReservation() != 0 && t.GetReserveUs() == 0
-}
-
 // startAfterHolds starts a batch with these writes. It leaves each of them at least half of its time.
 func (s *Server) startAfterHolds(b *writeBatch, writes []int32, in requestBatch) {
 	t := in.ops[writes[0]].Txn
-	if len(writes) == 1 && s.passesHolds(t) {
+	b.holder = b.coordinated && s.holds().Has(t.GetHold())
+	b.inFlight.Optimistic, b.inFlight.Owner = b.coordinated && t.GetOptimistic(), in.owner
+	redeems := len(writes) == 1 && t.GetReservation() != 0 && t.GetReserveUs() == 0 // a holder may be waiting for it
+	if b.holder || redeems {
 		s.holds().Enter(&b.inFlight, b.write.Ops)
 		b.start(t)
 		return
@@ -46,6 +44,7 @@ func (s *Server) startAfterHolds(b *writeBatch, writes []int32, in requestBatch)
 		b.start(t)
 		return
 	}
+	b.held = true
 	if err := s.enterParked(b); err != nil {
 		b.done(nil, 0, err)
 		return
@@ -61,5 +60,6 @@ func (s *Server) awaitHolds(b *writeBatch, t *kvv1.Txn, limit time.Duration) {
 	defer s.leaveParked()
 	b.holdWait = s.holds().Await(&b.inFlight, b.write.Ops, limit)
 	s.unpark(b)
+	b.held = false
 	b.start(t)
 }

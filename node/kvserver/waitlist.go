@@ -29,7 +29,14 @@ type parkedWrites struct{ ops, bytes atomic.Int64 }
 
 // parkedLimit returns the part of a limit that is open to the batch. Transactions over several slots
 // leave some of it to the writes that wait for them, such as the renewal of a lock that they compare.
+// Writes that wait for a hold must not crowd out the others, least of all its holder.
 func (b *writeBatch) parkedLimit(limit int) int {
+	if b.holder {
+		return limit * parkedShare / 2
+	}
+	if b.held {
+		return limit / 2
+	}
 	if b.coordinated {
 		return limit - limit/16
 	}

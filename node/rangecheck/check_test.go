@@ -79,6 +79,14 @@ func TestRG1_AMergedShardIsCheckedFromTheVersionOfEachSlot(t *testing.T) {
 	}
 }
 
+func TestTheWorkOfACheckIsBounded(t *testing.T) {
+	cond := Condition{Range: dir}
+	for _, arc := range shardmap.Arcs(shardmap.Slots) {
+		cond.Since = append(cond.Since, replica.ArcVersion{Arc: arc, Version: readAt})
+	}
+	run(t, cond, []scenario{{"a version for each slot", Compacted, func(f *fake) { f.put("x") }}})
+}
+
 func TestRG1_Empty(t *testing.T) {
 	run(t, Condition{Range: dir, Empty: true}, []scenario{
 		{"a key elsewhere", Unchanged, func(f *fake) { f.key = "{d}0" }},

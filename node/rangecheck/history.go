@@ -14,7 +14,10 @@ const (
 	maxFileBytes = 64 << 20
 	// maxFileReads bounds the pages of those files that all checks hold in memory.
 	maxFileReads = 4
-	takeBytes    = 1 << 20
+	// maxWork bounds the changes in memory that a node compares for one check. A search counts as searchWork more.
+	maxWork    = 4 << 20
+	searchWork = 256
+	takeBytes  = 1 << 20
 )
 
 // search selects the changes that make a condition false.
@@ -45,7 +48,10 @@ func (l *localCheck) findChange(ctx context.Context, tail watchhub.Reader, s sea
 	if s.after == upTo {
 		return Unchanged, nil
 	}
-	verdict, err := searchBuffer(tail, s)
+	if l.work += searchWork; l.work > maxWork {
+		return Compacted, nil
+	}
+	verdict, err := l.searchBuffer(tail, s)
 	if kverr.KindOf(err) == kverr.Compacted && l.checker.opts.History != nil {
 		verdict, err = l.searchFiles(ctx, s, upTo)
 	}
@@ -55,7 +61,7 @@ func (l *localCheck) findChange(ctx context.Context, tail watchhub.Reader, s sea
 	return verdict, err
 }
 
-func searchBuffer(tail watchhub.Reader, s search) (Verdict, error) {
+func (l *localCheck) searchBuffer(tail watchhub.Reader, s search) (Verdict, error) {
 	reader, err := tail.Fork(s.after)
 	if err != nil {
 		return 0, err
@@ -66,6 +72,7 @@ func searchBuffer(tail watchhub.Reader, s search) (Verdict, error) {
 			return 0, err
 		}
 		for _, changes := range entries {
+			l.work += len(changes)
 			if s.finds(changes) {
 				return Changed, nil
 			}

@@ -41,6 +41,7 @@ type localCheck struct {
 	checker   *Checker
 	waitUntil time.Time
 	fileBytes int
+	work      int
 }
 
 // checkReplicas checks as many of the slots as it can. The error says why it has left some out.

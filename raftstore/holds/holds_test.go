@@ -46,6 +46,11 @@ func TestRG5_AHoldWaitsForEarlierWritesAndDelaysLaterOnes(t *testing.T) {
 		if isClosed(h.Drained()) || table.TryEnter(&later, puts("a")) || table.Covers(puts("b")) || !table.Has(7) {
 			t.Fatal("the hold does not cover exactly its range")
 		}
+		awaitedBy := table.Detach(&earlier)
+		table.Enter(&earlier, puts("a"))
+		if table.Finish(awaitedBy); isClosed(h.Drained()) {
+			t.Error("the hold has not waited for a write that met a lock")
+		}
 		table.Leave(&earlier)
 		if !isClosed(h.Drained()) {
 			t.Error("the hold waits for an unrelated write")
@@ -89,6 +94,19 @@ func TestRG4_AGreedyReaderTakesAQuarterOfTheTime(t *testing.T) {
 			}
 			if _, err := table.Place("other", 0, only("a")); err != nil {
 				t.Errorf("another user is refused: %v", err)
+			}
+		})
+	}
+}
+
+func TestRG4_OnlyTheSameUsersTransactionsWaitForFree(t *testing.T) {
+	for user, free := range map[string]bool{"holder": true, "other": false} {
+		synctest.Test(t, func(t *testing.T) {
+			var table Table
+			_, _ = table.Place("holder", 1, only("a"))
+			table.Await(&Write{Optimistic: true, Owner: state.OwnerOf(user)}, puts("a"), MaxHold)
+			if _, err := table.Place("holder", 2, only("a")); (err == nil) != free {
+				t.Errorf("after a transaction of %s: %v", user, err)
 			}
 		})
 	}

@@ -44,6 +44,7 @@ type Stats struct {
 type Hold struct {
 	table          *Table
 	id             uint64
+	owner          state.Owner
 	ranges         []keyrange.Range
 	drained, ended chan struct{}
 
@@ -68,7 +69,7 @@ func (t *Table) Place(user string, id uint64, ranges []keyrange.Range) (*Hold, e
 		t.stats.Refused++
 		return nil, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: wait, Message: "the user's holds have reached their limit on this node; retry"}
 	}
-	h := &Hold{table: t, id: id, ranges: ranges, budget: b, drained: make(chan struct{}), ended: make(chan struct{})}
+	h := &Hold{table: t, id: id, owner: state.OwnerOf(user), ranges: ranges, budget: b, drained: make(chan struct{}), ended: make(chan struct{})}
 	for w := t.writes; w != nil; w = w.next {
 		if h.covers(w.ops) {
 			w.awaitedBy = append(slices.DeleteFunc(w.awaitedBy, (*Hold).hasEnded), h)

@@ -8,6 +8,11 @@ import (
 
 // Write is the entry of some operations among a table's writes in flight. The table borrows them until Leave.
 type Write struct {
+	// Optimistic marks a transaction of Owner that has read ranges. It would probably conflict with a
+	// holder that writes, so waiting for the same user's turn costs that user no budget.
+	Optimistic bool
+	Owner      state.Owner
+
 	ops        []state.Op // nil outside the table
 	prev, next *Write
 	awaitedBy  []*Hold
@@ -54,7 +59,7 @@ func (t *Table) enterOrDelay(w *Write, ops []state.Op) *Hold {
 	h := t.holdOn(ops)
 	if h == nil {
 		t.link(w, ops)
-	} else if !h.delaying {
+	} else if takesTurns := w.Optimistic && h.id != 0 && h.owner == w.Owner; !h.delaying && !takesTurns {
 		h.delaying = true
 		h.budget.beginDelay(time.Now())
 	}
@@ -70,10 +75,16 @@ func (t *Table) holdOn(ops []state.Op) *Hold {
 	return nil
 }
 
-// Enter enters a write regardless of any hold.
+// Enter enters a write regardless of any hold. Those that still wait for earlier writes wait for it too.
 func (t *Table) Enter(w *Write, ops []state.Op) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for _, h := range t.holds {
+		if h.earlier > 0 && h.covers(ops) {
+			w.awaitedBy = append(w.awaitedBy, h)
+			h.earlier++
+		}
+	}
 	t.link(w, ops)
 }
 
@@ -86,11 +97,14 @@ func (t *Table) link(w *Write, ops []state.Op) {
 }
 
 // Leave ends a write. It does nothing for one that has not entered.
-func (t *Table) Leave(w *Write) {
+func (t *Table) Leave(w *Write) { t.Finish(t.Detach(w)) }
+
+// Detach is the first half of Leave. Until Finish, parts of the write can enter again in its place.
+func (t *Table) Detach(w *Write) (awaitedBy []*Hold) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if w.ops == nil {
-		return
+		return nil
 	}
 	if w.prev == nil {
 		t.writes = w.next
@@ -100,11 +114,22 @@ func (t *Table) Leave(w *Write) {
 	if w.next != nil {
 		w.next.prev = w.prev
 	}
-	for _, h := range w.awaitedBy {
+	awaitedBy = w.awaitedBy
+	*w = Write{}
+	return awaitedBy
+}
+
+// Finish takes the result of Detach.
+func (t *Table) Finish(awaitedBy []*Hold) {
+	if len(awaitedBy) == 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, h := range awaitedBy {
 		h.earlier--
 		if h.earlier == 0 {
 			close(h.drained)
 		}
 	}
-	*w = Write{}
 }

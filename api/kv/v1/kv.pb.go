@@ -1907,7 +1907,7 @@ type Txn struct {
 	RefuseOutdated bool `protobuf:"varint,7,opt,name=refuse_outdated,json=refuseOutdated,proto3" json:"refuse_outdated,omitempty"`
 	// A range comparison is false, instead of an error, if a lock or a gap in the history leaves it undecided.
 	Optimistic bool `protobuf:"varint,8,opt,name=optimistic,proto3" json:"optimistic,omitempty"`
-	// The ID of the caller's hold, or 0. While that lasts, the transaction waits for no hold.
+	// The ID of the caller's hold, or 0. While that lasts, a transaction with ranges waits for no hold.
 	Hold          uint64 `protobuf:"fixed64,9,opt,name=hold,proto3" json:"hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
