@@ -32,7 +32,7 @@ OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 
 # CI runs these packages under the race detector, without the slowest of their property tests. The
 # last package is there because it differs with cgo.
-CONCURRENT := ./raftstore/statedb/gaps ./client ./client/readthrough ./node/kvserver ./node/executor ./node/peers ./internal/clientmem/... ./cmd/kvnode
+CONCURRENT := ./raftstore/statedb/gaps ./client ./client/readthrough ./node/kvserver ./raftstore/holds ./node/executor ./node/peers ./internal/clientmem/... ./cmd/kvnode
 RACESKIP   := ThroughTrouble|AmongWrites|RandomHistories|TellsOfStalls|AccountsForEveryKey
 RACESKIP   := $(RACESKIP)|TakesFewLogEntries|PlainCommandsStarve|ALargeBusyList
 

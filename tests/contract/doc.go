@@ -18,4 +18,7 @@
 // TestRestoresHaveWholeTransactions has no such faults. It takes backups and points
 // in time of a bank that makes transfers across shards, and wants the exact total in
 // each restore. make bank-backups runs it at full size.
+//
+// TestRG3_FileTreesStayIntact runs the file tree example through kills, pauses, splits and merges.
+// TestRangeRates is the benchmark of make bench-ranges.
 package contract

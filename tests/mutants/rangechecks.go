@@ -3,6 +3,12 @@ package mutants
 // rangeChecks: the checks and holds of ADR 0093.
 var rangeChecks = []Mutant{
 	{
+		Name:  "check-finds-no-change",
+		Bug:   "Listings mix moments, and transactions commit despite phantoms (RG2, RG3).",
+		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "if s.after == upTo {", New: "if true {"}},
+		Suite: []string{"range-sim"},
+	},
+	{
 		Name:  "read-hides-a-later-lock",
 		Bug:   "A read of several keys shows a put without the transaction before it (RP5).",
 		Edits: []Edit{{File: "raftstore/locks/table.go", Old: "t.noteTaken(c.Locked)", New: ""}},

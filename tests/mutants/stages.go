@@ -156,6 +156,7 @@ var stages = []Stage{
 	{Name: "range-access", Package: "./tests/integration/clients", Args: []string{"-run=^TestRG[134]"}, Limit: 5 * time.Minute},
 	{Name: "range-progress", Package: "./tests/integration/clients", Args: []string{"-run=^TestRG5"}, Limit: 5 * time.Minute},
 	{Name: "later-locks", Package: "./node/resp/engine", Also: []string{"./raftstore/group"}, Args: []string{"-run=LockedDuring|TakenWhile"}, Limit: time.Minute},
+	{Name: "range-sim", Package: "./tests/sim", Args: []string{"-sim.kind=directories", "-sim.n=8"}, Limit: 10 * time.Minute},
 	{Name: "outdated", Package: "./tests/growth", Args: []string{"-run=^TestTX13_(Outdated|AnUpdate)"}, Limit: time.Minute},
 	{Name: "outdated-ports", Package: "./node/executor", Args: []string{"-run=^TestTX13"}, Limit: time.Minute},
 	{Name: "update-turns", Package: "./client", Args: []string{"-run=^TestTX14"}, Limit: time.Minute},
