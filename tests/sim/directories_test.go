@@ -14,7 +14,8 @@ import (
 )
 
 func TestRG3_DirectoriesUnderFaults(t *testing.T) {
-	const minReads, minCommits = 20, 5 // even in the worst plan
+	const minReads, minCommits = 8, 2 // even if some shard lacks a leader from the first fault on
+	const meanReads, meanCommits = 50, 15
 	total, succeeded, waits := newTotal(), make(workload.RangeActivity), make(Waits)
 	runs := eachSeed(t, func(t *testing.T, seed uint64) {
 		r := runPlan(t, newDirectoryPlan(seed))
@@ -32,6 +33,9 @@ func TestRG3_DirectoriesUnderFaults(t *testing.T) {
 	}
 	if err := succeeded.Enough(runs); err != nil {
 		t.Error(err)
+	}
+	if succeeded.Reads() < meanReads*runs || succeeded.Commits() < meanCommits*runs {
+		t.Errorf("too few operations on ranges have succeeded in %d scenarios: %v", runs, succeeded)
 	}
 	if total.Splits == 0 || total.Merges == 0 {
 		t.Errorf("%d scenarios had %d splits and %d merges", runs, total.Splits, total.Merges)

@@ -103,7 +103,8 @@
 // change buffers, half of those have no history files, and a third of all plans purge the history.
 // Clients delay their RPCs, so that writes come between the steps of a scan. A scenario in which too few
 // operations on ranges succeed fails. After the faults, the readers and writers of a range that is
-// written without pause must all finish within the progress bound.
+// written without pause must all finish within the progress bound. The rarest races, such as a
+// key that moves between the two checks of Empty, are left to tests/txnmodel.
 //
 // # Leases
 //
