@@ -5,7 +5,7 @@ package txnmodel
 type checkPhase uint8
 
 const (
-	unasked      checkPhase = iota
+	notBegun     checkPhase = iota
 	current                 // it has applied all that was committed when it was asked
 	locksNoted              // it reads the history next
 	awaitingLock            // it has found nothing but a lock
@@ -41,7 +41,7 @@ func (m *model) checkSteps(i, slot int) {
 	now, next := r.checks[slot], &m.next.calls[i].scan.checks[slot]
 	switch {
 	case now.phase == passed, r.failed:
-	case now.phase == unasked:
+	case now.phase == notBegun:
 		m.must("has a current replica of", slot, func() { next.phase = current })
 		if m.laggardPasses(i, slot) {
 			m.may("passes on a lagging replica of", slot, func() { next.phase = passed })
@@ -176,7 +176,7 @@ func (m *model) replicaSteps() {
 func (s *state) moveChecks(moved slotSet) {
 	for i := range s.calls {
 		for slot := range moved.all {
-			if c := &s.calls[i].scan.checks[slot]; c.phase != unasked && c.phase != passed && !c.moved {
+			if c := &s.calls[i].scan.checks[slot]; c.phase != notBegun && c.phase != passed && !c.moved {
 				c.moved, c.holder, c.lastChange = true, 0, s.history.last[slot]
 			}
 		}
