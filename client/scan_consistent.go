@@ -73,7 +73,8 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 	var hold *rangeHold
 	defer func() { hold.release() }()
 	_, hasDeadline := s.ctx.Deadline()
-	for began, held := s.client.now(), false; ; {
+	var began instant // the first try has had its own timeout
+	for held := false; ; {
 		err := s.try(read, hold)
 		if s.report.Restarts > 0 && s.given == 0 && errors.Is(err, ErrTimeout) {
 			return s.tooBusy(err)
@@ -82,7 +83,9 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 			return err
 		}
 		s.given, s.report.Items, s.report.position = 0, 0, Token{}
-		s.report.Restarts++
+		if s.report.Restarts++; s.report.Restarts == 1 {
+			began = s.client.now()
+		}
 		if !hasDeadline && s.client.now()-began >= s.client.cfg.timeout {
 			return s.tooBusy(err)
 		}
@@ -100,7 +103,8 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 
 func (s *scan) tooBusy(last error) error {
 	return &Error{Op: s.verb.String(), Kind: ErrTimeout, Err: fmt.Errorf(
-		"writes to the range have restarted the scan %d times; allow more time, or scan fewer keys; the last try ended with: %w", s.report.Restarts, last)}
+		"the range changed during %d of the tries to start; allow more time, and look for slow nodes with kvctl cluster status; the last try: %w",
+		s.report.Restarts, last)}
 }
 
 func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
@@ -178,7 +182,10 @@ func (s *scan) confirm() (err error) {
 	}
 	s.report.Checks++
 	s.report.HistoryBytes += result.GetHistoryBytes()
-	const advice = "start again from the first key, and read a busy range in one scan without long pauses"
+	advice := "start again from the first key, and read a busy range in fewer pages"
+	if s.report.Resumed > 0 {
+		advice = "a failure or a long pause has interrupted the scan, so start it again"
+	}
 	switch {
 	case result.GetVerdict() == verdictUnchanged:
 		s.hold.release()
@@ -188,5 +195,5 @@ func (s *scan) confirm() (err error) {
 	case result.GetVerdict() == verdictCompacted:
 		return &Error{Op: s.verb.String(), Kind: ErrCompacted, Err: errors.New("the history does not reach back to the start of the listing; " + advice)}
 	}
-	return &Error{Op: s.verb.String(), Kind: ErrChanged, Err: errors.New("the remaining keys are no longer as they were when the listing began; " + advice)}
+	return &Error{Op: s.verb.String(), Kind: ErrChanged, Err: errors.New("the rest of the range has had a write since the listing began; " + advice)}
 }

@@ -125,6 +125,7 @@ func TestBadTxns(t *testing.T) {
 		"if:\nput a b":                "line 2: unknown comparison \"put\"",
 		"if:\nempty my dir/":          "expected: empty",
 		"if:\nempty --from=a":         "expected: empty",
+		"if:\nempty --prefix":         "expected: empty",
 		"if:\nunchanged":              "expected: unchanged",
 		"if:\nunchanged a":            "expected: unchanged",
 		"if:\nunchanged a ''":         "needs the position",

@@ -152,7 +152,7 @@ func rangeOf(c output.Coding, name string, args []string) (none kvjson.Compare, 
 		args, r.Unchanged = args[:last], &args[last]
 	}
 	switch {
-	case len(args) == 1 && !strings.HasPrefix(args[0], "--from=") && !strings.HasPrefix(args[0], "--to="):
+	case len(args) == 1 && !strings.HasPrefix(args[0], "--"): // a stray flag would be an empty prefix
 		r.Prefix, err = c.Decode("PREFIX", args[0])
 	case len(args) == 4 && args[0] == "--from" && args[2] == "--to":
 		if r.From, err = c.Decode("--from", args[1]); err == nil {
