@@ -87,15 +87,11 @@ func setCity(ctx context.Context, c *client.Client, user, city string) error {
 
 func usersByCity(ctx context.Context, c *client.Client, prefix string) ([]string, error) {
 	var users []string
-	var report client.ScanReport
-	for entry, err := range c.Scan(ctx, client.Prefix("{by-city}/"+prefix), client.WithReport(&report)) {
+	for entry, err := range c.Scan(ctx, client.Prefix("{by-city}/"+prefix), client.Consistent()) {
 		if err != nil {
 			return nil, err
 		}
 		users = append(users, string(entry.Value))
-	}
-	if report.Resumed > 0 {
-		return nil, errors.New("the scan continued in a newer snapshot; retry")
 	}
 	return users, nil
 }

@@ -48,7 +48,7 @@ func (k Keys) checkPosition(v verb, t Token) *Error {
 	if k.nothing || t.exact && rest.From >= rest.To {
 		return nil
 	}
-	return badToken(v.String(), "the token is not the position of a scan of these keys; take it from ScanReport.Token")
+	return badToken(v.String(), "the token is not the position of a scan of these keys; take it from the report of such a scan")
 }
 
 // routingSlot spreads checks over the nodes, and sends all holds on a range to the same one.
@@ -66,8 +66,12 @@ func (c *Client) checkRanges(ctx context.Context, v verb, ranges ...*kvv1.KeyRan
 		if err != nil {
 			return nil, err
 		}
+		if p := &retry.probe; p.attempts == 0 && p.avoid == nil && p.try.conn.shunned(c.now()) {
+			p.avoid = p.try.conn // the scan has just waited for this node in vain
+			continue
+		}
 		attempt, cancel := context.WithTimeout(ctx, scanIdleTimeout)
-		response, err := kvv1.NewRangesClient(service.channel).Check(attempt, &kvv1.CheckRequest{Ranges: ranges})
+		response, err := kvv1.NewChecksClient(service.channel).Check(attempt, &kvv1.CheckRequest{Ranges: ranges})
 		cancel()
 		switch {
 		case err != nil:
@@ -104,7 +108,7 @@ func (c *Client) requestHold(ctx context.Context, v verb, req *kvv1.HoldRequest)
 			if err != nil {
 				return
 			}
-			stream, err := kvv1.NewRangesClient(service.channel).Hold(ctx, req)
+			stream, err := kvv1.NewChecksClient(service.channel).Hold(ctx, req)
 			if err == nil {
 				_, err = stream.Recv()
 			}

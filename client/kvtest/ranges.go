@@ -34,14 +34,6 @@ func (r rangesService) Scan(rpc kvv1.Ranges_ScanServer) error {
 	return r.server.node.Ranges().Scan(&nodeScan{rpc, req, faults.drop})
 }
 
-func (r rangesService) Check(ctx context.Context, req *kvv1.CheckRequest) (*kvv1.CheckResponse, error) {
-	return r.server.node.Ranges().Check(ctx, req)
-}
-
-func (r rangesService) Hold(req *kvv1.HoldRequest, rpc kvv1.Ranges_HoldServer) error {
-	return r.server.node.Ranges().Hold(req, rpc)
-}
-
 // currentReplicas returns all shards, because each has only one replica.
 func (s *Server) currentReplicas(context.Context, *replica.NodeReadSpec) (all []rangecheck.Current, _ error) {
 	for _, sh := range s.shards {

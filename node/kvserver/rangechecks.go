@@ -89,8 +89,16 @@ func (s *Server) admitCall(ctx context.Context, ranges []*kvv1.KeyRange, withVer
 	return memory, nil
 }
 
-// Check implements kvv1.RangesServer.
-func (r rangesService) Check(ctx context.Context, req *kvv1.CheckRequest) (*kvv1.CheckResponse, error) {
+type checksService struct {
+	kvv1.UnimplementedChecksServer
+	server *Server
+}
+
+// Checks returns the server's implementation of kv.v1.Checks.
+func (s *Server) Checks() kvv1.ChecksServer { return checksService{server: s} }
+
+// Check implements kvv1.ChecksServer.
+func (r checksService) Check(ctx context.Context, req *kvv1.CheckRequest) (*kvv1.CheckResponse, error) {
 	response, err := r.server.serveCheck(ctx, req)
 	return response, wire.StatusFromError(err)
 }
@@ -121,8 +129,8 @@ func (s *Server) serveCheck(ctx context.Context, req *kvv1.CheckRequest) (*kvv1.
 	return res.Proto(), err
 }
 
-// Hold implements kvv1.RangesServer.
-func (r rangesService) Hold(req *kvv1.HoldRequest, rpc kvv1.Ranges_HoldServer) error {
+// Hold implements kvv1.ChecksServer.
+func (r checksService) Hold(req *kvv1.HoldRequest, rpc kvv1.Checks_HoldServer) error {
 	s := r.server
 	return s.serveStream(rpc.Context(), holdStream, maxHoldStreams, func(call *serverStream) error {
 		bytes, err := s.admitCall(call.ctx, req.Ranges, false)

@@ -26,271 +26,6 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// If ranges have different verdicts, the highest counts.
-type CheckVerdict int32
-
-const (
-	CheckVerdict_CHECK_VERDICT_UNSPECIFIED CheckVerdict = 0
-	CheckVerdict_CHECK_VERDICT_UNCHANGED   CheckVerdict = 1
-	// A transaction may be about to write a key. Check again.
-	CheckVerdict_CHECK_VERDICT_LOCKED CheckVerdict = 2
-	// The change history does not reach back to the versions, or is too long to read.
-	CheckVerdict_CHECK_VERDICT_COMPACTED CheckVerdict = 3
-	CheckVerdict_CHECK_VERDICT_CHANGED   CheckVerdict = 4
-)
-
-// Enum value maps for CheckVerdict.
-var (
-	CheckVerdict_name = map[int32]string{
-		0: "CHECK_VERDICT_UNSPECIFIED",
-		1: "CHECK_VERDICT_UNCHANGED",
-		2: "CHECK_VERDICT_LOCKED",
-		3: "CHECK_VERDICT_COMPACTED",
-		4: "CHECK_VERDICT_CHANGED",
-	}
-	CheckVerdict_value = map[string]int32{
-		"CHECK_VERDICT_UNSPECIFIED": 0,
-		"CHECK_VERDICT_UNCHANGED":   1,
-		"CHECK_VERDICT_LOCKED":      2,
-		"CHECK_VERDICT_COMPACTED":   3,
-		"CHECK_VERDICT_CHANGED":     4,
-	}
-)
-
-func (x CheckVerdict) Enum() *CheckVerdict {
-	p := new(CheckVerdict)
-	*p = x
-	return p
-}
-
-func (x CheckVerdict) String() string {
-	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
-}
-
-func (CheckVerdict) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_ranges_proto_enumTypes[0].Descriptor()
-}
-
-func (CheckVerdict) Type() protoreflect.EnumType {
-	return &file_kv_v1_ranges_proto_enumTypes[0]
-}
-
-func (x CheckVerdict) Number() protoreflect.EnumNumber {
-	return protoreflect.EnumNumber(x)
-}
-
-// Deprecated: Use CheckVerdict.Descriptor instead.
-func (CheckVerdict) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{0}
-}
-
-type CheckRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// From 1 to 64 ranges, each with versions.
-	Ranges        []*KeyRange `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CheckRequest) Reset() {
-	*x = CheckRequest{}
-	mi := &file_kv_v1_ranges_proto_msgTypes[0]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CheckRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CheckRequest) ProtoMessage() {}
-
-func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_ranges_proto_msgTypes[0]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
-func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{0}
-}
-
-func (x *CheckRequest) GetRanges() []*KeyRange {
-	if x != nil {
-		return x.Ranges
-	}
-	return nil
-}
-
-type CheckResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Verdict CheckVerdict           `protobuf:"varint,1,opt,name=verdict,proto3,enum=kv.v1.CheckVerdict" json:"verdict,omitempty"`
-	// The index of a range with that verdict, counted from 0.
-	Range uint32 `protobuf:"varint,2,opt,name=range,proto3" json:"range,omitempty"`
-	// How much of the history files was read. It counts toward the user's bandwidth.
-	HistoryBytes  uint64 `protobuf:"varint,3,opt,name=history_bytes,json=historyBytes,proto3" json:"history_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CheckResponse) Reset() {
-	*x = CheckResponse{}
-	mi := &file_kv_v1_ranges_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CheckResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CheckResponse) ProtoMessage() {}
-
-func (x *CheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_ranges_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CheckResponse.ProtoReflect.Descriptor instead.
-func (*CheckResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *CheckResponse) GetVerdict() CheckVerdict {
-	if x != nil {
-		return x.Verdict
-	}
-	return CheckVerdict_CHECK_VERDICT_UNSPECIFIED
-}
-
-func (x *CheckResponse) GetRange() uint32 {
-	if x != nil {
-		return x.Range
-	}
-	return 0
-}
-
-func (x *CheckResponse) GetHistoryBytes() uint64 {
-	if x != nil {
-		return x.HistoryBytes
-	}
-	return 0
-}
-
-type HoldRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// From 1 to 64 ranges, without versions.
-	Ranges []*KeyRange `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
-	// A random number for Txn.hold, or 0 if the caller only reads. A hold with an ID takes turns with the
-	// user's other holds at this node if their first ranges overlap.
-	Id uint64 `protobuf:"fixed64,2,opt,name=id,proto3" json:"id,omitempty"`
-	// Between nodes only: the user whose hold it is.
-	OnBehalfOf    string `protobuf:"bytes,3,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *HoldRequest) Reset() {
-	*x = HoldRequest{}
-	mi := &file_kv_v1_ranges_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *HoldRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*HoldRequest) ProtoMessage() {}
-
-func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_ranges_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
-func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *HoldRequest) GetRanges() []*KeyRange {
-	if x != nil {
-		return x.Ranges
-	}
-	return nil
-}
-
-func (x *HoldRequest) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *HoldRequest) GetOnBehalfOf() string {
-	if x != nil {
-		return x.OnBehalfOf
-	}
-	return ""
-}
-
-type HoldResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *HoldResponse) Reset() {
-	*x = HoldResponse{}
-	mi := &file_kv_v1_ranges_proto_msgTypes[3]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *HoldResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*HoldResponse) ProtoMessage() {}
-
-func (x *HoldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_ranges_proto_msgTypes[3]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use HoldResponse.ProtoReflect.Descriptor instead.
-func (*HoldResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{3}
-}
-
 type NodeScanRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The slots to read: at least one range, in ascending order and without overlaps. The ranges need
@@ -340,7 +75,7 @@ type NodeScanRequest struct {
 
 func (x *NodeScanRequest) Reset() {
 	*x = NodeScanRequest{}
-	mi := &file_kv_v1_ranges_proto_msgTypes[4]
+	mi := &file_kv_v1_ranges_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -352,7 +87,7 @@ func (x *NodeScanRequest) String() string {
 func (*NodeScanRequest) ProtoMessage() {}
 
 func (x *NodeScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_ranges_proto_msgTypes[4]
+	mi := &file_kv_v1_ranges_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -365,7 +100,7 @@ func (x *NodeScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeScanRequest.ProtoReflect.Descriptor instead.
 func (*NodeScanRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{4}
+	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *NodeScanRequest) GetSlots() []*Arc {
@@ -526,7 +261,7 @@ type NodeScanPage struct {
 
 func (x *NodeScanPage) Reset() {
 	*x = NodeScanPage{}
-	mi := &file_kv_v1_ranges_proto_msgTypes[5]
+	mi := &file_kv_v1_ranges_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +273,7 @@ func (x *NodeScanPage) String() string {
 func (*NodeScanPage) ProtoMessage() {}
 
 func (x *NodeScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_ranges_proto_msgTypes[5]
+	mi := &file_kv_v1_ranges_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +286,7 @@ func (x *NodeScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeScanPage.ProtoReflect.Descriptor instead.
 func (*NodeScanPage) Descriptor() ([]byte, []int) {
-	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{5}
+	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *NodeScanPage) GetServed() *ServedSlots {
@@ -640,7 +375,7 @@ type ServedSlots struct {
 
 func (x *ServedSlots) Reset() {
 	*x = ServedSlots{}
-	mi := &file_kv_v1_ranges_proto_msgTypes[6]
+	mi := &file_kv_v1_ranges_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -652,7 +387,7 @@ func (x *ServedSlots) String() string {
 func (*ServedSlots) ProtoMessage() {}
 
 func (x *ServedSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_ranges_proto_msgTypes[6]
+	mi := &file_kv_v1_ranges_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -665,7 +400,7 @@ func (x *ServedSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServedSlots.ProtoReflect.Descriptor instead.
 func (*ServedSlots) Descriptor() ([]byte, []int) {
-	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{6}
+	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ServedSlots) GetFrom() []uint32 {
@@ -712,7 +447,7 @@ type RefusedSlots struct {
 
 func (x *RefusedSlots) Reset() {
 	*x = RefusedSlots{}
-	mi := &file_kv_v1_ranges_proto_msgTypes[7]
+	mi := &file_kv_v1_ranges_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +459,7 @@ func (x *RefusedSlots) String() string {
 func (*RefusedSlots) ProtoMessage() {}
 
 func (x *RefusedSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_ranges_proto_msgTypes[7]
+	mi := &file_kv_v1_ranges_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +472,7 @@ func (x *RefusedSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedSlots.ProtoReflect.Descriptor instead.
 func (*RefusedSlots) Descriptor() ([]byte, []int) {
-	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{7}
+	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RefusedSlots) GetSlots() *Arc {
@@ -772,19 +507,7 @@ var File_kv_v1_ranges_proto protoreflect.FileDescriptor
 
 const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\n" +
-	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"7\n" +
-	"\fCheckRequest\x12'\n" +
-	"\x06ranges\x18\x01 \x03(\v2\x0f.kv.v1.KeyRangeR\x06ranges\"y\n" +
-	"\rCheckResponse\x12-\n" +
-	"\averdict\x18\x01 \x01(\x0e2\x13.kv.v1.CheckVerdictR\averdict\x12\x14\n" +
-	"\x05range\x18\x02 \x01(\rR\x05range\x12#\n" +
-	"\rhistory_bytes\x18\x03 \x01(\x04R\fhistoryBytes\"h\n" +
-	"\vHoldRequest\x12'\n" +
-	"\x06ranges\x18\x01 \x03(\v2\x0f.kv.v1.KeyRangeR\x06ranges\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\x06R\x02id\x12 \n" +
-	"\fon_behalf_of\x18\x03 \x01(\tR\n" +
-	"onBehalfOf\"\x0e\n" +
-	"\fHoldResponse\"\xca\x04\n" +
+	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\xca\x04\n" +
 	"\x0fNodeScanRequest\x12 \n" +
 	"\x05slots\x18\x01 \x03(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\x12\n" +
@@ -833,17 +556,9 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	".kv.v1.ArcR\x05slots\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12*\n" +
 	"\x06record\x18\x03 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12)\n" +
-	"\x06leader\x18\x04 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader*\x9c\x01\n" +
-	"\fCheckVerdict\x12\x1d\n" +
-	"\x19CHECK_VERDICT_UNSPECIFIED\x10\x00\x12\x1b\n" +
-	"\x17CHECK_VERDICT_UNCHANGED\x10\x01\x12\x18\n" +
-	"\x14CHECK_VERDICT_LOCKED\x10\x02\x12\x1b\n" +
-	"\x17CHECK_VERDICT_COMPACTED\x10\x03\x12\x19\n" +
-	"\x15CHECK_VERDICT_CHANGED\x10\x042\xa8\x01\n" +
+	"\x06leader\x18\x04 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader2A\n" +
 	"\x06Ranges\x127\n" +
-	"\x04Scan\x12\x16.kv.v1.NodeScanRequest\x1a\x13.kv.v1.NodeScanPage(\x010\x01\x122\n" +
-	"\x05Check\x12\x13.kv.v1.CheckRequest\x1a\x14.kv.v1.CheckResponse\x121\n" +
-	"\x04Hold\x12\x12.kv.v1.HoldRequest\x1a\x13.kv.v1.HoldResponse0\x01B-Z+github.com/ringfort/ringfort/api/kv/v1;kvv1b\x06proto3"
+	"\x04Scan\x12\x16.kv.v1.NodeScanRequest\x1a\x13.kv.v1.NodeScanPage(\x010\x01B-Z+github.com/ringfort/ringfort/api/kv/v1;kvv1b\x06proto3"
 
 var (
 	file_kv_v1_ranges_proto_rawDescOnce sync.Once
@@ -857,55 +572,42 @@ func file_kv_v1_ranges_proto_rawDescGZIP() []byte {
 	return file_kv_v1_ranges_proto_rawDescData
 }
 
-var file_kv_v1_ranges_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_kv_v1_ranges_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_kv_v1_ranges_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_kv_v1_ranges_proto_goTypes = []any{
-	(CheckVerdict)(0),       // 0: kv.v1.CheckVerdict
-	(*CheckRequest)(nil),    // 1: kv.v1.CheckRequest
-	(*CheckResponse)(nil),   // 2: kv.v1.CheckResponse
-	(*HoldRequest)(nil),     // 3: kv.v1.HoldRequest
-	(*HoldResponse)(nil),    // 4: kv.v1.HoldResponse
-	(*NodeScanRequest)(nil), // 5: kv.v1.NodeScanRequest
-	(*NodeScanPage)(nil),    // 6: kv.v1.NodeScanPage
-	(*ServedSlots)(nil),     // 7: kv.v1.ServedSlots
-	(*RefusedSlots)(nil),    // 8: kv.v1.RefusedSlots
-	(*KeyRange)(nil),        // 9: kv.v1.KeyRange
-	(*Arc)(nil),             // 10: kv.v1.Arc
-	(ReadLevel)(0),          // 11: kv.v1.ReadLevel
-	(*ArcVersion)(nil),      // 12: kv.v1.ArcVersion
-	(*ScanItem)(nil),        // 13: kv.v1.ScanItem
-	(ServedBy)(0),           // 14: kv.v1.ServedBy
-	(*Error)(nil),           // 15: kv.v1.Error
-	(*ShardRecord)(nil),     // 16: kv.v1.ShardRecord
-	(*LeaderHint)(nil),      // 17: kv.v1.LeaderHint
+	(*NodeScanRequest)(nil), // 0: kv.v1.NodeScanRequest
+	(*NodeScanPage)(nil),    // 1: kv.v1.NodeScanPage
+	(*ServedSlots)(nil),     // 2: kv.v1.ServedSlots
+	(*RefusedSlots)(nil),    // 3: kv.v1.RefusedSlots
+	(*Arc)(nil),             // 4: kv.v1.Arc
+	(ReadLevel)(0),          // 5: kv.v1.ReadLevel
+	(*ArcVersion)(nil),      // 6: kv.v1.ArcVersion
+	(*ScanItem)(nil),        // 7: kv.v1.ScanItem
+	(*CheckResponse)(nil),   // 8: kv.v1.CheckResponse
+	(ServedBy)(0),           // 9: kv.v1.ServedBy
+	(*Error)(nil),           // 10: kv.v1.Error
+	(*ShardRecord)(nil),     // 11: kv.v1.ShardRecord
+	(*LeaderHint)(nil),      // 12: kv.v1.LeaderHint
 }
 var file_kv_v1_ranges_proto_depIdxs = []int32{
-	9,  // 0: kv.v1.CheckRequest.ranges:type_name -> kv.v1.KeyRange
-	0,  // 1: kv.v1.CheckResponse.verdict:type_name -> kv.v1.CheckVerdict
-	9,  // 2: kv.v1.HoldRequest.ranges:type_name -> kv.v1.KeyRange
-	10, // 3: kv.v1.NodeScanRequest.slots:type_name -> kv.v1.Arc
-	11, // 4: kv.v1.NodeScanRequest.level:type_name -> kv.v1.ReadLevel
-	12, // 5: kv.v1.NodeScanRequest.min_versions:type_name -> kv.v1.ArcVersion
-	7,  // 6: kv.v1.NodeScanPage.served:type_name -> kv.v1.ServedSlots
-	8,  // 7: kv.v1.NodeScanPage.refused:type_name -> kv.v1.RefusedSlots
-	13, // 8: kv.v1.NodeScanPage.items:type_name -> kv.v1.ScanItem
-	2,  // 9: kv.v1.NodeScanPage.check:type_name -> kv.v1.CheckResponse
-	14, // 10: kv.v1.ServedSlots.served_by:type_name -> kv.v1.ServedBy
-	10, // 11: kv.v1.RefusedSlots.slots:type_name -> kv.v1.Arc
-	15, // 12: kv.v1.RefusedSlots.error:type_name -> kv.v1.Error
-	16, // 13: kv.v1.RefusedSlots.record:type_name -> kv.v1.ShardRecord
-	17, // 14: kv.v1.RefusedSlots.leader:type_name -> kv.v1.LeaderHint
-	5,  // 15: kv.v1.Ranges.Scan:input_type -> kv.v1.NodeScanRequest
-	1,  // 16: kv.v1.Ranges.Check:input_type -> kv.v1.CheckRequest
-	3,  // 17: kv.v1.Ranges.Hold:input_type -> kv.v1.HoldRequest
-	6,  // 18: kv.v1.Ranges.Scan:output_type -> kv.v1.NodeScanPage
-	2,  // 19: kv.v1.Ranges.Check:output_type -> kv.v1.CheckResponse
-	4,  // 20: kv.v1.Ranges.Hold:output_type -> kv.v1.HoldResponse
-	18, // [18:21] is the sub-list for method output_type
-	15, // [15:18] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	4,  // 0: kv.v1.NodeScanRequest.slots:type_name -> kv.v1.Arc
+	5,  // 1: kv.v1.NodeScanRequest.level:type_name -> kv.v1.ReadLevel
+	6,  // 2: kv.v1.NodeScanRequest.min_versions:type_name -> kv.v1.ArcVersion
+	2,  // 3: kv.v1.NodeScanPage.served:type_name -> kv.v1.ServedSlots
+	3,  // 4: kv.v1.NodeScanPage.refused:type_name -> kv.v1.RefusedSlots
+	7,  // 5: kv.v1.NodeScanPage.items:type_name -> kv.v1.ScanItem
+	8,  // 6: kv.v1.NodeScanPage.check:type_name -> kv.v1.CheckResponse
+	9,  // 7: kv.v1.ServedSlots.served_by:type_name -> kv.v1.ServedBy
+	4,  // 8: kv.v1.RefusedSlots.slots:type_name -> kv.v1.Arc
+	10, // 9: kv.v1.RefusedSlots.error:type_name -> kv.v1.Error
+	11, // 10: kv.v1.RefusedSlots.record:type_name -> kv.v1.ShardRecord
+	12, // 11: kv.v1.RefusedSlots.leader:type_name -> kv.v1.LeaderHint
+	0,  // 12: kv.v1.Ranges.Scan:input_type -> kv.v1.NodeScanRequest
+	1,  // 13: kv.v1.Ranges.Scan:output_type -> kv.v1.NodeScanPage
+	13, // [13:14] is the sub-list for method output_type
+	12, // [12:13] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_ranges_proto_init() }
@@ -913,20 +615,20 @@ func file_kv_v1_ranges_proto_init() {
 	if File_kv_v1_ranges_proto != nil {
 		return
 	}
+	file_kv_v1_checks_proto_init()
 	file_kv_v1_kv_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_ranges_proto_rawDesc), len(file_kv_v1_ranges_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   8,
+			NumEnums:      0,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_kv_v1_ranges_proto_goTypes,
 		DependencyIndexes: file_kv_v1_ranges_proto_depIdxs,
-		EnumInfos:         file_kv_v1_ranges_proto_enumTypes,
 		MessageInfos:      file_kv_v1_ranges_proto_msgTypes,
 	}.Build()
 	File_kv_v1_ranges_proto = out.File

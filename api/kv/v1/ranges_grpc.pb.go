@@ -24,9 +24,7 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Ranges_Scan_FullMethodName  = "/kv.v1.Ranges/Scan"
-	Ranges_Check_FullMethodName = "/kv.v1.Ranges/Check"
-	Ranges_Hold_FullMethodName  = "/kv.v1.Ranges/Hold"
+	Ranges_Scan_FullMethodName = "/kv.v1.Ranges/Scan"
 )
 
 // RangesClient is the client API for Ranges service.
@@ -38,13 +36,6 @@ type RangesClient interface {
 	// sends one request and closes its side of the stream, at once unless it has set pause_after or
 	// keep_open.
 	Scan(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[NodeScanRequest, NodeScanPage], error)
-	// Check reports whether ranges have changed since their versions. If not, the scans that have those
-	// versions show one moment. Any node checks any slots. It requires cluster version 6.
-	Check(ctx context.Context, in *CheckRequest, opts ...grpc.CallOption) (*CheckResponse, error)
-	// Hold delays new writes in some ranges, so that a check can succeed. It responds once, when the hold
-	// is in effect. The hold ends with the call, after at most a second. It is advisory, and never changes
-	// a result. It requires cluster version 6.
-	Hold(ctx context.Context, in *HoldRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HoldResponse], error)
 }
 
 type rangesClient struct {
@@ -68,35 +59,6 @@ func (c *rangesClient) Scan(ctx context.Context, opts ...grpc.CallOption) (grpc.
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Ranges_ScanClient = grpc.BidiStreamingClient[NodeScanRequest, NodeScanPage]
 
-func (c *rangesClient) Check(ctx context.Context, in *CheckRequest, opts ...grpc.CallOption) (*CheckResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(CheckResponse)
-	err := c.cc.Invoke(ctx, Ranges_Check_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *rangesClient) Hold(ctx context.Context, in *HoldRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HoldResponse], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Ranges_ServiceDesc.Streams[1], Ranges_Hold_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[HoldRequest, HoldResponse]{ClientStream: stream}
-	if err := x.ClientStream.SendMsg(in); err != nil {
-		return nil, err
-	}
-	if err := x.ClientStream.CloseSend(); err != nil {
-		return nil, err
-	}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Ranges_HoldClient = grpc.ServerStreamingClient[HoldResponse]
-
 // RangesServer is the server API for Ranges service.
 // All implementations must embed UnimplementedRangesServer
 // for forward compatibility.
@@ -106,13 +68,6 @@ type RangesServer interface {
 	// sends one request and closes its side of the stream, at once unless it has set pause_after or
 	// keep_open.
 	Scan(grpc.BidiStreamingServer[NodeScanRequest, NodeScanPage]) error
-	// Check reports whether ranges have changed since their versions. If not, the scans that have those
-	// versions show one moment. Any node checks any slots. It requires cluster version 6.
-	Check(context.Context, *CheckRequest) (*CheckResponse, error)
-	// Hold delays new writes in some ranges, so that a check can succeed. It responds once, when the hold
-	// is in effect. The hold ends with the call, after at most a second. It is advisory, and never changes
-	// a result. It requires cluster version 6.
-	Hold(*HoldRequest, grpc.ServerStreamingServer[HoldResponse]) error
 	mustEmbedUnimplementedRangesServer()
 }
 
@@ -125,12 +80,6 @@ type UnimplementedRangesServer struct{}
 
 func (UnimplementedRangesServer) Scan(grpc.BidiStreamingServer[NodeScanRequest, NodeScanPage]) error {
 	return status.Error(codes.Unimplemented, "method Scan not implemented")
-}
-func (UnimplementedRangesServer) Check(context.Context, *CheckRequest) (*CheckResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Check not implemented")
-}
-func (UnimplementedRangesServer) Hold(*HoldRequest, grpc.ServerStreamingServer[HoldResponse]) error {
-	return status.Error(codes.Unimplemented, "method Hold not implemented")
 }
 func (UnimplementedRangesServer) mustEmbedUnimplementedRangesServer() {}
 func (UnimplementedRangesServer) testEmbeddedByValue()                {}
@@ -160,58 +109,19 @@ func _Ranges_Scan_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Ranges_ScanServer = grpc.BidiStreamingServer[NodeScanRequest, NodeScanPage]
 
-func _Ranges_Check_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(CheckRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(RangesServer).Check(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Ranges_Check_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(RangesServer).Check(ctx, req.(*CheckRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _Ranges_Hold_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(HoldRequest)
-	if err := stream.RecvMsg(m); err != nil {
-		return err
-	}
-	return srv.(RangesServer).Hold(m, &grpc.GenericServerStream[HoldRequest, HoldResponse]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Ranges_HoldServer = grpc.ServerStreamingServer[HoldResponse]
-
 // Ranges_ServiceDesc is the grpc.ServiceDesc for Ranges service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var Ranges_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "kv.v1.Ranges",
 	HandlerType: (*RangesServer)(nil),
-	Methods: []grpc.MethodDesc{
-		{
-			MethodName: "Check",
-			Handler:    _Ranges_Check_Handler,
-		},
-	},
+	Methods:     []grpc.MethodDesc{},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Scan",
 			Handler:       _Ranges_Scan_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
-		},
-		{
-			StreamName:    "Hold",
-			Handler:       _Ranges_Hold_Handler,
-			ServerStreams: true,
 		},
 	},
 	Metadata: "kv/v1/ranges.proto",

@@ -160,7 +160,7 @@ var File_peer_v1_rangechecks_proto protoreflect.FileDescriptor
 
 const file_peer_v1_rangechecks_proto_rawDesc = "" +
 	"\n" +
-	"\x19peer/v1/rangechecks.proto\x12\apeer.v1\x1a\x0ekv/v1/kv.proto\x1a\x12kv/v1/ranges.proto\"\xbf\x01\n" +
+	"\x19peer/v1/rangechecks.proto\x12\apeer.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\xbf\x01\n" +
 	"\x14CheckReplicasRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12 \n" +

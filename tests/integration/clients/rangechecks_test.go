@@ -206,7 +206,7 @@ func TestRG1_ChecksUseTheHistoryFilesUntilTheyArePurged(t *testing.T) {
 }
 
 // rangeCalls returns the errors of a transaction, a check and a hold on the keys from "d/" up to a bound.
-func rangeCalls(ctx context.Context, kv kvv1.KVClient, ranges kvv1.RangesClient, to string) (errs [3]error) {
+func rangeCalls(ctx context.Context, kv kvv1.KVClient, ranges kvv1.ChecksClient, to string) (errs [3]error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	keys := &kvv1.KeyRange{From: []byte("d/"), To: []byte(to)}
@@ -219,7 +219,7 @@ func rangeCalls(ctx context.Context, kv kvv1.KVClient, ranges kvv1.RangesClient,
 	return errs
 }
 
-func awaitHold(ctx context.Context, ranges kvv1.RangesClient, req *kvv1.HoldRequest) error {
+func awaitHold(ctx context.Context, ranges kvv1.ChecksClient, req *kvv1.HoldRequest) error {
 	hold, err := ranges.Hold(ctx, req)
 	if err == nil {
 		_, err = hold.Recv()
@@ -232,14 +232,14 @@ func TestRG4_RangesNeedReadPermissionAndHoldsBelongToTheirUser(t *testing.T) {
 		c := nodetest.StartSecure(t, nodetest.Options{}, &adminv1.AccessRole{Name: "reader", Rules: []*adminv1.AccessRule{{Prefix: []byte("d/"), Read: true}}})
 		conn := c.ConnAs("reader", 0)
 		for to, want := range map[string]kverr.Kind{"d0": kverr.None, "e": kverr.Denied} {
-			for i, err := range rangeCalls(t.Context(), kvv1.NewKVClient(conn), kvv1.NewRangesClient(conn), to) {
+			for i, err := range rangeCalls(t.Context(), kvv1.NewKVClient(conn), kvv1.NewChecksClient(conn), to) {
 				if kverr.KindOf(wire.ErrorFromStatus(err, wire.Unsent)) != want {
 					t.Errorf("call %d up to %q: %v", i, to, err)
 				}
 			}
 		}
 		req := &kvv1.HoldRequest{Ranges: []*kvv1.KeyRange{{From: []byte("d/"), To: []byte("d0")}}, OnBehalfOf: "other"}
-		if awaitHold(t.Context(), kvv1.NewRangesClient(conn), req) == nil {
+		if awaitHold(t.Context(), kvv1.NewChecksClient(conn), req) == nil {
 			t.Error("a user has taken the budget of another")
 		}
 	})
@@ -252,7 +252,7 @@ func TestRG4_AHoldDelaysOnlyItsRangeAndFailsNoWrite(t *testing.T) {
 		app.put("e/a", "")
 		conn := c.Conn(0)
 		defer conn.Close()
-		err := awaitHold(t.Context(), kvv1.NewRangesClient(conn), &kvv1.HoldRequest{Ranges: []*kvv1.KeyRange{{From: []byte("d/"), To: []byte("d0")}}})
+		err := awaitHold(t.Context(), kvv1.NewChecksClient(conn), &kvv1.HoldRequest{Ranges: []*kvv1.KeyRange{{From: []byte("d/"), To: []byte("d0")}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -274,7 +274,7 @@ func TestRG3_RangesNeedTheirClusterVersion(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.RangeCheckLevel - 1 }})
 		conn := c.Conn(0)
 		defer conn.Close()
-		for i, err := range rangeCalls(t.Context(), kvv1.NewKVClient(conn), kvv1.NewRangesClient(conn), "d0") {
+		for i, err := range rangeCalls(t.Context(), kvv1.NewKVClient(conn), kvv1.NewChecksClient(conn), "d0") {
 			if err == nil {
 				t.Errorf("call %d was served", i)
 			}
