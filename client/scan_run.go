@@ -72,6 +72,9 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 	}
 	*s.report = ScanReport{position: s.at}
 	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount && !s.consistent || v == verbDeleteRange
+	if s.consistent {
+		return s, nil // each of its tries starts anew
+	}
 	return s, s.start()
 }
 

@@ -26,6 +26,9 @@ type share struct {
 
 // round has each slot of the conditions checked once.
 func (c *Checker) round(ctx context.Context, req *Request) (Result, error) {
+	if req.oneView { // the replica that has the view needs no quorum
+		return c.checkShare(ctx, req, share{c.opts.Self, []shardmap.Arc{req.Conditions[0].Slots}}, nil)
+	}
 	var slots []shardmap.Arc
 	for _, cond := range req.Conditions {
 		slots = append(without(slots, cond.Slots), cond.Slots)
