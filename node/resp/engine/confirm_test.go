@@ -15,7 +15,7 @@ func TestRP5_KeysThatWereLockedDuringTheirReadAreReadAgain(t *testing.T) {
 			w.locked = true
 			reads := 0
 			w.before = func(*kvv1.Operation) kverr.Kind {
-				if reads++; reads > 2 { // a later read waits for the transaction, and both keys stay busy
+				if reads++; reads > 2*len(pipeline) { // a later read waits for the transaction, and both keys stay busy
 					w.put("{t}a", "new")
 					w.put("{t}b", "new")
 				}

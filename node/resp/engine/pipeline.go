@@ -184,6 +184,7 @@ func (s *Session) runTurn(commands []Command) (answered int) {
 		}
 	}
 	s.submit(commands)
+	s.repeatIfLocked(commands)
 	// Values can be too large to return together, and a batch can end in the middle of a command. Then the
 	// remaining reads are repeated one by one.
 	squeezed := false
@@ -206,6 +207,17 @@ func (s *Session) runTurn(commands []Command) (answered int) {
 	}
 	s.client.ReplyMemory.Release()
 	return answered
+}
+
+// repeatIfLocked gives a batch of reads a second chance, since repeating them one by one is much slower.
+func (s *Session) repeatIfLocked(commands []Command) {
+	locked := func(c Command) bool { return command.LockedMeanwhile(c.answers) }
+	writes := func(c Command) bool { return c.Plan.Writes() }
+	if len(commands) > 1 && slices.ContainsFunc(commands, locked) && !slices.ContainsFunc(commands, writes) {
+		forgetReads(commands)
+		s.client.ReplyMemory.Release()
+		s.submit(commands)
+	}
 }
 
 func forgetReads(commands []Command) {
