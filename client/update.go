@@ -112,6 +112,8 @@ type update struct {
 	scanned *Tx        // the last run, if it has scanned
 	hold    *rangeHold // which takes the place of a reservation for such runs
 	held    bool       // the current run began under it
+	// fastestCommit estimates a commit that waits for no hold.
+	fastestCommit time.Duration
 
 	ticket     *turns.Ticket
 	timeout    time.Duration // of the whole call
@@ -152,6 +154,7 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 		changed, err = u.commitIfUnchanged(ctx, tx, tx.writes)
 		if now := u.client.now(); err == nil {
 			u.ticket.Note(turns.Times{Run: now - u.runBegan, Commit: now - sent})
+			u.fastestCommit = min(cmp.Or(u.fastestCommit, now-sent), now-sent)
 		}
 		return changed, nil, err
 	}

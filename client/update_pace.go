@@ -32,7 +32,7 @@ func (u *update) admitCommit(ctx context.Context, tx *Tx) error {
 		return nil
 	}
 	if u.hold != nil { // it must not wait for a turn while writers wait for it
-		return u.requireTime(ctx, min(u.lastRun, u.timeout/4))
+		return u.requireTime(ctx, min(2*u.fastestCommit, u.timeout/4))
 	}
 	var keys []string
 	for i := 0; i < len(tx.writes) && len(keys) < maxTurnKeys; i++ {

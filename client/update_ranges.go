@@ -45,8 +45,12 @@ func (s *txScan) name() string { return cmp.Or(s.selected.from, "\x00") }
 func (tx *Tx) appendWrittenRanges(names []string) []string {
 	for _, s := range tx.scans {
 		written := slices.ContainsFunc(tx.writes, func(op Op) bool { return s.keys.contains(op.key) })
-		if written && !slices.Contains(names, s.name()) {
-			names = append(names, s.name())
+		name := s.name()
+		if s.selected.slots.Valid() { // workers that divide a range by slots cannot conflict
+			name += " in slots " + s.selected.slots.String()
+		}
+		if written && !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
 	return names
