@@ -55,7 +55,7 @@ func TestRG5_AHoldWaitsForEarlierWritesAndDelaysLaterOnes(t *testing.T) {
 		if !isClosed(h.Drained()) {
 			t.Error("the hold waits for an unrelated write")
 		}
-		if waited := table.Await(&later, puts("a"), time.Millisecond); waited != time.Millisecond {
+		if waited := table.Await(&later, puts("a"), time.Millisecond); waited != time.Millisecond || table.Delay() != waited {
 			t.Errorf("a write with little time waited for %v", waited)
 		}
 		time.Sleep(MaxHold)

@@ -24,20 +24,13 @@ const (
 // Table has the holds of a node, and its writes in flight. The zero value is ready for concurrent use.
 type Table struct {
 	active atomic.Bool
+	delay  atomic.Int64
 
 	mu      sync.Mutex
 	holds   []*Hold
 	ranges  int
 	budgets map[string]*budget // by user
 	writes  *Write             // a linked list, so that entering allocates nothing
-	stats   Stats
-}
-
-// Stats counts holds and what they have cost.
-type Stats struct {
-	Placed, Refused uint64
-	DelayedWrites   uint64
-	Delay           time.Duration // of all those writes
 }
 
 // Hold delays the new writes in some ranges.
@@ -66,7 +59,6 @@ func (t *Table) Place(user string, id uint64, ranges []keyrange.Range) (*Hold, e
 		wait = max(wait, retryAfter)
 	}
 	if wait > 0 {
-		t.stats.Refused++
 		return nil, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: wait, Message: "the user's holds have reached their limit on this node; retry"}
 	}
 	h := &Hold{table: t, id: id, owner: state.OwnerOf(user), ranges: ranges, budget: b, drained: make(chan struct{}), ended: make(chan struct{})}
@@ -83,7 +75,6 @@ func (t *Table) Place(user string, id uint64, ranges []keyrange.Range) (*Hold, e
 	t.holds = append(t.holds, h)
 	t.ranges += len(ranges)
 	b.ranges += len(ranges)
-	t.stats.Placed++
 	t.active.Store(true)
 	return h, nil
 }
@@ -112,12 +103,8 @@ func (t *Table) Has(id uint64) bool {
 	return slices.ContainsFunc(t.holds, func(h *Hold) bool { return h.id == id })
 }
 
-// Stats returns the current counts.
-func (t *Table) Stats() Stats {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.stats
-}
+// Delay returns how long all writes together have waited.
+func (t *Table) Delay() time.Duration { return time.Duration(t.delay.Load()) }
 
 // Drained is closed when the writes in the hold's ranges that began before it have ended.
 func (h *Hold) Drained() <-chan struct{} { return h.drained }

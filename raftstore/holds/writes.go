@@ -45,10 +45,7 @@ func (t *Table) Await(w *Write, ops []state.Op, limit time.Duration) (waited tim
 		}
 	}
 	waited = time.Since(began)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stats.DelayedWrites += uint64(len(ops))
-	t.stats.Delay += time.Duration(len(ops)) * waited
+	t.delay.Add(int64(len(ops)) * int64(waited))
 	return waited
 }
 
