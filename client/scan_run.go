@@ -73,7 +73,7 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 	*s.report = ScanReport{position: s.at}
 	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount && !s.consistent || v == verbDeleteRange
 	if s.consistent {
-		return s, nil // each of its tries starts anew
+		return s, nil // each of its tries has its own sources
 	}
 	return s, s.start()
 }
