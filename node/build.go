@@ -125,6 +125,7 @@ func (n *Node) buildBackups(s *services) {
 	})
 	snapshots.Clock = n.backups.Clock()
 	s.admin.Coordinator, s.backups = snapshots, n.backups.AdminService()
+	s.clock = n.backups.ClockService()
 	s.peer.Participant = &cuts.Participant{Dir: n.dir, Local: n.Store().Cuts(), Transactions: n.kv.Coordinator()}
 }
 

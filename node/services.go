@@ -36,6 +36,7 @@ type services struct {
 	setAside    recovery.SetAsideService
 	keepAlive   *keepalive.Service
 	backups     adminv1.BackupsServer
+	clock       adminv1.ClockServer
 	results     *verification.Results
 }
 
@@ -48,6 +49,7 @@ func (s *services) register(server grpc.ServiceRegistrar) {
 	adminv1.RegisterMaintenanceServer(server, s.maintenance)
 	adminv1.RegisterSetAsideServer(server, s.setAside)
 	adminv1.RegisterBackupsServer(server, s.backups)
+	adminv1.RegisterClockServer(server, s.clock)
 	kvv1.RegisterEphemeralServer(server, s.keepAlive)
 }
 

@@ -79,6 +79,8 @@ const (
 	ConsistentExportLevel = 5
 	// HistoryPurgeLevel is needed to record a purge of the change history in the shard map.
 	HistoryPurgeLevel = 6
+	// SeedLevel is needed to form a cluster whose shards are loaded from a backup.
+	SeedLevel = 6
 	// RangeCheckLevel is needed to check and hold key ranges, for consistent scans and in transactions.
 	RangeCheckLevel = 6
 	// IdempotencyPerKeyLevel is needed to accept one idempotency key for writes to different keys of a shard.

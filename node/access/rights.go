@@ -66,6 +66,7 @@ func OfMethod(fullName string) Right {
 // ofService has the services whose methods all need the same.
 var ofService = map[string]Right{
 	healthv1.Health_ServiceDesc.ServiceName:      Anybody,
+	adminv1.Seeds_ServiceDesc.ServiceName:        RootOnly,
 	kvv1.KV_ServiceDesc.ServiceName:              Keys,
 	kvv1.Ranges_ServiceDesc.ServiceName:          Keys,
 	kvv1.Checks_ServiceDesc.ServiceName:          Keys,
@@ -138,7 +139,7 @@ var ofMethod = map[string]Right{
 	adminv1.Admin_EndCut_FullMethodName:      Backup,
 	adminv1.Admin_MarkRestore_FullMethodName: Backup,
 
-	adminv1.Backups_ClusterTime_FullMethodName: Keys, // whoever may write a key may restore it
+	adminv1.Clock_ClusterTime_FullMethodName: Keys, // whoever may write a key may restore it
 
 	adminv1.Admin_GetAccess_FullMethodName: Grant,
 	adminv1.Admin_SetAccess_FullMethodName: Grant,

@@ -69,8 +69,16 @@ func majority(clocks []time.Time) (median time.Time, agreed bool) {
 	return median, near > max(1, len(clocks)/2)
 }
 
-// ClusterTime implements adminv1.BackupsServer.
-func (s adminService) ClusterTime(ctx context.Context, _ *adminv1.ClusterTimeRequest) (*adminv1.ClusterTimeResponse, error) {
+// ClockService returns the handler of admin.v1.Clock.
+func (j *Job) ClockService() adminv1.ClockServer { return clockService{j: j} }
+
+type clockService struct {
+	adminv1.UnimplementedClockServer
+	j *Job
+}
+
+// ClusterTime implements adminv1.ClockServer.
+func (s clockService) ClusterTime(ctx context.Context, _ *adminv1.ClusterTimeRequest) (*adminv1.ClusterTimeResponse, error) {
 	agreed := s.j.clock.Sync(ctx)
 	return &adminv1.ClusterTimeResponse{UnixUs: s.j.now().UnixMicro(), Agreed: agreed}, nil
 }

@@ -780,10 +780,11 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\x04lost\x18\b \x01(\bR\x04lost\x1a;\n" +
 	"\rUnusableEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x9a\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xce\x01\n" +
 	"\aBackups\x12\\\n" +
 	"\x11SetBackupSchedule\x12\".admin.v1.SetBackupScheduleRequest\x1a#.admin.v1.SetBackupScheduleResponse\x12e\n" +
-	"\x14RemoveBackupSchedule\x12%.admin.v1.RemoveBackupScheduleRequest\x1a&.admin.v1.RemoveBackupScheduleResponse\x12J\n" +
+	"\x14RemoveBackupSchedule\x12%.admin.v1.RemoveBackupScheduleRequest\x1a&.admin.v1.RemoveBackupScheduleResponse2S\n" +
+	"\x05Clock\x12J\n" +
 	"\vClusterTime\x12\x1c.admin.v1.ClusterTimeRequest\x1a\x1d.admin.v1.ClusterTimeResponseB3Z1github.com/ringfort/ringfort/api/admin/v1;adminv1b\x06proto3"
 
 var (
@@ -825,10 +826,10 @@ var file_admin_v1_backup_proto_depIdxs = []int32{
 	12, // 7: admin.v1.BackupStatus.unusable:type_name -> admin.v1.BackupStatus.UnusableEntry
 	3,  // 8: admin.v1.Backups.SetBackupSchedule:input_type -> admin.v1.SetBackupScheduleRequest
 	5,  // 9: admin.v1.Backups.RemoveBackupSchedule:input_type -> admin.v1.RemoveBackupScheduleRequest
-	0,  // 10: admin.v1.Backups.ClusterTime:input_type -> admin.v1.ClusterTimeRequest
+	0,  // 10: admin.v1.Clock.ClusterTime:input_type -> admin.v1.ClusterTimeRequest
 	4,  // 11: admin.v1.Backups.SetBackupSchedule:output_type -> admin.v1.SetBackupScheduleResponse
 	6,  // 12: admin.v1.Backups.RemoveBackupSchedule:output_type -> admin.v1.RemoveBackupScheduleResponse
-	1,  // 13: admin.v1.Backups.ClusterTime:output_type -> admin.v1.ClusterTimeResponse
+	1,  // 13: admin.v1.Clock.ClusterTime:output_type -> admin.v1.ClusterTimeResponse
 	11, // [11:14] is the sub-list for method output_type
 	8,  // [8:11] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
@@ -849,7 +850,7 @@ func file_admin_v1_backup_proto_init() {
 			NumEnums:      0,
 			NumMessages:   13,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_admin_v1_backup_proto_goTypes,
 		DependencyIndexes: file_admin_v1_backup_proto_depIdxs,

@@ -23,7 +23,6 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Backups_SetBackupSchedule_FullMethodName    = "/admin.v1.Backups/SetBackupSchedule"
 	Backups_RemoveBackupSchedule_FullMethodName = "/admin.v1.Backups/RemoveBackupSchedule"
-	Backups_ClusterTime_FullMethodName          = "/admin.v1.Backups/ClusterTime"
 )
 
 // BackupsClient is the client API for Backups service.
@@ -37,8 +36,6 @@ type BackupsClient interface {
 	SetBackupSchedule(ctx context.Context, in *SetBackupScheduleRequest, opts ...grpc.CallOption) (*SetBackupScheduleResponse, error)
 	// RemoveBackupSchedule stops backups and pruning. It deletes no backup.
 	RemoveBackupSchedule(ctx context.Context, in *RemoveBackupScheduleRequest, opts ...grpc.CallOption) (*RemoveBackupScheduleResponse, error)
-	// ClusterTime returns the time by which backups and recorded changes are dated. Any node serves it.
-	ClusterTime(ctx context.Context, in *ClusterTimeRequest, opts ...grpc.CallOption) (*ClusterTimeResponse, error)
 }
 
 type backupsClient struct {
@@ -69,16 +66,6 @@ func (c *backupsClient) RemoveBackupSchedule(ctx context.Context, in *RemoveBack
 	return out, nil
 }
 
-func (c *backupsClient) ClusterTime(ctx context.Context, in *ClusterTimeRequest, opts ...grpc.CallOption) (*ClusterTimeResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ClusterTimeResponse)
-	err := c.cc.Invoke(ctx, Backups_ClusterTime_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // BackupsServer is the server API for Backups service.
 // All implementations must embed UnimplementedBackupsServer
 // for forward compatibility.
@@ -90,8 +77,6 @@ type BackupsServer interface {
 	SetBackupSchedule(context.Context, *SetBackupScheduleRequest) (*SetBackupScheduleResponse, error)
 	// RemoveBackupSchedule stops backups and pruning. It deletes no backup.
 	RemoveBackupSchedule(context.Context, *RemoveBackupScheduleRequest) (*RemoveBackupScheduleResponse, error)
-	// ClusterTime returns the time by which backups and recorded changes are dated. Any node serves it.
-	ClusterTime(context.Context, *ClusterTimeRequest) (*ClusterTimeResponse, error)
 	mustEmbedUnimplementedBackupsServer()
 }
 
@@ -107,9 +92,6 @@ func (UnimplementedBackupsServer) SetBackupSchedule(context.Context, *SetBackupS
 }
 func (UnimplementedBackupsServer) RemoveBackupSchedule(context.Context, *RemoveBackupScheduleRequest) (*RemoveBackupScheduleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveBackupSchedule not implemented")
-}
-func (UnimplementedBackupsServer) ClusterTime(context.Context, *ClusterTimeRequest) (*ClusterTimeResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ClusterTime not implemented")
 }
 func (UnimplementedBackupsServer) mustEmbedUnimplementedBackupsServer() {}
 func (UnimplementedBackupsServer) testEmbeddedByValue()                 {}
@@ -168,24 +150,6 @@ func _Backups_RemoveBackupSchedule_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Backups_ClusterTime_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ClusterTimeRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(BackupsServer).ClusterTime(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Backups_ClusterTime_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(BackupsServer).ClusterTime(ctx, req.(*ClusterTimeRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Backups_ServiceDesc is the grpc.ServiceDesc for Backups service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -201,9 +165,113 @@ var Backups_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "RemoveBackupSchedule",
 			Handler:    _Backups_RemoveBackupSchedule_Handler,
 		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "admin/v1/backup.proto",
+}
+
+const (
+	Clock_ClusterTime_FullMethodName = "/admin.v1.Clock/ClusterTime"
+)
+
+// ClockClient is the client API for Clock service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Clock tells the time on which the nodes agree.
+type ClockClient interface {
+	// ClusterTime returns the time by which backups and recorded changes are dated. Any node serves it.
+	ClusterTime(ctx context.Context, in *ClusterTimeRequest, opts ...grpc.CallOption) (*ClusterTimeResponse, error)
+}
+
+type clockClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewClockClient(cc grpc.ClientConnInterface) ClockClient {
+	return &clockClient{cc}
+}
+
+func (c *clockClient) ClusterTime(ctx context.Context, in *ClusterTimeRequest, opts ...grpc.CallOption) (*ClusterTimeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ClusterTimeResponse)
+	err := c.cc.Invoke(ctx, Clock_ClusterTime_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// ClockServer is the server API for Clock service.
+// All implementations must embed UnimplementedClockServer
+// for forward compatibility.
+//
+// Clock tells the time on which the nodes agree.
+type ClockServer interface {
+	// ClusterTime returns the time by which backups and recorded changes are dated. Any node serves it.
+	ClusterTime(context.Context, *ClusterTimeRequest) (*ClusterTimeResponse, error)
+	mustEmbedUnimplementedClockServer()
+}
+
+// UnimplementedClockServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedClockServer struct{}
+
+func (UnimplementedClockServer) ClusterTime(context.Context, *ClusterTimeRequest) (*ClusterTimeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ClusterTime not implemented")
+}
+func (UnimplementedClockServer) mustEmbedUnimplementedClockServer() {}
+func (UnimplementedClockServer) testEmbeddedByValue()               {}
+
+// UnsafeClockServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ClockServer will
+// result in compilation errors.
+type UnsafeClockServer interface {
+	mustEmbedUnimplementedClockServer()
+}
+
+func RegisterClockServer(s grpc.ServiceRegistrar, srv ClockServer) {
+	// If the following call panics, it indicates UnimplementedClockServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Clock_ServiceDesc, srv)
+}
+
+func _Clock_ClusterTime_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ClusterTimeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClockServer).ClusterTime(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Clock_ClusterTime_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClockServer).ClusterTime(ctx, req.(*ClusterTimeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Clock_ServiceDesc is the grpc.ServiceDesc for Clock service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Clock_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "admin.v1.Clock",
+	HandlerType: (*ClockServer)(nil),
+	Methods: []grpc.MethodDesc{
 		{
 			MethodName: "ClusterTime",
-			Handler:    _Backups_ClusterTime_Handler,
+			Handler:    _Clock_ClusterTime_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -74,7 +74,7 @@ type CreateCutResponse struct {
 	// Its id.
 	Cut       []byte `protobuf:"bytes,1,opt,name=cut,proto3" json:"cut,omitempty"`
 	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The moment, as Backups.ClusterTime reports it. What is in the cut does not depend on it.
+	// The moment, as Clock.ClusterTime reports it. What is in the cut does not depend on it.
 	UnixUs uint64 `protobuf:"varint,3,opt,name=unix_us,json=unixUs,proto3" json:"unix_us,omitempty"`
 	// By their slots, each of which is in one of them.
 	Shards []*CutShard `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`

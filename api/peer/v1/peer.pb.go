@@ -5335,6 +5335,8 @@ type Plan struct {
 	// The number of shards was derived from the nodes, and not chosen by an operator. Set only from
 	// cluster version 4.
 	DefaultShards bool `protobuf:"varint,9,opt,name=default_shards,json=defaultShards,proto3" json:"default_shards,omitempty"`
+	// The backup from which the data shards will be seeded. Set only from cluster version 6.
+	SeedBackup    string `protobuf:"bytes,10,opt,name=seed_backup,json=seedBackup,proto3" json:"seed_backup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5430,6 +5432,13 @@ func (x *Plan) GetDefaultShards() bool {
 		return x.DefaultShards
 	}
 	return false
+}
+
+func (x *Plan) GetSeedBackup() string {
+	if x != nil {
+		return x.SeedBackup
+	}
+	return ""
 }
 
 type AcceptPlanRequest struct {
@@ -6514,7 +6523,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"Leadership\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"\xc8\x02\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\xe9\x02\n" +
 	"\x04Plan\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -6525,7 +6534,10 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x05nodes\x18\x06 \x03(\v2\x0f.kv.v1.NodeInfoR\x05nodes\x12!\n" +
 	"\fnext_replica\x18\a \x01(\x04R\vnextReplica\x12%\n" +
 	"\x0eenforce_access\x18\b \x01(\bR\renforceAccess\x12%\n" +
-	"\x0edefault_shards\x18\t \x01(\bR\rdefaultShards\"6\n" +
+	"\x0edefault_shards\x18\t \x01(\bR\rdefaultShards\x12\x1f\n" +
+	"\vseed_backup\x18\n" +
+	" \x01(\tR\n" +
+	"seedBackup\"6\n" +
 	"\x11AcceptPlanRequest\x12!\n" +
 	"\x04plan\x18\x01 \x01(\v2\r.peer.v1.PlanR\x04plan\"7\n" +
 	"\x12AcceptPlanResponse\x12!\n" +

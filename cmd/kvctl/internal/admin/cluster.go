@@ -33,6 +33,8 @@ type Cluster struct {
 
 // Conn has the administrative services of one node.
 type Conn struct {
+	adminv1.ClockClient
+	adminv1.SeedsClient
 	adminv1.AdminClient
 	adminv1.BackupsClient
 	adminv1.ClientsClient
@@ -62,6 +64,7 @@ func (c *Cluster) open(address string) (Conn, error) {
 		return Conn{}, fmt.Errorf("dial %s: %w", address, err)
 	}
 	return Conn{
+		adminv1.NewClockClient(conn), adminv1.NewSeedsClient(conn),
 		adminv1.NewAdminClient(conn), adminv1.NewBackupsClient(conn), adminv1.NewClientsClient(conn), adminv1.NewHistoryClient(conn),
 		adminv1.NewMaintenanceClient(conn), adminv1.NewSetAsideClient(conn), adminv1.NewSettingsClient(conn),
 		func() { conn.Close() },
