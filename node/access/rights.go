@@ -83,6 +83,9 @@ var ofService = map[string]Right{
 	// A schedule makes the nodes write all data to a place of the caller's choice, with their own credentials.
 	adminv1.Backups_ServiceDesc.ServiceName:   Grant,
 	peerv1.BackupJobs_ServiceDesc.ServiceName: Nodes,
+
+	adminv1.DeleteJobs_ServiceDesc.ServiceName: Keys,
+	peerv1.DeleteJobs_ServiceDesc.ServiceName:  Nodes,
 }
 
 var ofMethod = map[string]Right{
