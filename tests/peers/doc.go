@@ -7,6 +7,7 @@
 //	peers collections [flags]  one list beside Redis, and old and large collections
 //	peers txn [flags]          cross-shard transactions beside etcd's STM
 //	peers prefixes [flags]     listings and watches beside etcd
+//	peers large [flags]        bulk operations and requests on millions of keys
 //	peers ephemeral [flags]    ephemeral keys of many clients through faults
 //	peers idle [flags]         the CPU time of an idle node, with all variants running at once
 //
@@ -98,6 +99,11 @@
 //   - fanout: a writer puts one key and waits until all watchers have the value. The watchers share
 //     one client object, or have one each. They watch the key as a prefix, which in Ringfort covers
 //     all shards.
+//
+// # Large data
+//
+// The large command, unlike the others, runs one cluster at a time, and a new one in every round.
+// docs/reference/performance.md describes its rows.
 //
 // # Ephemeral keys
 //

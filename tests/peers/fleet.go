@@ -96,7 +96,7 @@ func (o *options) withFleet(ctx context.Context, fleet []*contender, run func() 
 
 // preload writes every key once, in batches.
 func (o *options) preload(ctx context.Context, c *contender, name func(int) string) error {
-	const writers, attempts = 16, 3
+	const writers = 16
 	batch := max(1, min(128, (512<<10)/(o.ValueSize+1))) // within etcd's limits on a transaction
 	s, err := c.system.connect(ctx)
 	if err != nil {
@@ -116,16 +116,23 @@ func (o *options) preload(ctx context.Context, c *contender, name func(int) stri
 			if len(keys) == 0 {
 				break
 			}
-			for range attempts { // An election under this load should not cost the whole run.
-				once, cancel := context.WithTimeout(ctx, stallTimeout)
-				err = s.putMany(once, keys, values)
-				if cancel(); err == nil {
-					break
-				}
-			}
+			err = putBatch(ctx, s, keys, values)
 		}
 		return err
 	})
+}
+
+// putBatch retries, because an election during a load should not cost the whole run.
+func putBatch(ctx context.Context, s store, keys []string, values [][]byte) (err error) {
+	const attempts = 3
+	for range attempts {
+		once, cancel := context.WithTimeout(ctx, stallTimeout)
+		err = s.putMany(once, keys, values)
+		if cancel(); err == nil {
+			break
+		}
+	}
+	return err
 }
 
 // settle waits until all servers have been nearly idle for one window, so that

@@ -19,6 +19,7 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"collections": runCollections,
 	"txn":         runTxn,
 	"prefixes":    runPrefixes,
+	"large":       runLarge,
 	"ephemeral":   runEphemeral,
 	"idle":        runIdle,
 	originCommand: runOriginReader,
@@ -32,7 +33,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, ephemeral, idle", name)
+		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, large, ephemeral, idle", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.

@@ -30,13 +30,9 @@ func (v variant) starter(nodes int) func(context.Context, setup) (system, error)
 		if err != nil {
 			return nil, err
 		}
-		flags := v.Flags
-		if v.Shards > 0 { // Splits and merges would change what is being compared.
-			flags = append([]string{"--split-bytes=0", "--split-load=0"}, flags...)
-		}
 		r := &ringfort{cluster: c}
 		if err := r.up(ctx, local.Config{
-			Binary: s.binary, Nodes: nodes, Shards: v.Shards, NodeFlags: flags, Secure: s.tls != nil,
+			Binary: s.binary, Nodes: nodes, Shards: v.Shards, NodeFlags: v.nodeFlags(), Secure: s.tls != nil,
 			FirstPort: cmp.Or(s.firstPort, firstPort),
 		}); err != nil {
 			r.stop()
@@ -44,6 +40,13 @@ func (v variant) starter(nodes int) func(context.Context, setup) (system, error)
 		}
 		return r, nil
 	}
+}
+
+func (v variant) nodeFlags() []string {
+	if v.Shards > 0 { // Splits and merges would change what is being compared.
+		return append([]string{"--split-bytes=0", "--split-load=0"}, v.Flags...)
+	}
+	return v.Flags
 }
 
 func (r *ringfort) up(ctx context.Context, cfg local.Config) (err error) {
