@@ -49,7 +49,7 @@ HELP_RUN     := build cluster cluster-down clean
 HELP_CHECK   := test test-all lint race verify soak
 HELP_FAULTS  := sim fault fuzz mutants upgrade
 HELP_SUITES  := test-redis redis-clients redis-apps redis-backlogs test-console kubernetes
-HELP_MEASURE := bench bench-peers bench-bullmq growth
+HELP_MEASURE := bench bench-peers bench-large bench-bullmq growth
 HELP_RELEASE := generate manifest cross dist dist-check
 HELP_MAIN    := $(HELP_RUN) $(HELP_CHECK) $(HELP_FAULTS) $(HELP_SUITES) $(HELP_MEASURE) $(HELP_RELEASE)
 TARGETS       = $(shell sed -n 's/^.PHONY: //p' Makefile)
@@ -368,12 +368,19 @@ bench-ranges: ## benchmark consistent scans and ranges in transactions on three 
 	$(GO) test -count=1 -v -timeout 60m ./tests/contract -run 'TestRangeRates/($(ONLY))' -contract.bench-rounds $(or $(ROUNDS),3) $(DURATION:%=-contract.bench-duration %)
 
 .PHONY: bench-peers
-bench-peers: linux-only build peers-tool ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|txn|prefixes|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
+bench-peers: linux-only build peers-tool bin/etcd ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|txn|prefixes|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
 	$(if $(CLIENTS),$(error CLIENTS=256 is now SHAPES=256/1, callers and client objects))
-	cd tests/peers && $(GO) build -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
 	cd tests/peers && $(GO) build -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
 	bin/peers $(strip $(SUITE) $(DELAY:%=-delay %) $(SHAPES:%=-shapes %) $(LOADS:%=-loads %) $(PARTS:%=-parts %) $(KEYS:%=-keys %) \
 		$(RATE:%=-rate %) $(ROUNDS:%=-rounds %) $(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(CHART:%=-chart %) $(JSON:%=-json %)) $(ARGS)
+
+.PHONY: bench-large
+bench-large: linux-only build peers-tool bin/etcd ## benchmark restores, deletes, scans and requests on millions of keys; needs 30 GB of disk and hours (KEYS=1000000,4000000 ROWS=load,list-tag|all SYSTEMS=etcd,ringfort ROUNDS=3 BEFORE=path/to/kvnode JSON=large.json ARGS=-h)
+	bin/peers large $(strip $(KEYS:%=-keys %) $(ROWS:%=-rows %) $(SYSTEMS:%=-systems %) $(ROUNDS:%=-rounds %) \
+		$(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(JSON:%=-json %)) $(ARGS)
+
+bin/etcd: tests/peers/go.mod
+	cd tests/peers && $(GO) build -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
 
 # Built without cgo like kvnode, so that Pebble alone allocates as it does in a node.
 .PHONY: peers-tool
