@@ -126,6 +126,7 @@ func (n *Node) buildBackups(s *services) {
 	snapshots.Clock = n.backups.Clock()
 	s.admin.Coordinator, s.backups = snapshots, n.backups.AdminService()
 	s.clock = n.backups.ClockService()
+	s.restores = cuts.RestoreService{Self: n.self.ID, Maps: n.maps, Pool: n.pool, Lead: n.controller.Lead, Activity: n.kv.Activity()}
 	s.peer.Participant = &cuts.Participant{Dir: n.dir, Local: n.Store().Cuts(), Transactions: n.kv.Coordinator()}
 }
 

@@ -31,6 +31,7 @@ type services struct {
 	admin       adminService
 	peer        peerService
 	settings    settings.Service
+	restores    cuts.RestoreService
 	history     purge.Service
 	maintenance *maintenance.Service
 	setAside    recovery.SetAsideService
@@ -45,6 +46,7 @@ func (s *services) register(server grpc.ServiceRegistrar) {
 	adminv1.RegisterAdminServer(server, &s.admin)
 	adminv1.RegisterClientsServer(server, &s.admin)
 	adminv1.RegisterSettingsServer(server, s.settings)
+	adminv1.RegisterRestoresServer(server, s.restores)
 	adminv1.RegisterHistoryServer(server, s.history)
 	adminv1.RegisterMaintenanceServer(server, s.maintenance)
 	adminv1.RegisterSetAsideServer(server, s.setAside)

@@ -77,6 +77,8 @@ const (
 	CompleteEventsLevel = 5
 	// ConsistentExportLevel is needed for nodes to keep a snapshot for an export beside that of a backup.
 	ConsistentExportLevel = 5
+	// CheckpointLevel is needed to store the checkpoint of a restore in the system shard.
+	CheckpointLevel = 6
 	// HistoryPurgeLevel is needed to record a purge of the change history in the shard map.
 	HistoryPurgeLevel = 6
 	// SeedLevel is needed to form a cluster whose shards are loaded from a backup.

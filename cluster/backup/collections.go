@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ringfort/ringfort/internal/collection"
 )
 
@@ -31,20 +29,19 @@ type CollectionTarget interface {
 // writes a small one at once. Any other stays incomplete until its last patch, so clients never see an
 // earlier state (BK3). Its errors are those of writes.
 type assembler struct {
-	*restoring
-	writes *errgroup.Group
-	index  *changeIndex
-	open   map[string]*draft
-	bytes  int // of all unsent elements
+	*writer
+	open  map[string]*draft
+	bytes int // of all unsent elements
 }
+
+func newAssembler(w *writer) *assembler { return &assembler{writer: w, open: make(map[string]*draft)} }
 
 // draft is a collection that is being restored.
 type draft struct {
-	key     string
-	expires uint64
-	due     bool
-	unsent  collection.Patch
-	bytes   int
+	entry  // without a value
+	due    bool
+	unsent collection.Patch
+	bytes  int
 
 	writing sync.WaitGroup // the write in flight, which owns the fields below
 	version uint64
@@ -52,25 +49,26 @@ type draft struct {
 }
 
 // offer takes a page of the backup, or the patch of the change with the number source.
-func (a *assembler) offer(ctx context.Context, source int64, key string, encoded []byte, expires uint64) {
-	final, changed := a.index.keys[key]
+func (a *assembler) offer(ctx context.Context, source int64, e entry) {
+	key := e.key
+	final := a.index.keys[key]
 	if final.source == nowhere || source < final.source {
 		return
 	}
-	if changed {
-		expires = final.expires
-	}
-	patch, err := collection.DecodePatch(encoded)
+	patch, err := collection.DecodePatch(e.value)
 	d := a.open[key]
 	if err == nil && patch.Replace != (d == nil) {
 		err = errors.New("the backup and its changes do not have the whole collection")
 	}
 	if err != nil {
-		a.writes.Go(func() error { return fmt.Errorf("key %q: %w", key, err) })
+		e.block.hold() // it must never finish
+		a.fail(ctx, fmt.Errorf("key %q: %w", key, err))
 		return
 	}
 	if d == nil {
-		d = &draft{key: key, expires: expires, due: expires != 0 && int64(expires) <= a.now().UnixMicro()}
+		d = &draft{entry: entry{key: key, expires: e.expires, block: e.block}}
+		_, d.due = a.ttlOf(e.expires)
+		d.block.hold()
 		a.open[key] = d
 	}
 	a.bytes += d.add(patch)
@@ -112,7 +110,7 @@ func (a *assembler) finish(ctx context.Context) {
 
 // send starts to write the unsent elements, once the earlier ones are written.
 func (a *assembler) send(ctx context.Context, d *draft, last bool) {
-	patch := d.unsent
+	patch, bytes := d.unsent, len(d.key)+d.bytes
 	patch.Incomplete = patch.Incomplete || !last
 	a.bytes -= d.bytes
 	d.unsent.Replace, d.unsent.Elements, d.bytes = false, nil, 0
@@ -121,10 +119,13 @@ func (a *assembler) send(ctx context.Context, d *draft, last bool) {
 	}
 	d.writing.Wait()
 	d.writing.Add(1)
-	a.writes.Go(func() error {
+	started := a.start(ctx, 1, bytes, func() error {
 		defer d.writing.Done()
 		return a.patch(ctx, d, patch, last)
 	})
+	if !started {
+		d.writing.Done()
+	}
 }
 
 func (r *restoring) patch(ctx context.Context, d *draft, patch collection.Patch, last bool) error {
@@ -133,7 +134,7 @@ func (r *restoring) patch(ctx context.Context, d *draft, patch collection.Patch,
 	case !capable:
 		return fmt.Errorf("key %q: the target does not accept collections", d.key)
 	case d.due: // an interrupted restore may have left a part of it, which has no TTL
-		r.count(&r.done.Due)
+		r.release(d.block, tally{Due: 1})
 		return r.delete(ctx, d.key)
 	}
 	var ttl time.Duration
@@ -146,8 +147,9 @@ func (r *restoring) patch(ctx context.Context, d *draft, patch collection.Patch,
 	if !last && (d.err == nil || errors.Is(d.err, ErrExists)) {
 		return nil
 	}
-	if d.err == nil && patch.Incomplete {
-		r.count(&r.done.Incomplete)
+	var t tally
+	if patch.Incomplete {
+		t.Incomplete = 1
 	}
-	return r.conclude(d.key, ttl, d.err)
+	return r.conclude(d.entry, t, d.version, d.err)
 }

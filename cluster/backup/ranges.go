@@ -220,17 +220,17 @@ func (c *creation) readRange(ctx context.Context, part *adminv1.CutShard) (Range
 			return w.done, err
 		}
 		after = page.GetLast()
-		if err := c.slowDown(ctx, size); err != nil {
+		if err := waitFor(ctx, c.limit, size); err != nil {
 			return Range{}, err
 		}
 	}
 }
 
-// slowDown waits until so many bytes may have been read.
-func (c *creation) slowDown(ctx context.Context, size int) error {
-	for size > 0 && c.limit.Limit() != rate.Inf {
-		n := min(size, c.limit.Burst())
-		if err := c.limit.WaitN(ctx, n); err != nil {
+// waitFor waits until a limit allows so many bytes.
+func waitFor(ctx context.Context, limit *rate.Limiter, size int) error {
+	for size > 0 && limit.Limit() != rate.Inf {
+		n := min(size, limit.Burst())
+		if err := limit.WaitN(ctx, n); err != nil {
 			return err
 		}
 		size -= n

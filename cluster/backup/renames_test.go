@@ -67,8 +67,8 @@ func TestBK3_RenamedCollectionsAreRestoredUnderTheirFinalNames(t *testing.T) {
 				tape.must(want.Put(t.Context(), key, []byte(elements), 0))
 			}
 		}
-		r := &restoring{from: tape.store, to: got, progress: func(int) {}}
-		tape.must(r.run(t.Context(), tape.past(time.UnixMicro(int64(at))), only, []int{maxIndexBytes, 6000}[seed/2%2]))
+		r := newRestoring(t.Context(), tape.store, nil, got, RestoreOptions{Only: only, Progress: func(int) {}})
+		tape.must(r.run(t.Context(), tape.past(time.UnixMicro(int64(at))), []int{maxIndexBytes, 6000}[seed/2%2]))
 		if same(t, got.memory, want); t.Failed() {
 			t.Fatalf("seed %d, at version %d", seed, at)
 		}

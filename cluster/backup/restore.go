@@ -5,20 +5,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
-
-// writesAtOnce are under way at a time in a restore.
-const writesAtOnce = 256
 
 // Target is what a backup is written to. Safe for concurrent use.
 type Target interface {
@@ -27,6 +26,19 @@ type Target interface {
 	// Delete is called for keys that were deleted or expired after the backup. An earlier,
 	// interrupted restore may have written them.
 	Delete(ctx context.Context, key string) error
+}
+
+// ShardedTarget is a target whose shards are written concurrently, and in batches instead of with Put.
+type ShardedTarget interface {
+	CollectionTarget
+	// Shards divides all slots into ranges. Only the speed suffers if they are out of date.
+	Shards(ctx context.Context) []shardmap.Arc
+	// PutBatch is Put for several keys. It returns the version or the error of each.
+	PutBatch(ctx context.Context, pairs []client.KV, ttls []time.Duration) []client.WriteResult
+	// Scan returns the keys of all types in some slots, by slot and key.
+	Scan(ctx context.Context, slots shardmap.Arc, opts ...client.ScanOption) iter.Seq2[client.Item, error]
+	// Now returns the time by which those keys expire.
+	Now() time.Time
 }
 
 // ErrExists is how a Target reports that it kept the value that a key already had.
@@ -57,6 +69,38 @@ type Restored struct {
 	Txns       TxnReport
 	// EphemeralWrites counts the recorded changes that left a key absent because it was ephemeral.
 	EphemeralWrites int64
+	// Present is the part of Records that an interrupted restore had written, and that was left as it was.
+	Present int64
+}
+
+func (r *Restored) add(t tally) {
+	r.Records += t.Records
+	r.Expiring += t.Expiring
+	r.Due += t.Due
+	r.Existing += t.existing
+	r.Incomplete += t.Incomplete
+	r.Present += t.present
+}
+
+// RestoreOptions control RestoreWith. Only Progress is required.
+type RestoreOptions struct {
+	Only Selection
+	// Progress is told of the bytes that were read, from several goroutines.
+	Progress func(int)
+	// Rate limits the bytes of keys and values that are written per second, unless it is 0.
+	Rate int64
+	// Busy makes the restore yield to clients; see bulk.NewPacer.
+	Busy func() float64
+
+	// The other options are for full restores into a ShardedTarget.
+
+	// Checkpoint is updated as the restore proceeds.
+	Checkpoint *Checkpoint
+	// Resumed leaves the keys as they are that the target already has from an interrupted restore.
+	Resumed bool
+	// Seeded says that the target has all Seedable records of the backup that have not expired. It
+	// overrides Checkpoint and Resumed. The target must carry out deletes.
+	Seeded bool
 }
 
 // Restore writes all keys of a backup. keys are for an encrypted one.
@@ -69,19 +113,24 @@ func (p *Past) Restore(ctx context.Context, from Storage, keys Keys, to Target, 
 	return p.RestoreSelected(ctx, from, keys, Selection{}, to, progress)
 }
 
-// RestoreSelected writes the selected keys as they were at p.At, with their expiration times. Each
+// RestoreSelected writes the selected keys at full speed.
+func (p *Past) RestoreSelected(ctx context.Context, from Storage, keys Keys, only Selection, to Target, progress func(int)) (Restored, error) {
+	return p.RestoreWith(ctx, from, keys, to, RestoreOptions{Only: only, Progress: progress})
+}
+
+// RestoreWith writes the selected keys as they were at p.At, with their expiration times. Each
 // key is written once, so clients of a live target never see an intermediate value. Nothing is
 // written if a pack is missing, and each pack's checksum is verified before it is used. Cross-slot
 // transactions are kept whole, regardless of the selection, so separate restores of one time agree.
-func (p *Past) RestoreSelected(ctx context.Context, from Storage, keys Keys, only Selection, to Target, progress func(int)) (Restored, error) {
+func (p *Past) RestoreWith(ctx context.Context, from Storage, keys Keys, to Target, o RestoreOptions) (Restored, error) {
 	if p.MissingKey(keys) != "" {
 		return Restored{}, fmt.Errorf("backup %s or its changes are encrypted, and the private key is missing", p.ID)
 	}
-	if err := p.VerifySelected(ctx, from, only, false); err != nil {
+	if err := p.VerifySelected(ctx, from, o.Only, false); err != nil {
 		return Restored{}, fmt.Errorf("nothing was written: %w", err)
 	}
-	r := &restoring{from: from, keys: keys, to: to, only: only, progress: progress}
-	err := r.run(ctx, p, only, maxIndexBytes)
+	r := newRestoring(ctx, from, keys, to, o)
+	err := r.run(ctx, p, maxIndexBytes)
 	return r.done, err
 }
 
@@ -121,27 +170,56 @@ type restoring struct {
 	limits   slotLimits
 	now      func() time.Time
 
+	shards  []shardmap.Arc
+	streams int           // that run at a time
+	rate    *rate.Limiter // its burst is the size of a batch
+	pacer   *bulk.Pacer
+
+	checkpoint *Checkpoint
+	resumed    ShardedTarget // nil unless it has keys from an interrupted restore
+	seeded     bool
+
 	mu   sync.Mutex
 	done Restored
 }
 
+func newRestoring(ctx context.Context, from Storage, keys Keys, to Target, o RestoreOptions) *restoring {
+	r := &restoring{
+		from: from, keys: keys, to: to, only: o.Only, progress: o.Progress, seeded: o.Seeded,
+		shards: []shardmap.Arc{{To: shardmap.Slots}}, rate: rate.NewLimiter(rate.Inf, batchBytes),
+	}
+	sharded, is := to.(ShardedTarget)
+	if is {
+		r.shards = sharded.Shards(ctx)
+	}
+	if !o.Seeded { // the versions of seeded keys are unknown
+		if r.checkpoint = o.Checkpoint; o.Resumed {
+			r.resumed = sharded
+		}
+	}
+	if o.Rate > 0 {
+		r.rate = rate.NewLimiter(rate.Limit(o.Rate), int(min(o.Rate/10+1, batchBytes)))
+	}
+	r.streams = min(len(r.shards), maxStreams)
+	r.pacer = bulk.NewPacer(r.streams*batchesAtOnce*batchKeys, o.Busy)
+	return r
+}
+
 // run restores as many slots in each round as fit in an index of indexBytes; usually that is all.
-func (r *restoring) run(ctx context.Context, p *Past, left Selection, indexBytes int) (err error) {
+func (r *restoring) run(ctx context.Context, p *Past, indexBytes int) (err error) {
 	if r.now = p.Now; r.now == nil {
 		r.now = time.Now
 	}
 	if r.limits, r.done.Txns.Unchecked, err = r.wholeTxns(ctx, p, indexBytes/2); err != nil {
 		return err
 	}
+	left := r.only
 	for left.Slots = orAllSlots(left.Slots); left.Slots.Len() > 0; {
 		index, err := r.indexChanges(ctx, p, left, indexBytes)
 		if err != nil {
 			return err
 		}
-		writes, writing := errgroup.WithContext(ctx)
-		writes.SetLimit(writesAtOnce)
-		writes.Go(func() error { return r.write(writing, writes, p, index) })
-		if err := writes.Wait(); err != nil {
+		if err := (&round{restoring: r, past: p, index: index}).run(ctx); err != nil {
 			return err
 		}
 		left.Slots.From = index.Slots.To
@@ -168,69 +246,6 @@ func (r *restoring) indexChanges(ctx context.Context, p *Past, only Selection, i
 	index = newChangeIndex(only, indexBytes)
 	index.names = names
 	return index, r.eachChange(ctx, p, names.relabel(index.add), ignore)
-}
-
-// write starts one write for each key of the index's selection.
-func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, index *changeIndex) error {
-	collections := &assembler{restoring: r, writes: writes, index: index, open: make(map[string]*draft)}
-	offer := func(source int64, key, value []byte, expires uint64, isPatch bool) {
-		if !index.has(key) || ctx.Err() != nil {
-			return
-		}
-		r.progress(len(key) + len(value))
-		if last, changed := index.keys[string(key)]; isPatch {
-			collections.offer(ctx, source, string(key), value, expires)
-		} else if !changed {
-			writes.Go(func() error { return r.put(ctx, string(key), value, expires, false) })
-		} else if last.source == source {
-			writes.Go(func() error { return r.put(ctx, string(key), value, last.expires, true) })
-		}
-	}
-	for _, pack := range p.packsIn(index.Slots) {
-		err := r.eachRecord(ctx, pack, p.ToKey, func(c *adminv1.CutRecord) error {
-			if key, survives := index.names.of(c.GetKey(), 0); survives {
-				offer(inBackup, key, c.GetValue(), c.GetExpires(), c.GetPage())
-			}
-			return ctx.Err()
-		})
-		if err != nil {
-			return err
-		}
-	}
-	restore := func(n int64, c *kvv1.Change) {
-		if c.GetEphemeral() && index.has(c.GetKey()) {
-			r.count(&r.done.EphemeralWrites)
-		}
-		offer(n, c.GetKey(), c.GetValue(), c.GetExpiresUs(), c.GetKind() == kvv1.ChangeKind_CHANGE_KIND_COLLECTION)
-	}
-	omit := func(version uint64, key []byte) {
-		if index.has(key) {
-			r.done.Txns.omit(version) // no other goroutine uses this field
-		}
-	}
-	if err := r.eachChange(ctx, p, index.names.relabel(restore), omit); err != nil {
-		return err
-	}
-	collections.finish(ctx)
-	for key, last := range index.keys {
-		if last.source == nowhere && ctx.Err() == nil {
-			writes.Go(func() error { return r.delete(ctx, key) })
-		}
-	}
-	return ctx.Err()
-}
-
-// eachRecord calls fn for the records of a pack, or of all packs that an index lists.
-func (r *restoring) eachRecord(ctx context.Context, pack Pack, toKey string, fn func(*adminv1.CutRecord) error) error {
-	if !pack.isIndex() {
-		return readPack(ctx, r.from, r.keys, &pack, toKey, fn)
-	}
-	dir := dirOf(r.from, pack.Slot)
-	listed, err := pack.listed(ctx, r.from)
-	for i := 0; err == nil && i < len(listed); i++ {
-		err = dir.locate(readPack(ctx, dir, r.keys, &listed[i], toKey, fn))
-	}
-	return err
 }
 
 type changeFunc func(n int64, version uint64, c *kvv1.Change)
@@ -273,48 +288,4 @@ func (r *restoring) eachSet(ctx context.Context, p *Past, wanted func(*Segment) 
 		seen = seen.with(positionOf(s.To))
 	}
 	return nil
-}
-
-// put writes a value unless it has expired. A key that changed after the backup is then deleted.
-func (r *restoring) put(ctx context.Context, key string, value []byte, expires uint64, changed bool) error {
-	ttl := time.Duration(0)
-	if expires != 0 {
-		if ttl = timeOf(expires).Sub(r.now()); ttl <= 0 {
-			r.count(&r.done.Due)
-			if changed {
-				return r.delete(ctx, key)
-			}
-			return nil
-		}
-	}
-	return r.conclude(key, ttl, r.to.Put(ctx, r.only.nameOf(key), value, ttl))
-}
-
-// conclude counts a key by the outcome of its write.
-func (r *restoring) conclude(key string, ttl time.Duration, err error) error {
-	switch {
-	case errors.Is(err, ErrExists):
-		r.count(&r.done.Existing)
-	case err != nil:
-		return fmt.Errorf("key %q: %w", r.only.nameOf(key), err)
-	default:
-		r.count(&r.done.Records)
-		if ttl != 0 {
-			r.count(&r.done.Expiring)
-		}
-	}
-	return nil
-}
-
-func (r *restoring) delete(ctx context.Context, key string) error {
-	if err := r.to.Delete(ctx, r.only.nameOf(key)); err != nil {
-		return fmt.Errorf("key %q: %w", key, err)
-	}
-	return nil
-}
-
-func (r *restoring) count(counter *int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	*counter++
 }

@@ -66,8 +66,8 @@ func TestSelectedKeysAreWrittenOnceWithTheirFinalValue(t *testing.T) {
 				return !strings.HasPrefix(key, prefix) || !slots.Contains(shardmap.SlotOf([]byte(key)))
 			})
 			got := &writeOnce{memory: newMemory(1)}
-			r := &restoring{from: storage, to: got, progress: func(int) {}}
-			l.must(r.run(t.Context(), p, Selection{Prefix: []byte(prefix), Slots: slots}, l.rng.IntN(40*indexEntryBytes)))
+			r := newRestoring(t.Context(), storage, nil, got, RestoreOptions{Only: Selection{Prefix: []byte(prefix), Slots: slots}, Progress: func(int) {}})
+			l.must(r.run(t.Context(), p, l.rng.IntN(40*indexEntryBytes)))
 			if len(got.records) != len(want) || int(r.done.Records) != len(want) {
 				t.Fatalf("%q in %v: %d keys, reported as %d; want %d", prefix, slots, len(got.records), r.done.Records, len(want))
 			}

@@ -4,16 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
-// ClusterTarget is a cluster as a CollectionTarget.
+// ClusterTarget is a cluster as a ShardedTarget.
 type ClusterTarget struct {
 	Client   *client.Client // it selects database.All
 	Timeout  time.Duration  // of each request
@@ -26,10 +29,52 @@ var ErrUnfinished = errors.New("refuses commands until it is written again or de
 
 // stored translates a key that began with the marker of the databases before they existed.
 func stored(key string) string {
-	if !database.Marked(key) || database.Valid([]byte(key)) {
+	if !needsTranslation(key) {
 		return key
 	}
 	return string(database.Number(0).Store([]byte(key)))
+}
+
+func needsTranslation[K string | []byte](key K) bool {
+	return database.Marked(key) && !database.Valid([]byte(key))
+}
+
+var putEach = clienthooks.PutEach.(func(*client.Client, context.Context, []client.KV, []time.Duration, []client.WriteOption) []client.WriteResult)
+
+// Shards implements ShardedTarget.
+func (t ClusterTarget) Shards(ctx context.Context) []shardmap.Arc {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	return clienthooks.ShardSlots(ctx, t.Client)
+}
+
+// Scan implements ShardedTarget.
+func (t ClusterTarget) Scan(ctx context.Context, slots shardmap.Arc, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
+	return t.Client.Scan(ctx, client.All().InSlots(slots), append(opts, client.BySlot(), client.AnyType())...)
+}
+
+// Now implements ShardedTarget.
+func (t ClusterTarget) Now() time.Time { return t.Client.ShardTime() }
+
+// PutBatch implements ShardedTarget.
+func (t ClusterTarget) PutBatch(ctx context.Context, pairs []client.KV, ttls []time.Duration) []client.WriteResult {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	var opts []client.WriteOption
+	if t.IfAbsent {
+		opts = append(opts, client.IfAbsent())
+	}
+	pairs = slices.Clone(pairs)
+	for i := range pairs {
+		pairs[i].Key = stored(pairs[i].Key)
+	}
+	results := putEach(t.Client, ctx, pairs, ttls, opts)
+	for i := range results {
+		if errors.Is(results[i].Err, client.ErrConditionFailed) {
+			results[i].Err = ErrExists
+		}
+	}
+	return results
 }
 
 // Put implements Target.

@@ -276,8 +276,8 @@ func TestTransactionsAreRestoredWhole(t *testing.T) {
 			only := Selection{Prefix: []byte([]string{"", "1"}[m.rng.IntN(2)]), Slots: shardmap.Arc{From: shardmap.Slot(m.rng.IntN(2) * 5000), To: shardmap.Slots}}
 			maps.DeleteFunc(want, func(key string, _ *adminv1.CutRecord) bool { return !only.has([]byte(key)) })
 			got := newMemory(1)
-			r := &restoring{from: tape.store, to: got, progress: func(int) {}}
-			tape.must(r.run(t.Context(), tape.past(at), only, []int{maxIndexBytes, 16 * txnBytes}[m.rng.IntN(2)]))
+			r := newRestoring(t.Context(), tape.store, nil, got, RestoreOptions{Only: only, Progress: func(int) {}})
+			tape.must(r.run(t.Context(), tape.past(at), []int{maxIndexBytes, 16 * txnBytes}[m.rng.IntN(2)]))
 			if same(t, got, &memory{records: want}); t.Failed() {
 				t.Fatalf("at %d; repeat with -model.seed=%d -model.runs=1", at.UnixMicro(), seed)
 			}

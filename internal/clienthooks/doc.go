@@ -3,7 +3,11 @@
 // this package cannot import it; package collectionclient adds the types.
 package clienthooks
 
-import "github.com/ringfort/ringfort/shardmap"
+import (
+	"context"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
 
 var (
 	// Position returns the client.Token from which a watch delivers the changes after these versions.
@@ -14,6 +18,10 @@ var (
 	ClusterOf func(token any) string
 	// LooksLate reports whether a version is some seconds old by the clocks that a *client.Client knows.
 	LooksLate func(client any, version uint64) bool
+	// ShardSlots divides all slots by their shards, as far as a *client.Client knows them once it has connected.
+	ShardSlots func(ctx context.Context, client any) []shardmap.Arc
+	// PutEach is a function like PutMany with a TTL for each key. Package backup has its type.
+	PutEach any
 	// CommandOp returns a client.Op that runs an encoded command on a collection.
 	CommandOp func(key string, command []byte) any
 	// WithCommand returns a client.ReadOption with which a Get runs one.

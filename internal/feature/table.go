@@ -69,6 +69,7 @@ var (
 // The features of cluster version 6.
 var (
 	LargeMembers      = row(shardmap.LargeMemberLevel, "members of sorted sets above 7 MiB", "reference/limits.md")
+	Checkpoints       = row(shardmap.CheckpointLevel, "checkpoints of restores", "operate/restore.md")
 	Unindexing        = row(shardmap.UnindexLevel, "reclaiming the index entries of rewritten TTLs", "reference/storage.md")
 	IdempotencyPerKey = row(shardmap.IdempotencyPerKeyLevel, "one idempotency key for writes to different keys", "concepts/consistency.md#reused-identifiers")
 	HistoryPurge      = row(shardmap.HistoryPurgeLevel, "lasting purges of the change history", "operate/security.md")

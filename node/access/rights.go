@@ -137,6 +137,10 @@ var ofMethod = map[string]Right{
 	adminv1.SetAside_ExportSetAside_FullMethodName:  Backup,
 	adminv1.SetAside_DiscardSetAside_FullMethodName: Operate,
 
+	adminv1.Restores_SaveCheckpoint_FullMethodName: Backup,
+	adminv1.Restores_LoadCheckpoint_FullMethodName: Backup,
+	adminv1.Restores_ClientActivity_FullMethodName: Keys, // whoever may import keys must be able to yield
+
 	adminv1.Admin_CreateCut_FullMethodName:   Backup,
 	adminv1.Admin_ReadCut_FullMethodName:     Backup,
 	adminv1.Admin_EndCut_FullMethodName:      Backup,

@@ -6,5 +6,6 @@
 // [Participant] on each node carries out those steps. ADR 0010 explains why the result is consistent.
 //
 // The coordinator also serves the pages of the local shards, and records that a restore is under way,
-// during which it takes no snapshot.
+// during which it takes no snapshot. [RestoreService] stores the checkpoint of that restore, and tells
+// restores and imports how busy clients keep the nodes.
 package cuts

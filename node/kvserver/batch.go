@@ -29,6 +29,7 @@ type batch struct {
 	answers             []kvv1.Answer // one per operation, ids set
 	charge              int
 	failed              [numOps]int   // operations that were refused
+	bulk                bool          // as in caller
 	explained           bool          // some operation asked for its timing
 	leaseWait           time.Duration // how long a write has waited for cache leases
 	holdWait, checkTime time.Duration // see Timing
@@ -161,7 +162,7 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 func (s *Server) newBatch(t *shardBatch, ops []int32, in requestBatch) batch {
 	s.measures.batches.Add(1)
 	b := batch{server: s, responder: in.responder, shard: t.shard, quota: t.quota, arrived: in.arrived, answers: make([]kvv1.Answer, len(ops))}
-	b.arcEpoch = in.ops[ops[0]].ArcEpoch
+	b.arcEpoch, b.bulk = in.ops[ops[0]].ArcEpoch, in.caller.bulk
 	for _, index := range ops {
 		if in.ops[index].ArcEpoch != b.arcEpoch {
 			b.arcEpoch = 0
@@ -306,6 +307,7 @@ func (b *writeBatch) measure() time.Duration {
 	}
 	took := m.took(&m.writes, b.arrived, len(b.answers), failed)
 	m.answered.Add(1)
+	b.recordActivity(took)
 	return took
 }
 
@@ -317,6 +319,7 @@ func (b *readBatch) measure() time.Duration {
 	}
 	took := m.took(&m.reads, b.arrived, len(b.answers), b.failed[OpGet])
 	m.answered.Add(1)
+	b.recordActivity(took)
 	return took
 }
 

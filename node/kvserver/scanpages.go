@@ -63,6 +63,9 @@ func (p *pager) next(items int) (page scan.Page, err error) {
 			return err
 		})
 		if err != nil || page.Done || page.Count > 0 || len(page.Items) > 0 || time.Since(began) >= pageEvery {
+			if !p.call.bulk {
+				p.call.server.activity.Record(began, time.Since(began))
+			}
 			return page, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/workers"
@@ -31,6 +32,7 @@ type Server struct {
 	audience         *audience
 	counters         counters
 	measures         measures
+	activity         bulk.Activity
 	observer         Observer // may be nil
 	memory           *clientmem.Pool
 	refusedForMemory atomic.Uint64

@@ -37,6 +37,7 @@ func (k streamKind) String() string {
 type serverStream struct {
 	server *Server
 	kind   streamKind
+	bulk   bool // as in caller
 	usage  *userlimit.User
 	ctx    context.Context // of the sending; ends with the call and with the server's draining
 	stall  *time.Timer
@@ -52,7 +53,7 @@ func (s *Server) serveStream(rpc context.Context, kind streamKind, most int, sen
 		return wire.StatusFromError(err)
 	}
 	ctx, cancel := context.WithCancel(rpc)
-	call := &serverStream{server: s, kind: kind, usage: s.usage(rpc), ctx: ctx}
+	call := &serverStream{server: s, kind: kind, bulk: isBulk(rpc), usage: s.usage(rpc), ctx: ctx}
 	stalled := make(chan struct{}, 1)
 	call.stall = time.AfterFunc(s.opts.StallTimeout, func() { wake.Up(stalled) })
 	call.stall.Stop()

@@ -136,6 +136,7 @@ func (st *stream) acceptHello(hello *kvv1.ClientHello) error {
 			cluster, hello.ClusterId)
 	}
 	st.owner = s.ownerOf(st.rpc.Context())
+	st.caller.bulk = isBulk(st.rpc.Context())
 	st.caller.firstKinds = hello.NewestErrorKind < uint32(kverr.Denied)
 	st.olderKinds = hello.NewestErrorKind < uint32(kverr.WrongType)
 	switch len(hello.ClientId) {

@@ -41,6 +41,7 @@ type caller struct {
 	client     state.ClientID
 	named      bool // client is set
 	lowestOpen uint64
+	bulk       bool // its operations do not count as the activity of clients
 	firstKinds bool // the client knows only the error kinds of the first release
 	port       bool // a node has assigned the request ids, for its HTTP or Redis port
 }

@@ -127,6 +127,9 @@ func RestoringEntry(backup string) Entry {
 // RestoringKey is the key of that entry.
 func RestoringKey() []byte { return []byte(restoringKey) }
 
+// CheckpointKey is the key of the last restore's checkpoint. The map does not depend on it.
+func CheckpointKey() []byte { return []byte("restore-checkpoint") }
+
 // AccessEntry says who may do what.
 func AccessEntry(table *adminv1.AccessTable) Entry { return encode(accessKey, table) }
 

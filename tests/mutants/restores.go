@@ -7,7 +7,7 @@ var restores = []Mutant{
 		Name: "restore-replays-old-values",
 		Bug:  "A restore writes every past value of a key, so applications see them and --if-absent keeps the oldest.",
 		Edits: []Edit{{
-			File: "cluster/backup/restore.go",
+			File: "cluster/backup/round.go",
 			Old:  "last.source == source",
 			New:  "last.source >= source",
 		}},

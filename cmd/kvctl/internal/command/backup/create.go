@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
@@ -66,17 +65,6 @@ func rateFlag(cmd *cobra.Command, rate *string) {
 	cmd.Flags().StringVar(rate, "rate", "64MiB", "maximum bytes per second to read from the cluster; 0 is unlimited")
 }
 
-func parseBackupRate(rate string) (int64, error) {
-	if rate == "" {
-		return 0, nil
-	}
-	perSecond, err := humanize.ParseBytes(strings.TrimSuffix(rate, "/s"))
-	if err != nil || perSecond > math.MaxInt64 {
-		return 0, exit.Usagef("", "--rate: %q is not a size such as 32MiB", rate)
-	}
-	return int64(perSecond), nil
-}
-
 // publicKeys collects repeated --to-key flags. Set validates nothing, because pflag would quote
 // the value in its error, and that may be a private key.
 type publicKeys []string
@@ -88,7 +76,7 @@ func (*publicKeys) Type() string           { return "string" }
 // backupOptions validates the flags and opens the location.
 func backupOptions(ctx context.Context, env *cmdenv.Env, f backupFlags) (to backup.Storage, o backup.Options, err error) {
 	o = backup.Options{ToKey: f.keys.String(), NoEncryption: f.noEncryption, Note: env.Out.Note}
-	if o.Rate, err = parseBackupRate(f.rate); err != nil {
+	if o.Rate, err = backups.ParseRate(f.rate); err != nil {
 		return nil, o, err
 	}
 	if o.ToKey != "" && o.NoEncryption {

@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -85,7 +86,7 @@ func (f scheduleFlags) parse() (*adminv1.BackupSchedule, error) {
 		}
 	}
 	s := &adminv1.BackupSchedule{Location: f.to, EveryUs: every.Microseconds(), KeepUs: keep.Microseconds(), Continuous: f.continuous}
-	if s.Rate, err = parseBackupRate(f.rate); err != nil {
+	if s.Rate, err = backups.ParseRate(f.rate); err != nil {
 		return nil, err
 	}
 	if err := backup.CheckSchedule(s); err != nil {

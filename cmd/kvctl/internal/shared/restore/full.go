@@ -67,9 +67,12 @@ func writeAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, resumed 
 		return done, err
 	}
 	defer func() { err = errors.Join(err, to.Client.Close()) }()
-	to.Resumed = resumed
+	to.Resumed = resumed || source.seeded
+	checkpoint, stop := keepCheckpoint(ctx, env, source, resumed)
+	defer stop()
+	o := backup.RestoreOptions{Checkpoint: checkpoint, Resumed: resumed, Seeded: source.seeded}
 	_, bytes := source.Past.Stored()
-	if done, err = writeKeys(ctx, env, source, backup.Selection{}, to, bytes); err != nil {
+	if done, err = writeKeys(ctx, env, source, o, to, bytes); err != nil {
 		return done, err
 	}
 	return done, checkKeyCount(ctx, to.Client, done)

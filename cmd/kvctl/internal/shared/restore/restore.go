@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/pacing"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
@@ -33,7 +34,7 @@ type Flags struct {
 	output.Coding
 	prefix, slots, database        string
 	intoPrefix, intoDatabase       string
-	skipped                        string
+	skipped, rate                  string
 	ifAbsent, noAccess, accessOnly bool
 	partialTxns, noSettings        bool
 	resumeTTLs                     bool
@@ -60,6 +61,8 @@ func (f *Flags) Register(cmd *cobra.Command) {
 	cmdline.RefuseEmpty(flags, "into-database", "omit --into-database to keep the keys in their database")
 	flags.StringVar(&f.skipped, "skipped", "", "list the keys that --if-absent skips in this `file`, as NDJSON")
 	cmdline.RefuseEmpty(flags, "skipped", "name a file, or omit --skipped")
+	flags.StringVar(&f.rate, "rate", "", "maximum bytes per second to write, instead of yielding to clients; 0 is unlimited")
+	cmdline.RefuseEmpty(flags, "rate", "omit --rate to yield to clients")
 	flags.BoolVar(&f.Hex, "hex", false, "--prefix and --into-prefix are hexadecimal")
 	flags.BoolVar(&f.Base64, "base64", false, "--prefix and --into-prefix are base64")
 	flags.StringVar(&f.slots, "slots", "", "restore only the slots `FROM-TO`, both included, into a live cluster")
@@ -125,11 +128,16 @@ func Run(ctx context.Context, env *cmdenv.Env, f Flags) error {
 	if err != nil {
 		return err
 	}
+	rate, err := backups.ParseRate(f.rate)
+	if err != nil {
+		return err
+	}
 	source, err := OpenSource(ctx, env, f.SourceFlags)
 	if err != nil {
 		return err
 	}
 	source.Past.PartialTxns = f.partialTxns
+	source.rate, source.yields, source.resumeTTLs = rate, f.rate == "", f.resumeTTLs
 	if f.resumeTTLs {
 		source.Past.Now = source.time
 	}
@@ -230,7 +238,7 @@ func WriteLive(ctx context.Context, env *cmdenv.Env, source *Source, only backup
 	if err != nil {
 		return done, err
 	}
-	done, err = writeKeys(ctx, env, source, only, skipped, -1)
+	done, err = writeKeys(ctx, env, source, backup.RestoreOptions{Only: only}, skipped, -1)
 	if ifAbsent || done.Existing > 0 {
 		noteSkipped(env.Out, skipped, done.Existing)
 	}
@@ -257,7 +265,7 @@ func retryAdvice(source *Source, only backup.Selection, skippedFile string) stri
 }
 
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
-func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, only backup.Selection, to backup.Target, bytes int64) (backup.Restored, error) {
+func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.RestoreOptions, to backup.Target, bytes int64) (backup.Restored, error) {
 	noteSource(ctx, env.Out, source)
 	if source.Past.Now == nil {
 		clusterClock := backups.ClusterClock(env)
@@ -265,9 +273,18 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, only backup
 		source.Past.Now = clusterClock.Now
 	}
 	bar, began := env.Out.NewBar("writing", bytes, true), time.Now()
-	done, err := source.Past.RestoreSelected(ctx, source.storage, source.keys, only, to, bar.Add)
+	o.Progress, o.Rate = bar.Add, source.rate
+	stop := func() {}
+	if source.yields {
+		o.Busy, stop = pacing.Start(ctx, env.Cluster, bar)
+	}
+	done, err := source.Past.RestoreWith(ctx, source.storage, source.keys, to, o)
+	stop()
 	bar.Finish()
 	env.Out.Note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
+	if done.Present > 0 {
+		env.Out.Note("the interrupted restore had already written %s of the records", humanize.Comma(done.Present))
+	}
 	if errors.Is(err, client.ErrTooLarge) {
 		return done, &exit.Error{Code: exit.Usage, Err: err, Hint: "run kvctl settings set max-value-bytes 8MiB (or max-key-bytes 4096), retry, and then lower the limit again"}
 	}
@@ -287,7 +304,7 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, only backup
 
 func openRestoreTarget(ctx context.Context, env *cmdenv.Env) (to backup.ClusterTarget, err error) {
 	to.Timeout = env.TimeoutOr(cmdenv.FailoverTimeout)
-	to.Client, err = env.OpenClient(ctx, database.All, client.WithUnreachableTimeout(to.Timeout))
+	to.Client, err = env.OpenClient(ctx, database.All, client.WithTimeout(to.Timeout), client.WithUnreachableTimeout(to.Timeout), pacing.AsBulk())
 	return to, err
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
@@ -25,15 +26,15 @@ const skippedShown = 5
 
 // skipRecorder is a target that records the keys that --if-absent skips.
 type skipRecorder struct {
-	backup.CollectionTarget
+	backup.ShardedTarget
 
 	mu    sync.Mutex
 	shown map[string][]string // the lowest stored keys of each type in the backup
 	file  *output.File        // nil without --skipped
 }
 
-func newSkipRecorder(to backup.CollectionTarget, file string) (r *skipRecorder, err error) {
-	r = &skipRecorder{CollectionTarget: to, shown: make(map[string][]string)}
+func newSkipRecorder(to backup.ShardedTarget, file string) (r *skipRecorder, err error) {
+	r = &skipRecorder{ShardedTarget: to, shown: make(map[string][]string)}
 	if file == "" {
 		return r, nil
 	}
@@ -44,14 +45,18 @@ func newSkipRecorder(to backup.CollectionTarget, file string) (r *skipRecorder, 
 	return r, nil
 }
 
-// Put implements backup.Target.
-func (r *skipRecorder) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
-	return r.record(key, "string", r.CollectionTarget.Put(ctx, key, value, ttl))
+// PutBatch implements backup.ShardedTarget.
+func (r *skipRecorder) PutBatch(ctx context.Context, pairs []client.KV, ttls []time.Duration) []client.WriteResult {
+	results := r.ShardedTarget.PutBatch(ctx, pairs, ttls)
+	for i := range results {
+		results[i].Err = r.record(pairs[i].Key, "string", results[i].Err)
+	}
+	return results
 }
 
-// Patch implements backup.CollectionTarget.
+// Patch implements backup.ShardedTarget.
 func (r *skipRecorder) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
-	version, err := r.CollectionTarget.Patch(ctx, key, patch, ttl, version)
+	version, err := r.ShardedTarget.Patch(ctx, key, patch, ttl, version)
 	return version, r.record(key, patch.Type.String(), err)
 }
 

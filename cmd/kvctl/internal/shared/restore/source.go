@@ -30,11 +30,16 @@ func (f *SourceFlags) Register(cmd *cobra.Command) {
 	cmdline.RefuseEmpty(cmd.Flags(), "key-file", "specify the key file from age-keygen")
 }
 
-// Source is the state that a restore reads.
+// Source is the state that a restore reads, and how it is written.
 type Source struct {
 	storage backup.Storage
 	Past    *backup.Past
 	keys    backup.Keys
+
+	resumeTTLs bool
+	seeded     bool  // as in backup.RestoreOptions
+	rate       int64 // likewise
+	yields     bool  // to the clients of the cluster
 }
 
 // OpenSource finds what the flags name. It contacts the cluster only for a relative time.

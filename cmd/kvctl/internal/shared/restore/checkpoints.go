@@ -1,0 +1,65 @@
+package restore
+
+import (
+	"bytes"
+	"context"
+	"sync"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+const checkpointEvery = 10 * time.Second
+
+// keepCheckpoint returns the checkpoint of a full restore, and saves it in the cluster until stop is called.
+// Failures only cause warnings, because a restore without a checkpoint resumes by comparing values.
+func keepCheckpoint(ctx context.Context, env *cmdenv.Env, source *Source, resumed bool) (_ *backup.Checkpoint, stop func()) {
+	leader := env.SystemLeader(checkpointEvery)
+	warn := func(verb string, err error) {
+		olderCluster := kverr.KindOf(err) == kverr.Format || kverr.KindOf(err) == kverr.Conflict
+		if err != nil && !olderCluster {
+			env.Out.Note("warning: could not %s the checkpoint, so resuming takes longer: %v", verb, err)
+		}
+	}
+	var saved []byte
+	if resumed {
+		answer, err := admin.Call(ctx, leader, admin.Conn.LoadCheckpoint, &adminv1.LoadCheckpointRequest{})
+		warn("load", err)
+		saved = answer.GetCheckpoint()
+	}
+	checkpoint := backup.NewCheckpoint(source.checkpointName(), saved)
+
+	ctx, cancel := context.WithCancel(ctx)
+	var saving sync.WaitGroup
+	var failure error
+	saving.Go(func() {
+		for clock.Sleep(ctx, checkpointEvery) == nil {
+			if next := checkpoint.Encode(); !bytes.Equal(next, saved) {
+				_, err := admin.Call(ctx, leader, admin.Conn.SaveCheckpoint, &adminv1.SaveCheckpointRequest{Checkpoint: next})
+				if err == nil {
+					saved, failure = next, nil
+				} else if ctx.Err() == nil {
+					failure = err
+				}
+			}
+		}
+	})
+	return checkpoint, func() {
+		cancel()
+		saving.Wait()
+		warn("save", failure)
+	}
+}
+
+// checkpointName differs between two attempts that would write different TTLs.
+func (s *Source) checkpointName() string {
+	if s.resumeTTLs {
+		return s.mark() + " with the TTLs of " + s.time().Format(time.RFC3339Nano)
+	}
+	return s.mark()
+}

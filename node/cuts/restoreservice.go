@@ -1,0 +1,74 @@
+package cuts
+
+import (
+	"context"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/bulk"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	maxCheckpointBytes = 64 << 10
+	// activityTimeout keeps an unreachable node from delaying the report on the others.
+	activityTimeout = 500 * time.Millisecond
+)
+
+// RestoreService implements adminv1.RestoresServer. All fields are required.
+type RestoreService struct {
+	adminv1.UnimplementedRestoresServer
+
+	Self     shardmap.NodeID
+	Maps     *maps.Holder
+	Pool     *peers.Pool
+	Lead     func() (catalog.Catalog, error) // as in Coordinator
+	Activity *bulk.Activity
+}
+
+// SaveCheckpoint implements adminv1.RestoresServer. Nothing ever has to invalidate a checkpoint, because
+// its reader checks it against the keys (BK7).
+func (s RestoreService) SaveCheckpoint(ctx context.Context, req *adminv1.SaveCheckpointRequest) (*adminv1.SaveCheckpointResponse, error) {
+	system, err := s.Lead()
+	if err != nil {
+		return nil, err
+	}
+	if err := feature.Checkpoints.Require(s.Maps.Map().Level()); err != nil {
+		return nil, err
+	}
+	if size := len(req.GetCheckpoint()); size > maxCheckpointBytes {
+		return nil, kverr.New(kverr.Invalid, "the checkpoint has %d bytes, the limit is %d", size, maxCheckpointBytes)
+	}
+	return &adminv1.SaveCheckpointResponse{}, system.Write(ctx, []registry.Entry{{Key: registry.CheckpointKey(), Value: req.GetCheckpoint()}})
+}
+
+// LoadCheckpoint implements adminv1.RestoresServer.
+func (s RestoreService) LoadCheckpoint(ctx context.Context, _ *adminv1.LoadCheckpointRequest) (*adminv1.LoadCheckpointResponse, error) {
+	system, err := s.Lead()
+	if err != nil {
+		return nil, err
+	}
+	saved, err := system.Get(ctx, registry.CheckpointKey())
+	return &adminv1.LoadCheckpointResponse{Checkpoint: saved.Data}, err
+}
+
+// ClientActivity implements adminv1.RestoresServer.
+func (s RestoreService) ClientActivity(ctx context.Context, req *adminv1.ClientActivityRequest) (*adminv1.ClientActivityResponse, error) {
+	resp := &adminv1.ClientActivityResponse{Busy: s.Activity.Busy(time.Now())}
+	if req.GetLocal() {
+		return resp, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, activityTimeout)
+	defer cancel()
+	others, _ := peers.AskAll(ctx, s.Pool, s.Maps.Others(s.Self), adminv1.NewRestoresClient, adminv1.RestoresClient.ClientActivity, &adminv1.ClientActivityRequest{Local: true})
+	for _, other := range others {
+		resp.Busy = max(resp.Busy, other.GetBusy())
+	}
+	return resp, nil
+}

@@ -1,0 +1,23 @@
+package kvserver
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+
+	"github.com/ringfort/ringfort/internal/bulk"
+)
+
+// Activity records when operations and scans were served, other than those of bulk work.
+func (s *Server) Activity() *bulk.Activity { return &s.activity }
+
+func isBulk(ctx context.Context) bool {
+	return len(metadata.ValueFromIncomingContext(ctx, bulk.Header)) > 0
+}
+
+func (b *batch) recordActivity(took time.Duration) {
+	if !b.bulk {
+		b.server.activity.Record(b.arrived, took)
+	}
+}
