@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -18,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
@@ -281,6 +284,51 @@ func TestRG3_RangesNeedTheirClusterVersion(t *testing.T) {
 		}
 		if _, err := openApplication(t, c).Count(t.Context(), busyDir, client.Consistent()); !errors.Is(err, client.ErrInvalid) {
 			t.Errorf("a consistent count: %v", err)
+		}
+	})
+}
+
+func TestRG3_RangesNeedNeitherDiskSpaceNorCorrectClocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var disks []*quotafs.FS
+		var skews nodetest.Skews
+		c := nodetest.Start(t, nodetest.Options{Shards: 3, Clock: skews.Clock,
+			Tune: func(_ int, o *raftstore.Options) { o.LowSpaceBytes, o.BallastBytes = nodetest.LowSpace, -1 },
+			WrapDisk: func(_ int, disk vfs.FS) vfs.FS {
+				quota, err := quotafs.New(disk, "/data", nodetest.SmallDisk)
+				if err != nil {
+					t.Error(err)
+				}
+				disks = append(disks, quota)
+				return quota
+			},
+		})
+		app, ctx := openApplication(t, c), t.Context()
+		const files = 6
+		for i := range files {
+			app.put(fmt.Sprint("d/", i), "")
+		}
+		skews.Set(0, time.Hour)
+		skews.Set(1, -time.Hour)
+		for _, disk := range disks {
+			disk.FillUp(nodetest.LowSpace - 1<<20)
+		}
+		nodetest.Await(t, "puts are refused", func() bool {
+			_, err := app.Put(ctx, "e/a", nil)
+			return errors.Is(err, client.ErrNoSpace)
+		})
+		for left := files; left > 0; left -= 2 {
+			var seen []int
+			err := app.Update(ctx, func(tx *client.Tx) (err error) {
+				if seen = append(seen, countIn(tx)); len(seen) == 1 {
+					_, err = app.Delete(ctx, fmt.Sprint("d/", left-1))
+				}
+				tx.Delete(fmt.Sprint("d/", left-2))
+				return err
+			})
+			if err != nil || !slices.Equal(seen, []int{left, left - 1}) {
+				t.Fatalf("with %d files, the runs saw %v: %v", left, seen, err)
+			}
 		}
 	})
 }
