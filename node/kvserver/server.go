@@ -90,7 +90,7 @@ func New(opts Options) (*Server, error) {
 	})
 	var err error
 	s.coordinator, err = txn.New(txn.Options{
-		Shards: stepRouter{s}, Locks: s.lockMonitor, Random: opts.Random, Failpoints: opts.Failpoints,
+		Shards: stepRouter{s, new(sync.Map)}, Locks: s.lockMonitor, Random: opts.Random, Failpoints: opts.Failpoints,
 		Level: func() int { return opts.Shards.Map().Level() },
 	})
 	if err != nil {

@@ -3,6 +3,7 @@ package kvserver
 import (
 	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -15,7 +16,10 @@ import (
 )
 
 // stepRouter implements txn.Shards: it finds the leader for each step of a transaction.
-type stepRouter struct{ server *Server }
+type stepRouter struct {
+	server *Server
+	silent *sync.Map // the IDs of the nodes that have left their latest step unanswered
+}
 
 // ArcOf implements txn.Shards.
 func (r stepRouter) ArcOf(slot shardmap.Slot) shardmap.Arc {
@@ -34,9 +38,15 @@ func (r stepRouter) Apply(ctx context.Context, slot shardmap.Slot, build func(sh
 	}
 	// A step has no timeout per attempt, because one that may have been applied is never sent again (TX2).
 	var search leadersearch.Search
-	for {
+	next := func() shardmap.NodeID {
+		return cmp.Or(search.Next(s.leader(rec.Shard).Node, func() []shardmap.Replica { return rec.Replicas }), s.opts.Self)
+	}
+	for first := true; ; first = false {
 		changed := s.hints.changed()
-		node := cmp.Or(search.Next(s.leader(rec.Shard).Node, func() []shardmap.Replica { return rec.Replicas }), s.opts.Self)
+		node := next()
+		if _, silent := r.silent.Load(node); silent && first { // another voter may know of an election
+			node = next()
+		}
 		res, refusal := r.send(ctx, node, build(rec.Arc))
 		if refusal == nil {
 			return res, nil
@@ -82,8 +92,10 @@ func (r stepRouter) send(ctx context.Context, node shardmap.NodeID, op state.Op)
 	}
 	response, err := s.opts.Peers.ApplyStep(ctx, node, &peerv1.StepRequest{Step: state.EncodeStep(&op), RefuseOutdated: refusesOutdated(&op)})
 	if err == nil {
+		r.silent.Delete(node)
 		return decodeStepResponse(response)
 	}
+	r.silent.Store(node, true)
 	kind := kverr.OutcomeUnknown
 	if kverr.KindOf(err) == kverr.Unavailable {
 		kind = kverr.Unavailable // it was not sent
