@@ -24,7 +24,7 @@ export GOFLAGS     += -trimpath
 # leaves out the other LONG and SOAKED ones. CI also runs the LONG ones, and make soak the SOAKED
 # ones. The slowest come first, so that they overlap with the others.
 SAMPLED    := ./tests/sim ./tests/cli
-LONG       := ./tests/cli ./tests/integration/... ./tests/upgrade ./cluster/backup ./tests/released ./cmd/kvctl ./cluster/local
+LONG       := ./tests/cli ./tests/integration/... ./tests/upgrade ./tests/seeding ./cluster/backup ./tests/released ./cmd/kvctl ./cluster/local
 SOAKED     := ./tests/sim ./tests/torture ./tests/faultinject ./tests/checker ./tests/contract ./tests/damage ./tests/leasemodel
 
 # Tests with real processes mostly wait, so more packages run at once than there are cores.
@@ -155,6 +155,7 @@ flood: ## measure what a user keeps of its throughput while another floods every
 .PHONY: damage
 damage: ## damage files of a stopped node; N=trials SEED=first
 	$(GO) test -count=1 -v -timeout 120m ./tests/damage -damage.n $(or $(N),200) -damage.seed $(or $(SEED),1)
+	$(GO) test -count=1 -timeout 120m -run RandomFaults ./tests/seeding -seeding.n $(or $(N),200) -seeding.seed $(or $(SEED),1)
 
 .PHONY: contract
 contract: ## counters and watches through kill -9 and lost answers (ADDS=100000 EVENTS=1000000 SEED=drawn)

@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/node/purge"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/replicas"
+	"github.com/ringfort/ringfort/node/seeding"
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/status"
 	"github.com/ringfort/ringfort/node/verification"
@@ -127,6 +128,9 @@ func (n *Node) buildBackups(s *services) {
 	s.admin.Coordinator, s.backups = snapshots, n.backups.AdminService()
 	s.clock = n.backups.ClockService()
 	s.restores = cuts.RestoreService{Self: n.self.ID, Maps: n.maps, Pool: n.pool, Lead: n.controller.Lead, Activity: n.kv.Activity()}
+	s.seeds = &seeding.Service{
+		Self: n.self, Map: n.maps.Map, Form: n.agent.InitSeeded, Replicas: n.Store(), Clock: n.deps.Clock, ClusterClock: n.backups.Clock(), Logger: n.log,
+	}
 	s.peer.Participant = &cuts.Participant{Dir: n.dir, Local: n.Store().Cuts(), Transactions: n.kv.Coordinator()}
 }
 

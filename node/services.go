@@ -38,6 +38,7 @@ type services struct {
 	keepAlive   *keepalive.Service
 	backups     adminv1.BackupsServer
 	clock       adminv1.ClockServer
+	seeds       adminv1.SeedsServer
 	results     *verification.Results
 }
 
@@ -52,6 +53,7 @@ func (s *services) register(server grpc.ServiceRegistrar) {
 	adminv1.RegisterSetAsideServer(server, s.setAside)
 	adminv1.RegisterBackupsServer(server, s.backups)
 	adminv1.RegisterClockServer(server, s.clock)
+	adminv1.RegisterSeedsServer(server, s.seeds)
 	kvv1.RegisterEphemeralServer(server, s.keepAlive)
 }
 

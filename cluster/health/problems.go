@@ -2,15 +2,17 @@ package health
 
 import (
 	"slices"
+	"strings"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/seedmark"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // findProblems runs all checks: nodes first, then shards, then replicas, then risks.
 func (s *Report) findProblems() []Problem {
 	return slices.Concat(
-		s.nodeProblems(), s.linkProblems(), s.slowElections(), s.unserved(s.away()), s.lostShards(), s.clusterProblems(), s.underReplicated(),
+		s.nodeProblems(), s.linkProblems(), s.slowElections(), s.unserved(s.away()), s.unseededShards(), s.lostShards(), s.clusterProblems(), s.underReplicated(),
 		s.stuckLocks(), s.replicaProblems(), s.lagProblems(), s.minorityView(), s.singleCopy(), s.zoneRisks(), s.differentSettings(),
 		s.setAsideProblems(), s.backupProblems(),
 	)
@@ -55,7 +57,9 @@ func (s *Report) away() (labels []string) {
 }
 
 func (s *Report) clusterProblems() (all []Problem) {
-	if s.Restoring != "" {
+	if backup, seeding := strings.CutSuffix(s.Restoring, seedmark.Suffix); seeding {
+		all = append(all, Problem{Code: RestoreIncomplete, What: "the restore of backup " + backup + " is incomplete", Hint: seedingHint})
+	} else if s.Restoring != "" {
 		all = append(all, Problem{
 			Code: RestoreIncomplete,
 			What: "the restore of backup " + s.Restoring + " is incomplete",

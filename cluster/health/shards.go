@@ -46,7 +46,7 @@ func (s *Report) unservedIDs() []uint64 {
 // unserved is the shards that nobody serves, as one problem, and what may be the
 // reason; away are the nodes that cannot be reached and may come back.
 func (s *Report) unserved(away []string) []Problem {
-	ids := s.unservedIDs()
+	ids := slices.DeleteFunc(s.unservedIDs(), func(id uint64) bool { return s.awaitsSeed(*s.Shard(id)) })
 	if len(ids) == 0 {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (s *Report) unserved(away []string) []Problem {
 
 // lost reports whether every replica of a shard is unreachable or quarantined.
 func (s *Report) lost(shard Shard) bool {
-	return shard.Leader == nil && !slices.ContainsFunc(shard.Replicas, func(r Replica) bool {
+	return shard.Leader == nil && !s.awaitsSeed(shard) && !slices.ContainsFunc(shard.Replicas, func(r Replica) bool {
 		// A reachable node that does not report its replica may be about to create it.
 		return r.State != StateQuarantined && (r.State != "" || s.node(r.NodeID).Reachable)
 	})

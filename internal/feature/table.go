@@ -73,6 +73,6 @@ var (
 	Unindexing        = row(shardmap.UnindexLevel, "reclaiming the index entries of rewritten TTLs", "reference/storage.md")
 	IdempotencyPerKey = row(shardmap.IdempotencyPerKeyLevel, "one idempotency key for writes to different keys", "concepts/consistency.md#reused-identifiers")
 	HistoryPurge      = row(shardmap.HistoryPurgeLevel, "lasting purges of the change history", "operate/security.md")
-	Seeding           = row(shardmap.SeedLevel, "forming a cluster from a backup", "operate/backup.md")
+	Seeding           = row(shardmap.SeedLevel, "forming a cluster from a backup", "operate/restore.md")
 	RangeChecks       = row(shardmap.RangeCheckLevel, "consistent scans and ranges in transactions", "develop/ranges.md")
 )

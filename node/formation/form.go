@@ -10,6 +10,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -83,6 +84,9 @@ func form(ctx context.Context, r Request, peers Peers, newID func() (string, err
 	if len(live) > MaxNodes {
 		return Outcome{}, false, kverr.New(kverr.Invalid, "%d nodes are alive; at most %d can form a cluster, so start the others afterwards",
 			len(live), MaxNodes)
+	}
+	if r.Backup != "" && !feature.Seeding.EnabledAt(commonLevel(holdings)) {
+		return Outcome{}, false, kverr.New(kverr.Format, "some nodes run a release that cannot form a cluster from a backup")
 	}
 	id, err := newID()
 	if err != nil {

@@ -24,6 +24,10 @@ const (
 	MaxReplicationFactor     = 7
 	// MaxNodes is how many nodes may found a cluster together; more join later.
 	MaxNodes = 256
+
+	// seedShardBytes leaves a seeded shard room to grow below the default of --split-bytes.
+	seedShardBytes = 24 << 30
+	maxBackupName  = 90
 )
 
 // Request is what the administrator asks for; zero takes the default.
@@ -32,6 +36,9 @@ type Request struct {
 	ReplicationFactor int
 	// EnforceAccess: users have only the rights that they are given, from the beginning.
 	EnforceAccess bool
+	// Backup names the backup from which the data shards will be seeded, and BackupBytes is its size.
+	Backup      string
+	BackupBytes uint64
 }
 
 func (r Request) withDefaults() Request {
@@ -68,6 +75,7 @@ func newPlan(clusterID string, r Request, live []shardmap.Node, level int) *peer
 		Shards:            uint32(r.Shards),
 		System:            wire.RecordToProto(system),
 		NextReplica:       uint64(len(system.Replicas) + 1),
+		SeedBackup:        r.Backup,
 		EnforceAccess:     r.EnforceAccess && level > shardmap.FirstLevel,
 	}
 	if r.Shards == 0 {
@@ -75,6 +83,7 @@ func newPlan(clusterID string, r Request, live []shardmap.Node, level int) *peer
 		if feature.ShardCount.EnabledAt(level) {
 			plan.Shards, plan.DefaultShards = uint32(max(DefaultShards, placement.FewestPerNode*len(live))), true
 		}
+		plan.Shards = max(plan.Shards, uint32(min(r.BackupBytes/seedShardBytes, MaxShards)))
 	}
 	for _, node := range live {
 		plan.Nodes = append(plan.Nodes, wire.NodeToProto(node))
@@ -129,6 +138,8 @@ func Validate(plan *peerv1.Plan) error {
 	switch {
 	case plan.GetClusterId() == "":
 		return invalid("has no cluster ID")
+	case len(plan.GetSeedBackup()) > maxBackupName || strings.ContainsFunc(plan.GetSeedBackup(), func(r rune) bool { return r <= ' ' || r > '~' }):
+		return invalid("names the invalid backup %.100q", plan.GetSeedBackup())
 	case len(nodes) != len(plan.GetNodes()) || len(nodes) > MaxNodes:
 		return invalid("lists a node twice or has more than %d nodes", MaxNodes)
 	case system.Shard != shardmap.SystemShard || system.Arc != shardmap.SystemArc:

@@ -21,9 +21,17 @@ const initTimeout = time.Minute
 
 // Init implements adminv1.AdminServer. It returns when the cluster has its map.
 func (a *Agent) Init(ctx context.Context, req *adminv1.InitRequest) (*adminv1.InitResponse, error) {
+	return a.InitSeeded(ctx, &adminv1.InitSeededRequest{Init: req})
+}
+
+// InitSeeded is Init for a cluster that may be formed from a backup.
+func (a *Agent) InitSeeded(ctx context.Context, req *adminv1.InitSeededRequest) (*adminv1.InitResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, initTimeout)
 	defer cancel()
-	return a.form(ctx, formation.Request{Shards: int(req.GetShards()), ReplicationFactor: int(req.GetReplicationFactor()), EnforceAccess: a.o.Identifies})
+	return a.form(ctx, formation.Request{
+		Shards: int(req.GetInit().GetShards()), ReplicationFactor: int(req.GetInit().GetReplicationFactor()), EnforceAccess: a.o.Identifies,
+		Backup: req.GetBackup(), BackupBytes: req.GetBytes(),
+	})
 }
 
 func (a *Agent) form(ctx context.Context, req formation.Request) (*adminv1.InitResponse, error) {

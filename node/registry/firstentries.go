@@ -8,6 +8,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/seedmark"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -45,6 +46,9 @@ func FirstEntries(plan *peerv1.Plan) ([]Entry, error) {
 	next := shardmap.ReplicaID(plan.GetNextReplica())
 	for i, p := range placements {
 		rec := shardmap.Record{Shard: FirstDataShard + shardmap.ShardID(i), Arc: p.Arc, ArcEpoch: 1, MemberEpoch: 1}
+		if plan.GetSeedBackup() != "" { // the controller adds the other replicas once this one is seeded
+			rec.MemberEpoch, p.Nodes = seedmark.MemberEpoch, p.Nodes[:1]
+		}
 		for _, node := range p.Nodes {
 			rec.Replicas = append(rec.Replicas, shardmap.Replica{ID: next, Node: node, Role: shardmap.Voter})
 			next++
@@ -53,6 +57,9 @@ func FirstEntries(plan *peerv1.Plan) ([]Entry, error) {
 	}
 	if level := int(plan.GetFormat()); level > shardmap.FirstLevel {
 		entries = append(entries, LevelEntry(level))
+	}
+	if backup := plan.GetSeedBackup(); backup != "" {
+		entries = append(entries, RestoringEntry(backup+seedmark.Suffix))
 	}
 	if plan.GetEnforceAccess() {
 		entries = append(entries, AccessEntry(&adminv1.AccessTable{Mode: adminv1.AccessMode_ACCESS_MODE_ENFORCE}))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/seedmark"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
@@ -129,6 +130,7 @@ func missingReplicas(m *shardmap.Map, self shardmap.NodeID, local []shardmap.Rec
 		case !here || covered || retiredOrQuarantined(rec.Shard, member.ID):
 		case rec.MemberEpoch == 1 && rec.Shard == shardmap.SystemShard:
 		case rec.MemberEpoch == 1 && rec.ArcEpoch != 1: // see createSplitOff
+		case rec.Shard != shardmap.SystemShard && seedmark.MayAwait(m.Restoring(), rec.ArcEpoch, rec.MemberEpoch):
 		case rec.MemberEpoch != 1:
 			notCreatable = append(notCreatable, rec)
 		default:

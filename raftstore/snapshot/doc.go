@@ -19,6 +19,8 @@
 // is given a Descriptor instead of the data; it comes back in the state machine's
 // Restore, where ReadDescriptor and Staging.Take make file names of it.
 //
+// A Seed fills a staging from the records of a backup instead (ADR 0094).
+//
 // # What the owner does
 //
 // It gives Source the options that the state database was opened with; closes

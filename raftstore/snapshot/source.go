@@ -51,6 +51,7 @@ func NewSource(o SourceOptions) *Source {
 	}
 	full := o.Options.Clone() // without defaults an option may be nil that the database has
 	full.EnsureDefaults()
+	o.Options = full
 	format := o.DB.TableFormat()
 	return &Source{opts: o, tables: full.MakeWriterOptions(bottom, format), version: TableFormat(o.DB)}
 }

@@ -565,7 +565,7 @@ func Create(w Writer, rec shardmap.Record, index, term uint64, configuration []b
 	return create(w, rec, &Lineage{}, &AppliedState{Index: index, Term: term, Configuration: configuration, ConfigurationIndex: index})
 }
 
-func create(w Writer, rec shardmap.Record, lineage *Lineage, position *AppliedState) error {
+func create(w Setter, rec shardmap.Record, lineage *Lineage, position *AppliedState) error {
 	if err := checkRecord(&rec); err != nil {
 		return err
 	}

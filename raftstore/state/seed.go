@@ -2,15 +2,23 @@ package state
 
 import "github.com/ringfort/ringfort/shardmap"
 
-// Seed is the initial state of a shard that replaces a lost one.
+// Seed is the initial state of a shard that replaces a lost one, or is loaded from a backup.
 type Seed struct {
 	// Version is the version of all keys in Data. Later writes get higher versions.
 	Version uint64
 	Data    map[string][]byte
 }
 
+// Setter is the part of a Writer that a new shard needs.
+type Setter interface {
+	Set(key, value []byte) error
+}
+
+// SetDeadline writes the entry of the expiration index that has a DeadlineKey.
+func SetDeadline(w Setter, key []byte) error { return w.Set(key, deadlineFormat) }
+
 // CreateSeeded is like Create, but the shard starts with the seed's version and keys.
-func CreateSeeded(w Writer, rec shardmap.Record, index, term uint64, configuration []byte, seed Seed) error {
+func CreateSeeded(w Setter, rec shardmap.Record, index, term uint64, configuration []byte, seed Seed) error {
 	if seed.Version == 0 || seed.Version > MaxVersion {
 		return corrupt("shard %d cannot start at version %d", rec.Shard, seed.Version)
 	}

@@ -27,6 +27,7 @@ type Config struct {
 	Kvnode    string   // the program with which the nodes begin; empty for this build
 	Redis     bool     // the nodes have a plain Redis port, 30 above that of gRPC
 	HTTP      bool     // the nodes serve the HTTP API, 40 above the port of gRPC
+	Unformed  bool     // the test forms the cluster itself
 	// Prepare makes a node's directory ready before its first start; nil for nothing.
 	Prepare func(node int, dir string)
 }
@@ -52,7 +53,10 @@ func Supervise(t *testing.T, cfg Config) *Supervised {
 	for _, n := range c.Nodes {
 		n.Start()
 	}
-	c.Eventually("all nodes answer", 30*time.Second, c.answer)
+	c.Eventually("all nodes answer", 30*time.Second, c.Answer)
+	if cfg.Unformed {
+		return c
+	}
 	c.Eventually("a cluster is formed", 30*time.Second, func() bool { // once all see each other
 		r := c.Kvctl(append([]string{"cluster", "init"}, cfg.Init...)...)
 		return r.Code == 0 || r.Code == 4
@@ -107,8 +111,8 @@ func (c *Supervised) printLogs() {
 	}
 }
 
-// answer reports whether all nodes take connections.
-func (c *Supervised) answer() bool {
+// Answer reports whether all nodes take connections.
+func (c *Supervised) Answer() bool {
 	return !slices.ContainsFunc(c.Nodes, func(n *Node) bool {
 		conn, err := net.DialTimeout("tcp", n.Address, time.Second)
 		if err == nil {

@@ -57,7 +57,9 @@ func newCluster(t *testing.T, r *rand.Rand, diskBytes int64, cfg harness.Config)
 	for i, n := range c.Nodes {
 		c.nodes[i].Node = n
 	}
-	c.Eventually("all shards are led", upTimeout, c.led)
+	if !cfg.Unformed {
+		c.Eventually("all shards are led", upTimeout, c.led)
+	}
 	return c
 }
 

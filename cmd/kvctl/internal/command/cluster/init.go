@@ -14,8 +14,10 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/restore"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -27,6 +29,7 @@ const initTimeout = 60 * time.Second
 func clusterInitCommand(env *cmdenv.Env) *cobra.Command {
 	var request adminv1.InitRequest
 	var wait bool
+	var from restore.Flags
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Form a cluster from the nodes that have discovered each other",
@@ -43,17 +46,35 @@ With --wait, the command waits until there are as many nodes as the replication 
 succeeds if the cluster already exists, so a startup script can run it every time. It still exits
 with 4 if --replication-factor is given and differs from the cluster's.
 
+With --from, the cluster is loaded from a backup, with the same result as kvctl backup restore but
+faster. The command then returns when all shards are fully replicated, and --timeout limits only the
+time without progress. Repeat it to resume. If the cluster exists and has no unfinished restore, the
+exit code is 4, even with --wait. -o json adds restored, which has the output of a restore.
+
 The command saves the cluster's id in the context "` + initContext + `" and shows how to use it. It
 never modifies an existing context, whether that has this name or supplied the endpoints; it
 prints the command that updates the context instead.`,
-		Example: "  kvctl cluster init --shards 12 --replication-factor 3",
+		Example: "  kvctl cluster init --shards 12 --replication-factor 3\n  kvctl cluster init --from /mnt/backups --at latest",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return clusterInit(cmd.Context(), env, &request, wait, cmd.Flags().Changed("replication-factor"))
+			if request.GetReplicationFactor() == 0 {
+				return exit.Usagef("", "--replication-factor: 0 is not positive")
+			}
+			if err := from.CheckNewCluster(); err != nil {
+				return err
+			}
+			factorGiven := cmd.Flags().Changed("replication-factor")
+			if from.From != "" {
+				return initFrom(cmd.Context(), env, &request, from, wait, factorGiven)
+			}
+			return clusterInit(cmd.Context(), env, &request, wait, factorGiven)
 		},
 	}
 	cmd.Flags().Uint32Var(&request.Shards, "shards", 0, "number of shards, 0 for two per node and at least six")
 	cmd.Flags().Uint32Var(&request.ReplicationFactor, "replication-factor", 3, "number of replicas of each shard")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for enough nodes, and succeed if the cluster already exists")
+	cmd.Flags().StringVar(&from.From, "from", "", "backup location to load the new cluster from")
+	cmdline.RefuseEmpty(cmd.Flags(), "from", "name a backup location, or omit --from for an empty cluster")
+	from.RegisterFull(cmd)
 	return cmd
 }
 
@@ -85,15 +106,8 @@ func awaitFirstLeaders(ctx context.Context, env *cmdenv.Env) (nodes int) {
 // initPause is between two attempts to form a cluster of nodes that are still starting.
 const initPause = time.Second
 
-func clusterInit(ctx context.Context, env *cmdenv.Env, request *adminv1.InitRequest, wait, factorGiven bool) error {
-	if request.GetReplicationFactor() == 0 {
-		return exit.Usagef("", "--replication-factor: 0 is not positive")
-	}
-	ctx, cancel := context.WithTimeout(ctx, env.TimeoutOr(initTimeout))
-	defer cancel()
-	form := func() (*adminv1.InitResponse, error) {
-		return admin.Call(ctx, env.Cluster.Endpoint(wire.MaybeSent), admin.Conn.Init, request)
-	}
+// formWhenPossible calls form, and with wait repeats it while nodes are missing.
+func formWhenPossible(ctx context.Context, env *cmdenv.Env, wait bool, form func() (*adminv1.InitResponse, error)) (*adminv1.InitResponse, error) {
 	answer, err := form()
 	for told := ""; wait && errors.Is(err, kverr.Unavailable) && ctx.Err() == nil; {
 		if now := err.Error(); now != told {
@@ -104,6 +118,15 @@ func clusterInit(ctx context.Context, env *cmdenv.Env, request *adminv1.InitRequ
 			answer, err = form()
 		}
 	}
+	return answer, err
+}
+
+func clusterInit(ctx context.Context, env *cmdenv.Env, request *adminv1.InitRequest, wait, factorGiven bool) error {
+	ctx, cancel := context.WithTimeout(ctx, env.TimeoutOr(initTimeout))
+	defer cancel()
+	answer, err := formWhenPossible(ctx, env, wait, func() (*adminv1.InitResponse, error) {
+		return admin.Call(ctx, env.Cluster.Endpoint(wire.MaybeSent), admin.Conn.Init, request)
+	})
 	if errors.Is(err, kverr.Conflict) {
 		switch status, e := env.Cluster.Status(ctx); {
 		case e != nil || status.ClusterID == "":
@@ -129,19 +152,31 @@ func clusterInit(ctx context.Context, env *cmdenv.Env, request *adminv1.InitRequ
 	if answer.GetResumed() {
 		env.Out.Note("finished an init that had been interrupted")
 	}
+	if err := adopt(env, request, answer, factorGiven); err != nil {
+		return err
+	}
+	return printFormed(env.Out, answer, nodes, nil)
+}
+
+// adopt saves the context of a new cluster, and checks that it is the requested one.
+func adopt(env *cmdenv.Env, request *adminv1.InitRequest, answer *adminv1.InitResponse, factorGiven bool) error {
 	keepNewCluster(env, answer.GetClusterId(), output.Strings(answer.GetNodes(), (*kvv1.NodeInfo).GetAddress))
 	if factorGiven && answer.GetReplicationFactor() != request.GetReplicationFactor() {
 		return otherFactor(errors.New("the cluster was formed with the settings of an earlier init"), answer.GetReplicationFactor(), request.GetReplicationFactor())
 	}
-	if env.Out.WantsJSON() {
+	return nil
+}
+
+func printFormed(out *output.Printer, answer *adminv1.InitResponse, nodes int, more output.Object) error {
+	if out.WantsJSON() {
 		members := []health.NodeRef{}
 		for _, n := range answer.GetNodes() {
 			members = append(members, health.RefOf(n))
 		}
-		return env.Out.JSON(output.Object{{"cluster_id", answer.GetClusterId()}, {"shards", answer.GetShards()},
-			{"replication_factor", answer.GetReplicationFactor()}, {"resumed", answer.GetResumed()}, {"nodes", members}})
+		return out.JSON(append(output.Object{{"cluster_id", answer.GetClusterId()}, {"shards", answer.GetShards()},
+			{"replication_factor", answer.GetReplicationFactor()}, {"resumed", answer.GetResumed()}, {"nodes", members}}, more...))
 	}
-	_, err = fmt.Fprintf(env.Out.Stdout, "formed cluster %s of %d nodes: %d shards, replication factor %d\n",
+	_, err := fmt.Fprintf(out.Stdout, "formed cluster %s of %d nodes: %d shards, replication factor %d\n",
 		answer.GetClusterId(), nodes, answer.GetShards(), answer.GetReplicationFactor())
 	return err
 }

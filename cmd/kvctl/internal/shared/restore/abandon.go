@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/seedmark"
 )
 
 // Abandon ends an unfinished restore, and optionally deletes all keys.
@@ -23,6 +24,10 @@ func Abandon(ctx context.Context, env *cmdenv.Env, deleteKeys bool) error {
 	}
 	if mark == "" {
 		return &exit.Error{Code: exit.Conflict, Err: errors.New("the cluster has no unfinished restore; nothing was changed")}
+	}
+	if seedmark.Is(mark) { // SD4
+		return &exit.Error{Code: exit.Conflict, Err: errors.New("the cluster is being formed from a backup, so some shards may not exist; nothing was changed"),
+			Hint: "repeat kvctl cluster init --from, or " + seedmark.StartOver}
 	}
 	var deleted uint64
 	if deleteKeys { // before the mark goes, so that an interruption leaves the cluster marked

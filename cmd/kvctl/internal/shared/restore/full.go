@@ -15,9 +15,15 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+	"github.com/ringfort/ringfort/internal/seedmark"
 )
 
-const abandonHint = "run kvctl backup abandon-restore --delete-keys and restore another backup"
+func (s *Source) abandonHint() string {
+	if s.seeded {
+		return seedmark.StartOver
+	}
+	return "run kvctl backup abandon-restore --delete-keys and restore another backup"
+}
 
 // restoreFull restores everything into an empty cluster, which is marked until that is complete.
 func restoreFull(ctx context.Context, env *cmdenv.Env, source *Source, f Flags) (done restoreResult, err error) {
@@ -38,11 +44,18 @@ func restoreFull(ctx context.Context, env *cmdenv.Env, source *Source, f Flags) 
 			return err
 		}
 		marked = true
-		done.Restored, err = writeAllKeys(ctx, env, source, resumed)
+		if source.seeded {
+			done.Restored, err = seedAllKeys(ctx, env, source, mark)
+		} else {
+			done.Restored, err = writeAllKeys(ctx, env, source, resumed)
+		}
 		return err
 	})
 	if !marked {
 		return done, err
+	}
+	if err == nil && source.seeded {
+		err = awaitReplicas(ctx, env)
 	}
 	if err == nil && !f.noSettings {
 		done.settings, err = restoreSettings(ctx, env, source.Past.Settings)
@@ -52,7 +65,7 @@ func restoreFull(ctx context.Context, env *cmdenv.Env, source *Source, f Flags) 
 	}
 	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged {
 		return done, &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup was only partially restored: %w", err),
-			Hint: "replace the object with an intact copy and retry, or " + abandonHint}
+			Hint: "replace the object with an intact copy and retry, or " + source.abandonHint()}
 	}
 	if err != nil {
 		return done, fmt.Errorf("the backup was only partially restored; retry with %s: %w", source.pinned(), err)
@@ -83,8 +96,10 @@ func planRestore(ctx context.Context, env *cmdenv.Env, source *Source) (mark str
 	if mark, err = unfinishedRestore(ctx, env); err != nil {
 		return "", false, err
 	}
-	resumed = mark != ""
-	if resumed {
+	resumed, source.seeded = mark != "", seedmark.Is(mark)
+	if source.seeded {
+		err = resumeSeeding(ctx, env.Out, source, mark)
+	} else if resumed {
 		err = resumeRestore(ctx, env.Out, source, mark)
 	}
 	if err == nil {
@@ -126,7 +141,7 @@ func resumeRestore(ctx context.Context, out *output.Printer, source *Source, mar
 		return nil
 	}
 	conflict := &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("the cluster has an unfinished restore of backup %s", mark),
-		Hint: "complete it with " + flagsOfMark(mark) + ", or " + abandonHint}
+		Hint: "complete it with " + flagsOfMark(mark) + ", or " + source.abandonHint()}
 	text, partial := strings.CutSuffix(text, partialTxnsMark)
 	if text != "latest" || !source.Past.At.Equal(backup.Latest) || partial != source.Past.PartialTxns {
 		return conflict
@@ -142,6 +157,9 @@ func resumeRestore(ctx context.Context, out *output.Printer, source *Source, mar
 		return backups.ExplainDamage(err)
 	}
 	source.Past.PartialTxns = partial
+	if source.resumeTTLs {
+		source.Past.Now = source.time
+	}
 	out.Note("resuming with backup %s, which the unfinished restore used, and its changes until %s", id, source.time().Format(time.RFC3339))
 	return nil
 }
