@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"iter"
 
@@ -152,68 +151,4 @@ func (c *Client) Count(ctx context.Context, keys Keys, opts ...ScanOption) (uint
 		err = s.countAll()
 	}
 	return s.given, err
-}
-
-// deleteStep is how many keys DeleteRange removes at a time.
-const deleteStep = 512
-
-// DeleteProgress reports the progress of [Client.DeleteRange].
-type DeleteProgress struct {
-	Deleted  uint64  // keys deleted so far
-	Fraction float64 // fraction of the slots processed, from 0 to 1
-}
-
-// DeleteRange deletes the selected keys and returns how many it found and deleted. It scans
-// in slot order and deletes several hundred keys at a time. If progress is not nil,
-// DeleteRange calls it after each batch, in the caller's goroutine.
-//
-// Warning: Prefix(""), Range("", "") and the zero Keys select every key, like [All]. If the
-// prefix comes from a variable, check that it is not empty.
-//
-// DeleteRange is not atomic. Other clients can observe its progress, and keys written
-// concurrently may or may not survive. After an error the remaining keys are untouched, and
-// you can safely call DeleteRange again. If the outcome of a delete is unknown, it stops
-// with [ErrInDoubt].
-func (c *Client) DeleteRange(ctx context.Context, keys Keys, progress func(DeleteProgress)) (uint64, error) {
-	s, err := c.newScan(ctx, verbDeleteRange, keys, nil)
-	var deleted uint64
-	defer func() {
-		s.given = deleted
-		s.end(&err)
-	}()
-	if err != nil {
-		return 0, err
-	}
-	s.keysOnly = true
-	step := make([]string, 0, deleteStep)
-	flush := func(behind shardmap.Slot) error {
-		if len(step) > 0 {
-			results, err := c.finishMany(s.ctx, c.deletes(step, nil))
-			for i := range results {
-				if results[i].Err == nil {
-					deleted++
-				}
-			}
-			if err != nil {
-				return err
-			}
-			step = step[:0]
-		}
-		if progress != nil {
-			arc := keys.arc()
-			progress(DeleteProgress{Deleted: deleted, Fraction: float64(behind-arc.From) / float64(arc.Len())})
-		}
-		return nil
-	}
-	var failed error
-	err = s.run(func(item Item, _ error) bool {
-		if step = append(step, item.Key); len(step) == deleteStep {
-			failed = flush(slotOf(item.Key))
-		}
-		return failed == nil
-	})
-	if err = cmp.Or(failed, err); err == nil {
-		err = flush(keys.arc().To)
-	}
-	return deleted, err
 }

@@ -84,7 +84,7 @@ func TestLargeSelectionsFallBackToSlotOrder(t *testing.T) {
 		}
 		var fractions []float64
 		n, err := c.DeleteRange(ctx, Prefix("k0"), func(p DeleteProgress) { fractions = append(fractions, p.Fraction) })
-		if err != nil || n != 1000 || len(fractions) != 2 || fractions[0] < 0.4 || fractions[0] > 0.6 || fractions[1] != 1 {
+		if err != nil || n != 1000 || len(fractions) != 3 || fractions[0] < 0.4 || fractions[0] > 0.6 || !slices.IsSorted(fractions) || fractions[2] != 1 {
 			t.Errorf("deleted %d: %v, progress %v", n, err, fractions)
 		}
 		const many = smallCountItems + 100

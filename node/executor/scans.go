@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"sync/atomic"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
@@ -12,12 +13,13 @@ import (
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/rangedelete"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// deleteBatch is how many keys DeleteRange deletes at a time.
+// deleteBatch is how many keys DeleteRange deletes at a time from each scan.
 const deleteBatch = 1024
 
 // Scan is client.Client.Scan with the caller's permissions. Few scans run at a time, so the loop must
@@ -78,7 +80,49 @@ func (e *Executor) DeleteRange(ctx context.Context, keys client.Keys, slots []sh
 			return 0, err
 		}
 	}
-	return e.deleteKeys(ctx, e.ScanKeys(ctx, keys, slots))
+	// One scan of all shards is cheaper for the many ranges that fit in the first batch.
+	deleted, err = e.deleteKeys(ctx, func(yield func(string, error) bool) {
+		n := 0
+		for key, err := range e.ScanKeys(ctx, keys, slots) {
+			if n++; !yield(key, err) || n == deleteBatch {
+				return
+			}
+		}
+	})
+	if err != nil || deleted < deleteBatch {
+		return deleted, err
+	}
+	more, err := e.deleteShards(ctx, keys, slots)
+	if err != nil {
+		err = partlyDeleted(err)
+	}
+	return deleted + more, err
+}
+
+// deleteShards deletes in many shards at once. Their scans count as one, whose memory covers their pages.
+func (e *Executor) deleteShards(ctx context.Context, keys client.Keys, slots []shardmap.Arc) (uint64, error) {
+	c, leave, err := e.enterScan(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer leave()
+	var parts []shardmap.Arc
+	for _, arc := range slots {
+		parts = append(parts, rangedelete.Divide(e.Map(), arc)...)
+	}
+	var deleted atomic.Uint64
+	errs := rangedelete.Run(parts, rangedelete.Width(len(e.Map().Nodes())), func(part shardmap.Arc) error {
+		d := &rangeDelete{Executor: e}
+		defer func() { deleted.Add(d.deleted) }()
+		return d.run(ctx, func(yield func(string, error) bool) {
+			for item, err := range c.Scan(ctx, keys.InSlots(part), client.BySlot(), client.KeysOnly()) {
+				if !yield(item.Key, cmp.Or(e.AuthorizeScan(ctx, keys), fromClient(err))) { // X1
+					return
+				}
+			}
+		})
+	}, func(err error) bool { return errors.Is(err, kverr.Overloaded) })
+	return deleted.Load(), cmp.Or(errs...)
 }
 
 func (e *Executor) deleteKeys(ctx context.Context, keys iter.Seq2[string, error]) (deleted uint64, err error) {
@@ -93,7 +137,7 @@ func partlyDeleted(cause error) error {
 	return kverr.New(kverr.OutcomeUnknown, "some of the keys may remain; run the command again: %w", cause)
 }
 
-// rangeDelete is one DeleteRange in progress.
+// rangeDelete deletes what one scan finds.
 type rangeDelete struct {
 	*Executor
 	batch   []*kvv1.Operation

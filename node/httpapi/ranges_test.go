@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 var tree = []string{"a", "p/", "p/1", "p/d/1", "p/d/e/2", "p/x", "p/\xff/1", "p/\xff/2", "q"}
@@ -92,6 +94,43 @@ func TestH7ARangeDeleteNeedsItsBounds(t *testing.T) {
 			a.do("DELETE", "/v1/kv?"+step.query, "").wantBody(fmt.Sprintf(`{"deleted":%d}`+"\n", step.deleted))
 			if left -= step.deleted; a.count("") != left {
 				t.Fatalf("%s left %d keys, want %d", step.query, a.count(""), left)
+			}
+		}
+	})
+}
+
+func TestRangeDeletesUseAllShardsAtOnce(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 4}, func(t *testing.T, c *nodetest.Cluster) {
+		kv, err := client.Open(t.Context(), c.Servers[0].Address(), client.WithDialer(c.Dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer kv.Close()
+		a, pairs := newCaller(t, c, 0, nil), make([]client.KV, 5000)
+		for i := range pairs {
+			pairs[i].Key = fmt.Sprint("p/", i)
+		}
+		second, _ := c.Servers[0].Node().Map().Lookup(shardmap.Slots / 4)
+		for name, del := range map[string]func(){
+			"HTTP": func() { a.do("DELETE", "/v1/kv?prefix=p/", "").wantBody(`{"deleted":5000}` + "\n") },
+			"Go": func() {
+				if n, err := kv.DeleteRange(t.Context(), client.Prefix("p/"), nil); n != 5000 || err != nil {
+					t.Errorf("deleted %d keys: %v", n, err)
+				}
+			},
+		} {
+			if _, err := kv.PutMany(t.Context(), pairs); err != nil {
+				t.Fatal(err)
+			}
+			c.Servers[0].HangApplyOf(second.Shard)
+			time.AfterFunc(time.Second, func() {
+				defer c.Servers[0].Unhang()
+				if n, err := kv.Count(t.Context(), client.All().InSlots(shardmap.Arc{From: second.Arc.To, To: shardmap.Slots})); n > 0 || err != nil {
+					t.Errorf("%s: %d keys wait for another shard: %v", name, n, err)
+				}
+			})
+			if del(); a.count("") != 0 {
+				t.Errorf("%s: %d keys are left", name, a.count(""))
 			}
 		}
 	})
