@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/controlplane"
 	"github.com/ringfort/ringfort/node/cuts"
+	"github.com/ringfort/ringfort/node/deletejob"
 	"github.com/ringfort/ringfort/node/forward"
 	"github.com/ringfort/ringfort/node/keepalive"
 	"github.com/ringfort/ringfort/node/maintenance"
@@ -98,6 +100,7 @@ func (n *Node) buildControlPlane(s *services) {
 		controlplane.Shards{Client: client, Agent: n.agent}, n.observer)
 	n.buildBackups(s)
 	n.buildMaintenance(s)
+	n.buildDeleteJobs(s)
 	s.admin.Operations = &controlplane.Operations{
 		Self: n.self, Controller: n.controller, Cluster: cluster, Replicas: n.local, Client: client, Backups: n.backups, Catalog: n.replicas.Catalog,
 	}
@@ -173,6 +176,22 @@ func (n *Node) buildMaintenance(s *services) {
 	s.admin.LogLevels = &maintenance.LogLevels{Self: n.self, Level: n.deps.LogLevel, Logger: n.log}
 }
 
+// buildDeleteJobs builds this node's three roles in delete jobs.
+func (n *Node) buildDeleteJobs(s *services) {
+	leaders := deletejob.Leaders{Map: n.maps.Map, Hint: n.kv.Leader, Pool: n.pool}
+	s.deleteJobs = deletejob.Service{Leaders: leaders, Gate: n.gate, Guard: n.guard}
+	s.deleter.Worker = deletejob.NewWorker(n.local.DataShards(), n.kv, n.guard, runtime.GOMAXPROCS(0))
+	s.deleter.Coordinator = deletejob.NewCoordinator(deletejob.Options{
+		Lead: n.controller.Lead, Leaders: leaders, Guard: n.guard, Clock: n.deps.Clock, Logger: n.log,
+		SystemShard: func() shardmap.Record {
+			if g, here := n.local.Group(shardmap.SystemShard); here {
+				return g.Record()
+			}
+			return shardmap.Record{}
+		},
+	})
+}
+
 // buildStatus comes last, because the status describes all other components.
 func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
 	s.admin.Reporter = status.NewReporter(status.Sources{
@@ -180,7 +199,7 @@ func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
 		AdminAddress: start.adminAddr, StartedAt: start.at, Restarted: start.restarted,
 		Dir: n.dir, Settings: n.settings, Maps: n.maps, Agent: n.agent, Replicas: n.local, Store: n.Store(), KV: n.kv,
 		Gate: n.gate, Guard: n.guard, Security: n.security, Network: n.network, Mux: mux, Ports: n.ports,
-		Controller: n.controller, Backups: n.backups, Verifications: s.results,
+		Controller: n.controller, Backups: n.backups, Verifications: s.results, DeleteJobs: s.deleter.Status,
 		Lacking: n.replicas.Lacking, Members: n.gossip.Members, Usage: n.deps.Usage, Now: n.now, Clock: n.deps.Clock, Logger: n.log,
 	})
 	s.admin.Collector.Own = s.admin.Reporter.Status

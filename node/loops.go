@@ -43,6 +43,7 @@ func (n *Node) startLoops(ctx context.Context, s *services) {
 		n.replicas.RequestDiscards,
 		func(ctx context.Context) { n.settings.Run(ctx, n.maps.Changed) },
 		n.backups.Run,
+		s.deleter.Run,
 		n.ports.RunSentinel,
 		n.guard.Users().Run,
 		n.agent.ResumeFormation,

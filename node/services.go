@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/controlplane"
 	"github.com/ringfort/ringfort/node/cuts"
+	"github.com/ringfort/ringfort/node/deletejob"
 	"github.com/ringfort/ringfort/node/forward"
 	"github.com/ringfort/ringfort/node/keepalive"
 	"github.com/ringfort/ringfort/node/maintenance"
@@ -33,6 +34,8 @@ type services struct {
 	settings    settings.Service
 	restores    cuts.RestoreService
 	history     purge.Service
+	deleteJobs  deletejob.Service
+	deleter     deletejob.PeerService
 	maintenance *maintenance.Service
 	setAside    recovery.SetAsideService
 	keepAlive   *keepalive.Service
@@ -49,6 +52,7 @@ func (s *services) register(server grpc.ServiceRegistrar) {
 	adminv1.RegisterSettingsServer(server, s.settings)
 	adminv1.RegisterRestoresServer(server, s.restores)
 	adminv1.RegisterHistoryServer(server, s.history)
+	adminv1.RegisterDeleteJobsServer(server, s.deleteJobs)
 	adminv1.RegisterMaintenanceServer(server, s.maintenance)
 	adminv1.RegisterSetAsideServer(server, s.setAside)
 	adminv1.RegisterBackupsServer(server, s.backups)

@@ -87,6 +87,8 @@ const (
 	RangeCheckLevel = 6
 	// IdempotencyPerKeyLevel is needed to accept one idempotency key for writes to different keys of a shard.
 	IdempotencyPerKeyLevel = 6
+	// DeleteJobLevel is needed to run a range delete as a job of the cluster.
+	DeleteJobLevel = 6
 	// UnindexLevel is needed to remove the earlier expiration times of a key before they are due.
 	UnindexLevel = 6
 	// LargeMemberLevel is needed for collection.Rules6.

@@ -50,6 +50,9 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	slices.SortFunc(status.Leaders, func(x, y Leader) int { return cmp.Compare(x.Shard, y.Shard) })
 	status.Backups = status.backupsOf(answer.GetBackups())
 	status.History = status.summarizeHistory()
+	for _, job := range answer.GetDeleteJobs() {
+		status.DeleteJobs = append(status.DeleteJobs, DeleteJobOf(job))
+	}
 	status.markLagging()
 	for _, p := range status.findProblems() {
 		if p.Severity = p.Code.Severity(); p.Severity == Warning {

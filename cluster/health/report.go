@@ -36,6 +36,8 @@ type Report struct {
 
 	Backups *Backups `json:"backups,omitempty"` // nil without a schedule
 	History *History `json:"history,omitempty"` // nil below cluster version 5
+
+	DeleteJobs []DeleteJob `json:"delete_jobs,omitempty"` // those that are running
 }
 
 // Shard returns the shard with the given ID, or nil.

@@ -47,6 +47,7 @@ func merge(views []View) *adminv1.ClusterStatusResponse {
 		addNodes(merged, v.Status)
 		addReplicas(merged, v.Status)
 		merged.Backups = MergeBackups(merged, v.Status)
+		merged.DeleteJobs = MergeDeleteJobs(merged, v.Status)
 	}
 	for _, v := range views {
 		addFailedRequests(merged, v)
@@ -146,4 +147,16 @@ func Summarize(s *adminv1.ShardSummary) {
 			s.Term = max(s.Term, r.GetTerm())
 		}
 	}
+}
+
+// MergeDeleteJobs returns each job once. During a failover, two nodes may report it.
+func MergeDeleteJobs[A interface{ GetDeleteJobs() []*adminv1.DeleteJob }](answers ...A) (merged []*adminv1.DeleteJob) {
+	for _, a := range answers {
+		for _, job := range a.GetDeleteJobs() {
+			if !slices.ContainsFunc(merged, func(known *adminv1.DeleteJob) bool { return known.Id == job.Id }) {
+				merged = append(merged, job)
+			}
+		}
+	}
+	return merged
 }

@@ -70,6 +70,7 @@ var (
 var (
 	LargeMembers      = row(shardmap.LargeMemberLevel, "members of sorted sets above 7 MiB", "reference/limits.md")
 	Checkpoints       = row(shardmap.CheckpointLevel, "checkpoints of restores", "operate/restore.md")
+	DeleteJobs        = row(shardmap.DeleteJobLevel, "delete jobs", "operate/delete.md")
 	Unindexing        = row(shardmap.UnindexLevel, "reclaiming the index entries of rewritten TTLs", "reference/storage.md")
 	IdempotencyPerKey = row(shardmap.IdempotencyPerKeyLevel, "one idempotency key for writes to different keys", "concepts/consistency.md#reused-identifiers")
 	HistoryPurge      = row(shardmap.HistoryPurgeLevel, "lasting purges of the change history", "operate/security.md")

@@ -24,7 +24,7 @@ var directions = map[string][]string{
 	"cluster/views":      {"shardmap", "api", "internal"},
 	"cluster/verify":     {"api", "api/wire", "internal"},
 	"cluster/local":      {"cluster/health", "shardmap", "api", "api/wire", "internal"},
-	"node":               {"node/rangecheck", "raftstore/holds", "node/peers", "node/blocking", "node/userlimit", "node/backupjob", "cluster/backup", "node/keepalive", "raftstore/lease", "raftstore/locks", "raftstore/txn", "node/kvserver", "node/watchhub", "node/executor", "node/resp", "node/httpapi", "node/console", "raftstore", "raftstore/replica", "raftstore/state", "raftstore/kvop", "cluster", "cluster/verify", "cluster/views", "shardmap", "api", "api/wire", "internal"},
+	"node":               {"node/leadersearch", "node/rangecheck", "raftstore/holds", "node/peers", "node/blocking", "node/userlimit", "node/backupjob", "cluster/backup", "node/keepalive", "raftstore/lease", "raftstore/locks", "raftstore/txn", "node/kvserver", "node/watchhub", "node/executor", "node/resp", "node/httpapi", "node/console", "raftstore", "raftstore/replica", "raftstore/state", "raftstore/kvop", "cluster", "cluster/verify", "cluster/views", "shardmap", "api", "api/wire", "internal"},
 	"client":             {"api", "api/wire", "shardmap", "internal"},
 	"raftstore/kvop":     {"raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"client/examples":    {"client", "client/readthrough"},

@@ -124,6 +124,21 @@ func (g *Guard) auditRangeDelete(ctx context.Context, from, to []byte) {
 	}
 }
 
+// AuditCancel logs a request to cancel a delete job. A failure does not refuse it, since data is at stake.
+func (g *Guard) AuditCancel(ctx context.Context, req *adminv1.DeleteJobRequest) {
+	if g.o.Audit == nil {
+		return
+	}
+	line := g.newAuditLine(ctx, access.From(ctx), adminv1.DeleteJobs_CancelDeleteJob_FullMethodName, access.Keys)
+	var err error
+	if line.Request, err = audit.Request(req); err == nil {
+		err = errors.Unwrap(g.o.Audit.write(line))
+	}
+	if err != nil {
+		g.o.Logger.Error("a request to cancel a delete job is missing from the audit log", "user", line.User, "error", err)
+	}
+}
+
 func (g *Guard) newAuditLine(ctx context.Context, caller *access.Caller, call string, right access.Right) auditLine {
 	line := auditLine{
 		Time: time.UnixMicro(int64(g.o.Clock.WallMicros())).UTC(), Node: g.o.Config.Name, User: caller.Name(), Via: caller.Via(), Call: call, Right: right.String(), OK: true,

@@ -20,6 +20,7 @@ var (
 	routings = sync.Pool{New: func() any { return new(routing) }}
 	// portCaller is the caller of batches, whose operations carry their own request ids. It is never modified.
 	portCaller = caller{port: true}
+	bulkCaller = caller{port: true, bulk: true}
 )
 
 // BatchLen returns how many of the leading operations one call of ServeBatch takes, which is at least
@@ -80,21 +81,27 @@ func ReturnedValues(op *kvv1.Operation) (n int) {
 // call ends by the deadline, or a few seconds later for a transaction that has begun to commit, or when
 // the server is closed; ctx only says who is calling.
 func (s *Server) ServeBatch(ctx context.Context, ops []*kvv1.Operation, deadline time.Time) []*kvv1.Answer {
-	answers, _ := s.serveBatch(ctx, ops, deadline, false)
+	answers, _ := s.serveBatch(ctx, &portCaller, ops, deadline, false)
+	return answers
+}
+
+// ServeBulkBatch is ServeBatch for work that must not count in the Activity of clients.
+func (s *Server) ServeBulkBatch(ctx context.Context, ops []*kvv1.Operation, deadline time.Time) []*kvv1.Answer {
+	answers, _ := s.serveBatch(ctx, &bulkCaller, ops, deadline, false)
 	return answers
 }
 
 // ServeCheapBatch is ServeBatch, but gives up early on reads that pass or return many elements. It then
 // returns replica.ErrExpensive.
 func (s *Server) ServeCheapBatch(ctx context.Context, ops []*kvv1.Operation, deadline time.Time) ([]*kvv1.Answer, error) {
-	answers, expensive := s.serveBatch(ctx, ops, deadline, true)
+	answers, expensive := s.serveBatch(ctx, &portCaller, ops, deadline, true)
 	if expensive {
 		return nil, replica.ErrExpensive
 	}
 	return answers, nil
 }
 
-func (s *Server) serveBatch(ctx context.Context, ops []*kvv1.Operation, deadline time.Time, onlyCheap bool) (answers []*kvv1.Answer, expensive bool) {
+func (s *Server) serveBatch(ctx context.Context, from *caller, ops []*kvv1.Operation, deadline time.Time, onlyCheap bool) (answers []*kvv1.Answer, expensive bool) {
 	answers = make([]*kvv1.Answer, len(ops))
 	charge, err := s.enterBatch(ops)
 	if err != nil {
@@ -107,7 +114,7 @@ func (s *Server) serveBatch(ctx context.Context, ops []*kvv1.Operation, deadline
 	}
 	waiter := s.newWaiter(len(ops)) // every delivery answers at least one operation
 	defer waiter.close()
-	in := requestBatch{ops: ops, caller: &portCaller, arrived: time.Now(), responder: waiter, ordered: true, onlyCheap: onlyCheap}
+	in := requestBatch{ops: ops, caller: from, arrived: time.Now(), responder: waiter, ordered: true, onlyCheap: onlyCheap}
 	in.latest = workDeadline(in.arrived, deadline)
 	if !isRead(ops[0]) {
 		in.owner = s.ownerOf(ctx)

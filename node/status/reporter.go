@@ -68,6 +68,7 @@ type Sources struct {
 	Ports         *ports.Ports
 	Controller    *controller.Controller
 	Backups       *backupjob.Job
+	DeleteJobs    func() []*adminv1.DeleteJob
 	Verifications *verification.Results
 
 	Lacking func() []raftstore.Quarantined
@@ -112,7 +113,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	resp.RefusedCommands = rep.o.Ports.Refusals().Repeated()
 	resp.Usage, resp.Restarted = rep.usage(), rep.o.Restarted
 	resp.ClockOffsetUs = rep.clockCheck.Offset().Microseconds()
-	resp.Backups = rep.o.Backups.Status()
+	resp.Backups, resp.DeleteJobs = rep.o.Backups.Status(), rep.o.DeleteJobs()
 	if rep.o.Security != nil {
 		resp.Certificate = rep.certificate()
 	}

@@ -104,7 +104,7 @@ var schedules = []Mutant{
 		Edits: []Edit{
 			{File: "node/cuts/coordinator.go", Old: "uint64(c.Clock.Now().UnixMicro())", New: "c.Wall()"},
 			{File: "node/cuts/coordinator.go", Old: "type Coordinator struct {", New: "type Coordinator struct {\n\tWall func() uint64"},
-			{File: "node/build.go", Old: "Lead: n.controller.Lead,", New: "Lead: n.controller.Lead, Wall: n.deps.Clock.WallMicros,"},
+			{File: "node/build.go", Old: "Local: n.Store().Cuts(), Pool: n.pool,", New: "Local: n.Store().Cuts(), Pool: n.pool, Wall: n.deps.Clock.WallMicros,"},
 		},
 		Suite: []string{"follow"},
 	},

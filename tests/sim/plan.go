@@ -54,6 +54,8 @@ type Plan struct {
 	Retention retention
 	// Purges deletes values and purges the history, see secrets.
 	Purges bool
+	// DeleteJobs deletes ranges while they are written, see deleter.
+	DeleteJobs bool
 	// Liveness, unless nil, is a further phase in which progress is demanded.
 	Liveness *livenessPlan
 }

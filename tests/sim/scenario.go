@@ -61,6 +61,7 @@ type scenario struct {
 	leased        *leasedReads
 	consumers     *consumers
 	secrets       *secrets
+	deleter       *deleter
 	mirrors       mirrors
 	loads         loads
 	owners        owners
@@ -137,6 +138,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s.crowd = newCrowd(s)
 	s.consumers = &consumers{s: s}
 	s.secrets = &secrets{s: s}
+	s.deleter = &deleter{s: s}
 	s.leased = &leasedReads{s: s}
 	s.factors = &factorChanger{s: s}
 	s.settings = &settingChanger{s: s}
@@ -169,6 +171,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	if err == nil {
 		err = s.demandBusyRanges()
 	}
+	err = errors.Join(err, s.deleter.finish(err == nil))
 	well := err == nil
 	err = errors.Join(err, s.mirrors.finish(well), s.upgrader.close(well))
 	ops := s.work.history.Ops()
@@ -233,7 +236,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 		workers.Go(func() { s.cutter.count(cl, quit) })
 		workers.Go(func() { s.cutter.run(quit) })
 	}
-	if err := errors.Join(s.startMirrors(&workers, quit), s.startLoads(&workers, quit)); err != nil {
+	if err := errors.Join(s.startMirrors(&workers, quit), s.startLoads(&workers, quit), s.deleter.start(quit)); err != nil {
 		close(quit)
 		return nil, err
 	}

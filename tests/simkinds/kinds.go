@@ -25,6 +25,7 @@ var kinds = []Kind{
 	{Name: "backups", Tests: "TestBS1_ScheduledBackupsUnderFaults", Quick: 1, Full: 3, Round: 5, Share: 1},
 	{Name: "clones", Tests: "TestClonedDirectories", Quick: 1, Full: 12, Round: 10, Share: 1},
 	{Name: "controllers", Tests: "TestWH8_AControllerNeverCreatesTooMany", Quick: 1, Full: 6, Round: 20, Share: 1},
+	{Name: "delete-jobs", Tests: "TestDJ1_DJ2_DeleteJobsUnderFaults", Full: 2, Round: 10, Share: 1},
 	{Name: "directories", Tests: "TestRG3_DirectoriesUnderFaults", Quick: 1, Full: 6, Round: 12, Share: 3},
 	{Name: "ephemeral", Tests: "TestEphemeralKeysUnderFaults", Full: 2, Round: 3, Share: 1},
 	{Name: "factors", Tests: "TestFactorChanges", Quick: 1, Full: 1, Round: 3, Share: 1},

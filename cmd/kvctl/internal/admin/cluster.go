@@ -38,6 +38,7 @@ type Conn struct {
 	adminv1.AdminClient
 	adminv1.BackupsClient
 	adminv1.ClientsClient
+	adminv1.DeleteJobsClient
 	adminv1.HistoryClient
 	adminv1.MaintenanceClient
 	adminv1.RestoresClient
@@ -66,7 +67,8 @@ func (c *Cluster) open(address string) (Conn, error) {
 	}
 	return Conn{
 		adminv1.NewClockClient(conn), adminv1.NewSeedsClient(conn),
-		adminv1.NewAdminClient(conn), adminv1.NewBackupsClient(conn), adminv1.NewClientsClient(conn), adminv1.NewHistoryClient(conn),
+		adminv1.NewAdminClient(conn), adminv1.NewBackupsClient(conn), adminv1.NewClientsClient(conn), adminv1.NewDeleteJobsClient(conn),
+		adminv1.NewHistoryClient(conn),
 		adminv1.NewMaintenanceClient(conn), adminv1.NewRestoresClient(conn), adminv1.NewSetAsideClient(conn), adminv1.NewSettingsClient(conn),
 		func() { conn.Close() },
 	}, nil

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -83,8 +84,12 @@ func (o *operator) kvctl(endpoints []int, command string) (code int, stdout, std
 
 // run is kvctl with the default timeouts.
 func (o *operator) run(endpoints []int, command string) (code int, stdout, stderr string) {
+	return o.runUntil(o.t.Context(), endpoints, command)
+}
+
+func (o *operator) runUntil(ctx context.Context, endpoints []int, command string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
-	code = cli.Run(o.t.Context(), cli.System{
+	code = cli.Run(ctx, cli.System{
 		Args:  append(strings.Fields(command), "--endpoints", o.addresses(endpoints)),
 		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, Dial: o.dialAsOperator,
 		Getenv: func(name string) string { return map[string]string{"HOME": o.home}[name] },

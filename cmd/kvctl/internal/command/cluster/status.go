@@ -97,6 +97,9 @@ func printStatus(out *output.Printer, s *health.Report) error {
 	if s.History != nil {
 		fmt.Fprintf(out.Stdout, "change history: %s\n", s.History)
 	}
+	for _, job := range s.DeleteJobs {
+		fmt.Fprintf(out.Stdout, "delete job %s\n", job)
+	}
 	fmt.Fprintln(out.Stdout)
 	var rows []string
 	for _, n := range s.Nodes {

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ func countCommand(env *cmdenv.Env) *cobra.Command {
 		keyspace.RangeFlags
 		consistent consistentFlags
 		report     bool
+		bytes      bool
 	}
 	cmd := &cobra.Command{
 		Use:        "count [PREFIX]",
@@ -30,9 +32,11 @@ command prints the number; -o json prints {"count": …}.
 The keys are not transferred to kvctl, but the nodes examine every key that they count. Each shard
 is counted from a snapshot of its own.
 
-` + consistentHelp + keyspace.LevelHelp,
+--bytes also prints their size after a tab, or as "bytes" in JSON.
+` + bytesHelp + consistentHelp + keyspace.LevelHelp,
 		Example: `  kvctl count
   kvctl count user/
+  kvctl count user/ --bytes
   kvctl count --from a --to b`,
 		Args:        cmdline.AtMostOne("PREFIX"),
 		Annotations: map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
@@ -46,23 +50,31 @@ is counted from a snapshot of its own.
 				return err
 			}
 			opts, err := f.consistent.options(cmd)
-			if err != nil {
+			if err := cmp.Or(err, checkBytesFlag(cmd)); err != nil {
 				return err
 			}
 			opts = append(opts, how.Scan()...)
 			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				var report client.ScanReport
-				count, err := c.Count(cmd.Context(), keys, append(opts, client.WithReport(&report))...)
+				var total size
+				if opts = append(opts, client.WithReport(&report)); f.bytes {
+					err = measure(cmd.Context(), c, keys, opts, func(_ string, s size) { total.add(s) })
+				} else {
+					total.keys, err = c.Count(cmd.Context(), keys, opts...)
+				}
 				if err != nil {
 					return suggestRestart(err)
 				}
 				if f.report {
 					keyspace.PrintReport(env.Out, report)
 				}
-				if count == 0 {
+				if total.keys == 0 {
 					keyspace.NotePattern(env.Out, f.Coding, args, "omit PREFIX to select all keys")
 				}
-				return printNumber(env.Out, "count", count)
+				if f.bytes {
+					return env.Out.Result(output.Object{{"count", total.keys}, {"bytes", total.bytes}}, output.Fields(total.keys, total.bytes))
+				}
+				return printNumber(env.Out, "count", total.keys)
 			})
 		},
 	}
@@ -71,6 +83,7 @@ is counted from a snapshot of its own.
 	f.ReadFlags.Register(cmd)
 	f.consistent.register(cmd)
 	cmd.Flags().BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
+	cmd.Flags().BoolVar(&f.bytes, "bytes", false, "also print the size of the keys and their contents")
 	return cmd
 }
 

@@ -1,23 +1,31 @@
 package keys
 
 import (
+	"context"
+	"crypto/rand"
+	"errors"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 func deleteRangeCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
 		output.Coding
 		keyspace.RangeFlags
+		jobFlags
 		all, yes, dryRun bool
 	}
 	cmd := &cobra.Command{
@@ -31,12 +39,20 @@ With --yes, the command deletes the keys and prints how many it deleted. With --
 prints how many keys match. If neither is given, it does a dry run when standard input is a terminal
 and fails with exit code 2 otherwise. -o json prints {"deleted": …}, or {"keys": …} for a dry run.
 
-The deletion is not atomic. Keys are deleted in batches of a few hundred, in slot order, and keys
-written in the meantime may or may not be deleted. After an error or an interrupt, the number of
-deleted keys is printed to standard error; run the command again to delete the rest.`,
+The deletion is not atomic. From cluster version 6, it runs as a job of the cluster, which slows down
+while other clients are active. Keys that are changed after the job has started survive. An interrupt
+cancels the job. If kvctl is killed, loses the cluster or sees no progress within the timeout, the job
+continues; see kvctl job. --detach prints the ID of the job instead of waiting, or {"id": …} in JSON.
+
+If no job can be started, kvctl deletes the keys itself, unless it has --detach or a rate limit.
+Keys written in the meantime then may or may not be deleted.
+
+After an error or an interrupt, the number of deleted keys is printed to standard error; run the
+command again to delete the rest.`,
 		Example: `  kvctl delete-range user/17/ --dry-run  # count the matching keys
   kvctl delete-range user/17/ --yes
   kvctl delete-range --from log/2025 --to log/2026 --yes
+  kvctl delete-range log/ --yes --detach --rate 5000
   kvctl delete-range --all --yes`,
 		Args:                  cmdline.AtMostOne("PREFIX"),
 		DisableFlagsInUseLine: true,
@@ -63,17 +79,21 @@ deleted keys is printed to standard error; run the command again to delete the r
 			if err != nil {
 				return err
 			}
-			return env.WithStream(cmd.Context(), func(c *client.Client) error {
-				if f.yes {
-					deleted, err := keyspace.DeleteRange(cmd.Context(), env.Out, c, keys)
-					if err != nil {
-						return err
-					}
-					if deleted == 0 {
-						keyspace.NotePattern(env.Out, f.Coding, args, everyKey)
-					}
-					return output.Applied(printNumber(env.Out, "deleted", deleted))
+			f.noYield = cmd.Flags().Changed("rate")
+			switch {
+			case f.yes && f.detach:
+				return f.startDetached(cmd.Context(), env, keys)
+			case f.yes:
+				deleted, err := f.deleteKeys(cmd.Context(), env, keys)
+				if err != nil {
+					return err
 				}
+				if deleted == 0 {
+					keyspace.NotePattern(env.Out, f.Coding, args, everyKey)
+				}
+				return output.Applied(printNumber(env.Out, "deleted", deleted))
+			}
+			return env.WithStream(cmd.Context(), func(c *client.Client) error {
 				count, err := c.Count(cmd.Context(), keys)
 				if err != nil {
 					return err
@@ -95,5 +115,73 @@ deleted keys is printed to standard error; run the command again to delete the r
 	cmd.Flags().BoolVar(&f.all, "all", false, "select all keys of the database")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "confirm the deletion")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count the keys (the default at a terminal)")
+	f.jobFlags.register(cmd)
 	return cmd
+}
+
+// jobFlags say how the cluster runs a range delete.
+type jobFlags struct {
+	detach, noYield bool
+	rate            uint64
+}
+
+func (f *jobFlags) register(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.detach, "detach", false, "start the job, print its ID and exit")
+	cmd.Flags().Uint64Var(&f.rate, "rate", 0, "delete up to this many `keys` per second instead of yielding to other clients; 0 for full speed")
+}
+
+func (f *jobFlags) start(ctx context.Context, j *jobClient, keys client.Keys) (job *adminv1.DeleteJob, reached bool, err error) {
+	const idLength = 12
+	from, to := keys.Bounds()
+	return j.start(ctx, strings.ToLower(rand.Text()[:idLength]), &adminv1.DeleteJobSpec{
+		Database: j.env.Flags.Database.Number.String(), From: []byte(from), To: []byte(to), Rate: f.rate, NoYield: f.noYield,
+	})
+}
+
+func (f *jobFlags) startDetached(ctx context.Context, env *cmdenv.Env, keys client.Keys) error {
+	return withJobs(env, func(j *jobClient) error {
+		job, _, err := f.start(ctx, j, keys)
+		if err != nil {
+			return err
+		}
+		if ctx.Err() != nil {
+			return j.conclude(interruptJob(ctx, j, job))
+		}
+		return output.Applied(env.Out.Result(output.Object{{"id", job.Id}}, job.Id))
+	})
+}
+
+// deleteKeys runs a job to its end. Deleting must remain possible without one, for example while the system
+// shard is down, so it otherwise uses the client library.
+func (f *jobFlags) deleteKeys(ctx context.Context, env *cmdenv.Env, keys client.Keys) (deleted uint64, err error) {
+	err = withJobs(env, func(j *jobClient) error {
+		job, reached, err := f.start(ctx, j, keys)
+		switch kind := kverr.KindOf(err); {
+		case err == nil:
+			if job, err = j.await(ctx, job); err != nil && ctx.Err() != nil {
+				job, err = interruptJob(ctx, j, job)
+			}
+			deleted = job.Deleted
+			return j.conclude(job, err)
+		case kind == kverr.OutcomeUnknown || f.rate > 0:
+			return err
+		case reached && (kind == kverr.Unavailable || kind == kverr.Overloaded || kind == kverr.NoSpace):
+			env.Out.Note("kvctl deletes the keys itself, because no job could be started: %v", err)
+		}
+		return env.WithStream(ctx, func(c *client.Client) (err error) {
+			deleted, err = keyspace.DeleteRange(ctx, env.Out, c, keys)
+			return err
+		})
+	})
+	return deleted, err
+}
+
+// interruptJob cancels a job after ctx has ended. Whoever has mistyped a prefix relies on that.
+func interruptJob(ctx context.Context, j *jobClient, job *adminv1.DeleteJob) (*adminv1.DeleteJob, error) {
+	j.env.Out.Note("canceling delete job %s", job.Id)
+	ended, err := callJob(context.WithoutCancel(ctx), j, admin.Conn.CancelDeleteJob, j.request(job.Id))
+	if err == nil {
+		job = ended
+	}
+	return job, errors.Join(context.Cause(ctx), err)
 }

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -19,6 +20,7 @@ import (
 func lsCommand(env *cmdenv.Env) *cobra.Command {
 	f := scanFlags{keysOnly: true, order: "key"}
 	var separator string
+	var withBytes bool
 	cmd := &cobra.Command{
 		Use:        "ls [PREFIX]",
 		SuggestFor: []string{"dir", "list"},
@@ -40,10 +42,13 @@ values. The other output formats are:
 To get the next page, repeat the command with --after and the last name as it was printed. From
 cluster version 4, the nodes skip over the keys inside a folder, so their number does not matter.
 
-` + consistentHelp + keyspace.LevelHelp,
+--bytes prints each name with its number of keys and its size, separated by tabs. CSV and JSON then
+have the fields key, is_prefix, count and bytes.
+` + bytesHelp + consistentHelp + keyspace.LevelHelp,
 		Example: `  kvctl ls
   kvctl ls config/
   kvctl ls user: --separator :
+  kvctl ls --bytes                              # what fills the disks
   kvctl ls logs/ --limit 100 --after "$LAST"    # the next page`,
 		Args:        cmdline.AtMostOne("PREFIX"),
 		Annotations: map[string]string{cmdline.Outputs: cmdline.ListOutputs},
@@ -57,13 +62,18 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 			}
 			opts, err := f.scanOptions(cmd, env.Out.Format)
 			if err == nil {
-				err = f.checkAfter(prefix, env.Out.Format)
+				err = cmp.Or(f.checkAfter(prefix, env.Out.Format), checkBytesFlag(cmd))
 			}
 			if err != nil {
 				return err
 			}
 			var report client.ScanReport
-			if err := ls(cmd.Context(), env, f, prefix, separator, append(opts, client.WithReport(&report))); err != nil {
+			if opts = append(opts, client.WithReport(&report)); withBytes {
+				err = lsWithSizes(cmd, env, f, prefix, separator, opts)
+			} else {
+				err = ls(cmd.Context(), env, f, prefix, separator, opts)
+			}
+			if err != nil {
 				return suggestRestart(err)
 			}
 			if report.Items == 0 {
@@ -82,6 +92,7 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 	flags.StringVar(&f.after, "after", "", "start after the key or folder with this full name; it does not have to exist")
 	cmdline.RefuseEmpty(flags, "after", "omit --after for the first page")
 	flags.IntVar(&f.limit, "limit", 0, "stop after this many keys and folders")
+	flags.BoolVar(&withBytes, "bytes", false, "also print the number of keys and the size of each entry")
 	flags.BoolVar(&f.reverse, "reverse", false, "list in descending order")
 	flags.BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
 	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")

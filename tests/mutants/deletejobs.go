@@ -1,0 +1,47 @@
+package mutants
+
+// deleteJobs: range deletes that the cluster runs.
+var deleteJobs = []Mutant{
+	{
+		Name:  "job-deletes-newer-keys",
+		Bug:   "A delete job removes keys that were written after its start (DJ1).",
+		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "item.Version <= newest", New: "true"}},
+		Suite: []string{"delete-job-sim"},
+	},
+	{
+		Name:  "job-deletes-unconditionally",
+		Bug:   "A delete job removes a key that was written after its scan (DJ1).",
+		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "Condition: kvv1.Condition_CONDITION_VERSION, IfVersion: item.Version,", New: ""}},
+		Suite: []string{"delete-jobs"},
+	},
+	{
+		Name:  "job-passes-refused-deletes",
+		Bug:   "A delete job continues after a batch that was refused (DJ2).",
+		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "err != nil || taken < len(ops)", New: "taken < len(ops)"}},
+		Suite: []string{"delete-jobs"},
+	},
+	{
+		Name:  "job-starts-twice",
+		Bug:   "A retried start adds a second delete job (DJ3).",
+		Edits: []Edit{{File: "node/deletejob/table.go", Old: "\t\treturn nil, nil\n", New: ""}},
+		Suite: []string{"delete-jobs"},
+	},
+	{
+		Name:  "job-outlives-permission",
+		Bug:   "A delete job whose user has lost the permission waits until it is granted again (DJ4).",
+		Edits: []Edit{{File: "node/deletejob/runner.go", Old: "return failure(errNoPermission)", New: "return nil"}},
+		Suite: []string{"delete-jobs"},
+	},
+	{
+		Name:  "job-ignores-repairs",
+		Bug:   "A delete job reports success although a repair may have undone its deletes (DJ4).",
+		Edits: []Edit{{File: "node/deletejob/runner.go", Old: "repair > r.adopted.LastRepair", New: "repair < r.adopted.LastRepair"}},
+		Suite: []string{"delete-jobs"},
+	},
+	{
+		Name:  "job-yields-to-itself",
+		Bug:   "A delete job takes its own deletes for the requests of clients.",
+		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "ServeBulkBatch", New: "ServeBatch"}},
+		Suite: []string{"delete-jobs"},
+	},
+}
