@@ -108,6 +108,9 @@ func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
 	if err != nil {
 		return err
 	}
+	loan := n.call.usage.Memory(n.call.server.memory).NewLoan()
+	defer loan.Return()
+	pages.scan.BorrowFrom(loan)
 	pages.anyType = r.GetAnyType() || r.GetKeysOnly()
 	if err := pages.sendItems(r.GetPauseAfter()); err != nil || pages.done {
 		return err

@@ -190,6 +190,9 @@ func (v *NodeView) openCursorsLocked(keys *replica.KeyRange, mark keyindex.Mark)
 		lower, upper := keyindex.Span(keys.From, keys.To)
 		v.iterators.Index, err = v.iterators.Data.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: lower, UpperBound: upper}})
 		v.cursors.Index = &indexCursor{Iterator: v.iterators.Index}
+		if db := v.engine.State(); db.Cold() {
+			v.cursors.Prefetch = db.Prefetch
+		}
 	}
 	v.iterators.Data.SetBounds(state.Span(slots))
 	return err

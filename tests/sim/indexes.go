@@ -106,8 +106,8 @@ func (c *indexChecker) compare(srv *nodetest.Server) error {
 		merged[i].Indexed = false
 	}
 	spec := scan.Spec{Order: scan.ByKey, Reverse: c.rng.IntN(2) == 0, Locked: view.Info().Locked}
-	got, errIndexed := scanParts(view, spec, parts)
-	want, errMerged := scanParts(view, spec, merged)
+	got, errIndexed := scanParts(view, spec, parts, len(parts)%2 == 0)
+	want, errMerged := scanParts(view, spec, merged, false)
 	if errIndexed != nil || errMerged != nil {
 		return nil // likewise
 	}
@@ -130,8 +130,11 @@ func (c *indexChecker) drawArcs() []shardmap.Arc {
 	return []shardmap.Arc{{To: cut}, {From: cut, To: shardmap.Slots}}
 }
 
-func scanParts(view *scans.NodeView, spec scan.Spec, parts []scan.Part) (items []scan.Item, err error) {
+func scanParts(view *scans.NodeView, spec scan.Spec, parts []scan.Part, cold bool) (items []scan.Item, err error) {
 	err = view.Use(func(cursors scan.NodeCursors) error {
+		if cold { // the scan looks ahead in the index
+			cursors.Prefetch = func([][]byte) {}
+		}
 		for s := scan.NewNode(spec, parts, cursors); ; {
 			page, err := s.Page(scan.Bounds{Items: 100, Bytes: 1 << 20, Steps: 1000})
 			if items = append(items, page.Items...); err != nil || page.Done {

@@ -1,6 +1,8 @@
 package scan
 
 import (
+	"bytes"
+
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -9,6 +11,9 @@ import (
 // cachedLookups is how many lookups of a scan use the row cache. A long scan would only displace the
 // rows of other reads.
 const cachedLookups = 128
+
+// A prefetch ends after so many keys, or so many entries including those of other slots.
+const prefetchKeys, prefetchEntries = 32, 512
 
 // indexWalk walks the node's index and looks up the data of the keys in the indexed parts.
 type indexWalk struct {
@@ -20,9 +25,12 @@ type indexWalk struct {
 	last  []byte // aliases the index cursor's key
 	found Item   // without the key; its value is a copy, because a merge may share the data cursor
 
-	// For Scan.mergeIsCheaper.
+	prefetched uint64 // the lookup up to which keys were prefetched
+
+	// For Scan.chooseWalk.
 	slots            int    // of the whole scan
 	foreign, lookups uint64 // entries of other slots, and of these
+	bytes            uint64 // of the keys and values found
 }
 
 func (w *indexWalk) done() bool  { return w.over }
@@ -46,11 +54,52 @@ func (w *indexWalk) step() (found bool, err error) {
 	w.probe.cost.Examined++
 	w.last = key
 	slot := shardmap.SlotOf(w.last)
-	if part := w.probe.parts.find(slot); part == nil || !part.Indexed {
+	if !w.covers(slot) {
 		w.foreign++
 		return false, nil
 	}
+	// A listing with a separator skips most of the entries that follow.
+	if w.at.Prefetch != nil && w.lookups >= w.prefetched && len(w.spec.Separator) == 0 && !w.prefetch() {
+		return false, w.at.Index.Error()
+	}
 	return w.lookUp(slot)
+}
+
+func (w *indexWalk) covers(slot shardmap.Slot) bool {
+	part := w.probe.parts.find(slot)
+	return part != nil && part.Indexed
+}
+
+// prefetch has the data of the current entry and the next ones read. It reports whether the cursor is
+// back at the current entry, which only a read error prevents.
+func (w *indexWalk) prefetch() bool {
+	current, key, ok := bytes.Clone(w.at.Index.Key()), w.last, true
+	w.last = bytes.Clone(key)
+	end := w.lookups + prefetchKeys
+	if w.spec.Limit > w.lookups {
+		end = min(end, w.spec.Limit)
+	}
+	var keys [][]byte
+	for n := 0; ok && w.spec.span().has(key) && w.prefetched < end && n < prefetchEntries; n++ {
+		if slot := shardmap.SlotOf(key); w.covers(slot) {
+			w.prefetched++
+			if _, known := w.cached(slot, w.prefetched); !known {
+				keys = append(keys, state.DataKey(nil, slot, w.at.Index.Key()))
+			}
+		}
+		key, ok = w.nextKey()
+	}
+	w.at.Prefetch(keys)
+	w.probe.cost.Seeks++
+	return w.at.Index.SeekGE(current)
+}
+
+// cached returns the value of the current entry from the row cache, if the nth lookup may use that.
+func (w *indexWalk) cached(slot shardmap.Slot, nth uint64) (v state.Value, known bool) {
+	if w.at.Rows == nil || nth > cachedLookups {
+		return v, false
+	}
+	return w.at.Rows.Get(slot, w.at.Index.Key(), w.found.Value[:0])
 }
 
 // nextKey moves to the next entry of the scan's database.
@@ -96,13 +145,11 @@ func (w *indexWalk) seek(prefix string, key []byte) bool {
 func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 	w.lookups++
 	w.probe.cost.Seeks++
-	key, cached := w.at.Index.Key(), w.at.Rows != nil && w.lookups <= cachedLookups
-	if cached {
-		if v, known := w.at.Rows.Get(slot, key, w.found.Value[:0]); known {
-			w.keep(&v)
-			return true, nil
-		}
+	if v, known := w.cached(slot, w.lookups); known {
+		w.keep(&v)
+		return true, nil
 	}
+	key := w.at.Index.Key()
 	w.probe.buf = state.DataKey(w.probe.buf[:0], slot, key)
 	if !w.at.Data.Find(w.probe.buf) {
 		return false, w.at.Data.Error()
@@ -115,7 +162,7 @@ func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 	if err != nil || w.probe.expired(&v) {
 		return false, err
 	}
-	if cached && w.spec.wantsValues() {
+	if w.at.Rows != nil && w.lookups <= cachedLookups && w.spec.wantsValues() {
 		w.at.Rows.Add(slot, key, v)
 	}
 	w.keep(&v)
@@ -123,6 +170,7 @@ func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 }
 
 func (w *indexWalk) keep(v *state.Value) {
+	w.bytes += uint64(len(w.last) + len(v.Data))
 	w.found.Version, w.found.Expires, w.found.Ephemeral = v.Version, v.Expires, v.Ephemeral
 	w.found.Collection, w.found.Value = v.Collection, w.found.Value[:0]
 	if w.spec.wantsValues() || v.Collection {

@@ -23,40 +23,24 @@ const (
 
 // merge walks the keys of many slots in the order of the keys.
 type merge struct {
-	spec  *Spec
-	probe *probe
-	pass  *pass // finds the slots that hold keys, as long as heads are missing
-	ahead parts // that no pass has looked at yet
-	width int   // slots in all parts
-	heads heads
-	bytes int // of all heads
-	bound int // of all heads together; a field for tests
-	found entry
-	slot  shardmap.Slot
-	last  []byte
-}
-
-// head is the next keys of one slot, first to come first.
-type head struct {
-	slot    shardmap.Slot
-	entries []entry
-	buf     []byte // the keys
-	next    int    // of entries
-	more    bool   // the slot may hold more
-	bytes   int    // what it is charged with
-}
-
-type entry struct {
-	from, to         int // in buf
-	version, expires uint64
-	ephemeral        bool
-	collection       bool
-	key              []byte // set when it is given out
+	spec    *Spec
+	probe   *probe
+	pass    *pass // finds the slots that hold keys, as long as heads are missing
+	ahead   parts // that no pass has looked at yet
+	width   int   // slots in all parts
+	heads   heads
+	bytes   int  // of all heads
+	bound   int  // of all heads together
+	values  bool // heads hold the values that fit
+	scratch head // in which a head is filled
+	found   entry
+	from    *head // of found
+	last    []byte
 }
 
 func newMerge(spec *Spec, p *probe, of parts) *merge {
 	m := &merge{spec: spec, probe: p, ahead: of, width: of.slots(), bound: HeadBytes}
-	m.heads.reverse = spec.Reverse
+	m.heads = newHeads(spec)
 	m.nextPass()
 	return m
 }
@@ -81,11 +65,15 @@ func (m *merge) item(i *Item, withValue bool) error {
 	if i.Collection = m.found.collection; !withValue && !i.Collection {
 		return nil
 	}
-	at, err := m.probe.seek(m.slot, m.found.key, false)
+	if m.found.hasValue {
+		i.Value = m.from.buf[m.found.to:m.found.end]
+		return nil
+	}
+	at, err := m.probe.seek(m.from.slot, m.last, false)
 	if err != nil {
 		return err
 	}
-	if slot, key, isData := m.probe.key(); !at || !isData || slot != m.slot || !bytes.Equal(key, m.found.key) {
+	if slot, key, isData := m.probe.key(); !at || !isData || slot != m.from.slot || !bytes.Equal(key, m.last) {
 		return kverr.New(kverr.Internal, "a key disappeared from the read view")
 	}
 	raw, err := m.probe.at.ValueAndErr()
@@ -106,19 +94,18 @@ func (m *merge) step() (bool, error) {
 	if len(m.heads.all) == 0 {
 		return false, nil
 	}
-	h := m.heads.all[0]
+	h := m.heads.all[0].head
 	if h.next == len(h.entries) {
 		return false, m.refill(h)
 	}
-	m.found, m.slot = h.entries[h.next], h.slot
-	m.found.key = h.buf[m.found.from:m.found.to]
-	if m.spec.span().has(m.found.key) {
-		m.last = m.found.key
+	m.found, m.from = h.entries[h.next], h
+	if key := h.first(); m.spec.span().has(key) {
+		m.last = key
 	}
 	h.next++
 	switch {
 	case h.next < len(h.entries):
-		heap.Fix(&m.heads, 0)
+		m.heads.fixFirst()
 	case !h.more:
 		m.drop(h)
 	}
@@ -138,7 +125,7 @@ func (m *merge) gather() error {
 		if err := m.fill(h, m.pass.in, m.pass.last, m.pass.value); err != nil {
 			return err
 		}
-		m.heads.all = append(m.heads.all, h)
+		m.heads.Push(h)
 		m.pass.leave()
 		m.trim()
 	}
@@ -189,7 +176,7 @@ func (m *merge) refill(h *head) (err error) {
 			if err := m.fill(h, in, k, value); err != nil {
 				return err
 			}
-			heap.Fix(&m.heads, 0)
+			m.heads.fixFirst()
 			return nil
 		}
 		if at, err = m.probe.move(m.spec.Reverse); err != nil {
@@ -213,15 +200,16 @@ func (m *merge) look(slot shardmap.Slot, in span) (key []byte, inside bool, err 
 // the head, up to its share.
 func (m *merge) fill(h *head, in span, key []byte, value state.Value) error {
 	m.bytes -= h.bytes
-	most := m.readAhead(h)
-	h.entries, h.buf, h.next, h.more = h.entries[:0], h.buf[:0], 0, true
-	share := min(slotBytes, m.bound/m.slots())
+	most, share, read := m.readAhead(h), min(slotBytes, m.bound/m.slots()), &m.scratch
+	read.entries, read.buf, h.more = read.entries[:0], read.buf[:0], true
 	for {
-		n := len(h.buf)
-		h.buf = append(h.buf, key...)
-		h.entries = append(h.entries, entry{from: n, to: len(h.buf), version: value.Version, expires: value.Expires,
-			ephemeral: value.Ephemeral, collection: value.Collection})
-		if len(h.entries) == most || len(h.buf)+len(h.entries)*entryOverhead >= share {
+		size := entryOverhead + len(key) + len(value.Data)
+		fits := m.values && headOverhead+read.size()+size <= share
+		if m.values && !fits && len(read.entries) > 0 {
+			break // it is the first of the next fill
+		}
+		read.add(key, &value, fits)
+		if len(read.entries) == most || read.size() >= share || m.values && !fits {
 			break
 		}
 		inside, err := m.onward(h, in, &key, &value)
@@ -233,7 +221,7 @@ func (m *merge) fill(h *head, in span, key []byte, value state.Value) error {
 			break
 		}
 	}
-	h.bytes = headOverhead + len(h.buf) + len(h.entries)*entryOverhead
+	h.copyFrom(read)
 	m.bytes += h.bytes
 	return nil
 }
@@ -280,39 +268,4 @@ func (m *merge) slots() int {
 func (m *merge) drop(h *head) {
 	heap.Pop(&m.heads)
 	m.bytes -= h.bytes
-}
-
-// heads is a heap by the next key.
-type heads struct {
-	all     []*head
-	reverse bool
-}
-
-func (hs *heads) Len() int { return len(hs.all) }
-
-func (hs *heads) Less(i, j int) bool {
-	c := bytes.Compare(hs.all[i].first(), hs.all[j].first())
-	if hs.reverse {
-		return c > 0
-	}
-	return c < 0
-}
-
-func (hs *heads) Swap(i, j int) { hs.all[i], hs.all[j] = hs.all[j], hs.all[i] }
-
-func (hs *heads) Push(x any) { hs.all = append(hs.all, x.(*head)) }
-
-func (hs *heads) Pop() any {
-	n := len(hs.all) - 1
-	h := hs.all[n]
-	hs.all[n] = nil
-	hs.all = hs.all[:n]
-	return h
-}
-
-// first is the next key, or, when they are used up, the one before: what follows
-// it in its slot is not known yet.
-func (h *head) first() []byte {
-	e := h.entries[min(h.next, len(h.entries)-1)]
-	return h.buf[e.from:e.to]
 }

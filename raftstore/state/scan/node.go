@@ -25,6 +25,8 @@ type NodeCursors struct {
 	Index IndexCursor
 	// Rows is optional.
 	Rows Rows
+	// Prefetch, if set, reads data keys concurrently, so that their lookups do not wait for the disk in turn.
+	Prefetch func(keys [][]byte)
 }
 
 // Rows caches the values that stored keys have in the view. It holds none that expire.
@@ -62,16 +64,37 @@ func NewNode(spec Spec, of []Part, at NodeCursors) *Scan {
 		s.walk = newPass(&s.spec, &s.probe, of[0].Slots)
 		return s
 	}
-	others := parts(of).unindexed()
-	if len(others) == len(of) {
+	s.useIndex(at)
+	return s
+}
+
+// useIndex walks the index for the parts that it covers, and merges the others.
+func (s *Scan) useIndex(at NodeCursors) {
+	others := s.probe.parts.unindexed()
+	if len(others) == len(s.probe.parts) {
 		s.walk = newMerge(&s.spec, &s.probe, others)
-		return s
+		return
 	}
-	s.index = &indexWalk{spec: &s.spec, probe: &s.probe, at: at, slots: parts(of).slots()}
+	s.index = &indexWalk{spec: &s.spec, probe: &s.probe, at: at, slots: s.probe.parts.slots()}
 	if s.walk = s.index; len(others) > 0 {
 		s.walk = newUnion(&s.spec, s.index, newMerge(&s.spec, &s.probe, others))
 	}
-	return s
+}
+
+// chooseWalk changes between the index and a merge after a step.
+func (s *Scan) chooseWalk(found bool) {
+	switch {
+	case s.done:
+	case s.loan != nil:
+		s.reviewLoan(found)
+	case s.index == nil:
+	case s.mergeIsCheaper():
+		if !s.mergeValues() {
+			s.leaveIndex()
+		}
+	case s.index.lookups > longScan*uint64(s.index.slots):
+		s.mergeValues()
+	}
 }
 
 // entriesPerSeek is about how many index entries can be passed over in the time of one seek.
@@ -90,9 +113,11 @@ func (s *Scan) mergeIsCheaper() bool {
 }
 
 // leaveIndex continues the scan as a merge of all its slots, in the same view.
-func (s *Scan) leaveIndex() {
+func (s *Scan) leaveIndex() *merge {
 	s.done = !s.spec.skipPast(s.last)
-	s.index, s.walk = nil, newMerge(&s.spec, &s.probe, s.probe.parts)
+	m := newMerge(&s.spec, &s.probe, s.probe.parts)
+	s.index, s.walk = nil, m
+	return m
 }
 
 func (s *Spec) wantsValues() bool { return !s.KeysOnly && !s.CountOnly }

@@ -121,7 +121,12 @@ func drawParts(t *rapid.T) (of parts) {
 
 // begin begins a scan that may leave the index early, as it would among many more keys.
 func (c nodeCase) begin(t *rapid.T, spec Spec, of parts) *Scan {
-	s := NewNode(spec, of, NodeCursors{Data: c.data.store(allSlots), Index: indexOf(c.index)})
+	at := NodeCursors{Data: c.data.store(allSlots), Index: indexOf(c.index)}
+	if rapid.Bool().Draw(t, "cold") {
+		at.Prefetch = func([][]byte) {}
+	}
+	s := NewNode(spec, of, at)
+	s.BorrowFrom(&lender{spare: rapid.SampledFrom([]int{0, 500, 1 << 20}).Draw(t, "spare memory"), pages: rapid.IntRange(0, 100).Draw(t, "pages of the loan")})
 	if s.index != nil && rapid.Bool().Draw(t, "leaves the index") {
 		s.index.slots, s.index.foreign = 1, uint64(rapid.IntRange(entriesPerSeek, 2*entriesPerSeek).Draw(t, "foreign entries"))
 	}

@@ -147,6 +147,9 @@ type Scan struct {
 	last  []byte // the last key covered; of its own memory once there is one
 	done  bool
 	room  []byte // for keys and values of items
+
+	memory Memory // nil unless it may still borrow
+	loan   *loan  // nil unless the walk is a merge that holds values
 }
 
 // walker finds one key after the other.
@@ -193,11 +196,19 @@ func newScan(spec Spec, of parts, at Cursor) *Scan {
 // Cost is what was done so far.
 func (s *Scan) Cost() Cost { return s.cost }
 
-// Held is about how many bytes the scan holds beside its pages.
-func (s *Scan) Held() int { return s.walk.held() }
+// Held is about how many bytes the scan holds beside its pages and what it has borrowed.
+func (s *Scan) Held() int {
+	if s.loan != nil {
+		return 0
+	}
+	return s.walk.held()
+}
 
 // Page returns the next part. After an error the scan is of no use any more.
 func (s *Scan) Page(b Bounds) (Page, error) {
+	if s.loan != nil && !s.done && s.loan.from.Recalled() {
+		s.returnToIndex()
+	}
 	var p Page
 	end := s.cost.Seeks + s.cost.Examined + uint64(max(b.Steps, 1))
 	for !s.done {
@@ -253,9 +264,7 @@ func (s *Scan) step(p *Page) error {
 	if found && isChild {
 		s.skipChild()
 	}
-	if s.index != nil && !s.done && s.mergeIsCheaper() {
-		s.leaveIndex()
-	}
+	s.chooseWalk(found)
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // The client's scans, listings and counts ask only the nodes that they need, also after a crash.
@@ -54,5 +55,34 @@ func TestClientReadsRangesByNode(t *testing.T) {
 		c.Servers[0].Crash(0, rand.New(rand.NewPCG(1, 1)))
 		time.Sleep(10 * time.Second)
 		check("after a crash")
+	})
+}
+
+func TestALongScanSeeksLittleAndReturnsItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 1, Configure: nodetest.WithAdmin})
+		app, slots := openApplication(t, c), shardmap.Arc{To: 32}
+		var pairs []client.KV
+		for i := 0; len(pairs) < 600; i++ {
+			if key := fmt.Appendf(nil, "k%07d", i); slots.Contains(shardmap.SlotOf(key)) {
+				pairs = append(pairs, client.KV{Key: string(key), Value: key})
+			}
+		}
+		if _, err := app.PutMany(t.Context(), pairs); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second) // virtual time, in which the node indexes its replica
+		var report client.ScanReport
+		for item, err := range app.Scan(t.Context(), client.Prefix("k").InSlots(slots), client.WithReport(&report)) {
+			if err != nil || item.Key != pairs[0].Key || string(item.Value) != item.Key {
+				t.Fatalf("got %+v, %v; want %s", item, err, pairs[0].Key)
+			}
+			pairs = pairs[1:]
+		}
+		synctest.Wait()
+		series, _ := c.Scrape(t, 0)
+		if held, known := series["ringfort_kv_held_bytes"]; len(pairs) > 0 || report.Seeks > 200 || !known || held > 64<<10 {
+			t.Errorf("%d keys are missing after %d seeks, and the node holds %v bytes", len(pairs), report.Seeks, held)
+		}
 	})
 }
