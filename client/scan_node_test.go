@@ -426,3 +426,18 @@ func TestNodeScanKeepsTheVersionsOfAnUnknownSplitApart(t *testing.T) {
 		}
 	})
 }
+
+func TestAScanOfAHashTagUsesTheRangesService(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		m := newRangesModel(t, 3, 6, 3)
+		c := m.w.open("n1:7400")
+		keys := m.fill(t, c, numbered("{tag}%d", 10)...)
+		s, err := c.newScan(within(t, time.Minute), verbScan, Prefix("{tag}"), nil)
+		if s.end(&err); err != nil || !s.ranges {
+			t.Errorf("the scan would open a stream of its own: %v", err)
+		}
+		if got := keysOf(t, c.Scan(within(t, time.Minute), Prefix("{tag}"), Reverse())); !slices.Equal(got, reversed(keys)) {
+			t.Errorf("got %q", got)
+		}
+	})
+}

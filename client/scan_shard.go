@@ -5,7 +5,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 )
 
-// This file reads one shard through KV.Scan. That serves slot order, single slots, and
+// This file reads one shard through KV.Scan. That serves slot order, rescues, and
 // clusters whose nodes do not have the Ranges service.
 
 // splitByRoute leaves the source with the part of its arc that follows one route from its

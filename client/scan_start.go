@@ -53,11 +53,12 @@ func (s *scan) start() error {
 	return s.chooseService(src)
 }
 
-// chooseService decides whether a scan in key order reads from nodes or from shards. A single
-// slot is in key order anyway. A rescue reads from shards, because that asks their leaders first.
+// chooseService decides whether a scan in key order reads from nodes or from shards. Even a single
+// slot is read from its node, whose streams are reused. A rescue reads from shards, because that asks
+// their leaders first.
 func (s *scan) chooseService(first *scanSource) error {
 	t, arc := &s.client.topology, s.keys.arc()
-	if s.keys.one && !s.tree.groups() && !s.forCheck || s.rescues() {
+	if s.rescues() {
 		return nil
 	}
 	if t.epoch() == 0 { // the first connection brings the map, and with it the cluster version

@@ -93,7 +93,11 @@ func (s *Service) makeCurrent(ctx context.Context, spec *replica.NodeReadSpec, s
 	if len(unproven) == 0 {
 		return nil
 	}
-	proofs, err := s.polls.Prove(ctx, replicas)
+	// The leader of a single slot reads it like a get: under its lease, or in a shared round.
+	proofs, err := []readindex.Proof{{}}, error(nil)
+	if !isLoneLeader(shares) || spec.Slots[0].Len() > 1 {
+		proofs, err = s.polls.Prove(ctx, replicas)
+	}
 	if err == nil {
 		r.deadline = shareDeadline(ctx, shares)
 		for i, sh := range unproven {
@@ -107,10 +111,12 @@ func (s *Service) makeCurrent(ctx context.Context, spec *replica.NodeReadSpec, s
 	return nil
 }
 
+func isLoneLeader(shares []share) bool { return len(shares) == 1 && shares[0].group.Role().Serves() }
+
 // shareDeadline returns when replicas that are not ready are refused. A leader that is asked alone
 // keeps no others waiting and is the client's last resort, so it waits as long as a View would.
 func shareDeadline(ctx context.Context, shares []share) time.Time {
-	if len(shares) == 1 && shares[0].group.Role().Serves() {
+	if isLoneLeader(shares) {
 		return reads.AwaitDeadline(ctx)
 	}
 	return time.Now().Add(nodeReadWait)
