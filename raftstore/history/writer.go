@@ -75,8 +75,9 @@ func (w *writer) file() *file { return &file{w.snapshot(), w.number, w.bytes} }
 
 // seal completes the file. The result can be read even after an error, since reads verify it.
 func (w *writer) seal(d *directory) (*file, error) {
-	f := w.file()
-	if err := errors.Join(w.sync(), w.out.Close()); err != nil {
+	f, synced := w.file(), w.sync()
+	dropFromPageCache(w.out)
+	if err := errors.Join(synced, w.out.Close()); err != nil {
 		return f, err
 	}
 	return f, d.saveIndex(f)
