@@ -20,5 +20,6 @@
 //
 // # Goroutines
 //
-// One per replica and attempt; an attempt waits for its own.
+// One per shard that is being compared, within the limit of [Queues], and one per replica and
+// attempt. Whoever starts one waits for it.
 package verify

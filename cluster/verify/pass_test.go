@@ -13,7 +13,8 @@ import (
 
 const ringSlots, rangeSlots = 40, 4
 
-// ring is a cluster with one key in every slot, whose shards can change between two ranges.
+// ring is a cluster with one key in every slot, whose shards can change between two ranges. Its
+// replicas share one node ID, so its shards are compared in turn.
 type ring struct {
 	mu      sync.Mutex
 	shards  []Shard

@@ -18,10 +18,10 @@ const (
 	longestPause = 5 * time.Second
 )
 
-// Run verifies the shards that c names, one after the other, and resumes those that could not be
+// Run verifies the shards that c names concurrently, and resumes those that could not be
 // completed, until ctx ends. Slots that a split or merge moves meanwhile are verified in their new
-// shard. done hears of each shard that is settled. The error says that the cluster could not be
-// asked at all.
+// shard. done hears of each shard that is settled, on the caller's goroutine. The error says that
+// the cluster could not be asked at all.
 func Run(ctx context.Context, c Cluster, done func(Result)) (*Report, error) {
 	shards, err := c.Shards(ctx)
 	if err != nil {
@@ -32,11 +32,7 @@ func Run(ctx context.Context, c Cluster, done func(Result)) (*Report, error) {
 		r.jobs = append(r.jobs, &job{Shard: shard})
 	}
 	for timeout, pause := firstTimeout, firstPause; ; timeout, pause = min(2*timeout, maxTimeout), min(2*pause, longestPause) {
-		for _, j := range r.jobs {
-			if !j.settled && j.try(ctx, c, timeout) {
-				r.settle(j)
-			}
-		}
+		r.round(ctx, c, timeout)
 		open := slices.ContainsFunc(r.jobs, func(j *job) bool { return !j.settled })
 		if !open && len(r.strays()) == 0 || clock.Sleep(ctx, pause) != nil {
 			return r.report(), nil
@@ -53,6 +49,32 @@ type verification struct {
 	wanted []Shard // as first listed
 	jobs   []*job
 	done   func(Result)
+}
+
+// round tries each open job once, as soon as its nodes have room for it.
+func (r *verification) round(ctx context.Context, c Replicas, timeout time.Duration) {
+	type outcome struct {
+		job   *job
+		final bool
+	}
+	queues, ended, running := make(Queues), make(chan outcome), 0
+	for waiting := slices.Clone(r.jobs); ; running-- {
+		waiting = slices.DeleteFunc(waiting, func(j *job) bool {
+			if j.settled || !queues.Add(j.Shard) {
+				return j.settled
+			}
+			running++
+			go func() { ended <- outcome{j, j.try(ctx, c, timeout)} }()
+			return true
+		})
+		if running == 0 {
+			return
+		}
+		o := <-ended
+		if queues.remove(o.job.Shard); o.final {
+			r.settle(o.job)
+		}
+	}
 }
 
 // job is the verification of one shard.
