@@ -21,4 +21,4 @@ gossip-listen: 127.0.0.1:7501
 log-format: json
 max-client-memory: 512MiB
 # cache-size: 1GiB   # default: one sixteenth of the available memory, at least 128MiB
-max-log-bytes: 256MiB
+# max-log-bytes: 1GiB   # default: 256MiB, or 1GiB on a large node

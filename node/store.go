@@ -41,14 +41,19 @@ func (n *Node) openStore(ctx context.Context) error {
 		Dir: n.dir.StoreDir(), FS: n.deps.FS, Self: n.self.ID, Name: n.self.Name, Clock: n.deps.Clock, Nonce: id, Logger: n.log,
 		Network: n.network, ElectionTimeout: n.settings.Current().ElectionTimeout, SyncPacing: n.cfg.SyncPacing,
 		LeaderLeases:    n.settings.Current().LeaderLeases,
-		EntriesInFlight: n.cfg.EntriesInFlight,
-		MaxLogBytes:     n.cfg.MaxLogBytes, LogBytesPerShard: n.cfg.LogBytesPerShard, FlushInterval: n.cfg.FlushInterval,
+		EntriesInFlight: n.cfg.EntriesInFlight, LogBytesPerShard: n.cfg.LogBytesPerShard,
 		Fatal: n.deps.Fatal, Hooks: raftstore.Hooks{Failpoints: n.deps.Failpoints}, Locks: n.kv.LockMonitor(),
 		Events: raftstore.Events{
 			Leader: n.leader, Ready: n.leadershipChanged, LostWrites: n.generations.MarkStale,
 			Applied: func(shardmap.ShardID) { n.maps.SystemShardApplied() },
 			Started: n.local.Started,
 		},
+	}
+	if !n.cfg.DefaultMaxLogBytes {
+		options.MaxLogBytes = n.cfg.MaxLogBytes
+	}
+	if !n.cfg.DefaultFlushInterval {
+		options.FlushInterval = n.cfg.FlushInterval
 	}
 	options.CacheBytes, options.MaxRetainedLogBytes = n.cfg.CacheSize, n.cfg.MaxRetainedLogBytes
 	options.HistoryLimits = n.historyLimits

@@ -48,3 +48,5 @@ func (s *Store) Host() group.Host { return host{s} }
 func (s *Store) LogEvents() *dbevents.Counter { return &s.events.log }
 
 func (s *Store) StateEvents() *dbevents.Counter { return &s.events.state }
+
+func (s *Store) LimitPinnedMemTables(bytes uint64) { s.limitPinnedMemTables(bytes) }

@@ -20,7 +20,6 @@ import (
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/group/writes"
 	"github.com/ringfort/ringfort/raftstore/history/keeper"
-	"github.com/ringfort/ringfort/raftstore/logs"
 	"github.com/ringfort/ringfort/raftstore/scans"
 	"github.com/ringfort/ringfort/raftstore/snapshot/sources"
 	"github.com/ringfort/ringfort/raftstore/storage"
@@ -30,16 +29,16 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// Open opens the databases in o.Dir and starts every group found there. Errors
+// Open opens the databases in the given Dir and starts every group found there. Errors
 // name what is wrong with which group; nothing is started then.
-func Open(o Options) (*Store, error) {
-	o = o.withDefaults()
+func Open(given Options) (*Store, error) {
+	o := given.withDefaults()
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
 	s, opened := newStore(o), o.Clock.Mono()
 	histories := s.keeper.TakeSaved()
-	if err := s.openDatabases(); err != nil {
+	if err := s.openDatabases(&given); err != nil {
 		return nil, err
 	}
 	s.env = s.newEnv(opened)
@@ -92,12 +91,6 @@ func newStore(o Options) *Store {
 	})
 	s.health = s.newDetector()
 	s.views = applied.NewViews(s.engine, o.Logger, o.MaxViews, s.waitBegun)
-	s.flusher = logs.NewFlusher(s.engine, logs.Options{
-		Groups: s.Groups, Logger: o.Logger, Failpoints: o.Hooks.Failpoints,
-		ObserveLogs: func(bytes, limit int64) { s.admission.ObserveLogs(bytes, limit) },
-		FlushBytes:  o.FlushBytes, FlushInterval: o.FlushInterval, CacheBytes: o.CacheBytes,
-		LogBytesPerShard: o.LogBytesPerShard, MaxLogBytes: o.MaxLogBytes, MaxRetainedLogBytes: o.MaxRetainedLogBytes,
-	})
 	s.inspector = verify.NewInspector(s.engine, verify.InspectorOptions{Groups: s.Groups, Quarantine: s.Quarantine, Logger: o.Logger})
 	s.cuts = cut.NewSet(s.engine, cut.Options{Name: o.Name, Groups: s.Groups})
 	s.keeper = keeper.New(s.engine, keeper.Options{
@@ -109,10 +102,11 @@ func newStore(o Options) *Store {
 	return s
 }
 
-func (s *Store) openDatabases() error {
+func (s *Store) openDatabases(given *Options) error {
 	if err := s.engine.OpenDisk(s.health.FS(s.opts.FS), s.spaceChanged); err != nil {
 		return err
 	}
+	s.flusher = s.newFlusher(given)
 	s.admission = s.newAdmission()
 	return s.engine.OpenDatabases(storage.Callbacks{
 		BeforeFlush: s.flusher.BeforeFlush, Flushed: s.flusher.FlushEnded, Damaged: s.inspector.Suspect,

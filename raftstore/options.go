@@ -90,7 +90,8 @@ type Options struct {
 	CacheBytes int64
 	// MaxOpenTables bounds the tables that both databases keep open. Default 1024.
 	MaxOpenTables int
-	// MemTableBytes is the size of one state memtable. Default 64 MiB.
+	// MemTableBytes is the size of one state memtable. Default 64 MiB. On a large node, this default
+	// and those of FlushBytes, FlushInterval and MaxLogBytes are higher (ADR 0097).
 	MemTableBytes uint64
 	// ReadWorkers execute confirmed reads, and mostly wait for the disk. Default 32, or four
 	// per processor if that is more.
@@ -208,7 +209,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.MaxNodeQueuedOps, 131072)
 	setDefault(&o.MaxNodeQueuedReads, 131072)
 	setDefault(&o.CacheBytes, 128<<20)
-	setDefault(&o.MemTableBytes, 64<<20)
+	setDefault(&o.MemTableBytes, defaultMemTableBytes)
 	setDefault(&o.MaxOpenTables, 1024)
 	setDefault(&o.ReadWorkers, max(32, 4*runtime.GOMAXPROCS(0)))
 	setDefault(&o.MaxViews, 64)

@@ -122,12 +122,14 @@ func (s *Store) sample(last storage.Databases) storage.Databases {
 	d := s.engine.Metrics()
 	d.IndexBytes, _ = s.engine.State().EstimateDiskUsage(keyindex.Bounds())
 	s.admission.Observe(d.State, s.engine.Log().NearStall(d.Log))
-	s.engine.SetThrottle(d, s.env.Reads.Stats().Keys(), s.admission.Flow.Budget() != 0)
+	s.engine.SetThrottle(d, s.env.Reads.Stats().Keys(), s.views.Uses(), s.admission.Flow.Budget() != 0)
 	compacted := s.compactions.ended.Swap(false)
 	if compacted {
 		last.Sizes = nil
 	}
 	d.Sizes = s.measureSizes(last.Sizes)
+	s.engine.State().SeparateShards(d.Sizes.Largest())
+	s.limitPinnedMemTables(d.State.MemTable.ZombieSize)
 	return d
 }
 

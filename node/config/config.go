@@ -106,6 +106,8 @@ type Config struct {
 	MaxRetainedLogBytes int64
 	// FlushInterval bounds how long a change of state may be in the logs only.
 	FlushInterval time.Duration
+	// DefaultMaxLogBytes and DefaultFlushInterval say that nobody has set those, so a large node may raise them.
+	DefaultMaxLogBytes, DefaultFlushInterval bool
 	// LowSpace is the free disk space below which this node takes no new values; 0 is a
 	// part of the disk, -1 never. BallastSize is that of the reserve file that is deleted
 	// when the disk is full; 0 is a part of the disk, -1 none.

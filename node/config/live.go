@@ -43,6 +43,16 @@ func (c *Config) Live() (live []LiveSetting) {
 	return live
 }
 
+// MaxVerifyRate is how far the cluster may raise VerifyRate to finish within VerifyInterval. Only the
+// default is raised.
+func (c *Config) MaxVerifyRate() int64 {
+	const byDefault, raised = 16 << 20, 128 << 20
+	if _, set := c.LiveSources["verify-rate"]; set || c.VerifyRate != byDefault {
+		return c.VerifyRate
+	}
+	return raised
+}
+
 // Shared returns the settings that should be equal on all nodes, by flag name. If they differ,
 // the behavior of the cluster depends on which node leads.
 func (c *Config) Shared() map[string]string {

@@ -88,6 +88,12 @@ func Explain(args []string, from Sources) (*Config, []Origin, error) {
 		if s.name == "max-client-memory" && source == "default" && from.Memory != 0 {
 			value = fmt.Sprintf("%dMiB", defaultClientMemory(from.Memory)>>20)
 		}
+		switch s.name {
+		case "max-log-bytes":
+			c.DefaultMaxLogBytes = source == "default"
+		case "flush-interval":
+			c.DefaultFlushInterval = source == "default"
+		}
 		origins = append(origins, Origin{Name: s.name, Value: value, Source: source})
 		c.noteSource(s, s.kindOf(source))
 		if v, ok := file[s.name]; ok && v.source == source {

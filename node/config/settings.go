@@ -192,7 +192,7 @@ var settings = []setting{
 		set: number(func(c *Config) *int { return &c.EntriesInFlight })},
 	{name: "max-log-bytes", value: "SIZE", def: "256MiB",
 		help: "Disk space for the Raft logs of all shards on this node. Above it, logs are truncated earlier. At 1.5 times this size, " +
-			"the node rejects writes as overloaded.",
+			"the node rejects writes as overloaded. On a large node, the default is 1GiB. See docs/reference/storage.md.",
 		set: size(func(c *Config) *int64 { return &c.MaxLogBytes })},
 	{name: "log-bytes-per-shard", value: "SIZE", def: "16MiB",
 		help: "Amount of Raft log that each shard keeps for lagging followers, within --max-log-bytes. --max-retained-log-bytes " +
@@ -205,7 +205,7 @@ var settings = []setting{
 		set: size(func(c *Config) *int64 { return &c.MaxRetainedLogBytes })},
 	{name: "flush-interval", value: "DURATION", def: "30s",
 		help: "Maximum time between flushes of the state database while it has changes. It limits how much of the Raft log a restart " +
-			"replays.",
+			"replays. On a large node, the default grows with the data, up to 8m. See docs/reference/storage.md.",
 		set: duration(func(c *Config) *time.Duration { return &c.FlushInterval })},
 	{name: "previous-values", value: "PREFIX,…", def: "off",
 		help: "Comma-separated key prefixes, or * for all keys, whose changes record the string that they replace, for watches and " +
@@ -264,7 +264,8 @@ var settings = []setting{
 		set:  duration(func(c *Config) *time.Duration { return &c.VerifyInterval }),
 		live: func(c *Config) any { return c.VerifyInterval }, shared: true},
 	{name: "verify-rate", value: "SIZE", def: "16MiB",
-		help: "Maximum bytes per second that a node reads for background verification. 0 means no limit.",
+		help: "Maximum bytes per second that a node reads for background verification. 0 means no limit. Unless it is set, it " +
+			"rises to as much as 128MiB if the data cannot otherwise be read within --verify-interval.",
 		set:  size(func(c *Config) *int64 { return &c.VerifyRate }),
 		live: func(c *Config) any { return c.VerifyRate }, shared: true},
 	{name: "ignore-cluster-settings", value: "NAME,…", absent: "not set: none",

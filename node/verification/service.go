@@ -52,15 +52,15 @@ func (v *Verifier) Run(ctx context.Context) {
 	}
 	changed := make(chan struct{}, 1)
 	v.Settings.Subscribe(func(before, now *config.Config) {
-		if now.VerifyInterval != before.VerifyInterval || now.VerifyRate != before.VerifyRate {
+		if now.VerifyInterval != before.VerifyInterval || now.VerifyRate != before.VerifyRate || now.MaxVerifyRate() != before.MaxVerifyRate() {
 			wake.Up(changed)
 		}
 	})
 	for ctx.Err() == nil { // a new scrubber continues from the progress that the last one recorded
 		cfg := v.Settings.Current()
 		scrubber := scrub.Scrubber{
-			Catalog: v, Replicas: verify.Remote{Dial: dial, BytesPerSecond: uint64(cfg.VerifyRate)},
-			Interval: cfg.VerifyInterval, Rate: uint64(cfg.VerifyRate), Now: v.Now, Logger: v.Logger,
+			Catalog: v, Replicas: func(rate uint64) verify.Replicas { return verify.Remote{Dial: dial, BytesPerSecond: rate} },
+			Interval: cfg.VerifyInterval, Rate: uint64(cfg.VerifyRate), MaxRate: uint64(cfg.MaxVerifyRate()), Now: v.Now, Logger: v.Logger,
 		}
 		current, stop := context.WithCancel(ctx)
 		var running sync.WaitGroup
@@ -92,7 +92,11 @@ func (v *Verifier) Candidates(ctx context.Context) (candidates []scrub.Candidate
 			}
 		}
 		if id := shardmap.ShardID(shard.ID); s.GetReady() && verifiable(id, len(members), level) && len(shard.Replicas) == len(members) {
-			candidates = append(candidates, scrub.Candidate{Shard: shard, Last: recorded.Latest[id], Pass: recorded.Passes[id]})
+			c := scrub.Candidate{Shard: shard, Last: recorded.Latest[id], Pass: recorded.Passes[id]}
+			for _, r := range s.GetReplicas() {
+				c.DiskBytes = max(c.DiskBytes, r.GetDataBytes())
+			}
+			candidates = append(candidates, c)
 		}
 	}
 	return candidates

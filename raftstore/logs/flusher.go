@@ -48,6 +48,19 @@ type Options struct {
 	MaxLogBytes         int64
 	MaxRetainedLogBytes int64
 	CacheBytes          int64
+
+	// FlushBytes and FlushInterval grow with the data up to these, if they are higher.
+	MaxFlushBytes    int64
+	MaxFlushInterval time.Duration
+}
+
+// flushAfter returns the time and the amount of log after which a state of some size is flushed.
+// Every few flushes rewrite the base level, however little they hold. A large base level therefore
+// needs fewer flushes, whereas a node with little data can keep its restarts short.
+func (o *Options) flushAfter(tableBytes int64) (time.Duration, uint64) {
+	growth := float64(tableBytes) / float64(o.FlushBytes)
+	return max(o.FlushInterval, time.Duration(min(growth*float64(o.FlushInterval), float64(o.MaxFlushInterval)))),
+		uint64(max(o.FlushBytes, min(tableBytes, o.MaxFlushBytes)))
 }
 
 // Flusher decides for all groups of a node when the state database is flushed
@@ -165,10 +178,10 @@ func (f *Flusher) check() {
 	last := f.previous()
 	appended := f.engine.Log().Stats().Bytes
 	unflushed := appended - f.own.logBytes // at most
-	pause, flushBytes := o.FlushInterval, uint64(o.FlushBytes)
+	pause, flushBytes := o.flushAfter(f.engine.State().TableBytes())
 	if f.engine.Space().Level() > diskspace.OK {
 		pause = min(pause, LowSpacePause)
-		flushBytes = min(flushBytes, max(f.engine.Space().Status().Free/lowSpaceShare, lowSpaceKeep))
+		flushBytes = min(uint64(o.FlushBytes), max(f.engine.Space().Status().Free/lowSpaceShare, lowSpaceKeep))
 	}
 	due := appended-last.logBytes >= flushBytes ||
 		(unflushed > 0 || f.dirty) && time.Since(last.at) >= pause ||

@@ -93,7 +93,7 @@ func (s *Service) makeCurrent(ctx context.Context, spec *replica.NodeReadSpec, s
 	if len(unproven) == 0 {
 		return nil
 	}
-	// The leader of a single slot reads it like a get: under its lease, or in a shared round.
+	// The leader of a single slot needs no poll, but shares a read round with the gets.
 	proofs, err := []readindex.Proof{{}}, error(nil)
 	if !isLoneLeader(shares) || spec.Slots[0].Len() > 1 {
 		proofs, err = s.polls.Prove(ctx, replicas)

@@ -21,7 +21,11 @@ func (db *DB) CheckSize(cacheBytes int64) {
 		bytes += level.TablesSize
 	}
 	db.cold.Store(bytes > coldFactor*cacheBytes)
+	db.tableBytes.Store(bytes)
 }
+
+// TableBytes returns the size of all tables at the latest CheckSize.
+func (db *DB) TableBytes() int64 { return db.tableBytes.Load() }
 
 // Cold reports whether most reads are expected to miss the block cache.
 func (db *DB) Cold() bool { return db.cold.Load() }

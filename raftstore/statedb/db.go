@@ -7,7 +7,6 @@
 package statedb
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -25,15 +24,20 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/pebblefix"
-	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb/gaps"
 	"github.com/ringfort/ringfort/raftstore/throttle"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // StopMemTables is how many memtables' worth of bytes the database may hold before
 // Pebble stalls.
 const StopMemTables = 4
+
+// A database with memtables of LargeMemTable has a base level of LargeBaseLevel. Neither saves much
+// without the other (ADR 0097).
+const (
+	LargeMemTable  = 256 << 20
+	LargeBaseLevel = 1 << 30
+)
 
 // Options configure a DB. All are required but DiskBytes, Processors, Throttle, LowSpace and BeforeFlush.
 type Options struct {
@@ -81,7 +85,9 @@ type DB struct {
 	flushes    flushes
 	reclaiming atomic.Bool
 	cold       atomic.Bool
-	excising   chan struct{} // holds one while tables are cut
+	tableBytes atomic.Int64
+	boundaries atomic.Pointer[[][]byte] // see SeparateShards; sorted
+	excising   chan struct{}            // holds one while tables are cut
 
 	closing sync.RWMutex // guards closed
 	closed  bool
@@ -99,6 +105,7 @@ func Open(o Options) (*DB, error) {
 	}
 	db := Wrap(nil) // Pebble's options refer to db, so Pebble is opened last
 	db.opts = o
+	db.SeparateShards(nil)
 	db.life, db.release = context.WithCancel(context.Background())
 	db.options = db.pebbleOptions()
 	var err error
@@ -168,7 +175,7 @@ func (db *DB) pebbleOptions() *pebble.Options {
 	o.Experimental.CompactionScheduler = scheduler
 	// A flushable ingest lives in the write-ahead log, and there is none.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
-	o.Experimental.SpanPolicyFunc = endTablesAtLastSlot
+	o.Experimental.SpanPolicyFunc = db.spanPolicy
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
@@ -218,16 +225,6 @@ func (db *DB) pebbleOptions() *pebble.Options {
 	return o
 }
 
-// endTablesAtLastSlot keeps the key index, which follows the slots, in tables of its own. Damage to
-// one of them then costs no replica, and compactions of the index rewrite no values.
-func endTablesAtLastSlot(start []byte) (pebble.SpanPolicy, []byte, error) {
-	_, end := state.Span(shardmap.SystemArc)
-	if bytes.Compare(start, end) >= 0 {
-		end = nil
-	}
-	return pebble.SpanPolicy{}, end, nil
-}
-
 // What a compaction writes must find room after space has become low (5 % of the disk),
 // before it gives back what it read: tables of the next level that one, or all of level
 // 0, lie over. So the first level has baseShare of the disk at most, and a table
@@ -245,6 +242,9 @@ func (db *DB) fitCompactions(o *pebble.Options) {
 	if total := db.opts.DiskBytes; total > 0 {
 		o.LBaseMaxBytes = int64(min(total/baseShare, largestBase))
 		o.TargetFileSizes[0] = int64(min(total/fileShare, largestFile))
+	}
+	if db.opts.MemTableBytes >= LargeMemTable {
+		o.LBaseMaxBytes = LargeBaseLevel
 	}
 	pebblefix.EnlargeTables(o, db.opts.DiskBytes)
 	if db.opts.DiskBytes >= pebblefix.RoomyDisk {

@@ -56,7 +56,8 @@ type Options struct {
 // It starts with New, OpenDisk and OpenDatabases, and ends with BeginStop, Drain and Close. The steps
 // are separate so that its owner can build and stop the users of the engine in between.
 type Engine struct {
-	opts Options
+	opts  Options
+	large bool // see EnlargeMemTables
 
 	unguarded vfs.FS
 	space     *diskspace.Guard
@@ -73,7 +74,9 @@ type Engine struct {
 	snapshotRate *snapshot.Limiter
 
 	throttle     *throttle.Throttle
-	sampled      activity // at the latest call of SetThrottle
+	readThrottle *throttle.Throttle
+	idle         atomic.Bool // it has no clients to yield to
+	sampled      activity    // at the latest call of SetThrottle
 	appliedBytes atomic.Uint64
 	compacting   atomic.Bool
 
@@ -88,6 +91,7 @@ type Engine struct {
 // New returns an engine that has not touched the disk yet.
 func New(o Options) *Engine {
 	e := &Engine{opts: o, throttle: throttle.New(runtime.GOMAXPROCS(0)), died: make(chan struct{}), stopping: make(chan struct{})}
+	e.readThrottle = throttle.New(runtime.GOMAXPROCS(0))
 	e.running, e.cancel = context.WithCancel(context.Background())
 	return e
 }
@@ -125,8 +129,9 @@ func (e *Engine) SnapshotRate() *snapshot.Limiter { return e.snapshotRate }
 // Throttle returns the throttle of compactions and snapshots.
 func (e *Engine) Throttle() *throttle.Throttle { return e.throttle }
 
-// MemTableBytes returns the size of a state memtable, which OpenDisk reduces on a small disk.
-func (e *Engine) MemTableBytes() uint64 { return e.opts.MemTableBytes }
+// ReadThrottle returns the throttle of verifications. No write depends on them, so unlike Throttle it
+// stays on under heavy load.
+func (e *Engine) ReadThrottle() *throttle.Throttle { return e.readThrottle }
 
 // AddAppliedBytes counts a batch that a replica writes to the state database.
 func (e *Engine) AddAppliedBytes(n uint64) { e.appliedBytes.Add(n) }

@@ -1,6 +1,9 @@
 package storage
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -57,6 +60,7 @@ func (s Sizes) Of(rec shardmap.Record) (bytes uint64, known bool) {
 
 type replicaSize struct {
 	bytes, arcEpoch uint64
+	arc             shardmap.Arc
 	at              time.Time
 }
 
@@ -66,9 +70,25 @@ func (e *Engine) MeasureSize(sizes, last Sizes, rec shardmap.Record, blank bool)
 		sizes[rec.Shard] = last[rec.Shard]
 	} else if !blank {
 		if bytes, err := e.state.EstimateDiskUsage(state.Span(rec.Arc)); err == nil {
-			sizes[rec.Shard] = replicaSize{bytes, rec.ArcEpoch, time.Now()}
+			sizes[rec.Shard] = replicaSize{bytes, rec.ArcEpoch, rec.Arc, time.Now()}
 		}
 	}
+}
+
+// Each shard with tables of its own adds two files to a flush, so only the largest ones get them.
+const (
+	minSeparateBytes = 16 << 20
+	maxSeparate      = 32
+)
+
+// Largest returns the slots of the replicas that are worth tables of their own.
+func (s Sizes) Largest() (arcs []shardmap.Arc) {
+	for _, size := range slices.SortedFunc(maps.Values(s), func(a, b replicaSize) int { return cmp.Compare(b.bytes, a.bytes) }) {
+		if size.bytes >= minSeparateBytes && len(arcs) < maxSeparate {
+			arcs = append(arcs, size.arc)
+		}
+	}
+	return arcs
 }
 
 // SampleAge is how old a sample may be to be taken for the present.

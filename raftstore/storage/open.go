@@ -88,7 +88,7 @@ func (e *Engine) openState(fs vfs.FS, c *Callbacks) (err error) {
 		return err
 	}
 	e.state, err = statedb.Open(statedb.Options{
-		FS: fs, Dir: fs.PathJoin(e.opts.Dir, "state"), Cache: e.cache, Tables: e.files, MemTableBytes: e.opts.MemTableBytes,
+		FS: fs, Dir: fs.PathJoin(e.opts.Dir, "state"), Cache: e.cache, Tables: e.files, MemTableBytes: e.MemTableBytes(),
 		DiskBytes: e.space.Status().Total, Throttle: e.throttle, Logger: e.opts.Logger, Events: e.opts.StateEvents,
 		Processors: runtime.GOMAXPROCS(0), LowSpace: func() bool { return e.space.Level() > diskspace.OK },
 		Fatal: e.Fatal, Flushed: c.Flushed, Damaged: c.Damaged, Failed: e.died, Stopping: e.stopping,
@@ -131,7 +131,7 @@ func (e *Engine) openSnapshots() (err error) {
 func (e *Engine) openIndex(c *Callbacks) (err error) {
 	e.index, err = keyindex.Open(keyindex.Options{
 		DB: e.state, KnownKeysBytes: e.opts.knownKeysBytes(), Wanted: c.SlotsWithData, Flush: e.FlushWithin, Logger: e.opts.Logger,
-		Paused: func() bool { return e.space.Level() > diskspace.OK || c.NearStall() },
+		Paused: func() bool { return e.space.Level() > diskspace.OK || c.NearStall() }, Idle: e.idle.Load,
 	})
 	if err != nil {
 		return fmt.Errorf("raftstore: %w", err)
@@ -221,7 +221,8 @@ const MaxSnapshots = 3
 func (o Options) knownKeysBytes() int64 { return min(o.CacheBytes/32, 128<<20) }
 
 // blockCacheBytes is the size of the state database's block cache. Pebble takes memtables
-// out of it, so it has room for those that there may be before puts are refused.
+// out of it, so it has room for those that there may be before puts are refused. It does not grow
+// for large ones.
 func (o Options) blockCacheBytes() int64 {
 	return o.CacheBytes - o.knownKeysBytes() + (statedb.StopMemTables-1)*int64(o.MemTableBytes)
 }

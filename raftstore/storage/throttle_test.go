@@ -32,3 +32,13 @@ func TestBackgroundWorkGivesWayOnlyWhileItKeepsUp(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeIsIdleDespiteTheClustersOwnTraffic(t *testing.T) {
+	for now, want := range map[activity]bool{
+		{}: true, {applied: 4 << 10, read: 10}: true, {applied: 1 << 30}: false, {read: 1000}: false, {pages: 1000}: false,
+	} {
+		if now.at = now.at.Add(time.Second); isIdle(activity{}, now) != want {
+			t.Errorf("%+v: idle is %t", now, !want)
+		}
+	}
+}

@@ -183,8 +183,9 @@ func (v *Verifier) next() *Verification {
 	if len(v.mu.queue) == 0 {
 		return nil
 	}
-	w := v.mu.queue[0]
-	v.mu.queue = v.mu.queue[1:]
+	i := max(slices.IndexFunc(v.mu.queue, (*Verification).urgent), 0)
+	w := v.mu.queue[i]
+	v.mu.queue = slices.Delete(v.mu.queue, i, i+1)
 	return w
 }
 
@@ -220,7 +221,7 @@ func (w *Verification) hash() Result {
 
 // sum hashes the wanted slots of the shard's arc, and checks the key index in the same pass.
 func (w *Verification) sum(arc shardmap.Arc, out *Result) error {
-	check := keyindex.NewCheck(w.view)
+	check := keyindex.NewCheck(w.view, uint64(w.key.id[0]))
 	digest, next, err := state.SumRange(pacedReader{statedb.Read(w.view), w, check}, arc, w.slots)
 	indexErr := check.Close()
 	if storage.Damaged(indexErr) {
@@ -232,7 +233,7 @@ func (w *Verification) sum(arc shardmap.Arc, out *Result) error {
 }
 
 // pacedReader limits the rate of a verification's scan, and ends the scan when nobody waits for it.
-// It has each key checked against the key index.
+// Without a limit it yields to clients. It has the keys checked against the key index.
 type pacedReader struct {
 	statedb.Reader
 	of    *Verification
@@ -244,7 +245,7 @@ const paceBytes = 64 << 10
 
 // Scan implements state.Reader.
 func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
-	read, since := 0, time.Now()
+	read, since, job := 0, time.Now(), r.of.owner.engine.ReadThrottle().NewJob()
 	return r.Reader.Scan(from, to, func(k, v []byte) error {
 		if read == 0 && r.of.ctx.Err() != nil {
 			return kverr.New(kverr.Closed, "the verification was cancelled")
@@ -255,6 +256,8 @@ func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
 				// The time spent reading counts, or the scan would stay well below the rate.
 				pause := time.Duration(uint64(read)*uint64(time.Second)/rate) - time.Since(since)
 				_ = clock.Sleep(r.of.ctx, pause) // the next key checks the context
+			} else {
+				job.Step()
 			}
 			read, since = 0, time.Now()
 		}
@@ -267,8 +270,10 @@ func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
 func (v *Verifier) hasUrgent() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return slices.ContainsFunc(v.mu.queue, func(w *Verification) bool { return w.rate.Load() == 0 })
+	return slices.ContainsFunc(v.mu.queue, (*Verification).urgent)
 }
+
+func (w *Verification) urgent() bool { return w.rate.Load() == 0 }
 
 // Close ends all that wait. No apply loop runs any more; the state database is
 // still open, since snapshots must be closed before it is.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -286,6 +287,54 @@ func TestVerifyHashesTheFirstEntryWithItsID(t *testing.T) {
 		}
 		if before.Index != index || after.Index != index+1 || before.Digest == after.Digest {
 			t.Errorf("got %+v before a write and %+v after it", before, after)
+		}
+	})
+}
+
+func TestVerifyYieldsToClients(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2)) // a large machine has a processor to spare
+	grouptest.Run(t, func(t *testing.T, r *grouptest.Replica) {
+		v := verify.NewVerifier(r.Engine(), func(shardmap.ShardID) bool { return true })
+		defer v.Close()
+		for i := range 8 {
+			r.Put(fmt.Sprint(i), string(make([]byte, verify.PaceBytes)))
+		}
+		r.Engine().SetThrottle(r.Engine().Metrics(), 0, 0, false)
+		var took [2]time.Duration
+		for i, keysRead := range []uint64{0, 1000} {
+			r.Engine().SetThrottle(r.Engine().Metrics(), keysRead, 0, false)
+			id, began := state.VerifyID{byte(i)}, time.Now()
+			w, err := v.Expect(r.Shard(), id)
+			grouptest.Must(t, err)
+			w.Limit(verify.PaceBytes) // so that the first part takes virtual time
+			v.Take(r.Applied(), r.Status().Applied, []state.VerifyID{id})
+			synctest.Wait()
+			w.Limit(0)
+			grouptest.Must(t, (<-w.Done()).Err)
+			took[i] = time.Since(began)
+		}
+		if took[1] < took[0]+time.Millisecond {
+			t.Errorf("hashing took %s on an idle node and %s on a busy one", took[0], took[1])
+		}
+	})
+}
+
+func TestAManualVerificationOvertakesQueuedOnes(t *testing.T) {
+	grouptest.Run(t, func(t *testing.T, r *grouptest.Replica) {
+		v := verify.NewVerifier(r.Engine(), func(shardmap.ShardID) bool { return true })
+		defer v.Close()
+		r.Put("a", string(make([]byte, verify.PaceBytes)))
+		var waits []*verify.Verification
+		for i, rate := range []uint64{verify.PaceBytes, verify.PaceBytes, 0} {
+			w, err := v.Expect(r.Shard(), state.VerifyID{byte(i)})
+			grouptest.Must(t, err)
+			w.Limit(rate)
+			v.Take(r.Applied(), r.Status().Applied, []state.VerifyID{{byte(i)}})
+			synctest.Wait()
+			waits = append(waits, w)
+		}
+		if grouptest.Must(t, (<-waits[2].Done()).Err); len(waits[1].Done()) > 0 {
+			t.Error("a background range that had not begun was hashed first")
 		}
 	})
 }

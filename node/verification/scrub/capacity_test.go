@@ -103,7 +103,7 @@ func (s oneSlot) Hashed() (verify.Taken, error) {
 
 func (m *model) scrubber(log *bytes.Buffer) Scrubber {
 	return Scrubber{
-		Catalog: m, Replicas: m, Interval: 24 * time.Hour, Rate: m.rate,
+		Catalog: m, Replicas: m.atRate, Interval: 24 * time.Hour, Rate: m.rate,
 		Now: func() time.Time { return m.now }, Logger: slog.New(slog.NewTextHandler(log, nil)),
 	}
 }
@@ -128,5 +128,28 @@ func TestARateThatIsTooLowIsReported(t *testing.T) {
 	m.scrubber(&log).warnIfTooSlow(m.shards)
 	if want := fmt.Sprint("needed_bytes_per_second=", 1<<40/86400); !strings.Contains(log.String(), want) {
 		t.Errorf("the log lacks %s: %s", want, &log)
+	}
+}
+
+func (m *model) atRate(rate uint64) verify.Replicas {
+	m.rate = rate
+	return m
+}
+
+func TestTheRateRisesWithTheData(t *testing.T) {
+	var log bytes.Buffer
+	m := newModel(3, defaultRate/4)
+	for i := range m.shards {
+		m.shards[i].DiskBytes = shardSlots << 30
+	}
+	s := m.scrubber(&log)
+	for most, want := range map[uint64]uint64{0: defaultRate / 4, defaultRate: defaultRate, 1 << 30: 3 << 39 / 86400} {
+		if s.MaxRate = most; s.rate(m.shards) != want || s.rate(m.shards[:1]) != s.Rate {
+			t.Errorf("up to %d: a rate of %d for a TiB and %d for one shard, want %d and %d", most, s.rate(m.shards), s.rate(m.shards[:1]), want, s.Rate)
+		}
+	}
+	s.MaxRate = 1 << 30
+	if s.sweep(t.Context()); m.rate <= s.Rate || log.Len() > 0 {
+		t.Errorf("the replicas were read at %d bytes per second, with the log %q", m.rate, &log)
 	}
 }

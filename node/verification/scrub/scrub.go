@@ -17,9 +17,8 @@ const (
 	// retryAfter is the longest pause between two sweeps. It is also how soon a shard is compared
 	// again after a mismatch or an incomplete attempt.
 	retryAfter = 10 * time.Minute
-	// rangesPerNode is how many ranges a round may queue on one node. The node still reads one at a
-	// time. With a single one, nodes would often idle because a peer of each of their shards is busy.
-	rangesPerNode = 4
+	// rateMargin is how much faster than necessary a raised rate is, since nodes wait for each other.
+	rateMargin = 1.5
 )
 
 // Candidate is a shard that can be compared now.
@@ -27,6 +26,8 @@ type Candidate struct {
 	verify.Shard
 	Last *adminv1.Verification     // nil if it has never been compared
 	Pass *adminv1.VerificationPass // nil if none is under way
+	// DiskBytes is the compressed size of a replica. It stands in for data that no pass has read yet.
+	DiskBytes uint64
 }
 
 // Catalog lists shards and stores their results.
@@ -39,12 +40,13 @@ type Catalog interface {
 	Record(context.Context, []*adminv1.Verification, []*adminv1.VerificationPass) error
 }
 
-// Scrubber runs the comparisons. All fields are required.
+// Scrubber runs the comparisons. All fields but MaxRate are required.
 type Scrubber struct {
 	Catalog  Catalog
-	Replicas verify.Replicas
+	Replicas func(bytesPerSecond uint64) verify.Replicas
 	Interval time.Duration // between two comparisons of a shard; 0 disables them
-	Rate     uint64        // the bytes per second that Replicas reads on a node; 0 means no limit
+	Rate     uint64        // the bytes per second that a node reads; 0 means no limit
+	MaxRate  uint64        // up to which Rate is raised if Interval requires it
 	Now      func() time.Time
 	Logger   *slog.Logger
 }
@@ -72,7 +74,7 @@ func (s Scrubber) sweep(ctx context.Context) {
 			s.warnIfTooSlow(all)
 			warned = s.Now()
 		}
-		for _, shard := range s.round(ctx, nextBatch(due)) {
+		for _, shard := range s.round(ctx, s.Replicas(s.rate(all)), nextBatch(due)) {
 			stopped[shard] = s.Now()
 		}
 	}
@@ -87,49 +89,53 @@ func (s Scrubber) due(c Candidate) bool {
 // began dates a result by its first range, so that the hours of a pass do not add to the interval.
 func began(v *adminv1.Verification) uint64 { return cmp.Or(v.GetBeganUnixUs(), v.GetUnixUs()) }
 
-// warnIfTooSlow reports the fullest node if it cannot read its replicas within the interval.
-func (s Scrubber) warnIfTooSlow(all []Candidate) {
-	bytes, fullest := make(map[string]uint64), ""
+// fullestNode returns the node that has the most to read.
+func fullestNode(all []Candidate) (node string, bytes uint64) {
+	sums := make(map[string]uint64)
 	for _, c := range all {
 		for _, r := range c.Replicas {
-			if bytes[r.NodeID] += c.Last.GetBytes(); bytes[r.NodeID] > bytes[fullest] {
-				fullest = r.NodeID
+			if sums[r.NodeID] += max(c.Last.GetBytes(), c.DiskBytes); sums[r.NodeID] > sums[node] {
+				node = r.NodeID
 			}
 		}
 	}
-	if needed := uint64(float64(bytes[fullest]) / s.Interval.Seconds()); s.Rate > 0 && needed > s.Rate {
+	return node, sums[node]
+}
+
+// rate returns the bytes per second at which nodes read these shards.
+func (s Scrubber) rate(all []Candidate) uint64 {
+	_, bytes := fullestNode(all)
+	return max(s.Rate, min(uint64(rateMargin*float64(bytes)/s.Interval.Seconds()), s.MaxRate))
+}
+
+// warnIfTooSlow reports the fullest node if it cannot read its replicas within the interval.
+func (s Scrubber) warnIfTooSlow(all []Candidate) {
+	fullest, bytes := fullestNode(all)
+	if needed, rate := uint64(float64(bytes)/s.Interval.Seconds()), s.rate(all); rate > 0 && needed > rate {
 		s.Logger.Warn("background verification cannot finish within --verify-interval; raise verify-rate or verify-interval with kvctl settings set",
-			"node", fullest, "bytes", bytes[fullest], "bytes_per_second", s.Rate, "needed_bytes_per_second", needed)
+			"node", fullest, "bytes", bytes, "bytes_per_second", rate, "needed_bytes_per_second", needed)
 	}
 }
 
 // nextBatch picks the shards with the oldest results such that no node has too many of them.
 func nextBatch(due []Candidate) (batch []Candidate) {
 	slices.SortStableFunc(due, func(a, b Candidate) int { return cmp.Compare(began(a.Last), began(b.Last)) })
-	queued := make(map[string]int)
+	queues := make(verify.Queues)
 	for _, c := range due {
-		weight := 1
-		if !c.Ranged() { // its view lasts long, and earlier releases ignore the rate while others wait
-			weight = rangesPerNode
+		if queues.Add(c.Shard) {
+			batch = append(batch, c)
 		}
-		if slices.ContainsFunc(c.Replicas, func(r verify.Replica) bool { return queued[r.NodeID]+weight > rangesPerNode }) {
-			continue
-		}
-		for _, r := range c.Replicas {
-			queued[r.NodeID] += weight
-		}
-		batch = append(batch, c)
 	}
 	return batch
 }
 
 // round compares one range of each shard and records all outcomes in one write. It returns the
 // shards that must not continue at once.
-func (s Scrubber) round(ctx context.Context, batch []Candidate) (stopped []uint64) {
+func (s Scrubber) round(ctx context.Context, replicas verify.Replicas, batch []Candidate) (stopped []uint64) {
 	results, passes := make([]*adminv1.Verification, len(batch)), make([]*adminv1.VerificationPass, len(batch))
 	var running sync.WaitGroup
 	for i, c := range batch {
-		running.Go(func() { results[i], passes[i] = s.compare(ctx, c) })
+		running.Go(func() { results[i], passes[i] = s.compare(ctx, replicas, c) })
 	}
 	running.Wait()
 	if ctx.Err() != nil {
@@ -153,13 +159,13 @@ func present[T any](all []*T) []*T {
 
 // compare takes a shard's pass one range further. There is a result after the last range, or as
 // soon as replicas differ.
-func (s Scrubber) compare(ctx context.Context, c Candidate) (v *adminv1.Verification, progress *adminv1.VerificationPass) {
+func (s Scrubber) compare(ctx context.Context, replicas verify.Replicas, c Candidate) (v *adminv1.Verification, progress *adminv1.VerificationPass) {
 	since := uint64(s.Now().UnixMicro())
 	pass, resumed := verify.Resume(c.Shard, c.Pass)
 	if resumed {
 		since = c.Pass.GetBeganUnixUs()
 	}
-	result, advanced := pass.Step(ctx, s.Replicas, c.Shard)
+	result, advanced := pass.Step(ctx, replicas, c.Shard)
 	if v = result.Verification(); v != nil {
 		v.BeganUnixUs = since
 	}

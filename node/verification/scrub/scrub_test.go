@@ -33,8 +33,8 @@ func TestABatchReadsOneReplicaPerNodeOldestFirst(t *testing.T) {
 func TestABatchQueuesABoundedNumberOfRangesPerNode(t *testing.T) {
 	c := candidate(2, "abc", time.Time{})
 	c.To = 1
-	if batch := nextBatch(slices.Repeat([]Candidate{c}, 2*rangesPerNode)); len(batch) != rangesPerNode {
-		t.Errorf("got %d ranges, want %d", len(batch), rangesPerNode)
+	if batch := nextBatch(slices.Repeat([]Candidate{c}, 2*verify.RangesPerNode)); len(batch) != verify.RangesPerNode {
+		t.Errorf("got %d ranges, want %d", len(batch), verify.RangesPerNode)
 	}
 }
 

@@ -58,6 +58,7 @@ func (v *Pin) Use(fn func() error) error {
 	if v.mu.why != nil {
 		return v.mu.why
 	}
+	v.views.uses.Add(1)
 	err := fn()
 	if e := v.mu.Data.Error(); e != nil {
 		v.views.engine.ReadFailed(e)

@@ -18,6 +18,7 @@ import (
 type Views struct {
 	engine  *storage.Engine
 	logger  *slog.Logger
+	uses    atomic.Uint64
 	refused atomic.Uint64
 	max     int
 	begun   chan<- struct{} // told of each that is opened
@@ -58,6 +59,9 @@ func (vs *Views) Open(v *Pin, shard shardmap.ShardID, replicas []*Replica, open 
 
 // Refused returns how many views were not admitted.
 func (vs *Views) Refused() uint64 { return vs.refused.Load() }
+
+// Uses returns how often views were read, which is about once for each page of a scan.
+func (vs *Views) Uses() uint64 { return vs.uses.Load() }
 
 // Sweep closes views that were unused or open for too long.
 func (vs *Views) Sweep(now time.Time) {

@@ -16,6 +16,7 @@ type Batch struct {
 	open    *atomic.Int32 // counts this batch until Close
 
 	known       *knownKeys
+	deleted     *atomic.Pointer[deletedKeys]
 	uncommitted bool // known may have keys that only this batch has written
 
 	entry  []byte // scratch
@@ -35,7 +36,7 @@ var (
 // NewBatch returns an empty batch. The caller closes it exactly once. Until then, nothing else may
 // change the slots that it writes to.
 func (ix *Index) NewBatch() *Batch {
-	b := &Batch{Batch: ix.db.NewBatch(), known: ix.known}
+	b := &Batch{Batch: ix.db.NewBatch(), known: ix.known, deleted: &ix.deleted}
 	b.entry, b.exists = b.inline[0][:0], b.inline[1][:0]
 	b.indexes, b.open = ix.batches.join()
 	return b
@@ -82,6 +83,7 @@ func (b *Batch) Delete(key []byte) error {
 	_, userKey, ok := indexed(key)
 	if ok { // also while the index is being discarded
 		b.known.forget(userKey)
+		b.deleted.Load().add(userKey)
 	}
 	if ok && b.indexes {
 		b.entry, b.exists = Key(b.entry[:0], userKey), b.exists[:0]

@@ -1,6 +1,7 @@
 package keyindex
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -59,6 +60,25 @@ func putRandomKeys(b *testing.B, ix *Index) {
 		}
 	}
 	if err := errors.Join(batch.Commit(), batch.Close(), ix.db.Flush()); err != nil {
+		b.Fatal(err)
+	}
+}
+
+// BenchmarkBuild measures indexing one key on an idle node. All keys are in the slots of one job, as
+// about as many are on a node with 64 times their number.
+func BenchmarkBuild(b *testing.B) {
+	db := openDB(b, vfs.Default, b.TempDir(), 64<<20)
+	defer db.Close()
+	ix, err := Open(Options{DB: db, Paused: func() bool { return false }, Idle: func() bool { return true }})
+	batch, random, value := db.NewBatch(), rand.New(rand.NewPCG(1, 2)), make([]byte, 256)
+	for i := range b.N {
+		err = errors.Join(err, batch.Set(state.DataKey(nil, shardmap.Slot(i%buildSlots), fmt.Appendf(nil, "obj/%x", random.Uint64())), value))
+	}
+	if err := errors.Join(err, batch.Commit(), batch.Close(), db.Flush()); err != nil {
+		b.Fatal(err)
+	}
+	b.ResetTimer()
+	if err := errors.Join(ix.build(context.Background(), firstJob), db.Flush()); err != nil {
 		b.Fatal(err)
 	}
 }

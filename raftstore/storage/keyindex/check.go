@@ -15,8 +15,15 @@ const (
 	dataPerByte = 8
 )
 
+// Even a cached lookup costs several times as much as hashing the key. After its first allKeys keys,
+// a check therefore looks up only one in sampleEvery.
+const (
+	allKeys     = 32768
+	sampleEvery = 64
+)
+
 // Check tests IX1 in one snapshot of the database, for the keys that its caller reads there anyway.
-// It tests all of them while the index is cached or small, and an evenly spread sample otherwise.
+// It tests all of them if they are few, and an evenly spread sample otherwise.
 type Check struct {
 	it      *pebble.Iterator // one view of the record and the entries, even if they are excised
 	covered Slots
@@ -24,11 +31,12 @@ type Check struct {
 	err     error
 
 	allowed, spent uint64 // bytes from disk
+	keys, seed     uint64
 }
 
-// NewCheck begins a check. The caller closes it before the snapshot.
-func NewCheck(view *pebble.Snapshot) *Check {
-	c := &Check{allowed: freeBytes}
+// NewCheck begins a check, whose sample depends on the seed. The caller closes it before the snapshot.
+func NewCheck(view *pebble.Snapshot, seed uint64) *Check {
+	c := &Check{allowed: freeBytes, seed: seed}
 	from, to := Bounds()
 	if c.it, c.err = view.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to}); c.err == nil {
 		c.covered, c.err = Covered(statedb.ReadIter(c.it))
@@ -40,7 +48,10 @@ func NewCheck(view *pebble.Snapshot) *Check {
 func (c *Check) Key(k []byte, valueBytes int) {
 	c.allowed += uint64(len(k)+valueBytes) / dataPerByte
 	slot, userKey, ok := indexed(k)
-	if !ok || c.err != nil || !c.covered.Has(slot) || c.spent > c.allowed {
+	if !ok || c.err != nil || !c.covered.Has(slot) {
+		return
+	}
+	if c.keys++; c.keys > allKeys && (c.keys+c.seed)%sampleEvery != 0 || c.spent > c.allowed {
 		return
 	}
 	c.entry = Key(c.entry[:0], userKey)

@@ -25,6 +25,8 @@ type Options struct {
 	Wanted func() Slots
 	// Paused reports whether the database has no room for background writes at present.
 	Paused func() bool
+	// Idle reports whether the node has no clients, so that jobs need not rest.
+	Idle func() bool
 	// Flush makes all committed batches durable.
 	Flush  func(context.Context) error
 	Logger *slog.Logger
@@ -40,8 +42,9 @@ type Index struct {
 	rebuilds atomic.Uint64
 	batches  batches
 	known    *knownKeys
-	record   atomic.Pointer[record] // as committed last; replaced during a turn, never changed
-	wake     chan struct{}          // capacity 1
+	deleted  atomic.Pointer[deletedKeys] // nil unless the builder is running
+	record   atomic.Pointer[record]      // as committed last; replaced during a turn, never changed
+	wake     chan struct{}               // capacity 1
 
 	turn      chan struct{} // capacity 1; guards what follows
 	claimed   Slots         // the slots of the running job that were not replaced since it began

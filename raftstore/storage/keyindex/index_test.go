@@ -317,7 +317,7 @@ func TestACheckFindsAMissingEntryAndARebuildRestoresIt(t *testing.T) {
 		check := func() error {
 			view := n.db.NewSnapshot()
 			defer view.Close()
-			c := NewCheck(view)
+			c := NewCheck(view, 0)
 			for _, key := range keys {
 				c.Key(dataKey(key), 0)
 			}
@@ -351,7 +351,7 @@ func TestACheckBeyondTheCacheSamplesKeysWithinItsBudget(t *testing.T) {
 		n.must(n.db.Flush())
 		view := n.db.NewSnapshot()
 		defer view.Close()
-		c := NewCheck(view)
+		c := NewCheck(view, 0)
 		if c.Key(dataKey(keys[0]), 0); c.spent == 0 {
 			t.Error("the check did not count the blocks that it read from disk")
 		}
@@ -428,4 +428,23 @@ func TestSlots(t *testing.T) {
 			t.Fatalf("the set differs from the model in %s", arc)
 		}
 	}
+}
+
+func TestTheSamplesOfLongChecksCoverEveryKey(t *testing.T) {
+	onNode(t, func(t *testing.T, n *node) {
+		n.Enable()
+		n.settle()
+		view, unindexed, found := n.db.NewSnapshot(), dataKey(keysIn(low, "k", 1)[0]), 0
+		defer view.Close()
+		for seed := range uint64(sampleEvery) {
+			c := NewCheck(view, seed)
+			c.keys = allKeys
+			if c.Key(unindexed, 0); c.Close() != nil {
+				found++
+			}
+		}
+		if found != 1 {
+			t.Errorf("%d of %d seeds found the missing entry, want one", found, sampleEvery)
+		}
+	})
 }

@@ -31,6 +31,8 @@ func (ix *Index) Run(ctx context.Context) {
 		case err != nil:
 			ix.opts.Logger.Warn("could not update the key index; will retry", "err", err)
 			again = time.After(retryEvery)
+		case worked && ix.opts.Idle(): // on a virtual clock, no fault could interrupt a build that takes no time
+			again = time.After(shortestRest)
 		case worked:
 			continue
 		}
@@ -72,18 +74,16 @@ func (ix *Index) build(ctx context.Context, arc shardmap.Arc) error {
 	if _, err := ix.claim(ctx, func(rec *record) Slots { return slots.without(rec.stale) }); err != nil {
 		return err
 	}
-	var entry []byte
-	from, to := state.Span(arc)
-	err := ix.walk(ctx, from, to, func(b *statedb.Batch, k []byte) error {
-		_, userKey, ok := indexed(k)
-		if !ok {
-			return nil
+	defer ix.deleted.Store(nil)
+	var run sortedRun
+	for from, to := state.Span(arc); from != nil; {
+		var err error
+		if from, err = ix.readRun(ctx, &run, from, to); err == nil {
+			err = ix.writeRun(ctx, &run)
 		}
-		entry = Key(entry[:0], userKey)
-		return b.Set(entry, nil)
-	})
-	if err != nil {
-		return fmt.Errorf("index slots %s: %w", arc, err)
+		if err != nil {
+			return fmt.Errorf("index slots %s: %w", arc, err)
+		}
 	}
 	return ix.finish(ctx, func(rec *record) { rec.covered = rec.covered.with(ix.claimed) })
 }

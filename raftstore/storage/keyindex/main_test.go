@@ -30,6 +30,7 @@ type node struct {
 	disk   *vfs.MemFS
 	wanted Slots
 	paused bool
+	idle   bool
 	// between runs whenever a job asks whether to pause: before it begins and after each chunk.
 	between func()
 }
@@ -61,6 +62,7 @@ func (n *node) open() {
 	n.Index, err = Open(Options{
 		DB: db, Logger: slog.New(slog.DiscardHandler), Wanted: func() Slots { return n.wanted },
 		Flush: func(ctx context.Context) error { return db.FlushUntil(ctx, nil) },
+		Idle:  func() bool { return n.idle },
 		Paused: func() bool {
 			if n.between != nil {
 				n.between()

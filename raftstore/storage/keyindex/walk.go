@@ -18,7 +18,7 @@ const (
 	chunkReadBytes  = 512 << 10
 	chunkWriteBytes = 8 << 10
 	// After a chunk, a job rests restFactor times as long as it has worked, so it takes about a
-	// quarter of one processor.
+	// quarter of one processor. On an idle node it does not rest.
 	restFactor   = 3
 	shortestRest = time.Millisecond
 	longestRest  = 100 * time.Millisecond
@@ -38,7 +38,7 @@ func (ix *Index) walk(ctx context.Context, from, to []byte, visit visitor) (err 
 		if from, err = ix.chunk(from, to, visit); err != nil {
 			return err
 		}
-		if err := ix.rest(ctx, min(max(restFactor*time.Since(began), shortestRest), longestRest)); err != nil {
+		if err := ix.rest(ctx, began); err != nil {
 			return err
 		}
 	}
@@ -68,8 +68,12 @@ func (ix *Index) chunk(from, to []byte, visit visitor) (next []byte, err error) 
 	return next, b.Commit() // Close returns the iterator's error
 }
 
-// rest sleeps for d, and then for as long as background writes are paused.
-func (ix *Index) rest(ctx context.Context, d time.Duration) error {
+// rest follows a chunk that began at some time. It lasts for as long as background writes are paused.
+func (ix *Index) rest(ctx context.Context, began time.Time) error {
+	var d time.Duration
+	if !ix.opts.Idle() {
+		d = min(max(restFactor*time.Since(began), shortestRest), longestRest)
+	}
 	for ; ; d = pollEvery {
 		switch err := clock.Sleep(ctx, d); {
 		case err != nil:

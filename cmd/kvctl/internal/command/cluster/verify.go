@@ -25,9 +25,9 @@ func clusterVerifyCommand(env *cmdenv.Env) *cobra.Command {
 		Use:   "verify",
 		Short: "Verify that the replicas of every shard are identical",
 		Long: `Verify that the replicas of every shard are identical. Each replica hashes its data as of the same
-log entry, so writes can continue. Every node reads all of its data, one shard at a time, and no
+log entry, so writes can continue. All nodes read their data at once and yield to clients, and no
 data is changed. The result is recorded: kvctl cluster status reports a mismatch until a later
-verification finds none. Each node also checks its key index, and rebuilds it in the background if
+verification finds none. Each node also samples its key index, and rebuilds it in the background if
 it is damaged. That does not affect the result or the exit code.
 
 Transient failures are retried. The command gives up after five minutes without progress, or when
