@@ -38,6 +38,7 @@ var stages = []Stage{
 		Also: []string{"./raftstore/group", "./raftstore/group/writes", "./raftstore/group/reads", "./raftstore/cut"}},
 	{Name: "rows", Package: "./raftstore/group/reads", Args: []string{"-run=CachedRows"}, Limit: time.Minute,
 		Also: []string{"./raftstore/group/applied"}},
+	{Name: "large-nodes", Package: "./raftstore/storage", Args: []string{"-run=^TestLarge"}, Limit: time.Minute},
 	{Name: "keyindex", Package: "./raftstore/storage/keyindex", Limit: time.Minute},
 	{Name: "rowcache", Package: "./raftstore/group/applied/rowcache", Args: rapid, Limit: time.Minute},
 	{Name: "backup-model", Package: "./cluster/backup", Args: []string{"-run=ListedAsRestorable|TestPruneKeeps"}, Limit: 3 * time.Minute},
