@@ -73,6 +73,16 @@ func (in *input) keep(c byte) {
 	}
 }
 
+// keepLiteral reads and keeps the buffered part of a string, up to the next byte that needs a closer look.
+func (in *input) keepLiteral() {
+	run := in.buffered()
+	n := literalRun(run)
+	in.text = append(in.text, run[:min(n, max(0, in.max-in.length))]...)
+	in.length += n
+	in.size += n
+	_, _ = in.from.Discard(n) // they are there
+}
+
 func (in *input) tooLong() error {
 	if in.length > in.max {
 		return fmt.Errorf("the record is longer than %d MiB", in.max>>20)

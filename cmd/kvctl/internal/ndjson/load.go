@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Store is what records are written to and read from. Errors are those of
@@ -37,6 +38,11 @@ type Options struct {
 	Timeout time.Duration
 	// Rate bounds operations per second; 0 means no bound.
 	Rate float64
+	// Busy makes the operations yield to other clients, if it is set; see bulk.NewPacer.
+	Busy func() float64
+	// Sections, if set, lets an export be read at one position for each of the Shards.
+	Sections *Sections
+	Shards   []shardmap.Arc
 	// SkipBad passes over lines that are no records, and counts them.
 	SkipBad bool
 	// AllowPartial accepts input that declares itself partial; see IncompleteError.Partial.

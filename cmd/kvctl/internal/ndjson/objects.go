@@ -134,6 +134,9 @@ func (o *objects) toEnd() error {
 	open := []byte{'{'}
 	inString, escaped, fresh := false, false, false
 	for len(open) > 0 {
+		if inString && !escaped {
+			o.keepLiteral()
+		}
 		c, err := o.input.next()
 		if err == io.EOF {
 			return errCut

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"golang.org/x/time/rate"
+
+	"github.com/ringfort/ringfort/internal/bulk"
 )
 
 // pump reads records and has workers do something with each: with many at a time, and
@@ -33,10 +35,14 @@ func (p *pump) run(ctx context.Context, r io.Reader, do func(*Record)) error {
 	p.stop = stop
 	var workers sync.WaitGroup
 	for range p.opts.Concurrency {
-		workers.Go(func() { p.window.work(do) })
+		workers.Go(func() {
+			p.window.work(func(r *Record) {
+				do(r)
+				r.done()
+			})
+		})
 	}
-	records := NewReader(contextReader{reading, r})
-	records.Notice, records.opts = p.opts.Notice, p.opts
+	records := p.open(contextReader{reading, r})
 	err := p.read(reading, records)
 	p.window.close()
 	workers.Wait()
@@ -47,9 +53,24 @@ func (p *pump) run(ctx context.Context, r io.Reader, do func(*Record)) error {
 	return err
 }
 
+// recordReader is a Reader, or several that share an export.
+type recordReader interface {
+	Next() (*Record, error)
+	exports() int
+}
+
+func (p *pump) open(r io.Reader) recordReader {
+	if s := p.opts.Sections; s != nil && s.usable {
+		return s.interleave(p.opts)
+	}
+	records := NewReader(r)
+	records.Notice, records.opts = p.opts.Notice, p.opts
+	return records
+}
+
 // read feeds the window until the end of the input or of ctx.
-func (p *pump) read(ctx context.Context, records *Reader) error {
-	limit := newLimiter(p.opts.Rate)
+func (p *pump) read(ctx context.Context, records recordReader) error {
+	limit, pacer := newLimiter(p.opts.Rate), bulk.NewPacer(p.opts.Concurrency, p.opts.Busy)
 	for {
 		if ctx.Err() != nil { // lines that are passed over wait for nothing
 			return context.Cause(ctx)
@@ -77,6 +98,9 @@ func (p *pump) read(ctx context.Context, records *Reader) error {
 		}
 		if err := limit.Wait(ctx); err != nil {
 			return cmp.Or(context.Cause(ctx), err)
+		}
+		if record.done, err = pacer.Admit(ctx, 1); err != nil {
+			return context.Cause(ctx)
 		}
 		if err := p.window.add(ctx, record); err != nil {
 			return cmp.Or(context.Cause(ctx), err)

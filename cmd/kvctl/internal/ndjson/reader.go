@@ -101,8 +101,10 @@ func CheckWhole(ctx context.Context, r io.Reader, opts Options) (distinct bool, 
 	var slot shardmap.Slot
 	var key string
 	for {
+		line := records.in.line
 		record, err := records.Next()
 		if err == io.EOF {
+			opts.Sections.finish(records, distinct)
 			return distinct, nil
 		}
 		o, is := records.form.(*objects)
@@ -116,6 +118,7 @@ func CheckWhole(ctx context.Context, r io.Reader, opts Options) (distinct bool, 
 		next := shardmap.SlotOf([]byte(record.Key))
 		distinct = distinct && (next > slot || next == slot && record.Key > key || record.Page != nil && !record.Page.Replace)
 		slot, key = next, record.Key
+		opts.Sections.add(o, record, slot, line)
 	}
 }
 

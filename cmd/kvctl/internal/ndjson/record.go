@@ -23,7 +23,8 @@ type Record struct {
 	// Page replaces Value in a line of a collection.
 	Page *Page
 
-	db *database.Number // nil unless the line names one; Reader.Next returns stored keys
+	db   *database.Number // nil unless the line names one; Reader.Next returns stored keys
+	done func()           // of its admission by a pacer
 }
 
 // bytes is the size of the key and its data.
@@ -58,6 +59,13 @@ func CheckText(text []byte) error {
 
 // parseRecord takes an object of kvctl export, or of a store that is known.
 func parseRecord(text []byte) (*Record, error) {
+	if record := parsePlain(text); record != nil {
+		return record, nil
+	}
+	return parseObject(text)
+}
+
+func parseObject(text []byte) (*Record, error) {
 	m, err := parseMembers(text, recordNames)
 	if err != nil {
 		return nil, err

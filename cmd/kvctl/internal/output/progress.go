@@ -46,7 +46,7 @@ func (b *Bar) Finish() {
 
 // Describe replaces the text beside the bar.
 func (b *Bar) Describe(text string) {
-	if b.shown != nil {
+	if b.shown != nil && !b.done.Load() {
 		b.shown.Describe(text)
 	}
 }

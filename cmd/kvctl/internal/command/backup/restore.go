@@ -19,7 +19,9 @@ each key instead gets the TTL that it had left at the restored time.
 
 A full restore needs a cluster without keys, with any number of nodes and shards. Until it is
 complete, kvctl cluster status reports the cluster as unhealthy. Repeat an interrupted restore to
-complete it, or abandon it with kvctl backup abandon-restore.
+resume it, or abandon it with kvctl backup abandon-restore.
+
+All shards are written at once. Without --rate, the restore slows down while clients use the cluster.
 
 A full restore also adds the backup's users, roles and token hashes, so that applications keep their
 credentials. It never replaces an existing user or role and never weakens the access mode. It

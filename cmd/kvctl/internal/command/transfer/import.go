@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/ndjson"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/pacing"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/textinput"
 	"github.com/ringfort/ringfort/internal/database"
 )
@@ -26,7 +27,15 @@ import (
 // notedFirst is how many lines that are passed over are shown, and how many that failed.
 const notedFirst = 20
 
+const (
+	// scaledShards is for how many shards the default of --concurrency grows.
+	scaledShards = 32
+	// largeExport is the size from which an export is not written in the order of its lines.
+	largeExport = 4 << 20
+)
+
 type importFlags struct {
+	scales, yields                             bool // --concurrency or --rate was not given
 	database                                   cmdline.DatabaseFlag
 	verifyOnly, skipBad, keepGoing, allowEmpty bool
 	ifAbsent, allowPartial, allowEmptyValues   bool
@@ -58,7 +67,7 @@ after the preceding records are written.
 
 Records are written concurrently, but writes to the same key stay in order, so the last record wins.
 --if-absent writes only keys that do not exist, so the first record wins and the others are counted
-as existing.
+as existing. Without --rate, the import slows down while other clients use the cluster.
 
 Each record is retried for up to ` + cmdenv.FailoverTimeout.String() + ` (or --timeout), so elections and node restarts do not stop the
 import. The import stops at the first invalid line, and at the first write that fails or has an
@@ -94,14 +103,15 @@ later record for the same key, which may have been written without being acknowl
 			if err := f.validate(); err != nil {
 				return err
 			}
+			f.scales, f.yields = !cmd.Flags().Changed("concurrency") && !f.verifyOnly, !cmd.Flags().Changed("rate")
 			return runImport(cmd.Context(), env, f, args[0])
 		},
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&f.verifyOnly, "verify-only", false, "compare the input with the cluster instead of writing it")
-	flags.IntVar(&f.concurrency, "concurrency", 256, "maximum number of operations in flight")
+	flags.IntVar(&f.concurrency, "concurrency", 256, "maximum number of operations in flight; for writes, the default applies per shard")
 	flags.Int64Var(&f.inFlight, "in-flight-bytes", 16<<20, "maximum bytes of keys and values in flight")
-	flags.Float64Var(&f.rate, "rate", 0, "maximum operations per second; 0 is unlimited")
+	flags.Float64Var(&f.rate, "rate", 0, "maximum operations per second, instead of yielding to clients; 0 is unlimited")
 	flags.BoolVar(&f.skipBad, "skip-bad", false, "skip and count lines that are not valid records")
 	flags.BoolVar(&f.keepGoing, "keep-going", false, "continue after a failed operation")
 	flags.BoolVar(&f.allowEmpty, "allow-empty", false, "accept input that has no records")
@@ -158,6 +168,9 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 		failed := noteFirst(env.Out, "further failed records are counted but not shown")
 		opts.Failed = func(bad *ndjson.RecordError) { failed("%s: %v", input.Name, bad) }
 	}
+	if f.scales && input.Size >= largeExport {
+		opts.Sections = input.Sections()
+	}
 	if input.Reopenable && !f.skipBad {
 		err = checkFirst(ctx, env, f, name, func(r io.Reader) (err error) {
 			opts.Distinct, err = ndjson.CheckWhole(ctx, r, opts)
@@ -170,7 +183,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 	if err != nil {
 		return err
 	}
-	c, err := env.OpenClient(ctx, database.All, client.WithUnreachableTimeout(opts.Timeout))
+	c, err := env.OpenClient(ctx, database.All, client.WithUnreachableTimeout(opts.Timeout), pacing.AsBulk())
 	if err != nil {
 		return err
 	}
@@ -187,6 +200,15 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 	}
 	if f.verifyOnly {
 		return verifyImport(ctx, env.Out, f, input, to, opts, bar)
+	}
+	if f.scales {
+		opts.Shards = to.target.Shards(ctx)
+		opts.Concurrency *= min(len(opts.Shards), scaledShards)
+	}
+	if f.yields {
+		busy, stop := pacing.Start(ctx, env.Cluster, bar)
+		defer stop()
+		opts.Busy = busy
 	}
 	return load(ctx, env.Out, f, input, to, opts, bar)
 }

@@ -58,6 +58,14 @@ func Open(ctx context.Context, stdin io.Reader, name, encoding string) (*File, e
 	return in, nil
 }
 
+// Sections returns an empty table of contents, or nil if the text cannot be read at several positions.
+func (f *File) Sections() *ndjson.Sections {
+	if file, is := f.Closer.(*os.File); is && f.Size >= 0 {
+		return &ndjson.Sections{File: file, Size: f.Size}
+	}
+	return nil
+}
+
 // RegisterEncoding defines --encoding.
 func RegisterEncoding(cmd *cobra.Command, encoding *string) {
 	cmd.Flags().StringVar(encoding, "encoding", "", "character encoding of the input, such as windows-1252 (default UTF-8 or UTF-16)")
