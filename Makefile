@@ -156,6 +156,7 @@ flood: ## measure what a user keeps of its throughput while another floods every
 damage: ## damage files of a stopped node; N=trials SEED=first
 	$(GO) test -count=1 -v -timeout 120m ./tests/damage -damage.n $(or $(N),200) -damage.seed $(or $(SEED),1)
 	$(GO) test -count=1 -timeout 120m -run RandomFaults ./tests/seeding -seeding.n $(or $(N),200) -seeding.seed $(or $(SEED),1)
+	$(GO) test -count=1 -run TestBK7 ./cluster/backup
 
 .PHONY: contract
 contract: ## counters and watches through kill -9 and lost answers (ADDS=100000 EVENTS=1000000 SEED=drawn)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"encoding/json"
 	"sync"
 
@@ -58,7 +59,8 @@ type checkpointState struct {
 // source must identify the backup and everything else that decides what is written for its records.
 func NewCheckpoint(source string, saved []byte) *Checkpoint {
 	var state checkpointState
-	if json.Unmarshal(saved, &state) != nil || state.Source != source || state.Blocks == nil {
+	checksum, data, _ := bytes.Cut(saved, []byte(" "))
+	if sum(data) != string(checksum) || json.Unmarshal(data, &state) != nil || state.Source != source || state.Blocks == nil {
 		state = checkpointState{source, make(map[shardmap.Slot]tally)}
 	}
 	return &Checkpoint{state: state}
@@ -69,7 +71,7 @@ func (c *Checkpoint) Encode() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	data, _ := json.Marshal(c.state) // strings and integers always have an encoding
-	return data
+	return append([]byte(sum(data)+" "), data...)
 }
 
 // covers is false for a block that the rounds of the change index divide.

@@ -57,6 +57,12 @@
 // slots that it wrote. Before it writes anything, a restore lowers the version limit of each slot until every
 // transaction is either wholly within the limits or wholly beyond them (wholeTxns).
 //
+// # Restores
+//
+// A restore has as many rounds as its index of the changes needs. In each, one stream per target shard reads
+// the backup, and a writer sends its values in batches. Progress is counted in blocks of slots, which enter
+// the Checkpoint when their last write is acknowledged (ADR 0095).
+//
 // # What is restorable
 //
 // A pack is usable if it is listed with the right size, is not archived, and has not failed a
@@ -67,6 +73,6 @@
 // # Goroutines
 //
 // Create has one for each slot range that it reads at a time and up to two for each node, Restore one
-// for each write under way, Follow one for the watch, one for a mark and one for its auditor. Checking
+// for each stream and each write under way, Follow one for the watch, one for a mark and one for its auditor. Checking
 // and pruning have one for each slot directory in hand. All wait for theirs.
 package backup

@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -20,8 +19,8 @@ type round struct {
 	writes *errgroup.Group
 
 	// changed writes the keys that changed after the backup, some of which begin with a record in it.
-	changed   *assembler
-	changedMu sync.Mutex
+	changed *assembler
+	turn    chan struct{} // guards changed; its holder may wait for the network
 }
 
 // block is up to blockSlots of a round.
@@ -59,7 +58,7 @@ func (r *restoring) release(b *block, t tally) {
 
 func (r *round) run(ctx context.Context) error {
 	r.writes, ctx = errgroup.WithContext(ctx)
-	r.changed = newAssembler(r.newWriter(r.streams))
+	r.changed, r.turn = newAssembler(r.newWriter(r.streams)), make(chan struct{}, 1)
 	r.writes.Go(func() error {
 		r.writeBackup(ctx)
 		return r.writeChanges(ctx)
@@ -139,8 +138,8 @@ func (r *round) writeChanges(ctx context.Context) error {
 
 // offerChanged takes a record or a change of a key in the index, and writes it if it belongs to the final state.
 func (r *round) offerChanged(ctx context.Context, source int64, key string, value []byte, isPatch bool) {
-	r.changedMu.Lock()
-	defer r.changedMu.Unlock()
+	r.turn <- struct{}{}
+	defer func() { <-r.turn }()
 	last := r.index.keys[key]
 	e := entry{key: key, value: value, expires: last.expires}
 	if isPatch {

@@ -43,7 +43,7 @@ var putEach = clienthooks.PutEach.(func(*client.Client, context.Context, []clien
 
 // Shards implements ShardedTarget.
 func (t ClusterTarget) Shards(ctx context.Context) []shardmap.Arc {
-	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, min(t.Timeout, client.DefaultTimeout))
 	defer cancel()
 	return clienthooks.ShardSlots(ctx, t.Client)
 }

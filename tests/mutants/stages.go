@@ -54,6 +54,8 @@ var stages = []Stage{
 	{Name: "settings", Package: "./node/settings", Limit: 2 * time.Minute},
 	{Name: "restores", Package: "./cluster/backup", Args: []string{"-run=TestSelectedKeys"}, Limit: time.Minute},
 	{Name: "collection-copies", Package: "./cmd/kvctl/internal/cli", Also: []string{"./cmd/kvctl/internal/shared/restore"}, Args: []string{"-run=^TestBK|ChosenDatabase"}, Limit: 2 * time.Minute},
+	{Name: "checkpoints", Package: "./cluster/backup", Args: []string{"-run=TestBK7"}, Limit: time.Minute},
+	{Name: "import-order", Package: "./cmd/kvctl/internal/ndjson", Args: []string{"-run=TestI1"}, Limit: time.Minute},
 	{Name: "restore-txns", Package: "./cluster/backup", Args: []string{"-run=Transaction"}, Limit: time.Minute},
 	{Name: "seeds", Package: "./tests/seeding", Args: []string{"-run=TestSD[12]"}, Limit: 3 * time.Minute},
 	{Name: "sizes", Package: "./tests/integration/placement", Args: []string{"-run=LargeShards|BusyShards|SmallShards"}, Limit: 3 * time.Minute},

@@ -23,6 +23,7 @@ var kinds = []Kind{
 	{Name: "liveness", Tests: "TestP11_Liveness", Quick: 5, Full: 12, Round: 12, Share: 6},
 
 	{Name: "backups", Tests: "TestBS1_ScheduledBackupsUnderFaults", Quick: 1, Full: 3, Round: 5, Share: 1},
+	{Name: "checkpoints", Tests: "TestBK7_RestoresResumeUnderFaults", Quick: 1, Full: 3, Round: 5, Share: 1},
 	{Name: "clones", Tests: "TestClonedDirectories", Quick: 1, Full: 12, Round: 10, Share: 1},
 	{Name: "controllers", Tests: "TestWH8_AControllerNeverCreatesTooMany", Quick: 1, Full: 6, Round: 20, Share: 1},
 	{Name: "delete-jobs", Tests: "TestDJ1_DJ2_DeleteJobsUnderFaults", Full: 2, Round: 10, Share: 1},

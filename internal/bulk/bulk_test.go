@@ -1,0 +1,84 @@
+package bulk
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	_ "github.com/ringfort/ringfort/internal/racebubble"
+)
+
+func TestActivityIsTheTimeWithOpenRequests(t *testing.T) {
+	var a Activity
+	began := time.Unix(1e9, 0)
+	a.Record(began, 400*time.Millisecond)
+	a.Record(began.Add(100*time.Millisecond), 400*time.Millisecond)
+	for after, want := range map[time.Duration]float64{time.Second: 0.5, 1250 * time.Millisecond: 0.25, 2 * time.Second: 0} {
+		if got := a.Busy(began.Add(after)); math.Abs(got-want) > 0.03 {
+			t.Errorf("after %s: %.2f, want %.2f", after, got, want)
+		}
+	}
+}
+
+// work runs writers for a minute. The cluster takes one write of 32 keys at a time.
+func work(t *testing.T, p *Pacer, writers int, each time.Duration) (share float64, slowest time.Duration) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var all sync.WaitGroup
+	var worked atomic.Int64
+	cluster := make(chan struct{}, 1)
+	for range writers {
+		all.Go(func() {
+			for done, err := p.Admit(ctx, 32); err == nil; done, err = p.Admit(ctx, 32) {
+				began := time.Now()
+				cluster <- struct{}{}
+				time.Sleep(each)
+				slowest = max(slowest, time.Since(began))
+				<-cluster
+				worked.Add(int64(each))
+				done()
+			}
+		})
+	}
+	all.Wait()
+	return float64(worked.Load()) / float64(time.Minute), slowest
+}
+
+func TestAllWritersTogetherTakeTheirShare(t *testing.T) {
+	for busy, want := range map[float64]float64{0: 1, 0.1: 1, 0.45: 0.575, 1: 0.15} {
+		synctest.Test(t, func(t *testing.T) {
+			if got, _ := work(t, NewPacer(4096, func() float64 { return busy }), 12, 10*time.Millisecond); math.Abs(got-want) > 0.02 {
+				t.Errorf("busy %v: a share of %.3f, want %v", busy, got, want)
+			}
+		})
+	}
+}
+
+func TestTheWindowFollowsTheLatency(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPacer(4096, nil)
+		if _, slowest := work(t, p, 128, 100*time.Millisecond); slowest > 2*slowWrite {
+			t.Errorf("a write took %s", slowest)
+		}
+		if work(t, p, 128, 5*time.Millisecond); p.Window() != 4096 {
+			t.Errorf("quick writes have a window of %d", p.Window())
+		}
+	})
+}
+
+func TestAStuckWriteDoesNotStopTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPacer(4096, func() float64 { return 1 })
+		if _, err := p.Admit(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if share, _ := work(t, p, 1, time.Millisecond); share == 0 {
+			t.Error("no write was admitted")
+		}
+	})
+}
