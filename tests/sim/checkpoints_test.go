@@ -38,6 +38,7 @@ func TestBK7_RestoresResumeUnderFaults(t *testing.T) {
 		r.whileResharding(func() {
 			for range 3 {
 				r.interrupt()
+				time.Sleep(2 * r.plan.SplitPause) // the next attempt finds other shards
 			}
 			victim := r.cluster.Servers[r.rng.IntN(3)]
 			done, err := r.attempt(t.Context(), r.load(), func() { victim.Crash(50, r.rng) })

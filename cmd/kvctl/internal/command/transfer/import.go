@@ -206,7 +206,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 		opts.Concurrency *= min(len(opts.Shards), scaledShards)
 	}
 	if f.yields {
-		busy, stop := pacing.Start(ctx, env.Cluster, bar)
+		busy, stop := pacing.Start(ctx, env.Cluster, env.Out, bar)
 		defer stop()
 		opts.Busy = busy
 	}

@@ -18,7 +18,11 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
-const pollEvery = 500 * time.Millisecond
+const (
+	pollEvery = 500 * time.Millisecond
+	// noteAfter is the number of polls with busy clients after which the user is told.
+	noteAfter = 20
+)
 
 // AsBulk marks the operations and scans of a client as bulk work.
 func AsBulk() client.Option {
@@ -30,25 +34,28 @@ func AsBulk() client.Option {
 
 // Start polls the activity of clients until stop is called, and shows beside the bar whether the writes
 // yield. busy returns the last answer. Nodes of release 0.5 and earlier give none, and so count as idle.
-func Start(ctx context.Context, cluster *admin.Cluster, bar *output.Bar) (busy func() float64, stop func()) {
+func Start(ctx context.Context, cluster *admin.Cluster, out *output.Printer, bar *output.Bar) (busy func() float64, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var last atomic.Uint64
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		pool, endpoints := &admin.Pool{Cluster: cluster}, cluster.Target.Endpoints
 		defer pool.Close()
-		for i := 0; ctx.Err() == nil; _ = clock.Sleep(ctx, pollEvery) {
+		for i, yielded := 0, 0; ctx.Err() == nil; _ = clock.Sleep(ctx, pollEvery) {
 			answer, err := ask(ctx, pool, endpoints[i%len(endpoints)])
 			if err != nil { // the writes report any real trouble
 				i++
 				continue
 			}
-			last.Store(math.Float64bits(answer))
 			if bulk.Share(answer) < 1 {
 				bar.Describe("yielding to clients (see --rate)")
+				if yielded++; yielded == noteAfter {
+					out.Note("writing more slowly because clients are using the cluster; --rate 0 runs at full speed")
+				}
 			} else {
 				bar.Describe("writing")
 			}
+			last.Store(math.Float64bits(answer))
 		}
 	})
 	return func() float64 { return math.Float64frombits(last.Load()) }, func() { cancel(); polling.Wait() }

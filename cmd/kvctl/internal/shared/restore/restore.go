@@ -181,7 +181,7 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 	o.Progress, o.Rate = bar.Add, source.rate
 	stop := func() {}
 	if source.yields {
-		o.Busy, stop = pacing.Start(ctx, env.Cluster, bar)
+		o.Busy, stop = pacing.Start(ctx, env.Cluster, env.Out, bar)
 	}
 	done, err := source.Past.RestoreWith(ctx, source.storage, source.keys, to, o)
 	stop()
