@@ -177,6 +177,7 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 		clusterClock.Sync(ctx)
 		source.Past.Now = clusterClock.Now
 	}
+	o.Resumed = o.Resumed && !hasDeleteJobs(ctx, env) // a job spares only the keys that are written again
 	bar, began := env.Out.NewBar("writing", bytes, true), time.Now()
 	o.Progress, o.Rate = bar.Add, source.rate
 	stop := func() {}
@@ -187,6 +188,9 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 	stop()
 	bar.Finish()
 	env.Out.Note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
+	if done.Existing > 0 && hasDeleteJobs(ctx, env) {
+		env.Out.Note("warning: a range delete is running, and may remove keys that were skipped; see kvctl job list, and repeat the restore when it has ended")
+	}
 	if done.Present > 0 {
 		env.Out.Note("the interrupted restore had already written %s of the records", humanize.Comma(done.Present))
 	}
@@ -205,6 +209,12 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 		}
 	}
 	return done, err
+}
+
+// hasDeleteJobs is false for a user who may not view the cluster.
+func hasDeleteJobs(ctx context.Context, env *cmdenv.Env) bool {
+	status, err := env.Cluster.Status(ctx)
+	return err == nil && len(status.DeleteJobs) > 0
 }
 
 func openRestoreTarget(ctx context.Context, env *cmdenv.Env) (to backup.ClusterTarget, err error) {
