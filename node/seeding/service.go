@@ -122,8 +122,8 @@ func receive(stream adminv1.Seeds_SeedShardServer, seed *snapshot.Seed) error {
 			return err
 		}
 		for _, r := range req.GetRecords() {
-			if r.GetPage() {
-				return kverr.New(kverr.Invalid, "key %.100q is a collection, which cannot be seeded", r.GetKey())
+			if !backup.Seedable(r) {
+				return kverr.New(kverr.Invalid, "key %.100q is a collection or has an invalid name", r.GetKey())
 			}
 			if err := seed.Add(r.GetKey(), r.GetValue(), r.GetExpires()); err != nil {
 				return err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -73,7 +72,7 @@ func (s *Seed) From() shardmap.Slot { return s.slots.From }
 func (s *Seed) Add(key, data []byte, expires uint64) error {
 	slot := shardmap.SlotOf(key)
 	s.key = state.DataKey(s.key[:0], slot, key)
-	if _, _, fits := state.ParseDataKey(s.key); !fits || !database.Valid(key) || len(data) > state.MaxValueBytes || expires > state.MaxVersion {
+	if _, _, fits := state.ParseDataKey(s.key); !fits || len(data) > state.MaxValueBytes || expires > state.MaxVersion {
 		return kverr.New(kverr.Invalid, "key %.100q has an invalid name, size or expiration time", key)
 	}
 	if !s.slots.Contains(slot) || bytes.Compare(s.key, s.last) <= 0 {
