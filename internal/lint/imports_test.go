@@ -42,7 +42,7 @@ var directions = map[string][]string{
 	"tests/released":     {"tests", "raftstore", "client", "cluster/local", "shardmap", "api", "internal"},
 	"tests/growth":       {"node", "raftstore", "raftstore/state", "client", "shardmap", "api", "internal"},
 	"tests/costs":        {"node", "node/resp", "raftstore", "raftstore/kvop", "raftstore/state", "shardmap", "api", "internal"},
-	"tests/sim":          {"node/backupjob", "cluster/backup", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
+	"tests/sim":          {"node/backupjob", "cluster/backup", "cluster/collectionclient", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
 
 	"cluster/collectionclient": {"client", "internal"},
 	"tests/integration":        {"node", "node/backupjob", "node/kvserver", "raftstore", "raftstore/lease", "raftstore/replica", "raftstore/state", "client", "cluster", "cluster/backup", "cluster/collectionclient", "cluster/health", "shardmap", "api", "api/wire", "internal"},
