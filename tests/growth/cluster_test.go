@@ -42,6 +42,15 @@ type cluster struct {
 // withCluster runs a test in a bubble. A shard count of 0 is the default of kvctl cluster init, and
 // configure may be nil.
 func withCluster(t *testing.T, nodes, shards int, configure func(*config.Config), test func(*cluster)) {
+	withOptions(t, nodes, shards, func(o *nodetest.Options) {
+		if configure != nil {
+			o.Configure = func(_ int, cfg *config.Config) { configure(cfg) }
+		}
+	}, test)
+}
+
+// withOptions is withCluster for tests that change more than the configuration.
+func withOptions(t *testing.T, nodes, shards int, adjust func(*nodetest.Options), test func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t}
 		o := nodetest.Options{
@@ -49,9 +58,7 @@ func withCluster(t *testing.T, nodes, shards int, configure func(*config.Config)
 			Intercept: c.meters.intercept, WrapDisk: c.meters.wrapDisk,
 			Tune: func(_ int, o *raftstore.Options) { o.Hooks.BeforeSync = awaitSync },
 		}
-		if configure != nil {
-			o.Configure = func(_ int, cfg *config.Config) { configure(cfg) }
-		}
+		adjust(&o)
 		if *verbose {
 			o.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 		}

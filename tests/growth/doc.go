@@ -6,6 +6,8 @@
 // counts of work and say nothing about throughput. Bytes are counted on the connections and include
 // gRPC's framing, but not TLS or TCP. Gossip is the stand-in of node/nodetest and is not counted.
 //
+// The test of bulk operations also limits the throughput of each node's disk, and compares virtual times.
+//
 // BenchmarkUpdateBursts alone runs in real time.
 //
 // Without flags the tests use a few nodes. "make growth" runs them at full size.
