@@ -116,7 +116,7 @@ func (t *turn) discard() error {
 }
 
 func (t *turn) settle(ctx context.Context) {
-	if !settle(ctx, []*contender{t.contender}, 500*time.Millisecond, t.options.Settle) {
+	if !settle(ctx, []*contender{t.contender}, time.Second, t.options.Settle) {
 		note("%v: the servers are still busy; see -settle", t)
 	}
 }
