@@ -263,7 +263,7 @@ scale-move: ## move a large shard while its receiver, its leader and its sender 
 .PHONY: growth
 growth: ## count the work of operations, growth, repairs and moves with up to 96 nodes on the virtual clock; needs 8 GiB of memory (ONLY=pattern NODES=3,12,30,48,96 RATE=10000 SEED=1)
 	$(GO) test -count=1 -v -cpu 1 -timeout 120m -run '$(ONLY)' ./tests/growth -growth.costs $(or $(NODES),3$(comma)12$(comma)30$(comma)48$(comma)96) \
-		-growth.rate $(or $(RATE),10000) -growth.ops 1000 -growth.grow 48 -growth.repair 30 -growth.idle 12 -growth.idle-shards 256 -growth.seed $(or $(SEED),1)
+		-growth.rate $(or $(RATE),10000) -growth.ops 1000 -growth.grow 48 -growth.repair 30 -growth.bulk 65536 -growth.idle 12 -growth.idle-shards 256 -growth.seed $(or $(SEED),1)
 
 .PHONY: drill
 drill: ## back a secure cluster up to SeaweedFS under load, destroy it and restore it; needs weed and promtool on the PATH (FILE=records.ndjson)
