@@ -40,7 +40,7 @@ var directions = map[string][]string{
 	"tests/seeding":      {"tests", "node", "raftstore", "client", "cluster/backup", "cluster/health", "cluster/seed", "shardmap", "api", "api/wire", "internal"},
 	"tests/damage":       {"tests", "node", "raftstore", "client", "shardmap", "internal"},
 	"tests/released":     {"tests", "raftstore", "client", "cluster/local", "shardmap", "api", "internal"},
-	"tests/growth":       {"node", "raftstore", "raftstore/state", "client", "shardmap", "api", "internal"},
+	"tests/growth":       {"node", "cluster/backup", "cluster/verify", "raftstore", "raftstore/state", "client", "shardmap", "api", "internal"},
 	"tests/costs":        {"node", "node/resp", "raftstore", "raftstore/kvop", "raftstore/state", "shardmap", "api", "internal"},
 	"tests/sim":          {"node/backupjob", "cluster/backup", "cluster/collectionclient", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
 
