@@ -28,6 +28,7 @@ import (
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/status"
 	"github.com/ringfort/ringfort/node/verification"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -183,6 +184,7 @@ func (n *Node) buildDeleteJobs(s *services) {
 	s.deleter.Worker = deletejob.NewWorker(n.local.DataShards(), n.kv, n.guard, runtime.GOMAXPROCS(0))
 	s.deleter.Coordinator = deletejob.NewCoordinator(deletejob.Options{
 		Lead: n.controller.Lead, Leaders: leaders, Guard: n.guard, Clock: n.deps.Clock, Logger: n.log,
+		DiskCritical: func() bool { return n.Store().Disk().Space.Level >= diskspace.Critical },
 		SystemShard: func() shardmap.Record {
 			if g, here := n.local.Group(shardmap.SystemShard); here {
 				return g.Record()

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
@@ -22,6 +24,8 @@ const (
 	// adoptInterval is how long a job that nobody awaits may pause after a failover.
 	adoptInterval = 2 * time.Second
 	awaitTime     = 500 * time.Millisecond
+	// On a critical disk, jobs must leave the system shard's budget to operators (AD5).
+	criticalStartInterval = 30 * time.Second
 )
 
 // Options configure a Coordinator. All are required.
@@ -29,17 +33,19 @@ type Options struct {
 	// Lead returns the system shard if this node leads it.
 	Lead func() (catalog.Catalog, error)
 	// SystemShard returns the descriptor of the local replica, which shows a recovery before the map does.
-	SystemShard func() shardmap.Record
-	Leaders     Leaders
-	Guard       *auth.Guard
-	Clock       clock.Clock
-	Logger      *slog.Logger
+	SystemShard  func() shardmap.Record
+	DiskCritical func() bool
+	Leaders      Leaders
+	Guard        *auth.Guard
+	Clock        clock.Clock
+	Logger       *slog.Logger
 }
 
 // Coordinator runs the jobs while its node leads the system shard.
 type Coordinator struct {
-	o       Options
-	adopted chan *runner // for Run to start
+	o              Options
+	adopted        chan *runner // for Run to start
+	criticalStarts *rate.Limiter
 
 	mu      sync.Mutex
 	runners map[string]*runner
@@ -47,7 +53,10 @@ type Coordinator struct {
 
 // NewCoordinator returns a coordinator, which needs Run.
 func NewCoordinator(o Options) *Coordinator {
-	return &Coordinator{o: o, adopted: make(chan *runner, maxRunning), runners: make(map[string]*runner)}
+	return &Coordinator{
+		o: o, adopted: make(chan *runner, maxRunning), runners: make(map[string]*runner),
+		criticalStarts: rate.NewLimiter(rate.Every(criticalStartInterval), maxPerUser),
+	}
 }
 
 // Run coordinates until ctx ends.

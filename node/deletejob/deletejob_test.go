@@ -184,6 +184,10 @@ func TestDJ2_AJobFreesACriticalDisk(t *testing.T) {
 			t.Errorf("after %v: %v, %v", time.Since(began), job, err)
 		}
 		c.wantCount("a/", 0)
+		for i := range 5 {
+			_, err = c.start("", fmt.Sprint(i), spec("{none}", 0))
+		}
+		c.wantError(kverr.NoSpace)(nil, err)
 	})
 }
 
@@ -242,7 +246,7 @@ func TestDJ4_AJobActsAsItsUser(t *testing.T) {
 
 		c.must(c.start("app", "first", spec("a/", 0)))
 		time.Sleep(4 * time.Second)
-		if own := c.list("app"); len(own) != 1 || own[0].Spec == nil || own[0].Deleted < 150 || own[0].Deleted > 250 {
+		if own := c.list("app"); len(own) != 1 || own[0].Spec == nil || own[0].Deleted < 150 || own[0].Deleted > 250 || own[0].SlotsDone == 0 {
 			t.Errorf("at 50 requests per second: %v", own)
 		}
 		if all := c.list("operator"); len(all) != 1 || all[0].Spec != nil || len(c.list("reader")) > 0 {
@@ -266,6 +270,16 @@ func TestDJ4_AJobActsAsItsUser(t *testing.T) {
 		c.ResetAccess()
 		time.Sleep(5 * time.Second)
 		c.wantCount("a/", left)
+
+		c.Access.Users[0].Limits = &adminv1.UserLimits{MaxRate: 50}
+		c.StoreAccess()
+		for i := range 3 {
+			c.must(c.start("app", fmt.Sprint(i), spec("a/", 1)))
+		}
+		c.must(c.start("app", "last", spec("a/", 0)))
+		c.wantError(kverr.Overloaded)(c.start("app", "more", spec("a/", 0)))
+		c.must(c.AwaitDeleteJob(c.ctx, "last"))
+		c.wantCount("a/", 0)
 	}, role("app", true, true), role("reader", true, false), role("operator", false, true, adminv1.AccessRight_ACCESS_RIGHT_OPERATE))
 }
 

@@ -97,6 +97,9 @@ func (r *runner) run(ctx context.Context) {
 
 // supervise runs the parts, and returns why they have stopped. No step is in flight by then.
 func (r *runner) supervise(ctx context.Context) error {
+	if len(r.canceled) > 0 {
+		return <-r.canceled
+	}
 	running, stop := context.WithCancel(ctx)
 	finished := make(chan struct{})
 	go func() {

@@ -37,11 +37,14 @@ func (c *Coordinator) start(ctx context.Context, call *peerv1.DeleteJobCall) (*a
 	var known *peerv1.DeleteJobRecord
 	err = changeTable(ctx, system, func(t table) (_ table, err error) {
 		if known = t.find(call.Id); known == nil && record.Parts == nil {
+			if c.o.DiskCritical() && !c.criticalStarts.Allow() {
+				return nil, kverr.New(kverr.NoSpace, "the disk of the system shard's leader is critical, so delete jobs may start only every %v", criticalStartInterval)
+			}
 			if record.Parts, err = c.currentVersions(ctx, call, keys.Slots); err != nil {
 				return nil, err
 			}
 		}
-		return t.add(record)
+		return t.add(record, call.Operator)
 	})
 	if err != nil || known != nil {
 		return known.GetJob(), err
@@ -65,6 +68,8 @@ func (c *Coordinator) currentVersions(ctx context.Context, call *peerv1.DeleteJo
 			cancel()
 			if err == nil {
 				parts, rest.From = append(parts, step.Shard), slotsOf(step.Shard).To
+			} else if isDenial(err) {
+				return nil, err
 			} else if clock.Sleep(ctx, search.Pause()) != nil {
 				return nil, kverr.New(kverr.Unavailable, "no leader has answered for the slots %v: %v", rest, err)
 			}

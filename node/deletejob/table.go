@@ -16,6 +16,7 @@ import (
 
 const (
 	maxRunning = 16
+	maxPerUser = 4 // unless the user is an operator
 	// Jobs that have ended are kept within these bounds, for their waiters and for retried starts.
 	maxEnded      = 64
 	maxEndedBytes = 64 << 10
@@ -64,13 +65,16 @@ func (t table) running() table {
 }
 
 // add returns the table with a new job, or nil if it has that job (DJ3).
-func (t table) add(r *peerv1.DeleteJobRecord) (table, error) {
+func (t table) add(r *peerv1.DeleteJobRecord, operator bool) (table, error) {
 	known := t.find(r.Job.Id).GetJob()
+	own := slices.DeleteFunc(t.running(), func(other *peerv1.DeleteJobRecord) bool { return other.Job.User != r.Job.User })
 	switch {
 	case known != nil && known.User == r.Job.User && proto.Equal(known.Spec, r.Job.Spec):
 		return nil, nil
 	case known != nil:
 		return nil, kverr.New(kverr.Conflict, "another delete job has the ID %s; choose a new ID", known.Id)
+	case len(own) >= maxPerUser && !operator:
+		return nil, kverr.New(kverr.Overloaded, "user %s already runs %d delete jobs; see kvctl job list", r.Job.User, len(own))
 	case len(t.running()) >= maxRunning:
 		return nil, kverr.New(kverr.Overloaded, "the limit of %d running delete jobs has been reached; see kvctl job list", maxRunning)
 	}

@@ -136,6 +136,10 @@ func (w *Worker) sweep(ctx context.Context, view kvserver.View, keys keyrange.Ra
 			w.pacer.charge(worked + time.Since(began))
 		}
 		switch {
+		case err == nil && 0 < taken && taken < len(ops):
+			step.After, _ = keys.Database.Load(ops[taken-1].Key)
+			step.NextSlot = uint32(shardmap.SlotOf(step.After))
+			return nil
 		case err != nil || taken < len(ops): // the next step finds what remains of the page (DJ2)
 			return err
 		case page.Done:

@@ -41,7 +41,7 @@ and fails with exit code 2 otherwise. -o json prints {"deleted": …}, or {"keys
 
 The deletion is not atomic. From cluster version 6, it runs as a job of the cluster, which slows down
 while other clients are active. Keys that are changed after the job has started survive. An interrupt
-cancels the job. If kvctl is killed, loses the cluster or sees no progress within the timeout, the job
+or SIGTERM cancels it. If kvctl dies, loses the cluster or sees no progress within the timeout, the job
 continues; see kvctl job. --detach prints the ID of the job instead of waiting, or {"id": …} in JSON.
 
 If no job can be started, kvctl deletes the keys itself, unless it has --detach or a rate limit.
@@ -130,7 +130,7 @@ func (f *jobFlags) register(cmd *cobra.Command) {
 	cmd.Flags().Uint64Var(&f.rate, "rate", 0, "delete up to this many `keys` per second instead of yielding to other clients; 0 for full speed")
 }
 
-func (f *jobFlags) start(ctx context.Context, j *jobClient, keys client.Keys) (job *adminv1.DeleteJob, reached bool, err error) {
+func (f *jobFlags) start(ctx context.Context, j *jobClient, keys client.Keys) (*adminv1.DeleteJob, error) {
 	const idLength = 12
 	from, to := keys.Bounds()
 	return j.start(ctx, strings.ToLower(rand.Text()[:idLength]), &adminv1.DeleteJobSpec{
@@ -140,7 +140,7 @@ func (f *jobFlags) start(ctx context.Context, j *jobClient, keys client.Keys) (j
 
 func (f *jobFlags) startDetached(ctx context.Context, env *cmdenv.Env, keys client.Keys) error {
 	return withJobs(env, func(j *jobClient) error {
-		job, _, err := f.start(ctx, j, keys)
+		job, err := f.start(ctx, j, keys)
 		if err != nil {
 			return err
 		}
@@ -155,20 +155,22 @@ func (f *jobFlags) startDetached(ctx context.Context, env *cmdenv.Env, keys clie
 // shard is down, so it otherwise uses the client library.
 func (f *jobFlags) deleteKeys(ctx context.Context, env *cmdenv.Env, keys client.Keys) (deleted uint64, err error) {
 	err = withJobs(env, func(j *jobClient) error {
-		job, reached, err := f.start(ctx, j, keys)
-		switch kind := kverr.KindOf(err); {
+		job, err := f.start(ctx, j, keys)
+		switch {
 		case err == nil:
 			if job, err = j.await(ctx, job); err != nil && ctx.Err() != nil {
 				job, err = interruptJob(ctx, j, job)
 			}
 			deleted = job.Deleted
 			return j.conclude(job, err)
-		case kind == kverr.OutcomeUnknown || f.rate > 0:
+		case errors.Is(err, kverr.OutcomeUnknown) || errors.Is(err, kverr.Invalid) || ctx.Err() != nil || f.rate > 0:
 			return err
-		case reached && (kind == kverr.Unavailable || kind == kverr.Overloaded || kind == kverr.NoSpace):
-			env.Out.Note("kvctl deletes the keys itself, because no job could be started: %v", err)
 		}
+		refusal := err
 		return env.WithStream(ctx, func(c *client.Client) (err error) {
+			if !errors.Is(refusal, kverr.Conflict) { // which is the usual answer of an older cluster
+				env.Out.Note("kvctl deletes the keys itself, because no job could be started: %v", refusal)
+			}
 			deleted, err = keyspace.DeleteRange(ctx, env.Out, c, keys)
 			return err
 		})

@@ -71,40 +71,50 @@ func tryJob[Q, R any](ctx context.Context, j *jobClient, method admin.Method[Q, 
 	return resp, sent, fmt.Errorf("%s: %w", address, err)
 }
 
+func isTransient(err error) bool {
+	switch kverr.KindOf(err) {
+	case kverr.Unavailable, kverr.Overloaded, kverr.OutcomeUnknown, kverr.Deadline, kverr.NotInitialized, kverr.Closed:
+		return true
+	}
+	return false
+}
+
 // callJob retries until the timeout. All methods are safe to repeat.
 func callJob[Q, R any](ctx context.Context, j *jobClient, method admin.Method[Q, R], req Q) (R, error) {
 	for until := time.Now().Add(j.timeout()); ; {
 		resp, _, err := tryJob(ctx, j, method, req, wire.Unsent)
-		switch kverr.KindOf(err) {
-		case kverr.Unavailable, kverr.Overloaded, kverr.OutcomeUnknown, kverr.Deadline, kverr.NotInitialized, kverr.Closed:
-			if time.Now().Before(until) && clock.Sleep(ctx, jobRetryPause) == nil {
-				continue
-			}
+		if !isTransient(err) || time.Now().After(until) || clock.Sleep(ctx, jobRetryPause) != nil {
+			return resp, err
 		}
-		return resp, err
 	}
 }
 
-// start starts a job. Only an error of kind OutcomeUnknown can mean that it exists. An interrupt does not
-// abandon a request, because the job could then not be canceled.
-func (j *jobClient) start(ctx context.Context, id string, spec *adminv1.DeleteJobSpec) (job *adminv1.DeleteJob, reached bool, err error) {
+// start retries until the timeout, unless no endpoint can be reached. Only an error of kind OutcomeUnknown
+// can mean that the job exists. An interrupt does not abandon a request, or a cancellation could overtake it.
+func (j *jobClient) start(ctx context.Context, id string, spec *adminv1.DeleteJobSpec) (*adminv1.DeleteJob, error) {
 	req := &adminv1.StartDeleteJobRequest{ClusterId: j.env.Cluster.Target.ClusterID, Id: id, Spec: spec}
-	for range j.env.Cluster.Target.Endpoints {
-		if ctx.Err() != nil {
-			return nil, false, context.Cause(ctx)
+	var last error
+	var reached, inDoubt bool
+	for tries, until := 1, time.Now().Add(j.timeout()); ctx.Err() == nil; tries++ {
+		job, sent, err := tryJob(context.WithoutCancel(ctx), j, admin.Conn.StartDeleteJob, req, wire.MaybeSent)
+		if err == nil {
+			return job, nil
 		}
-		job, reached, err = tryJob(context.WithoutCancel(ctx), j, admin.Conn.StartDeleteJob, req, wire.MaybeSent)
-		if reached && !errors.Is(err, kverr.NotInitialized) {
+		last, reached, inDoubt = err, reached || sent, inDoubt || errors.Is(err, kverr.OutcomeUnknown)
+		unreachable := !reached && tries == len(j.env.Cluster.Target.Endpoints)
+		if !isTransient(err) || unreachable || time.Now().After(until) || clock.Sleep(ctx, jobRetryPause) != nil {
 			break
 		}
 	}
-	if !errors.Is(err, kverr.OutcomeUnknown) {
-		return job, reached, err
+	if !inDoubt {
+		return nil, cmp.Or(context.Cause(ctx), last)
 	}
-	if job, err = callJob(context.WithoutCancel(ctx), j, admin.Conn.StartDeleteJob, req); err != nil {
-		err = kverr.New(kverr.OutcomeUnknown, "delete job %s may have started; see kvctl job list: %v", id, err)
+	if ctx.Err() != nil {
+		if job, err := callJob(context.WithoutCancel(ctx), j, admin.Conn.CancelDeleteJob, j.request(id)); err == nil {
+			return job, nil
+		}
 	}
-	return job, true, err
+	return nil, kverr.New(kverr.OutcomeUnknown, "delete job %s may have started; see kvctl job list: %v", id, last)
 }
 
 // await shows the progress of a job until it ends, or is stuck for the timeout. It returns its last state.
