@@ -14,8 +14,8 @@ const (
 	// followers and compactions repeat the work, and capped because a shard applies one entry at a time.
 	sharePerProcessor = 0.05
 	maxShare          = 0.3
-	// maxRest ensures progress where batches mostly wait, for distant replicas or for locks.
-	maxRest = 500 * time.Millisecond
+	// maxRest ensures progress after batches that have mostly waited, for an election or a lock.
+	maxRest = 5 * time.Second
 
 	// busyAbove is the activity that probes and operators do not reach, about 25 quick requests per second.
 	busyAbove = 0.1
@@ -49,6 +49,6 @@ func (p *pacer) wait(ctx context.Context, deadline time.Time) bool {
 func (p *pacer) charge(work time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	rest := min(time.Duration(float64(work)/p.share)-work, maxRest)
-	p.restUntil = time.Now().Add(max(time.Until(p.restUntil), 0) + rest)
+	rest := max(time.Until(p.restUntil), 0) + time.Duration(float64(work)/p.share) - work
+	p.restUntil = time.Now().Add(min(rest, maxRest))
 }
