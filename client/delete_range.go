@@ -20,7 +20,7 @@ type DeleteProgress struct {
 }
 
 // DeleteRange deletes the selected keys and returns how many it found and deleted. It works on
-// up to 32 shards at once, and holds one page and one batch of several hundred keys for each. If
+// up to 32 shards at once, and holds up to 4 MiB of scanned keys and a batch of 512 for each. If
 // progress is not nil, DeleteRange calls it after each batch, in the caller's goroutine.
 //
 // Warning: Prefix(""), Range("", "") and the zero Keys select every key, like [All]. If the
@@ -48,7 +48,7 @@ func (c *Client) DeleteRange(ctx context.Context, keys Keys, progress func(Delet
 	}
 	// One scan of all shards is cheaper for the many ranges that fit in the first batch.
 	rest := keys.arc()
-	if err = s.deleteSlots(&rest, true, report); err == nil && rest.Valid() {
+	if err = s.deleteSlots(&rest, func() bool { return true }, report); err == nil && rest.Valid() {
 		err = s.deleteShards(rest, report)
 	}
 	return total.deleted, err
@@ -74,8 +74,8 @@ func (s *scan) deleteShards(slots shardmap.Arc, report func(deleteBatch)) error 
 	go func() {
 		defer close(batches)
 		errs = rangedelete.Run(parts, rangedelete.Width(len(*t.all.Load())),
-			func(rest *shardmap.Arc) error {
-				return s.deleteSlots(rest, false, func(b deleteBatch) { batches <- b })
+			func(rest *shardmap.Arc, stopped func() bool) error {
+				return s.deleteSlots(rest, stopped, func(b deleteBatch) { batches <- b })
 			},
 			func(err error) bool { return errors.Is(err, ErrOverloaded) && !errors.Is(err, ErrInDoubt) })
 	}()
@@ -94,7 +94,8 @@ func (s *scan) deleteShards(slots shardmap.Arc, report func(deleteBatch)) error 
 }
 
 // deleteSlots deletes the keys in rest with a scan of its own, and removes the finished slots from rest.
-func (s *scan) deleteSlots(rest *shardmap.Arc, oneBatch bool, report func(deleteBatch)) error {
+// It asks stopped after each full batch.
+func (s *scan) deleteSlots(rest *shardmap.Arc, stopped func() bool, report func(deleteBatch)) error {
 	part := &scan{scanConfig: s.scanConfig, client: s.client, verb: s.verb, keys: s.keys.InSlots(*rest)}
 	part.keysOnly, part.report = true, new(ScanReport)
 	part.ctx, part.cancel = context.WithCancel(s.ctx)
@@ -126,7 +127,7 @@ func (s *scan) deleteSlots(rest *shardmap.Arc, oneBatch bool, report func(delete
 			return true
 		}
 		failed = flush(slotOf(item.Key))
-		return failed == nil && !oneBatch
+		return failed == nil && !stopped()
 	})
 	switch err {
 	case errStop:

@@ -24,17 +24,17 @@ func Divide(m *shardmap.Map, slots shardmap.Arc) (parts []shardmap.Arc) {
 }
 
 // Run calls del for each part, with up to width calls at once, and returns their errors. After an error it
-// begins no more parts.
+// begins no more parts, and the calls in progress should return nil as soon as they see stopped.
 //
 // Under a rate limit or on a full disk, concurrent batches can time out where a single one would not. If
 // all errors are of that kind, Run therefore continues with one part at a time.
-func Run[Part any](parts []Part, width int, del func(Part) error, overloaded func(error) bool) (errs []error) {
+func Run[Part any](parts []Part, width int, del func(part Part, stopped func() bool) error, overloaded func(error) bool) (errs []error) {
 	var (
 		workers sync.WaitGroup
 		next    atomic.Int64
 		failed  atomic.Bool
 	)
-	results := make([]error, len(parts))
+	results, finished := make([]error, len(parts)), make([]bool, len(parts))
 	for range min(width, len(parts)) {
 		workers.Go(func() {
 			for !failed.Load() {
@@ -42,7 +42,12 @@ func Run[Part any](parts []Part, width int, del func(Part) error, overloaded fun
 				if i >= len(parts) {
 					return
 				}
-				if results[i] = del(parts[i]); results[i] != nil {
+				stopped := false
+				results[i] = del(parts[i], func() bool {
+					stopped = failed.Load()
+					return stopped
+				})
+				if finished[i] = results[i] == nil && !stopped; !finished[i] {
 					failed.Store(true)
 				}
 			}
@@ -55,7 +60,7 @@ func Run[Part any](parts []Part, width int, del func(Part) error, overloaded fun
 		if err != nil {
 			errs, retry = append(errs, err), retry && overloaded(err)
 		}
-		if err != nil || i >= int(next.Load()) {
+		if !finished[i] {
 			rest = append(rest, parts[i])
 		}
 	}

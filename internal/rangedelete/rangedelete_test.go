@@ -17,18 +17,20 @@ func TestRun(t *testing.T) {
 		refusal        error
 		done, failures int
 		seconds        time.Duration
-	}{{3, other, 9, 0, 3}, {1, overload, 9, 0, 9}, {1, other, 1, 2, 1}, {0, overload, 0, 1, 0}} {
+	}{{3, other, 9, 0, 3}, {1, overload, 9, 0, 10}, {1, other, 0, 2, 1}, {0, overload, 0, 1, 0}} {
 		synctest.Test(t, func(t *testing.T) {
 			var active, done atomic.Int32
 			began := time.Now()
-			errs := Run(make([]int, 9), 3, func(int) error {
+			errs := Run(make([]int, 9), 3, func(_ int, stopped func() bool) error {
 				defer active.Add(-1)
 				if active.Add(1) > tc.capacity {
 					time.Sleep(time.Millisecond)
 					return tc.refusal
 				}
 				time.Sleep(time.Second)
-				done.Add(1)
+				if !stopped() {
+					done.Add(1)
+				}
 				return nil
 			}, func(err error) bool { return err == overload })
 			if took := time.Since(began); int(done.Load()) != tc.done || len(errs) != tc.failures || took/time.Second != tc.seconds {

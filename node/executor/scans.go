@@ -22,6 +22,9 @@ import (
 // deleteBatch is how many keys DeleteRange deletes at a time from each scan.
 const deleteBatch = 1024
 
+// shardsPerScan is how many scans of single shards fit in the memory of one of the maxScans.
+const shardsPerScan = 6
+
 // Scan is client.Client.Scan with the caller's permissions. Few scans run at a time, so the loop must
 // not wait for a client.
 func (e *Executor) Scan(ctx context.Context, keys client.Keys, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
@@ -99,7 +102,7 @@ func (e *Executor) DeleteRange(ctx context.Context, keys client.Keys, slots []sh
 	return deleted + more, err
 }
 
-// deleteShards deletes in many shards at once. Their scans count as one, whose memory covers their pages.
+// deleteShards deletes in many shards at once.
 func (e *Executor) deleteShards(ctx context.Context, keys client.Keys, slots []shardmap.Arc) (uint64, error) {
 	c, leave, err := e.enterScan(ctx)
 	if err != nil {
@@ -111,18 +114,35 @@ func (e *Executor) deleteShards(ctx context.Context, keys client.Keys, slots []s
 		parts = append(parts, rangedelete.Divide(e.Map(), arc)...)
 	}
 	var deleted atomic.Uint64
-	errs := rangedelete.Run(parts, rangedelete.Width(len(e.Map().Nodes())), func(part shardmap.Arc) error {
+	width, wanted := shardsPerScan, rangedelete.Width(len(e.Map().Nodes()))
+	for ; width < wanted && e.enterSpareScan(); width += shardsPerScan {
+		defer leave()
+	}
+	errs := rangedelete.Run(parts, min(width, wanted), func(part shardmap.Arc, stopped func() bool) error {
 		d := &rangeDelete{Executor: e}
 		defer func() { deleted.Add(d.deleted) }()
 		return d.run(ctx, func(yield func(string, error) bool) {
 			for item, err := range c.Scan(ctx, keys.InSlots(part), client.BySlot(), client.KeysOnly()) {
-				if !yield(item.Key, cmp.Or(e.AuthorizeScan(ctx, keys), fromClient(err))) { // X1
+				if stopped() || !yield(item.Key, cmp.Or(e.AuthorizeScan(ctx, keys), fromClient(err))) { // X1
 					return
 				}
 			}
 		})
 	}, func(err error) bool { return errors.Is(err, kverr.Overloaded) })
 	return deleted.Load(), cmp.Or(errs...)
+}
+
+// enterSpareScan admits a further scan of a caller, if that leaves half of them to others.
+func (e *Executor) enterSpareScan() bool {
+	if len(e.scans.running) >= maxScans/2 {
+		return false
+	}
+	select {
+	case e.scans.running <- struct{}{}:
+		return true
+	default:
+		return false
+	}
 }
 
 func (e *Executor) deleteKeys(ctx context.Context, keys iter.Seq2[string, error]) (deleted uint64, err error) {
