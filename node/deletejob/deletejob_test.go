@@ -148,15 +148,17 @@ func TestDJ1_AJobOutlivesNodesAndShards(t *testing.T) {
 
 func TestDJ1_KeysThatChangeAfterTheScanSurvive(t *testing.T) {
 	withCluster(t, nodetest.Options{Latency: 10 * time.Millisecond}, func(t *testing.T, c cluster) {
-		c.fill("{t}", 4000)
+		c.fill("{t}", 8000)
 		c.fill("{t}z", 3) // in the last batch
-		c.must(c.start("", "job", spec("{t}", 0)))
-		for c.count("{t}") == 4003 {
+		oneStep := spec("{t}", 0)
+		oneStep.NoYield = true
+		c.must(c.start("", "job", oneStep))
+		for c.count("{t}") == 8003 {
 		}
 		c.must(c.kv.Expire(c.ctx, "{t}z1", time.Hour))
 		c.fill("{t}z", 1)
 		job, err := c.AwaitDeleteJob(c.ctx, "job")
-		if err != nil || job.Deleted != 4001 || job.Undercounted || job.Slots != 1 {
+		if err != nil || job.Deleted != 8001 || job.Undercounted || job.Slots != 1 {
 			t.Errorf("%v, %v", job, err)
 		}
 		c.wantCount("{t}", 2)
