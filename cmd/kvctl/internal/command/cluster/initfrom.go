@@ -47,7 +47,7 @@ func formSeeded(ctx context.Context, env *cmdenv.Env, request *adminv1.InitSeede
 	}
 	if status.GetRestoring() == "" {
 		return nil, &exit.Error{Code: exit.Conflict, Err: errors.New("the cluster is already formed, and has no unfinished restore; nothing was changed"),
-			Hint: "if kvctl count shows that it is empty, use kvctl backup restore"}
+			Hint: "if kvctl count --database all shows that it is empty, use kvctl backup restore"}
 	}
 	formed = &adminv1.InitResponse{
 		ClusterId: status.GetClusterId(), Shards: uint32(len(status.GetShards()) - 1), ReplicationFactor: status.GetReplicationFactor(), Resumed: true,

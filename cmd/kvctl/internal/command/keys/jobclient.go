@@ -146,7 +146,14 @@ func (j *jobClient) conclude(job *adminv1.DeleteJob, err error) error {
 		}
 		return nil
 	}
-	j.env.Out.Note("%s keys were deleted before the error", health.DeleteJobOf(job).Count())
+	when := "before the error"
+	switch job.State {
+	case jobRunning:
+		when = "so far"
+	case adminv1.DeleteJobState_DELETE_JOB_STATE_CANCELED:
+		when = "before the job was canceled"
+	}
+	j.env.Out.Note("%s keys were deleted %s", health.DeleteJobOf(job).Count(), when)
 	if job.State == jobRunning && !errors.Is(err, kverr.Conflict) {
 		j.env.Out.Note("the job continues in the cluster; use kvctl job wait %s or kvctl job cancel %[1]s", job.Id)
 	}

@@ -281,6 +281,9 @@ func load(ctx context.Context, out *output.Printer, f importFlags, input *textin
 	if f.ifAbsent {
 		out.Note("existing keys left unchanged: %s", humanize.Comma(int64(result.Existing)))
 	}
+	if err != nil && opts.Sections != nil && opts.Distinct {
+		out.Note("a large export is not written in the order of its lines, so earlier lines may be missing too; import the whole file again")
+	}
 	if result.InDoubt > 0 {
 		return &exit.Error{Code: exit.OutcomeUnknown, Err: err, Hint: "run the import again: it is safe to write the same values twice"}
 	}
