@@ -16,6 +16,7 @@ type Batch struct {
 	gaps    gaps.View
 	batch   *pebble.Batch
 	indexed bool
+	lookups lookups
 	value   []byte // what Get returned last
 	// heads has the heads of collections until the commit. Every command rewrites its head, and a busy
 	// queue would otherwise fill the memtable with versions that nobody can read.
@@ -99,15 +100,12 @@ func (b *Batch) Get(key []byte) ([]byte, bool, error) {
 	if err := b.index(); err != nil {
 		return nil, false, err
 	}
-	v, closer, err := b.batch.Get(key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, false, nil
-	}
-	if err != nil {
+	value, found, err := b.lookups.get(b.value[:0], b.batch, key)
+	if !found {
 		return nil, false, err
 	}
-	b.value = append(b.value[:0], v...)
-	return b.value, true, closer.Close()
+	b.value = value
+	return value, true, err
 }
 
 // Walk implements state.Batch.
@@ -150,7 +148,7 @@ func (b *Batch) Len() int { return b.batch.Len() + b.headBytes }
 
 // Commit applies the batch. It is durable after the next flush.
 func (b *Batch) Commit() error {
-	if err := b.writeHeads(); err != nil {
+	if err := errors.Join(b.lookups.close(), b.writeHeads(), b.sortRecords()); err != nil {
 		return err
 	}
 	return b.gaps.Commit(func() error {
@@ -163,4 +161,4 @@ func (b *Batch) Commit() error {
 }
 
 // Close gives up what the batch holds.
-func (b *Batch) Close() error { return b.batch.Close() }
+func (b *Batch) Close() error { return errors.Join(b.lookups.close(), b.batch.Close()) }
