@@ -61,11 +61,11 @@ type heads struct {
 	common  int // length of the prefix that all keys of the range share
 }
 
-// abbreviated is a head with the 16 bytes of its next key that follow the common prefix. They decide
+// abbreviated is a head with the bytes of its next key that follow the common prefix. They decide
 // most comparisons, which would otherwise miss the CPU's caches three times for each head.
 type abbreviated struct {
-	high, low uint64
-	head      *head
+	words [5]uint64 // enough for siblings under a UUID
+	head  *head
 }
 
 func newHeads(spec *Spec) heads {
@@ -77,9 +77,13 @@ func newHeads(spec *Spec) heads {
 }
 
 func (hs *heads) abbreviate(h *head) abbreviated {
-	var b [16]byte
+	a := abbreviated{head: h}
+	var b [8 * len(a.words)]byte
 	copy(b[:], h.first()[hs.common:])
-	return abbreviated{binary.BigEndian.Uint64(b[:]), binary.BigEndian.Uint64(b[8:]), h}
+	for i := range a.words {
+		a.words[i] = binary.BigEndian.Uint64(b[8*i:])
+	}
+	return a
 }
 
 // fixFirst restores the order after the next key of the first head has changed.
@@ -95,11 +99,10 @@ func (hs *heads) Less(i, j int) bool {
 	if hs.reverse {
 		a, b = b, a
 	}
-	switch {
-	case a.high != b.high:
-		return a.high < b.high
-	case a.low != b.low:
-		return a.low < b.low
+	for i := range a.words {
+		if a.words[i] != b.words[i] {
+			return a.words[i] < b.words[i]
+		}
 	}
 	return bytes.Compare(a.head.first(), b.head.first()) < 0
 }

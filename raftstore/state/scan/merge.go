@@ -18,7 +18,7 @@ const (
 	slotBytes = 64 << 10
 	// entryOverhead is what a key costs in a head beside its bytes.
 	entryOverhead = 32
-	headOverhead  = 128
+	headOverhead  = 144
 )
 
 // merge walks the keys of many slots in the order of the keys.
