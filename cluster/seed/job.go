@@ -46,6 +46,8 @@ type Job struct {
 	Progress func(bytes int)
 	// Waiting is told, once per Timeout, that a node is busy with other transfers. That is no failure.
 	Waiting func(cause error)
+	// Tally must be new for each run.
+	Tally *Tally
 }
 
 // Run returns when every shard has its first replica. It resumes an interrupted run.

@@ -36,6 +36,7 @@ type upload struct {
 
 	stream adminv1.Seeds_SeedShardClient
 	abort  context.CancelCauseFunc
+	counts counts // of this attempt
 }
 
 func (u *upload) attempt(ctx context.Context, node adminv1.SeedsClient) (err error) {
@@ -58,12 +59,16 @@ func (u *upload) attempt(ctx context.Context, node adminv1.SeedsClient) (err err
 	if err := u.sendRecords(ctx, shardmap.Arc{From: shardmap.Slot(start.GetFromSlot()), To: shardmap.Slot(u.shard.To)}); err != nil {
 		return err
 	}
-	return u.within(u.Timeout+VerifyTime(max(u.sent, header.Bytes)), func() error {
+	err = u.within(u.Timeout+VerifyTime(max(u.sent, header.Bytes)), func() error {
 		if _, err := u.stream.Recv(); !errors.Is(err, io.EOF) {
 			return err
 		}
 		return nil
 	})
+	if err == nil {
+		u.Tally.add(u.counts)
+	}
+	return err
 }
 
 func (u *upload) header() *adminv1.SeedHeader {
@@ -77,10 +82,14 @@ func (u *upload) header() *adminv1.SeedHeader {
 
 func (u *upload) sendRecords(ctx context.Context, slots shardmap.Arc) (failed error) {
 	batch, size := &adminv1.SeedShardRequest{}, 0
+	u.counts = counts{slots: slots.Len()}
+	now := u.Tally.Now()
 	err := u.Backup.EachRecord(ctx, u.From, u.Keys, slots, func(r *adminv1.CutRecord) error {
 		if !backup.Seedable(r) {
+			u.counts.skipped++
 			return nil
 		}
+		u.counts.add(r, now)
 		bytes := len(r.GetKey()) + len(r.GetValue()) + recordOverhead
 		if size+bytes > batchBytes {
 			failed = u.sendBatch(batch)

@@ -43,6 +43,7 @@ func newWorld(t *testing.T, o nodetest.Options) *world {
 	w := &world{t: t}
 	w.job = seed.Job{Cluster: w, Timeout: 20 * time.Second, Progress: func(n int) { w.sent.Add(int64(n)) }}
 	w.job.Waiting = func(cause error) { t.Log("waiting:", cause) }
+	w.job.Tally = &seed.Tally{Now: time.Now}
 	w.backUp()
 	o.Configure = nodetest.WithPlacement
 	o.Tune = func(_ int, o *raftstore.Options) {
@@ -127,7 +128,11 @@ func (w *world) OnNode(_ context.Context, address string, do func(adminv1.SeedsC
 // complete seeds what is left, and compares the cluster with the original.
 func (w *world) complete() {
 	w.t.Helper()
+	w.job.Tally = &seed.Tally{Now: time.Now}
 	harness.Check(w.t, w.job.Run(w.t.Context()))
+	if done, all := w.job.Tally.All(); all && done != (backup.Restored{Records: keys, Expiring: keys / 2}) {
+		w.t.Fatalf("the run claims to have sent everything, but has counted %+v", done)
+	}
 	w.AwaitReplicas(w.t, 3)
 	if got := w.contents(); !maps.Equal(got, w.want) {
 		w.t.Fatalf("the cluster's %d keys differ from the original's %d", len(got), len(w.want))

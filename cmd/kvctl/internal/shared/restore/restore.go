@@ -172,11 +172,7 @@ func retryAdvice(source *Source, only backup.Selection, skippedFile string) stri
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
 func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.RestoreOptions, to backup.Target, bytes int64) (backup.Restored, error) {
 	noteSource(ctx, env.Out, source)
-	if source.Past.Now == nil {
-		clusterClock := backups.ClusterClock(env)
-		clusterClock.Sync(ctx)
-		source.Past.Now = clusterClock.Now
-	}
+	source.setClock(ctx, env)
 	o.Resumed = o.Resumed && !hasDeleteJobs(ctx, env) // a job spares only the keys that are written again
 	bar, began := env.Out.NewBar("writing", bytes, true), time.Now()
 	o.Progress, o.Rate = bar.Add, source.rate
@@ -187,7 +183,7 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 	done, err := source.Past.RestoreWith(ctx, source.storage, source.keys, to, o)
 	stop()
 	bar.Finish()
-	env.Out.Note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
+	noteCounts(env.Out, done, time.Since(began))
 	if done.Existing > 0 && hasDeleteJobs(ctx, env) {
 		env.Out.Note("warning: a range delete is running, and may remove keys that were skipped; see kvctl job list, and repeat the restore when it has ended")
 	}
@@ -209,6 +205,10 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 		}
 	}
 	return done, err
+}
+
+func noteCounts(out *output.Printer, done backup.Restored, took time.Duration) {
+	out.Note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), took.Seconds(), humanize.Comma(done.Due))
 }
 
 // hasDeleteJobs is false for a user who may not view the cluster.

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/seedmark"
@@ -67,10 +68,18 @@ func resumeSeeding(ctx context.Context, out *output.Printer, source *Source, mar
 
 // seedAllKeys is writeAllKeys for a cluster that was formed from a backup.
 func seedAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, mark string) (backup.Restored, error) {
-	if err := seedShards(ctx, env, source, mark); err != nil {
+	source.setClock(ctx, env)
+	tally, began := &seed.Tally{Now: source.Past.Now}, time.Now()
+	err := seedShards(ctx, env, source, mark, tally)
+	if err != nil {
 		return backup.Restored{}, err
 	}
-	done, err := writeAllKeys(ctx, env, source, true)
+	done, all := tally.All()
+	if all && !source.Past.HasChanges() {
+		err = confirmSeeds(ctx, env, source, done, time.Since(began))
+	} else {
+		done, err = writeAllKeys(ctx, env, source, true)
+	}
 	if exit.Code(ctx, err) != exit.Conflict {
 		return done, err
 	}
@@ -81,15 +90,27 @@ func seedAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, mark stri
 	return writeAllKeys(ctx, env, &ordinary, true)
 }
 
+// confirmSeeds takes the place of writeAllKeys if the seeds have left nothing to write.
+func confirmSeeds(ctx context.Context, env *cmdenv.Env, source *Source, done backup.Restored, took time.Duration) error {
+	noteSource(ctx, env.Out, source)
+	noteCounts(env.Out, done, took)
+	keyspace.NoteEphemeral(env.Out, "the backup", source.Past.EphemeralKeys())
+	to, err := openRestoreTarget(ctx, env)
+	if err != nil {
+		return err
+	}
+	return errors.Join(checkKeyCount(ctx, to.Client, done), to.Client.Close())
+}
+
 // seedShards loads the backup's strings into the shards that do not exist yet.
-func seedShards(ctx context.Context, env *cmdenv.Env, source *Source, mark string) error {
+func seedShards(ctx context.Context, env *cmdenv.Env, source *Source, mark string, tally *seed.Tally) error {
 	env.Out.Note("loading the shards from backup %s", source.Past.ID)
 	_, bytes, _ := source.Past.Totals()
 	bar := env.Out.NewBar("loading", bytes, true)
 	defer bar.Finish()
 	job := seed.Job{
 		Cluster: seededCluster{env}, Restoring: mark, Backup: source.Past.Manifest, From: source.storage, Keys: source.keys,
-		Timeout: env.TimeoutOr(seedTimeout), Progress: bar.Add,
+		Timeout: env.TimeoutOr(seedTimeout), Progress: bar.Add, Tally: tally,
 		Waiting: func(cause error) { env.Out.Note("still waiting, possibly for another kvctl: %v", cause) },
 	}
 	if source.resumeTTLs {

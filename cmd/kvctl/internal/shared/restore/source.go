@@ -105,6 +105,15 @@ func (s *Source) checkKeys() error {
 	return exit.Usagef("add that private key to the file, which may hold several", "%s encrypted for %s, whose private key is not in --key-file", what, backup.DescribeKeys(key))
 }
 
+// setClock lets keys expire by the cluster's clock, unless --resume-ttls has chosen another.
+func (s *Source) setClock(ctx context.Context, env *cmdenv.Env) {
+	if s.Past.Now == nil {
+		clusterClock := backups.ClusterClock(env)
+		clusterClock.Sync(ctx)
+		s.Past.Now = clusterClock.Now
+	}
+}
+
 // time is the time of the state.
 func (s *Source) time() time.Time {
 	switch at := s.Past.At; {
