@@ -32,4 +32,10 @@ var checkpoints = []Mutant{
 		Edits: []Edit{{File: "cmd/kvctl/internal/ndjson/sections.go", Old: "distinct && !s.irregular", New: "!s.irregular"}},
 		Suite: []string{"import-order"},
 	},
+	{
+		Name:  "import-omits-earlier-lines",
+		Bug:   "A failed import has not written all lines before the one that it names.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/ndjson/pump.go", Old: "p.opts.KeepGoing || !p.opts.Sections.Usable()", New: "true"}},
+		Suite: []string{"import-order"},
+	},
 }

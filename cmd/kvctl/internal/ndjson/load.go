@@ -159,6 +159,6 @@ func (l *loader) write(ctx context.Context, r *Record) {
 		if l.opts.Failed != nil {
 			l.opts.Failed(failure)
 		}
-		l.failLocked(failure, !l.opts.KeepGoing)
+		l.failRecordLocked(failure)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/time/rate"
 
@@ -22,6 +23,8 @@ type pump struct {
 	mu    sync.Mutex
 	first error                   // under mu
 	stop  context.CancelCauseFunc // ends the reading, and not what is in flight
+
+	failedLine atomic.Int64 // at which interleaved reading ends; 0 for none
 }
 
 func newPump(opts Options) *pump {
@@ -47,6 +50,9 @@ func (p *pump) run(ctx context.Context, r io.Reader, do func(*Record)) error {
 	p.window.close()
 	workers.Wait()
 	p.exports = records.exports()
+	if p.failedLine.Load() > 0 && err != nil { // the lines before the failed one are incomplete
+		return errors.Join(err, p.first)
+	}
 	if p.first != nil {
 		return p.first
 	}
@@ -60,8 +66,8 @@ type recordReader interface {
 }
 
 func (p *pump) open(r io.Reader) recordReader {
-	if s := p.opts.Sections; s != nil && s.usable {
-		return s.interleave(p.opts)
+	if p.opts.Sections.Usable() {
+		return p.opts.Sections.interleave(p.opts, &p.failedLine)
 	}
 	records := NewReader(r)
 	records.Notice, records.opts = p.opts.Notice, p.opts
@@ -114,6 +120,19 @@ func (p *pump) failLocked(err error, stop bool) {
 	}
 	if stop {
 		p.stop(err)
+	}
+}
+
+// failRecordLocked ends an import at its lowest failed line. Interleaved reading continues up to that
+// line, because a user may resume from there.
+func (p *pump) failRecordLocked(failure *RecordError) {
+	if p.opts.KeepGoing || !p.opts.Sections.Usable() {
+		p.failLocked(failure, !p.opts.KeepGoing)
+		return
+	}
+	if p.first == nil || int64(failure.Line) < p.failedLine.Load() {
+		p.first = failure
+		p.failedLine.Store(int64(failure.Line))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -51,9 +52,12 @@ func (s *Sections) finish(r *Reader, distinct bool) {
 	}
 }
 
+// Usable reports whether the file is read at several positions. s may be nil.
+func (s *Sections) Usable() bool { return s != nil && s.usable }
+
 // interleave starts a reader for the sections of each of opts.Shards.
-func (s *Sections) interleave(opts Options) *interleaved {
-	all, previous := new(interleaved), 0
+func (s *Sections) interleave(opts Options, endLine *atomic.Int64) *interleaved {
+	all, previous := &interleaved{endLine: endLine}, 0
 	for i, section := range s.all {
 		shard := slices.IndexFunc(opts.Shards, func(slots shardmap.Arc) bool { return slots.Contains(section.slot) })
 		if i == 0 || shard != previous {
@@ -68,8 +72,9 @@ func (s *Sections) interleave(opts Options) *interleaved {
 
 // interleaved takes records from the parts of an export in turn.
 type interleaved struct {
-	parts []part
-	turn  int
+	parts   []part
+	turn    int
+	endLine *atomic.Int64 // unless it is 0, only earlier lines are read
 }
 
 type part struct {
@@ -79,6 +84,9 @@ type part struct {
 
 // Next implements recordReader.
 func (in *interleaved) Next() (*Record, error) {
+	if end := int(in.endLine.Load()); end > 0 {
+		in.parts = slices.DeleteFunc(in.parts, func(p part) bool { return p.reader.in.line >= end })
+	}
 	if len(in.parts) == 0 {
 		return nil, io.EOF
 	}
