@@ -221,7 +221,10 @@ func (w *Verification) hash() Result {
 
 // sum hashes the wanted slots of the shard's arc, and checks the key index in the same pass.
 func (w *Verification) sum(arc shardmap.Arc, out *Result) error {
-	check := keyindex.NewCheck(w.view, uint64(w.key.id[0]))
+	check := keyindex.NewCheck(w.view)
+	if w.urgent() { // an operator waits for it
+		check.Sample(uint64(w.key.id[0]))
+	}
 	digest, next, err := state.SumRange(pacedReader{statedb.Read(w.view), w, check}, arc, w.slots)
 	indexErr := check.Close()
 	if storage.Damaged(indexErr) {

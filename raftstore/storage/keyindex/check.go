@@ -16,14 +16,14 @@ const (
 )
 
 // Even a cached lookup costs several times as much as hashing the key. After its first allKeys keys,
-// a check therefore looks up only one in sampleEvery.
+// a sampling check therefore looks up only one in sampleEvery.
 const (
 	allKeys     = 32768
 	sampleEvery = 64
 )
 
 // Check tests IX1 in one snapshot of the database, for the keys that its caller reads there anyway.
-// It tests all of them if they are few, and an evenly spread sample otherwise.
+// It tests all of them as long as the index is small or cached.
 type Check struct {
 	it      *pebble.Iterator // one view of the record and the entries, even if they are excised
 	covered Slots
@@ -32,17 +32,21 @@ type Check struct {
 
 	allowed, spent uint64 // bytes from disk
 	keys, seed     uint64
+	samples        bool
 }
 
-// NewCheck begins a check, whose sample depends on the seed. The caller closes it before the snapshot.
-func NewCheck(view *pebble.Snapshot, seed uint64) *Check {
-	c := &Check{allowed: freeBytes, seed: seed}
+// NewCheck begins a check. The caller closes it before the snapshot.
+func NewCheck(view *pebble.Snapshot) *Check {
+	c := &Check{allowed: freeBytes}
 	from, to := Bounds()
 	if c.it, c.err = view.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to}); c.err == nil {
 		c.covered, c.err = Covered(statedb.ReadIter(c.it))
 	}
 	return c
 }
+
+// Sample makes a long check faster. The seed chooses the keys that it still looks up.
+func (c *Check) Sample(seed uint64) { c.samples, c.seed = true, seed }
 
 // Key looks up the entry of a database key, if the key must have one.
 func (c *Check) Key(k []byte, valueBytes int) {
@@ -51,7 +55,7 @@ func (c *Check) Key(k []byte, valueBytes int) {
 	if !ok || c.err != nil || !c.covered.Has(slot) {
 		return
 	}
-	if c.keys++; c.keys > allKeys && (c.keys+c.seed)%sampleEvery != 0 || c.spent > c.allowed {
+	if c.keys++; c.samples && c.keys > allKeys && (c.keys+c.seed)%sampleEvery != 0 || c.spent > c.allowed {
 		return
 	}
 	c.entry = Key(c.entry[:0], userKey)

@@ -317,7 +317,7 @@ func TestACheckFindsAMissingEntryAndARebuildRestoresIt(t *testing.T) {
 		check := func() error {
 			view := n.db.NewSnapshot()
 			defer view.Close()
-			c := NewCheck(view, 0)
+			c := NewCheck(view)
 			for _, key := range keys {
 				c.Key(dataKey(key), 0)
 			}
@@ -351,7 +351,7 @@ func TestACheckBeyondTheCacheSamplesKeysWithinItsBudget(t *testing.T) {
 		n.must(n.db.Flush())
 		view := n.db.NewSnapshot()
 		defer view.Close()
-		c := NewCheck(view, 0)
+		c := NewCheck(view)
 		if c.Key(dataKey(keys[0]), 0); c.spent == 0 {
 			t.Error("the check did not count the blocks that it read from disk")
 		}
@@ -437,7 +437,8 @@ func TestTheSamplesOfLongChecksCoverEveryKey(t *testing.T) {
 		view, unindexed, found := n.db.NewSnapshot(), dataKey(keysIn(low, "k", 1)[0]), 0
 		defer view.Close()
 		for seed := range uint64(sampleEvery) {
-			c := NewCheck(view, seed)
+			c := NewCheck(view)
+			c.Sample(seed)
 			c.keys = allKeys
 			if c.Key(unindexed, 0); c.Close() != nil {
 				found++
@@ -445,6 +446,11 @@ func TestTheSamplesOfLongChecksCoverEveryKey(t *testing.T) {
 		}
 		if found != 1 {
 			t.Errorf("%d of %d seeds found the missing entry, want one", found, sampleEvery)
+		}
+		whole := NewCheck(view)
+		whole.keys = allKeys
+		if whole.Key(unindexed, 0); whole.Close() == nil {
+			t.Error("a check without sampling has skipped a key")
 		}
 	})
 }
