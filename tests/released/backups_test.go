@@ -14,7 +14,8 @@ import (
 )
 
 // TestBackupsRestoreWhole restores the backups of each release, plain and encrypted: the newest
-// backup alone, a point in time between two backups, and the latest change.
+// backup alone, a point in time between two backups, and the latest change. It also forms a cluster
+// from each of them.
 func TestBackupsRestoreWhole(t *testing.T) {
 	archives, err := filepath.Glob(filepath.Join("testdata", "*", "backups", "*.tar.gz"))
 	if err != nil || len(archives) == 0 {
@@ -37,21 +38,31 @@ func TestBackupsRestoreWhole(t *testing.T) {
 				t.Run(release+"/"+location+"/"+point, func(t *testing.T) {
 					c := harness.New(t, t.TempDir(), local.Config{Nodes: 1, Shards: 2})
 					c.Must(0, slices.Concat([]string{"backup", "verify", "--read"}, from)...)
-					// No transaction was in progress at these points, so there is nothing to say about one.
-					if r := c.Kvctl(slices.Concat([]string{"backup", "restore"}, from, key, at)...); r.Code != 0 || strings.Contains(r.Stderr, "transaction") {
-						t.Fatal(r)
-					}
-					got, want := c.Must(0, "scan", "-o", "ndjson").Stdout, readFile(t, filepath.Join(dir, point+".ndjson"))
-					if !slices.EqualFunc(parseItems(t, got), parseItems(t, want), item.restores) {
-						t.Errorf("restored:\n%.40v\nwant:\n%.40v", parseItems(t, got), parseItems(t, want))
-					}
-					if hasVersion4(archive) {
-						checkExport(t, c, filepath.Join(dir, point))
-						checkSettings(t, c)
-					}
+					checkRestore(t, c.Operator, slices.Concat([]string{"backup", "restore"}, from, key, at), archive, filepath.Join(dir, point))
+				})
+				t.Run(release+"/"+location+"/"+point+"/seeded", func(t *testing.T) {
+					c := harness.Supervise(t, harness.Config{Dir: t.TempDir(), FirstPort: 26851, Nodes: 1, Unformed: true})
+					form := []string{"cluster", "init", "--wait", "--shards", "2", "--replication-factor", "1"}
+					checkRestore(t, c.Operator, slices.Concat(form, from, key, at), archive, filepath.Join(dir, point))
 				})
 			}
 		}
+	}
+}
+
+// checkRestore runs a command, and compares the cluster with the files that describe a point in time.
+func checkRestore(t *testing.T, c harness.Operator, command []string, archive, point string) {
+	// No transaction was in progress at these points, so there is nothing to say about one.
+	if r := c.Kvctl(command...); r.Code != 0 || strings.Contains(r.Stderr, "transaction") {
+		t.Fatal(r)
+	}
+	got, want := c.Must(0, "scan", "-o", "ndjson").Stdout, readFile(t, point+".ndjson")
+	if !slices.EqualFunc(parseItems(t, got), parseItems(t, want), item.restores) {
+		t.Errorf("restored:\n%.40v\nwant:\n%.40v", parseItems(t, got), parseItems(t, want))
+	}
+	if hasVersion4(archive) {
+		checkExport(t, c, point)
+		checkSettings(t, c)
 	}
 }
 

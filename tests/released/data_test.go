@@ -48,7 +48,7 @@ func TestDataOpensWhole(t *testing.T) {
 				t.Errorf("the keys have changed. Then:\n%.4000s\nnow:\n%.4000s", then, now)
 			}
 			if hasVersion4(archive) {
-				checkExport(t, c, name)
+				checkExport(t, c.Operator, name)
 			}
 			if got := kvctl("add", "counter", "1"); got != "43\n" {
 				t.Errorf("the counter was 42, and one more is %q", got)
@@ -65,7 +65,7 @@ func TestDataOpensWhole(t *testing.T) {
 				checkAccess(t, c, name)
 			}
 			if secure && hasVersion4(archive) {
-				checkSettings(t, c)
+				checkSettings(t, c.Operator)
 				checkSchedule(t, c, name)
 			}
 		})
@@ -88,7 +88,7 @@ func without(lines, key string) string {
 func hasVersion4(path string) bool { return !regexp.MustCompile(`\blevel[123]\b`).MatchString(path) }
 
 // checkExport compares all databases, including the elements of their collections.
-func checkExport(t *testing.T, c *harness.Cluster, name string) {
+func checkExport(t *testing.T, c harness.Operator, name string) {
 	remaining := regexp.MustCompile(`("ttl_ms":)\d+`)
 	stable := func(export string) []string {
 		return strings.Split(remaining.ReplaceAllString(without(export, "user/60"), "$1"), "\n")
@@ -99,7 +99,7 @@ func checkExport(t *testing.T, c *harness.Cluster, name string) {
 	}
 }
 
-func checkSettings(t *testing.T, c *harness.Cluster) {
+func checkSettings(t *testing.T, c harness.Operator) {
 	c.Kvctl("settings", "get", "max-value-bytes").Wants(t, "2097152")
 	c.Kvctl("settings", "get", "repair-after").Wants(t, "45m")
 }
