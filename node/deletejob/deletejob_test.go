@@ -165,6 +165,24 @@ func TestDJ1_KeysThatChangeAfterTheScanSurvive(t *testing.T) {
 	})
 }
 
+func TestAJobRevokesCacheLeases(t *testing.T) {
+	withCluster(t, nodetest.Options{}, func(t *testing.T, c cluster) {
+		c.fill("a/", 1)
+		cached, err := client.Open(c.ctx, endpoints, client.WithDialer(c.Dial), client.WithCache(1<<20), client.WithLeases("a/"))
+		c.must(cached, err)
+		defer cached.Close()
+		nodetest.Await(t, "the cache answers", func() bool {
+			c.must(cached.Get(c.ctx, "a/0"))
+			return cached.Stats().LeaseHits > 0
+		})
+		c.must(c.start("", "job", spec("a/", 0)))
+		c.must(c.AwaitDeleteJob(c.ctx, "job"))
+		if _, err := cached.Get(c.ctx, "a/0"); !errors.Is(err, client.ErrNotFound) {
+			t.Errorf("a get of the deleted key returned the error %v", err)
+		}
+	})
+}
+
 func TestDJ2_AJobFreesACriticalDisk(t *testing.T) {
 	var disks [3]*quotafs.FS
 	wrap := func(i int, disk vfs.FS) vfs.FS {

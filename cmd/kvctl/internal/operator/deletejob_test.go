@@ -66,8 +66,11 @@ func TestARangeDeleteEndsWithAnInterruptButNotWithItsNode(t *testing.T) {
 
 			victim, crashed := o.Leader(shardmap.SystemShard), make(chan struct{})
 			time.AfterFunc(delay, func() { victim.Crash(0, nodetest.Rand(1)); close(crashed) })
-			code, _, stderr = o.run([]int{victim.Index, (victim.Index + 1) % 3}, command)
+			code, stdout, stderr := o.run([]int{victim.Index, (victim.Index + 1) % 3}, command+" -o json")
 			<-crashed
+			if !strings.Contains(stdout, fmt.Sprint(left)) && !strings.Contains(stdout, "undercounted") {
+				t.Errorf("after %v: %d keys were deleted, but the output is %s", delay, left, stdout)
+			}
 			o.must(victim.Start())
 			if code != exit.OK || o.expect(exit.OK, "count") != "0\n" || strings.Count(o.expect(exit.OK, "job list"), "prefix") != 2*(i+1) {
 				t.Fatalf("after %v: exit code %d:\n%s%s", delay, code, stderr, o.expect(exit.OK, "job list"))

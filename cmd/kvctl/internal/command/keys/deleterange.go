@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"os"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,13 +22,15 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
+type deleteRangeFlags struct {
+	output.Coding
+	keyspace.RangeFlags
+	jobFlags
+	all, yes, dryRun bool
+}
+
 func deleteRangeCommand(env *cmdenv.Env) *cobra.Command {
-	var f struct {
-		output.Coding
-		keyspace.RangeFlags
-		jobFlags
-		all, yes, dryRun bool
-	}
+	var f deleteRangeFlags
 	cmd := &cobra.Command{
 		Use:        "delete-range PREFIX | --from KEY --to KEY | --all",
 		SuggestFor: []string{"delprefix", "flushdb", "flushall", "del-range", "clear", "truncate"},
@@ -43,6 +46,7 @@ The deletion is not atomic. From cluster version 6, it runs as a job of the clus
 while other clients are active. Keys that are changed after the job has started survive. An interrupt
 or SIGTERM cancels it. If kvctl dies, loses the cluster or sees no progress within the timeout, the job
 continues; see kvctl job. --detach prints the ID of the job instead of waiting, or {"id": …} in JSON.
+After a failover, the count may be too low, and the JSON then has "undercounted": true.
 
 If no job can be started, kvctl deletes the keys itself, unless it has --detach or a rate limit.
 Keys written in the meantime then may or may not be deleted.
@@ -57,56 +61,7 @@ command again to delete the rest.`,
 		Args:                  cmdline.AtMostOne("PREFIX"),
 		DisableFlagsInUseLine: true,
 		Annotations:           map[string]string{cmdline.Outputs: cmdline.ObjectOutputs},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			const everyKey = "use --all to select all keys"
-			ranged := cmdline.Given(cmd, "from") || cmdline.Given(cmd, "to")
-			switch {
-			case f.all && (len(args) > 0 || ranged):
-				return exit.Usagef("", "--all cannot be combined with PREFIX, --from or --to")
-			case !f.all && !ranged && (len(args) == 0 || args[0] == ""):
-				// An empty PREFIX is more often a variable that is not set than the wish
-				// to delete everything.
-				return exit.Usagef("--all deletes every key", "kvctl delete-range needs a non-empty PREFIX, --from, --to or --all")
-			}
-			if err := cmdline.Exclusive(cmd, "yes", "dry-run"); err != nil {
-				return err
-			}
-			if input, is := env.Stdin.(*os.File); !f.yes && !f.dryRun && !(is && term.IsTerminal(int(input.Fd()))) {
-				// A script that forgot --yes would take this for a deletion.
-				return exit.Usagef("pass --yes to delete the keys, or --dry-run to count them", "kvctl delete-range needs --yes or --dry-run when standard input is not a terminal")
-			}
-			keys, err := f.RangeFlags.Keys(cmd, f.Coding, args)
-			if err != nil {
-				return err
-			}
-			f.noYield = cmd.Flags().Changed("rate")
-			switch {
-			case f.yes && f.detach:
-				return f.startDetached(cmd.Context(), env, keys)
-			case f.yes:
-				deleted, err := f.deleteKeys(cmd.Context(), env, keys)
-				if err != nil {
-					return err
-				}
-				if deleted == 0 {
-					keyspace.NotePattern(env.Out, f.Coding, args, everyKey)
-				}
-				return output.Applied(printNumber(env.Out, "deleted", deleted))
-			}
-			return env.WithStream(cmd.Context(), func(c *client.Client) error {
-				count, err := c.Count(cmd.Context(), keys)
-				if err != nil {
-					return err
-				}
-				if count == 0 {
-					keyspace.NotePattern(env.Out, f.Coding, args, everyKey)
-				}
-				if !f.dryRun {
-					env.Out.Note("nothing was deleted: pass --yes to delete these keys")
-				}
-				return printNumber(env.Out, "keys", count)
-			})
-		},
+		RunE:                  func(cmd *cobra.Command, args []string) error { return f.run(cmd, env, args) },
 	}
 	f.Coding.Register(cmd)
 	f.RangeFlags.Register(cmd)
@@ -117,6 +72,76 @@ command again to delete the rest.`,
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count the keys (the default at a terminal)")
 	f.jobFlags.register(cmd)
 	return cmd
+}
+
+func (f *deleteRangeFlags) check(cmd *cobra.Command, env *cmdenv.Env, args []string) error {
+	ranged := cmdline.Given(cmd, "from") || cmdline.Given(cmd, "to")
+	switch {
+	case f.all && (len(args) > 0 || ranged):
+		return exit.Usagef("", "--all cannot be combined with PREFIX, --from or --to")
+	case !f.all && !ranged && (len(args) == 0 || args[0] == ""):
+		// An empty PREFIX is more often a variable that is not set than the wish
+		// to delete everything.
+		return exit.Usagef("--all deletes every key", "kvctl delete-range needs a non-empty PREFIX, --from, --to or --all")
+	}
+	if err := cmdline.Exclusive(cmd, "yes", "dry-run"); err != nil {
+		return err
+	}
+	if input, is := env.Stdin.(*os.File); !f.yes && !f.dryRun && !(is && term.IsTerminal(int(input.Fd()))) {
+		// A script that forgot --yes would take this for a deletion.
+		return exit.Usagef("pass --yes to delete the keys, or --dry-run to count them", "kvctl delete-range needs --yes or --dry-run when standard input is not a terminal")
+	}
+	return nil
+}
+
+const everyKeyHint = "use --all to select all keys"
+
+func (f *deleteRangeFlags) run(cmd *cobra.Command, env *cmdenv.Env, args []string) error {
+	if err := f.check(cmd, env, args); err != nil {
+		return err
+	}
+	keys, err := f.RangeFlags.Keys(cmd, f.Coding, args)
+	if err != nil {
+		return err
+	}
+	f.noYield = cmd.Flags().Changed("rate")
+	switch {
+	case !f.yes:
+		return f.count(cmd.Context(), env, keys, args)
+	case f.detach:
+		return f.startDetached(cmd.Context(), env, keys)
+	}
+	deleted, undercounted, err := f.deleteKeys(cmd.Context(), env, keys)
+	if err != nil {
+		return err
+	}
+	if deleted == 0 && !undercounted {
+		keyspace.NotePattern(env.Out, f.Coding, args, everyKeyHint)
+	}
+	return output.Applied(printDeleted(env.Out, deleted, undercounted))
+}
+
+func printDeleted(out *output.Printer, deleted uint64, undercounted bool) error {
+	if undercounted {
+		return out.Result(output.Object{{"deleted", deleted}, {"undercounted", true}}, strconv.FormatUint(deleted, 10))
+	}
+	return printNumber(out, "deleted", deleted)
+}
+
+func (f *deleteRangeFlags) count(ctx context.Context, env *cmdenv.Env, keys client.Keys, args []string) error {
+	return env.WithStream(ctx, func(c *client.Client) error {
+		count, err := c.Count(ctx, keys)
+		if err != nil {
+			return err
+		}
+		if count == 0 {
+			keyspace.NotePattern(env.Out, f.Coding, args, everyKeyHint)
+		}
+		if !f.dryRun {
+			env.Out.Note("nothing was deleted: pass --yes to delete these keys")
+		}
+		return printNumber(env.Out, "keys", count)
+	})
 }
 
 // jobFlags say how the cluster runs a range delete.
@@ -153,7 +178,7 @@ func (f *jobFlags) startDetached(ctx context.Context, env *cmdenv.Env, keys clie
 
 // deleteKeys runs a job to its end. Deleting must remain possible without one, for example while the system
 // shard is down, so it otherwise uses the client library.
-func (f *jobFlags) deleteKeys(ctx context.Context, env *cmdenv.Env, keys client.Keys) (deleted uint64, err error) {
+func (f *jobFlags) deleteKeys(ctx context.Context, env *cmdenv.Env, keys client.Keys) (deleted uint64, undercounted bool, err error) {
 	err = withJobs(env, func(j *jobClient) error {
 		job, err := f.start(ctx, j, keys)
 		switch {
@@ -161,7 +186,7 @@ func (f *jobFlags) deleteKeys(ctx context.Context, env *cmdenv.Env, keys client.
 			if job, err = j.await(ctx, job); err != nil && ctx.Err() != nil {
 				job, err = interruptJob(ctx, j, job)
 			}
-			deleted = job.Deleted
+			deleted, undercounted = job.Deleted, job.Undercounted
 			return j.conclude(job, err)
 		case errors.Is(err, kverr.OutcomeUnknown) || errors.Is(err, kverr.Invalid) || ctx.Err() != nil || f.rate > 0:
 			return err
@@ -175,7 +200,7 @@ func (f *jobFlags) deleteKeys(ctx context.Context, env *cmdenv.Env, keys client.
 			return err
 		})
 	})
-	return deleted, err
+	return deleted, undercounted, err
 }
 
 // interruptJob cancels a job after ctx has ended. Whoever has mistyped a prefix relies on that.

@@ -101,7 +101,7 @@ unknown. An interrupt ends only the wait.`,
 				if err := j.conclude(job, err); err != nil {
 					return err
 				}
-				return printNumber(env.Out, "deleted", job.Deleted)
+				return printDeleted(env.Out, job.Deleted, job.Undercounted)
 			})
 		},
 	}

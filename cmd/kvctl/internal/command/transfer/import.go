@@ -188,6 +188,9 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 		return err
 	}
 	defer c.Close()
+	if f.ifAbsent && !f.verifyOnly && clusterops.HasDeleteJobs(ctx, env) {
+		env.Out.Note("warning: a range delete is running, and may remove keys that are skipped; see kvctl job list, and repeat the import when it has ended")
+	}
 	what := "writing"
 	if f.verifyOnly {
 		what = "comparing"
@@ -281,8 +284,8 @@ func load(ctx context.Context, out *output.Printer, f importFlags, input *textin
 	if f.ifAbsent {
 		out.Note("existing keys left unchanged: %s", humanize.Comma(int64(result.Existing)))
 	}
-	if err != nil && opts.Sections != nil && opts.Distinct {
-		out.Note("a large export is not written in the order of its lines, so earlier lines may be missing too; import the whole file again")
+	if err != nil && opts.Sections.Usable() {
+		out.Note("a large export is not written in the order of its lines, so these counts are not a position in it; import the whole file again")
 	}
 	if result.InDoubt > 0 {
 		return &exit.Error{Code: exit.OutcomeUnknown, Err: err, Hint: "run the import again: it is safe to write the same values twice"}

@@ -107,3 +107,9 @@ func FindNode(nodes []health.Node, named string) (health.Node, error) {
 	return health.Node{}, &exit.Error{Code: exit.NotFound,
 		Err: fmt.Errorf("the cluster has no node %q; its nodes are %s", named, strings.Join(output.Strings(nodes, admin.NodeName), ", "))}
 }
+
+// HasDeleteJobs is false for a user who may not view the cluster.
+func HasDeleteJobs(ctx context.Context, env *cmdenv.Env) bool {
+	status, err := env.Cluster.Status(ctx)
+	return err == nil && len(status.DeleteJobs) > 0
+}

@@ -173,7 +173,8 @@ func retryAdvice(source *Source, only backup.Selection, skippedFile string) stri
 func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.RestoreOptions, to backup.Target, bytes int64) (backup.Restored, error) {
 	noteSource(ctx, env.Out, source)
 	source.setClock(ctx, env)
-	o.Resumed = o.Resumed && !hasDeleteJobs(ctx, env) // a job spares only the keys that are written again
+	deleting := clusterops.HasDeleteJobs(ctx, env)
+	o.Resumed = o.Resumed && !deleting // a job spares only the keys that are written again
 	bar, began := env.Out.NewBar("writing", bytes, true), time.Now()
 	o.Progress, o.Rate = bar.Add, source.rate
 	stop := func() {}
@@ -184,8 +185,8 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 	stop()
 	bar.Finish()
 	noteCounts(env.Out, done, time.Since(began))
-	if done.Existing > 0 && hasDeleteJobs(ctx, env) {
-		env.Out.Note("warning: a range delete is running, and may remove keys that were skipped; see kvctl job list, and repeat the restore when it has ended")
+	if done.Existing > 0 && (deleting || clusterops.HasDeleteJobs(ctx, env)) {
+		env.Out.Note("warning: a range delete was running, and may remove keys that were skipped; see kvctl job list, and repeat the restore when it has ended")
 	}
 	if done.Present > 0 {
 		env.Out.Note("the interrupted restore had already written %s of the records", humanize.Comma(done.Present))
@@ -209,12 +210,6 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 
 func noteCounts(out *output.Printer, done backup.Restored, took time.Duration) {
 	out.Note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), took.Seconds(), humanize.Comma(done.Due))
-}
-
-// hasDeleteJobs is false for a user who may not view the cluster.
-func hasDeleteJobs(ctx context.Context, env *cmdenv.Env) bool {
-	status, err := env.Cluster.Status(ctx)
-	return err == nil && len(status.DeleteJobs) > 0
 }
 
 func openRestoreTarget(ctx context.Context, env *cmdenv.Env) (to backup.ClusterTarget, err error) {
