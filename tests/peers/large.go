@@ -12,14 +12,16 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // largeBench measures bulk operations and requests on data that exceeds the caches of the nodes.
 type largeBench struct {
 	options
-	Sizes   []int    `json:"sizes"`
-	Rows    []string `json:"rows"`
-	Systems []string `json:"systems"`
+	Sizes    []int    `json:"sizes"`
+	Rows     []string `json:"rows"`
+	Systems  []string `json:"systems"`
+	Together bool     `json:"together"`
 
 	fleet   []*contender // the last is compared with the others
 	samples []sample
@@ -64,6 +66,7 @@ func (b *largeBench) parseFlags(args []string) {
 		f.Var(shared.Lookup(name).Value, name, shared.Lookup(name).Usage)
 	}
 	f.DurationVar(&b.Settle, "settle", b.Settle, "longest wait for idle servers before each row")
+	f.BoolVar(&b.Together, "together", false, "keep a cluster of every system running, and take turns after each row; needs more memory and disk")
 	listFlag(f, &b.Sizes, "keys", "1000000,4000000,10000000", "numbers of keys, in multiples of 100", func(text string) (int, error) {
 		n, err := parseCount(text)
 		return n, errors.Join(err, require(n%loadBatch == 0, text+" is not a multiple of 100"))
@@ -124,13 +127,22 @@ func (b *largeBench) measureSize(ctx context.Context, keys int) error {
 	}
 	defer os.RemoveAll(dir)
 	data, original := newDataset(keys, b.ValueSize, b.Seed), new(exportSum)
+	atOnce := 1
+	if b.Together {
+		atOnce = len(b.fleet)
+	}
 	for round := range b.Rounds {
+		var turns []*turn
 		for n := range b.fleet {
 			i := (n + round) % len(b.fleet)
-			t := &turn{options: &b.options, contender: b.fleet[i], round: round + 1, data: data, original: original,
-				dir: filepath.Join(dir, "cluster"), location: filepath.Join(dir, "backup"+strconv.Itoa(i))}
-			b.failed = errors.Join(b.failed, t.run(ctx, b.Rows))
-			b.samples = append(b.samples, t.samples...)
+			turns = append(turns, &turn{options: &b.options, contender: b.fleet[i], round: round + 1, data: data, original: original,
+				dir: filepath.Join(dir, "cluster"+strconv.Itoa(i)), location: filepath.Join(dir, "backup"+strconv.Itoa(i)), took: map[string]time.Duration{}})
+		}
+		for group := range slices.Chunk(turns, atOnce) {
+			b.failed = errors.Join(b.failed, runTurns(ctx, group, b.Rows))
+			for _, t := range group {
+				b.samples = append(b.samples, t.samples...)
+			}
 			if err := errors.Join(context.Cause(ctx), writeJSON(b.JSON, b, b.samples)); err != nil {
 				return err
 			}

@@ -30,31 +30,54 @@ type turn struct {
 	samples []sample
 }
 
-// run measures the rows. After one has failed, it continues on a new cluster.
-func (t *turn) run(ctx context.Context, selected []string) (failed error) {
-	_, missing := os.Stat(t.location)
-	rows := planRows(selected, missing == nil, t.original.records > 0)
+// runTurns measures each row in all turns before the next row.
+func runTurns(ctx context.Context, turns []*turn, selected []string) (failed error) {
+	plans := make([][]largeRow, len(turns))
+	for i, t := range turns {
+		plans[i] = t.plan(selected)
+	}
+	for _, r := range largeRows {
+		for i, t := range turns {
+			if ctx.Err() == nil && slices.ContainsFunc(plans[i], func(planned largeRow) bool { return planned.name == r.name }) {
+				failed = errors.Join(failed, t.measure(ctx, r))
+			}
+			if len(turns) > 1 && t.row == r.name && t.contender.system != nil { // Its compactions must not slow the next one.
+				t.settle(ctx)
+			}
+		}
+	}
+	for _, t := range turns {
+		failed = errors.Join(failed, t.finish(selected))
+	}
+	return failed
+}
+
+func (t *turn) plan(selected []string) []largeRow {
 	if t.contender.name == "etcd" {
-		rows = planEtcdRows(selected)
+		return planEtcdRows(selected)
 	}
-	t.took = map[string]time.Duration{}
-	for _, r := range rows {
-		t.row = r.name
-		err := t.prepare(ctx, r)
-		if err == nil {
-			err = r.measure(t, ctx)
-		}
-		if ctx.Err() != nil {
-			break
-		}
-		if err != nil {
-			err = fmt.Errorf("%v: %w", t, err)
-			note("FAILED: %v", err)
-			failed = errors.Join(failed, err, t.discard())
-		}
+	_, missing := os.Stat(t.location)
+	return planRows(selected, missing == nil, t.original.records > 0)
+}
+
+// measure runs a row. If that fails, the next one gets a new cluster.
+func (t *turn) measure(ctx context.Context, r largeRow) error {
+	t.row = r.name
+	err := t.prepare(ctx, r)
+	if err == nil {
+		err = r.measure(t, ctx)
 	}
+	if err == nil || ctx.Err() != nil {
+		return nil
+	}
+	err = fmt.Errorf("%v: %w", t, err)
+	note("FAILED: %v", err)
+	return errors.Join(err, t.discard())
+}
+
+func (t *turn) finish(selected []string) (failed error) {
 	if slices.Contains(selected, "backup") { // The next round makes its own.
-		failed = errors.Join(failed, os.RemoveAll(t.location))
+		failed = os.RemoveAll(t.location)
 	}
 	if t.contender.name == "etcd" {
 		for _, s := range t.samples {
