@@ -15,6 +15,7 @@ type scanConfig struct {
 	reverse  bool
 	bySlot   bool
 	ordered  bool // the order was chosen
+	parallel bool
 	limit    uint64
 	count    bool
 	elements bool      // collections arrive as pages
@@ -56,6 +57,11 @@ func ByKey() ScanOption { return scanOption(func(c *scanConfig) { c.setOrder(fal
 // BySlot scans one shard after another, ordered by slot and then by key. It makes a single
 // pass over each shard and is the cheapest order for reading many keys.
 func BySlot() ScanOption { return scanOption(func(c *scanConfig) { c.setOrder(true) }) }
+
+// Parallel divides a scan in [ByKey] order among the nodes that lead its shards, instead of asking as
+// few nodes as possible. That is faster for many thousands of values, and slower for a short listing.
+// It has no effect with [FromFollower] or [Nearest], or if more than 16 nodes lead the shards.
+func Parallel() ScanOption { return scanOption(func(c *scanConfig) { c.parallel = true }) }
 
 func (c *scanConfig) setOrder(bySlot bool) {
 	if c.ordered && c.bySlot != bySlot {

@@ -15,6 +15,8 @@ const (
 	maxCovers = 8
 	// shunFor is how long scans prefer other nodes to one that has failed or refused a scan.
 	shunFor = 5 * time.Second
+	// maxParallel bounds the nodes of a parallel scan. All their streams must be able to stay open.
+	maxParallel = 16
 )
 
 // share is the slots that a scan reads from one node. If node is nil, no node was eligible, and
@@ -158,6 +160,18 @@ func (t *topology) coverSlots(slots []shardmap.Arc, prefer replicas, tried []*co
 	shares := cover(spans, nil, func(r *route, n *conn) bool { return usable(r, n) && !n.shunned(now) })
 	if shares[len(shares)-1].node == nil {
 		shares = cover(spans, nil, usable)
+	}
+	return shares
+}
+
+// coverByLeaders divides slots among their leaders, if those are few, known and expected to answer.
+func (t *topology) coverByLeaders(slots []shardmap.Arc) []share {
+	now := t.client.now()
+	shares := cover(t.currentLayout().within(slots), nil, func(r *route, n *conn) bool {
+		return n == r.likelyLeader() && n.usable(now) && !n.shunned(now)
+	})
+	if len(shares) > maxParallel || shares[len(shares)-1].node == nil {
+		return t.coverSlots(slots, replicaLeader, nil)
 	}
 	return shares
 }

@@ -37,9 +37,12 @@ func (src *scanSource) assign(sh share) {
 func (src *scanSource) chooseNodes() (others []*scanSource) {
 	s, t := src.scan, &src.scan.client.topology
 	var shares []share
-	if s.ranges {
+	switch {
+	case s.ranges && s.parallel && s.replicas == replicaLeader && len(src.tried) == 0:
+		shares = t.coverByLeaders(src.slots)
+	case s.ranges:
 		shares = t.coverSlots(src.slots, s.replicas, src.tried)
-	} else {
+	default:
 		shares = cover(t.currentLayout().within(src.slots), nil, func(*route, *conn) bool { return false })
 	}
 	if s.missing != nil {

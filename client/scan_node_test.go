@@ -147,6 +147,29 @@ func TestScansSpreadOverHealthyNodes(t *testing.T) {
 	})
 }
 
+func TestAParallelScanUsesEveryLeader(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		m := newRangesModel(t, 3, 6, 3)
+		for i, s := range m.shards {
+			s.leader, s.term = i%3, s.term+1
+		}
+		c := m.w.open("n1:7400")
+		keys := m.fill(t, c, numbered("k%02d", 60)...)
+		m.warmUp(t, c)
+		scan := func() {
+			if got := keysOf(t, c.Scan(within(t, time.Minute), All(), Parallel())); !slices.Equal(got, keys) {
+				t.Fatalf("got %q", got)
+			}
+		}
+		if scan(); !slices.Equal(m.requests, []int{1, 1, 1}) {
+			t.Errorf("requests by node: %v", m.requests)
+		}
+		m.w.nodes[2].freeze()
+		defer m.w.nodes[2].thaw()
+		scan()
+	})
+}
+
 func TestNodeScanFromFollowersAvoidsTheLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newRangesModel(t, 3, 6, 3)

@@ -90,6 +90,9 @@ func (k *worker) scan(ctx context.Context, op *history.Op) error {
 	if op.Limit > 0 {
 		opts = append(opts, client.Limit(op.Limit))
 	}
+	if k.id%2 == 0 {
+		opts = append(opts, client.Parallel())
+	}
 	for item, err := range k.client.Scan(ctx, client.Range(op.From, op.To), opts...) {
 		if err != nil {
 			return err

@@ -152,6 +152,10 @@ func (f *scanFlags) parse(cmd *cobra.Command, args []string, output string) (key
 		return keys, nil, err
 	}
 	opts, err = f.scanOptions(cmd, output)
+	// Other consistency levels must not depend on the leaders, and --partial expects some to be missing.
+	if f.limit == 0 && !f.keysOnly && !f.partial && f.ReadFlags == (keyspace.ReadFlags{}) && !cmdline.Given(cmd, "consistent") {
+		opts = append(opts, client.Parallel())
+	}
 	return keys, opts, err
 }
 
