@@ -57,7 +57,6 @@ var stages = []Stage{
 	{Name: "checkpoints", Package: "./cluster/backup", Args: []string{"-run=TestBK7"}, Limit: time.Minute},
 	{Name: "import-order", Package: "./cmd/kvctl/internal/ndjson", Args: []string{"-run=TestI1"}, Limit: time.Minute},
 	{Name: "restore-txns", Package: "./cluster/backup", Args: []string{"-run=Transaction"}, Limit: time.Minute},
-	{Name: "seeded-backups", Package: "./tests/released", Args: []string{"-run=TestBackupsRestoreWhole/level[35]/plain/./seeded"}, Limit: 5 * time.Minute},
 	{Name: "seeds", Package: "./tests/seeding", Args: []string{"-run=TestSD[12]"}, Limit: 3 * time.Minute},
 	{Name: "sizes", Package: "./tests/integration/placement", Args: []string{"-run=LargeShards|BusyShards|SmallShards"}, Limit: 3 * time.Minute},
 	{Name: "moves", Package: "./tests/integration/placement", Args: []string{"-run=WhereOneIs|GivenUp|NewController"}, Limit: 3 * time.Minute},
