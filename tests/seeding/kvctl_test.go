@@ -27,8 +27,8 @@ func TestSD5_InitFromABackup(t *testing.T) {
 	intact, err := os.ReadFile(packs[0])
 	harness.Check(t, err)
 	harness.Check(t, os.WriteFile(packs[0], make([]byte, len(intact)), 0o600))
-	if r := c.Must(9, append(command, "--wait")...); !strings.Contains(r.String(), filepath.Base(packs[0])) {
-		t.Errorf("the error does not name the damaged pack: %s", r)
+	if r := c.Must(9, append(command, "--wait")...); !strings.Contains(r.String(), filepath.Base(packs[0])) || !strings.Contains(r.Stderr, "to use another backup, stop all nodes") {
+		t.Errorf("the error does not name the damaged pack and the way out: %s", r)
 	}
 	c.Must(9, "cluster", "status", "--check")
 	c.Must(4, "backup", "abandon-restore", "--keep-keys")

@@ -284,7 +284,7 @@ func load(ctx context.Context, out *output.Printer, f importFlags, input *textin
 	if f.ifAbsent {
 		out.Note("existing keys left unchanged: %s", humanize.Comma(int64(result.Existing)))
 	}
-	if err != nil && opts.Sections.Usable() {
+	if err != nil && ctx.Err() != nil && opts.Sections.Usable() {
 		out.Note("a large export is not written in the order of its lines, so these counts are not a position in it; import the whole file again")
 	}
 	if result.InDoubt > 0 {
@@ -336,6 +336,8 @@ func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input
 func importError(f importFlags, input *textinput.File, err error, records, badLines, exports int) error {
 	const forms = "see docs/develop/import.md for the supported formats"
 	switch {
+	case errors.Is(err, client.ErrTooLarge):
+		return exit.Usagef("raise max-value-bytes or max-key-bytes with kvctl settings set; --keep-going imports the other records", "%w", err)
 	case err != nil && records > badLines:
 		return textinput.UsageError(err, "--skip-bad skips and counts invalid lines")
 	case err != nil:

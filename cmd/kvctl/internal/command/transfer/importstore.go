@@ -27,7 +27,11 @@ func (r records) Put(ctx context.Context, key string, value []byte, ttl time.Dur
 			return err
 		}
 	}
-	return asCondition(r.target.Put(ctx, key, value, ttl))
+	err := r.target.Put(ctx, key, value, ttl)
+	if failed, is := errors.AsType[*client.Error](err); is && database.Marked(failed.Key) { // name the key as the file does
+		_, failed.Key = database.Split(failed.Key)
+	}
+	return asCondition(err)
 }
 
 func (r records) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {

@@ -49,7 +49,11 @@ func (f *RangeFlags) Keys(cmd *cobra.Command, c output.Coding, args []string) (c
 		return client.Keys{}, err
 	}
 	if to != "" && from > to {
-		return client.Keys{}, exit.Usagef("to scan backward, keep the bounds in ascending order and add --reverse", "--from sorts after --to")
+		hint := "swap the bounds"
+		if cmd.Flags().Lookup("reverse") != nil {
+			hint = "to scan backward, keep the bounds in ascending order and add --reverse"
+		}
+		return client.Keys{}, exit.Usagef(hint, "--from sorts after --to")
 	}
 	return client.Range(from, to), nil
 }

@@ -49,6 +49,10 @@ func NewCluster(ctx context.Context, env *cmdenv.Env, f Flags, form func(*adminv
 		return nil, err
 	}
 	done, err := restoreFull(ctx, env, source, f)
+	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged { // the cluster now accepts no other backup
+		return nil, &exit.Error{Code: exit.Unhealthy, Err: err,
+			Hint: "replace the object with an intact copy and retry; to use another backup, " + source.abandonHint()}
+	}
 	if err != nil {
 		return nil, err
 	}
