@@ -177,6 +177,12 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 	case state.IsLeaseSwitch(l.Data):
 		e.leaseSwitch, err = g.machine.ApplyLeaseSwitch(batch, l.Index, l.Term, l.Data)
 		return err
+	case state.IsSiteSwitch(l.Data):
+		promoted, err := g.machine.ApplySiteSwitch(batch, l.Index, l.Term, l.Data)
+		if promoted {
+			e.discard = &state.Discard{ShardTime: g.discarded.Load()}
+		}
+		return err
 	case state.IsMerge(l.Data):
 		if err := g.freezeNeighbour(l.Term, l.Data); err != nil {
 			return err

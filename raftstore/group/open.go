@@ -202,6 +202,7 @@ func (g *Group) newCleanup() *cleanup.Replica {
 				Slots:   applied.Record.Arc, Index: applied.Index, Time: g.role.ShardNow(),
 				Ranks:   feature.LargeCollections.EnabledAt(g.engine.ClusterVersion()),
 				Unindex: feature.Unindexing.EnabledAt(g.engine.ClusterVersion()),
+				Standby: applied.SiteMode == state.Standby,
 				Urgent:  g.admission.ShortOfSpace() || g.engine.Compacting(),
 			}
 		},

@@ -118,6 +118,8 @@ func (p *replayer) commit(ctx context.Context, m *state.Machine, l *raft.Log) (e
 		_, err = m.ApplyMerge(batch, statedb.Read(p.db), l.Index, l.Term, l.Data)
 	case state.IsDiscard(l.Data):
 		_, err = m.ApplyDiscard(l.Index, l.Term, l.Data)
+	case state.IsSiteSwitch(l.Data):
+		_, err = m.ApplySiteSwitch(batch, l.Index, l.Term, l.Data)
 	case state.IsLeaseSwitch(l.Data):
 		_, err = m.ApplyLeaseSwitch(batch, l.Index, l.Term, l.Data)
 	default:

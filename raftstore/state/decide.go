@@ -249,7 +249,7 @@ func (d *decision) expireDue() error {
 	var version uint64
 	for i := range d.keys {
 		t := &d.keys[i]
-		if !t.exists || !t.value.Due(d.m.position.ShardTime) {
+		if !t.exists || !t.value.Due(d.m.position.ShardTime) || d.m.site.mode == Standby {
 			continue
 		}
 		if version == 0 {

@@ -22,7 +22,7 @@ func (m *Machine) decideForBoth(b Batch, op *Op, out *StepResult) (Verdict, erro
 		return Aborted, nil
 	case m.blocks(b, op):
 		return Locked, nil
-	case len(m.open.records) >= MaxTxnRecords, m.busy() && op.usesCollections():
+	case len(m.open.records) >= MaxTxnRecords, m.declinesTxn(op):
 		return LocksFull, nil
 	}
 	d := m.newDecision(b, anySlot)

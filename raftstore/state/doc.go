@@ -98,6 +98,11 @@
 // A [Discard] is the entry by which a repair gives up writes that clients may have seen. It raises the
 // shard's version above all of theirs.
 //
+// # Standby clusters
+//
+// A [SiteSwitch] closes a shard to clients. In Standby mode, a [Replay] brings it the writes of another
+// cluster, and a cursor for each slot makes that happen exactly once.
+//
 // # Transactions over several slots
 //
 // Such a transaction is a series of [Step]s in the logs of its shards (twophase.go), which package

@@ -10,7 +10,7 @@ import (
 
 // expireIfDue applies the expiration of a key that a plain write is about to replace.
 func (m *Machine) expireIfDue(b Batch, slot shardmap.Slot, key []byte) error {
-	if m.rules < Rules5 {
+	if m.rules < Rules5 || m.site.mode == Standby {
 		return nil
 	}
 	possible, err := m.deadlines.anyDue(b, slot, m.position.ShardTime)

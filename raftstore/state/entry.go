@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 )
 
 // An encoded entry, the payload of one Raft log entry:
@@ -154,6 +155,7 @@ const (
 
 	prefixMeasured = 0x10 // a head without a kind
 	prefixSection  = 0x20 // likewise
+	headReplay     = 0x30 // likewise; only the length and the value of an OpReplay follow
 
 	optionCondition  = 0x03
 	optionExpiry     = 0x0c
@@ -217,6 +219,9 @@ func (o *Op) options() byte {
 }
 
 func (o *Op) appendTo(dst []byte, shardTime uint64, last *RequestID) []byte {
+	if o.Kind == OpReplay {
+		return appendBytes(append(dst, headReplay), o.Value)
+	}
 	r := &o.Request
 	head := byte(o.Kind)
 	setFlag(&head, headChained, o.Chained)
@@ -317,6 +322,13 @@ func appendBytes(dst, b []byte) []byte {
 func (o *Op) decode(c *cursor, shardTime uint64, last *RequestID) error {
 	o.Request.Fingerprint = c.fingerprint()
 	head := c.byte()
+	if head == headReplay && o.Request.Fingerprint == NoFingerprint {
+		*o = ReplayOp(c.bytes(c.limited(txnsize.MaxBulkBytes)))
+		if len(o.Value) == 0 {
+			c.invalidate()
+		}
+		return nil
+	}
 	if head == prefixMeasured {
 		o.Measured, head = true, c.byte()
 	}

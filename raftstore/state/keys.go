@@ -35,6 +35,7 @@ func keyTooLong(stored []byte) bool {
 //	                    0x08 key        the registration of an ephemeral key
 //	                    0x09            the fence of transactions, if any
 //	                    0x0a            the switch of leader leases, if it is on
+//	                    0x0b            the site mode and the cursors of a standby, if any
 //	           0x10   data: the user's key, to the end
 //	           0x20   index of deadlines: deadline u64 BE, the user's key
 //	           0x30   the owner of a collection: its ID; the value is the user's key
@@ -65,6 +66,7 @@ const (
 	ownRegistrations = 0x08
 	ownFence         = 0x09
 	ownLeaseSwitch   = 0x0a
+	ownSite          = 0x0b
 )
 
 const keyHeader = 3 // slot and kind

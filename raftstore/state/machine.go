@@ -21,6 +21,7 @@ type Machine struct {
 	pages     pageWriter
 	prefixes  []string
 	leased    bool // see LeaderLeases
+	site      site
 	open      openTxns
 	ephemeral registrations
 	deadlines firstDeadlines
@@ -74,6 +75,10 @@ func load(r Reader, from shardmap.Slot, l limits) (*Machine, bool, error) {
 	if err != nil {
 		return nil, false, err
 	}
+	site, err := loadSite(r, rec.Arc)
+	if err != nil {
+		return nil, false, err
+	}
 	txns, err := loadOpenTxns(r, rec.Arc)
 	if err != nil {
 		return nil, false, err
@@ -84,7 +89,7 @@ func load(r Reader, from shardmap.Slot, l limits) (*Machine, bool, error) {
 	}
 	return &Machine{
 		record: rec, lineage: lineage, position: position, written: position, requests: requests, prefixes: prefixes, open: txns,
-		ephemeral: ephemeral, leased: leased, sealed: lineage.Frozen(), pages: pageWriter{from: from},
+		ephemeral: ephemeral, leased: leased, site: site, sealed: lineage.Frozen(), pages: pageWriter{from: from},
 		deadlines: firstDeadlines{complete: position.LastVersion == 0}, // a new shard has no keys
 	}, true, nil
 }
@@ -305,6 +310,9 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 	if op.Kind == OpStep {
 		return m.applyStep(b, op)
 	}
+	if op.Kind == OpReplay {
+		return m.applyReplay(b, op)
+	}
 	slot := SlotFor(m.record.Shard, op.Key)
 	if !m.record.Arc.Contains(slot) {
 		return Result{Verdict: WrongShard}, nil
@@ -317,6 +325,9 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 			}
 			return known, nil
 		}
+	}
+	if m.site.refuses(op.Kind) {
+		return Result{Verdict: NotPrimary}, nil
 	}
 	if m.blocks(b, op) {
 		return Result{Verdict: Locked}, nil // not recorded, so that a retry can succeed

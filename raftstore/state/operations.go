@@ -52,8 +52,10 @@ const (
 	// OpUnindex removes stale entries of the expiration index (see [Unindex]). It comes from leaders, and
 	// only from cluster version 6 on.
 	OpUnindex OpKind = 15
+	// OpReplay applies the [Replay] in its value. It comes from nodes, and only from cluster version 6 on.
+	OpReplay OpKind = 16
 
-	lastOp = OpUnindex
+	lastOp = OpUnindex // of those that fit into the head of an encoded operation
 )
 
 // hasValue reports whether operations of the kind have a value.
@@ -226,6 +228,9 @@ type Entry struct {
 func (o *Op) Validate() error {
 	if err := o.validateSections(); err != nil {
 		return err
+	}
+	if o.Kind == OpReplay && len(o.Value) > 0 && len(o.Value) <= txnsize.MaxBulkBytes && o.Request.Number == 0 {
+		return nil // its contents are checked when it is applied
 	}
 	if o.Kind == OpStep {
 		return o.validateStep()

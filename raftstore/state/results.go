@@ -35,6 +35,7 @@ const (
 	Faulted        Verdict = 21 // not applied here: a command has met a bug or an inconsistent collection
 	Reused         Verdict = 22 // not applied: another write has used its ID; see Fingerprint
 	Unindexed      Verdict = 23 // not applied now: a command needs a rank index that is not built yet
+	NotPrimary     Verdict = 24 // not applied now: the shard is sealed or a standby
 )
 
 func (v Verdict) String() string {
@@ -78,6 +79,8 @@ func (v Verdict) String() string {
 		return collection.ErrOverBudget.Error()
 	case Unindexed:
 		return collection.ErrUnindexed.Error()
+	case NotPrimary:
+		return "this cluster is demoted or a standby, and takes no writes"
 	case Busy:
 		return "the shard is busy with large commands on collections"
 	case NoSpace:
@@ -113,6 +116,8 @@ func (v Verdict) Kind() kverr.Kind {
 		return kverr.Overloaded
 	case Reused:
 		return kverr.Invalid
+	case NotPrimary:
+		return kverr.WrongCluster
 	case Superseded:
 		return kverr.NotLeader
 	case NoSpace:

@@ -116,6 +116,9 @@ func (m *Machine) writeChild(w Writer, s *Split) error {
 		}
 	}
 	m.trimScratch()
+	if err := m.splitSite(w, s.Child.Arc.From); err != nil {
+		return err
+	}
 	return m.handOver(w, &Machine{record: s.Child, open: newOpenTxns()}, s.Child.Arc)
 }
 

@@ -123,7 +123,7 @@ func (m *Machine) applyWhole(b Batch, op *Op) (Result, error) {
 	if m.blocks(b, op) {
 		return Result{Verdict: Locked}, nil
 	}
-	if m.busy() && op.usesCollections() {
+	if m.declinesTxn(op) {
 		return Result{Verdict: LocksFull}, nil
 	}
 	first := len(m.changes)
@@ -132,12 +132,17 @@ func (m *Machine) applyWhole(b Batch, op *Op) (Result, error) {
 	return res, err
 }
 
+// declinesTxn reports whether a step must not vote now. Its coordinator then gives up the attempt.
+func (m *Machine) declinesTxn(op *Op) bool {
+	return m.site.mode != Serving || m.busy() && op.usesCollections()
+}
+
 // prepare locks all keys of the operation or none, and votes.
 func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 	if m.blocks(b, op) {
 		return Locked, nil
 	}
-	if m.busy() && op.usesCollections() {
+	if m.declinesTxn(op) {
 		return LocksFull, nil
 	}
 	d := m.newDecision(b, anySlot)

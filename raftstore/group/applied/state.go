@@ -21,6 +21,8 @@ type State struct {
 	Configuration uint64
 	LeasePrefixes []string
 	LeaderLeases  bool
+	SiteMode      state.SiteMode
+	SiteEpoch     uint64
 }
 
 // Current returns the state that was published last. It is shared and read-only.
@@ -36,9 +38,11 @@ func (a *Replica) Publish(m *state.Machine) {
 	if before := a.Current(); before == nil || before.ShardTime != m.ShardTime() { // other entries have none
 		a.noteShardTime(m.ShardTime())
 	}
+	mode, epoch := m.Site()
 	a.current.Store(&State{
 		Index: index, Version: m.LastVersion(), ShardTime: m.ShardTime(), Record: m.Record(), Lineage: m.Lineage(),
 		Requests: m.Requests(), Configuration: configuration, LeasePrefixes: m.LeasePrefixes(), LeaderLeases: m.LeaderLeases(),
+		SiteMode: mode, SiteEpoch: epoch,
 	})
 	a.unpublished.Store(false)
 }

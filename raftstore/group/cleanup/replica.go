@@ -44,6 +44,7 @@ type Shard struct {
 	Time    uint64 // shard time in µs
 	Ranks   bool   // the cluster version allows rank indexes
 	Unindex bool   // the cluster version allows state.OpUnindex
+	Standby bool   // no key expires
 	Urgent  bool   // disk space is low, or an operator is compacting the node
 }
 
@@ -93,7 +94,7 @@ func (r *Replica) Tick(jobs *sync.WaitGroup) {
 	if !shard.Serving {
 		return
 	}
-	if !r.indexRead.Load() || r.deadlines.anyDue(shard.Time) {
+	if !shard.Standby && (!r.indexRead.Load() || r.deadlines.anyDue(shard.Time)) {
 		r.start(jobs, &r.sweeping, r.sweep)
 	}
 	if r.env.ID != shardmap.SystemShard && !r.reclaiming.Load() && r.garbage.mayFind(shard) {
