@@ -516,3 +516,23 @@ groups:
           summary: "{{ $value }} nodes cannot use the backup location."
           description: Run kvctl backup schedule show to see which ones, and why.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#backup_location_unusable
+
+  - name: ringfort-standby
+    rules:
+      - alert: RingfortStandbyBehind
+        expr: min by (job) (ringfort_standby_lag_seconds) > max by (job) (ringfort_standby_max_lag_seconds)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby is behind its primary."
+          description: Run kvctl standby status here, and kvctl backup schedule show on the primary.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#standby_behind
+
+      - alert: RingfortStandbyStopped
+        expr: max by (job) (ringfort_standby_stopped) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The standby has stopped following its primary."
+          description: Run kvctl standby status to see the cause.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#standby_stopped

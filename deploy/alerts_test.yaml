@@ -1102,3 +1102,42 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 1h
         exp_samples: [{labels: '{alertname="RingfortNoNodeServing"}', value: 1}]
+
+  - name: RingfortStandbyBehind fires when the recording stops
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_standby_lag_seconds{job="ringfort",instance="n1"}', values: '2x30 62+60x30'}
+      - {series: 'ringfort_standby_max_lag_seconds{job="ringfort",instance="n1"}', values: '32x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortStandbyBehind",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortStandbyBehind is quiet when only a disconnected node has an old copy
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_standby_lag_seconds{job="ringfort",instance="n1"}', values: '0+60x60'}
+      - {series: 'ringfort_standby_lag_seconds{job="ringfort",instance="n2"}', values: '2x60'}
+      - {series: 'ringfort_standby_max_lag_seconds{job="ringfort",instance="n2"}', values: '32x60'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortStandbyBehind",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortStandbyStopped fires when the recording has a gap
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_standby_stopped{job="ringfort",instance="n1"}', values: '0x30 1x30'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortStandbyStopped",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortStandbyStopped is quiet when the store restarts
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_standby_stopped{job="ringfort",instance="n1"}', values: '0x10 1x2 0x48'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortStandbyStopped",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []

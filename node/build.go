@@ -26,6 +26,7 @@ import (
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/seeding"
 	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/node/standby"
 	"github.com/ringfort/ringfort/node/status"
 	"github.com/ringfort/ringfort/node/verification"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
@@ -102,6 +103,7 @@ func (n *Node) buildControlPlane(s *services) {
 	n.buildBackups(s)
 	n.buildMaintenance(s)
 	n.buildDeleteJobs(s)
+	n.buildStandby(s)
 	s.admin.Operations = &controlplane.Operations{
 		Self: n.self, Controller: n.controller, Cluster: cluster, Replicas: n.local, Client: client, Backups: n.backups, Catalog: n.replicas.Catalog,
 	}
@@ -123,7 +125,7 @@ func (n *Node) buildBackups(s *services) {
 		Self: n.self, Dir: n.dir, Map: n.maps.Map, Local: n.Store().Cuts(), Pool: n.pool, Lead: n.controller.Lead, Random: n.deps.Random, Logger: n.log,
 	}
 	n.backups = backupjob.New(backupjob.Options{
-		Environment: n.deps.Backups, Self: n.self.ID, Map: n.maps.Map, Controller: n.controller, Disk: n.dir,
+		Environment: n.deps.Backups, Self: n.self.ID, Map: n.maps.Map, Access: n.gate.Held, Controller: n.controller, Disk: n.dir,
 		Cuts: snapshots, Status: s.admin.Collector.ClusterStatus, Pool: n.pool, Dial: n.security.Dialer(n.deps.Dial),
 		Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
 		Clocks: backupjob.Clocks{Live: n.ports.Live, Wall: n.wallClockOf, ShardTime: n.ports.ShardTime},
@@ -194,6 +196,15 @@ func (n *Node) buildDeleteJobs(s *services) {
 	})
 }
 
+// buildStandby builds this node's part in disaster recovery.
+func (n *Node) buildStandby(s *services) {
+	s.standby = standby.New(standby.Options{
+		Environment: n.deps.Backups, Identifies: n.cfg.Identifies(), Map: n.maps.Map, Hint: n.kv.Leader, Pool: n.pool,
+		Controller: n.controller, Catalog: n.replicas.Catalog, Backups: n.backups, Logger: n.log,
+		Shard: func(slot shardmap.Slot) (standby.Shard, bool) { return n.local.ForSlot(slot) },
+	})
+}
+
 // buildStatus comes last, because the status describes all other components.
 func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
 	s.admin.Reporter = status.NewReporter(status.Sources{
@@ -201,7 +212,7 @@ func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
 		AdminAddress: start.adminAddr, StartedAt: start.at, Restarted: start.restarted,
 		Dir: n.dir, Settings: n.settings, Maps: n.maps, Agent: n.agent, Replicas: n.local, Store: n.Store(), KV: n.kv,
 		Gate: n.gate, Guard: n.guard, Security: n.security, Network: n.network, Mux: mux, Ports: n.ports,
-		Controller: n.controller, Backups: n.backups, Verifications: s.results, DeleteJobs: s.deleter.Status,
+		Controller: n.controller, Backups: n.backups, Verifications: s.results, DeleteJobs: s.deleter.Status, Standby: s.standby.Status,
 		Lacking: n.replicas.Lacking, Members: n.gossip.Members, Usage: n.deps.Usage, Now: n.now, Clock: n.deps.Clock, Logger: n.log,
 	})
 	s.admin.Collector.Own = s.admin.Reporter.Status

@@ -91,6 +91,7 @@ func (n *Node) openServers(handlers *services, mux *portmux.Mux) *servers {
 	peerv1.RegisterHistoryServer(s.peers, n.Store().Keeper().Backfill().Service())
 	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
 	peerv1.RegisterDeleteJobsServer(s.peers, handlers.deleter)
+	peerv1.RegisterStandbyServer(s.peers, handlers.standby.PeerService())
 	peerv1.RegisterRangeChecksServer(s.peers, n.kv.RangeChecks().PeerService())
 	n.ports.RegisterPeerServices(s.peers)
 	n.health.SetServingStatus("", healthv1.HealthCheckResponse_SERVING)

@@ -112,7 +112,7 @@ func New(cfg config.Config, deps Deps) (*Node, error) {
 	}
 	budget, _ := n.connectionBudget()
 	n.guard = auth.NewGuard(auth.Options{
-		Config: &n.cfg, Gate: n.gate, Security: n.security, Audit: deps.Audit, MaxClients: budget.MaxClients, Clock: deps.Clock, Logger: n.log,
+		Config: &n.cfg, Gate: n.gate, Map: n.maps.Map, Security: n.security, Audit: deps.Audit, MaxClients: budget.MaxClients, Clock: deps.Clock, Logger: n.log,
 		Memory: func() *clientmem.Pool { return n.kv.Memory() }, // the data service needs the guard, so it comes later
 	})
 	return n, nil

@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/node/standby"
 	"github.com/ringfort/ringfort/node/status"
 	"github.com/ringfort/ringfort/node/verification"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -36,6 +37,7 @@ type services struct {
 	history     purge.Service
 	deleteJobs  deletejob.Service
 	deleter     deletejob.PeerService
+	standby     *standby.Job
 	maintenance *maintenance.Service
 	setAside    recovery.SetAsideService
 	keepAlive   *keepalive.Service
@@ -56,6 +58,7 @@ func (s *services) register(server grpc.ServiceRegistrar) {
 	adminv1.RegisterMaintenanceServer(server, s.maintenance)
 	adminv1.RegisterSetAsideServer(server, s.setAside)
 	adminv1.RegisterBackupsServer(server, s.backups)
+	adminv1.RegisterStandbyServer(server, s.standby)
 	adminv1.RegisterClockServer(server, s.clock)
 	adminv1.RegisterSeedsServer(server, s.seeds)
 	kvv1.RegisterEphemeralServer(server, s.keepAlive)

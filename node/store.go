@@ -120,7 +120,7 @@ func (n *Node) kvOptions() kvserver.Options {
 		Random: n.deps.Random, Failpoints: n.deps.Failpoints,
 		NodeView: n.local.DataShards().NodeView, History: n.local.WatchFiles(),
 		CurrentReplicas: n.local.DataShards().Current, Connect: n.pool.Ready, ActingUser: n.guard.ActingUser,
-		Authorize: n.guard.AuthorizeKey, AuthorizeRange: n.guard.AuthorizeRange, PermissionsVersion: func() uint64 { return n.gate.Version() },
+		Authorize: n.guard.AuthorizeKey, AuthorizeRange: n.guard.AuthorizeRange, PermissionsVersion: n.guard.Version,
 		MayRead:           func(ctx context.Context, key []byte) bool { return n.gate.MayRead(access.From(ctx), key) },
 		ReadsAllDatabases: func(ctx context.Context) bool { return n.gate.MayReadAll(access.From(ctx)) },
 		Usage:             func(ctx context.Context) *userlimit.User { return access.From(ctx).Usage },

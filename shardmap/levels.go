@@ -93,6 +93,8 @@ const (
 	UnindexLevel = 6
 	// LargeMemberLevel is needed for collection.Rules6.
 	LargeMemberLevel = 6
+	// StandbyLevel is needed for any SiteRole other than Primary.
+	StandbyLevel = 6
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 6
 )

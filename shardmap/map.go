@@ -140,6 +140,7 @@ type MapSpec struct {
 	Fences            []Fence
 	Settings          map[string]string // the cluster settings by name
 	Purged            PurgeFloors
+	Site              Site
 }
 
 // owner is an index into the records, plus one: zero means nobody.

@@ -27,6 +27,7 @@ func MapToProto(m *shardmap.Map) *kvv1.ShardMap {
 		Restoring:         m.Restoring(),
 		Settings:          maps.Clone(m.Settings()),
 		Purged:            PurgeFloorsToProto(m.Purged()),
+		Site:              SiteToProto(m.Site()),
 	}
 	for _, rec := range m.Records() {
 		pb.Shards = append(pb.Shards, RecordToProto(rec))
@@ -69,6 +70,7 @@ func MapFromProto(pb *kvv1.ShardMap) (*shardmap.Map, error) {
 		Restoring:         pb.GetRestoring(),
 		Settings:          pb.GetSettings(),
 		Purged:            purged,
+		Site:              SiteFromProto(pb.GetSite()),
 	}
 	for _, r := range pb.GetShards() {
 		rec, err := RecordFromProto(r)

@@ -47,7 +47,7 @@ func (a *auditor) request() { wake.Up(a.wake) }
 // run audits until it is stopped or meets a permanent error. creating, a child of ctx, ends
 // backups and retries but not checks.
 func (a *auditor) run(ctx, creating context.Context) error {
-	for wait, last := auditEvery*a.o.Every, false; ; {
+	for wait, last := auditEvery*max(a.o.Every, a.o.AuditUnit), false; ; {
 		select {
 		case <-a.wake:
 		case <-time.After(wait):

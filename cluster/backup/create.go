@@ -182,6 +182,9 @@ func (c *creation) chooseTimeline(ctx context.Context, m *Manifest, segments []O
 // making another. Those of other clusters are of no use: an encrypted pack is known by keys and versions,
 // which may be the same there, with other values.
 func (c *creation) lookBack(ctx context.Context, listed, segments []Object) error {
+	if err := CheckNotSource(ctx, c.to, c.cut.GetSourceClusterId()); err != nil {
+		return err
+	}
 	now := timeOf(c.cut.GetUnixUs())
 	earlier, err := findPrecedent(ctx, c.to, c.cut.GetClusterId(), now)
 	if err != nil {

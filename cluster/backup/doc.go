@@ -63,6 +63,11 @@
 // the backup, and a writer sends its values in batches. Progress is counted in blocks of slots, which enter
 // the Checkpoint when their last write is acknowledged (ADR 0095).
 //
+// # Standby clusters
+//
+// A Tail follows the recording from a backup on. Each Advance ends at limits that a restore of the latest
+// time would have chosen, so nothing ever has to be undone (package node/standby).
+//
 // # What is restorable
 //
 // A pack is usable if it is listed with the right size, is not archived, and has not failed a

@@ -48,6 +48,10 @@ type FollowOptions struct {
 	Stored func(*Segment)
 	// Schedule is set if the changes accompany scheduled backups.
 	Schedule Schedule
+	// Site, unless nil, lets a standby follow the changes.
+	Site SiteFunc
+	// AuditUnit replaces Every in the timing of audits if it is longer.
+	AuditUnit time.Duration
 }
 
 // Schedule is what Follow needs from the job that creates a cluster's regular backups.
@@ -173,6 +177,9 @@ type follower struct {
 	abandoned position // before a gap, until the recording has begun again
 	timeline  int
 
+	reachedSite  SiteInfo // of the last mark that was reached
+	storedAccess uint64   // the version of the users and roles that the segments have
+
 	raw       bytes.Buffer
 	pack      Pack // what raw will be, without name and length
 	largest   Sizes
@@ -189,6 +196,7 @@ func (f *follower) continueAfter(s *Segment) {
 	if at := written(s.ID); at.After(f.written) {
 		f.written = at
 	}
+	f.storedAccess = 0
 	f.raw.Reset()
 	f.pack, f.largest = Pack{}, Sizes{}
 	f.deadlines, f.txns, f.extended, f.extended5 = false, false, false, false
@@ -282,6 +290,9 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 func (f *follower) look(ctx context.Context, to chan<- mark) {
 	m := mark{agreed: f.o.sync(ctx)}
 	m.time, m.asked = f.o.Now(), time.Now()
+	if f.o.Site != nil {
+		m.site, _ = f.o.Site()
+	}
 	head, err := f.feed.head(ctx)
 	if m.at, m.err = positionOf(head), err; err != nil {
 		select {
@@ -393,6 +404,9 @@ func (f *follower) write(ctx context.Context) error {
 		From: f.from, To: f.at, Until: f.until.UTC(), Deadlines: f.deadlines, TxnAware: true, Scheduled: f.o.Scheduled,
 		TimeAgreed: f.agreed, Timeline: f.timeline, Last: slices.Clone(f.last.all),
 	}
+	if err := f.describeSite(s, key); err != nil {
+		return err
+	}
 	if f.txns {
 		s.Format = txnFormat
 	}
@@ -431,7 +445,10 @@ func (f *follower) write(ctx context.Context) error {
 	}
 	f.announce(s, audit)
 	f.continueAfter(s)
-	if len(s.Packs) == 0 {
+	if s.Site != nil {
+		f.storedAccess = s.Site.AccessVersion
+	}
+	if len(s.Packs) == 0 && s.Access == nil {
 		f.idle = s
 	}
 	if idle != nil {

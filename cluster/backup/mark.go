@@ -11,6 +11,7 @@ type mark struct {
 	agreed bool      // as in a Reading
 	// ahead says that some versions are ahead of the clock, so they do not tell when changes were made.
 	ahead bool
+	site  SiteInfo // from before the position was asked for
 }
 
 // coveredBy returns the time up to which p has all changes, or zero. Until p reaches the mark, the slot

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -108,4 +109,28 @@ func (p position) lacksBy(q position) time.Time {
 		}
 	}
 	return oldest
+}
+
+// compact joins neighboring spans with the same version, in place.
+func (p position) compact() position {
+	joined := p[:0]
+	for _, s := range p {
+		if n := len(joined); n > 0 && joined[n-1].to == s.from && joined[n-1].version == s.version {
+			joined[n-1].to = s.to
+		} else {
+			joined = append(joined, s)
+		}
+	}
+	return joined
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (s span) MarshalText() ([]byte, error) {
+	return fmt.Appendf(nil, "%d %d %d", s.from, s.to, s.version), nil
+}
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (s *span) UnmarshalText(text []byte) error {
+	_, err := fmt.Sscan(string(text), &s.from, &s.to, &s.version)
+	return err
 }

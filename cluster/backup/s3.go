@@ -37,12 +37,16 @@ func (s *S3) Put(ctx context.Context, name string, data []byte) error {
 	defer cancel()
 	put := &s3.PutObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + name), Body: bytes.NewReader(data)}
 	// Object Lock requires a checksum, and only Amazon's directory buckets do not support this one.
-	if !strings.HasSuffix(s.bucket, "--x-s3") && !strings.HasSuffix(s.bucket, "--xa-s3") {
+	if !s.isDirectoryBucket() {
 		digest := md5.Sum(data)
 		put.ContentMD5 = aws.String(base64.StdEncoding.EncodeToString(digest[:]))
 	}
 	_, err := s.client.PutObject(ctx, put)
 	return s.explain(err)
+}
+
+func (s *S3) isDirectoryBucket() bool {
+	return strings.HasSuffix(s.bucket, "--x-s3") || strings.HasSuffix(s.bucket, "--xa-s3")
 }
 
 // getTries is how often an object is asked for whose bytes do not all come. The client repeats requests that

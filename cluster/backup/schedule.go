@@ -34,6 +34,10 @@ func CheckSchedule(s *adminv1.BackupSchedule) error {
 		return kverr.New(kverr.Invalid, "the time between backups (--every) must be between a second and a year")
 	case keep != 0 && (keep < time.Hour.Microseconds() || keep > 100*year.Microseconds()):
 		return kverr.New(kverr.Invalid, "the retention (--keep) must be between an hour and 100 years")
+	case s.GetChangesEveryUs() != 0 && (s.GetChangesEveryUs() < time.Second.Microseconds() || s.GetChangesEveryUs() > time.Minute.Microseconds()):
+		return kverr.New(kverr.Invalid, "the time between saves of the changes (--changes-every) must be between a second and a minute")
+	case s.GetChangesEveryUs() != 0 && (!s.GetContinuous() || keep == 0):
+		return kverr.New(kverr.Invalid, "--changes-every needs --continuous, and --keep to limit the number of files")
 	case s.GetRate() < 0:
 		return kverr.New(kverr.Invalid, "the rate (--rate) must not be negative")
 	}

@@ -49,6 +49,9 @@ type Segment struct {
 	Last []ChangeID `json:"last,omitempty"`
 	// Written is the writer's time. Unlike that in the id, it goes back when a clock is corrected.
 	Written time.Time `json:"written,omitzero"`
+	// Site and Access are for a standby. Only a schedule writes them.
+	Site   *SiteInfo     `json:"site,omitempty"`
+	Access *StoredAccess `json:"access,omitempty"`
 
 	claimed   time.Time // Until as it is stored, before any correction
 	recorded  Interval  // the earliest and the latest time at which the clocks say that it was written

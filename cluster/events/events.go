@@ -82,6 +82,8 @@ func (e Event) String() string {
 		text = "the backup schedule failed on " + e.Node + " and will be retried"
 	case "backup-recovered":
 		text = "the backup schedule works again"
+	case "role":
+		text = "the role of the cluster has changed"
 	case "recreated":
 		text = fmt.Sprintf("shard %d was recreated on %s", e.Shard, e.Node)
 	case "setting":

@@ -18,6 +18,8 @@ type Backups struct {
 	Keep       float64 `json:"keep_s"` // 0 if nothing is pruned
 	Continuous bool    `json:"continuous"`
 	Rate       int64   `json:"rate"` // in bytes per second; 0 is unlimited
+	// ChangesEvery is 0 for the default.
+	ChangesEvery float64 `json:"changes_every_s,omitempty"`
 	// Lost means that a repair of the system shard has lost the schedule, so that it does not run.
 	Lost bool `json:"lost,omitempty"`
 
@@ -59,6 +61,7 @@ func (s *Report) backupsOf(status *adminv1.BackupStatus) *Backups {
 	b := &Backups{
 		Location: schedule.GetLocation(), Every: seconds(uint64(schedule.GetEveryUs())), Keep: seconds(uint64(schedule.GetKeepUs())),
 		Continuous: schedule.GetContinuous(), Rate: schedule.GetRate(), Lost: status.GetLost(), Gaps: gapsOf(status),
+		ChangesEvery: seconds(uint64(schedule.GetChangesEveryUs())),
 		RunningSince: timeOrZero(progress.GetRunningSinceUs()), ChangesUntil: timeOrZero(progress.GetChangesUntilUs()),
 		Age: seconds(uint64(status.GetAgeUs())), MaxAge: seconds(uint64(status.GetMaxAgeUs())), Warnings: s.backupWarnings(status),
 	}

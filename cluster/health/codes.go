@@ -74,12 +74,20 @@ const (
 	BackupGap              Code = "backup_gap"
 )
 
+// Codes about disaster recovery. Only the first is a warning.
+const (
+	StandbyBehind   Code = "standby_behind"
+	StandbyStopped  Code = "standby_stopped"
+	ClusterDemoted  Code = "cluster_demoted"
+	ClusterReplaced Code = "cluster_replaced"
+)
+
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
 	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower, ClockOffset, HistoryFaulty:
 		return Warning
-	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable, BackupChangesBehind, BackupGap:
+	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable, BackupChangesBehind, BackupGap, StandbyBehind:
 		return Warning
 	}
 	return Error

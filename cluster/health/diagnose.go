@@ -49,6 +49,9 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	slices.SortFunc(status.Shards, func(x, y Shard) int { return cmp.Compare(x.From, y.From) })
 	slices.SortFunc(status.Leaders, func(x, y Leader) int { return cmp.Compare(x.Shard, y.Shard) })
 	status.Backups = status.backupsOf(answer.GetBackups())
+	if answer.GetStandby() != nil {
+		status.Standby = StandbyOf(answer.GetStandby())
+	}
 	status.History = status.summarizeHistory()
 	for _, job := range answer.GetDeleteJobs() {
 		status.DeleteJobs = append(status.DeleteJobs, DeleteJobOf(job))

@@ -37,6 +37,7 @@ type Report struct {
 	Backups *Backups `json:"backups,omitempty"` // nil without a schedule
 	History *History `json:"history,omitempty"` // nil below cluster version 5
 
+	Standby    *Standby    `json:"standby,omitempty"`     // nil if the cluster has always been a primary
 	DeleteJobs []DeleteJob `json:"delete_jobs,omitempty"` // those that are running
 }
 

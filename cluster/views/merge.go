@@ -47,6 +47,7 @@ func merge(views []View) *adminv1.ClusterStatusResponse {
 		addNodes(merged, v.Status)
 		addReplicas(merged, v.Status)
 		merged.Backups = MergeBackups(merged, v.Status)
+		merged.Standby = MergeStandby(merged, v.Status)
 		merged.DeleteJobs = MergeDeleteJobs(merged, v.Status)
 	}
 	for _, v := range views {

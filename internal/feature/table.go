@@ -75,5 +75,6 @@ var (
 	IdempotencyPerKey = row(shardmap.IdempotencyPerKeyLevel, "one idempotency key for writes to different keys", "concepts/consistency.md#reused-identifiers")
 	HistoryPurge      = row(shardmap.HistoryPurgeLevel, "lasting purges of the change history", "operate/security.md")
 	Seeding           = row(shardmap.SeedLevel, "forming a cluster from a backup", "operate/restore.md")
+	Standby           = row(shardmap.StandbyLevel, "standby clusters and planned switches", "operate/disaster-recovery.md")
 	RangeChecks       = row(shardmap.RangeCheckLevel, "consistent scans and ranges in transactions", "develop/ranges.md")
 )

@@ -84,6 +84,10 @@ var ofService = map[string]Right{
 	adminv1.Backups_ServiceDesc.ServiceName:   Grant,
 	peerv1.BackupJobs_ServiceDesc.ServiceName: Nodes,
 
+	// A standby takes its users from the location, and its promotion stops another cluster.
+	adminv1.Standby_ServiceDesc.ServiceName: Grant,
+	peerv1.Standby_ServiceDesc.ServiceName:  Nodes,
+
 	adminv1.DeleteJobs_ServiceDesc.ServiceName: Keys,
 	peerv1.DeleteJobs_ServiceDesc.ServiceName:  Nodes,
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/executor"
@@ -16,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/security"
 	"github.com/ringfort/ringfort/node/userlimit"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // NewGate returns the gate of a node, without a table.
@@ -33,6 +35,7 @@ func NewGate(identifies bool, holder *maps.Holder, now func() time.Time, logger 
 type Options struct {
 	Config     *config.Config
 	Gate       *access.Gate
+	Map        func() *shardmap.Map   // nil for a cluster that is always a primary
 	Security   *security.Guard        // nil without TLS
 	Audit      *AuditLog              // nil without an audit log
 	MaxClients int                    // connections to the gRPC port
@@ -72,7 +75,7 @@ func (g *Guard) Authorize(ctx context.Context, call string, right access.Right) 
 
 // Grants implements executor.Guard.
 func (g *Guard) Grants(ctx context.Context, right access.Right, key []byte) bool {
-	return g.o.Gate.Grants(access.From(ctx), right, key)
+	return g.site().Role == shardmap.Primary && g.o.Gate.Grants(access.From(ctx), right, key)
 }
 
 // rightOf is what verbs on keys need.
@@ -86,7 +89,7 @@ var rightOf = map[kvserver.Verb]access.Right{
 func (g *Guard) AuthorizeKey(ctx context.Context, verb kvserver.Verb, key []byte) error {
 	err := g.o.Gate.Key(access.From(ctx), rightOf[verb], key)
 	if err == nil {
-		return nil
+		return g.checkSite(ctx, verb)
 	}
 	return g.audited(ctx, access.From(ctx), string(verb), rightOf[verb], nil, key, err)
 }
@@ -104,7 +107,7 @@ func (g *Guard) AuthorizeRange(ctx context.Context, verb kvserver.Verb, from, to
 	}
 	err := g.o.Gate.Range(access.From(ctx), rightOf[verb], database.From(ctx), from, to)
 	if err == nil {
-		return nil
+		return g.checkSite(ctx, verb)
 	}
 	return g.audited(ctx, access.From(ctx), string(verb), rightOf[verb], nil, database.From(ctx).Bound(from), err)
 }
@@ -118,6 +121,9 @@ func (g *Guard) ActingUser(ctx context.Context, onBehalfOf string) (string, erro
 	}
 	if err := g.o.Gate.Call(caller, right); err != nil {
 		return "", g.audited(ctx, caller, "keep-alive", right, nil, nil, err)
+	}
+	if err := g.checkSite(ctx, kvserver.VerbPut); err != nil {
+		return "", kverr.New(kverr.Denied, "%v", err) // only this kind makes released clients end their registrations
 	}
 	return user, nil
 }

@@ -121,6 +121,9 @@ func (s *AccessService) checkAccess(ctx context.Context, table *adminv1.AccessTa
 	if err := feature.AccessControl.Require(s.Maps.Map().Level()); err != nil {
 		return err
 	}
+	if role := s.Maps.Map().Site().Role; role != shardmap.Primary {
+		return kverr.New(kverr.Conflict, "change users and roles on the primary; the role of this cluster is %s", role)
+	}
 	for _, role := range table.GetRoles() {
 		if !slices.Contains(role.GetRights(), adminv1.AccessRight_ACCESS_RIGHT_LEASE) {
 			continue

@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // AdminService returns the service for operators.
@@ -34,6 +35,9 @@ func (s adminService) SetBackupSchedule(ctx context.Context, req *adminv1.SetBac
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkForStandby(ctx, req.GetSchedule()); err != nil {
+		return nil, err
+	}
 	next := &peerv1.BackupJob{Schedule: req.GetSchedule(), Encrypted: s.j.o.ToKey != ""}
 	if next.Marker, err = s.mark(ctx, next.Schedule.GetLocation(), current); err != nil {
 		self, _ := s.j.o.Map().Node(s.j.o.Self)
@@ -48,6 +52,39 @@ func (s adminService) SetBackupSchedule(ctx context.Context, req *adminv1.SetBac
 	}
 	_, err = s.publish(ctx, next)
 	return &adminv1.SetBackupScheduleResponse{Unchecked: unchecked, Encrypted: next.Encrypted}, err
+}
+
+// checkForStandby refuses a schedule on a cluster that is not a primary, and frequent segments that
+// would outgrow a listing or be of no use to a standby.
+func (s adminService) checkForStandby(ctx context.Context, schedule *adminv1.BackupSchedule) error {
+	m := s.j.o.Map()
+	if role := m.Site().Role; role != shardmap.Primary {
+		return kverr.New(kverr.Conflict, "only a primary can set a backup schedule, and the role of this cluster is %s: see kvctl standby status", role)
+	}
+	if schedule.GetChangesEveryUs() == 0 {
+		return nil
+	}
+	segments := (schedule.GetKeepUs() + schedule.GetEveryUs()) / schedule.GetChangesEveryUs()
+	if limit := int64(max(minListed, s.j.o.maxListed)) * 3 / 4; segments > limit { // backups need the rest
+		return kverr.New(kverr.Invalid, "the location would hold %d change files, but the memory of this node allows %d: lower --keep or raise --changes-every", segments, limit)
+	}
+	if s.sharesLocation(ctx, schedule.GetLocation()) {
+		return kverr.New(kverr.Conflict, "no standby could follow %s, because it has the backups of another cluster: choose a new location", schedule.GetLocation())
+	}
+	return feature.Standby.Require(m.Level())
+}
+
+// sharesLocation is false for an unusable location, which the later checks report.
+func (s adminService) sharesLocation(ctx context.Context, location string) bool {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	from, err := s.j.o.open(location)
+	if err != nil {
+		return false
+	}
+	newest, err := backup.Find(ctx, from, "")
+	_, several := errors.AsType[*backup.SeveralError](err)
+	return several || err == nil && newest.ClusterID != s.j.o.Map().ClusterID()
 }
 
 // RemoveBackupSchedule implements adminv1.BackupsServer. The entry stays, so that it outranks the
@@ -119,6 +156,9 @@ func (s adminService) mark(ctx context.Context, location string, current *peerv1
 		if _, err := to.Get(ctx, current.GetMarker()); !errors.Is(err, fs.ErrNotExist) {
 			return current.GetMarker(), err
 		}
+	}
+	if err := backup.CheckNotSource(ctx, to, s.j.o.Map().Site().Source); err != nil {
+		return "", err
 	}
 	var id [16]byte
 	if _, err := io.ReadFull(s.j.o.Random, id[:]); err != nil {

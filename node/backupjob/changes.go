@@ -1,6 +1,7 @@
 package backupjob
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,10 +15,11 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
-	// segmentEvery is how often changes are saved, unless backups are more frequent.
+	// segmentEvery is how often changes are saved by default, unless backups are more frequent.
 	segmentEvery = time.Minute
 	followRetry  = 5 * time.Second
 )
@@ -53,12 +55,31 @@ func (r *runner) follow(ctx context.Context) error {
 	defer c.Close() // it has written nothing
 	return backup.Follow(ctx, r.cluster(), c, to, backup.FollowOptions{
 		Options: r.options(), ClusterID: m.ClusterID(), Now: r.now, Sync: r.clock.Sync, Schedule: r,
-		Every: r.segmentInterval(),
+		Every: r.segmentInterval(), AuditUnit: min(segmentEvery, micros(r.entry.GetSchedule().GetEveryUs())),
+		Site: r.site, Stored: r.noteSite,
 	})
 }
 
+// site implements backup.SiteFunc.
+func (r *runner) site() (backup.SiteInfo, *adminv1.AccessTable) {
+	m, access := r.o.Map(), r.o.Access()
+	info := backup.SiteInfo{Epoch: m.Site().Epoch, Final: m.Site().Role == shardmap.Demoted, Settings: m.Settings()}
+	if access != nil {
+		info.AccessVersion = access.GetVersion() + 1 // the empty table of a new cluster has version 0
+	}
+	return info, access.GetTable()
+}
+
+// noteSite lets a planned switch know that its role is recorded.
+func (r *runner) noteSite(s *backup.Segment) {
+	if p, _ := r.report(); s.Site.Epoch > p.GetSiteEpoch() {
+		r.update(func(p *adminv1.BackupProgress) { p.SiteEpoch = s.Site.Epoch })
+	}
+}
+
 func (r *runner) segmentInterval() time.Duration {
-	return min(segmentEvery, micros(r.entry.GetSchedule().GetEveryUs()))
+	s := r.entry.GetSchedule()
+	return min(cmp.Or(micros(s.GetChangesEveryUs()), segmentEvery), micros(s.GetEveryUs()))
 }
 
 // stallLimit allows for one late segment and for retries.

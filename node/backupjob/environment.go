@@ -16,6 +16,9 @@ import (
 // EnvToKey names the variable with the age public keys to encrypt for, separated by commas.
 const EnvToKey = "RINGFORT_BACKUP_TO_KEY"
 
+// EnvKeyFile names the variable with the file of private keys that a standby decrypts with.
+const EnvKeyFile = "RINGFORT_BACKUP_KEY_FILE"
+
 const (
 	// A listing may have one object for each memoryPerObject of the node's memory. A backup and an
 	// audit of the changes each keep some hundred bytes per object.
@@ -31,6 +34,25 @@ type Environment struct {
 	Open func(location string) (backup.Storage, error)
 	// ToKey is the value of EnvToKey.
 	ToKey string
+	// KeyFile is the value of EnvKeyFile.
+	KeyFile string
+
+	openSource func(string) (backup.Storage, error) // a promoted cluster uses two locations
+	maxListed  int
+}
+
+// OpenSource returns a location to read, with the private keys that the key file holds now.
+func (e Environment) OpenSource(location string) (from backup.Storage, keys backup.Keys, err error) {
+	if e.KeyFile != "" {
+		if keys, err = backup.ReadKeys(e.KeyFile); err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", EnvKeyFile, err)
+		}
+	}
+	if e.openSource != nil {
+		e.Open = e.openSource
+	}
+	from, err = e.open(location)
+	return from, keys, err
 }
 
 func (e Environment) open(location string) (backup.Storage, error) {
@@ -43,7 +65,8 @@ func (e Environment) open(location string) (backup.Storage, error) {
 // ProcessEnvironment returns the environment of a real node, which may use memory bytes.
 func ProcessEnvironment(getenv func(string) string, memory uint64) Environment {
 	l := &locations{getenv: getenv, maxListed: max(minListed, int(memory/memoryPerObject))}
-	return Environment{Open: l.open, ToKey: strings.TrimSpace(getenv(EnvToKey))}
+	source := &locations{getenv: getenv, maxListed: l.maxListed}
+	return Environment{Open: l.open, openSource: source.open, ToKey: strings.TrimSpace(getenv(EnvToKey)), KeyFile: getenv(EnvKeyFile), maxListed: l.maxListed}
 }
 
 // locations remembers the last location, and with it connections, credentials and blocked threads.

@@ -43,7 +43,8 @@ type Disk interface {
 type Options struct {
 	Environment
 	Self       shardmap.NodeID
-	Map        func() *shardmap.Map // nil while the node has none
+	Map        func() *shardmap.Map           // nil while the node has none
+	Access     func() *peerv1.VersionedAccess // likewise
 	Controller Controller
 	Disk       Disk
 	Cuts       Cuts
@@ -96,6 +97,11 @@ func (j *Job) Run(ctx context.Context) {
 
 // Held returns the node's copy of the entry, or nil. It must not be modified.
 func (j *Job) Held() *peerv1.BackupJob { return j.held.Load() }
+
+// Location opens the location of the schedule, provided that it has its marker.
+func (j *Job) Location(ctx context.Context) (backup.Storage, error) {
+	return j.openMarked(ctx, j.Held())
+}
 
 // offer replaces the node's copy if entry is newer.
 func (j *Job) offer(entry *peerv1.BackupJob) {

@@ -19,13 +19,12 @@ func rank(entry *peerv1.BackupJob) uint64 {
 	return cmp.Or(entry.GetRemovedVersion(), entry.GetVersion())
 }
 
-// Refresh updates the node's copy after this node has repaired the system shard, so that its status
-// shows the schedule that is in force without waiting for the next poll.
+// Refresh updates the node's copy without waiting for the next poll. The node must lead the system shard.
 func (j *Job) Refresh(ctx context.Context) {
 	held := j.Held()
 	entry, err := j.read(ctx)
 	if err != nil {
-		j.o.Logger.Warn("could not read the backup schedule of the repaired system shard", "error", err)
+		j.o.Logger.Warn("could not read the backup schedule from the system shard", "error", err)
 		return
 	}
 	j.adopt(held, entry)

@@ -31,6 +31,12 @@ func (g guarded) List(ctx context.Context, prefix string) ([]backup.Object, erro
 	return fetch(ctx, g, g.inner.List, prefix)
 }
 
+func (g guarded) NamesAfter(ctx context.Context, prefix, after string) ([]string, error) {
+	return fetch(ctx, g, func(ctx context.Context, prefix string) ([]string, error) {
+		return backup.NamesAfter(ctx, g.inner, prefix, after)
+	}, prefix)
+}
+
 func fetch[T any](ctx context.Context, g guarded, read func(context.Context, string) ([]T, error), name string) ([]T, error) {
 	var result []T
 	err := g.guard(ctx, func(ctx context.Context) (err error) {
@@ -45,6 +51,7 @@ func fetch[T any](ctx context.Context, g guarded, read func(context.Context, str
 
 type lister interface {
 	backup.Storage
+	backup.NameLister
 	ListAtMost(ctx context.Context, prefix string, limit int) ([]backup.Object, error)
 }
 

@@ -33,6 +33,7 @@ const (
 	EventBackupUnscheduled = "backup-unscheduled" // it was removed
 	EventBackupFailed      = "backup-failed"      // one of its tasks has started to fail
 	EventBackupRecovered   = "backup-recovered"   // that task has succeeded again
+	EventRole              = "role"               // the cluster has another shardmap.SiteRole
 
 	EventCordoned   = "cordoned"   // a node was cordoned, or the duration of its cordon was changed
 	EventUncordoned = "uncordoned" // a cordon was ended or has expired

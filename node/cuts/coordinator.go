@@ -53,6 +53,9 @@ func (c *Coordinator) CreateCut(ctx context.Context, req *adminv1.CreateCutReque
 	if c.Map() == nil {
 		return nil, kverr.New(kverr.NotInitialized, "node %s has not joined a cluster yet", c.Self.Name)
 	}
+	if c.Map().Site().Role == shardmap.Standby {
+		return nil, kverr.New(kverr.Invalid, "a standby cannot be backed up or exported until it is promoted: use its primary")
+	}
 	if req.GetForExport() {
 		if err := feature.ConsistentExport.Require(c.Map().Level()); err != nil {
 			return nil, err
@@ -90,7 +93,7 @@ func (c *Coordinator) createCut(ctx context.Context, forExport bool, limit time.
 		system, err = c.confirmAll(ctx, id, parts)
 	}
 	resp = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: c.Dir.ClusterID(), UnixUs: moment, SlotRanges: feature.SlotRanges.EnabledAt(c.Map().Level())}
-	resp.Settings, resp.TimeAgreed = system.GetSettings(), agreed
+	resp.Settings, resp.TimeAgreed, resp.SourceClusterId = system.GetSettings(), agreed, c.Map().Site().Source
 	if table := system.GetAccess(); table != nil {
 		resp.Access, err = proto.Marshal(table)
 	}

@@ -61,6 +61,7 @@ var classOf = map[kverr.Kind]class{
 	kverr.NoSpace:         {http.StatusInsufficientStorage, "no-space"},
 	kverr.Unavailable:     unavailable,
 	kverr.NotInitialized:  unavailable,
+	kverr.WrongCluster:    {http.StatusServiceUnavailable, "not-primary"},
 	kverr.NotLeader:       unavailable,
 	kverr.WrongShard:      unavailable,
 	kverr.Deadline:        unavailable,

@@ -22,10 +22,12 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
@@ -151,8 +153,23 @@ func scrapeCluster(t *testing.T) exported {
 			}
 			e.addScrape(string(page))
 		}
+		e.addScrape(scrapeStandbyOf(t, c))
 	})
 	return e
+}
+
+func scrapeStandbyOf(t *testing.T, primary *nodetest.Cluster) string {
+	standby := nodetest.Start(t, nodetest.Options{Nodes: 1, Seed: 1, Configure: nodetest.WithAdmin, Backups: func(int) backupjob.Environment {
+		return backupjob.Environment{Open: func(string) (backup.Storage, error) { return &primary.Bucket, nil }}
+	}})
+	conn := standby.Conn(0)
+	defer conn.Close()
+	nodetest.Await(t, "the standby follows", func() bool {
+		_, err := adminv1.NewStandbyClient(conn).Follow(t.Context(), &adminv1.FollowRequest{Location: "/backups"})
+		return err == nil
+	})
+	_, page := standby.Scrape(t, 0)
+	return page
 }
 
 var labelValues = regexp.MustCompile(`^label_values\((.*), (\w+)\)$`)

@@ -45,6 +45,7 @@ type NodeFacts struct {
 	VerifiedAge        float64 // seconds since the least recent verification; NaN if unknown here
 
 	Backups *adminv1.BackupStatus
+	Standby *adminv1.StandbyStatus
 
 	Ports  []PortConnections
 	PubSub PubSub
@@ -67,6 +68,7 @@ func newCatalog(from Sources) *catalog {
 	b := &catalog{}
 	addNode(b, from)
 	addBackups(b, from)
+	addStandby(b, from)
 	addOperations(b, from)
 	addServer(b, from)
 	addPorts(b, from)

@@ -27,6 +27,17 @@ func (c *Cluster) ScheduleBackups(ctx context.Context, s *adminv1.BackupSchedule
 
 // Backups returns what the running nodes know of the backup schedule, and its runner or nil.
 func (c *Cluster) Backups() (status *adminv1.BackupStatus, runner *Server) {
+	status = views.MergeBackups(c.Statuses()...)
+	for _, s := range c.Servers {
+		if string(s.Node().Self().ID) == status.GetRunner() {
+			runner = s
+		}
+	}
+	return status, runner
+}
+
+// Statuses returns the status of each running node.
+func (c *Cluster) Statuses() []*adminv1.NodeStatusResponse {
 	var answers []*adminv1.NodeStatusResponse
 	for _, s := range c.Running() {
 		conn := c.Conn(s.Index)
@@ -36,11 +47,5 @@ func (c *Cluster) Backups() (status *adminv1.BackupStatus, runner *Server) {
 		}
 		answers = append(answers, answer)
 	}
-	status = views.MergeBackups(answers...)
-	for _, s := range c.Servers {
-		if string(s.Node().Self().ID) == status.GetRunner() {
-			runner = s
-		}
-	}
-	return status, runner
+	return answers
 }

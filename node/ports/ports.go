@@ -174,6 +174,13 @@ func (p *Ports) RunSentinel(ctx context.Context) {
 	p.sentinel.Run(ctx, clients)
 }
 
+// ApplyRole disconnects subscribers unless the cluster is a primary. Other clients get errors.
+func (p *Ports) ApplyRole(role shardmap.SiteRole) {
+	if p.redis != nil && role != shardmap.Primary {
+		p.redis.DropSubscribers(errors.New("the cluster is not the primary"))
+	}
+}
+
 // notReady says why clients should use another node. Unlike the admin listener's readiness, it
 // includes the cluster version that the ports need, and does not look at every replica.
 func (p *Ports) notReady() string {

@@ -69,9 +69,13 @@ func PlanSystem(s *Survey, req Request) (p SystemPlan, err error) {
 		}
 	}
 	fences := slices.DeleteFunc(slices.Clone(s.Map.Fences()), func(f shardmap.Fence) bool { return f.Shard == shardmap.SystemShard })
+	site := s.Map.Site()
+	if site.Epoch != 0 {
+		site.Epoch = version
+	}
 	p.Map, err = shardmap.NewMap(shardmap.MapSpec{
 		Epoch: version, ClusterID: s.Map.ClusterID(), ReplicationFactor: s.Map.ReplicationFactor(), Level: level, Restoring: s.Map.Restoring(),
-		Settings: s.Map.Settings(), Purged: s.Map.Purged(),
+		Settings: s.Map.Settings(), Purged: s.Map.Purged(), Site: site,
 		Nodes: s.Map.Nodes(), Records: append(records, p.Record),
 		Fences: append(fences, shardmap.Fence{Shard: shardmap.SystemShard, Arc: shardmap.SystemArc, ArcEpoch: version}),
 	})

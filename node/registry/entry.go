@@ -280,6 +280,12 @@ func (c *contents) add(k, value []byte, version uint64) error {
 			return kverr.New(kverr.Format, "system shard: %s: %w", key, err)
 		}
 		c.spec.Level = level
+	case key == siteKey:
+		site, err := SiteOf(value, version)
+		if err != nil {
+			return err
+		}
+		c.spec.Site = site
 	case key == restoringKey:
 		c.spec.Restoring = string(value)
 	default:

@@ -44,6 +44,9 @@ func RebuiltEntries(m *shardmap.Map, lastShard shardmap.ShardID, lastReplica sha
 	for _, f := range m.Fences() {
 		entries = append(entries, FenceEntry(f))
 	}
+	if m.Site().Epoch != 0 {
+		entries = append(entries, SiteEntry(m.Site()))
+	}
 	if len(m.Purged()) > 0 {
 		entries = append(entries, PurgeEntry(m.Purged()))
 	}

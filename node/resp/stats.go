@@ -19,7 +19,7 @@ import (
 // its user's data, and every user may send INFO.
 var errorCodes = [...]string{
 	"APPLIED", "BUSYGROUP", "CROSSSLOT", "ERR", "EXECABORT", "MOVED", "NOAUTH", "NODB", "NOGROUP", "NOPERM",
-	"NOPROTO", "NOSCRIPT", "NOTBUSY", "OOM", "OUTCOMEUNKNOWN", command.CodeTooLarge, "TRYAGAIN", "UNSUPPORTED",
+	"NOPROTO", "NOSCRIPT", "NOTBUSY", "OOM", "OUTCOMEUNKNOWN", "READONLY", command.CodeTooLarge, "TRYAGAIN", "UNSUPPORTED",
 	"WRONGPASS", "WRONGTYPE", "OTHER",
 }
 

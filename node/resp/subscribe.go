@@ -162,6 +162,18 @@ func (c *conn) checkDelivery(d pubsub.Delivery) error {
 	return c.checkChannel(kvserver.VerbSubscribe, d.Channel)
 }
 
+// DropSubscribers disconnects the clients that would otherwise wait for messages without getting an error.
+func (s *Server) DropSubscribers(reason error) {
+	for _, c := range s.connections() {
+		c.identity.Lock()
+		subscribed := slices.Max(c.identity.topics[:]) > 0
+		c.identity.Unlock()
+		if subscribed {
+			c.dropSubscriber(reason)
+		}
+	}
+}
+
 // dropSubscriber may be called from any goroutine.
 func (c *conn) dropSubscriber(reason error) {
 	c.stats.droppedSubscribers.Add(1)

@@ -68,6 +68,7 @@ type Sources struct {
 	Ports         *ports.Ports
 	Controller    *controller.Controller
 	Backups       *backupjob.Job
+	Standby       func() *adminv1.StandbyStatus
 	DeleteJobs    func() []*adminv1.DeleteJob
 	Verifications *verification.Results
 
@@ -113,7 +114,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	resp.RefusedCommands = rep.o.Ports.Refusals().Repeated()
 	resp.Usage, resp.Restarted = rep.usage(), rep.o.Restarted
 	resp.ClockOffsetUs = rep.clockCheck.Offset().Microseconds()
-	resp.Backups, resp.DeleteJobs = rep.o.Backups.Status(), rep.o.DeleteJobs()
+	resp.Backups, resp.DeleteJobs, resp.Standby = rep.o.Backups.Status(), rep.o.DeleteJobs(), rep.o.Standby()
 	if rep.o.Security != nil {
 		resp.Certificate = rep.certificate()
 	}

@@ -55,6 +55,7 @@ var kinds = []Kind{
 	{Name: "settings", Tests: "TestCS2_SettingChanges", Quick: 1, Full: 2, Round: 3, Share: 1},
 	{Name: "skew", Tests: "TestClockSkew", Quick: 2, Full: 2, Round: 6, Share: 1},
 	{Name: "slow-followers", Tests: "TestFC.*", Full: 2, Round: 1, Share: 1},
+	{Name: "standby", Tests: "TestSB1_StandbyUnderFaults", Full: 2, Round: 6, Share: 1},
 	{Name: "storms", Tests: "TestStorms", Quick: 1, Full: 3, Round: 2, Share: 1},
 	{Name: "trims", Tests: "TestCO6_TrimsUnderFaults", Full: 1, Round: 3, Share: 1},
 	{Name: "txn-rollbacks", Tests: "TestTransactionsDuringARollback.*", Full: 3, Round: 3, Share: 1},

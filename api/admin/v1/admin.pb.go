@@ -2531,7 +2531,8 @@ type ClusterStatusResponse struct {
 	// Absent if there has never been a backup schedule.
 	Backups *BackupStatus `protobuf:"bytes,40,opt,name=backups,proto3" json:"backups,omitempty"`
 	// Those that are running.
-	DeleteJobs    []*DeleteJob `protobuf:"bytes,96,rep,name=delete_jobs,json=deleteJobs,proto3" json:"delete_jobs,omitempty"`
+	DeleteJobs    []*DeleteJob   `protobuf:"bytes,96,rep,name=delete_jobs,json=deleteJobs,proto3" json:"delete_jobs,omitempty"`
+	Standby       *StandbyStatus `protobuf:"bytes,98,opt,name=standby,proto3" json:"standby,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2625,6 +2626,13 @@ func (x *ClusterStatusResponse) GetBackups() *BackupStatus {
 func (x *ClusterStatusResponse) GetDeleteJobs() []*DeleteJob {
 	if x != nil {
 		return x.DeleteJobs
+	}
+	return nil
+}
+
+func (x *ClusterStatusResponse) GetStandby() *StandbyStatus {
+	if x != nil {
+		return x.Standby
 	}
 	return nil
 }
@@ -3781,7 +3789,8 @@ type NodeStatusResponse struct {
 	// Absent if there has never been a backup schedule.
 	Backups *BackupStatus `protobuf:"bytes,40,opt,name=backups,proto3" json:"backups,omitempty"`
 	// Those that this node coordinates.
-	DeleteJobs []*DeleteJob `protobuf:"bytes,96,rep,name=delete_jobs,json=deleteJobs,proto3" json:"delete_jobs,omitempty"`
+	DeleteJobs []*DeleteJob   `protobuf:"bytes,96,rep,name=delete_jobs,json=deleteJobs,proto3" json:"delete_jobs,omitempty"`
+	Standby    *StandbyStatus `protobuf:"bytes,98,opt,name=standby,proto3" json:"standby,omitempty"`
 	// Absent before release 0.4.0.
 	Usage *NodeUsage `protobuf:"bytes,50,opt,name=usage,proto3" json:"usage,omitempty"`
 	// The node was already a member of the cluster when its process started.
@@ -3998,6 +4007,13 @@ func (x *NodeStatusResponse) GetBackups() *BackupStatus {
 func (x *NodeStatusResponse) GetDeleteJobs() []*DeleteJob {
 	if x != nil {
 		return x.DeleteJobs
+	}
+	return nil
+}
+
+func (x *NodeStatusResponse) GetStandby() *StandbyStatus {
+	if x != nil {
+		return x.Standby
 	}
 	return nil
 }
@@ -5803,7 +5819,7 @@ var File_admin_v1_admin_proto protoreflect.FileDescriptor
 
 const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x16admin/v1/clients.proto\x1a\x12admin/v1/cut.proto\x1a\x19admin/v1/deletejobs.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x17admin/v1/setaside.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
+	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x16admin/v1/clients.proto\x1a\x12admin/v1/cut.proto\x1a\x19admin/v1/deletejobs.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x17admin/v1/setaside.proto\x1a\x16admin/v1/standby.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
 	"\vAccessTable\x12(\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x14.admin.v1.AccessModeR\x04mode\x12*\n" +
 	"\x05users\x18\x02 \x03(\v2\x14.admin.v1.AccessUserR\x05users\x12*\n" +
@@ -5958,7 +5974,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x12replication_factor\x18\x03 \x01(\rR\x11replicationFactor\x12%\n" +
 	"\x05nodes\x18\x04 \x03(\v2\x0f.kv.v1.NodeInfoR\x05nodes\x12\x18\n" +
 	"\aresumed\x18\x05 \x01(\bR\aresumed\"\x16\n" +
-	"\x14ClusterStatusRequest\"\xfb\x02\n" +
+	"\x14ClusterStatusRequest\"\xae\x03\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -5970,7 +5986,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\trestoring\x18\a \x01(\tR\trestoring\x120\n" +
 	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x124\n" +
 	"\vdelete_jobs\x18` \x03(\v2\x13.admin.v1.DeleteJobR\n" +
-	"deleteJobs\"\xcc\t\n" +
+	"deleteJobs\x121\n" +
+	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\"\xcc\t\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -6095,8 +6112,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xd9\n" +
-	"\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x8c\v\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -6127,7 +6143,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04flow\x18\x16 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x120\n" +
 	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x124\n" +
 	"\vdelete_jobs\x18` \x03(\v2\x13.admin.v1.DeleteJobR\n" +
-	"deleteJobs\x12)\n" +
+	"deleteJobs\x121\n" +
+	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\x12)\n" +
 	"\x05usage\x182 \x01(\v2\x13.admin.v1.NodeUsageR\x05usage\x12\x1c\n" +
 	"\trestarted\x183 \x01(\bR\trestarted\x126\n" +
 	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x121\n" +
@@ -6454,27 +6471,28 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*v1.NodeInfo)(nil),                  // 81: kv.v1.NodeInfo
 	(*BackupStatus)(nil),                 // 82: admin.v1.BackupStatus
 	(*DeleteJob)(nil),                    // 83: admin.v1.DeleteJob
-	(*SetAsideReplica)(nil),              // 84: admin.v1.SetAsideReplica
-	(*TrafficRequest)(nil),               // 85: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 86: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 87: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 88: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 89: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 90: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 91: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 92: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 93: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 94: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 95: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 96: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 97: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 98: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 99: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 100: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 101: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 102: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 103: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 104: admin.v1.MarkRestoreResponse
+	(*StandbyStatus)(nil),                // 84: admin.v1.StandbyStatus
+	(*SetAsideReplica)(nil),              // 85: admin.v1.SetAsideReplica
+	(*TrafficRequest)(nil),               // 86: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 87: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 88: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 89: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 90: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 91: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 92: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 93: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 94: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 95: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 96: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 97: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 98: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 99: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 100: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 101: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 102: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 103: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 104: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 105: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -6506,112 +6524,114 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	44,  // 26: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
 	82,  // 27: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
 	83,  // 28: admin.v1.ClusterStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	81,  // 29: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	58,  // 30: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,   // 31: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	43,  // 32: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	57,  // 33: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	76,  // 34: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	55,  // 35: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	54,  // 36: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	84,  // 37: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
-	53,  // 38: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
-	2,   // 39: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	80,  // 40: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	45,  // 41: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	70,  // 42: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	46,  // 43: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	47,  // 44: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	50,  // 45: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	81,  // 46: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	45,  // 47: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	59,  // 48: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	58,  // 49: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	43,  // 50: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	57,  // 51: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	12,  // 52: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	70,  // 53: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	77,  // 54: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	55,  // 55: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	82,  // 56: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	83,  // 57: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	54,  // 58: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	84,  // 59: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
-	53,  // 60: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
-	56,  // 61: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 62: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	78,  // 63: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	70,  // 64: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	80,  // 65: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	38,  // 66: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	40,  // 67: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	51,  // 68: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	48,  // 69: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	85,  // 70: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	86,  // 71: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	87,  // 72: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	88,  // 73: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	60,  // 74: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	62,  // 75: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	64,  // 76: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	66,  // 77: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	68,  // 78: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	72,  // 79: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	74,  // 80: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	32,  // 81: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	34,  // 82: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	36,  // 83: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	30,  // 84: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	19,  // 85: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	21,  // 86: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	23,  // 87: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	27,  // 88: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	16,  // 89: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	89,  // 90: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	90,  // 91: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	10,  // 92: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	13,  // 93: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	91,  // 94: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	92,  // 95: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	93,  // 96: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	94,  // 97: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	39,  // 98: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	41,  // 99: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	52,  // 100: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	49,  // 101: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	95,  // 102: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	96,  // 103: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	97,  // 104: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	98,  // 105: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	61,  // 106: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	63,  // 107: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	65,  // 108: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	67,  // 109: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	69,  // 110: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	73,  // 111: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	75,  // 112: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	33,  // 113: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	35,  // 114: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	37,  // 115: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	31,  // 116: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	20,  // 117: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	22,  // 118: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	24,  // 119: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	28,  // 120: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	17,  // 121: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	99,  // 122: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	100, // 123: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	11,  // 124: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	14,  // 125: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	101, // 126: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	102, // 127: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	103, // 128: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	104, // 129: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	98,  // [98:130] is the sub-list for method output_type
-	66,  // [66:98] is the sub-list for method input_type
-	66,  // [66:66] is the sub-list for extension type_name
-	66,  // [66:66] is the sub-list for extension extendee
-	0,   // [0:66] is the sub-list for field type_name
+	84,  // 29: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	81,  // 30: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	58,  // 31: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,   // 32: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	43,  // 33: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	57,  // 34: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	76,  // 35: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	55,  // 36: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	54,  // 37: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	85,  // 38: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	53,  // 39: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
+	2,   // 40: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	80,  // 41: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	45,  // 42: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	70,  // 43: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	46,  // 44: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	47,  // 45: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	50,  // 46: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	81,  // 47: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	45,  // 48: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	59,  // 49: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	58,  // 50: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	43,  // 51: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	57,  // 52: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	12,  // 53: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	70,  // 54: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	77,  // 55: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	55,  // 56: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	82,  // 57: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	83,  // 58: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	84,  // 59: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	54,  // 60: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	85,  // 61: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	53,  // 62: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
+	56,  // 63: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 64: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	78,  // 65: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	70,  // 66: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	80,  // 67: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	38,  // 68: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	40,  // 69: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	51,  // 70: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	48,  // 71: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	86,  // 72: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	87,  // 73: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	88,  // 74: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	89,  // 75: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	60,  // 76: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	62,  // 77: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	64,  // 78: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	66,  // 79: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	68,  // 80: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	72,  // 81: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	74,  // 82: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	32,  // 83: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	34,  // 84: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	36,  // 85: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	30,  // 86: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 87: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 88: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 89: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	27,  // 90: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 91: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	90,  // 92: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	91,  // 93: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 94: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 95: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	92,  // 96: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	93,  // 97: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	94,  // 98: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	95,  // 99: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	39,  // 100: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	41,  // 101: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	52,  // 102: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	49,  // 103: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	96,  // 104: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	97,  // 105: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	98,  // 106: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	99,  // 107: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	61,  // 108: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	63,  // 109: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	65,  // 110: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	67,  // 111: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	69,  // 112: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	73,  // 113: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	75,  // 114: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	33,  // 115: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	35,  // 116: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	37,  // 117: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	31,  // 118: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 119: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 120: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 121: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	28,  // 122: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 123: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	100, // 124: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	101, // 125: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 126: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 127: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	102, // 128: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	103, // 129: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	104, // 130: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	105, // 131: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	100, // [100:132] is the sub-list for method output_type
+	68,  // [68:100] is the sub-list for method input_type
+	68,  // [68:68] is the sub-list for extension type_name
+	68,  // [68:68] is the sub-list for extension extendee
+	0,   // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -6626,6 +6646,7 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_lease_proto_init()
 	file_admin_v1_recovery_proto_init()
 	file_admin_v1_setaside_proto_init()
+	file_admin_v1_standby_proto_init()
 	file_admin_v1_traffic_proto_init()
 	file_admin_v1_admin_proto_msgTypes[41].OneofWrappers = []any{}
 	file_admin_v1_admin_proto_msgTypes[54].OneofWrappers = []any{}

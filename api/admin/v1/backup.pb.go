@@ -123,9 +123,11 @@ type BackupSchedule struct {
 	// Record every change between the backups too.
 	Continuous bool `protobuf:"varint,4,opt,name=continuous,proto3" json:"continuous,omitempty"`
 	// The most bytes per second that a backup reads; 0 is unlimited.
-	Rate          int64 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Rate int64 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
+	// How often recorded changes are saved; 0 means every minute.
+	ChangesEveryUs int64 `protobuf:"varint,6,opt,name=changes_every_us,json=changesEveryUs,proto3" json:"changes_every_us,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *BackupSchedule) Reset() {
@@ -189,6 +191,13 @@ func (x *BackupSchedule) GetContinuous() bool {
 func (x *BackupSchedule) GetRate() int64 {
 	if x != nil {
 		return x.Rate
+	}
+	return 0
+}
+
+func (x *BackupSchedule) GetChangesEveryUs() int64 {
+	if x != nil {
+		return x.ChangesEveryUs
 	}
 	return 0
 }
@@ -389,7 +398,9 @@ type BackupProgress struct {
 	// has "lease" if its node could not store the lease.
 	Failures map[string]string `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The known gaps in the recorded changes, oldest first.
-	Gaps          []*RecordingGap `protobuf:"bytes,7,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	Gaps []*RecordingGap `protobuf:"bytes,7,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	// The epoch of the latest role (kv.v1.Site) that the recorded changes show.
+	SiteEpoch     uint64 `protobuf:"varint,8,opt,name=site_epoch,json=siteEpoch,proto3" json:"site_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -471,6 +482,13 @@ func (x *BackupProgress) GetGaps() []*RecordingGap {
 		return x.Gaps
 	}
 	return nil
+}
+
+func (x *BackupProgress) GetSiteEpoch() uint64 {
+	if x != nil {
+		return x.SiteEpoch
+	}
+	return 0
 }
 
 // RecordingGap says that the times between two restorable ones cannot be restored.
@@ -729,7 +747,7 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\x12ClusterTimeRequest\"F\n" +
 	"\x13ClusterTimeResponse\x12\x17\n" +
 	"\aunix_us\x18\x01 \x01(\x03R\x06unixUs\x12\x16\n" +
-	"\x06agreed\x18\x02 \x01(\bR\x06agreed\"\x94\x01\n" +
+	"\x06agreed\x18\x02 \x01(\bR\x06agreed\"\xbe\x01\n" +
 	"\x0eBackupSchedule\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x19\n" +
 	"\bevery_us\x18\x02 \x01(\x03R\aeveryUs\x12\x17\n" +
@@ -737,7 +755,8 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\n" +
 	"continuous\x18\x04 \x01(\bR\n" +
 	"continuous\x12\x12\n" +
-	"\x04rate\x18\x05 \x01(\x03R\x04rate\"P\n" +
+	"\x04rate\x18\x05 \x01(\x03R\x04rate\x12(\n" +
+	"\x10changes_every_us\x18\x06 \x01(\x03R\x0echangesEveryUs\"P\n" +
 	"\x18SetBackupScheduleRequest\x124\n" +
 	"\bschedule\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\bschedule\"W\n" +
 	"\x19SetBackupScheduleResponse\x12\x1c\n" +
@@ -745,7 +764,7 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\tencrypted\x18\x02 \x01(\bR\tencrypted\"\x1d\n" +
 	"\x1bRemoveBackupScheduleRequest\"R\n" +
 	"\x1cRemoveBackupScheduleResponse\x122\n" +
-	"\aremoved\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\aremoved\"\xf8\x02\n" +
+	"\aremoved\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\aremoved\"\x97\x03\n" +
 	"\x0eBackupProgress\x12\x19\n" +
 	"\bsince_us\x18\x01 \x01(\x03R\asinceUs\x12-\n" +
 	"\x04last\x18\x02 \x01(\v2\x19.admin.v1.ScheduledBackupR\x04last\x12(\n" +
@@ -753,7 +772,9 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\x10changes_until_us\x18\x04 \x01(\x03R\x0echangesUntilUs\x12\x1b\n" +
 	"\tpruned_us\x18\x05 \x01(\x03R\bprunedUs\x12B\n" +
 	"\bfailures\x18\x06 \x03(\v2&.admin.v1.BackupProgress.FailuresEntryR\bfailures\x12*\n" +
-	"\x04gaps\x18\a \x03(\v2\x16.admin.v1.RecordingGapR\x04gaps\x1a;\n" +
+	"\x04gaps\x18\a \x03(\v2\x16.admin.v1.RecordingGapR\x04gaps\x12\x1d\n" +
+	"\n" +
+	"site_epoch\x18\b \x01(\x04R\tsiteEpoch\x1a;\n" +
 	"\rFailuresEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"<\n" +

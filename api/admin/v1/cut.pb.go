@@ -86,9 +86,11 @@ type CreateCutResponse struct {
 	// The cluster settings as of the cut.
 	Settings map[string]string `protobuf:"bytes,30,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// A majority of several clocks agrees on unix_us.
-	TimeAgreed    bool `protobuf:"varint,31,opt,name=time_agreed,json=timeAgreed,proto3" json:"time_agreed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TimeAgreed bool `protobuf:"varint,31,opt,name=time_agreed,json=timeAgreed,proto3" json:"time_agreed,omitempty"`
+	// The cluster whose standby this one was, if any.
+	SourceClusterId string `protobuf:"bytes,32,opt,name=source_cluster_id,json=sourceClusterId,proto3" json:"source_cluster_id,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *CreateCutResponse) Reset() {
@@ -175,6 +177,13 @@ func (x *CreateCutResponse) GetTimeAgreed() bool {
 		return x.TimeAgreed
 	}
 	return false
+}
+
+func (x *CreateCutResponse) GetSourceClusterId() string {
+	if x != nil {
+		return x.SourceClusterId
+	}
+	return ""
 }
 
 type CutShard struct {
@@ -778,7 +787,7 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"\x12admin/v1/cut.proto\x12\badmin.v1\"1\n" +
 	"\x10CreateCutRequest\x12\x1d\n" +
 	"\n" +
-	"for_export\x18\x01 \x01(\bR\tforExport\"\xf7\x02\n" +
+	"for_export\x18\x01 \x01(\bR\tforExport\"\xa3\x03\n" +
 	"\x11CreateCutResponse\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x1d\n" +
 	"\n" +
@@ -790,7 +799,8 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"slotRanges\x12E\n" +
 	"\bsettings\x18\x1e \x03(\v2).admin.v1.CreateCutResponse.SettingsEntryR\bsettings\x12\x1f\n" +
 	"\vtime_agreed\x18\x1f \x01(\bR\n" +
-	"timeAgreed\x1a;\n" +
+	"timeAgreed\x12*\n" +
+	"\x11source_cluster_id\x18  \x01(\tR\x0fsourceClusterId\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +

@@ -5343,7 +5343,9 @@ type ShardMap struct {
 	// The cluster settings by name, also for nodes only.
 	Settings map[string]string `protobuf:"bytes,30,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The latest purge of the change history in slot order, also for nodes only.
-	Purged        []*PurgeFloor `protobuf:"bytes,31,rep,name=purged,proto3" json:"purged,omitempty"`
+	Purged []*PurgeFloor `protobuf:"bytes,31,rep,name=purged,proto3" json:"purged,omitempty"`
+	// Absent if the cluster has always been a primary.
+	Site          *Site `protobuf:"bytes,32,opt,name=site,proto3" json:"site,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5448,6 +5450,86 @@ func (x *ShardMap) GetPurged() []*PurgeFloor {
 	return nil
 }
 
+func (x *ShardMap) GetSite() *Site {
+	if x != nil {
+		return x.Site
+	}
+	return nil
+}
+
+// Site is a cluster's role in disaster recovery.
+type Site struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty for a primary, and otherwise "standby", "demoting", "demoted", "resuming" or "replaced".
+	Role string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
+	// The map epoch at which it last changed.
+	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The ID of the cluster that this one follows or has followed.
+	Source string `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
+	// The ID of the cluster that has replaced this one.
+	Successor     string `protobuf:"bytes,4,opt,name=successor,proto3" json:"successor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Site) Reset() {
+	*x = Site{}
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Site) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Site) ProtoMessage() {}
+
+func (x *Site) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Site.ProtoReflect.Descriptor instead.
+func (*Site) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *Site) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *Site) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Site) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Site) GetSuccessor() string {
+	if x != nil {
+		return x.Successor
+	}
+	return ""
+}
+
 // PurgeFloor says that the changes of some slots are purged up to and including a version.
 type PurgeFloor struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5459,7 +5541,7 @@ type PurgeFloor struct {
 
 func (x *PurgeFloor) Reset() {
 	*x = PurgeFloor{}
-	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	mi := &file_kv_v1_kv_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5471,7 +5553,7 @@ func (x *PurgeFloor) String() string {
 func (*PurgeFloor) ProtoMessage() {}
 
 func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	mi := &file_kv_v1_kv_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5484,7 +5566,7 @@ func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeFloor.ProtoReflect.Descriptor instead.
 func (*PurgeFloor) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PurgeFloor) GetArc() *Arc {
@@ -5514,7 +5596,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_kv_v1_kv_proto_msgTypes[46]
+	mi := &file_kv_v1_kv_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5526,7 +5608,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[46]
+	mi := &file_kv_v1_kv_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5539,7 +5621,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{46}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Fence) GetShard() uint64 {
@@ -6025,7 +6107,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"may_return\x18\a \x01(\bR\tmayReturn\x12\x1a\n" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x12*\n" +
-	"\x11cordoned_until_us\x18- \x01(\x04R\x0fcordonedUntilUsJ\x04\b\t\x10\x10\"\xc4\x03\n" +
+	"\x11cordoned_until_us\x18- \x01(\x04R\x0fcordonedUntilUsJ\x04\b\t\x10\x10\"\xe5\x03\n" +
 	"\bShardMap\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x1d\n" +
 	"\n" +
@@ -6037,10 +6119,16 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\trestoring\x18\a \x01(\tR\trestoring\x12$\n" +
 	"\x06fences\x18\x10 \x03(\v2\f.kv.v1.FenceR\x06fences\x129\n" +
 	"\bsettings\x18\x1e \x03(\v2\x1d.kv.v1.ShardMap.SettingsEntryR\bsettings\x12)\n" +
-	"\x06purged\x18\x1f \x03(\v2\x11.kv.v1.PurgeFloorR\x06purged\x1a;\n" +
+	"\x06purged\x18\x1f \x03(\v2\x11.kv.v1.PurgeFloorR\x06purged\x12\x1f\n" +
+	"\x04site\x18  \x01(\v2\v.kv.v1.SiteR\x04site\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\b\x10\x10\"D\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\b\x10\x10\"f\n" +
+	"\x04Site\x12\x12\n" +
+	"\x04role\x18\x01 \x01(\tR\x04role\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\x12\x1c\n" +
+	"\tsuccessor\x18\x04 \x01(\tR\tsuccessor\"D\n" +
 	"\n" +
 	"PurgeFloor\x12\x1c\n" +
 	"\x03arc\x18\x01 \x01(\v2\n" +
@@ -6188,7 +6276,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(LeaseResult)(0),       // 0: kv.v1.LeaseResult
 	(OperationKind)(0),     // 1: kv.v1.OperationKind
@@ -6247,9 +6335,10 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*LeaderHint)(nil),     // 54: kv.v1.LeaderHint
 	(*NodeInfo)(nil),       // 55: kv.v1.NodeInfo
 	(*ShardMap)(nil),       // 56: kv.v1.ShardMap
-	(*PurgeFloor)(nil),     // 57: kv.v1.PurgeFloor
-	(*Fence)(nil),          // 58: kv.v1.Fence
-	nil,                    // 59: kv.v1.ShardMap.SettingsEntry
+	(*Site)(nil),           // 57: kv.v1.Site
+	(*PurgeFloor)(nil),     // 58: kv.v1.PurgeFloor
+	(*Fence)(nil),          // 59: kv.v1.Fence
+	nil,                    // 60: kv.v1.ShardMap.SettingsEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	15, // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
@@ -6336,34 +6425,35 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	52, // 81: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
 	53, // 82: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
 	55, // 83: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	58, // 84: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	59, // 85: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	57, // 86: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
-	51, // 87: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
-	51, // 88: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12, // 89: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	31, // 90: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	33, // 91: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	35, // 92: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	37, // 93: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	39, // 94: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	41, // 95: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	43, // 96: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	46, // 97: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16, // 98: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	32, // 99: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	34, // 100: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	36, // 101: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	38, // 102: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	40, // 103: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	42, // 104: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	45, // 105: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	49, // 106: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	98, // [98:107] is the sub-list for method output_type
-	89, // [89:98] is the sub-list for method input_type
-	89, // [89:89] is the sub-list for extension type_name
-	89, // [89:89] is the sub-list for extension extendee
-	0,  // [0:89] is the sub-list for field type_name
+	59, // 84: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	60, // 85: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	58, // 86: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
+	57, // 87: kv.v1.ShardMap.site:type_name -> kv.v1.Site
+	51, // 88: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
+	51, // 89: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12, // 90: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	31, // 91: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	33, // 92: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	35, // 93: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	37, // 94: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	39, // 95: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	41, // 96: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	43, // 97: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	46, // 98: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16, // 99: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	32, // 100: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	34, // 101: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	36, // 102: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	38, // 103: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	40, // 104: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	42, // 105: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	45, // 106: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	49, // 107: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	99, // [99:108] is the sub-list for method output_type
+	90, // [90:99] is the sub-list for method input_type
+	90, // [90:90] is the sub-list for extension type_name
+	90, // [90:90] is the sub-list for extension extendee
+	0,  // [0:90] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -6377,7 +6467,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   48,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -70,6 +70,8 @@ func failure(e *kvv1.Error) protocol.Value {
 		code = CodeTooLarge
 	case kverr.Unavailable, kverr.Overloaded, kverr.Deadline, kverr.Closed, kverr.NotLeader, kverr.WrongShard, kverr.NotInitialized, kverr.Expired:
 		code = "TRYAGAIN"
+	case kverr.WrongCluster: // as from a former Redis master, after which many clients reconnect
+		code = "READONLY"
 	case kverr.NoSpace:
 		code = "OOM"
 	case kverr.Denied:

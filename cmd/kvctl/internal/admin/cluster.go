@@ -44,6 +44,7 @@ type Conn struct {
 	adminv1.RestoresClient
 	adminv1.SetAsideClient
 	adminv1.SettingsClient
+	adminv1.StandbyClient
 	close func()
 }
 
@@ -70,6 +71,7 @@ func (c *Cluster) open(address string) (Conn, error) {
 		adminv1.NewAdminClient(conn), adminv1.NewBackupsClient(conn), adminv1.NewClientsClient(conn), adminv1.NewDeleteJobsClient(conn),
 		adminv1.NewHistoryClient(conn),
 		adminv1.NewMaintenanceClient(conn), adminv1.NewRestoresClient(conn), adminv1.NewSetAsideClient(conn), adminv1.NewSettingsClient(conn),
+		adminv1.NewStandbyClient(conn),
 		func() { conn.Close() },
 	}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
@@ -53,6 +54,8 @@ func (a Advisor) Hint(err error) string {
 			"kvctl txn --cross-slot allows keys in any slots"
 	case errors.Is(err, client.ErrNotInitialized), errors.Is(err, kverr.NotInitialized):
 		return "form the cluster with: kvctl cluster init"
+	case errors.Is(err, client.ErrWrongCluster) && a.refusesClients():
+		return "see kvctl standby status, and use the endpoints of the primary"
 	case errors.Is(err, client.ErrWrongCluster) && a.Cluster.Target.ClusterID == "":
 		return "remove the other cluster's endpoints, then pin the intended cluster's id with: kvctl cluster context NAME"
 	case errors.Is(err, client.ErrWrongCluster), errors.Is(err, kverr.WrongCluster) && a.Cluster.Target.ClusterID != "":
@@ -141,4 +144,12 @@ func LocalCommand(dir, verb string) string {
 		return "kvctl local " + verb
 	}
 	return "kvctl local " + verb + " --dir " + output.ShellQuote(dir)
+}
+
+// refusesClients reports whether the cluster has a role other than that of a primary.
+func (a Advisor) refusesClients() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	status, err := admin.Call(ctx, a.Cluster.Member(), admin.Conn.NodeStatus, &adminv1.NodeStatusRequest{})
+	return err == nil && status.GetStandby().GetSite().GetRole() != ""
 }

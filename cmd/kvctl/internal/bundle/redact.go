@@ -46,6 +46,14 @@ func redactText(m proto.Message) {
 		}
 	case *adminv1.BackupStatus:
 		omitAll(m.GetUnusable())
+	case *adminv1.StandbyStatus:
+		if m.GetProblem() != "" {
+			m.Problem = omitted
+		}
+	case *adminv1.Promotion:
+		for i := range m.GetWarnings() {
+			m.Warnings[i] = omitted
+		}
 	case *adminv1.BackupProgress:
 		omitAll(m.GetFailures())
 	case *adminv1.Event:

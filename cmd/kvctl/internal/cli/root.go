@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/node"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/settings"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/shard"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/standby"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/torture"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/transfer"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -57,7 +58,7 @@ To get started:
 	group("data", env.InDatabase(keys.Commands(env)...)...)
 	group("data", env.InDatabase(lock.Command(env), inspect.LocateCommand(env))...)
 	group("data", keys.JobCommand(env), transfer.ExportCommand(env), transfer.ImportCommand(env))
-	group("clusters", cluster.Command(env), node.Command(env), shard.Command(env), settings.Command(env), backup.Command(env))
+	group("clusters", cluster.Command(env), node.Command(env), shard.Command(env), settings.Command(env), backup.Command(env), standby.Command(env))
 	group("clusters", inspect.TopCommand(env), inspect.CacheCommand(env), inspect.SlowlogCommand(env), inspect.ClientsCommand(env))
 	group("clusters", access.Command(env), access.UserCommand(env), access.RoleCommand(env))
 	group("clusters", cmdline.Offline(cert.Command(env)), cmdline.Offline(local.Command(env)))

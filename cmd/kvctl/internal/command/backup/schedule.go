@@ -37,6 +37,7 @@ func scheduleCommand(env *cmdenv.Env) *cobra.Command {
 type scheduleFlags struct {
 	to, every, keep, rate string
 	continuous            bool
+	changesEvery          time.Duration
 }
 
 func setScheduleCommand(env *cmdenv.Env) *cobra.Command {
@@ -70,6 +71,7 @@ It needs the grant permission.`,
 	cmd.Flags().StringVar(&f.every, "every", "1h", "time between backups, such as 15m, 6h or 1d")
 	cmd.Flags().StringVar(&f.keep, "keep", "", "how long backups stay restorable, such as 36h, 30d or 8w (default forever)")
 	cmd.Flags().BoolVar(&f.continuous, "continuous", false, "also record every change, for point-in-time recovery")
+	cmd.Flags().DurationVar(&f.changesEvery, "changes-every", 0, "how often the recorded changes are saved, from 1s for a standby to 1m (default 1m)")
 	return cmd
 }
 
@@ -86,6 +88,7 @@ func (f scheduleFlags) parse() (*adminv1.BackupSchedule, error) {
 		}
 	}
 	s := &adminv1.BackupSchedule{Location: f.to, EveryUs: every.Microseconds(), KeepUs: keep.Microseconds(), Continuous: f.continuous}
+	s.ChangesEveryUs = f.changesEvery.Microseconds()
 	if s.Rate, err = backups.ParseRate(f.rate); err != nil {
 		return nil, err
 	}
@@ -110,6 +113,12 @@ func setSchedule(ctx context.Context, env *cmdenv.Env, s *adminv1.BackupSchedule
 	}
 	if previous.Continuous && !s.GetContinuous() {
 		env.Out.Note("warning: changes are no longer recorded, so point-in-time recovery ends now; to keep it, repeat the command with --continuous")
+	}
+	if previous.ChangesEvery != 0 && s.GetContinuous() && s.GetChangesEveryUs() == 0 {
+		env.Out.Note("warning: without --changes-every, a standby can be a minute behind")
+	}
+	if previous.ChangesEvery != 0 && previous.Location != s.GetLocation() {
+		env.Out.Note("warning: a standby of %s gets no more changes; create one for the new location", previous.Location)
 	}
 	inherited := previous.Location == s.GetLocation() && previous.Last != nil && previous.Last.Encrypted
 	if !done.GetEncrypted() && !inherited {
@@ -208,6 +217,9 @@ func describeSchedule(b *health.Backups, system *health.Shard) string {
 	if b.Continuous {
 		if changes = cmp.Or(unknown, "none recorded yet"); !b.ChangesUntil.IsZero() {
 			changes = "recorded until " + b.ChangesUntil.Format(time.RFC3339)
+		}
+		if b.ChangesEvery != 0 {
+			changes += ", saved every " + output.Period(b.ChangesEvery)
 		}
 		for _, gap := range b.Gaps {
 			changes += "\ngap          " + gap.String()

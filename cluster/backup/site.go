@@ -1,0 +1,108 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// This file has what a primary and its standby tell each other through the location (ADR 0098).
+
+// SiteInfo describes the cluster that has written a segment.
+type SiteInfo struct {
+	// Epoch is that of its role. The segment reaches a position from after the role took effect.
+	Epoch uint64 `json:"epoch,omitempty"`
+	// Final says that the cluster is demoted, so no acknowledged write follows the segment.
+	Final bool `json:"final,omitempty"`
+	// AccessVersion rises with each change of the users and roles. It is 0 if they are unknown.
+	AccessVersion uint64            `json:"access_version,omitempty"`
+	Settings      map[string]string `json:"settings,omitempty"`
+	Every         time.Duration     `json:"every_ns"` // the interval between segments
+}
+
+// SiteFunc returns the current description of a cluster, and its users and roles.
+type SiteFunc func() (SiteInfo, *adminv1.AccessTable)
+
+// describeSite completes a segment. Only the first one with a version of the users and roles has their table.
+func (f *follower) describeSite(s *Segment, key recipients) error {
+	if f.o.Site == nil {
+		return nil
+	}
+	if f.next != nil && f.next.at.within(positionOf(f.at)) {
+		f.reachedSite = f.next.site
+	}
+	info, table := f.o.Site()
+	info.Epoch, info.Final, info.Every = f.reachedSite.Epoch, f.reachedSite.Final, f.o.Every
+	s.Site = &info
+	if info.AccessVersion == f.storedAccess {
+		return nil
+	}
+	data, err := proto.Marshal(table)
+	if err == nil {
+		data, err = key.seal(data)
+	}
+	s.Access = &StoredAccess{data}
+	return err
+}
+
+// NoticeName returns the name of the object which says that a cluster has been replaced.
+func NoticeName(cluster string) string { return "replaced-" + cluster }
+
+type notice struct {
+	Successor string `json:"successor"`
+}
+
+// Announce tells a cluster, through its location, that another one has replaced it.
+func Announce(ctx context.Context, location Storage, cluster, successor string) error {
+	ids, err := IDs(ctx, location)
+	if err != nil {
+		return err
+	}
+	if len(ids) == 0 { // nobody would find a notice in an empty mount point
+		return ErrNone
+	}
+	data, err := json.Marshal(notice{successor})
+	if err != nil {
+		return err
+	}
+	return location.Put(ctx, NoticeName(cluster), data)
+}
+
+// Successor returns the cluster that has replaced one, or "" if none has.
+func Successor(ctx context.Context, location Storage, cluster string) (string, error) {
+	data, err := location.Get(ctx, NoticeName(cluster))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	const maxID = 64
+	var n notice
+	if json.Unmarshal(data, &n) != nil || n.Successor == "" || len(n.Successor) > maxID {
+		return "", &DamagedError{NoticeName(cluster), "does not name a cluster"}
+	}
+	return n.Successor, nil
+}
+
+// CheckNotSource keeps a former standby from adding its backups to those of the cluster that it followed.
+func CheckNotSource(ctx context.Context, location Storage, source string) error {
+	if source == "" {
+		return nil
+	}
+	earlier, err := findPrecedent(ctx, location, source, Latest)
+	if earlier.newest != nil {
+		return kverr.New(kverr.Conflict, "the location has the backups of cluster %s, which this cluster has followed: choose a new location", source)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,331 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	// maxHeld bounds the stored size of a Cursor and an Advance, which can have twice as many segments.
+	maxHeld = 20_000
+	// leadTolerance exceeds the usual delay of a segment.
+	leadTolerance = 10 * time.Second
+)
+
+// Cursor is a state of a cluster within its recording. It divides no transaction. Its JSON form is stored.
+type Cursor struct {
+	Cluster  string `json:"cluster"`
+	Timeline int    `json:"timeline"`
+	// Applied is the state. It has every write that was acknowledged by Until.
+	Applied position  `json:"applied"`
+	Until   time.Time `json:"until"`
+	// Read and Recorded are the same for the segments up to Last.
+	Read     position  `json:"read"`
+	Recorded time.Time `json:"recorded"`
+	Last     string    `json:"last"`
+	// Held are the segments with changes that wait for the rest of a transaction.
+	Held []string `json:"held,omitempty"`
+	Site SiteInfo `json:"site"`
+	// Lead is how far the cluster's versions can be ahead of the reader's clock.
+	Lead time.Duration `json:"lead_ns"`
+}
+
+// Newest returns the highest version that is known.
+func (c *Cursor) Newest() uint64 { return c.Read.newest() }
+
+// Final reports whether the state has every write of a demoted cluster.
+func (c *Cursor) Final() bool { return c.Site.Final && len(c.Held) == 0 }
+
+// Advance leads from one cursor to the next. Its JSON form is stored.
+type Advance struct {
+	To       Cursor   `json:"to"`
+	Segments []string `json:"segments"` // with changes to apply
+
+	Access *adminv1.AccessTable `json:"-"` // nil unless the users or roles have changed
+	More   bool                 `json:"-"` // the location has further segments
+}
+
+// ErrNotRecorded means that a location has no recording that a standby could follow.
+var ErrNotRecorded = errors.New("no continuous backup schedule with support for a standby has written to the location")
+
+// ErrKeyMissing means that a Tail cannot decrypt a segment.
+var ErrKeyMissing = errors.New("the private key is missing")
+
+// Tail reads a recording while it grows. It never writes. It is not safe for concurrent use.
+type Tail struct {
+	files  *tailFiles
+	keys   Keys
+	idleAt time.Time // when Next last found nothing new
+}
+
+// NewTail returns a reader of a location.
+func NewTail(from Storage, keys Keys) *Tail {
+	return &Tail{files: &tailFiles{Storage: from, segments: make(map[string]*Segment), packs: make(map[string][]byte)}, keys: keys}
+}
+
+// Begin returns the cursor of a backup, provided that the recording continues from it.
+func (t *Tail) Begin(ctx context.Context, m *Manifest, now time.Time) (Cursor, error) {
+	first := Cursor{
+		Cluster: m.ClusterID, Timeline: m.Timeline, Applied: m.position(), Read: m.position(), Until: m.Time, Recorded: m.Time,
+		Last: minTime(m.Time, now).Add(-segmentMargin).UTC().Format(segmentTime), Site: SiteInfo{Settings: m.Settings},
+	}
+	for c := first; ; {
+		a, err := t.Next(ctx, c, now, true)
+		if err != nil {
+			return first, err
+		}
+		if a != nil {
+			c = a.To
+		}
+		described, ended := c.Site.Every != 0, a == nil || !a.More
+		if described && (ended || !c.Read.within(first.Read)) {
+			return first, nil
+		}
+		if ended {
+			return first, ErrNotRecorded
+		}
+	}
+}
+
+// Next returns the advance over some new segments, or nil if there are none. Its files are checked and,
+// as far as they fit, kept in memory. Unless eager is set, it may wait for an advance that is worth its cost.
+func (t *Tail) Next(ctx context.Context, c Cursor, now time.Time, eager bool) (*Advance, error) {
+	if len(c.Held) > maxHeld {
+		return nil, fmt.Errorf("the rest of a transaction is missing from the last %d segments, because a shard of the primary was unavailable", len(c.Held))
+	}
+	found, err := t.files.poll(ctx, &c)
+	if err != nil {
+		return nil, err
+	}
+	// While a shard of the primary is down, each advance would read a growing backlog again.
+	stalled := !slices.ContainsFunc(found.segments, func(s *Segment) bool { return s.Until.After(c.Recorded) })
+	if stalled && len(c.Held) > tailBatch && !found.more && !eager {
+		return nil, nil
+	}
+	a := &Advance{To: c, Segments: slices.Clone(c.Held), More: found.more}
+	held, err := t.files.loadAll(ctx, c.Held)
+	if err != nil {
+		return nil, err
+	}
+	unreadable := t.files.fetch(ctx, &c, slices.Concat(held, found.segments))
+	if err := cmp.Or(unreadable[:len(held)]...); err != nil {
+		return nil, err
+	}
+	obstacle := t.acceptAll(a, found, unreadable[len(held):], now)
+	if obstacle != nil {
+		t.files.listed, a.More = nil, true
+	}
+	if a.To.Last == c.Last && a.To.Read.within(c.Read) {
+		if obstacle == nil {
+			t.idleAt = now
+		}
+		return nil, obstacle
+	}
+	return a, t.keepTxnsWhole(ctx, &c, a)
+}
+
+// acceptAll extends an advance as far as possible, and returns what has stopped it. Segments may overlap,
+// so a later one can make up for one that is unusable.
+func (t *Tail) acceptAll(a *Advance, found polled, unreadable []error, now time.Time) (obstacle error) {
+	var blocked *Segment
+	for i, s := range found.segments {
+		if err := t.accept(a, s, unreadable[i], now); err != nil {
+			if blocked == nil {
+				blocked, obstacle = s, err
+			}
+			continue
+		}
+		if blocked == nil || blocked.Timeline == a.To.Timeline && positionOf(blocked.To).within(a.To.Read) {
+			blocked, obstacle = nil, nil
+			a.To.Last = max(a.To.Last, s.ID)
+		}
+	}
+	if found.damagedID > a.To.Last {
+		return found.damage
+	}
+	return obstacle
+}
+
+// accept adds a segment to an advance, or leaves that unchanged and says why.
+func (t *Tail) accept(a *Advance, s *Segment, unreadable error, now time.Time) error {
+	c, to := &a.To, positionOf(s.To)
+	adds := !to.within(c.Read)
+	switch {
+	case s.Timeline < c.Timeline:
+		return nil
+	case s.Timeline > c.Timeline, adds && !positionOf(s.From).within(c.Read):
+		return c.gapBefore(s)
+	case adds && unreadable != nil:
+		return unreadable
+	case s.ToKey != "" && (adds || s.Access != nil && s.Until.After(c.Recorded)) && !t.keys.open(s.ToKey):
+		return fmt.Errorf("the changes are encrypted for %s, and %w", DescribeKeys(s.ToKey), ErrKeyMissing)
+	}
+	if err := t.acceptSite(a, s); err != nil {
+		return err
+	}
+	if s.ID > c.Last && (c.Read.within(to) || s.Until.After(c.Recorded)) {
+		c.Recorded = s.Until
+	}
+	if adds && len(s.Packs) > 0 {
+		a.Segments = append(a.Segments, s.ID)
+	}
+	c.Read = c.Read.with(to).compact()
+	// A late read underestimates the lead, so only new changes that are read at once can show that a clock
+	// has been corrected.
+	prompt := adds && len(s.Packs) > 0 && now.Sub(t.idleAt).Abs() < clocksApart
+	if lead := s.lead(now); lead > c.Lead || prompt && lead < c.Lead-leadTolerance {
+		c.Lead = lead
+	}
+	return nil
+}
+
+// lead returns how far the versions of a segment's cluster are at least ahead of a clock.
+func (s *Segment) lead(now time.Time) time.Duration {
+	newest := timeOf(positionOf(s.To).newest())
+	if !s.TimeAgreed {
+		return max(0, newest.Sub(now))
+	}
+	return max(0, newest.Sub(s.Written)) + max(0, s.Written.Sub(now))
+}
+
+func (c *Cursor) gapBefore(s *Segment) error {
+	cause := "the primary has lost changes"
+	if s.Previous != "" && s.Timeline == c.Timeline {
+		cause = segmentPrefix + s.Previous + manifestSuffix + " is missing or was pruned"
+	}
+	return fmt.Errorf("the recording has a gap after %s, because %s", c.Recorded.UTC().Format(time.RFC3339), cause)
+}
+
+// acceptSite takes what is newer in a segment's description of its cluster.
+func (t *Tail) acceptSite(a *Advance, s *Segment) error {
+	if s.Site == nil {
+		return nil
+	}
+	have := &a.To.Site
+	if s.Site.AccessVersion > have.AccessVersion {
+		switch {
+		case s.Access == nil && have.AccessVersion != 0: // a revocation must not be skipped
+			return a.To.gapBefore(s)
+		case s.Access == nil, s.ToKey != "" && !t.keys.open(s.ToKey): // the table is older than the backup's
+			a.Access = nil
+		default:
+			table, err := (&Manifest{ID: s.ID, ToKey: s.ToKey, Access: s.Access}).ReadAccess(t.keys)
+			if err != nil {
+				return err
+			}
+			a.Access = table
+		}
+		have.AccessVersion = s.Site.AccessVersion
+	}
+	if s.Site.Epoch >= have.Epoch {
+		have.Epoch, have.Final = s.Site.Epoch, s.Site.Final
+	}
+	if s.ID > a.To.Last {
+		have.Settings, have.Every = s.Site.Settings, s.Site.Every
+	}
+	return nil
+}
+
+// keepTxnsWhole holds back the changes that a restore of the latest time would leave out (SB2).
+func (t *Tail) keepTxnsWhole(ctx context.Context, from *Cursor, a *Advance) error {
+	to := &a.To
+	to.Applied, to.Until, to.Held = to.Read, to.Recorded, nil
+	steps, err := t.files.loadAll(ctx, a.Segments)
+	if err != nil || !slices.ContainsFunc(steps, hasTxns) {
+		return err
+	}
+	past := &Past{Manifest: &Manifest{}, At: Latest, steps: steps}
+	for _, s := range from.Applied {
+		past.Ranges = append(past.Ranges, Range{From: s.from, To: s.to, Version: s.version})
+	}
+	limits, _, err := (&restoring{from: t.files, keys: t.keys}).wholeTxns(ctx, past, tailBytes)
+	if err != nil {
+		return err
+	}
+	applied := make(position, shardmap.Slots)
+	for slot := range uint32(shardmap.Slots) {
+		applied[slot] = span{slot, slot + 1, min(limits[slot], to.Read.at(slot))}
+	}
+	to.Applied = slices.Clone(applied.compact())
+	for _, s := range steps {
+		if !positionOf(s.To).within(to.Applied) {
+			to.Held = append(to.Held, s.ID)
+		}
+	}
+	if len(to.Held) > 0 {
+		to.Until = minTime(to.Until, timeOf(slices.Min(limits)).Add(-to.Lead-clocksApart))
+		to.Until = lastUntilWithin(steps, to.Applied, maxTimeOf(to.Until, from.Until))
+	}
+	return nil
+}
+
+func maxTimeOf(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// lastUntilWithin raises a time to that of the segments which a position covers.
+func lastUntilWithin(segments []*Segment, p position, until time.Time) time.Time {
+	for _, s := range segments {
+		if positionOf(s.To).within(p) {
+			until = maxTimeOf(until, s.Until)
+		}
+	}
+	return until
+}
+
+// SlotChange is a change with its slot and version.
+type SlotChange struct {
+	*kvv1.Change
+	Slot    shardmap.Slot
+	Version uint64
+}
+
+// Changes calls apply for each segment of an advance that has new changes, by slot and version. They
+// depend only on the stored cursors and files.
+func (t *Tail) Changes(ctx context.Context, from *Cursor, a *Advance, apply func([]SlotChange) error) error {
+	steps, err := t.files.loadAll(ctx, a.Segments)
+	if err != nil {
+		return err
+	}
+	seen := from.Applied
+	for _, s := range steps {
+		var changes []SlotChange
+		collect := func(set *kvv1.ChangeSet) error {
+			for _, c := range set.GetChanges() {
+				slot := shardmap.SlotOf(c.GetKey())
+				if set.Version > seen.at(uint32(slot)) && set.Version <= a.To.Applied.at(uint32(slot)) {
+					changes = append(changes, SlotChange{c, slot, set.Version})
+				}
+			}
+			return nil
+		}
+		for _, pack := range s.Packs {
+			if err := readPack(ctx, t.files, t.keys, &pack, s.ToKey, collect); err != nil {
+				return err
+			}
+		}
+		slices.SortStableFunc(changes, func(a, b SlotChange) int { return cmp.Compare(a.Slot, b.Slot) })
+		if len(changes) > 0 {
+			if err := apply(changes); err != nil {
+				return err
+			}
+		}
+		seen = seen.with(positionOf(s.To))
+	}
+	return nil
+}
+
+// NewerBackup returns the ID of the newest backup if that has writes beyond a cursor, and otherwise "".
+func (c *Cursor) NewerBackup(ctx context.Context, from Storage) (string, error) {
+	earlier, err := findPrecedent(ctx, from, c.Cluster, Latest)
+	if m := earlier.newest; m != nil && (m.Timeline > c.Timeline || !m.position().within(c.Applied)) {
+		return m.ID, nil
+	}
+	return "", err
+}

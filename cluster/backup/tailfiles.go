@@ -1,0 +1,163 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/fanout"
+)
+
+const (
+	// tailBatch is how many new segments an advance usually takes, and tailBytes holds their packs.
+	tailBatch = 16
+	tailBytes = 2 * tailBatch * segmentBytes
+	// tailOverlap is how far before the last segment a listing begins. When a recording moves to another
+	// node, its segments can appear out of order.
+	tailOverlap = 30 * time.Second
+)
+
+// tailFiles is a location that remembers the files around a cursor.
+type tailFiles struct {
+	Storage
+	listed   []string // the IDs of segments, in order
+	segments map[string]*Segment
+	packs    map[string][]byte // only intact ones
+}
+
+// Get implements Storage.
+func (f *tailFiles) Get(ctx context.Context, name string) ([]byte, error) {
+	if data, kept := f.packs[name]; kept {
+		return data, nil
+	}
+	return f.Storage.Get(ctx, name)
+}
+
+// polled is a cluster's next segments, preceded by a few that the cursor has passed.
+type polled struct {
+	segments  []*Segment
+	more      bool
+	damagedID string // the last one that cannot be read
+	damage    error
+}
+
+// poll lists again if an idle segment has just been replaced, which must not pass for the end of the recording.
+func (f *tailFiles) poll(ctx context.Context, c *Cursor) (polled, error) {
+	for range listTries {
+		found, err := f.pollOnce(ctx, c)
+		if err != nil || !found.more || slices.ContainsFunc(found.segments, func(s *Segment) bool { return s.ID > c.Last }) {
+			return found, err
+		}
+	}
+	return polled{}, errors.New("the listed segments keep disappearing before they can be read")
+}
+
+func (f *tailFiles) pollOnce(ctx context.Context, c *Cursor) (found polled, err error) {
+	want := max(tailBatch, len(c.Held)) // each advance reads the held ones again
+	passed, _ := slices.BinarySearch(f.listed, c.Last)
+	found.more = len(f.listed)-passed > want+1 // a backlog is listed only once
+	if !found.more {
+		if err := f.list(ctx, c); err != nil {
+			return found, err
+		}
+		passed, _ = slices.BinarySearch(f.listed, c.Last)
+	}
+	ids := f.listed[max(0, passed-tailBatch):]
+	maps.DeleteFunc(f.segments, func(id string, _ *Segment) bool {
+		_, listed := slices.BinarySearch(ids, id)
+		return !listed && !slices.Contains(c.Held, id)
+	})
+	for len(ids) > 0 && want > 0 {
+		batch := ids[:min(len(ids), want)]
+		ids = ids[len(batch):]
+		segments, errs := f.load(ctx, batch)
+		for i, s := range segments {
+			switch err := errs[i]; {
+			case errors.Is(err, fs.ErrNotExist): // a later one has replaced it, or will reveal the gap
+				found.more = found.more || batch[i] > c.Last
+			case isDamage(err):
+				found.damagedID, found.damage = batch[i], err
+			case err != nil:
+				return found, err
+			case s.ClusterID == c.Cluster:
+				found.segments = append(found.segments, s)
+				if s.ID > c.Last {
+					want--
+				}
+			}
+		}
+	}
+	if len(ids) == 0 {
+		f.listed = nil
+	}
+	found.more = found.more || len(ids) > 0
+	return found, nil
+}
+
+func (f *tailFiles) list(ctx context.Context, c *Cursor) error {
+	names, err := NamesAfter(ctx, f.Storage, segmentPrefix, segmentPrefix+written(c.Last).Add(-tailOverlap).Format(segmentTime))
+	if err != nil {
+		return err
+	}
+	f.listed = nil
+	for _, name := range names {
+		if ownNames[segmentPrefix].MatchString(strings.TrimPrefix(name, segmentPrefix)) {
+			f.listed = append(f.listed, idOf(name))
+		}
+	}
+	slices.Sort(f.listed)
+	if len(f.listed) == 0 && c.Site.Every != 0 { // an empty mount point must not pass for an idle primary
+		return errors.New("the location no longer has the recorded changes: check that it is mounted")
+	}
+	return nil
+}
+
+func (f *tailFiles) load(ctx context.Context, ids []string) ([]*Segment, []error) {
+	segments, errs := fanout.Try(tailBatch, ids, func(id string) (*Segment, error) {
+		if s := f.segments[id]; s != nil {
+			return s, nil
+		}
+		return loadSegment(ctx, f.Storage, id)
+	})
+	for i, s := range segments {
+		f.segments[ids[i]] = s
+	}
+	return segments, errs
+}
+
+func (f *tailFiles) loadAll(ctx context.Context, ids []string) ([]*Segment, error) {
+	segments, errs := f.load(ctx, ids)
+	return segments, cmp.Or(errs...)
+}
+
+// fetch checks the packs that a cursor has not applied, and returns an error or nil for each segment.
+// It keeps them instead of the earlier ones, so that an advance can end without the location.
+func (f *tailFiles) fetch(ctx context.Context, c *Cursor, segments []*Segment) []error {
+	var mu sync.Mutex
+	kept, bytes := make(map[string][]byte), 0
+	errs := fanout.Map(tailBatch, segments, func(s *Segment) error {
+		if positionOf(s.To).within(c.Applied) {
+			return nil
+		}
+		for _, pack := range s.Packs {
+			data, err := pack.load(ctx, f)
+			if err != nil {
+				return err
+			}
+			mu.Lock()
+			if bytes += len(data); bytes <= tailBytes {
+				kept[pack.name()] = data
+			}
+			mu.Unlock()
+		}
+		return nil
+	})
+	f.packs = kept
+	return errs
+}

@@ -1,0 +1,2 @@
+// Package standby has kvctl standby, the commands for disaster recovery with a second cluster.
+package standby

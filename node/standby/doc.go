@@ -1,0 +1,20 @@
+// Package standby runs a cluster's part in disaster recovery (ADR 0098).
+//
+// The leader of the system shard does the work. On a standby, it loads a backup and applies the recorded
+// changes (follow.go) until a promotion (promote.go). On a primary, it carries out a demotion, and looks
+// for the notice of a successor (demote.go). Every decision is stored before any shard acts on it, so the
+// next leader completes it.
+//
+// Invariants:
+//
+//   - SB1: each recorded change is applied exactly once, in the order of its slot. If a shard has lost
+//     changes, the standby stops.
+//   - SB2: between two advances, the data has whole transactions.
+//   - SB3: only a primary serves clients, and a standby expires no key.
+//   - SB4: after a promotion, versions exceed those of the old primary.
+//   - SB5: a promotion reports that nothing is lost only if it has every acknowledged write.
+//   - SB6: a standby writes nothing to the location but the notice of its promotion, and a rehearsal
+//     not even that.
+//
+// Job.Run and the calls of operators take turns. Each waits for the goroutines that it starts.
+package standby

@@ -1,0 +1,152 @@
+package standby
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	// pollEvery is the pause of a standby that has caught up, and idleEvery that of any other cluster.
+	pollEvery = 250 * time.Millisecond
+	idleEvery = 2 * time.Second
+	// reportAfter keeps elections, and files that appear out of order, from showing as failures.
+	reportAfter = 5 * time.Second
+	// noticeTimeout bounds a request for one small object, which shows whether the location is reachable.
+	noticeTimeout = 3 * time.Second
+)
+
+// Options configure a Job. All are required.
+type Options struct {
+	backupjob.Environment
+	Identifies bool // the node requires credentials, so it can enforce permissions
+	Map        func() *shardmap.Map
+	Hint       func(shardmap.ShardID) shardmap.LeaderHint
+	Shard      func(shardmap.Slot) (Shard, bool)
+	Catalog    func() (catalog.Catalog, bool) // the local replica of the system shard
+	Controller backupjob.Controller
+	Backups    *backupjob.Job
+	Pool       *peers.Pool
+	Logger     *slog.Logger
+}
+
+// Job is one node's part. It implements adminv1.StandbyServer.
+type Job struct {
+	adminv1.UnimplementedStandbyServer
+	o           Options
+	shards      shards
+	loadedSlots atomic.Int64
+	interrupt   atomic.Pointer[context.CancelFunc] // ends the current step of Run
+
+	turn         chan struct{} // guards the fields below
+	tail         *backup.Tail
+	failingSince time.Time
+	lookedAt     time.Time // when the source was last seen to have no successor
+	reconciled   uint64    // the map epoch at which all shards last had the mode of the role
+}
+
+// New returns a job, which needs Run.
+func New(o Options) *Job {
+	return &Job{o: o, shards: shards{o.Map, o.Hint, o.Pool}, turn: make(chan struct{}, 1)}
+}
+
+// Run works until ctx ends.
+func (j *Job) Run(ctx context.Context) {
+	for pause := pollEvery; clock.Sleep(ctx, pause) == nil; {
+		pause = idleEvery
+		site := j.o.Map().Site()
+		if site.Role == shardmap.Standby {
+			pause = pollEvery
+			j.o.Backups.Clock().Sync(ctx) // for the lag that this node reports
+		}
+		if site.Epoch != 0 || j.records() && feature.Standby.EnabledAt(j.o.Map().Level()) {
+			if err := j.step(ctx); err != nil {
+				j.o.Logger.Debug("a step of disaster recovery has failed and will be retried", "error", err)
+				pause = idleEvery
+			}
+		}
+	}
+}
+
+func (j *Job) records() bool { return j.o.Backups.Held().GetSchedule().GetContinuous() }
+
+func (j *Job) now() time.Time { return j.o.Backups.Clock().Now() }
+
+// step does what the stored state asks for, unless an operator's call is running.
+func (j *Job) step(ctx context.Context) error {
+	select {
+	case j.turn <- struct{}{}:
+		defer func() { <-j.turn }()
+	default:
+		return nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	j.interrupt.Store(&cancel)
+	t, err := j.begin(ctx)
+	switch {
+	case kverr.KindOf(err) == kverr.NotLeader:
+		j.tail, j.failingSince = nil, time.Time{}
+		j.loadedSlots.Store(0)
+		return nil
+	case err != nil:
+		return err
+	case t.site.Role != shardmap.Standby:
+		return cmp.Or(t.settleRole(ctx), t.announce(ctx))
+	case t.Promotion != nil:
+		return t.finishPromotion(ctx)
+	}
+	if err = t.checkNotReplaced(ctx); err == nil {
+		err = t.catchUp(ctx, false)
+	}
+	return t.report(ctx, err)
+}
+
+// call runs an operator's request in place of the current step, which may be waiting for a lost location.
+func (j *Job) call(ctx context.Context, do func(*task) error) (*adminv1.StandbyStatus, error) {
+	if err := j.takeTurn(ctx); err != nil {
+		return nil, err
+	}
+	defer func() { <-j.turn }()
+	t, err := j.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := feature.Standby.Require(j.o.Map().Level()); err != nil {
+		return nil, err
+	}
+	j.o.Backups.Clock().Sync(ctx)
+	if err := do(t); err != nil {
+		return nil, err
+	}
+	return j.statusOf(t.site, &t.progress), nil
+}
+
+func (j *Job) takeTurn(ctx context.Context) error {
+	for {
+		if cancel := j.interrupt.Load(); cancel != nil {
+			(*cancel)()
+		}
+		select {
+		case j.turn <- struct{}{}:
+			return nil
+		case <-time.After(pollEvery):
+		case <-ctx.Done():
+			return kverr.New(kverr.Unavailable, "another change of the cluster's role is still running: see kvctl standby status")
+		}
+	}
+}
+
+func conflict(format string, args ...any) error { return kverr.New(kverr.Conflict, format, args...) }

@@ -1,0 +1,93 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/rangedelete"
+	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	shardsAtOnce = 64
+	// retryFor is how long a request waits for a shard. It covers an election and an abandoned transaction.
+	retryFor = 20 * time.Second
+)
+
+// shards reaches the leaders of the data shards.
+type shards struct {
+	current func() *shardmap.Map
+	hint    func(shardmap.ShardID) shardmap.LeaderHint
+	pool    *peers.Pool
+}
+
+// each calls do for the slots of each shard, which may be split or merged meanwhile. A failure keeps
+// further calls from starting.
+func (s shards) each(atOnce int, do func(shardmap.Arc) error) error {
+	calls, failed := errgroup.WithContext(context.Background())
+	calls.SetLimit(atOnce)
+	for _, slots := range rangedelete.Divide(s.current(), shardmap.Arc{To: shardmap.Slots}) {
+		if failed.Err() == nil {
+			calls.Go(func() error { return do(slots) })
+		}
+	}
+	return calls.Wait()
+}
+
+func (s shards) switchAll(ctx context.Context, to state.SiteSwitch) error {
+	return s.directAll(ctx, to.AppendTo(nil))
+}
+
+func (s shards) requireEmpty(ctx context.Context) error { return s.directAll(ctx, nil) }
+
+func (s shards) directAll(ctx context.Context, siteSwitch []byte) error {
+	return s.each(shardsAtOnce, func(rest shardmap.Arc) error {
+		for r := (route{shards: s}); rest.From < rest.To; {
+			next, err := r.direct(ctx, &peerv1.DirectRequest{Slot: uint32(rest.From), SiteSwitch: siteSwitch})
+			if err != nil {
+				return err
+			}
+			rest.From = next.Slot
+		}
+		return nil
+	})
+}
+
+// route remembers the node that has last answered, of which this one may have no hint.
+type route struct {
+	shards
+	leader shardmap.NodeID
+}
+
+// direct retries a request until the leader of its slot answers.
+func (r *route) direct(ctx context.Context, req *peerv1.DirectRequest) (state.ReplayPoint, error) {
+	req.ClusterId = r.current().ClusterID()
+	var search leadersearch.Search
+	var refusal error // of the leader, which says more than those of its followers
+	for until := time.Now().Add(retryFor); ; r.leader = "" {
+		shard, _ := r.current().Lookup(shardmap.Slot(req.Slot))
+		if r.leader == "" {
+			r.leader = search.Next(r.hint(shard.Shard).Node, func() []shardmap.Replica { return shard.Replicas })
+		}
+		resp, err := peerv1.NewStandbyClient(r.pool.To(r.leader, search.Timeout(time.Now()), wire.Unsent)).Direct(ctx, req)
+		if err == nil || errors.Is(err, kverr.Conflict) {
+			return state.ReplayPoint{Slot: shardmap.Slot(resp.GetSlot()), Ops: resp.GetOps()}, err
+		}
+		if refusal == nil || !errors.Is(err, kverr.NotLeader) {
+			refusal = err
+		}
+		if time.Now().After(until) || clock.Sleep(ctx, search.Pause()) != nil {
+			return state.ReplayPoint{}, kverr.New(kverr.Unavailable, "shard %d is unavailable; see kvctl cluster status: %v", shard.Shard, refusal)
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package mutants
+
+// standby: disaster recovery with a second cluster (ADR 0098).
+var standby = []Mutant{
+	{
+		Name:  "standby-repeats-a-round",
+		Bug:   "A batch that is sent again is applied again (SB1).",
+		Edits: []Edit{{File: "raftstore/state/replay.go", Old: "\tcase cursor.finished(r.Number):\n", New: "\tcase cursor.round == r.Number && len(ops) > 0:\n\tcase cursor.finished(r.Number):\n"}},
+		Suite: []string{"standby-faults"},
+	},
+	{
+		Name:  "standby-skips-held-changes",
+		Bug:   "The changes that wait for the rest of a transaction are never applied (SB1).",
+		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "Segments: slices.Clone(c.Held), ", New: ""}},
+		Suite: []string{"standby-faults"},
+	},
+	{
+		Name:  "standby-skips-a-gap",
+		Bug:   "A standby continues after a missing segment (SB1).",
+		Edits: []Edit{{File: "cluster/backup/tail.go", Old: ", adds && !positionOf(s.From).within(c.Read):", New: ":"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-divides-a-transaction",
+		Bug:   "A promoted standby has half of a transfer (SB2).",
+		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "min(limits[slot], to.Read.at(slot))", New: "to.Read.at(slot)"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-expires-keys",
+		Bug:   "A key expires before the change that extends its TTL arrives (SB3).",
+		Edits: []Edit{{File: "raftstore/state/decide.go", Old: " || d.m.site.mode == Standby", New: ""}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-ignores-the-lead",
+		Bug:   "Fencing tokens fall if the primary's clocks were ahead (SB4).",
+		Edits: []Edit{{File: "node/standby/promote.go", Old: "t.now().Add(t.Cursor.Lead)", New: "t.now()"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-demotes-unsealed",
+		Bug:   "A node with an old map accepts a write after the demotion (SB5).",
+		Edits: []Edit{{File: "node/standby/demote.go", Old: "{Mode: state.Sealed", New: "{Mode: state.Serving"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-demotes-amid-a-commit",
+		Bug:   "A demotion ends before a committed transaction is applied (SB5).",
+		Edits: []Edit{{File: "raftstore/group/site.go", Old: "s.Mode != state.Sealed ||", New: "true ||"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-misses-a-cancellation",
+		Bug:   "A promotion claims to have every write of a primary that has reopened (SB5).",
+		Edits: []Edit{{File: "node/standby/promote.go", Old: "= t.staysDemoted(ctx)", New: "= true"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-announces-a-rehearsal",
+		Bug:   "A rehearsal stops the primary (SB6).",
+		Edits: []Edit{{File: "node/standby/promote.go", Old: " || t.Promotion.Rehearsal || ", New: " || "}},
+		Suite: []string{"standby"},
+	},
+}
