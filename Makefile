@@ -273,6 +273,11 @@ drill: ## back a secure cluster up to SeaweedFS under load, destroy it and resto
 drill-recording: ## kill the node that records changes, take its location away, and restore random times (SIZE=full or short, SEED=1)
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 45m ./tests/drill -run RecordingDrill -recording.size $(or $(SIZE),full) -recording.seed $(or $(SEED),1)
 
+.PHONY: drill-standby
+drill-standby: ## lose a site and switch sites under load; ONLY=Measure reports the lag and the promotion time, and needs weed (ROUNDS=20 SEED=1 KEYS=10000 ONLY=pattern)
+	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 90m ./tests/drill -run '$(or $(ONLY),TestStandby)' \
+		-standby.rounds $(or $(ROUNDS),20) -standby.seed $(or $(SEED),1) -standby.keys $(or $(KEYS),10000)
+
 .PHONY: fault-disk
 fault-disk: linux-only ## let disks of real nodes hang and run full, also with job queues; needs root, npm and 7 GiB of disk, and can take hours (ONLY=pattern JOBS=40000)
 	cd tests/redis/apps/programs && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci; }

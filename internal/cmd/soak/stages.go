@@ -55,6 +55,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		once("secure", "secure"),
 		seeded("restart", 1, "restart ROUNDS=#", 1),
 		seeded("recording", 1, "drill-recording SIZE=short", 1),
+		seeded("sites", 1, "drill-standby ROUNDS=2", 1),
 		seeded("resume", 1, "resume MIB=64 KILL=1", 1),
 		seeded("overload", 1, "overload N=500", 1),
 		seeded("operator", 2, "operator N=#", 30),
