@@ -23,7 +23,7 @@ func TestWhatExistsIsSuggested(t *testing.T) {
 		"members":                "did you mean kvctl cluster nodes?",
 		"nodes":                  "did you mean kvctl cluster nodes?",
 		"up":                     "did you mean kvctl local up?",
-		"status":                 "did you mean kvctl cluster status or kvctl local status or kvctl node status?",
+		"status":                 "did you mean kvctl cluster status or kvctl local status or kvctl node status or kvctl standby status?",
 		"cluster xyzzy":          "kvctl cluster --help lists the commands",
 		"get a --levle any":      "did you mean --level?",
 		"del a --prefix":         "kvctl scan PREFIX reads all keys with a prefix, and kvctl delete-range PREFIX deletes them",

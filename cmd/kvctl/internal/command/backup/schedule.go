@@ -71,7 +71,7 @@ It needs the grant permission.`,
 	cmd.Flags().StringVar(&f.every, "every", "1h", "time between backups, such as 15m, 6h or 1d")
 	cmd.Flags().StringVar(&f.keep, "keep", "", "how long backups stay restorable, such as 36h, 30d or 8w (default forever)")
 	cmd.Flags().BoolVar(&f.continuous, "continuous", false, "also record every change, for point-in-time recovery")
-	cmd.Flags().DurationVar(&f.changesEvery, "changes-every", 0, "how often the recorded changes are saved, from 1s for a standby to 1m (default 1m)")
+	cmdline.DurationVar(cmd.Flags(), &f.changesEvery, "changes-every", 0, "how often the recorded changes are saved, from 1s for a standby to 1m (default 1m)")
 	return cmd
 }
 
