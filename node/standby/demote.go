@@ -20,6 +20,7 @@ var errNotRecorded = kverr.New(kverr.Unavailable, "the cluster refuses clients, 
 // Demote implements adminv1.StandbyServer.
 func (j *Job) Demote(ctx context.Context, req *adminv1.DemoteRequest) (*adminv1.StandbyStatus, error) {
 	return j.call(ctx, func(t *task) error {
+		j.o.Backups.Refresh(ctx) // after a restart, the node's copy has old progress
 		switch {
 		case t.site.Role == shardmap.Standby:
 			return conflict("this cluster is a standby: run the command on its primary")

@@ -61,7 +61,9 @@ func TestSB1_StandbyUnderFaults(t *testing.T) {
 					primary.stall("waiting", 3*time.Second)
 				}
 			})
-			nodetest.LoseNodes(primary.cluster.Servers...)
+			for _, server := range primary.cluster.Servers {
+				server.Crash(50, primary.rng)
+			}
 			load.Stop()
 			sites.AwaitRole(t, standby.cluster, "the end of the load", func(s *health.Standby) bool { return !s.CompleteUntil.IsZero() })
 			together(standby.killLeaderSoon, func() {
