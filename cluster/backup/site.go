@@ -39,7 +39,8 @@ func (f *follower) describeSite(s *Segment, key recipients) error {
 		f.reachedSite = f.next.site
 	}
 	info, table := f.o.Site()
-	info.Epoch, info.Final, info.Every = f.reachedSite.Epoch, f.reachedSite.Final, f.o.Every
+	info.Final = info.Final && info.Epoch == f.reachedSite.Epoch
+	info.Epoch, info.Every = f.reachedSite.Epoch, f.o.Every
 	s.Site = &info
 	if info.AccessVersion == f.storedAccess {
 		return nil

@@ -206,10 +206,11 @@ func (c *Cursor) gapBefore(s *Segment) error {
 
 // acceptSite takes what is newer in a segment's description of its cluster.
 func (t *Tail) acceptSite(a *Advance, s *Segment) error {
+	have, newest := &a.To.Site, s.ID > a.To.Last
 	if s.Site == nil {
+		have.Final = have.Final && !newest
 		return nil
 	}
-	have := &a.To.Site
 	if s.Site.AccessVersion > have.AccessVersion {
 		switch {
 		case s.Access == nil && have.AccessVersion != 0: // a revocation must not be skipped
@@ -225,10 +226,12 @@ func (t *Tail) acceptSite(a *Advance, s *Segment) error {
 		}
 		have.AccessVersion = s.Site.AccessVersion
 	}
-	if s.Site.Epoch >= have.Epoch {
-		have.Epoch, have.Final = s.Site.Epoch, s.Site.Final
+	// A demotion is trusted while the lag is low, so each segment that can lower the lag must repeat it (SB5).
+	if newest || s.Site.Epoch > have.Epoch {
+		have.Final = s.Site.Final && s.Site.Epoch >= have.Epoch
+		have.Epoch = max(have.Epoch, s.Site.Epoch)
 	}
-	if s.ID > a.To.Last {
+	if newest {
 		have.Settings, have.Every = s.Site.Settings, s.Site.Every
 	}
 	return nil

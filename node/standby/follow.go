@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -172,13 +173,19 @@ func (t *task) load(ctx context.Context) error {
 		return err
 	}
 	t.loadedSlots.Store(0)
+	// A load can take hours, so its first progress ends an earlier failure.
+	progressed := sync.OnceValue(func() error { return t.report(ctx, nil) })
 	err = t.shards.replay(ctx, state.Round{Number: loadRound, Floor: t.Cursor.Newest()}, loadStreams, func(s *sender) error {
 		s.finished = &t.loadedSlots
 		if err := s.send(ctx, s.at); err != nil || s.at.Slot >= s.end {
 			return err
 		}
+		began := s.at
 		return b.EachRecord(ctx, b.from, b.keys, shardmap.Arc{From: s.at.Slot, To: s.end}, func(r *adminv1.CutRecord) error {
-			return s.addRecord(ctx, r)
+			if err := s.addRecord(ctx, r); err != nil || s.at == began {
+				return err
+			}
+			return progressed()
 		})
 	})
 	if err != nil {

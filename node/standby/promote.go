@@ -188,7 +188,7 @@ func (t *task) staysDemoted(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
 	a, err := t.next(ctx, true)
-	return err == nil && (a == nil || !a.More && a.To.Site.Epoch == t.Cursor.Site.Epoch)
+	return err == nil && (a == nil || !a.More && a.To.Site.Final && a.To.Site.Epoch == t.Cursor.Site.Epoch)
 }
 
 // addSettings takes the primary's value of each setting for which this cluster has none, as a restore does.

@@ -59,6 +59,7 @@ var stages = []Stage{
 	{Name: "restore-txns", Package: "./cluster/backup", Args: []string{"-run=Transaction"}, Limit: time.Minute},
 	{Name: "seeds", Package: "./tests/seeding", Args: []string{"-run=TestSD[12]"}, Limit: 3 * time.Minute},
 	{Name: "standby", Package: "./tests/sites", Args: []string{"-run=TestSB"}, Limit: 3 * time.Minute},
+	{Name: "standby-segments", Package: "./cluster/backup", Args: []string{"-run=TestSB"}, Limit: time.Minute},
 	{Name: "standby-faults", Package: "./tests/sim", Args: []string{"-sim.kind=standby", "-sim.n=12"}, Limit: 5 * time.Minute},
 	{Name: "sizes", Package: "./tests/integration/placement", Args: []string{"-run=LargeShards|BusyShards|SmallShards"}, Limit: 3 * time.Minute},
 	{Name: "moves", Package: "./tests/integration/placement", Args: []string{"-run=WhereOneIs|GivenUp|NewController"}, Limit: 3 * time.Minute},

@@ -57,6 +57,24 @@ var standby = []Mutant{
 		Suite: []string{"standby"},
 	},
 	{
+		Name:  "standby-keeps-an-old-demotion",
+		Bug:   "The segments of a restarted recording make a canceled demotion look recent (SB5).",
+		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "newest || s.Site.Epoch > have.Epoch", New: "s.Site.Epoch >= have.Epoch"}},
+		Suite: []string{"standby-segments"},
+	},
+	{
+		Name:  "standby-records-an-old-demotion",
+		Bug:   "A recording that catches up after a cancellation still marks its segments as final (SB5).",
+		Edits: []Edit{{File: "cluster/backup/site.go", Old: "info.Final && info.Epoch == f.reachedSite.Epoch", New: "f.reachedSite.Final"}},
+		Suite: []string{"standby-segments"},
+	},
+	{
+		Name:  "standby-loads-as-stopped",
+		Bug:   "A load that has resumed is shown as stopped until it ends.",
+		Edits: []Edit{{File: "node/standby/follow.go", Old: "s.at == began", New: "true || s.at == began"}},
+		Suite: []string{"standby"},
+	},
+	{
 		Name:  "standby-announces-a-rehearsal",
 		Bug:   "A rehearsal stops the primary (SB6).",
 		Edits: []Edit{{File: "node/standby/promote.go", Old: " || t.Promotion.Rehearsal || ", New: " || "}},

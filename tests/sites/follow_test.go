@@ -69,6 +69,23 @@ func TestSB1_ALoadResumesWithinASlot(t *testing.T) {
 	})
 }
 
+func TestSB1_AResumedLoadIsNoLongerStopped(t *testing.T) {
+	inPair(t, func(p *pair) {
+		for i := range 20 {
+			p.must(p.a.redis(fmt.Sprintf("RPUSH list %0300000d", i)))
+		}
+		p.must(p.a.schedule())
+		p.awaitRecording()
+		name, data := p.newest("packs/", "")
+		p.must(errors.Join(p.location.Put(p.Context(), name, make([]byte, len(data))), p.b.follow()))
+		p.b.await("stopped")
+		p.b.Servers[0].SlowLog(200 * time.Millisecond)
+		p.must(p.location.Put(p.Context(), name, data))
+		p.b.await("loading")
+		p.b.await("following")
+	})
+}
+
 func TestSB1_ALostShardStopsTheStandby(t *testing.T) {
 	inPair(t, func(p *pair) {
 		p.connect()
