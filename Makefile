@@ -308,8 +308,8 @@ lint: ## gofmt, vet, staticcheck, import directions and package docs
 	$(GO) test ./internal/lint
 
 .PHONY: vulncheck
-vulncheck: ## check the programs and the client for known vulnerabilities; downloads the Go vulnerability database
-	$(TOOL) govulncheck ./cmd/... ./client/...
+vulncheck: ## check the programs and the client for known vulnerabilities; downloads the Go vulnerability database (DB=directory with a copy)
+	$(TOOL) govulncheck $(if $(DB),-db file://$(abspath $(DB))) ./cmd/... ./client/...
 
 .PHONY: lint-workflows
 lint-workflows: ## check the workflows in .github (needs actionlint)
