@@ -151,10 +151,13 @@ func measureLag(primary *site) {
 		primary.JSON(&half, append(bench, "--duration", "1m", "--rate", fmt.Sprint(highest.Rate/2))...)
 	}()
 	var lags []float64
+	admin := standby.Node("n1").AdminAddress
 	for harness.Pause(loading, 370*time.Millisecond) {
-		var s health.Standby
-		standby.JSON(&s, "standby", "status")
-		lags = append(lags, s.Lag)
+		metrics, err := harness.Scrape(admin)
+		harness.Check(primary.T, err)
+		lag, err := metrics.Sum("ringfort_standby_lag_seconds")
+		harness.Check(primary.T, err)
+		lags = append(lags, lag)
 	}
 	slices.Sort(lags)
 	primary.T.Logf("at %.0f of at most %.0f puts/s, the median lag is %.1f s, and the highest of %d is %.1f s",
