@@ -291,7 +291,7 @@ func (f *follower) look(ctx context.Context, to chan<- mark) {
 	m := mark{agreed: f.o.sync(ctx)}
 	m.time, m.asked = f.o.Now(), time.Now()
 	if f.o.Site != nil {
-		m.site, _ = f.o.Site()
+		m.site, _, _ = f.o.Site()
 	}
 	head, err := f.feed.head(ctx)
 	if m.at, m.err = positionOf(head), err; err != nil {

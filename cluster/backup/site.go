@@ -27,8 +27,9 @@ type SiteInfo struct {
 	Every         time.Duration     `json:"every_ns"` // the interval between segments
 }
 
-// SiteFunc returns the current description of a cluster, and its users and roles.
-type SiteFunc func() (SiteInfo, *adminv1.AccessTable)
+// SiteFunc returns the current description of a cluster, and its users and roles. ok is false while the
+// cluster cannot have a standby.
+type SiteFunc func() (_ SiteInfo, _ *adminv1.AccessTable, ok bool)
 
 // describeSite completes a segment. Only the first one with a version of the users and roles has their table.
 func (f *follower) describeSite(s *Segment, key recipients) error {
@@ -38,7 +39,10 @@ func (f *follower) describeSite(s *Segment, key recipients) error {
 	if f.next != nil && f.next.at.within(positionOf(f.at)) {
 		f.reachedSite = f.next.site
 	}
-	info, table := f.o.Site()
+	info, table, ok := f.o.Site()
+	if !ok {
+		return nil
+	}
 	info.Final = info.Final && info.Epoch == f.reachedSite.Epoch
 	info.Epoch, info.Every = f.reachedSite.Epoch, f.o.Every
 	s.Site = &info

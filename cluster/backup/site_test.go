@@ -18,8 +18,8 @@ func TestSB5_OnlyTheNewestSegmentConfirmsADemotion(t *testing.T) {
 		segments := []*Segment{{ID: "1", Site: demoted}, {ID: "2", Site: site}, {ID: "3", Site: demoted}}
 		for _, n := range []int{1, 2, 2, 3, 3} { // each poll also returns the segments that it has passed
 			err := new(Tail).acceptAll(&a, polled{segments: segments[:n]}, make([]error, n), time.Time{})
-			if err != nil || a.To.Final() != (n != 2) {
-				t.Errorf("%s: after %d segments, final is %v: %v", name, n, a.To.Final(), err)
+			if err != nil || a.To.Final() != (n != 2) || a.To.Manual != (n == 2 && site == nil) {
+				t.Errorf("%s: after %d segments, the cursor is %+v: %v", name, n, a.To, err)
 			}
 		}
 	}
@@ -29,7 +29,7 @@ func TestSB5_ASegmentIsFinalOnlyDuringItsDemotion(t *testing.T) {
 	reached := SiteInfo{Epoch: 7, Final: true}
 	for i, current := range []SiteInfo{reached, {Epoch: 8}, {Epoch: 9, Final: true}} {
 		f := follower{reachedSite: reached}
-		f.o.Site = func() (SiteInfo, *adminv1.AccessTable) { return current, nil }
+		f.o.Site = func() (SiteInfo, *adminv1.AccessTable, bool) { return current, nil, true }
 		var s Segment
 		if err := f.describeSite(&s, recipients{}); err != nil || s.Site.Final != (i == 0) || s.Site.Epoch != reached.Epoch {
 			t.Errorf("a cluster with %+v is described as %+v: %v", current, s.Site, err)

@@ -34,6 +34,8 @@ type Cursor struct {
 	// Held are the segments with changes that wait for the rest of a transaction.
 	Held []string `json:"held,omitempty"`
 	Site SiteInfo `json:"site"`
+	// Manual says that no schedule has written the last segment, so the users and roles may be outdated.
+	Manual bool `json:"manual,omitempty"`
 	// Lead is how far the cluster's versions can be ahead of the reader's clock.
 	Lead time.Duration `json:"lead_ns"`
 }
@@ -208,7 +210,9 @@ func (c *Cursor) gapBefore(s *Segment) error {
 func (t *Tail) acceptSite(a *Advance, s *Segment) error {
 	have, newest := &a.To.Site, s.ID > a.To.Last
 	if s.Site == nil {
-		have.Final = have.Final && !newest
+		if newest {
+			have.Final, a.To.Manual = false, true
+		}
 		return nil
 	}
 	if s.Site.AccessVersion > have.AccessVersion {
@@ -232,7 +236,7 @@ func (t *Tail) acceptSite(a *Advance, s *Segment) error {
 		have.Epoch = max(have.Epoch, s.Site.Epoch)
 	}
 	if newest {
-		have.Settings, have.Every = s.Site.Settings, s.Site.Every
+		have.Settings, have.Every, a.To.Manual = s.Site.Settings, s.Site.Every, false
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -60,19 +61,19 @@ func (r *runner) follow(ctx context.Context) error {
 	})
 }
 
-// site implements backup.SiteFunc.
-func (r *runner) site() (backup.SiteInfo, *adminv1.AccessTable) {
+// site implements backup.SiteFunc. A cluster of an earlier version would not notice that it has been replaced.
+func (r *runner) site() (backup.SiteInfo, *adminv1.AccessTable, bool) {
 	m, access := r.o.Map(), r.o.Access()
 	info := backup.SiteInfo{Epoch: m.Site().Epoch, Final: m.Site().Role == shardmap.Demoted, Settings: m.Settings()}
 	if access != nil {
 		info.AccessVersion = access.GetVersion() + 1 // the empty table of a new cluster has version 0
 	}
-	return info, access.GetTable()
+	return info, access.GetTable(), feature.Standby.EnabledAt(m.Level())
 }
 
 // noteSite lets a planned switch know that its role is recorded.
 func (r *runner) noteSite(s *backup.Segment) {
-	if p, _ := r.report(); s.Site.Epoch > p.GetSiteEpoch() {
+	if p, _ := r.report(); s.Site != nil && s.Site.Epoch > p.GetSiteEpoch() {
 		r.update(func(p *adminv1.BackupProgress) { p.SiteEpoch = s.Site.Epoch })
 	}
 }

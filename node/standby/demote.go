@@ -152,7 +152,7 @@ func (t *task) cancelDemotion(ctx context.Context, force bool) error {
 	if err := t.lookForSuccessor(ctx); err != nil && !force {
 		return err
 	}
-	if t.site.Role == shardmap.Replaced {
+	if t.site.Successor != "" { // also if the role could not be stored
 		return t.errReplaced(t.site.Successor)
 	}
 	return t.resume(ctx)

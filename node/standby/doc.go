@@ -15,6 +15,7 @@
 //   - SB5: a promotion reports that nothing is lost only if it has every acknowledged write.
 //   - SB6: a standby writes nothing to the location but the notice of its promotion, and a rehearsal
 //     not even that.
+//   - SB7: a primary that can be followed stops for that notice, and other standbys heed it too.
 //
 // Job.Run and the calls of operators take turns. Each waits for the goroutines that it starts.
 package standby

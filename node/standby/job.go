@@ -26,6 +26,8 @@ const (
 	reportAfter = 5 * time.Second
 	// noticeTimeout bounds a request for one small object, which shows whether the location is reachable.
 	noticeTimeout = 3 * time.Second
+	// lostAfter is how much longer a promotion waits for a location that has failed such a request.
+	lostAfter = 10 * time.Second
 )
 
 // Options configure a Job. All are required.

@@ -65,6 +65,9 @@ func (t *task) decidePromotion(ctx context.Context, req *adminv1.PromoteRequest)
 		}
 		p.Warnings = append(p.Warnings, summary(objection))
 	}
+	if t.Cursor.Manual {
+		p.Warnings = append(p.Warnings, "no schedule has recorded the last changes, so check the users, roles and revocations, and keep the old primary stopped")
+	}
 	if t.Cursor.Lead > silence {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the old primary's time was %v ahead, so clients that connect within that time see TTLs as shorter until they restart",
 			t.Cursor.Lead.Round(time.Second)))
@@ -81,12 +84,15 @@ func (t *task) readToEnd(ctx context.Context, p *adminv1.Promotion, force bool) 
 		return nil, errProgressLost
 	}
 	successor, err := t.successorOfSource(ctx)
-	if _, damaged := errors.AsType[*backup.DamagedError](err); err != nil && !damaged {
+	if err != nil && !t.changesAreReadable(ctx) {
 		return fmt.Errorf("the location cannot be read: %w", err), nil
 	}
-	objection, err = err, t.catchUp(ctx, true)
+	err = t.catchUp(ctx, true)
 	if err == nil && !force && !p.Rehearsal {
 		err = t.awaitSilence(ctx)
+	}
+	if successor == "" { // another standby may have been promoted meanwhile
+		successor, objection = t.successorOfSource(ctx)
 	}
 	if _, whole := errors.AsType[sourceError](err); whole {
 		objection, err = err, nil
@@ -94,10 +100,18 @@ func (t *task) readToEnd(ctx context.Context, p *adminv1.Promotion, force bool) 
 	if successor != "" && !p.Rehearsal {
 		objection = fmt.Errorf("cluster %s has already replaced the primary", successor)
 	}
-	if !t.Cursor.Final() {
+	if !t.final(t.now()) {
 		p.Warnings = t.warnOfNewerBackup(ctx)
 	}
 	return objection, err
+}
+
+// changesAreReadable keeps one slow or failed request from costing the whole backlog.
+func (t *task) changesAreReadable(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, lostAfter)
+	defer cancel()
+	_, err := t.next(ctx, true)
+	return err == nil
 }
 
 func (t *task) warnOfNewerBackup(ctx context.Context) (warnings []string) {
@@ -116,7 +130,7 @@ func (t *task) warnOfNewerBackup(ctx context.Context) (warnings []string) {
 
 // awaitSilence fails if the recording of a primary that is not demoted still grows.
 func (t *task) awaitSilence(ctx context.Context) error {
-	if t.Cursor.Final() {
+	if t.final(t.now()) {
 		return nil
 	}
 	last := t.Cursor.Last
@@ -124,7 +138,7 @@ func (t *task) awaitSilence(ctx context.Context) error {
 		return err
 	}
 	t.awaitedSilence = true
-	if err := t.catchUp(ctx, true); err != nil || t.Cursor.Last == last || t.Cursor.Final() {
+	if err := t.catchUp(ctx, true); err != nil || t.Cursor.Last == last || t.final(t.now()) {
 		return err
 	}
 	return sourceError{errors.New("the primary is still running: run kvctl standby demote there to lose nothing, or pass --rehearsal to leave it alone")}
@@ -225,7 +239,10 @@ func (t *task) successorOfSource(ctx context.Context) (successor string, err err
 		successor, err = backup.Successor(ctx, from, t.site.Source)
 		return err
 	})
-	return successor, err
+	if err != nil {
+		return "", fmt.Errorf("look for another promoted standby: %w", err)
+	}
+	return successor, nil
 }
 
 // withSource makes a brief use of the location.

@@ -57,7 +57,7 @@ func (t *task) start(ctx context.Context, location string) error {
 }
 
 func (t *task) chooseBackup(ctx context.Context) error {
-	const advice = "on the primary, run kvctl backup schedule set with --continuous, and wait for its first backup"
+	const advice = "on the primary, finish any upgrade, run kvctl backup schedule set with --continuous, and wait for its first backup"
 	from, keys, err := t.o.OpenSource(t.Location)
 	if err != nil {
 		return err

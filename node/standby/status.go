@@ -23,6 +23,8 @@ func (p *progress) lag(now time.Time) time.Duration {
 // behind also limits how long a demotion is trusted. A cancellation that cannot be recorded waits as long (SB5).
 func (p *progress) behind(now time.Time) bool { return p.lag(now) > maxLag(p.Cursor.Site.Every) }
 
+func (p *progress) final(now time.Time) bool { return p.Cursor.Final() && !p.behind(now) }
+
 // Status returns this node's view, or nil if the cluster has always been a primary. It needs no quorum.
 func (j *Job) Status() *adminv1.StandbyStatus {
 	site := j.o.Map().Site()
@@ -58,7 +60,7 @@ func (j *Job) statusOf(site shardmap.Site, p *progress) *adminv1.StandbyStatus {
 	}
 	if site.Role == shardmap.Standby {
 		s.LagUs, s.MaxLagUs = p.lag(j.now()).Microseconds(), maxLag(p.Cursor.Site.Every).Microseconds()
-		s.Final = s.Final && !p.behind(j.now())
+		s.Final = p.final(j.now())
 	}
 	return s
 }

@@ -75,6 +75,24 @@ var standby = []Mutant{
 		Suite: []string{"standby"},
 	},
 	{
+		Name:  "standby-drops-its-backlog",
+		Bug:   "One failed request makes a forced promotion skip changes that it could read (SB1).",
+		Edits: []Edit{{File: "node/standby/promote.go", Old: ` && !t.changesAreReadable(ctx)`, New: ""}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-misses-a-rival",
+		Bug:   "Two standbys are promoted within seconds, without a warning.",
+		Edits: []Edit{{File: "node/standby/promote.go", Old: `if successor == "" {`, New: "if false {"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-follows-an-old-version",
+		Bug:   "A standby follows a primary that would ignore its promotion.",
+		Edits: []Edit{{File: "node/backupjob/changes.go", Old: `feature.Standby.EnabledAt(m.Level())`, New: "feature.Standby.EnabledAt(m.Level()) || true"}},
+		Suite: []string{"standby"},
+	},
+	{
 		Name:  "standby-announces-a-rehearsal",
 		Bug:   "A rehearsal stops the primary (SB6).",
 		Edits: []Edit{{File: "node/standby/promote.go", Old: " || t.Promotion.Rehearsal || ", New: " || "}},

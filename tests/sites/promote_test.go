@@ -183,6 +183,41 @@ func TestASecondStandbyStopsWhenTheFirstIsPromoted(t *testing.T) {
 	})
 }
 
+func TestSB7_APromotionNoticesOneThatOvertakesIt(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.connect()
+		source := p.a.Servers[0].Node().Map().ClusterID()
+		nodetest.LoseNodes(p.a.Servers...)
+		time.AfterFunc(time.Second, func() { p.must(backup.Announce(p.Context(), &p.location, source, "other")) })
+		p.wantError(errorOf(p.promote(&adminv1.PromoteRequest{})), "cluster other has already replaced")
+	})
+}
+
+func TestSB1_AnUnreadableNoticeCostsNoChanges(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.connect()
+		p.b.hanging.Store(new(""))
+		p.must(p.a.redis("SET k v"))
+		p.awaitRecording()
+		time.AfterFunc(time.Second, func() { p.b.hanging.Store(new("replaced-")) })
+		if s, err := p.promote(&adminv1.PromoteRequest{Force: true}); err != nil || !p.b.has("k") {
+			p.Fatalf("without the backlog: %v, %v", s, err)
+		}
+	})
+}
+
+func TestSB7_APrimaryMustFinishItsUpgrade(t *testing.T) {
+	inPair(t, func(p *pair) {
+		var old site
+		options := old.options(p, 1)
+		options.NewestLevel = func(int) int { return shardmap.StandbyLevel - 1 }
+		old.Cluster = nodetest.Start(p.T, options)
+		p.must(old.ScheduleBackups(p.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: 3600e6, KeepUs: 3600e6, Continuous: true}))
+		time.Sleep(70 * time.Second)
+		p.wantError(p.b.follow(), backup.ErrNotRecorded.Error())
+	})
+}
+
 func TestSB5_AnUnrecordedCancellationIsNotFinal(t *testing.T) {
 	inPair(t, func(p *pair) {
 		p.connect()
