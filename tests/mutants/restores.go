@@ -29,7 +29,7 @@ var restores = []Mutant{
 		Edits: []Edit{{
 			File: "cluster/backup/restore.go",
 			Old:  "v > r.limits[slot]",
-			New:  "v > upTo",
+			New:  "v > p.limit(uint32(slot))",
 		}},
 		Suite: []string{"restore-txns", "backup-model"},
 	},

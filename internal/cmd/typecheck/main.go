@@ -1,7 +1,7 @@
 // Command typecheck type-checks packages for another platform. It takes seconds where go build and
 // go vet take minutes, because it generates no code and skips the function bodies of dependencies.
 //
-// Usage: typecheck OS/ARCH [-test] PACKAGES...
+// Usage: typecheck OS/ARCH [-test] [-overlay=FILE] PACKAGES...
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 
 func main() {
 	if len(os.Args) < 3 {
-		fmt.Fprintln(os.Stderr, "usage: typecheck OS/ARCH [-test] PACKAGES...")
+		fmt.Fprintln(os.Stderr, "usage: typecheck OS/ARCH [-test] [-overlay=FILE] PACKAGES...")
 		os.Exit(2)
 	}
 	if err := check(os.Args[1], os.Args[2:]...); err != nil {
@@ -53,6 +53,10 @@ func check(platform string, listArgs ...string) error {
 	if err != nil {
 		return fmt.Errorf("go list: %w", err)
 	}
+	replaced, err := readOverlay(listArgs)
+	if err != nil {
+		return err
+	}
 	fset, checked := token.NewFileSet(), map[string]*types.Package{"unsafe": types.Unsafe}
 	for packages := json.NewDecoder(bytes.NewReader(out)); packages.More(); { // dependencies come first
 		var p listed
@@ -64,7 +68,8 @@ func check(platform string, listArgs ...string) error {
 		}
 		files := make([]*ast.File, len(p.GoFiles))
 		for i, name := range p.GoFiles {
-			if files[i], err = parser.ParseFile(fset, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution); err != nil {
+			name = filepath.Join(p.Dir, name)
+			if files[i], err = parser.ParseFile(fset, cmp.Or(replaced[name], name), nil, parser.SkipObjectResolution); err != nil {
 				return err
 			}
 		}
@@ -81,4 +86,19 @@ func check(platform string, listArgs ...string) error {
 		}
 	}
 	return nil
+}
+
+// readOverlay returns the files that the flag -overlay of go list replaces.
+func readOverlay(listArgs []string) (map[string]string, error) {
+	for _, arg := range listArgs {
+		if name, found := strings.CutPrefix(arg, "-overlay="); found {
+			var overlay struct{ Replace map[string]string }
+			data, err := os.ReadFile(name)
+			if err == nil {
+				err = json.Unmarshal(data, &overlay)
+			}
+			return overlay.Replace, err
+		}
+	}
+	return nil, nil
 }
