@@ -161,6 +161,9 @@ func (t *task) finishPromotion(ctx context.Context) error {
 	}
 	if t.Cursor.Site.Final && !t.FinalChecked {
 		t.Cursor.Site.Final, t.FinalChecked = t.staysDemoted(ctx), true
+		if err := ctx.Err(); err != nil { // an interrupted check has no result, and is repeated
+			return err
+		}
 		if err := t.save(ctx); err != nil {
 			return err
 		}

@@ -61,7 +61,7 @@ func (s *site) options(p *pair, shards int) nodetest.Options {
 		if put {
 			s.puts.Add(1)
 		}
-		return nil
+		return ctx.Err()
 	}}
 	s.env.Open = func(string) (backup.Storage, error) { return store, nil }
 	return nodetest.Options{

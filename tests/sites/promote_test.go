@@ -113,6 +113,25 @@ func TestSB5_ACanceledDemotionIsNotFinal(t *testing.T) {
 	})
 }
 
+func TestSB5_AnInterruptedPromotionStaysFinal(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.connect()
+		p.must(p.demote(&adminv1.DemoteRequest{}))
+		ctx, cancel := context.WithCancel(p.Context())
+		defer cancel()
+		p.b.once("replaced-", true, func() {
+			cancel()
+			time.Sleep(time.Second)
+		})
+		conn := p.b.Conn(0)
+		defer conn.Close()
+		p.wantError(errorOf(adminv1.NewStandbyClient(conn).Promote(ctx, &adminv1.PromoteRequest{})), "canceled")
+		if s := p.b.await("promoted"); !s.Final {
+			p.Errorf("nothing was lost, but: %v", s)
+		}
+	})
+}
+
 func TestSB6_ARehearsalLeavesThePrimaryAlone(t *testing.T) {
 	inPair(t, func(p *pair) {
 		p.connect()
