@@ -292,7 +292,7 @@ resume: linux-only ## resume a watch after many writes, a power cut, splits, mer
 	$(GO) test -count=1 -v -timeout 120m -run TestResume ./tests/power -power.resume $(or $(MIB),2048) -power.seed $(or $(SEED),0) $(if $(KILL),-power.kill) $(if $(KVCTL),-power.kvctl $(abspath $(KVCTL)))
 
 .PHONY: mutants
-mutants: ## put known bugs back, one at a time, and see each caught; all take about 35 minutes on two cores (ONLY=names)
+mutants: ## put known bugs back, one at a time, and see each caught; all can take hours on two cores (ONLY=names)
 	$(GO) run ./internal/cmd/mutants $(if $(ONLY),-only $(ONLY))
 
 .PHONY: mutants-list
