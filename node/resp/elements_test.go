@@ -2,6 +2,7 @@ package resp_test
 
 import (
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -83,6 +84,8 @@ var largeElementCases = map[string]func(c *cluster, s *session, e string){
 }
 
 func TestTheLargestElementCanBeUsed(t *testing.T) {
+	// The race detector multiplies the heap, garbage included, which would take more than 20 GB.
+	defer debug.SetGCPercent(debug.SetGCPercent(10))
 	for name, run := range largeElementCases {
 		t.Run(name, func(t *testing.T) {
 			if testing.Short() && name != "pop" {

@@ -173,7 +173,7 @@ func TestUL7_ScriptTimeCountsTowardTheRate(t *testing.T) {
 	c := startCluster(t, nodetest.Options{Nodes: 1, Shards: 1})
 	c.Access.Users[0].Limits = &adminv1.UserLimits{MaxRate: 5}
 	c.StoreAccess()
-	loop := []string{"EVAL", "for i = 1, 5e6 do end", "0"}
+	loop := []string{"EVAL", "for i = 1, 1e6 do end", "0"}
 	if replies := c.pipeline([][]string{loop, loop}); replies[0].Code() != "" || !strings.Contains(replies[1].Text, "--max-rate") {
 		t.Errorf("the replies are %v, want the second script to be refused", replies)
 	}
