@@ -138,7 +138,8 @@ func (t *task) awaitSilence(ctx context.Context) error {
 		return err
 	}
 	t.awaitedSilence = true
-	if err := t.catchUp(ctx, true); err != nil || t.Cursor.Last == last || t.final(t.now()) {
+	// A segment that has just arrived is recent, even if the primary's clocks are behind.
+	if err := t.catchUp(ctx, true); err != nil || t.Cursor.Last == last || t.Cursor.Final() {
 		return err
 	}
 	return sourceError{errors.New("the primary is still running: run kvctl standby demote there to lose nothing, or pass --rehearsal to leave it alone")}

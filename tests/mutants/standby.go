@@ -69,6 +69,18 @@ var standby = []Mutant{
 		Suite: []string{"standby-segments"},
 	},
 	{
+		Name:  "standby-doubts-a-slow-clock",
+		Bug:   "A planned switch is refused if the primary's clocks are behind, while neither site serves.",
+		Edits: []Edit{{File: "node/standby/promote.go", Old: "== last || t.Cursor.Final()", New: "== last || t.final(t.now())"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-cancels-past-a-notice",
+		Bug:   "A forced cancellation reopens a primary that was replaced while it waited (SB5).",
+		Edits: []Edit{{File: "node/standby/demote.go", Old: `if t.site.Successor != "" {`, New: `if t.site.Successor != "" && !force {`}},
+		Suite: []string{"standby"},
+	},
+	{
 		Name:  "standby-loads-as-stopped",
 		Bug:   "A load that has resumed is shown as stopped until it ends.",
 		Edits: []Edit{{File: "node/standby/follow.go", Old: "s.at == began", New: "true || s.at == began"}},

@@ -113,6 +113,28 @@ func TestSB5_ACanceledDemotionIsNotFinal(t *testing.T) {
 	})
 }
 
+func TestSB5_ASwitchNeedsNoCorrectClock(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.connect()
+		p.b.skews.Set(0, 2*time.Minute)
+		p.must(errors.Join(p.a.redis("SET k v"), p.demote(&adminv1.DemoteRequest{})))
+		if s, err := p.promote(&adminv1.PromoteRequest{}); err != nil || !p.b.has("k") {
+			p.Fatalf("%v: %v", s, err)
+		}
+	})
+}
+
+func TestSB5_AForcedCancellationNoticesASuccessor(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.connect()
+		p.must(p.demote(&adminv1.DemoteRequest{}))
+		source := p.a.Servers[0].Node().Map().ClusterID()
+		p.a.hanging.Store(new("changes/"))
+		time.AfterFunc(15*time.Second, func() { p.must(backup.Announce(p.Context(), &p.location, source, "other")) })
+		p.wantError(p.demote(&adminv1.DemoteRequest{Cancel: true, Force: true}), "has replaced this one")
+	})
+}
+
 func TestSB5_AnInterruptedPromotionStaysFinal(t *testing.T) {
 	inPair(t, func(p *pair) {
 		p.connect()
