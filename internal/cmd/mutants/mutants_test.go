@@ -22,26 +22,26 @@ func TestReadEndsAtTheFirstRedTest(t *testing.T) {
 			begun + `{"Action":"fail","Package":"p","Test":"TestB/one"}
 {"Action":"fail","Package":"p","Test":"TestB"}
 `,
-			finding{test: "TestB/one", begun: 3, passed: 1, over: true},
+			finding{test: "TestB/one", begun: 3, over: true},
 		},
 		"all green": {
 			begun + `{"Action":"pass","Package":"p","Test":"TestB/one"}
 {"Action":"pass","Package":"p","Test":"TestB"}
 {"Action":"pass","Package":"p"}
 `,
-			finding{begun: 3, passed: 3},
+			finding{begun: 3},
 		},
 		"the process dies": {
 			begun + `{"Action":"output","Package":"p","Output":"panic: no\n"}
 {"Action":"fail","Package":"p"}
 `,
-			finding{test: "TestB/one (the process died)", begun: 3, passed: 1, over: true},
+			finding{test: "TestB/one (the process died)", begun: 3, over: true},
 		},
 		"time runs out": {
 			begun + `{"Action":"output","Package":"p","Test":"TestB/one","Output":"panic: test timed out after 3m0s\n"}
 {"Action":"fail","Package":"p","Test":"TestB/one"}
 `,
-			finding{test: "TestB/one", begun: 3, passed: 1, late: true, over: true},
+			finding{test: "TestB/one", begun: 3, late: true, over: true},
 		},
 		"outside of tests": {
 			`{"Action":"start","Package":"p"}
@@ -52,7 +52,7 @@ func TestReadEndsAtTheFirstRedTest(t *testing.T) {
 		},
 		"nothing": {"", finding{}},
 	} {
-		got := read(strings.NewReader(tc.in))
+		got := read(strings.NewReader(tc.in), durations{})
 		got.tail = ""
 		if got != tc.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, tc.want)
@@ -60,8 +60,20 @@ func TestReadEndsAtTheFirstRedTest(t *testing.T) {
 	}
 }
 
+func TestReadTimesTheTopLevelTestsThatPass(t *testing.T) {
+	passed := durations{}
+	read(strings.NewReader(`{"Action":"pass","Test":"TestA/one","Elapsed":1}
+{"Action":"pass","Test":"TestA","Elapsed":1.5}
+{"Action":"skip","Test":"TestB"}
+{"Action":"pass","Elapsed":2}
+`), passed)
+	if len(passed) != 1 || passed["TestA"] != 1500*time.Millisecond {
+		t.Errorf("got %v", passed)
+	}
+}
+
 func TestReadKeepsWhatTheGoCommandSays(t *testing.T) {
-	got := read(strings.NewReader("go: cannot find main module\n" + `{"Action":"output","Package":"p","Output":"b_test.go:7: lost\n"}` + "\n"))
+	got := read(strings.NewReader("go: cannot find main module\n"+`{"Action":"output","Package":"p","Output":"b_test.go:7: lost\n"}`+"\n"), durations{})
 	if want := "go: cannot find main module\nb_test.go:7: lost\n"; got.tail != want {
 		t.Errorf("got %q, want %q", got.tail, want)
 	}

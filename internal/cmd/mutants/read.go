@@ -6,15 +6,15 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 )
 
 // finding is what a run of go test -json has said, up to its first red test.
 type finding struct {
-	test   string // the first red one; of one whose process died, the latest begun
-	late   bool   // it ran out of time
-	begun  int
-	passed int
-	tail   string // the last lines before the end
+	test  string // the first red one; of one whose process died, the latest begun
+	late  bool   // it ran out of time
+	begun int
+	tail  string // the last lines before the end
 
 	over bool
 }
@@ -27,13 +27,14 @@ type event struct {
 	Package string
 	Test    string
 	Output  string
+	Elapsed float64 // in seconds
 }
 
 // tailLines is how much output is kept for whoever wants to know why.
 const tailLines = 40
 
-// read reads until the first red test or the end.
-func read(in io.Reader) finding {
+// read reads until the first red test or the end, and adds the tests that pass to passed.
+func read(in io.Reader, passed durations) finding {
 	var f finding
 	var running, lines []string
 	r := bufio.NewReaderSize(in, 1<<20)
@@ -47,6 +48,9 @@ func read(in io.Reader) finding {
 		default:
 			if e.Output != "" {
 				lines = append(lines, e.Output)
+			}
+			if e.Action == "pass" && e.Test != "" && !strings.Contains(e.Test, "/") {
+				passed[e.Test] = time.Duration(e.Elapsed * float64(time.Second))
 			}
 			running = f.take(e, running)
 		}
@@ -68,9 +72,6 @@ func (f *finding) take(e event, running []string) []string {
 	case "output":
 		f.late = f.late || strings.HasPrefix(e.Output, "panic: test timed out")
 	case "pass", "skip":
-		if e.Test != "" && e.Action == "pass" {
-			f.passed++
-		}
 		return slices.DeleteFunc(running, func(t string) bool { return t == e.Test })
 	case "fail":
 		f.over = true

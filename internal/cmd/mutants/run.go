@@ -65,6 +65,7 @@ type runner struct {
 	schema     *build
 	inSchema   map[string]bool
 	stageNamed func(string) (mutants.Stage, bool)
+	timings    timings
 }
 
 func newRunner(root, temp string, chosen []mutants.Mutant) (*runner, error) {
@@ -125,17 +126,34 @@ const exitTime = time.Minute
 
 // stage runs one, with a mutant unless that is empty, until its first red test.
 func (r *runner) stage(ctx context.Context, s mutants.Stage, b *build, mutant string) (f finding, err error) {
-	for _, pkg := range append([]string{s.Package}, s.Also...) {
-		s.Package = pkg
-		if f, err = r.runPackage(ctx, s, b, mutant); err != nil || f.red() {
-			break
-		}
+	pending := append([]string{s.Package}, s.Also...)
+	passed := map[string]durations{}
+	for _, pkg := range pending {
+		passed[pkg] = durations{}
 	}
-	return f, err
+	for _, limit := range passLimits {
+		var later []string
+		for _, pkg := range pending {
+			s.Package = pkg
+			skip, deferred := r.timings.of(part{s.Name, pkg}).skipped(limit, passed[pkg])
+			f, err = r.runPackage(ctx, s, b, mutant, skip, passed[pkg])
+			r.timings.add(part{s.Name, pkg}, passed[pkg])
+			switch {
+			case err != nil || f.red():
+				return f, err
+			case deferred:
+				later = append(later, pkg)
+			case len(passed[pkg]) == 0:
+				return f, fmt.Errorf("the stage %s ran no test in %s", s.Name, pkg)
+			}
+		}
+		pending = later
+	}
+	return f, nil
 }
 
-// runPackage runs the tests of a stage in s.Package.
-func (r *runner) runPackage(ctx context.Context, s mutants.Stage, b *build, mutant string) (finding, error) {
+// runPackage runs the tests of a stage in s.Package, and adds those that pass to passed.
+func (r *runner) runPackage(ctx context.Context, s mutants.Stage, b *build, mutant string, skip []string, passed durations) (finding, error) {
 	binary, err := b.tests(ctx, s.Package)
 	if err != nil {
 		return finding{}, err
@@ -151,6 +169,9 @@ func (r *runner) runPackage(ctx context.Context, s mutants.Stage, b *build, muta
 			arg = "-test.run=" + pattern
 		}
 		args = append(args, arg)
+	}
+	if len(skip) > 0 {
+		args = append(args, "-test.skip=^("+strings.Join(skip, "|")+")$")
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Limit+exitTime)
 	defer cancel()
@@ -169,7 +190,7 @@ func (r *runner) runPackage(ctx context.Context, s mutants.Stage, b *build, muta
 	if err := cmd.Start(); err != nil {
 		return finding{}, fmt.Errorf("go test: %w", err)
 	}
-	f := read(out)
+	f := read(out, passed)
 	if f.red() {
 		_ = cmd.Cancel() // what comes after is of no interest; it may have ended already
 	}
@@ -183,8 +204,6 @@ func (r *runner) runPackage(ctx context.Context, s mutants.Stage, b *build, muta
 		return f, fmt.Errorf("the stage %s: %w", s.Name, ctx.Err())
 	case err != nil:
 		return f, fmt.Errorf("the stage %s failed without reporting a failed test: %w\n%s", s.Name, err, f.tail)
-	case f.passed == 0:
-		return f, fmt.Errorf("the stage %s ran no test in %s", s.Name, s.Package)
 	}
 	return f, nil
 }

@@ -73,6 +73,7 @@ func TestASchemaRunsOnlyTheSelectedMutant(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, c := range cases {
+		r.timings.add(part{"sum", "."}, durations{"TestSum": time.Hour}) // a slow test runs last, but it runs
 		if v, err := r.run(t.Context(), all[i]); err != nil || v.outcome != c.want || r.inSchema[c.name] != c.shared {
 			t.Errorf("got %v, in the schema: %t, error %v; want %+v", v, r.inSchema[c.name], err, c)
 		}
