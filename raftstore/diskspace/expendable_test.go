@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/ringfort/ringfort/internal/quotafs"
 )
 
@@ -74,6 +76,28 @@ func TestHF7_WritesTakeTheSpaceOfExpendableFiles(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Each attempt first frees half of the files, and two such steps are too little for this write.
+func TestHF7_AllExpendableFilesGoBeforeTheBallast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		files := r.addSpareFiles(8 * mib)
+		r.Start()
+		defer r.Close()
+		synctest.Wait()
+		log, err := r.FS().Create(r.opts.Dir+"/000001.log", vfs.WriteCategoryUnspecified)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer log.Close()
+		files.others.Store(diskSize - files.Bytes() - r.ballastOnDisk())
+		files.Shed(0)
+
+		if _, err := log.Write(make([]byte, 7*mib)); err != nil || r.ballastOnDisk() == 0 {
+			t.Errorf("%v, with %d bytes of files left: %+v", err, files.Bytes(), r.Status())
+		}
+	})
 }
 
 func TestHF7_ExpendableFilesMakeRoomToOpen(t *testing.T) {

@@ -172,6 +172,6 @@ var schedules = []Mutant{
 		Name:  "one-timeline",
 		Bug:   "Lost changes are applied to a backup from after the loss (BS10).",
 		Edits: []Edit{{File: "cluster/backup/follow.go", Old: "f.timeline++", New: ""}},
-		Suite: []string{"follow"},
+		Suite: []string{"expiry"},
 	},
 }
