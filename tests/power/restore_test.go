@@ -33,7 +33,7 @@ func TestPowerCutsDuringRestores(t *testing.T) {
 		{"log", []string{"backup", "restore", "--rate", "6MiB"}, 15 * time.Second}, // slow enough for checkpoints
 	} {
 		t.Run(way.name, func(t *testing.T) {
-			c := newCluster(t, random(seed, 4), 3072*mib, harness.Config{FirstPort: 26701, Nodes: nodeCount, Unformed: way.name == "seed"})
+			c := newCluster(t, random(seed, 4), 3072*mib, harness.Config{FirstPort: 26601, Nodes: nodeCount, Unformed: way.name == "seed"})
 			command := append(way.command, "--from", location)
 			for cuts := 0; ; cuts++ {
 				if cuts == 4 {
@@ -62,7 +62,7 @@ func TestPowerCutsDuringRestores(t *testing.T) {
 }
 
 func backUpRandomKeys(t *testing.T, r *rand.Rand, location string) string {
-	c := newCluster(t, r, 0, harness.Config{FirstPort: 26701, Nodes: 1, Init: []string{"--replication-factor", "1"}})
+	c := newCluster(t, r, 0, harness.Config{FirstPort: 26601, Nodes: 1, Init: []string{"--replication-factor", "1"}})
 	defer c.end()
 	kv, values := c.Client(), rand.NewChaCha8([32]byte{})
 	for range restoredMiB {

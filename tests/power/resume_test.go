@@ -87,7 +87,7 @@ func newAbsence(t *testing.T, size int64) *absence {
 		diskBytes = 0
 	}
 	c := newCluster(t, random(seed, 2), diskBytes, harness.Config{
-		FirstPort: 26701, Nodes: 2 * nodeCount, HTTP: true, Init: []string{"--shards", "3"},
+		FirstPort: 26601, Nodes: 2 * nodeCount, HTTP: true, Init: []string{"--shards", "3"},
 		Flags: []string{"--history-bytes", fmt.Sprint(historyBytes), "--balance", "off"},
 	})
 	return &absence{cluster: c, kv: c.Client(client.WithTimeout(time.Minute)), written: make(consumer.Log)}
