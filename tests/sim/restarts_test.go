@@ -89,9 +89,16 @@ func (r *restarts) run() {
 			r.must((&merger{s: r.scenario, rng: r.rng}).merge())
 		}
 		time.Sleep(time.Second) // a replica that applies a split or merge as it stops loses its history
-		r.restartUnderWrites()
+		servers := r.cluster.Servers
+		if r.rng.IntN(4) == 0 {
+			servers = servers[r.rng.IntN(len(servers)):][:1]
+		}
+		r.restartUnderWrites(servers, r.rng.IntN(6) == 0)
 		r.check(r.bookmarks[r.rng.IntN(len(r.bookmarks))])
 	}
+	// The random steps rarely combine a crash of all nodes with an old position.
+	r.restartUnderWrites(r.cluster.Servers, true)
+	r.check(r.bookmarks[0])
 	time.Sleep(time.Minute)
 	got := make(map[string]string)
 	for item := range local.Snapshot().All() {
@@ -131,15 +138,11 @@ func (r *restarts) write(keys []string) error {
 	return nil
 }
 
-func (r *restarts) restartUnderWrites() {
-	keys, crashes := r.drawKeys(), r.rng.IntN(6) == 0
+func (r *restarts) restartUnderWrites(servers []*nodetest.Server, crashes bool) {
+	keys := r.drawKeys()
 	var writeErr error
 	var writing sync.WaitGroup
 	writing.Go(func() { writeErr = r.write(keys) })
-	servers := r.cluster.Servers
-	if r.rng.IntN(4) == 0 {
-		servers = servers[r.rng.IntN(len(servers)):][:1]
-	}
 	var stopErr error
 	for _, i := range r.rng.Perm(len(servers)) {
 		if crashes {
