@@ -96,9 +96,6 @@ func (r *restarts) run() {
 		r.restartUnderWrites(servers, r.rng.IntN(6) == 0)
 		r.check(r.bookmarks[r.rng.IntN(len(r.bookmarks))])
 	}
-	// The random steps rarely combine a crash of all nodes with an old position.
-	r.restartUnderWrites(r.cluster.Servers, true)
-	r.check(r.bookmarks[0])
 	time.Sleep(time.Minute)
 	got := make(map[string]string)
 	for item := range local.Snapshot().All() {
@@ -107,6 +104,9 @@ func (r *restarts) run() {
 	if want, _ := r.scan(); !maps.Equal(got, want) || local.Err() != nil {
 		r.t.Errorf("the mirror has %v and the error %v; the cluster has %v", got, local.Err(), want)
 	}
+	// The random steps rarely combine a crash of all nodes with an old position.
+	r.restartUnderWrites(r.cluster.Servers, true)
+	r.check(r.bookmarks[0])
 }
 
 func (r *restarts) scan() (map[string]string, client.Token) {
