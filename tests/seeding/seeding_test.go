@@ -91,6 +91,7 @@ func TestSD1_AShardServesAllItsKeysOrNone(t *testing.T) {
 		if err := broken.Run(t.Context()); !errors.As(err, new(*backup.DamagedError)) {
 			t.Fatalf("with a damaged pack: %v", err)
 		}
+		synctest.Wait() // The nodes notice that the job has canceled its streams.
 		w.refuseBadStreams()
 		if _, err := w.Recreate(t, 2, true); err == nil || !strings.Contains(err.Error(), "being formed") { // SD4
 			t.Fatalf("recreate: %v", err)
