@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -61,11 +60,11 @@ func TestWH9_ASlowLoopWithResyncSkipsTheFiles(t *testing.T) {
 func TestWH9_AMirrorListsItsKeysAfterALongBacklog(t *testing.T) {
 	withSmallBuffers(t, 1, func(t *testing.T, c *nodetest.Cluster, app application) {
 		app.put("deleted", "v")
-		var gate sync.WaitGroup // holds back what the mirror receives
+		gate := make(chan struct{}, 1) // While it is full, the mirror receives nothing.
 		reader, err := client.Open(t.Context(), "kv://"+c.Servers[0].Address(), client.WithClock(clock.NewVirtual()),
 			client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
 				conn, err := c.Dial(ctx, address)
-				return gatedConn{conn, &gate}, err
+				return gatedConn{conn, gate}, err
 			}))
 		if err != nil {
 			t.Fatal(err)
@@ -77,14 +76,14 @@ func TestWH9_AMirrorListsItsKeysAfterALongBacklog(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		gate.Add(1)
+		gate <- struct{}{}
 		time.Sleep(10 * time.Second)
 		for range 100 {
 			app.put("{deleted}busy", strings.Repeat("x", 100<<10))
 			time.Sleep(time.Second / 5)
 		}
 		_, err = app.Delete(t.Context(), "deleted")
-		gate.Done()
+		<-gate
 		if err := errors.Join(err, m.Wait(t.Context())); err != nil {
 			t.Fatal(err)
 		}
@@ -97,10 +96,12 @@ func TestWH9_AMirrorListsItsKeysAfterALongBacklog(t *testing.T) {
 
 type gatedConn struct {
 	net.Conn
-	gate *sync.WaitGroup
+	gate chan struct{}
 }
 
 func (c gatedConn) Read(p []byte) (int, error) {
-	defer c.gate.Wait()
-	return c.Conn.Read(p)
+	n, err := c.Conn.Read(p)
+	c.gate <- struct{}{}
+	<-c.gate
+	return n, err
 }
