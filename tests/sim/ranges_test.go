@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,12 +28,12 @@ func TestVR1_RangedVerificationFindsAPlantedDifference(t *testing.T) {
 		if planted {
 			c.plant(c.rng.IntN(rangedKeys))
 		}
-		c.disturbAt, c.disturb = 2+c.rng.IntN(12), []func(){c.changeLeader, c.split, c.merge}[seed%3]
+		c.disturbAt, c.disturb = int64(2+c.rng.IntN(12)), []func(){c.changeLeader, c.split, c.merge}[seed%3]
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		report, err := verify.Run(ctx, c, func(verify.Result) {})
-		if err != nil || report.Agree == planted || !planted && !report.Complete || c.entries < c.disturbAt {
-			t.Fatalf("planted: %t; after %d entries: %+v, %v", planted, c.entries, report, err)
+		if err != nil || report.Agree == planted || !planted && !report.Complete || c.entries.Load() < c.disturbAt {
+			t.Fatalf("planted: %t; after %d entries: %+v, %v", planted, c.entries.Load(), report, err)
 		}
 	})
 }
@@ -69,8 +70,9 @@ type rangedCluster struct {
 	t   *testing.T
 	rng *rand.Rand
 
-	entries, disturbAt int
-	disturb            func()
+	entries   atomic.Int64
+	disturbAt int64
+	disturb   func()
 }
 
 func newRangedCluster(t *testing.T, seed uint64, valueBytes int, configure func(int, *config.Config)) *rangedCluster {
@@ -163,9 +165,9 @@ func (c *rangedCluster) Shards(context.Context) (shards []verify.Shard, _ error)
 	return shards, nil
 }
 
-// NewID implements verify.Cluster. It is called before each range.
+// NewID implements verify.Cluster. It is called before each range, for several shards at once.
 func (c *rangedCluster) NewID() [16]byte {
-	if c.entries++; c.entries == c.disturbAt {
+	if c.entries.Add(1) == c.disturbAt {
 		c.disturb()
 	}
 	return c.Remote.NewID()
