@@ -99,8 +99,8 @@ test-soaked: ## run the long suites that CI leaves to make soak, including the w
 test-all: test test-long test-soaked ## run the quick suite, then all long suites
 
 .PHONY: race
-race: ## run tests under the race detector; all take about two hours on two cores (PACKAGES=./... ONLY=TestA,TestB SKIP=pattern; needs a C compiler)
-	CGO_ENABLED=1 $(TESTSUM) -race -timeout 90m $(if $(SKIP),-skip '$(SKIP)') $(if $(ONLY),-run '^($(subst $(comma),|,$(ONLY)))$$') $(or $(PACKAGES),./...)
+race: ## run tests under the race detector; all take about four hours on two cores (PACKAGES=./... ONLY=TestA,TestB SKIP=pattern; needs a C compiler)
+	CGO_ENABLED=1 $(TESTSUM) -race -timeout 3h $(if $(SKIP),-skip '$(SKIP)') $(if $(ONLY),-run '^($(subst $(comma),|,$(ONLY)))$$') $(or $(PACKAGES),./...)
 
 .PHONY: race-quick
 race-quick: ## run the most concurrent packages under the race detector, as CI does
