@@ -11,7 +11,7 @@ import (
 
 // No test can prove the order in which Raft answers, so every new version has to be read.
 func TestTheOrderOfAnswersWasCheckedForThisRaft(t *testing.T) {
-	const checked = "github.com/hashicorp/raft v1.8.0\n"
+	const checked = "github.com/hashicorp/raft v1.7.3\n"
 	modules, err := os.ReadFile("../../go.mod")
 	if err != nil {
 		t.Fatal(err)

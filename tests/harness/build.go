@@ -113,7 +113,7 @@ var Releases = []Release{
 func (r Release) Build(t testing.TB, others ...string) string {
 	t.Helper()
 	const script = `git=$(git rev-parse --absolute-git-dir) && mkdir "$1/source" && cd "$1/source" &&
-		git --git-dir "$git" archive "$0" | tar -x && go build -o ../ ./cmd/kvnode $2`
+		git --git-dir "$git" archive "$0" | tar -x && go mod edit -require github.com/hashicorp/raft@v1.7.3 -require github.com/hashicorp/memberlist@v0.6.0 -require github.com/hashicorp/go-metrics@v0.6.0 && go build -mod=mod -o ../ ./cmd/kvnode $2`
 	dir := t.TempDir()
 	if out, err := exec.Command("sh", "-c", script, r.Commit, dir, strings.Join(others, " ")).CombinedOutput(); err != nil {
 		t.Fatalf("build release %s (a shallow clone needs git fetch --unshallow): %v\n%s", r.Version, err, out)
