@@ -40,7 +40,7 @@ func recoverShardCommand(env *cmdenv.Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:        "recover [SHARD…]",
-		SuggestFor: []string{"unsafe-recover", "restore", "repair", "force-leader"},
+		SuggestFor: []string{"unsafe-recover", "repair", "force-leader"},
 		Short:      "Recover a shard that has permanently lost quorum",
 		Long: `Recover shards that have permanently lost most of their replicas. Each continues from the surviving
 replica with the most recent log. Without SHARD, all shards without a leader are recovered.

@@ -50,7 +50,7 @@ func ImportCommand(env *cmdenv.Env) *cobra.Command {
 	var f importFlags
 	cmd := &cobra.Command{
 		Use:        "import FILE|-",
-		SuggestFor: []string{"load", "restore"},
+		SuggestFor: []string{"load"},
 		Short:      "Import records from a file, or verify an import",
 		Long: `Import records from a file, or from standard input if FILE is -.
 
