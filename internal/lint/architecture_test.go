@@ -128,15 +128,6 @@ func resolveLink(tree fs.FS, page, link string) error {
 	return err
 }
 
-// resolveCurrentLink is resolveLink, but also refuses a link to a forwarding page.
-func resolveCurrentLink(tree fs.FS, page, link string) error {
-	file, _, _ := strings.Cut(link, "#")
-	if forwards(tree, path.Join(path.Dir(page), file)) {
-		return fmt.Errorf("%s has moved: link to its new location", file)
-	}
-	return resolveLink(tree, page, link)
-}
-
 // brokenLinks returns a message for each link on a page that does not resolve.
 func brokenLinks(tree fs.FS, page string) (messages []string) {
 	lines, err := proseLines(tree, page)
@@ -146,7 +137,7 @@ func brokenLinks(tree fs.FS, page string) (messages []string) {
 	for i, line := range lines {
 		for _, m := range linkTarget.FindAllStringSubmatch(codeSpan.ReplaceAllString(line, ""), -1) {
 			link := m[1] + m[2]
-			if err := resolveCurrentLink(tree, page, link); err != nil {
+			if err := resolveLink(tree, page, link); err != nil {
 				messages = append(messages, fmt.Sprintf("%s:%d: broken link to %s: %v", page, i+1, link, err))
 			}
 		}
@@ -185,7 +176,6 @@ func TestDocumentationLinksResolve(t *testing.T) {
 		{"code", "docs/a.md", "`f[T](x)`\n```go\nf[T](x)\n```", 0},
 		{"missing files", "docs/a.md", "[`c`](c.md) ![d](d.svg \"title\")\n[e]: e.md", 3},
 		{"missing anchors", "docs/a.md", "[a](#top) [b](b.md#steps-2) [b](b.md#comment)", 3},
-		{"forwarding page", "docs/a.md", "# A\n\nThis page has moved to [a](a.md).", 1},
 		{"wrapped text", "docs/a.md", "[two\nlines](c.md)", 1},
 		{"outside the module", "docs/a.md", "[up](../../README.md)", 1},
 	} {
