@@ -19,8 +19,12 @@ var Overlay string
 // programs is the directory for today's programs while Main runs.
 var programs string
 
+// prebuiltVariable names a directory with today's programs. The Makefile sets it after it has built
+// them, so that each suite need not link its own.
+const prebuiltVariable = "TEST_PROGRAMS"
+
 var buildPrograms = sync.OnceValue(func() error {
-	return errors.Join(Build(programs, "cmd/kvnode", "cmd/kvctl"), DependOnSources())
+	return errors.Join(Install(programs), DependOnSources())
 })
 
 // Main runs the tests of a package that uses Program, and returns their exit code.
@@ -45,6 +49,28 @@ func Program(t testing.TB, name string) string {
 	return filepath.Join(programs, name)
 }
 
+// Install puts today's kvnode and kvctl into a directory, which it creates.
+func Install(dir string) error {
+	if prebuilt := os.Getenv(prebuiltVariable); prebuilt != "" && Overlay == "" {
+		return copyPrograms(dir, prebuilt, "kvnode", "kvctl")
+	}
+	return Build(dir, "cmd/kvnode", "cmd/kvctl")
+}
+
+// copyPrograms gives a suite its own copies, which a later build cannot replace. Another process
+// writes them, because a file that this one had open during a fork may refuse to run (ETXTBSY).
+func copyPrograms(to, from string, names ...string) error {
+	if err := os.MkdirAll(to, 0o755); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if out, err := exec.Command("cp", filepath.Join(from, name), to).CombinedOutput(); err != nil {
+			return fmt.Errorf("copy %s: %w\n%s", name, err, out)
+		}
+	}
+	return nil
+}
+
 // Build builds commands, named as in "cmd/kvnode", into a directory, which it creates. It builds in
 // the main module, so that modules of tests need not have the programs' dependencies.
 func Build(dir string, commands ...string) error {
@@ -52,7 +78,7 @@ func Build(dir string, commands ...string) error {
 	if err != nil {
 		return err
 	}
-	args := []string{"build", "-C", root, "-o", dir + string(filepath.Separator)}
+	args := []string{"build", "-C", root, "-ldflags=-s -w", "-o", dir + string(filepath.Separator)}
 	if Overlay != "" {
 		args = append(args, "-overlay", Overlay)
 	}
@@ -93,30 +119,4 @@ func moduleRoot() (string, error) {
 		return "", fmt.Errorf("find the main module: %w", err)
 	}
 	return strings.TrimSpace(string(root)), nil
-}
-
-// Release is a released build.
-type Release struct {
-	Version string
-	Commit  string
-	Level   int // the highest cluster level that it supports
-}
-
-// Releases lists all releases, oldest first, like the table in docs/operate/upgrade.md.
-var Releases = []Release{
-	{"0.1.0", "29ead54", 1}, {"0.2.0", "5cb3364", 2}, {"0.3.0", "c907879", 3}, {"0.4.0", "829fd31", 4},
-	{"0.5.0", "3d2d5c2", 5},
-}
-
-// Build builds the release's kvnode from the Git history and returns its path.
-// It builds the packages in others, such as ./cmd/kvctl, into the same directory.
-func (r Release) Build(t testing.TB, others ...string) string {
-	t.Helper()
-	const script = `git=$(git rev-parse --absolute-git-dir) && mkdir "$1/source" && cd "$1/source" &&
-		git --git-dir "$git" archive "$0" | tar -x && go mod edit -require github.com/hashicorp/raft@v1.7.3 -require github.com/hashicorp/memberlist@v0.6.0 -require github.com/hashicorp/go-metrics@v0.6.0 && go build -mod=mod -o ../ ./cmd/kvnode $2`
-	dir := t.TempDir()
-	if out, err := exec.Command("sh", "-c", script, r.Commit, dir, strings.Join(others, " ")).CombinedOutput(); err != nil {
-		t.Fatalf("build release %s (a shallow clone needs git fetch --unshallow): %v\n%s", r.Version, err, out)
-	}
-	return filepath.Join(dir, "kvnode")
 }
