@@ -24,8 +24,8 @@ export GOFLAGS     += -trimpath
 # leaves out the other LONG and SOAKED ones. CI also runs the LONG ones, and make soak the SOAKED
 # ones. The slowest come first, so that they overlap with the others.
 SAMPLED    := ./tests/sim ./tests/cli
-LONG       := ./tests/cli ./tests/integration/... ./tests/upgrade ./tests/seeding ./cluster/backup ./tests/released ./cmd/kvctl ./cluster/local
-SOAKED     := ./tests/sim ./tests/torture ./tests/faultinject ./tests/checker ./tests/contract ./tests/damage ./tests/leasemodel
+LONG       := ./tests/cli ./tests/gate/... ./cluster/backup ./cmd/kvctl ./cluster/local
+SOAKED     := ./tests/sim ./tests/torture ./tests/soak/faultinject ./tests/checker ./tests/soak/contract ./tests/soak/damage ./tests/soak/leasemodel
 
 # Tests with real processes mostly wait, so more packages run at once than there are cores.
 OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
@@ -134,45 +134,45 @@ sim: ## run N simulator scenarios of a kind from tests/simkinds, and print a sum
 
 .PHONY: txn-model
 txn-model: ## search the model of cross-shard transactions, with all protocols in every scenario
-	$(GO) test -count=1 ./tests/txnmodel -txnmodel.full
+	$(GO) test -count=1 ./tests/gate/txnmodel -txnmodel.full
 
 .PHONY: operator
 operator: ## let a simulated operator follow every hint of the status through N partitions (N=200 SEED=0)
-	$(GO) test -count=1 -v -timeout 120m -run NoCommandLosesWrites ./cmd/kvctl/internal/operator -operator.n $(or $(N),200) -operator.seed $(or $(SEED),0)
+	$(GO) test -count=1 -v -timeout 120m -run NoCommandLosesWrites ./cmd/kvctl/tests/gate/operator -operator.n $(or $(N),200) -operator.seed $(or $(SEED),0)
 
 .PHONY: restart
 restart: ## restart real nodes in turn under saturating writes, paced by the documented checks (ROUNDS=3 SEED=1)
-	$(GO) test -count=1 -v -timeout 120m ./tests/restart -restart.rounds $(or $(ROUNDS),3) -restart.seed $(or $(SEED),1)
+	$(GO) test -count=1 -v -timeout 120m ./tests/soak/restart -restart.rounds $(or $(ROUNDS),3) -restart.seed $(or $(SEED),1)
 
 .PHONY: overload
 overload: linux-only ## open N stalled or greedy connections on each port of a node with 1 GiB of memory (N=500 SEED=drawn)
-	$(GO) test -count=1 -v -timeout 30m ./tests/overload -overload.conns $(or $(N),500) -overload.seed $(or $(SEED),0)
+	$(GO) test -count=1 -v -timeout 30m ./tests/soak/overload -overload.conns $(or $(N),500) -overload.seed $(or $(SEED),0)
 
 .PHONY: flood
 flood: ## measure what a user keeps of its throughput while another floods every port (ROUNDS=5 RATE=100 CONNECTIONS=10 FACTOR=10 EACH=2)
-	$(GO) test -count=1 -v -timeout 30m ./tests/flood -flood.rounds $(or $(ROUNDS),5) -flood.rate $(or $(RATE),100) -flood.connections $(or $(CONNECTIONS),10) -flood.factor $(or $(FACTOR),10) -flood.each $(or $(EACH),2)
+	$(GO) test -count=1 -v -timeout 30m ./tests/soak/flood -flood.rounds $(or $(ROUNDS),5) -flood.rate $(or $(RATE),100) -flood.connections $(or $(CONNECTIONS),10) -flood.factor $(or $(FACTOR),10) -flood.each $(or $(EACH),2)
 
 .PHONY: damage
 damage: ## damage files of a stopped node; N=trials SEED=first
-	$(GO) test -count=1 -v -timeout 120m ./tests/damage -damage.n $(or $(N),200) -damage.seed $(or $(SEED),1)
-	$(GO) test -count=1 -timeout 120m -run RandomFaults ./tests/seeding -seeding.n $(or $(N),200) -seeding.seed $(or $(SEED),1)
+	$(GO) test -count=1 -v -timeout 120m ./tests/soak/damage -damage.n $(or $(N),200) -damage.seed $(or $(SEED),1)
+	$(GO) test -count=1 -timeout 120m -run RandomFaults ./tests/gate/seeding -seeding.n $(or $(N),200) -seeding.seed $(or $(SEED),1)
 	$(GO) test -count=1 -run TestBK7 ./cluster/backup
 
 .PHONY: contract
 contract: ## counters and watches through kill -9 and lost answers (ADDS=100000 EVENTS=1000000 SEED=drawn)
-	$(GO) test -count=1 -v -timeout 60m ./tests/contract -contract.adds $(or $(ADDS),100000) -contract.events $(or $(EVENTS),1000000) -contract.seed $(or $(SEED),0)
+	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -contract.adds $(or $(ADDS),100000) -contract.events $(or $(EVENTS),1000000) -contract.seed $(or $(SEED),0)
 
 .PHONY: filetree
 filetree: ## check the file tree example through kills, pauses, splits and merges (DURATION=2m SEED=drawn)
-	$(GO) test -count=1 -v -timeout 120m ./tests/contract -run FileTrees -contract.tree-duration $(or $(DURATION),2m) -contract.seed $(or $(SEED),0)
+	$(GO) test -count=1 -v -timeout 120m ./tests/soak/contract -run FileTrees -contract.tree-duration $(or $(DURATION),2m) -contract.seed $(or $(SEED),0)
 
 .PHONY: bank-backups
 bank-backups: ## restore N backups and N points in time of a bank under cross-shard transfers (N=50 SEED=drawn)
-	$(GO) test -count=1 -v -timeout 60m ./tests/contract -run TestRestores -contract.backups $(or $(N),50) -contract.seed $(or $(SEED),0)
+	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -run TestRestores -contract.backups $(or $(N),50) -contract.seed $(or $(SEED),0)
 
 .PHONY: upgrade
 upgrade: ## upgrade clusters of each release node by node, killing nodes and going back half way (ROUNDS=20 SEED=1 FROM=all)
-	$(GO) test -count=1 -v -timeout 120m ./tests/upgrade -upgrade.from $(or $(FROM),all) -upgrade.rounds $(or $(ROUNDS),20) -upgrade.seed $(or $(SEED),1)
+	$(GO) test -count=1 -v -timeout 120m ./tests/gate/upgrade -upgrade.from $(or $(FROM),all) -upgrade.rounds $(or $(ROUNDS),20) -upgrade.seed $(or $(SEED),1)
 
 REDISTEST = cd tests/redis && PATH="$$PATH:$(CURDIR)/bin" $(GO) test -count=1 -v -timeout 30m
 
@@ -242,7 +242,7 @@ fault: build ## run real processes under faults and judge what clients saw (DURA
 leases: build ## check cache lease hits under faults on real processes (HITS=1000000 DURATION=4m SEED=1 REPORT=torture.html ARGS=--secure)
 	bin/kvctl torture --leases --min-hits $(or $(HITS),1000000) --duration $(or $(DURATION),4m) --seed $(or $(SEED),1) --report $(or $(REPORT),torture.html) $(ARGS)
 
-SCALETEST = $(GO) test -count=1 -v -timeout 4h ./tests/scale -scale.run $(if $(SIZE),-scale.size $(SIZE)) $(if $(RATE),-scale.rate $(RATE)) $(if $(KEEP),-scale.keep $(abspath $(KEEP))) $(ARGS)
+SCALETEST = $(GO) test -count=1 -v -timeout 4h ./tests/soak/scale -scale.run $(if $(SIZE),-scale.size $(SIZE)) $(if $(RATE),-scale.rate $(RATE)) $(if $(KEEP),-scale.keep $(abspath $(KEEP))) $(ARGS)
 
 .PHONY: scale-demo
 scale-demo: ## grow, shrink, heal and split a cluster under load, and check what clients saw (FILE=records.ndjson PART=nodes|shards UPGRADE=1 RATE=64MiB KEEP=new-directory)
@@ -262,26 +262,26 @@ scale-move: ## move a large shard while its receiver, its leader and its sender 
 
 .PHONY: growth
 growth: ## count the work of operations, growth, repairs and moves with up to 96 nodes on the virtual clock; needs 8 GiB of memory (ONLY=pattern NODES=3,12,30,48,96 RATE=10000 SEED=1)
-	$(GO) test -count=1 -v -cpu 1 -timeout 120m -run '$(ONLY)' ./tests/growth -growth.costs $(or $(NODES),3$(comma)12$(comma)30$(comma)48$(comma)96) \
+	$(GO) test -count=1 -v -cpu 1 -timeout 120m -run '$(ONLY)' ./tests/gate/growth -growth.costs $(or $(NODES),3$(comma)12$(comma)30$(comma)48$(comma)96) \
 		-growth.rate $(or $(RATE),10000) -growth.ops 1000 -growth.grow 48 -growth.repair 30 -growth.bulk 65536 -growth.idle 12 -growth.idle-shards 256 -growth.seed $(or $(SEED),1)
 
 .PHONY: drill
 drill: ## back a secure cluster up to SeaweedFS under load, destroy it and restore it; needs weed and promtool on the PATH (FILE=records.ndjson)
-	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 30m ./tests/drill -drill.run $(if $(FILE),-drill.file $(abspath $(FILE)))
+	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 30m ./tests/soak/drill -drill.run $(if $(FILE),-drill.file $(abspath $(FILE)))
 
 .PHONY: drill-recording
 drill-recording: ## kill the node that records changes, take its location away, and restore random times (SIZE=full or short, SEED=1)
-	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 45m ./tests/drill -run RecordingDrill -recording.size $(or $(SIZE),full) -recording.seed $(or $(SEED),1)
+	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 45m ./tests/soak/drill -run RecordingDrill -recording.size $(or $(SIZE),full) -recording.seed $(or $(SEED),1)
 
 .PHONY: drill-standby
 drill-standby: ## lose a site and switch sites under load; ONLY=Measure reports the lag and the promotion time, and needs weed (ROUNDS=20 SEED=1 KEYS=10000 ONLY=pattern)
-	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 90m ./tests/drill -run '$(or $(ONLY),TestStandby)' \
+	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 90m ./tests/soak/drill -run '$(or $(ONLY),TestStandby)' \
 		-standby.rounds $(or $(ROUNDS),20) -standby.seed $(or $(SEED),1) -standby.keys $(or $(KEYS),10000)
 
 .PHONY: fault-disk
 fault-disk: linux-only ## let disks of real nodes hang and run full, also with job queues; needs root, npm and 7 GiB of disk, and can take hours (ONLY=pattern JOBS=40000)
 	cd tests/redis/apps/programs && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci; }
-	$(GO) test -count=1 -v -timeout 6h ./tests/disk -disk.faults -run '$(ONLY)' $(JOBS:%=-disk.jobs %)
+	$(GO) test -count=1 -v -timeout 6h ./tests/soak/disk -disk.faults -run '$(ONLY)' $(JOBS:%=-disk.jobs %)
 
 .PHONY: fault-power
 fault-power: linux-only ## cut the power of real nodes under load; needs root (CUTS=25 SEED=drawn, MUTANT=nosync or nosync-history to see it fail)
@@ -364,15 +364,15 @@ bin/kvctl:
 
 .PHONY: bench
 bench: ## micro-benchmarks of the hot path
-	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./client ./node/kvserver
+	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./tests/gate/groups ./client ./node/kvserver
 
 .PHONY: bench-catchup
 bench-catchup: linux-only ## benchmark watches that read the history files (MIB=2048 DURATION=10s)
-	$(GO) test -count=1 -v -timeout 30m ./tests/catchup -catchup.mib $(or $(MIB),2048) $(DURATION:%=-catchup.duration %)
+	$(GO) test -count=1 -v -timeout 30m ./tests/soak/catchup -catchup.mib $(or $(MIB),2048) $(DURATION:%=-catchup.duration %)
 
 .PHONY: bench-ranges
 bench-ranges: ## benchmark consistent scans and ranges in transactions on three nodes (ONLY=list|create|busy|quota ROUNDS=3 DURATION=1s)
-	$(GO) test -count=1 -v -timeout 60m ./tests/contract -run 'TestRangeRates/($(ONLY))' -contract.bench-rounds $(or $(ROUNDS),3) $(DURATION:%=-contract.bench-duration %)
+	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -run 'TestRangeRates/($(ONLY))' -contract.bench-rounds $(or $(ROUNDS),3) $(DURATION:%=-contract.bench-duration %)
 
 .PHONY: bench-peers
 bench-peers: linux-only build peers-tool bin/etcd ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|txn|prefixes|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)

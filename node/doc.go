@@ -4,7 +4,7 @@
 //	err = n.Run(ctx)                   // starts, serves until ctx ends, and stops
 //
 // All access to the outside comes through [Deps], so a whole cluster can run in one testing/synctest
-// bubble. Package nodetest sets that up, and the tests that use it are in tests/integration.
+// bubble. Package nodetest sets that up, and the tests that use it are in tests/gate.
 //
 // # Services
 //

@@ -10,8 +10,8 @@ import (
 const kvctlInternal = module + "/cmd/kvctl/internal/"
 
 // kvctlLayers ranks the folders of kvctl. A package imports nothing of a higher rank. Folders that
-// are not listed have rank 0. Package operator has only tests, which run the whole program.
-var kvctlLayers = map[string]int{"cmdenv": 1, "cmdtest": 2, "shared": 2, "command": 3, "cli": 4, "operator": 5}
+// are not listed have rank 0.
+var kvctlLayers = map[string]int{"cmdenv": 1, "cmdtest": 2, "shared": 2, "command": 3, "cli": 4}
 
 // kvctlPlace returns the rank of a package of kvctl, and its command group if it belongs to one.
 func kvctlPlace(importPath string) (rank int, group string) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	_ "github.com/ringfort/ringfort/internal/racebubble"
 )
 
 func TestADataDirectoryIsRefused(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	_ "github.com/ringfort/ringfort/internal/racebubble"
 )
 
 func TestJobsAreBoundedAndEndWithTheConsole(t *testing.T) {

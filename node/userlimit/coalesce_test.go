@@ -7,6 +7,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	_ "github.com/ringfort/ringfort/internal/racebubble"
 )
 
 // arrivals is a connection on which each read waits for a time on the registry's clock.

@@ -28,7 +28,7 @@
 //	                        forget the record
 //
 // Steps are routed by slot through [Shards], so they follow splits, merges and elections. ADRs 0020 and
-// 0042 have the safety arguments, and tests/txnmodel checks them.
+// 0042 have the safety arguments, and tests/gate/txnmodel checks them.
 //
 // # Invariants
 //

@@ -59,7 +59,7 @@
 //
 // Some random plans begin at the cluster version of release c907879, which has no index. They restart
 // each node, raise the version among their faults, and crash a node as it builds its index (upgrade.go).
-// All nodes run today's code; package tests/upgrade runs the released programs.
+// All nodes run today's code; package tests/gate/upgrade runs the released programs.
 //
 // What it cannot see: the clamp of the commit index (S2) and the check of a proposal's
 // term at apply (L6), which have tests of their own. R2 hardly shows in what clients
@@ -104,7 +104,7 @@
 // Clients delay their RPCs, so that writes come between the steps of a scan. A scenario in which too few
 // operations on ranges succeed fails. After the faults, the readers and writers of a range that is
 // written without pause must all finish within the progress bound. The rarest races, such as a
-// key that moves between the two checks of Empty, are left to tests/txnmodel.
+// key that moves between the two checks of Empty, are left to tests/gate/txnmodel.
 //
 // # Leases
 //

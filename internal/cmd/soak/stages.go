@@ -80,7 +80,10 @@ type test struct{ dir, name string }
 // listTests returns the tests of the server and the client, package by package.
 func listTests() ([]test, error) {
 	var tests []test
-	out, err := exec.Command("git", "grep", "-oE", `^func Test[A-Za-z0-9_]+\(t `, "--", "client", "cluster", "node", "raftstore", "tests/integration").Output()
+	out, err := exec.Command("git", "grep", "-oE", `^func Test[A-Za-z0-9_]+\(t `, "--",
+		"client", "cluster", "node", "raftstore", "tests/gate",
+		// These have fixed ports, which other stages use, or no goroutines.
+		":!tests/gate/upgrade", ":!tests/gate/released", ":!tests/gate/seeding", ":!tests/gate/*model/*").Output()
 	if err != nil {
 		return nil, fmt.Errorf("list the tests with git grep (run this in the root of a clone): %w", err)
 	}

@@ -1,4 +1,4 @@
-// BullMQ's part in the tests of full disks in tests/disk. "fill BYTES" adds jobs until the disks stay
+// BullMQ's part in the tests of full disks in tests/soak/disk. "fill BYTES" adds jobs until the disks stay
 // full, and "drain" works them off. Both print the ID of each job that they have added or run.
 
 import { randomBytes } from "node:crypto";

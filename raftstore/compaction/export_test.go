@@ -1,3 +1,0 @@
-package compaction
-
-const SettleTimeout = settleTimeout

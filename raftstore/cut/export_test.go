@@ -1,3 +1,0 @@
-package cut
-
-const CutIdle = cutIdle

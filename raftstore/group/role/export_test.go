@@ -1,6 +1,0 @@
-package role
-
-var (
-	SameVoters = sameVoters
-	VotersOf   = votersOf
-)

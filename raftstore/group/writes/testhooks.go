@@ -1,0 +1,6 @@
+// This file exports what tests/gate needs. Product code must not use it; see ADR 0099.
+
+package writes
+
+// ErrLate returns the error of a write that has waited too long.
+func (w *Writer) ErrLate(urgent bool) error { return w.errLate(&writeCall{urgent: urgent}) }

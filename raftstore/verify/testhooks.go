@@ -1,0 +1,26 @@
+// This file exports what tests/gate needs. Product code must not use it; see ADR 0099.
+
+package verify
+
+import (
+	"context"
+
+	"github.com/ringfort/ringfort/raftstore/group/applied"
+)
+
+const (
+	MaxVerifications = maxVerifications
+	PaceBytes        = paceBytes
+)
+
+// TakeNow takes the state of an idle replica, and leaves it to the caller when to hash it.
+func (v *Verifier) TakeNow(a *applied.Replica) (hash func() Result) {
+	w := &Verification{
+		owner: v, key: verifyKey{shard: a.Shard()}, ctx: context.Background(), replica: a, index: a.Current().Index,
+		view: v.engine.State().NewSnapshot(),
+	}
+	return w.hash
+}
+
+// Cancel ends the verification.
+func (w *Verification) Cancel() { w.cancel() }

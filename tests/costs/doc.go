@@ -1,8 +1,0 @@
-// Package costs checks the complexity that docs/redis/costs.md states for each Redis command.
-//
-// It runs the plans of the Redis port on a real state machine and Pebble, and counts records instead of
-// measuring time: lookups, writes, and every record, tombstone and old version that an iterator passes.
-// The table in table_test.go is the source of the page. After changing it, run
-//
-//	go test ./tests/costs -update
-package costs

@@ -1,0 +1,31 @@
+package store
+
+import (
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storetest"
+)
+
+func TestTheThrottleFollowsClients(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // a large machine has none
+	synctest.Test(t, func(t *testing.T) {
+		_, g := storetest.HangingDisk(t)
+		s := storetest.StoreOf(g)
+		expect := func(when string, rests bool) {
+			t.Helper()
+			job := s.Engine().Throttle().NewJob()
+			time.Sleep(3 * storage.SampleAge)
+			began := time.Now()
+			if job.Step(); time.Now().After(began) != rests {
+				t.Errorf("%s: a job rests for %v", when, time.Since(began))
+			}
+		}
+		expect("idle", false)
+		defer storetest.WriteSteadily(t, g, 200*time.Millisecond)()
+		expect("with clients", true)
+	})
+}

@@ -1,0 +1,33 @@
+package store
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/group/grouptest"
+	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/scans"
+	"github.com/ringfort/ringfort/raftstore/state/scan"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+func TestANodeViewEndsWithItsReplica(t *testing.T) {
+	grouptest.Run(t, func(t *testing.T, r *grouptest.Replica) {
+		s := scans.New(r.Engine(), scans.Options{
+			Self: r.Node(), Clock: r.Env.Clock, Poll: r.Env.Network.Poll, Views: r.Env.Views, Groups: r.Groups, Group: r.Find,
+		})
+		version := r.Put("a", "1")
+		spec := &replica.NodeReadSpec{ReadSpec: replica.ReadSpec{Range: &replica.KeyRange{}}, Slots: []shardmap.Arc{r.Record().Arc}}
+		view, err := s.NodeView(t.Context(), spec, func(*shardmap.Record) bool { return true })
+		grouptest.Must(t, err)
+		defer view.Close()
+		if info := view.Info(); !slices.Equal(info.Versions, []uint64{version}) || info.Served != replica.ByLeader {
+			t.Errorf("got %+v, want version %d from the leader", info, version)
+		}
+		r.Stop()
+		if err := view.Use(func(scan.NodeCursors) error { return nil }); kverr.KindOf(err) != kverr.Closed {
+			t.Errorf("after the stop the view got %v, want Closed", err)
+		}
+	})
+}

@@ -1,0 +1,104 @@
+package webconsole
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/nodetest"
+)
+
+func TestSettingsShowWhatEachNodeUses(t *testing.T) {
+	o := nodetest.Options{Shards: 1, Configure: func(i int, c *config.Config) { c.SnapshotRate = int64(1+i/2) << 20 }}
+	withCluster(t, o, func(t *testing.T, c cluster, b *browser) {
+		const row = "#setting-snapshot-rate"
+		b.open("/ui/settings").wantText(row, "Nodes differ", "1MiB", "on n1, n2", "2MiB", "on n3")
+		_, err := c.SetSetting(t.Context(), "snapshot-rate", "3MiB")
+		must(t, err)
+		must(t, c.Servers[2].Stop())
+		time.Sleep(time.Second)
+		p := b.open("/ui/settings").wantText(row, "3MiB from the cluster").wantText(".notice", "lack n3")
+		if strings.Contains(p.text(row), "Nodes differ") {
+			p.failf("want one value")
+		}
+	})
+}
+
+func TestClientsShowLimitsAndRefusalsOnOtherNodes(t *testing.T) {
+	withSecureCluster(t, nodetest.Options{}, func(t *testing.T, c cluster) {
+		for _, user := range c.Access.Users {
+			if user.Name == "reader" {
+				user.Limits = &adminv1.UserLimits{MaxRate: 2, MaxConnections: 1500}
+			}
+		}
+		c.StoreAccess()
+		reader, refused := c.withToken("reader", 1), 0
+		for range 20 {
+			if reader.get("/v1/kv/a/k").StatusCode != http.StatusNotFound {
+				refused++
+			}
+		}
+		c.withToken("viewer", 0).open("/ui/clients").wantText("#clients", "reader", "n2", "of 1,500", fmt.Sprintf("of 2/s %d refused", refused))
+	})
+}
+
+// cordon returns when the cordon expires, as a page has it.
+func (c cluster) cordon(node int) (until string) {
+	conn := c.Conn(c.systemLeader())
+	defer conn.Close()
+	maintenance := adminv1.NewMaintenanceClient(conn)
+	cordon, err := maintenance.CordonNode(c.t.Context(), &adminv1.CordonNodeRequest{Node: c.id(node), DurationUs: uint64(time.Hour.Microseconds())})
+	must(c.t, err)
+	return time.UnixMicro(int64(cordon.UntilUs)).UTC().Format(time.RFC3339)
+}
+
+func TestACordonIsShownAlsoWhileItsNodeIsDown(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c cluster, b *browser) {
+		until := c.cordon(2)
+		wantCordon := func(state string) {
+			time.Sleep(5 * time.Second)
+			if p := b.open("/ui/nodes").wantText("#nodes .badge", state).wantText(".cordon", until); strings.Count(p.text("#nodes"), until) != 1 {
+				p.failf("want the cordon once")
+			}
+		}
+		wantCordon("Cordoned")
+		must(t, c.Servers[2].Stop())
+		wantCordon("Unreachable")
+	})
+}
+
+func TestACordonedNodeIsNotOfferedAsATarget(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 4, Shards: 1}, func(t *testing.T, c cluster, b *browser) {
+		_, without := c.placeOf(c.shardAt(0))
+		c.cordon(without[0])
+		b.open(c.expand("/ui/actions/move?shard={shard}&from={node}")).wantText("#targets", "Cordoned").wantText(".obstacle", "cannot take one")
+	})
+}
+
+func TestBackupsShowTheScheduleAndItsFailures(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c cluster, b *browser) {
+		b.put("k", "v")
+		b.open("/ui/backups").wantText("#schedule", "No backups are scheduled")
+		const location = "/backups/<xmp>"
+		must(t, c.ScheduleBackups(t.Context(), &adminv1.BackupSchedule{Location: location, EveryUs: time.Minute.Microseconds()}))
+		time.Sleep(10 * time.Second)
+		b.open("/ui/backups").wantInert().wantText("#schedule", location, "1 minute").wantText("#last-backup", "1 record").wantText(".good", "old")
+
+		objects, err := c.Bucket.List(t.Context(), "")
+		must(t, err)
+		for _, o := range objects {
+			must(t, c.Bucket.Delete(t.Context(), o.Name))
+		}
+		time.Sleep(70 * time.Second)
+		b.open("/ui/backups").wantText("#backup-state .findings", "Warning")
+
+		must(t, c.Servers[1].Stop())
+		must(t, c.Servers[2].Stop())
+		time.Sleep(5 * time.Second)
+		b.open("/ui/backups").wantText(".notice", "No scheduled backup runs").wantText("#schedule", location)
+	})
+}

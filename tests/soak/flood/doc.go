@@ -1,0 +1,18 @@
+// Package flood measures what one user's flood costs another, on three real nodes with TLS.
+//
+//	go test ./tests/soak/flood -v -flood.rounds 5
+//
+// The user "greedy" has limits for requests and connections. On each node it opens ten times as many
+// connections as it may, spread over gRPC calls, gRPC streams, HTTP and both Redis ports, half of them
+// with a certificate and half with a token. Those within the limit offer ten times the allowed rate,
+// divided among these five protocols, for keys that the node leads and without waiting for answers. It
+// ignores retry times, and at once replaces a connection that is refused or silent for -flood.timeout.
+// The log shows what was offered and what was answered. The difference waits in socket buffers.
+//
+// The user "steady" has no limits, and runs kvctl bench with its 64 clients. Both send nine reads for
+// each write. The result is the median ratio of its throughput in a flooded round to that in the quiet
+// round before. During the last flood, root checks the status and disables the first user.
+//
+// The test runs only if -flood.rounds is given. It needs a quiet machine, whose processors the clients
+// share with the nodes. The log therefore shows the processor time of the flooder too.
+package flood
