@@ -78,7 +78,8 @@ var (
 	// ErrNotInitialized means that the nodes do not belong to a cluster yet.
 	ErrNotInitialized = errors.New("cluster not initialized")
 	// ErrWrongCluster means that the endpoints belong to different clusters, or to a
-	// cluster other than the one passed to WithClusterID.
+	// cluster other than the one passed to WithClusterID. It can also mean that the cluster is a
+	// standby, or has been demoted or replaced.
 	ErrWrongCluster = errors.New("wrong cluster")
 	// ErrUnauthenticated means that the nodes require a client certificate or an access
 	// token and did not receive a valid one; see LoadCertificates and WithAccessToken. A client
