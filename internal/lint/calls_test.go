@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// raftTraps are names of hashicorp/raft v1.8.0 that must not be used, and why.
+// raftTraps are names of hashicorp/raft, also of later versions, that must not be used, and why.
 var raftTraps = map[string]string{
 	"VerifyLeader":         "S4: it counts answers to requests sent before the call; use the confirm round (rules R1 to R3)",
 	"Barrier":              "it waits for an apply that may never be reported; wait for the applied index instead",

@@ -48,7 +48,7 @@ func (t Timers) Apply(r *raft.Raft) error {
 }
 
 // configOf returns the private field that ReloadConfig writes, or an empty value if there is none.
-// The library reads the lease from it at every check, but version 1.8.0 has no way to reload the lease.
+// The library reads the lease from it at every check, but version 1.7.3 has no way to reload the lease.
 func configOf(r *raft.Raft) *atomic.Value {
 	field := reflect.ValueOf(r).Elem().FieldByName("conf")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[atomic.Value]() {

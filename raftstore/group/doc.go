@@ -33,7 +33,7 @@
 //
 // # Defects of hashicorp/raft
 //
-// These defects of version 1.8.0 are handled without a fork:
+// These defects of version 1.7.3 are handled without a fork:
 //
 //   - S1: its heartbeat fast path changes the term and the state on another goroutine (upstream
 //     #695). The transport never calls it, so heartbeats queue behind Raft's syncs, except those that
