@@ -7,25 +7,37 @@ DATE       ?= $(shell git log -1 --format=%cI 2>/dev/null || echo unknown)
 VERSIONPKG := github.com/ringfort/ringfort/internal/version
 LDFLAGS    := -s -w -X $(VERSIONPKG).Version=$(VERSION) -X $(VERSIONPKG).Commit=$(COMMIT) -X $(VERSIONPKG).Date=$(DATE)
 TOOL       := $(GO) tool -modfile=$(CURDIR)/tools/go.mod
-TESTSUM    := $(TOOL) gotestsum --format pkgname -- -vet=off# make lint runs vet
+TESTSUM    := $(TOOL) gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped -- -vet=off# make lint runs vet
 MODULES    := tests/peers tests/redis deploy/dist# with dependencies that nobody should inherit; run go mod tidy there too when go.mod has changed
 CLUSTER    ?= .local-cluster
 SAMPLE     := deploy/sample.ndjson
 PLATFORMS  ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 COMPILE    ?= darwin/arm64 windows/amd64
+TYPECHECK  ?= darwin/arm64 windows/amd64
 OSPACKAGES := ./internal/atomicfile ./internal/platform ./internal/clock
 CROSSFLAGS := -trimpath -gcflags 'all=-N -l -dwarf=false'
 
-# Tests and tools are compiled like a release, so every package is compiled only once.
+# Tests and tools are compiled like a release, so that they share its compiled packages. Releases are
+# stripped, so nothing needs debug information.
 export CGO_ENABLED := 0
-export GOFLAGS     += -trimpath
+export GOFLAGS     += -trimpath -gcflags=all=-dwarf=false
 
-# make test runs a part of the SAMPLED packages, the only ones that may look at testing.Short, and
-# leaves out the other LONG and SOAKED ones. CI also runs the LONG ones, and make soak the SOAKED
-# ones. The slowest come first, so that they overlap with the others.
-SAMPLED    := ./tests/sim ./tests/cli
-LONG       := ./tests/cli ./tests/gate/... ./cluster/backup ./cmd/kvctl ./cluster/local
-SOAKED     := ./tests/sim ./tests/torture ./tests/soak/faultinject ./tests/checker ./tests/soak/contract ./tests/soak/damage ./tests/soak/leasemodel
+# The compiler, the linters and the tests are faster with more memory. Benchmarks and the nodes of
+# make cluster keep Go's default.
+build lint typecheck test test-gate race-quick test-redis: export GOGC ?= 400
+
+# A package's folder decides its first tier. One that uses internal/testtier runs again in later tiers.
+# The targets of single suites run them at full size.
+export TEST_TIER ?= soak
+using  = $(sort $(dir $(shell find . -name node_modules -prune -o -name '*_test.go' -exec grep -lE 'testtier\.($(1))' {} +)))
+QUICK  = $(shell $(GO) list -e -find ./... | grep -vE '/tests/(gate|soak)/')
+GATE   = ./tests/gate/... ./cmd/kvctl/tests/gate/... $(call using,Gate|Pick)
+SOAK   = ./tests/soak/... $(call using,Soak|Pick)
+
+# These suites use the programs in bin instead of linking their own.
+PREBUILT := test test-gate test-soaked test-redis test-redis-go upgrade
+$(PREBUILT): build
+$(PREBUILT): export TEST_PROGRAMS := $(CURDIR)/bin
 
 # Tests with real processes mostly wait, so more packages run at once than there are cores.
 OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
@@ -38,7 +50,7 @@ RACESKIP   := $(RACESKIP)|TakesFewLogEntries|PlainCommandsStarve|ALargeBusyList
 
 # Of raftstore and the Redis port, it runs the tests of these invariants, which move little data.
 RACERULES  := D|R|S|V|CL|LL|TX|BL|GC|PS
-RACESTORE  := ./raftstore ./raftstore/cut ./raftstore/group ./raftstore/group/reads ./raftstore/group/role ./raftstore/scans
+RACERULED  := ./tests/gate/store ./tests/gate/groups ./tests/gate/redisports ./node/resp/engine
 
 comma := ,
 
@@ -46,7 +58,7 @@ comma := ,
 
 # make help shows these groups. make help-all adds every other target that has a description.
 HELP_RUN     := build cluster cluster-down clean
-HELP_CHECK   := test test-all lint race verify soak
+HELP_CHECK   := test test-gate test-all lint race verify soak
 HELP_FAULTS  := sim fault fuzz mutants upgrade
 HELP_SUITES  := test-redis redis-clients redis-apps redis-backlogs test-console kubernetes
 HELP_MEASURE := bench bench-peers bench-large bench-bullmq growth
@@ -82,30 +94,34 @@ build: ## build bin/kvnode and bin/kvctl, static
 	@mkdir -p bin
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/kvnode ./cmd/kvctl
 
+# tests/cli comes first, because it takes longest and mostly waits. With -short, the property tests of
+# rapid try fewer cases.
 .PHONY: test
-test: ## run the quick suite: unit tests, a real cluster and some simulator scenarios
-	$(TESTSUM) -short -p $(OVERLAP) -timeout 15m $(SAMPLED) $(filter-out $(shell $(GO) list $(SAMPLED) $(LONG) $(SOAKED)),$(shell $(GO) list ./...))
+test: ## run the unit tests, a real cluster through crashes, and a simulator scenario (ARGS=-count=1)
+	@TEST_TIER=quick $(TESTSUM) -short -p $(OVERLAP) -timeout 15m $(ARGS) ./tests/cli ./tests/sim $(QUICK)
+
+.PHONY: test-gate
+test-gate: ## run the tests that CI adds: clusters in virtual time, all command-line scripts and an upgrade (ARGS=-count=1)
+	@TEST_TIER=gate $(TESTSUM) -short -p $(OVERLAP) -timeout 30m $(ARGS) ./tests/cli ./tests/sim $(GATE)
 
 .PHONY: test-long
-test-long: ## run the long suites that CI runs: all command-line scripts, nodes, backups and upgrades
-	$(TESTSUM) -p $(OVERLAP) -timeout 60m $(LONG)
+test-long: test-gate ## the same as test-gate
 
 .PHONY: test-soaked
-test-soaked: ## run the long suites that CI leaves to make soak, including the whole simulator with fixed seeds
-	$(TESTSUM) -count=1 -timeout 60m $(SOAKED)
-	$(TESTSUM) -count=1 -timeout 30m -run 'TheLargestElement|ABacklogFits' ./node/resp ./cmd/kvctl/internal/cli
+test-soaked: ## run the tests that CI leaves to make soak, including the whole simulator with fixed seeds
+	@TEST_TIER=soak $(TESTSUM) -count=1 -timeout 60m ./tests/sim $(SOAK)
 
 .PHONY: test-all
-test-all: test test-long test-soaked ## run the quick suite, then all long suites
+test-all: test test-gate test-soaked ## run the Go tests of all three tiers
 
 .PHONY: race
-race: ## run tests under the race detector; all take about four hours on two cores (PACKAGES=./... ONLY=TestA,TestB SKIP=pattern; needs a C compiler)
+race: ## run tests under the race detector; all take hours on two cores (PACKAGES=./... ONLY=TestA,TestB SKIP=pattern; needs a C compiler)
 	CGO_ENABLED=1 $(TESTSUM) -race -timeout 3h $(if $(SKIP),-skip '$(SKIP)') $(if $(ONLY),-run '^($(subst $(comma),|,$(ONLY)))$$') $(or $(PACKAGES),./...)
 
 .PHONY: race-quick
 race-quick: ## run the most concurrent packages under the race detector, as CI does
-	@$(MAKE) --no-print-directory race PACKAGES='$(CONCURRENT)' SKIP='$(RACESKIP)'
-	@$(MAKE) --no-print-directory race PACKAGES='$(RACESTORE) ./node/resp ./node/resp/engine' ONLY='Test($(RACERULES))[0-9]+_.*' SKIP='$(RACESKIP)'
+	@$(MAKE) --no-print-directory race TEST_TIER=gate PACKAGES='$(CONCURRENT)' SKIP='$(RACESKIP)'
+	@$(MAKE) --no-print-directory race TEST_TIER=gate PACKAGES='$(RACERULED)' ONLY='Test($(RACERULES))[0-9]+_.*' SKIP='$(RACESKIP)'
 
 .PHONY: soak
 soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=random,fuzz JOBS=2)
@@ -174,7 +190,7 @@ bank-backups: ## restore N backups and N points in time of a bank under cross-sh
 upgrade: ## upgrade clusters of each release node by node, killing nodes and going back half way (ROUNDS=20 SEED=1 FROM=all)
 	$(GO) test -count=1 -v -timeout 120m ./tests/gate/upgrade -upgrade.from $(or $(FROM),all) -upgrade.rounds $(or $(ROUNDS),20) -upgrade.seed $(or $(SEED),1)
 
-REDISTEST = cd tests/redis && PATH="$$PATH:$(CURDIR)/bin" $(GO) test -count=1 -v -timeout 30m
+REDISTEST = cd tests/redis && PATH="$$PATH:$(CURDIR)/bin" $(GO) test -vet=off -count=1 -v -timeout 30m
 
 .PHONY: test-redis
 test-redis: test-redis-go ## compare replies with redis-server and run the Go Redis clients through faults; needs redis-server (COMMANDS=100000 SEED=1)
@@ -305,7 +321,7 @@ lint: ## gofmt, vet, staticcheck, import directions and package docs
 	$(GO) vet ./...
 	$(TOOL) staticcheck ./...
 	for module in $(MODULES); do (cd $$module && $(GO) vet ./... && $(TOOL) staticcheck ./...) || exit 1; done
-	$(GO) test ./internal/lint
+	$(TESTSUM) -short -timeout 15m ./internal/lint
 
 .PHONY: vulncheck
 vulncheck: ## check the programs and the client for known vulnerabilities; downloads the Go vulnerability database (DB=directory with a copy)
@@ -316,17 +332,18 @@ lint-workflows: ## check the workflows in .github (needs actionlint)
 	actionlint
 
 .PHONY: typecheck
-typecheck: ## type-check code and tests for all PLATFORMS
+typecheck: ## type-check code and tests for macOS and Windows (TYPECHECK=% for all PLATFORMS)
 	$(GO) build -trimpath -o bin/ ./internal/cmd/typecheck
-	for p in $(filter-out windows/%,$(PLATFORMS)); do bin/typecheck $$p -test ./... || exit 1; done
-	for p in $(filter windows/%,$(PLATFORMS)); do \
+	for p in $(filter-out windows/%,$(filter $(TYPECHECK),$(PLATFORMS))); do bin/typecheck $$p -test ./... || exit 1; done
+	for p in $(filter windows/%,$(filter $(TYPECHECK),$(PLATFORMS))); do \
 		bin/typecheck $$p ./cmd/kvctl && bin/typecheck $$p -test ./client/... $(OSPACKAGES) || exit 1; \
 	done
 
 # Compiling takes about two CPU minutes per platform even without optimization, so by default
 # only one architecture of macOS and of Windows is compiled. make dist compiles all.
 .PHONY: cross
-cross: typecheck ## typecheck, then build the programs for the platforms in COMPILE
+cross: ## type-check all PLATFORMS, then build the programs for those in COMPILE
+	@$(MAKE) --no-print-directory typecheck TYPECHECK=%
 	for p in $(filter $(COMPILE),$(PLATFORMS)); do \
 		export CGO_ENABLED=0 GOGC=400 GOOS=$${p%/*} GOARCH=$${p#*/}; \
 		for program in kvctl $$(test $$GOOS = windows || echo kvnode); do \

@@ -13,6 +13,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -271,6 +272,7 @@ type referenceWrite struct {
 // exactly once, one in doubt at most once, one refused never. While it runs, each
 // worker checks that its keys read as its answers say.
 func TestP3_RandomHistories(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) { randomHistory(t, seed) })

@@ -16,6 +16,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -407,6 +408,7 @@ func TestScanByKeyWithLimitAmongDeletes(t *testing.T) {
 // once and all keys in order, among writes, splits, leader changes and refusals. Where
 // the scan has a limit, that holds up to the last key that it gives out.
 func TestScanByKeyAmongWrites(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	bare, resumed := 0, 0
 	for seed := range uint64(80) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

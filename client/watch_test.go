@@ -17,6 +17,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -283,6 +284,7 @@ func TestWatchFailures(t *testing.T) {
 // must end with what the model holds, and must have seen every change of a shard
 // once and in order, but for those that a reset stands for.
 func TestP6_WatchThroughTrouble(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	t.Run("KV.Watch", func(t *testing.T) { troubledWatches(t, newModel, 30) })
 	t.Run("Watches.Stream", func(t *testing.T) { troubledWatches(t, withSharedWatches, 12) })
 }

@@ -20,6 +20,7 @@ import (
 	"filippo.io/age"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -319,6 +320,7 @@ func (d *dying) Put(ctx context.Context, name string, data []byte) error {
 
 // Killed at any write and repeated, a backup is what it would have been, and what was written is not written again.
 func TestABackupThatWasCutShortGoesOn(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	rng, m := rand.New(rand.NewPCG(3, 4)), newMemory(3)
 	m.fill(rng, 600<<10)
 	whole := create(t, m, newObjects())

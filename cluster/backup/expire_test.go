@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 const retained = 72 * time.Hour
@@ -39,6 +40,7 @@ func (w *world) wantIntact(want ...*Manifest) {
 }
 
 func TestExpireKeepsEveryTimeOfThePeriodAndLittleElse(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	for seed := range uint64(5) {
 		inWorld(t, seed, func(w *world) {
 			w.create(Options{}) // it stays, but must not keep the schedule's changes

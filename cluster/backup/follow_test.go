@@ -27,6 +27,7 @@ import (
 	"github.com/ringfort/ringfort/client/kvtest"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -205,6 +206,7 @@ func (l *live) past(from Storage, keys Keys, at time.Time) error {
 
 // A cluster is restored as it was at 1,000 random times, through ends of every kind, and whether it is encrypted or not.
 func TestAnyTimeCanBeRestored(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	synctest.Test(t, func(t *testing.T) {
 		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 		identity, err := age.GenerateX25519Identity()

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 var (
@@ -18,6 +20,7 @@ var (
 
 // Random sequences of operations and faults run against a location that lists in random order.
 func TestWhateverIsListedAsRestorableRestores(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is tiny, and every compressor allocates megabytes
 	tally := make(map[string]int)
 	for seed := *modelSeed; seed < *modelSeed+*modelRuns && !t.Failed(); seed++ {

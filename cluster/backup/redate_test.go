@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 const day = 24 * time.Hour
@@ -71,6 +73,7 @@ func (w *world) restoresEachChangeSince(began time.Time) {
 }
 
 func TestBS9_AMisdatedRecordingRestoresExactly(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	eachWrongClock(t, func(w *world, misdate func(Interval)) {
 		w.follow(Options{})
 		w.record()

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/local/localtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 // The scripts run kvctl as a process, against nodes that are stand-ins: they
@@ -29,6 +30,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestScripts(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	var scripts atomic.Int32
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/google/btree"
+
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 // rankedShard holds one large collection as a shard does, and counts the accesses to its records.
@@ -224,6 +226,7 @@ func wantSameReply(t *testing.T, line string, got Reply, err error, want Reply) 
 
 // The model runs under Rules4, where every command walks.
 func TestCO7_TheIndexAgreesWithWalking(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	eachOrderedType(t, 6, func(t *testing.T, typ Type, random *rand.Rand) {
 		n, padding := []int{300, 1500, 9000}[random.IntN(3)], strings.Repeat("p", 150*random.IntN(2))
 		shard, model := newRankedShard(t, Rules5), newRankedShard(t, Rules4)
@@ -251,6 +254,7 @@ func TestCO7_TheIndexAgreesWithWalking(t *testing.T) {
 }
 
 func TestCO7_TheIndexIsBuiltBetweenCommands(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	eachOrderedType(t, 2, func(t *testing.T, typ Type, random *rand.Rand) {
 		const n = 40_000
 		model := newRankedShard(t, Rules4)
@@ -357,6 +361,7 @@ func TestWritesOnAViewFetchNoPage(t *testing.T) {
 
 // A view whose records are from different moments is run again after ErrInconsistent, but not after a panic.
 func TestATornIndexDoesNotPanic(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	eachOrderedType(t, 3, func(t *testing.T, typ Type, random *rand.Rand) {
 		const n = 5000
 		shard := newRankedShard(t, Rules5)

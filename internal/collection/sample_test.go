@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 func (s *stored) drawNames(t *testing.T, n, seed int) (names []string) {
@@ -19,6 +21,7 @@ func (s *stored) drawNames(t *testing.T, n, seed int) (names []string) {
 }
 
 func TestRandomElementsAreEquallyLikely(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	const size, mean = 200, 100
 	s := filled(t, Hash, size)
 	for _, n := range []int{1, 5, -5, 50, -400} {

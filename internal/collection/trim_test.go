@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/internal/collection/collectiontest"
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 var trimSeeds = flag.Uint64("trim.seeds", 1, "how many seeds the model of large removals tries for each type")
@@ -65,6 +66,7 @@ func (s *stored) recordsIn(space byte) collectiontest.Store {
 }
 
 func TestCO6_RemovalsAgreeWithAModel(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	for name, next := range map[string]func(*orderModel) []prediction{
 		"list":      (*orderModel).nextOnList,
 		"stream":    (*orderModel).nextOnStream,

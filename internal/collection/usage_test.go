@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 // wantUsage compares the estimate with what is stored.
@@ -41,6 +43,7 @@ func ofSizes(t *testing.T, kind Type, count int, size func(i int) int) (s stored
 }
 
 func TestUsageIsWithinAFactorOfTwo(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	between := func(from, to, size int) func(int) int {
 		return func(i int) int {
 			if from <= i && i < to {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/raftstore/pebblefix"
 )
 
@@ -471,6 +472,7 @@ func TestRecordsOfAnotherLengthAreRefused(t *testing.T) {
 // A flipped byte in what an acknowledged change wrote to the WAL is refused, or
 // costs nothing.
 func TestL3_FlippedByteOfAChange(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	for _, c := range changes() {
 		if c.lazy {
 			continue

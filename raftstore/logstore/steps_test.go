@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 // describe says all that a database answers.
@@ -120,6 +122,7 @@ func changes() []change {
 // that a change makes, with none, half or all of what is not synced. What is left
 // opens, is as before or as after, and the change can be made again.
 func TestL2_L3_CrashAtEveryStep(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	for _, c := range changes() {
 		for _, marks := range []string{"fresh", "stale"} {
 			t.Run(c.name+"/"+marks+" marks", func(t *testing.T) {

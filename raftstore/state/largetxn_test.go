@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/internal/txnsize"
 )
 
@@ -37,6 +38,7 @@ func TestOnlyAShardWithFewLocksLetsAPrepareExceedTheirBound(t *testing.T) {
 }
 
 func TestARetriedBulkWriteKeepsItsResults(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	for name, tc := range map[string]struct {
 		puts, value int
 		dropped     bool

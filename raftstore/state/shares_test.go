@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 // fillInTurn lets three users try to fill a table, and returns how much each one got. The replica
@@ -35,6 +37,7 @@ func fillInTurn(t *testing.T, rules Rules, l limits, attempts int, op func(user 
 }
 
 func TestUL6_OneUserCannotFillASharedTable(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	const bound, plenty = 16, 1000
 	fromNewClient := func(user Owner, i int) Op {
 		return put("k", "v", RequestID{Client: ClientID{byte(i)}, Owner: user, Number: 1, NotAfter: 2000})

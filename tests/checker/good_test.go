@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/history"
 )
 
@@ -60,6 +61,7 @@ const (
 )
 
 func TestGeneratedHistories(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	good, mutants := 0, 0
 	for _, gen := range generators {
 		broken, checked := make(map[string]int), make([]int, 9)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/history"
 )
 
@@ -14,6 +15,7 @@ import (
 // are where it would. The limit is generous for slow machines; quadratic checkers miss
 // it by far.
 func TestLongHistoriesAreCheckedInTime(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	const n = 30_000
 	limit := 20 * time.Second
 	for _, of := range []struct {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -65,6 +66,7 @@ func fetch(t *testing.T, url string) (status int, body string) {
 
 // Every node serves metrics, readiness and profiles where local status says.
 func TestAdminListener(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	healthy(t)
 	for name, address := range adminAddresses(t) {
 		if status, body := fetch(t, "http://"+address+"/metrics"); status != 200 ||

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -79,6 +80,7 @@ func TestKillOfAllLosesNothingAcknowledged(t *testing.T) {
 // Two of three nodes are dead: reads fail within the caller's time with an
 // error that names the quorum, and all is well when they return.
 func TestNoQuorumFailsInTime(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	healthy(t)
 	must(t, 0, "put", "quorum", "1")
 	must(t, 0, "local", "kill", "n2", "n3")
@@ -101,6 +103,7 @@ func TestNoQuorumFailsInTime(t *testing.T) {
 
 // A paused leader is deposed; what it says when it wakes up is not believed.
 func TestPausedLeader(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	healthy(t)
 	must(t, 0, "put", "paused", "before")
 	must(t, 0, "local", "pause", aLeader(t))
@@ -115,6 +118,7 @@ func TestPausedLeader(t *testing.T) {
 // took. The bound here is generous, since tests share their machine; the figure
 // that counts comes from tests/peers.
 func TestGapAfterTheDeathOfALeader(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	healthy(t)
 	victim := aLeader(t)
 	load := start(t, "bench", "--load", "put", "--clients", "16", "--keys", "500",

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -37,6 +38,7 @@ func kvnode(t *testing.T, args ...string) (output string, code int) {
 // TestBeforeInit: whoever uses a cluster before it is formed, or speaks TLS to nodes that
 // do not, is told so.
 func TestBeforeInit(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	address := freeAddress(t)
 	node := exec.Command(filepath.Join(theCluster.bin, "kvnode"), "--name", "b1", "--data-dir", filepath.Join(t.TempDir(), "data"),
 		"--listen", address, "--gossip-listen", freeAddress(t), "--admin-listen", "off")
@@ -84,6 +86,7 @@ func freeAddress(t *testing.T) string {
 
 // What kvnode refuses to do, and says so by exit code.
 func TestNodeRefusals(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	free := func() string { return freeAddress(t) }
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -118,6 +121,7 @@ func TestNodeRefusals(t *testing.T) {
 // A graceful stop and a restart of every node, one after the other, keep the
 // data and the cluster.
 func TestRollingRestart(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	healthy(t)
 	must(t, 0, "put", "rolling", "stone")
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -135,6 +139,7 @@ func TestRollingRestart(t *testing.T) {
 // A node that joins later holds nothing, says so, and takes requests. It stays
 // for the tests that come after this one.
 func TestJoin(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	byAddress(t)
 	up := must(t, 0, "local", "up", "--nodes", "4")
 	if !strings.Contains(up.Stdout, "n4") {
@@ -160,6 +165,7 @@ func TestJoin(t *testing.T) {
 // A fresh cluster takes the disk space that its data needs, and none for what may come,
 // but for the ballast.
 func TestAFreshClusterTakesLittleDisk(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	dir := filepath.Join(t.TempDir(), "fresh")
 	t.Cleanup(func() {
 		if down := kvctl(context.Background(), "local", "down", "--dir", dir, "--wipe"); down.Code != 0 {
@@ -180,6 +186,7 @@ func TestAFreshClusterTakesLittleDisk(t *testing.T) {
 
 // A store that a newer Pebble has raised is for the build that wrote it.
 func TestAStoreOfANewerBuildIsRefused(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	dir := t.TempDir()
 	data, said := filepath.Join(dir, "data"), filepath.Join(dir, "log")
 	args := []string{"--name", "x", "--data-dir", data, "--listen", "127.0.0.1:0", "--gossip-listen", "127.0.0.1:0", "--ballast-size", "off"}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -58,6 +59,7 @@ func (n *secureNode) said() string {
 // seen when it is restarted, with the reason: in a rolling restart the next one would
 // otherwise follow.
 func TestCertificatesThatKeepNodesApartAreSeen(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	cert, key := testcert.Write(t, "127.0.0.1")
 	other, otherKey := testcert.Write(t, "127.0.0.1")
 	var nodes []*secureNode

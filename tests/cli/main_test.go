@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -28,16 +29,8 @@ var secure = flag.Bool("cli.secure", false, "give the shared cluster certificate
 // firstPort keeps the cluster away from one that somebody uses.
 const firstPort = "28101"
 
-// quickTests run with -short: the data commands, and the crash of a leader and of all nodes.
-const quickTests = `^(TestScripts|TestImportSurvivesTheDeathOfALeader|TestKillOfAllLosesNothingAcknowledged)$/^(data|conditions|numbers|scan|txn|watch|export|lock)$`
-
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if testing.Short() && flag.Lookup("test.run").Value.String() == "" {
-		if err := flag.Set("test.run", quickTests); err != nil {
-			panic(err)
-		}
-	}
 	os.Exit(run(m))
 }
 
@@ -52,7 +45,7 @@ func run(m *testing.M) int {
 	theCluster.env = append(os.Environ(),
 		"RINGFORT_CONFIG="+filepath.Join(home, "config.json"),
 		"PATH="+theCluster.bin+string(os.PathListSeparator)+os.Getenv("PATH"))
-	if err := harness.Build(theCluster.bin, "cmd/kvnode", "cmd/kvctl", "internal/cmd/plantkey"); err != nil {
+	if err := errors.Join(harness.Install(theCluster.bin), harness.Build(theCluster.bin, "internal/cmd/plantkey")); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

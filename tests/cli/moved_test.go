@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -56,6 +57,7 @@ func occupy(t *testing.T, address string) {
 // which knows the old addresses only, ends well, the node's replicas are good for a
 // quorum, and nothing is lost.
 func TestNodeMovesToOtherPorts(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	byAddress(t)
 	healthy(t)
 	file := records(t, "moved", 4000)

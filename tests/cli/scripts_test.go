@@ -16,8 +16,25 @@ import (
 	"filippo.io/age"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
+
+// scripts returns the files to run. make test runs only those of the data commands.
+func scripts(t *testing.T) (files []string) {
+	patterns := []string{"data", "conditions", "numbers", "scan", "txn", "watch", "export", "lock"}
+	if testtier.Of(t) >= testtier.Gate {
+		patterns = []string{"*"}
+	}
+	for _, pattern := range patterns {
+		found, err := filepath.Glob("testdata/script/" + pattern + ".txtar")
+		if err != nil || len(found) == 0 {
+			t.Fatalf("found no script %s: %v", pattern, err)
+		}
+		files = append(files, found...)
+	}
+	return files
+}
 
 // TestScripts runs what a user would type against the shared cluster.
 func TestScripts(t *testing.T) {
@@ -28,7 +45,7 @@ func TestScripts(t *testing.T) {
 		nodes = append(nodes, n[0])
 	}
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata/script",
+		Files: scripts(t),
 		// The package's own directory would be left behind when -run chooses some.
 		WorkdirRoot: t.TempDir(),
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){

@@ -14,12 +14,14 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
 // A cluster whose node speaks TLS is formed and used by kvctl, which says what is
 // missing where it was not told of TLS, or of other authorities.
 func TestTLS(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	cert, key := testcert.Write(t, "127.0.0.1")
 	other, _ := testcert.Write(t, "127.0.0.1")
 	address := freeAddress(t)
@@ -77,6 +79,7 @@ func TestTLS(t *testing.T) {
 // A certificate that others will refuse is found before the node runs, and in its log
 // when it does.
 func TestACertificateForAnotherAddressIsFound(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	cert, key := testcert.Write(t, "127.0.0.9")
 	kvnode := func(words ...string) *exec.Cmd {
 		return exec.CommandContext(t.Context(), filepath.Join(theCluster.bin, "kvnode"), append(words, "--name", "t1",

@@ -9,11 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
 // Whoever interrupts a torture, once or again and again, has no nodes and no files left.
 func TestAnInterruptedTortureLeavesNothing(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	for name, again := range map[string]time.Duration{"once": time.Hour, "again and again": 100 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			home := t.TempDir()

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 // free is how much space there is where a directory lies.
@@ -24,6 +26,7 @@ func free(t *testing.T, dir string) uint64 {
 // A replica that does not run, and disks that fill up, are seen where one looks
 // first, with what to do about them.
 func TestTroubleIsSeen(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	dir := filepath.Join(t.TempDir(), "trouble")
 	local := func(verb string, args ...string) []string {
 		return append([]string{"local", verb, "--dir", dir}, args...)

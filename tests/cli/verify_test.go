@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
 )
@@ -48,6 +49,7 @@ func verifyCluster(t *testing.T, code int, args ...string) verification {
 // Under load all replicas are equal; one changed behind their backs is found, in
 // its shard only; a dead node is told from a difference; and the exit codes say so.
 func TestVerify(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	healthy(t)
 	load := start(t, "bench", "--load", "put", "--clients", "8", "--keys", "2000", "--duration", "6s", "--warmup", "0s")
 	harness.Eventually(t, "load", 20*time.Second, func() bool { return exists(t, "bench/") })

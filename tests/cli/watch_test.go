@@ -9,12 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
 // Changes that no node remembers are an exit code of their own, and never silence:
 // nodes keep their history through a graceful restart, but not through a crash.
 func TestP6_WatchFromForgottenChanges(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	healthy(t)
 	must(t, 0, "settings", "set", "history-keep", "0")
 	defer must(t, 0, "settings", "reset", "history-keep")
@@ -47,6 +49,7 @@ func TestP6_WatchFromForgottenChanges(t *testing.T) {
 // A watch that gets nothing because its shard has no leader says so, and loses
 // nothing.
 func TestWatchWithoutQuorumIsNotSilent(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	healthy(t)
 	must(t, 0, "put", "stalled/a", "1")
 	token := regexp.MustCompile(`(?m)^token: (.*)$`).FindStringSubmatch(must(t, 0, "scan", "stalled/", "--report").Stderr)

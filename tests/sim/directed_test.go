@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/fault"
 )
 
@@ -15,7 +16,7 @@ const (
 
 // direct runs one plan under several workloads and hands out each report.
 func direct(t *testing.T, plan func() Plan, check func(*testing.T, Report)) {
-	for seed := range uint64(directedSeeds) {
+	for seed := range testtier.Pick[uint64](t, 1, 1, directedSeeds) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				p := plan()

@@ -14,6 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -30,9 +31,7 @@ func TestEphemeralKeysUnderFaults(t *testing.T) {
 // Idle keys add no log entries. They survive a failover, a split, a merge and a minute without quorum,
 // and go within the TTL plus a second when their client is killed.
 func TestEphemeralKeysOfManyClients(t *testing.T) {
-	if testing.Short() {
-		t.Skip("for the soak; tests/integration has a quick test of the same guarantees")
-	}
+	testtier.Require(t, testtier.Soak)
 	const clients, ttl = 20, 10 * time.Second
 	inBubble(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/simkinds"
 )
 
@@ -48,16 +49,16 @@ func eachSeed(t *testing.T, scenario func(t *testing.T, seed uint64)) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := seedCount(kind)
+	n := seedCount(t, kind)
 	if n == 0 {
-		t.Skip("the full suite runs this kind")
+		t.Skipf("a later tier runs this kind, and so does make sim KIND=%s", kind.Name)
 	}
 	failed := 0
 	for i := range uint64(n) {
 		seed := *firstSeed + i
 		for range *repeat {
 			passed := t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) { scenario(t, seed) })
+				runScenario(t, func(t *testing.T) { scenario(t, seed) })
 			})
 			if !passed {
 				failed++
@@ -69,16 +70,14 @@ func eachSeed(t *testing.T, scenario func(t *testing.T, seed uint64)) int {
 	return n
 }
 
-func seedCount(kind simkinds.Kind) int {
+func seedCount(t *testing.T, kind simkinds.Kind) int {
 	switch {
 	case *scenarios > 0:
 		return *scenarios
-	case testing.Short():
-		return kind.Quick
 	case raceDetector: // it makes a scenario about ten times slower
-		return (kind.Full + 1) / 2
+		return 1
 	}
-	return kind.Full
+	return testtier.Pick(t, kind.Quick, kind.Gate, kind.Full)
 }
 
 func repeatCommand(kind simkinds.Kind, seed uint64) string {

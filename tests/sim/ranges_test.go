@@ -12,6 +12,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/verify"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/registry"
@@ -39,9 +40,7 @@ func TestVR1_RangedVerificationFindsAPlantedDifference(t *testing.T) {
 }
 
 func TestBackgroundVerificationResumesUnderAnotherSystemLeader(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it reads tens of megabytes")
-	}
+	testtier.Require(t, testtier.Soak)
 	inBubble(t, func(t *testing.T) {
 		c := newRangedCluster(t, 1, 512<<10, func(_ int, cfg *config.Config) {
 			cfg.VerifyInterval, cfg.VerifyRate = time.Minute, 64<<10 // ranges of 4 MiB

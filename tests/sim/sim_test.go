@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/failpoint"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/fault"
 )
 
@@ -106,8 +107,14 @@ func runSeed(t *testing.T, seed uint64) Report {
 // says nothing about that: it stands still while goroutines keep each other busy.
 const stuck = 5 * time.Minute
 
-// inBubble runs one scenario in virtual time.
+// inBubble runs a scenario that belongs to no kind. make test leaves these to the gate.
 func inBubble(t *testing.T, scenario func(t *testing.T)) {
+	testtier.Require(t, testtier.Gate)
+	runScenario(t, scenario)
+}
+
+// runScenario runs one scenario in virtual time.
+func runScenario(t *testing.T, scenario func(t *testing.T)) {
 	limit := stuck
 	if raceDetector {
 		limit *= 4 // the longest scenarios then take minutes

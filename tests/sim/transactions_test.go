@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/workload"
 )
@@ -46,9 +47,7 @@ func TestTransactions(t *testing.T) {
 
 // A coordinator's node loses power after each step in turn, and stays down until others have taken over.
 func TestACoordinatorIsKilledAfterEachStep(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the full suite runs it")
-	}
+	testtier.Require(t, testtier.Soak)
 	p := Plan{
 		Seed: directedSeed, Nodes: 3, Shards: 8, Clients: 1, Sluggish: -1, Length: 200 * time.Millisecond,
 		Loads: workload.CrossNames(), NoMirrors: true, SplitPause: time.Hour,

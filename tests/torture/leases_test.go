@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/workload"
@@ -15,6 +16,7 @@ import (
 // A short run with leases has hits and no violation, and is incomplete only because it cannot have as
 // many hits as it is asked for.
 func TestRealProcessesServeNoStaleHits(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	rep, err := Run(t.Context(), Options{
 		Nodes: 4, Shards: 2, Duration: *length, Seed: *seed, Leases: true, MinHits: 1 << 30, Workloads: []string{workload.Cache},
 		Dir: t.TempDir(), Binary: harness.Program(t, "kvnode"), FirstPort: firstPort,

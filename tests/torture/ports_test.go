@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/history"
@@ -13,6 +14,7 @@ import (
 
 // A short run through all ports is clean. Its faults are those that make nodes retry and redirect.
 func TestRealProcessesAreLinearizableThroughAllPorts(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	rep, err := Run(t.Context(), Options{
 		Nodes: 3, Shards: 3, Duration: *length, Seed: *seed, Via: PortNames(), Workers: 4, AtOnce: 2,
 		Faults: []fault.Kind{fault.Kill, fault.Pause, fault.Reset, fault.Transfer, fault.Split},

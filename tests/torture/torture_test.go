@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/harness"
 )
@@ -28,6 +29,7 @@ func TestMain(m *testing.M) {
 
 // A short run of real processes is clean, and had faults, load and checkers.
 func TestRealProcessesKeepTheirPromises(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	rep, err := Run(t.Context(), Options{
 		Nodes: 5, Shards: 4, Duration: *length, Seed: *seed, Dir: t.TempDir(), Binary: harness.Program(t, "kvnode"), FirstPort: firstPort, Note: func(s string) { t.Log(s) },
 	})

@@ -4,11 +4,13 @@ import (
 	"os/exec"
 	"testing"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/mutants"
 )
 
 // A patch can still match after a name that it uses is gone. That breaks the build for all mutants.
 func TestTheSharedBuildTypeChecks(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	root, err := moduleRoot(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/mutants"
 )
 
@@ -30,7 +31,9 @@ func sum(numbers ...int) (total int) {
 `,
 	"sum_test.go": `package example
 
-import "testing"
+import (
+	"testing"
+)
 
 func TestSum(t *testing.T) {
 	if sum(1, 2) != 3 {
@@ -41,6 +44,7 @@ func TestSum(t *testing.T) {
 }
 
 func TestASchemaRunsOnlyTheSelectedMutant(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	root := t.TempDir()
 	for name, text := range exampleModule {
 		if err := os.WriteFile(filepath.Join(root, name), []byte(text), 0o600); err != nil {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/timelimit"
 )
@@ -25,6 +26,7 @@ func allocated(f func()) int {
 
 // The clock stands still in a bubble, so the time limit cannot strike first on a busy machine.
 func TestRunawayScripts(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	const (
 		big    = `local s = ("x"):rep(2^20) `
 		keep   = `local all = {} for i = 1, 1e9 do all[i] = `

@@ -13,6 +13,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -88,8 +89,8 @@ func TestTheLargestElementCanBeUsed(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(10))
 	for name, run := range largeElementCases {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && name != "pop" {
-				t.Skip("each case takes seconds")
+			if name != "pop" {
+				testtier.Require(t, testtier.Soak)
 			}
 			withCluster(t, nodetest.Options{Shards: 2}, func(_ *testing.T, c *cluster) {
 				c.lead("foo", 1)
@@ -143,9 +144,7 @@ func TestTheRefusalOfAMemberNamesItsSize(t *testing.T) {
 }
 
 func TestX5_TheLargestElementSurvivesASnapshotAndALostReply(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds")
-	}
+	testtier.Require(t, testtier.Soak)
 	withOutsider(t, func(c *cluster, outsider, leader int) {
 		s, e, shard := c.connect(plainPort, leader), largestElement(), c.recordOf("q").Shard
 		s.wantCode("", "RPUSH q "+e+" next")
@@ -177,9 +176,7 @@ func TestX5_TheLargestElementSurvivesASnapshotAndALostReply(t *testing.T) {
 }
 
 func TestAD2_TheLargestElementLeavesALowDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds")
-	}
+	testtier.Require(t, testtier.Soak)
 	var disk *quotafs.FS
 	options := nodetest.Options{Nodes: 1, WrapDisk: func(_ int, fs vfs.FS) vfs.FS {
 		var err error

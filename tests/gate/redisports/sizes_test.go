@@ -10,6 +10,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/respclient"
@@ -103,8 +104,8 @@ func (s *session) cleanJobs(prefix string) {
 func TestABacklogFitsAllLimits(t *testing.T) {
 	for name, run := range backlogCases {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && name != "due jobs" {
-				t.Skip("each case takes seconds")
+			if name != "due jobs" {
+				testtier.Require(t, testtier.Soak)
 			}
 			withCluster(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *cluster) {
 				c.lead(low, 1)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/storetest"
@@ -76,6 +77,9 @@ func TestLive_Backoff_AFollowerThatIsBackGetsEntriesAtOnce(t *testing.T) {
 	} {
 		for _, away := range []time.Duration{20 * time.Second, time.Minute, 10 * time.Minute} {
 			t.Run(fmt.Sprint(c.what, " for ", away), func(t *testing.T) {
+				if away > time.Minute {
+					testtier.Require(t, testtier.Soak)
+				}
 				synctest.Test(t, func(t *testing.T) {
 					cluster := storetest.NewCluster(t, 3)
 					cluster.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))

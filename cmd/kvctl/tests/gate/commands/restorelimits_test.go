@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -49,9 +50,7 @@ func TestTheLargestStreamEntryIsRestoredAndImported(t *testing.T) {
 }
 
 func TestTheLargestElementsAreFollowed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds")
-	}
+	testtier.Require(t, testtier.Soak)
 	// The race detector multiplies the heap, garbage included, which would take more than 20 GB.
 	defer debug.SetGCPercent(debug.SetGCPercent(10))
 	t.Run("with ample memory", func(t *testing.T) { followLargeElements(t, 512<<20) })
