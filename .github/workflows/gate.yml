@@ -15,7 +15,7 @@ concurrency:
 jobs:
   gate:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 60 # This allows for empty caches.
     container:
       image: golang:1.26-bookworm # The tests install Debian's packages.
       options: --init # Nodes outlive the kvctl that started them, and must be reaped.

@@ -31,7 +31,7 @@ func TestEveryKindHasATestAndGetsNewSeeds(t *testing.T) {
 			t.Errorf("kind %s has no test of its own", k.Name)
 		}
 		if min(k.Full, k.Round, k.Share) < 1 {
-			t.Errorf("kind %s is left out of the full suite or the soak", k.Name)
+			t.Errorf("kind %s is left out of the fixed or the new seeds of the soak", k.Name)
 		}
 		if named, err := Named(k.Name); err != nil || named != k {
 			t.Errorf("the name %s selects %+v, %v", k.Name, named, err)

@@ -19,4 +19,7 @@ runs:
           /go/pkg/mod
           ~/.cache/go-build
           ~/.cache/staticcheck
-        key: ${{ github.job }}-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}
+          ~/.cache/ringfort-releases
+        # An entry is never updated, so each commit saves its own and starts from the latest one.
+        key: ${{ github.job }}-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}-${{ github.sha }}
+        restore-keys: ${{ github.job }}-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}-
