@@ -73,6 +73,9 @@ func randomLogs(t *testing.T) string {
 			if seed%8 < 6 && l.configuration == nil {
 				useVersion5(random, &l)
 			}
+			if seed%8 < 5 && l.configuration == nil {
+				useVersion6(random, &l)
+			}
 			known := len(seen)
 			for j, r := range rec.record(&l) {
 				op := &l.entry.Ops[j]
@@ -89,6 +92,23 @@ func randomLogs(t *testing.T) string {
 		out.WriteString(rec.lines.String()[:news])
 	}
 	return out.String()
+}
+
+// useVersion6 rewrites an entry to contain what cluster version 6 added: its rules, removals from the
+// expiration index, and transactions that always take locks. Only scripts have site switches and
+// replays, because a standby refuses nearly everything else.
+func useVersion6(r *rand.Rand, l *logEntry) {
+	l.entry.Rules = Rules6
+	for i := range l.entry.Ops {
+		switch op := &l.entry.Ops[i]; {
+		case r.IntN(2) == 0: // It stays, so that old and new operations meet.
+		case op.Kind == OpSweep:
+			*op = Unindex(op.Key, []uint64{op.Deadline})
+		case op.Step != nil && op.Step.Kind == StepBegin:
+			op.Step.Kind = StepBeginLocked
+		}
+	}
+	l.data = l.entry.AppendTo(nil)
 }
 
 // useVersion5 rewrites an entry to contain what cluster version 5 added: its rules, previous values,

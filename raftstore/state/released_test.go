@@ -96,9 +96,12 @@ func applyRecorded(t *testing.T, m *Machine, s store, l *logEntry) []Result {
 	b := newBatch(s)
 	var results []Result
 	var err error
-	if l.configuration != nil {
+	switch {
+	case l.configuration != nil:
 		err = m.ApplyConfiguration(b, l.index, l.term, l.configuration, m.Record().Replicas)
-	} else {
+	case IsSiteSwitch(l.data):
+		_, err = m.ApplySiteSwitch(b, l.index, l.term, l.data)
+	default:
 		_, results, err = m.ApplyEntry(b, l.index, l.term, l.data)
 	}
 	if err == nil {
