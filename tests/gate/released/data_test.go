@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/internal/testcert"
@@ -37,7 +38,11 @@ func TestDataOpensWhole(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+			opened := time.Now()
 			c := harness.New(t, dir, local.Config{})
+			if filepath.Base(name) == "deleting" { // The lists have only the keys that its job must spare.
+				awaitDeleteJob(t, c, opened)
+			}
 			kvctl := func(args ...string) string { return c.Must(0, args...).Stdout }
 			// The nodes were killed behind one more write, whose version is not in the list.
 			if got := kvctl("get", "user/60"); filepath.Base(name) == "three" && got != "last\n" {
@@ -60,6 +65,9 @@ func TestDataOpensWhole(t *testing.T) {
 			if filepath.Base(name) == "locked" { // These wait until the recorded shared locks are released.
 				kvctl("put", "read/{a}", "x")
 				kvctl("put", "read/{c}", "x")
+			}
+			if filepath.Base(name) == "purged" {
+				checkPurge(t, c, name)
 			}
 			if secure {
 				checkAccess(t, c, name)

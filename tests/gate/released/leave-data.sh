@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Records the data directories and backups of a release: leave-data.sh BINDIR NAME
 #
-# It needs openssl and curl. BINDIR holds the release's kvnode and kvctl. testdata/NAME receives:
+# It needs openssl, curl and unshare. BINDIR holds the release's kvnode and kvctl.
+# testdata/NAME receives:
 #   one       one node, stopped cleanly after its memtables were flushed
 #   three     three nodes, killed right after an acknowledged write, user/60 = last
 #   reshaped  a secure cluster with users, limits, settings and a backup schedule, killed
@@ -9,12 +10,21 @@
 #   repaired  three nodes after a quorum recovery, two of which have set-aside replicas
 #   locked    one node that crashed during a committed transaction with shared locks
 #   backups   backups and the change segments around them, plain and encrypted
+#   seeded    one node that was formed from those backups, and then killed
+#   deleting  one node that was killed during a delete job
+#   purged    one node that was killed after a purge of the change history
+#   sites     a standby that was killed while it followed, and its primary, which was demoted later
 set -euo pipefail
 bin=$(cd "$1" && pwd) out=$(cd "$(dirname "$0")" && pwd)/testdata/$2
 work=$(mktemp -d)
 export HOME=$work XDG_CONFIG_HOME=$work/config
 kvctl() { "$bin/kvctl" "$@" >/dev/null; }
-trap 'jobs -p | xargs -r kill || true; kvctl local down --dir "$work/$cluster" || true; rm -rf "$work"' EXIT
+clean_up() {
+  jobs -p | xargs -r kill || true
+  for state in "$work"/*/cluster.json; do kvctl local down --dir "${state%/*}" || true; done
+  rm -rf "$work"
+}
+trap clean_up EXIT
 mkdir -p "$out"
 
 redis() { # COMMAND... for the first node's Redis port, none of which may fail
@@ -59,6 +69,16 @@ fill() { # MIB of values that are deleted again
   done
 }
 
+anonymously() { # COMMAND... that stores the names of its user and its host
+  USER=operator unshare --map-root-user --uts sh -c 'hostname localhost && exec "$@"' - "$@"
+}
+
+numbered() { # PREFIX COUNT of keys to write
+  seq -f "{\"key\":\"$1%g\",\"value\":\"x\"}" "$2" | kvctl import -
+}
+
+now() { date -u +%Y-%m-%dT%H:%M:%S.%6NZ; }
+
 archive() { tar --owner 0 --group 0 --numeric-owner --anchored --no-wildcards-match-slash "$@" -cz .; }
 
 left() { # Logs name this machine, and the tests issue their own certificates.
@@ -91,7 +111,8 @@ kvctl local kill --dir "$work/repaired" n1
 kvctl put lost 'only in the set-aside replicas'
 kvctl local kill --dir "$work/repaired" n2 n3
 kvctl local restart --dir "$work/repaired" n1 --timeout 5s || true # it has no quorum
-until kvctl shard recover --yes; do sleep 1; done
+anonymously true # so that the loop cannot fail forever for lack of a namespace
+until anonymously "$bin/kvctl" shard recover --yes >/dev/null; do sleep 1; done
 kvctl local up --dir "$work/repaired"
 until [[ $("$bin/kvctl" shard set-aside list -o json | grep -c '"shard": 2') == 2 ]]; do sleep 1; done
 sleep 30 # for the new replicas
@@ -131,7 +152,7 @@ public_key=age13cuh6ld6cdylxzdm9e5kh8messngf3h00qryweavcf0yppmdx92q7drhns # of a
 mkdir -p "$work/backups"
 point() { # NAME of a state that the tests restore
   contents "$work/backups/$1"
-  date -u +%Y-%m-%dT%H:%M:%S.%6NZ >"$work/backups/$1.time"
+  now >"$work/backups/$1.time"
 }
 across() { # VALUE of a cross-shard transaction, which makes its change segment one of format 2
   printf 'then:\n put across/{a} "%s"\n put across/{b} "%s"\n put across/{c} "%s"\n' "$1" "$1" "$1" | kvctl txn --cross-slot
@@ -180,3 +201,74 @@ contents "$out/reshaped"
 "$bin/kvctl" role list -o json >"$out/reshaped.role.json"
 kvctl local kill --dir "$work/reshaped" --all
 left reshaped
+
+cluster=seeded # kvctl local up would form an empty cluster, so it only adopts this node afterward.
+mkdir -p "$work/seeded/n1"
+"$bin/kvnode" --name n1 --data-dir "$work/seeded/n1/data" --listen 127.0.0.1:17401 \
+  --gossip-listen 127.0.0.1:17301 --admin-listen 127.0.0.1:0 2>"$work/seeded/n1/log" &
+kvctl cluster init --endpoints 127.0.0.1:17401 --wait --shards 2 --replication-factor 1 \
+  --from "$work/backups/plain" --at latest
+kvctl local up --dir "$work/seeded" --nodes 1
+contents "$out/seeded"
+kvctl local kill --dir "$work/seeded" --all
+left seeded
+
+cluster=deleting
+kvctl local up --dir "$work/deleting" --nodes 1 --shards 2
+fill 0
+numbered logs/old/ 135
+kvctl delete-range logs/ --yes --detach --rate 10
+numbered logs/new/ 40 # The job must spare these.
+contents "$out/deleting"
+sed -i '\|"key":"logs/old/|d' "$out"/deleting.{ndjson,export}
+# The job saves its position after ten seconds, and the tests wait for the rest at the same rate.
+while (($("$bin/kvctl" count logs/old/) > 20)); do sleep 0.1; done
+kvctl local kill --dir "$work/deleting" --all
+left deleting
+
+cluster=purged
+kvctl local up --dir "$work/purged" --nodes 1 --shards 2
+fill 0
+kvctl scan mistake --report 2>&1 | sed -n 's/.*token: //p' >"$out/purged.token"
+kvctl put mistake 'a purged value'
+"$bin/kvctl" scan mistake -o ndjson >"$out/purged.item.json"
+kvctl del mistake
+kvctl history purge --yes
+kvctl put user/02 'after the purge'
+contents "$out/purged"
+kvctl local kill --dir "$work/purged" --all
+left purged
+
+# Both sites store the absolute path of the location. This one leads into the directory of the node
+# that opens it, wherever a test unpacks that.
+cluster=demoted out=$out/sites location=/proc/self/cwd/location
+mkdir -p "$out"
+kvctl local up --dir "$work/standby" --nodes 1 --shards 3 --first-port 18401
+kvctl cluster context standby
+ln -s "$work/demoted/n1/location" "$work/standby/n1/location"
+kvctl local up --dir "$work/demoted" --nodes 1 --shards 2
+fill 0
+await_time() { # FIELD COMMAND... waits until a time that kvctl prints has passed the present
+  local present
+  present=$(now)
+  until [[ $("$bin/kvctl" "${@:2}" -o json | grep "\"$1\"" | cut -d'"' -f4) > $present ]]; do sleep 0.2; done
+}
+kvctl settings set max-value-bytes 2MiB
+kvctl backup schedule set --to $location --every 6h --keep 12h --continuous --changes-every 1s
+await_time changes_until backup schedule show
+kvctl standby follow --context standby --from $location --wait
+across 'before the standby was killed'
+redis 'RPUSH list before' 'HSET hash d 4' 'DEL user/04'
+await_time complete_until standby status --context standby
+kvctl local kill --dir "$work/standby" --all
+across 'after the standby was killed'
+redis 'RPUSH list after' 'LPOP list 2' 'DEL user/05' 'EXPIRE user/03 2880000000' 'SELECT 15' 'SREM set a'
+kvctl settings set repair-after 45m
+contents "$out/latest"
+now >"$out/latest.time"
+await_time changes_until backup schedule show
+kvctl standby demote
+left demoted
+rm "$work/standby/n1/location"
+cp -r "$work/demoted/n1/location" "$work/standby/n1"
+left standby
