@@ -59,23 +59,31 @@ func TestEachReleaseIsUpgraded(t *testing.T) {
 	}
 }
 
-// run upgrades the cluster from a level to the newest one.
+// run upgrades the cluster from a level to the newest one. If the release has that level too, there is
+// nothing to finish, and the way back stays open.
 func (u *upgrade) run(level int, r *rand.Rand) {
 	t, today := u.t, harness.Program(u.t, "kvnode")
 	hasCollections := level >= shardmap.CollectionLevel
+	sameLevel := level == shardmap.NewestLevel
 	u.fill()
 	finishLoad := u.load(r, hasCollections)
 	names := []string{"n1", "n2", "n3"}
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	u.replace(names[0], today)
 	u.replace(names[1], today)
-	u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
-		fmt.Sprintf("has level %d. Disabled until level %d: .*%s", level, shardmap.NewestLevel, regexp.QuoteMeta(feature.AddedAt(level + 1)[0].Name)))
+	if sameLevel {
+		u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", level))
+	} else {
+		u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
+			fmt.Sprintf("has level %d. Disabled until level %d: .*%s", level, shardmap.NewestLevel, regexp.QuoteMeta(feature.AddedAt(level + 1)[0].Name)))
+	}
 	for _, leader := range names[1:] { // of today's build, then of the release
 		harness.Eventually(t, leader+" leads the system shard", stepTimeout, func() bool {
 			return u.Kvctl("cluster", "move-leader", "1", "--to", leader).Code == 0
 		})
-		if r := u.Kvctl("cluster", "upgrade", "finish"); r.Code != 4 || !strings.Contains(r.Stderr, names[2]) {
+		if sameLevel {
+			u.Must(0, "cluster", "upgrade", "finish").Wants(t, "already finished")
+		} else if r := u.Kvctl("cluster", "upgrade", "finish"); r.Code != 4 || !strings.Contains(r.Stderr, names[2]) {
 			t.Fatalf("finished while %s runs the release: %v", names[2], r)
 		}
 		if level >= shardmap.PortsLevel {
@@ -120,8 +128,12 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 		u.olderKvctlMeetsCollection(level)
 		u.olderKvctlMeetsDatabase(level)
 	}
-	u.refusesOlder(names[1])
-	u.olderMayNotJoin()
+	if sameLevel {
+		u.acceptsOlder(names[1])
+	} else {
+		u.refusesOlder(names[1])
+		u.olderMayNotJoin()
+	}
 }
 
 func start(t *testing.T, older string, kills bool) *upgrade {
@@ -247,6 +259,17 @@ func (u *upgrade) load(r *rand.Rand, withQueue bool) (finish func()) {
 		}
 		u.t.Logf("load: %+v", sum)
 	}
+}
+
+// acceptsOlder wants the release to open what today's build has left on a node, and to join as a new one.
+func (u *upgrade) acceptsOlder(name string) {
+	u.t.Helper()
+	if _, err := u.Stop(u.t.Context(), name); err != nil {
+		u.t.Fatal(err)
+	}
+	u.Apply(local.Config{Nodes: 5, Binary: u.older})
+	u.agree(name + " and the new node n5 run the release")
+	u.wantFilled()
 }
 
 // olderMayNotJoin has a new node run the release, and wants it to be told why it stays out.
