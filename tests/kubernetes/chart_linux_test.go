@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/seaweed"
 )
@@ -264,7 +265,15 @@ func TestRepairedInstallation(t *testing.T) {
 
 func TestManifestOverTheReleasedOne(t *testing.T) {
 	needKubernetes(t)
-	release := harness.Releases[len(harness.Releases)-1]
+	for _, release := range harness.Releases {
+		// The latest release may have today's cluster version, which leaves no upgrade to finish.
+		if release.Level >= shardmap.NewestLevel-1 {
+			t.Run(release.Version, func(t *testing.T) { applyOverRelease(t, release) })
+		}
+	}
+}
+
+func applyOverRelease(t *testing.T, release harness.Release) {
 	released, err := exec.Command("git", "show", release.Commit+":deploy/kubernetes.yaml").Output()
 	harness.Check(t, err)
 	programs := filepath.Dir(release.Build(t))
