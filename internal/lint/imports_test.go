@@ -39,7 +39,7 @@ var directions = map[string][]string{
 	"tests/sites":         {"tests", "node", "node/backupjob", "raftstore/replica", "raftstore/state", "client", "cluster/backup", "cluster/collectionclient", "cluster/health", "cluster/views", "shardmap", "api", "api/wire", "internal"},
 	"tests/soak/drill":    {"tests", "tests/sites", "client", "cluster/health", "cluster/local"},
 	"tests/soak/damage":   {"tests", "node", "raftstore", "client", "shardmap", "internal"},
-	"tests/gate/released": {"tests", "raftstore", "client", "cluster/local", "shardmap", "api", "internal"},
+	"tests/gate/released": {"tests", "node", "raftstore", "client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/sim":           {"tests/sites", "node/backupjob", "cluster/backup", "cluster/collectionclient", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
 
 	"cluster/collectionclient": {"client", "internal"},
