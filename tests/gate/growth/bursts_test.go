@@ -160,6 +160,9 @@ func TestTX14_BurstsCommitNearTheSerialRate(t *testing.T) {
 			if rate < 0.7*serial {
 				t.Error("want at least 70 % of the serial rate")
 			}
+			if inDoubt >= 0.02 && inDoubt > 2/float64(calls) {
+				t.Error("want under 2 % in doubt, or at most two calls")
+			}
 			sent, unknown = sent+float64(calls), unknown+inDoubt*float64(calls)
 		}
 		try("a burst", 0.5, 0, 10*time.Second) // enough calls that one random pause does not decide
@@ -168,7 +171,7 @@ func TestTX14_BurstsCommitNearTheSerialRate(t *testing.T) {
 		try("a lasting overload", 16, time.Duration(float64(time.Second)/serial/4), 2*time.Second)
 		b.call = addToCounter
 		try("a burst without reads", 6, 0, time.Second)
-		if unknown >= 0.02*sent { // in one small burst, two calls would exceed this
+		if unknown >= 0.02*sent {
 			t.Errorf("%.0f of %.0f calls are in doubt", unknown, sent)
 		}
 	})
