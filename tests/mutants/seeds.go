@@ -38,4 +38,16 @@ var seeds = []Mutant{
 		Edits: []Edit{{File: "node/controlplane/recreate.go", Old: "if seedmark.Is(r.Maps.Map().Restoring()) {", New: "if false {"}},
 		Suite: []string{"seeds"},
 	},
+	{
+		Name:  "seed-omits-changes",
+		Bug:   "A new cluster lacks the changes that were recorded after the backup.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/shared/restore/seed.go", Old: "all && !source.Past.HasChanges()", New: "all"}},
+		Suite: []string{"seeded-backups"},
+	},
+	{
+		Name:  "seed-omits-collections",
+		Bug:   "A new cluster lacks the collections of the backup.",
+		Edits: []Edit{{File: "cluster/seed/tally.go", Old: " && c.skipped == 0", New: ""}},
+		Suite: []string{"seeded-backups"},
+	},
 }

@@ -56,6 +56,7 @@ var stages = []Stage{
 	{Name: "checkpoints", Package: "./cluster/backup", Args: []string{"-run=TestBK7"}, Limit: time.Minute},
 	{Name: "import-order", Package: "./cmd/kvctl/internal/ndjson", Args: []string{"-run=TestI1"}, Limit: time.Minute},
 	{Name: "restore-txns", Package: "./cluster/backup", Args: []string{"-run=Transaction"}, Limit: time.Minute},
+	{Name: "seeded-backups", Package: "./tests/gate/released", Args: []string{"-run=TestBackupsRestoreWhole/level[35]/plain/./seeded"}, Limit: 5 * time.Minute},
 	{Name: "seeds", Package: "./tests/gate/seeding", Args: []string{"-run=TestSD[12]"}, Limit: 3 * time.Minute},
 	{Name: "standby", Package: "./tests/gate/standby", Args: []string{"-run=TestSB"}, Limit: 3 * time.Minute},
 	{Name: "standby-segments", Package: "./cluster/backup", Args: []string{"-run=TestSB"}, Limit: time.Minute},

@@ -16,6 +16,7 @@ func TestEveryStageSelectsATestInEachPackage(t *testing.T) {
 		selected := regexp.MustCompile("")
 		for _, arg := range s.Args {
 			if pattern, ok := strings.CutPrefix(arg, "-run="); ok {
+				pattern, _, _ = strings.Cut(pattern, "/") // The rest selects subtests.
 				selected = regexp.MustCompile(pattern)
 			}
 		}

@@ -177,7 +177,8 @@ func (r *runner) runPackage(ctx context.Context, s mutants.Stage, b *build, muta
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = filepath.Join(r.root, s.Package)
-	cmd.Env = append(os.Environ(), "TMPDIR="+temp, selector+"="+mutant, "TEST_TIER=soak")
+	// A test that builds programs needs the overlay too, and must pass the selector on to them.
+	cmd.Env = append(os.Environ(), "TMPDIR="+temp, selector+"="+mutant, "RINGFORT_OVERLAY="+b.overlay(), "TEST_TIER=soak")
 	// The test binary is a child of go's: end both.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

@@ -52,6 +52,7 @@ func TestBackupsRestoreWhole(t *testing.T) {
 
 // checkRestore runs a command, and compares the cluster with the files that describe a point in time.
 func checkRestore(t *testing.T, c harness.Operator, command []string, archive, point string) {
+	c = c.With("RINGFORT_MUTANT=" + os.Getenv("RINGFORT_MUTANT")) // kvctl inherits no variables
 	// No transaction was in progress at these points, so there is nothing to say about one.
 	if r := c.Kvctl(command...); r.Code != 0 || strings.Contains(r.Stderr, "transaction") {
 		t.Fatal(r)

@@ -19,7 +19,10 @@ import (
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+func TestMain(m *testing.M) {
+	harness.Overlay = os.Getenv("RINGFORT_OVERLAY") // set by make mutants
+	os.Exit(harness.Main(m))
+}
 
 // TestDataOpensWhole starts today's nodes on what released builds left in their data
 // directories: each key has its value, version and deadline, and counters go on.
