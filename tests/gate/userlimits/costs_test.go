@@ -5,11 +5,14 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
@@ -168,13 +171,33 @@ func TestUL2_APipelineIsNotRefusedForItsOwnSize(t *testing.T) {
 	})
 }
 
-// Computing takes no virtual time, so this test runs in real time. A slow machine only adds to the debt.
+// slowClock can delay the next reading of the wall clock.
+type slowClock struct {
+	clock.Clock
+	delay *atomic.Int64
+}
+
+func (c slowClock) WallMicros() uint64 {
+	time.Sleep(time.Duration(c.delay.Swap(0)))
+	return c.Clock.WallMicros()
+}
+
+// Computing takes no virtual time, so the script spends its time on reading the clock for EXPIRE.
 func TestUL7_ScriptTimeCountsTowardTheRate(t *testing.T) {
-	c := startCluster(t, nodetest.Options{Nodes: 1, Shards: 1})
-	c.Access.Users[0].Limits = &adminv1.UserLimits{MaxRate: 5}
-	c.StoreAccess()
-	loop := []string{"EVAL", "for i = 1, 1e6 do end", "0"}
-	if replies := c.pipeline([][]string{loop, loop}); replies[0].Code() != "" || !strings.Contains(replies[1].Text, "--max-rate") {
-		t.Errorf("the replies are %v, want the second script to be refused", replies)
-	}
+	var delay atomic.Int64
+	slow := func(int) clock.Clock { return slowClock{clock.NewVirtual(), &delay} }
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1, Clock: slow}, func(t *testing.T, c *cluster) {
+		c.limit(&adminv1.UserLimits{MaxRate: 5})
+		conn := respclient.NewConn(c.dial(redisAddress))
+		script := []string{"EVAL", "redis.call('expire', 'k', 1)", "0"}
+		for _, takes := range []time.Duration{0, 20 * time.Millisecond} {
+			synctest.Wait() // so that the script is the next to read the clock
+			delay.Store(int64(takes))
+			replies, err := conn.Pipeline(t.Context(), script, script)
+			c.must(err)
+			if replies[0].Code() != "" || strings.Contains(replies[1].Text, "--max-rate") != (takes > 0) {
+				t.Errorf("the first script took %v, and the replies are %v", takes, replies)
+			}
+		}
+	})
 }
