@@ -121,34 +121,38 @@ func TestRunawayScripts(t *testing.T) {
 
 // These scripts finish. The virtual machine would allocate far more for them than the meter sees.
 func TestHiddenAllocations(t *testing.T) {
-	for name, source := range map[string]string{
-		"key in an error": `local s = ("x"):rep(2^20) for i = 1, 100 do pcall(function() return (nil)[s] end) end`,
-		"table arg":       `local function f(...) end local function g(...) for i = 1, 1000 do f(...) end end g(unpack({}, 1, 2000))`,
-		"large index":     `local t = {} t[5e6] = 1`,
-	} {
-		e := newEngine()
-		s := load(t, e, source)
-		var err error
-		if bytes := allocated(func() { _, err = e.Run(t.Context(), s, Call{}) }); err != nil || bytes > 4<<20 {
-			t.Errorf("%s: allocated %d KiB, error %v", name, bytes>>10, err)
+	synctest.Test(t, func(t *testing.T) {
+		for name, source := range map[string]string{
+			"key in an error": `local s = ("x"):rep(2^20) for i = 1, 100 do pcall(function() return (nil)[s] end) end`,
+			"table arg":       `local function f(...) end local function g(...) for i = 1, 1000 do f(...) end end g(unpack({}, 1, 2000))`,
+			"large index":     `local t = {} t[5e6] = 1`,
+		} {
+			e := newEngine()
+			s := load(t, e, source)
+			var err error
+			if bytes := allocated(func() { _, err = e.Run(t.Context(), s, Call{}) }); err != nil || bytes > 4<<20 {
+				t.Errorf("%s: allocated %d KiB, error %v", name, bytes>>10, err)
+			}
 		}
-	}
+	})
 }
 
 func TestStoredNumbersDoNotKeepTheirBlocksAlive(t *testing.T) {
-	live := func() int {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return int(stats.HeapAlloc)
-	}
-	const n = 20000
-	source := fmt.Sprintf(`local t = {} for i = 1, %d do for j = 200, 232 do t[i] = j end end redis.call("x") return #t`, n)
-	before, during := live(), 0
-	eval(newEngine(), source, Call{Command: func([][]byte) protocol.Value { during = live(); return protocol.OK }})
-	if during == 0 || during-before > n*elementSize {
-		t.Errorf("%d numbers hold %d bytes, but are charged %d", n, during-before, n*elementSize)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		live := func() int {
+			var stats runtime.MemStats
+			runtime.GC()
+			runtime.ReadMemStats(&stats)
+			return int(stats.HeapAlloc)
+		}
+		const n = 20000
+		source := fmt.Sprintf(`local t = {} for i = 1, %d do for j = 200, 232 do t[i] = j end end redis.call("x") return #t`, n)
+		before, during := live(), 0
+		eval(newEngine(), source, Call{Command: func([][]byte) protocol.Value { during = live(); return protocol.OK }})
+		if during == 0 || during-before > n*elementSize {
+			t.Errorf("%d numbers hold %d bytes, but are charged %d", n, during-before, n*elementSize)
+		}
+	})
 }
 
 func TestLargeValuesFit(t *testing.T) {

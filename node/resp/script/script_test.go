@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/node/resp/protocol"
@@ -166,14 +167,17 @@ func readExamples(t testing.TB, name string) (examples []example) {
 	return examples
 }
 
+// checkExamples uses a bubble, so that a busy machine cannot take a script to its time limit.
 func checkExamples(t *testing.T, examples []example) {
 	t.Helper()
-	e := newEngine()
-	for _, ex := range examples {
-		if got := eval(e, ex.source, newStore().call("one", "2")); got != ex.want {
-			t.Errorf("%.300s\n got %.300s\nwant %.300s", ex.source, got, ex.want)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEngine()
+		for _, ex := range examples {
+			if got := eval(e, ex.source, newStore().call("one", "2")); got != ex.want {
+				t.Errorf("%.300s\n got %.300s\nwant %.300s", ex.source, got, ex.want)
+			}
 		}
-	}
+	})
 }
 
 func TestLanguage(t *testing.T)     { checkExamples(t, readExamples(t, "language")) }
