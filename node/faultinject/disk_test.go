@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -123,21 +124,23 @@ func TestSyncsHangUntilTheHeal(t *testing.T) {
 }
 
 func TestSlowSyncs(t *testing.T) {
-	i, d := wrapped(t)
-	f := create(t, d.FS, "data/store/log/1")
-	putDisk(t, i, faults.Disk{SlowSyncMS: 30})
-	began := time.Now()
-	if err := f.Sync(); err != nil || time.Since(began) < 30*time.Millisecond {
-		t.Errorf("%v after %s", err, time.Since(began))
-	}
-	putDisk(t, i, faults.Disk{SlowSyncMS: faults.MaxDelayMS})
-	time.AfterFunc(20*time.Millisecond, func() { putDisk(t, i, faults.Disk{}) }) // the heal ends it
-	if err := errors.Join(f.Sync(), f.Close()); err != nil || time.Since(began) > time.Minute/2 {
-		t.Errorf("%v after %s", err, time.Since(began))
-	}
-	if s := i.Report().Struck; s.SyncsSlowed != 2 {
-		t.Errorf("%+v", s)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		i, d := wrapped(t)
+		f := create(t, d.FS, "data/store/log/1")
+		putDisk(t, i, faults.Disk{SlowSyncMS: 30})
+		began := time.Now()
+		if err := f.Sync(); err != nil || time.Since(began) < 30*time.Millisecond {
+			t.Errorf("%v after %s", err, time.Since(began))
+		}
+		putDisk(t, i, faults.Disk{SlowSyncMS: faults.MaxDelayMS})
+		time.AfterFunc(20*time.Millisecond, func() { putDisk(t, i, faults.Disk{}) }) // the heal ends it
+		if err := errors.Join(f.Sync(), f.Close()); err != nil || time.Since(began) > time.Minute/2 {
+			t.Errorf("%v after %s", err, time.Since(began))
+		}
+		if s := i.Report().Struck; s.SyncsSlowed != 2 {
+			t.Errorf("%+v", s)
+		}
+	})
 }
 
 // A full disk says so beforehand, refuses what does not fit, and takes it when
