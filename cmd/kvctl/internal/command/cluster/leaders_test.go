@@ -7,15 +7,19 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	_ "github.com/ringfort/ringfort/internal/racebubble"
 )
 
 // adminFake is the admin service of both nodes n1 and n2 of a cluster, each of which
@@ -79,27 +83,29 @@ func obey(f *adminFake, shard uint64, to string) error {
 // brief is the --timeout of a command that waits until its time is over.
 const brief = "500ms"
 
-// runOn runs a command against a cluster of which n1 leads everything.
+// runOn runs a command in virtual time against a cluster of which n1 leads everything.
 func runOn(t *testing.T, timeout string, transfer func(f *adminFake, shard uint64, to string) error, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := &adminFake{address: l.Addr().String(), transfer: transfer, leaders: map[uint64]string{1: "n1", 2: "n1", 3: "n1", 4: "n1"}}
-	ctx, interrupt := context.WithCancelCause(t.Context())
-	defer interrupt(nil)
-	f.interrupt = interrupt
-	s := grpc.NewServer()
-	adminv1.RegisterAdminServer(s, f)
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = s.Serve(l) })
-	defer serving.Wait()
-	defer s.Stop()
-	var out, errs bytes.Buffer
-	env := cmdtest.NewEnv(&out, &errs, map[string]string{"HOME": t.TempDir()})
-	code = kvctl.Run(ctx, env, append([]string{"--endpoints", f.address, "--timeout", timeout, "cluster"}, args...)...)
-	return out.String(), errs.String(), code
+	synctest.Test(t, func(t *testing.T) {
+		l := bufconn.Listen(64 << 10)
+		f := &adminFake{address: "n1.test:7401", transfer: transfer, leaders: map[uint64]string{1: "n1", 2: "n1", 3: "n1", 4: "n1"}}
+		ctx, interrupt := context.WithCancelCause(t.Context())
+		defer interrupt(nil)
+		f.interrupt = interrupt
+		s := grpc.NewServer()
+		adminv1.RegisterAdminServer(s, f)
+		var serving sync.WaitGroup
+		serving.Go(func() { _ = s.Serve(l) })
+		defer serving.Wait()
+		defer s.Stop()
+		var out, errs bytes.Buffer
+		env := cmdtest.NewEnv(&out, &errs, map[string]string{"HOME": t.TempDir()})
+		env.Clock = clock.NewVirtual()
+		env.Cluster.Dial = func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }
+		code = kvctl.Run(ctx, env, append([]string{"--endpoints", f.address, "--timeout", timeout, "cluster"}, args...)...)
+		stdout, stderr = out.String(), errs.String()
+	})
+	return stdout, stderr, code
 }
 
 func TestBalanceLeadersPrintsWhatCameOfIt(t *testing.T) {
