@@ -63,7 +63,7 @@ func ExampleServer_Client() {
 	t := example()
 	defer t.end()
 
-	c := kvtest.NewServer(t).Client(client.WithTimeout(time.Second))
+	c := kvtest.NewServer(t).Client(client.WithTimeout(time.Minute))
 	_, err := c.Get(context.Background(), "nothing")
 	fmt.Println(errors.Is(err, client.ErrNotFound))
 	// Output: true

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 )
 
 // lossyFilter loses everything while it is set.
@@ -50,6 +51,7 @@ func TestFilter(t *testing.T) {
 	s := &lossyFilter{lost: make(map[bool]int)}
 	o := options(2, "", a.Address())
 	o.Filter = s
+	o.Timing.Dial = 500 * time.Millisecond // a lost connection waits for this long
 	b := start(t, o)
 	await(t, a, "both", sees(1, 2))
 	await(t, b, "both", sees(1, 2))

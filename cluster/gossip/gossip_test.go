@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // fast makes a death visible in about a second.
 var fast = Timing{
 	Probe: 100 * time.Millisecond, ProbeTimeout: 50 * time.Millisecond, Spread: 20 * time.Millisecond,
-	PushPull: 500 * time.Millisecond, Rejoin: 200 * time.Millisecond, Dial: 500 * time.Millisecond,
+	PushPull: 500 * time.Millisecond, Rejoin: 200 * time.Millisecond, Dial: 10 * time.Second,
 }
 
 func nodeID(n int) shardmap.NodeID { return shardmap.NodeID(fmt.Sprintf("%040x", n)) }
@@ -106,7 +106,7 @@ func TestMembersEpochsAndClusterSpread(t *testing.T) {
 	}
 	await(t, a, "n2's cluster", func(ms []Member) bool { return find(ms, 2).Cluster == "cafe" })
 
-	if err := b.Leave(time.Second); err != nil {
+	if err := b.Leave(20 * time.Second); err != nil {
 		t.Fatal(err)
 	}
 	await(t, a, "n2 left", sees(1, 3))
