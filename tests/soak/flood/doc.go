@@ -1,4 +1,4 @@
-// Package flood measures what one user's flood costs another, on three real nodes with TLS.
+// Package flood measures what one user's flood costs three real nodes with TLS, and another user.
 //
 //	go test ./tests/soak/flood -v -flood.rounds 5
 //
@@ -10,9 +10,14 @@
 // The log shows what was offered and what was answered. The difference waits in socket buffers.
 //
 // The user "steady" has no limits, and runs kvctl bench with its 64 clients. Both send nine reads for
-// each write. The result is the median ratio of its throughput in a flooded round to that in the quiet
-// round before. During the last flood, root checks the status and disables the first user.
+// each write. None of its requests may fail. The log shows the ratio of its throughput in a flooded
+// round to that in the quiet round before. The test sets no bound for it, because the nodes share
+// their processors with the clients and with whatever else runs on the machine.
 //
-// The test runs only if -flood.rounds is given. It needs a quiet machine, whose processors the clients
-// share with the nodes. The log therefore shows the processor time of the flooder too.
+// The flood then continues alone, and the test bounds the objects and bytes that the nodes allocate
+// for each refused request, and the handshakes that they spend on refused connections. During the
+// last flood, root checks the status and disables greedy.
+//
+// The test runs only if -flood.rounds is given. It also fails if the machine is so busy that the
+// flooder cannot offer its load.
 package flood
