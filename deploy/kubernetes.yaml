@@ -1,4 +1,4 @@
-# Generated from deploy/helm by make manifest (checksum 13be029747f918be). Edit only a copy.
+# Generated from deploy/helm by make manifest (checksum 89e685bf1312d1c7). Edit only a copy.
 #
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/operate/kubernetes.md. Set both image
 # fields to where you have pushed the image from make dist VERSION=0.7.0. Then create certificates
