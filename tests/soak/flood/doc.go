@@ -14,10 +14,10 @@
 // round to that in the quiet round before. The test sets no bound for it, because the nodes share
 // their processors with the clients and with whatever else runs on the machine.
 //
-// The flood then continues alone, and the test bounds the objects and bytes that the nodes allocate
-// for each refused request, and the handshakes that they spend on refused connections. During the
-// last flood, root checks the status and disables greedy.
+// The flood then continues alone until each protocol has offered a fixed number of requests. The
+// test bounds the objects and bytes that the nodes allocate for each refused request, and the
+// handshakes that they spend on refused connections. During the last flood, root checks the status
+// and disables greedy.
 //
-// The test runs only if -flood.rounds is given. It also fails if the machine is so busy that the
-// flooder cannot offer its load.
+// The test runs only if -flood.rounds is given.
 package flood

@@ -57,7 +57,7 @@ func TestAFloodCostsLittleWorkPerRefusal(t *testing.T) {
 		t.Logf("round %d: steady %.0f/s quiet, %.0f/s flooded (%.2f); the flooder itself used %.2f of %d cores",
 			round, quiet, flooded, flooded/quiet, flood.cores, runtime.NumCPU())
 		checkFlood(t, flood)
-		checkWork(t, c)
+		checkWork(t, c, greedy)
 		if round == *rounds {
 			intervene(t, c, greedy)
 		}
@@ -68,15 +68,12 @@ func TestAFloodCostsLittleWorkPerRefusal(t *testing.T) {
 	t.Logf("steady kept a median of %.0f%% of its throughput", 100*median)
 }
 
-// checkFlood requires that the flood was as strong as intended, and that it was served at its limit.
+// checkFlood requires that the flood was served at its limit.
 func checkFlood(t *testing.T, flood rates) {
 	limit := float64(*maxRate)
 	for p, r := range flood.byProtocol {
 		t.Logf("  %-13s offered %4.1f times the limit; per second and node: %4.0f served, %5.0f refused, %.0f redirected, %.0f connections",
 			protocols[p].name, r[offered]/limit, r[served], r[refused], r[redirected], r[dialed])
-		if r[offered] < 0.95*float64(*each)*limit {
-			t.Errorf("%s: the flooder fell short of %d times the limit", protocols[p].name, *each)
-		}
 	}
 	if got := flood.total[served]; got < 0.9*limit || got > limit*(1+2/duration.Seconds()) {
 		t.Errorf("each node served greedy %.0f times per second, want about %.0f", got, limit)

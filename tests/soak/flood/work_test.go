@@ -16,10 +16,10 @@ var (
 
 // checkWork bounds all that the nodes allocate during a flood, which includes the handshakes of
 // refused connections, and the number of those handshakes.
-func checkWork(t *testing.T, c *harness.Cluster) {
+func checkWork(t *testing.T, c *harness.Cluster, greedy *flooder) {
 	began := time.Now()
 	before := scrapeAll(c)
-	harness.Pause(t.Context(), *duration)
+	awaitRequests(t, greedy)
 	after := scrapeAll(c)
 	growth := func(series string) float64 {
 		if after[series] <= before[series] {
@@ -46,6 +46,19 @@ func checkWork(t *testing.T, c *harness.Cluster) {
 	if handshakes > most {
 		t.Errorf("want at most %.0f handshakes", most)
 	}
+}
+
+// awaitRequests waits until each protocol has offered the requests of a whole round, which takes longer
+// on a busy machine.
+func awaitRequests(t *testing.T, greedy *flooder) {
+	perNode := float64(*each) * float64(*maxRate) * duration.Seconds()
+	greedy.during(func() {
+		for p := range protocols {
+			harness.Eventually(t, protocols[p].name+" offers all its requests", *duration+5*time.Minute, func() bool {
+				return float64(greedy.counts[p][offered].Load()) >= nodeCount*perNode
+			})
+		}
+	})
 }
 
 // scrapeAll adds up each series over the nodes.
