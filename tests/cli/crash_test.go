@@ -43,9 +43,9 @@ func TestImportSurvivesTheDeathOfALeader(t *testing.T) {
 	healthy(t)
 	file := records(t, "leader", 4000)
 	acks := filepath.Join(t.TempDir(), "acks")
+	victim := aLeader(t) // On a busy machine, asking later could take as long as the import.
 	load := start(t, "import", file, "--acks", acks, "--rate", "1000", "--concurrency", "64")
 	harness.Eventually(t, "acknowledgements before the kill", 30*time.Second, func() bool { return acknowledged(acks) > 500 })
-	victim := aLeader(t)
 	must(t, 0, "local", "kill", victim)
 	atKill := acknowledged(acks)
 	harness.Eventually(t, "acknowledgements after the kill", 30*time.Second, func() bool { return acknowledged(acks) > atKill+500 })
