@@ -42,15 +42,14 @@ $(PREBUILT): export TEST_PROGRAMS := $(CURDIR)/bin
 # Tests with real processes mostly wait, so more packages run at once than there are cores.
 OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 
-# CI runs these packages under the race detector, without the slowest of their property tests. The
-# last package is there because it differs with cgo.
-CONCURRENT := ./raftstore/statedb/gaps ./client ./client/readthrough ./node/kvserver ./raftstore/holds ./node/executor ./node/peers ./internal/clientmem/... ./cmd/kvnode
+# CI runs these packages under the race detector, without the slowest of their property tests.
+CONCURRENT := ./raftstore/statedb/gaps ./client ./client/readthrough ./node/kvserver ./raftstore/holds ./node/executor ./node/peers ./internal/clientmem/...
 RACESKIP   := ThroughTrouble|AmongWrites|RandomHistories|TellsOfStalls|AccountsForEveryKey
 RACESKIP   := $(RACESKIP)|TakesFewLogEntries|PlainCommandsStarve|ALargeBusyList
 
-# Of raftstore and the Redis port, it runs the tests of these invariants, which move little data.
+# Of the store and the Redis engine, it runs the tests of these invariants, which move little data.
 RACERULES  := D|R|S|V|CL|LL|TX|BL|GC|PS
-RACERULED  := ./tests/gate/store ./tests/gate/groups ./tests/gate/redisports ./node/resp/engine
+RACERULED  := ./tests/gate/store ./tests/gate/groups ./node/resp/engine
 
 comma := ,
 
@@ -123,6 +122,12 @@ race-quick: ## run the most concurrent packages under the race detector, as CI d
 	@$(MAKE) --no-print-directory race TEST_TIER=gate PACKAGES='$(CONCURRENT)' SKIP='$(RACESKIP)'
 	@$(MAKE) --no-print-directory race TEST_TIER=gate PACKAGES='$(RACERULED)' ONLY='Test($(RACERULES))[0-9]+_.*' SKIP='$(RACESKIP)'
 
+# These compile the whole server again, so CI leaves them to the soak. kvnode differs with cgo.
+.PHONY: race-server
+race-server: ## run kvnode and the invariants of the Redis ports under the race detector
+	@$(MAKE) --no-print-directory race PACKAGES=./cmd/kvnode
+	@$(MAKE) --no-print-directory race PACKAGES=./tests/gate/redisports ONLY='Test($(RACERULES))[0-9]+_.*' SKIP='$(RACESKIP)'
+
 .PHONY: soak
 soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=random,fuzz JOBS=2)
 	@$(GO) build -o bin/ ./internal/cmd/soak
@@ -165,7 +170,7 @@ overload: linux-only ## open N stalled or greedy connections on each port of a n
 	$(GO) test -count=1 -v -timeout 30m ./tests/soak/overload -overload.conns $(or $(N),500) -overload.seed $(or $(SEED),0)
 
 .PHONY: flood
-flood: ## measure what a user keeps of its throughput while another floods every port (ROUNDS=5 RATE=100 CONNECTIONS=10 FACTOR=10 EACH=2)
+flood: ## count the nodes' work per refusal while a user floods every port (ROUNDS=5 RATE=100 CONNECTIONS=10 FACTOR=10 EACH=2)
 	$(GO) test -count=1 -v -timeout 30m ./tests/soak/flood -flood.rounds $(or $(ROUNDS),5) -flood.rate $(or $(RATE),100) -flood.connections $(or $(CONNECTIONS),10) -flood.factor $(or $(FACTOR),10) -flood.each $(or $(EACH),2)
 
 .PHONY: damage

@@ -16,6 +16,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -186,6 +187,7 @@ func TestNodeScanFromFollowersAvoidsTheLeader(t *testing.T) {
 }
 
 func TestNodeScansThroughTrouble(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	t.Run("every node has all shards", func(t *testing.T) { scansThroughTrouble(t, withRanges(3)) })
 	t.Run("no node has all shards", func(t *testing.T) { scansThroughTrouble(t, withRanges(2)) })
 	t.Run("resumed", func(t *testing.T) { resumedScans(t, withRanges(3)) })

@@ -9,12 +9,14 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // For every subset of shards that fail, at once or after a page, and in every order, each key
 // is either returned or in a reported slot, and healthy shards are never reported.
 func TestSkipUnavailableAccountsForEveryKey(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	const shards = 4
 	bubble(t, func(t *testing.T) {
 		m := newModel(t, 3, shards)

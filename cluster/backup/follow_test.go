@@ -481,6 +481,7 @@ func TestABurstDuringASlowUploadLeavesNoGap(t *testing.T) {
 
 // Two who follow at once make segments that overlap. That harms nobody.
 func TestTwoFollowAtOnce(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	synctest.Test(t, func(t *testing.T) {
 		l, dir := newLive(t), Dir(t.TempDir())
 		ends := []func() error{l.follow(dir, FollowOptions{}), l.follow(slow{dir}, FollowOptions{Every: 3 * time.Second})}

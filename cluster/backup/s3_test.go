@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 // bucket is a small S3 on loopback, with pages of three names. Every fourth request of a kind fails, and of every
@@ -201,6 +202,7 @@ func TestPlacesInS3(t *testing.T) {
 }
 
 func TestFollowIntoS3(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	l := newLive(t)
 	storage, _ := openBucket(t)
 	for range 2 {

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 // mustRun runs lines that have to succeed, and returns the last reply.
@@ -140,6 +142,7 @@ func TestCG2_LargePendingListsAreDeletedInBoundedTime(t *testing.T) {
 }
 
 func TestCG3_NoBacklogIsTooLargeToDeliver(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	for entries, valueBytes := range map[int]int{2*maxDeliveries + 1: 1, 70: 1 << 20} {
 		s := streamWithGroup(t, entries, valueBytes)
 		read, claimed := 0, 0

@@ -48,7 +48,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		seeded("upgrade", 2, "upgrade ROUNDS=#", 1),
 		once("cross", "cross generate-check"),
 		once("long", "test-soaked"),
-		once("flood", "flood"),
+		once("race-server", "race-server"),
 		once("txn-model", "txn-model"),
 		once("console", "test-console"),
 		seeded("redis", 1, "redis-clients COMMANDS=50000", 1),

@@ -3,9 +3,12 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 func TestFindsLinuxOnlyCodeInATest(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
 	if err := check("linux/arm64", "-test", "./testdata/linuxonly"); err != nil {
 		t.Errorf("Linux: %v", err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -330,6 +331,7 @@ func TestEveryRunnerEncrypts(t *testing.T) {
 }
 
 func TestOldBackupsArePrunedAndALostOneIsReplaced(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	slow := func(_ int, c *config.Config) { c.ElectionTimeout = 10 * time.Second }
 	inSite(t, nodetest.Options{Nodes: 1, Configure: slow}, func(s *site) {
 		s.set(every(10 * time.Second))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 func TestAStalledRecordingWarnsUntilItResumes(t *testing.T) {
@@ -36,6 +37,7 @@ func TestSlowPruningDelaysNoBackup(t *testing.T) {
 }
 
 func TestBackupsExpireWhileTheLocationIsFull(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	inSite(t, oneSlowNode, func(s *site) {
 		s.set(every(time.Minute))
 		time.Sleep(150 * time.Second)

@@ -10,6 +10,7 @@ import (
 	"filippo.io/age"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
@@ -31,6 +32,7 @@ func (s *site) deleteAll(prefix string) {
 }
 
 func TestALowerKeepPrunesAFullLocation(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	inSite(t, oneSlowNode, func(s *site) {
 		schedule := every(10 * time.Minute)
 		schedule.KeepUs *= 2

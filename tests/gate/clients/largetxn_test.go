@@ -12,6 +12,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -55,6 +56,7 @@ func TestALargeTransactionNeedsItsClusterVersion(t *testing.T) {
 }
 
 func TestALargeTransactionSurvivesASplitAFailoverAndRestarts(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 2})
 		u, keys, value := newLeaseUser(t, c), bulkKeys(10_000), strings.Repeat("v", 256)

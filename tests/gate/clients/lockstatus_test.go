@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -50,6 +51,7 @@ func keyOfShard(rec shardmap.Record) string {
 }
 
 func TestALockShowsTheShardThatItWaitsFor(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for step, wantValue := range map[failpoint.Name]string{failpoint.TxnPrepared: "old", failpoint.TxnCommitted: "new"} {
 		t.Run(string(step), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { testLockStatus(t, step, wantValue) })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -28,6 +29,7 @@ type lostShard struct {
 
 // Repairing a lost shard ends its transactions. They stay atomic if a replica has all their steps.
 func TestRepairingALostShardEndsItsTransactions(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for name, c := range map[string]lostShard{
 		"recover the home before the commit":  {homeShard, failpoint.TxnPrepared, false, "old", "old"},
 		"recover the home after the commit":   {homeShard, failpoint.TxnCommitted, false, "new", "new"},

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/group"
@@ -41,6 +42,7 @@ func addBulk(t *testing.T, g *group.Group, line string) {
 }
 
 func TestCO6_ALargeTrimFreesAFullDisk(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for _, row := range []struct {
 		add, trim string
 		level     diskspace.Level

@@ -17,6 +17,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -93,6 +94,7 @@ func saturate(t *testing.T, c *nodetest.Cluster) (end func()) {
 // Each documented check must hold back the next restart until it is safe, pass eventually, and then
 // keep passing under the same load.
 func TestARollingRestartUnderLoadFailsNoWrite(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	status := func(older bool) func(*testing.T, *nodetest.Cluster, int) bool {
 		return func(t *testing.T, c *nodetest.Cluster, restarted int) bool {
 			conn := c.Conn(restarted)

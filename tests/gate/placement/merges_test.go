@@ -11,6 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/registry"
@@ -319,6 +320,7 @@ func TestSmallShardsAreMerged(t *testing.T) {
 // Shards that nobody has written to for long are merged, although a replica that was moved for it
 // knows of an old time only.
 func TestIdleShardsAreMerged(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 5, Shards: 4})
 		c.Client(t, 0).MustPut("k", "v")

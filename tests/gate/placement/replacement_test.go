@@ -13,6 +13,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -88,6 +89,7 @@ func TestLostNodesAreReplaced(t *testing.T) {
 
 // A node that was given up and comes back at once is left alone by the leaders that it had.
 func TestNobodyCallsAReplacedNode(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for _, pause := range []time.Duration{0, 12 * time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

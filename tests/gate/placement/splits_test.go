@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
@@ -130,6 +131,7 @@ func TestSplitsThatAreRefused(t *testing.T) {
 
 // A shard is split when it has become too large, again and again, and then no more.
 func TestLargeShardsAreSplit(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 1, Shards: 1,
 			Configure: func(_ int, c *config.Config) { c.SplitBytes = 8 << 20 }})

@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 
 // A rate limiter with a limit for each user and one for all has this shape.
 func TestGC9_ScriptsTakeTurnsOnAStringThatIsNotTheirFirstKey(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	const script = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {

@@ -85,13 +85,11 @@ var largeElementCases = map[string]func(c *cluster, s *session, e string){
 }
 
 func TestTheLargestElementCanBeUsed(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	// The race detector multiplies the heap, garbage included, which would take more than 20 GB.
 	defer debug.SetGCPercent(debug.SetGCPercent(10))
 	for name, run := range largeElementCases {
 		t.Run(name, func(t *testing.T) {
-			if name != "pop" {
-				testtier.Require(t, testtier.Soak)
-			}
 			withCluster(t, nodetest.Options{Shards: 2}, func(_ *testing.T, c *cluster) {
 				c.lead("foo", 1)
 				c.lead("bar", 2)

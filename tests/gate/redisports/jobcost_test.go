@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
@@ -93,6 +94,7 @@ func (c *cluster) runJobs(script, prefix string, nodes ...int) jobCost {
 
 // The round trip takes 2 ms, and a sync 1 ms. Run it with -v for the figures.
 func TestTheCostOfAJob(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	const shards = 6
 	withCluster(t, nodetest.Options{Nodes: 5, Shards: shards, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
 		leader, follower, all := c.leaderOf("{q}"), 0, []int{}

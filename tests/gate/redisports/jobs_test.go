@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -81,6 +82,7 @@ func (c *cluster) sendTogether(pipelines ...[]string) {
 }
 
 func TestGC1_APipelineTakesFewLogEntries(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for _, level := range []int{shardmap.PortsLevel, shardmap.NewestLevel} {
 		withCluster(t, nodetest.Options{Shards: 6, NewestLevel: func(int) int { return level }}, func(t *testing.T, c *cluster) {
 			node := c.leaderOf(low)

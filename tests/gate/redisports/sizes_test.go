@@ -102,11 +102,9 @@ func (s *session) cleanJobs(prefix string) {
 
 // The node of the client leads no shard, so every request and entry also has to fit a message between nodes.
 func TestABacklogFitsAllLimits(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for name, run := range backlogCases {
 		t.Run(name, func(t *testing.T) {
-			if name != "due jobs" {
-				testtier.Require(t, testtier.Soak)
-			}
 			withCluster(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *cluster) {
 				c.lead(low, 1)
 				c.lead(high, 2)
@@ -166,6 +164,7 @@ func (c *cluster) warnsOfSize() bool {
 }
 
 func TestTheManualLeadsOutOfABacklogThatIsTooLarge(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	withSmallMemory(t, func(t *testing.T, c *cluster) {
 		s := c.connect(plainPort, 0)
 		s.scheduleJobs(5000)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/resp/timelimit"
 	"github.com/ringfort/ringfort/tests/respclient"
@@ -94,6 +95,7 @@ func (c *cluster) takeAll(jobs int, meanwhile func()) (byNode [3]int, failures [
 }
 
 func TestWorkersOnAllNodesShareAQueue(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	withCluster(t, nodetest.Options{Shards: 3}, func(t *testing.T, c *cluster) {
 		const jobs = 600
 		entries := c.entriesOf(func() {

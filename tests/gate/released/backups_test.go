@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -31,6 +32,9 @@ func TestBackupsRestoreWhole(t *testing.T) {
 			"backup":  nil,
 			"between": {"--at", strings.TrimSpace(readFile(t, filepath.Join(dir, "between.time")))},
 			"latest":  {"--at", "latest"},
+		}
+		if testtier.Of(t) < testtier.Soak { // The latest point reads both the backup and all its changes.
+			points = map[string][]string{"latest": points["latest"]}
 		}
 		for location, key := range map[string][]string{"plain": nil, "encrypted": {"--key-file", keyFile}} {
 			from := []string{"--from", filepath.Join(dir, location)}

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/gossip"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -209,6 +210,7 @@ func TestASplitThatARecoveryAbandonedDoesNotReturn(t *testing.T) {
 // The lost nodes return and receive the newest map, but cannot remove the abandoned shard yet. They
 // are a quorum of it.
 func TestASplitThatARecoveryAbandonedDoesNotServeWhileItIsKept(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for name, variant := range map[string]struct {
 		repeatedAt uint32 // where the operator splits the shard again, if at all
 		cutOff     bool   // the returning nodes cannot reach the recovered shard; otherwise it lacks voters

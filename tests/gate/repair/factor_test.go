@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
@@ -38,6 +39,7 @@ func TestOneNodeGrowsToThreeAndSurvivesTheLossOfAny(t *testing.T) {
 }
 
 func TestReplicationFactorRisesAndFallsUnderLoad(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 5, ReplicationFactor: 1, Configure: nodetest.WithPlacement})
 		end := c.WriteMeanwhile(t)

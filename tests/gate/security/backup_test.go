@@ -10,6 +10,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
@@ -41,6 +42,7 @@ func TestTheBackupPermissionReadsTheAccessTableFromACut(t *testing.T) {
 }
 
 func TestAWatchOfAllKeysSurvivesABurst(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	dir := testcert.Dir(t, nodetest.Hosts, []string{"root"})
 	synctest.Test(t, func(t *testing.T) {
 		const burst = 400

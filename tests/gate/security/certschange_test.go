@@ -25,6 +25,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
@@ -207,6 +208,7 @@ func initOver(t *testing.T, c *nodetest.Cluster, security credentials.TransportC
 // Ten times the authority, all certificates and the key for gossip are exchanged under load: no write fails, and
 // those of the former authority are refused afterwards.
 func TestAuthoritiesAreExchangedUnderLoad(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	dir := testcert.Dir(t, nodetest.Hosts, []string{"root", "late"})
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, nodetest.Options{Logger: nodetest.Logger(), Configure: func(i int, cfg *config.Config) {

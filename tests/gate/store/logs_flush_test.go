@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/group"
@@ -116,6 +117,7 @@ func TestALogIsCutOnlyUpToWhatIsDurable(t *testing.T) {
 
 // The deletes make one layer in level 0, which Pebble would never compact.
 func TestAFewDeletesFreeAFullDisk(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 1)
 		s := c.OnDisk(func(n *storetest.Node) vfs.FS {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/storetest"
@@ -41,6 +42,7 @@ func wantPutWithin(t *testing.T, g *group.Group, limit time.Duration) {
 }
 
 func TestFC4_ANeededFollowerStoresItsBacklogAndAppliesItLater(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for name, fail := range map[string]func(*laggingShard){
 		"the other follower stops": func(s *laggingShard) { s.healthy.Stop() },
 		"the other follower answers but stores nothing": func(s *laggingShard) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -97,6 +98,7 @@ func (l *load) end(atLeast int) {
 }
 
 func TestRestart_UnderLoad(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 3)
 		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))

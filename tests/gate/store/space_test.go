@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/storetest"
@@ -282,6 +283,7 @@ func TestAFullFollowerTakesAFewEntries(t *testing.T) {
 // Whoever deletes as fast as a full node lets him must not keep it from following: what
 // leaders had proposed before would stay in doubt.
 func TestDeletesLeaveRoomToFollow(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	synctest.Test(t, func(t *testing.T) {
 		c, disks := storetest.WithSmallDisks(t)
 		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))

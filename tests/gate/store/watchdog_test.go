@@ -11,6 +11,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
@@ -152,6 +153,7 @@ func TestLive_ALeaderThatCannotReachAFollowersLogHandsOver(t *testing.T) {
 // A follower that can be reached by nobody's appends costs the shard a transfer
 // now and then, ever less often.
 func TestWatchdog_ARemedyThatDoesNotHelpIsRepeatedEverLessOften(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 3)
 		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
@@ -180,6 +182,7 @@ func TestWatchdog_ARemedyThatDoesNotHelpIsRepeatedEverLessOften(t *testing.T) {
 // What is merely slow, idle, cut off or without a quorum is none of the watchdogs'
 // business.
 func TestWatchdog_LeavesTheRestAlone(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for what, trouble := range map[string]func(c *storetest.Cluster){
 		"nothing":           func(*storetest.Cluster) {},
 		"follower cut off":  func(c *storetest.Cluster) { c.Isolate(storetest.NodeID(3), true) },

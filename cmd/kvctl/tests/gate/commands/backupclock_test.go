@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
@@ -19,6 +20,7 @@ import (
 const kvctlClock = 7
 
 func TestBS9_OneWrongClockChangesNoRestore(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for who, index := range map[string]int{"node": 0, "kvctl": kvctlClock} {
 		for _, by := range []time.Duration{24 * time.Hour, -24 * time.Hour, 30 * time.Second, -30 * time.Second} {
 			t.Run(fmt.Sprint(who, " ", by), func(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -37,6 +38,7 @@ func (s site) wantStderr(code int, want string, args ...string) {
 }
 
 func TestBK5_TheSumsOfABankHoldInConsistentExports(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	const accounts, balance = 20, 1000
 	synctest.Test(t, func(t *testing.T) {
 		s := siteOf(t, nodetest.Options{Nodes: 3, Shards: 4, Latency: time.Millisecond})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/tests/respclient"
@@ -147,6 +148,7 @@ func TestARestoreCanResumeTTLs(t *testing.T) {
 
 // This follows "Undo FLUSHDB" in docs/operate/restore.md.
 func TestUndoingFLUSHDBBringsBackQueuesThatAreInUse(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	const skippedShown = 5 // keys of each type that a restore names
 	const jobs, batch, counters = 30_000, 1000, 50
 	synctest.Test(t, func(t *testing.T) {

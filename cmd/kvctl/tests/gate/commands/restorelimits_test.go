@@ -26,6 +26,7 @@ func (s site) wantSetting(name, want string) {
 }
 
 func TestTheLargestStreamEntryIsRestoredAndImported(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	synctest.Test(t, func(t *testing.T) {
 		s, dir, key := newSite(t, 1), t.TempDir(), strings.Repeat("k", 4096)
 		args := [][]byte{[]byte("1-1")}

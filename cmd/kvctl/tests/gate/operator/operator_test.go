@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 var (
@@ -26,6 +27,7 @@ var (
 )
 
 func TestVW1_VW2_NoCommandLosesWritesInAPartition(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	var total tally
 	for i := range uint64(*count) {
 		seed := *firstSeed + i
