@@ -167,7 +167,8 @@ It needs the grant permission.`,
 			if req.Cancel {
 				return env.Out.Result(s, "the cluster is the primary, and serves clients")
 			}
-			return env.Out.Result(s, "the cluster refuses clients, and all its writes are recorded; now run kvctl standby promote on the standby")
+			return env.Out.Result(s, "the cluster refuses clients, and all its writes are recorded; now run kvctl standby promote on the standby, "+
+				"once kvctl standby status there says that it has every write")
 		},
 	}
 	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "serve clients again, unless the standby has been promoted")
