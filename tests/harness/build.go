@@ -91,7 +91,7 @@ func Build(dir string, commands ...string) error {
 	return nil
 }
 
-// DependOnSources keeps go test from reusing a cached result after kvnode or kvctl has changed.
+// DependOnSources keeps go test from reusing a cached result after a program or the client has changed.
 // The cache knows only the files that a test itself looks at, so a call from TestMain has no effect.
 func DependOnSources() error {
 	root, err := moduleRoot()
@@ -101,7 +101,7 @@ func DependOnSources() error {
 	const sources = `{{if and .Module .Module.Main}}{{println .Module.GoMod}}{{println .Dir}}
 		{{- range .GoFiles}}{{$.Dir}}/{{println .}}{{end}}
 		{{- range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}{{end}}`
-	out, err := exec.Command("go", "list", "-C", root, "-deps", "-f", sources, "./cmd/kvnode", "./cmd/kvctl").Output()
+	out, err := exec.Command("go", "list", "-C", root, "-deps", "-f", sources, "./cmd/kvnode", "./cmd/kvctl", "./client/...").Output()
 	if err != nil {
 		return fmt.Errorf("list the sources of the programs: %w", err)
 	}
@@ -110,7 +110,11 @@ func DependOnSources() error {
 			return err
 		}
 	}
-	return nil
+	// Prebuilt programs can be older than their sources, so the result also depends on them.
+	if prebuilt := os.Getenv(prebuiltVariable); prebuilt != "" {
+		_, err = os.ReadDir(prebuilt)
+	}
+	return err
 }
 
 func moduleRoot() (string, error) {
