@@ -18,12 +18,12 @@ var historyLimits = []Mutant{
 		Name:  "history-prevents-a-start",
 		Bug:   "A node waits for space to start, although it could delete history (HF7).",
 		Edits: []Edit{{File: "raftstore/storage/open.go", Old: "e.space.SetExpendable(e.unopenedHistory())", New: ""}},
-		Suite: []string{"settings"},
+		Suite: []string{"services"},
 	},
 	{
 		Name:  "history-trimmed-by-a-default",
 		Bug:   "A node that does not know the cluster's settings yet deletes history by its own (HF8).",
 		Edits: []Edit{{File: "node/settings.go", Old: "Provisional: m == nil || ", New: "Provisional: "}},
-		Suite: []string{"settings"},
+		Suite: []string{"services"},
 	},
 }

@@ -10,7 +10,7 @@ var clusterSettings = []Mutant{
 			Old:  "return config.Normalize(req.GetName(), req.GetValue())",
 			New:  "return req.GetValue(), config.CheckLiveName(req.GetName())",
 		}},
-		Suite: []string{"settings"},
+		Suite: []string{"services"},
 	},
 	{
 		Name: "setting-misses-a-returning-node",
@@ -20,7 +20,7 @@ var clusterSettings = []Mutant{
 			Old:  "changed := nextMap()\n\t\tl.Refresh()",
 			New:  "changed := nextMap()",
 		}},
-		Suite: []string{"settings"},
+		Suite: []string{"services"},
 	},
 	{
 		Name: "election-timeout-changes-at-once",
@@ -30,7 +30,7 @@ var clusterSettings = []Mutant{
 			Old:  "Wait: max(before.Wait, wanted)",
 			New:  "Wait: wanted",
 		}},
-		Suite: []string{"settings"},
+		Suite: []string{"services"},
 	},
 	{
 		Name: "election-timeout-misses-the-leader",
@@ -40,6 +40,6 @@ var clusterSettings = []Mutant{
 			Old:  "config.LeaderLeaseTimeout = t.Lease",
 			New:  "config.LeaderLeaseTimeout = min(config.LeaderLeaseTimeout, t.Lease)",
 		}},
-		Suite: []string{"settings"},
+		Suite: []string{"services"},
 	},
 }

@@ -26,6 +26,10 @@ func TestBackupsRestoreWhole(t *testing.T) {
 	if err := os.WriteFile(keyFile, []byte(ageIdentity()+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	port := 26851
+	if harness.Overlay != "" { // The soak can run a mutant beside this suite.
+		port++
+	}
 	for _, archive := range archives {
 		release, dir := filepath.Base(filepath.Join(archive, "..", "..")), unpacked(t, archive)
 		points := map[string][]string{
@@ -45,7 +49,7 @@ func TestBackupsRestoreWhole(t *testing.T) {
 					checkRestore(t, c.Operator, slices.Concat([]string{"backup", "restore"}, from, key, at), archive, filepath.Join(dir, point))
 				})
 				t.Run(release+"/"+location+"/"+point+"/seeded", func(t *testing.T) {
-					c := harness.Supervise(t, harness.Config{Dir: t.TempDir(), FirstPort: 26851, Nodes: 1, Unformed: true})
+					c := harness.Supervise(t, harness.Config{Dir: t.TempDir(), FirstPort: port, Nodes: 1, Unformed: true})
 					form := []string{"cluster", "init", "--wait", "--shards", "2", "--replication-factor", "1"}
 					checkRestore(t, c.Operator, slices.Concat(form, from, key, at), archive, filepath.Join(dir, point))
 				})
