@@ -40,7 +40,8 @@ if grep -q 'hashicorp/raft v1.8.0' go.mod; then
 		-require github.com/hashicorp/go-metrics@v0.6.0 \
 		-exclude github.com/hashicorp/go-metrics@v0.7.0
 fi
-CGO_ENABLED=0 GOWORK=off go build -mod=mod -trimpath -buildvcs=false -ldflags '-s -w' -o bin/ ./cmd/kvnode ./cmd/kvctl`
+export CGO_ENABLED=0 GOWORK=off GOGC=400
+go build -mod=mod -trimpath -buildvcs=false -ldflags '-s -w' -o bin/ ./cmd/kvnode ./cmd/kvctl`
 
 // Build returns the path of the release's kvnode, in a directory that belongs to the test. Naming
 // ./cmd/kvctl in others puts that into the same directory.
