@@ -31,9 +31,7 @@ func sum(numbers ...int) (total int) {
 `,
 	"sum_test.go": `package example
 
-import (
-	"testing"
-)
+import "testing"
 
 func TestSum(t *testing.T) {
 	if sum(1, 2) != 3 {

@@ -13,7 +13,7 @@
 // The network then heals, and every acknowledged write must be readable. Where a firewall refuses
 // connections, the operator reaches all nodes, since the others would look stopped.
 //
-//	go test ./cmd/kvctl/tests/gate/operator -operator.n 200 -operator.seed 1
+//	make operator N=200 SEED=1
 //
 // In other scenarios a majority fails, and the operator repairs the shards with loss and then brings
 // the nodes back. The hints must lead to exports that restore every acknowledged write.
