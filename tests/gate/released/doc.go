@@ -3,4 +3,6 @@
 // and the data directories and backups of releases. Its lists under testdata are only
 // added to, by -released.record, when a build is released. Flags, settings and
 // metrics have such lists beside the code that has them.
+//
+// It also checks the versions that kvnode links, and that another module can import the client.
 package released

@@ -3,5 +3,5 @@
 //
 // Every restarted node needs a snapshot that takes twice as long as a write may wait, so a check
 // that succeeds too early fails the test. The test keeps a machine busy for about a minute per
-// round, and runs only with -restart.rounds. tests/gate has a quick form in virtual time.
+// round, and runs only with -restart.rounds. tests/gate/lifecycle has a form in virtual time.
 package restart
