@@ -17,6 +17,7 @@ const (
 	KillMajority Kind = "kill majority" // P
 	KillAll      Kind = "kill all"      // P
 	Pause        Kind = "pause"         // P: SIGSTOP, SIGCONT at the end
+	SlowNode     Kind = "slow node"     // P: stopped for most of each short period; see Stutter
 	Crash        Kind = "crash"         // S: power cut of some nodes; part of what was not synced may survive
 	CrashAll     Kind = "crash all"     // S: power cut of all
 	Stop         Kind = "stop"          // S, P: graceful stop; started again at the end
@@ -74,10 +75,11 @@ var processKinds = []Kind{
 // ProcessKinds are the kinds that a plan for real processes may have.
 func ProcessKinds() []Kind { return slices.Clone(processKinds) }
 
-// ParseKinds reads names of ProcessKinds and LeaseKinds, separated by commas.
+// ParseKinds reads names of ProcessKinds, LeaseKinds and SlowNode, separated by commas. SlowNode is
+// not among the ProcessKinds, because that would change the plan of every seed.
 func ParseKinds(list string) ([]Kind, error) {
 	var kinds []Kind
-	known := slices.Concat(processKinds, LeaseKinds())
+	known := slices.Concat(processKinds, LeaseKinds(), []Kind{SlowNode})
 	for name := range strings.SplitSeq(list, ",") {
 		k := Kind(strings.TrimSpace(name))
 		if !slices.Contains(known, k) {

@@ -59,7 +59,7 @@ func (in *injector) inject(ctx context.Context, rng *rand.Rand, step *fault.Step
 }
 
 // leaderFaults are those that are worst for a leader: mostly they strike one.
-var leaderFaults = []fault.Kind{fault.Kill, fault.Pause, fault.Isolate, fault.DiskHangs, fault.ClockJump, fault.Lag}
+var leaderFaults = []fault.Kind{fault.Kill, fault.Pause, fault.SlowNode, fault.Isolate, fault.DiskHangs, fault.ClockJump, fault.Lag}
 
 func (in *injector) begin(ctx context.Context, rng *rand.Rand, step *fault.Step) (undo, error) {
 	if step.Kind.OfClient() {
@@ -94,6 +94,8 @@ func (in *injector) begin(ctx context.Context, rng *rand.Rand, step *fault.Step)
 	case fault.Pause:
 		paused, err := n.pause(ctx, i)
 		return func(ctx context.Context) (bool, error) { return paused, n.resume(ctx, i) }, err
+	case fault.SlowNode:
+		return in.slowDown(ctx, i), nil
 	case fault.Failpoint:
 		return in.crashAt(ctx, step)
 	case fault.Reset:
@@ -115,6 +117,24 @@ func (in *injector) begin(ctx context.Context, rng *rand.Rand, step *fault.Step)
 		return over(in.merge(ctx, rng)), nil
 	}
 	return in.hurt(ctx, step, in.wants(rng, step)), nil
+}
+
+// slowDown stops a node for most of each short period.
+func (in *injector) slowDown(ctx context.Context, i int) undo {
+	stops := 0
+	pause := func() error {
+		paused, err := in.nodes.pause(ctx, i)
+		if paused {
+			stops++
+		}
+		return err
+	}
+	end := fault.Stutter(ctx, pause, func() error { return in.nodes.resume(ctx, i) })
+	return func(context.Context) (bool, error) {
+		err := end()
+		in.tally.Effect(fault.SlowNode, "stops", float64(stops))
+		return stops > 0, err
+	}
 }
 
 // signs are the counters of a node by which a fault shows that it struck, as the

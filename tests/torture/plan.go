@@ -92,6 +92,8 @@ func drawStep(rng *rand.Rand, k fault.Kind, nodes int) fault.Step {
 		if rng.IntN(12) == 0 {
 			s.For = 30 * time.Second
 		}
+	case fault.SlowNode: // often long enough for the cluster to react
+		s.For = fault.Span{Least: 5 * time.Second, Most: 40 * time.Second}.Draw(rng)
 	case fault.Stop, fault.Readdress:
 		s.For = fault.Span{Least: 10 * time.Millisecond, Most: 2 * time.Second}.Draw(rng)
 	case fault.Failpoint:

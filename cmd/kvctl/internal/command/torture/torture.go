@@ -48,6 +48,9 @@ guarantees in docs/concepts/consistency.md. No other cluster is affected.
 At the end, unless faults are disabled, one node is temporarily started with an empty disk and a
 file of another node is corrupted.
 
+The fault "slow node" is injected only if --faults names it. It stops a node for 160 ms of every
+200, for 5 to 40 seconds. The fault "disk slow" delays a node's syncs instead.
+
 ` + wrap("Workloads: ", torture.WorkloadNames()) + `.
 
 The workloads cross-bank, cross-lists and cross-counters mix transactions over several shards with
@@ -83,6 +86,7 @@ The exit code is 0 for a clean run, ` + fmt.Sprint(exit.Unhealthy) + ` if a guar
 completed or was inconclusive.`,
 		Example: `  kvctl torture --nodes 5 --duration 1m --report torture.html
   kvctl torture --duration 10m --faults kill,pause,isolate --workloads registers,counters
+  kvctl torture --duration 5m --faults 'slow node,disk slow' --at-once 1
   kvctl torture --workloads cross-bank,cross-lists,cross-counters
   kvctl torture --via grpc,http,redis,redis-cluster
   kvctl torture --leases --duration 5m --min-hits 1000000`,
@@ -94,7 +98,7 @@ completed or was inconclusive.`,
 	cmdline.DurationVar(flags, &f.Duration, "duration", time.Minute, "how long to inject faults, 5s to 24h")
 	flags.Uint64Var(&f.Seed, "seed", 0, "random seed for the faults and the load; 0 picks one")
 	flags.IntVar(&f.AtOnce, "at-once", torture.MaxAtOnce, "maximum number of concurrent faults, 1 to 3")
-	flags.StringVar(&f.problems, "faults", "", "comma-separated faults to inject, or none (default all)")
+	flags.StringVar(&f.problems, "faults", "", "comma-separated faults to inject, or none (default all but slow node)")
 	flags.StringVar(&f.workloads, "workloads", "", "comma-separated workloads to run (default all)")
 	flags.StringVar(&f.via, "via", "grpc", "comma-separated ports to use: "+strings.Join(torture.PortNames(), ", "))
 	flags.IntVar(&f.Workers, "workers", torture.DefaultWorkers, "number of workers per workload")
