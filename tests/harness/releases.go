@@ -47,7 +47,7 @@ go build -mod=mod -trimpath -buildvcs=false -ldflags '-s -w' -o bin/ ./cmd/kvnod
 // ./cmd/kvctl in others puts that into the same directory.
 func (r Release) Build(t testing.TB, others ...string) string {
 	t.Helper()
-	cached, err := r.programs()
+	cached, err := r.Programs()
 	Check(t, err)
 	names := []string{"kvnode"}
 	for _, other := range others {
@@ -58,9 +58,9 @@ func (r Release) Build(t testing.TB, others ...string) string {
 	return filepath.Join(dir, "kvnode")
 }
 
-// programs returns the release's directory in the user's cache, after building it from the Git
+// Programs returns the release's directory in the user's cache, after building it from the Git
 // history if it is missing. The directory appears by a rename, so it is always complete.
-func (r Release) programs() (string, error) {
+func (r Release) Programs() (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", fmt.Errorf("find a directory for the programs of releases: %w", err)
