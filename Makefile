@@ -60,7 +60,7 @@ HELP_RUN     := build cluster cluster-down clean
 HELP_CHECK   := test test-gate test-all lint race verify soak
 HELP_FAULTS  := sim fault fuzz mutants upgrade
 HELP_SUITES  := test-redis redis-clients redis-apps redis-backlogs test-console kubernetes
-HELP_MEASURE := bench bench-peers bench-large bench-bullmq growth
+HELP_MEASURE := bench bench-peers bench-large bench-stalls bench-bullmq growth
 HELP_RELEASE := generate manifest cross dist dist-check
 HELP_MAIN    := $(HELP_RUN) $(HELP_CHECK) $(HELP_FAULTS) $(HELP_SUITES) $(HELP_MEASURE) $(HELP_RELEASE)
 TARGETS       = $(shell sed -n 's/^.PHONY: //p' Makefile)
@@ -407,6 +407,14 @@ bench-peers: linux-only build peers-tool bin/etcd ## benchmark Ringfort beside e
 bench-large: linux-only build peers-tool bin/etcd ## benchmark restores, deletes, scans and requests on millions of keys; needs 30 GB of disk and hours (KEYS=1000000,4000000 ROWS=load,list-tag|all SYSTEMS=etcd,ringfort ROUNDS=3 BEFORE=path/to/kvnode JSON=large.json ARGS=-h)
 	bin/peers large $(strip $(KEYS:%=-keys %) $(ROWS:%=-rows %) $(SYSTEMS:%=-systems %) $(ROUNDS:%=-rounds %) \
 		$(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(JSON:%=-json %)) $(ARGS)
+
+.PHONY: bench-stalls
+bench-stalls: linux-only build peers-tool bin/etcd ## measure what a killed, paused or slow leader costs clients, beside etcd (FAULTS=kill,pause,restart,cut,slow-cpu,slow-disk PAUSES=50 SYSTEMS=etcd,ringfort ARGS=-h)
+	bin/peers stalls $(strip $(FAULTS:%=-faults %) $(PAUSES:%=-pauses %) $(SYSTEMS:%=-systems %)) $(ARGS)
+
+.PHONY: bench-stability
+bench-stability: linux-only build peers-tool ## count needless elections and failed calls, beside the last release; needs root (CONDITIONS=load,disks,delay,busy DURATION=10m BEFORE=path/to/kvnode ARGS=-h)
+	bin/peers stability $(strip $(CONDITIONS:%=-conditions %) $(DURATION:%=-duration %) $(BEFORE:%=-ringfort before=% -ringfort Ringfort=)) $(ARGS)
 
 bin/etcd: tests/peers/go.mod
 	cd tests/peers && $(GO) build -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3

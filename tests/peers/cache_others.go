@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/local"
@@ -77,32 +76,16 @@ func (b *cacheBench) measureFailover(ctx context.Context, c *contender, _ job) (
 		return result{}, err
 	}
 	keys := []string{shards[0].key("failover/"), shards[0].key(leasedPrefix + "failover/")}
-	gaps, value := make([]time.Duration, len(keys)), make([]byte, b.ValueSize)
-	var killed atomic.Bool
-	err = each(ctx, len(keys)+1, func(ctx context.Context, i int) (err error) {
-		if i < len(keys) {
-			gaps[i], err = longestGap(func() error { return writer.put(ctx, keys[i], value) }, &killed)
-			return err
-		}
+	var killed time.Time
+	traces, err := writeDuring(ctx, []port{{viaGo, keys, stallTimeout, writer.put}}, func(ctx context.Context) error {
 		if err := clock.Sleep(ctx, b.Warmup); err != nil {
 			return err
 		}
-		defer killed.Store(true)
+		killed = time.Now()
 		return r.cluster.Kill(ctx, shards[0].leader)
 	})
-	return result{Figures: map[string]float64{"outside_us": micros(gaps[0]), "inside_us": micros(gaps[1])}}, errors.Join(err, r.revive(ctx))
-}
-
-// longestGap writes until a write that began after the kill has succeeded.
-func longestGap(write func() error, killed *atomic.Bool) (gap time.Duration, err error) {
-	for last, done := time.Now(), false; !done; last = time.Now() {
-		done = killed.Load()
-		if err := write(); err != nil {
-			return 0, err
-		}
-		gap = max(gap, time.Since(last))
-	}
-	return gap, nil
+	outside, inside := traces[0][0].stall(killed), traces[0][1].stall(killed)
+	return result{Figures: map[string]float64{"outside_us": micros(outside), "inside_us": micros(inside)}}, errors.Join(err, r.revive(ctx))
 }
 
 // revive starts the nodes that were killed and waits until the cluster is whole.

@@ -10,6 +10,8 @@
 //	peers large [flags]        bulk operations and requests on millions of keys
 //	peers ephemeral [flags]    ephemeral keys of many clients through faults
 //	peers idle [flags]         the CPU time of an idle node, with all variants running at once
+//	peers stalls [flags]       what a killed, paused or slow leader costs clients, beside etcd
+//	peers stability [flags]    elections and failed calls without a fault, beside the last release
 //
 // make bench-peers SUITE=NAME builds what they need and runs one of them.
 //
@@ -111,4 +113,42 @@
 // during a fault, or if a key of a killed client outlives its TTL by more than a second. The
 // clients run in two child processes. These are killed once the leaders have been rebalanced, because
 // a new leader restarts the timers.
+//
+// # Stalls
+//
+// The stalls command starts a new cluster of three nodes for each system and kind of fault, one at
+// a time. Both systems have their default settings. The victim is etcd's leader, or each of
+// Ringfort's nodes in turn. Ringfort's leaders are spread evenly before each fault, so the victim
+// leads a third of the data shards, and every third victim also leads the system shard. A fault
+// begins at a random moment, and ends when all writers have recovered.
+//
+// A writer puts one key every 25 ms, and repeats a failed attempt after 5 ms. A fault's stall is the
+// longest time between two acknowledgments of any one writer, so it is never below 25 ms.
+//   - Ringfort has a writer for each shard on each of three ports, all at once: one Go client that
+//     lives through all faults, and the HTTP and plain Redis ports of a healthy node. An attempt may
+//     take 10 s, so Ringfort has to find the new leader itself.
+//   - etcd has six writers, whose client knows only the two healthy members. They give up an attempt
+//     after 50 ms, because a put that was forwarded to a silent leader would wait for seconds.
+//
+// A slow node is judged by the 99th percentile in windows of 5 s, where a long put also counts for
+// those that were due meanwhile. The healthy value is the median of three windows before the fault.
+// The table has the window that begins 30 s after the fault, and the start of the first one that is
+// within twice the healthy value.
+//
+// The faults cut and slow-disk need kvnode --fault-injection, so they have no figures for etcd. A
+// node that is cut off from its peers still hears its clients.
+//
+// # Stability
+//
+// The stability command runs the last release and this build, or the variants of -ringfort, at the
+// same time. Each gets an equal mix of gets and puts from its own kvctl bench, at 200 per second
+// unless the load is the condition. The conditions are:
+//   - load: 512 callers on 16 client objects, without pauses.
+//   - disks: every sync of every node takes 100 ms longer.
+//   - delay: every round trip takes 50 ms, also for clients.
+//   - busy: four other processes spin.
+//
+// Its elections are those that were won, less the transfers that the controller logged. New terms
+// also include the transfers and the elections that nobody won. A split would add to both. Several
+// commands can run at once, but load and busy then affect all of them.
 package main

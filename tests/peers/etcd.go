@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -17,11 +18,17 @@ type etcd struct {
 
 // startEtcd starts three members with their defaults, but with room for the keys and their history.
 func startEtcd(_ context.Context, s setup) (system, error) {
+	return startEtcdMembers(s, func(string) []string {
+		return []string{"--log-level", "error", "--quota-backend-bytes", fmt.Sprint(8<<30 + 4*s.keys*(s.valueSize+100))}
+	})
+}
+
+func startEtcdMembers(s setup, flagsOf func(member string) []string) (*etcd, error) {
 	addresses, err := freeAddresses(6)
 	if err != nil {
 		return nil, err
 	}
-	scheme, flags := "http://", []string{"--log-level", "error", "--quota-backend-bytes", fmt.Sprint(8<<30 + 4*s.keys*(s.valueSize+100))}
+	scheme, flags := "http://", []string{}
 	if s.tls != nil {
 		scheme = "https://"
 		for _, p := range []string{"--", "--peer-"} {
@@ -35,7 +42,7 @@ func startEtcd(_ context.Context, s setup) (system, error) {
 	e := &etcd{endpoints: addresses[3:], tls: s.tls}
 	for i, peer := range addresses[:3] {
 		name, client := fmt.Sprintf("m%d", i), addresses[3+i]
-		if err := e.start(s.binary, append(flags, "--name", name, "--data-dir", filepath.Join(s.dir, name),
+		if err := e.start(s.binary, append(slices.Concat(flags, flagsOf(name)), "--name", name, "--data-dir", filepath.Join(s.dir, name),
 			"--listen-peer-urls", scheme+peer, "--initial-advertise-peer-urls", scheme+peer,
 			"--listen-client-urls", scheme+client, "--advertise-client-urls", scheme+client,
 			"--initial-cluster", strings.Join(cluster, ","))...); err != nil {

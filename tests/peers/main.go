@@ -22,6 +22,8 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"large":       runLarge,
 	"ephemeral":   runEphemeral,
 	"idle":        runIdle,
+	"stalls":      runStalls,
+	"stability":   runStability,
 	originCommand: runOriginReader,
 	echoCommand:   runEchoServer,
 }
@@ -33,7 +35,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, large, ephemeral, idle", name)
+		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, large, ephemeral, idle, stalls, stability", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.

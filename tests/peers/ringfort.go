@@ -78,6 +78,14 @@ func (r *ringfort) pids() (pids []int) {
 	return pids
 }
 
+func (r *ringfort) logFiles() map[string]string {
+	files := map[string]string{}
+	for _, n := range r.nodes {
+		files[n.Name] = n.Log
+	}
+	return files
+}
+
 func (r *ringfort) stop() {
 	for _, conn := range r.admins {
 		_ = conn.Close()

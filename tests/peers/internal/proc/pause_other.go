@@ -1,0 +1,11 @@
+//go:build !unix
+
+package proc
+
+import "errors"
+
+// Pause needs the signals of Unix.
+func Pause(int) error { return errors.ErrUnsupported }
+
+// Resume needs the signals of Unix.
+func Resume(int) error { return errors.ErrUnsupported }
