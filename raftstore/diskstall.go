@@ -20,6 +20,11 @@ func (s *Store) newDetector() *diskhealth.Detector {
 		LogSyncs: func() (oldestPending, last time.Duration) {
 			return s.engine.Log().OldestPendingSync(), s.engine.Log().LastSyncTime()
 		},
+		Polled: func(due time.Time) {
+			if o.Events.Tick != nil {
+				o.Events.Tick(due, s.engine.Log().SyncTime())
+			}
+		},
 		StateNearStall: func() bool { return s.admission.StateNearStall() },
 		Replicas: func() (all []*diskhealth.Replica) {
 			for _, g := range s.Groups() {

@@ -34,6 +34,9 @@ type Events struct {
 	// LostWrites is called with evidence that the disk has lost entries that this node
 	// acknowledged. Unless it returns an error, the replica fetches them again.
 	LostWrites func(evidence string) error
+	// Tick is called ten times a second by a goroutine that never waits for the disk, with the time at
+	// which the call was due and with how long a sync of the log takes at present.
+	Tick func(due time.Time, syncTime time.Duration)
 }
 
 // Options configure a Store. Zero means the default where one is named.

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/dbevents"
-	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// Env is a node as its Detector sees it. All fields are required, and no call may wait for the disk.
+// Env is a node as its Detector sees it. All fields but Polled are required, and no call may wait for
+// the disk.
 type Env struct {
 	Self                      shardmap.NodeID
 	Dir, LogDir, StateDir     string
@@ -26,6 +26,8 @@ type Env struct {
 	StateNearStall func() bool
 	Replicas       func() []*Replica
 	Fatal          func(error)
+	// Polled is called before each look at the disk, with the time at which that was due. It may be nil.
+	Polled func(due time.Time)
 }
 
 // Network is the part of transport.Network by which nodes compare their disks.
@@ -70,11 +72,23 @@ func New(env Env) *Detector {
 // Start watches the disk until Close is called or the node has died.
 func (d *Detector) Start(died <-chan struct{}) {
 	d.loop.Go(func() {
-		last := time.Now()
-		wake.Every(stallPoll, d.stop, died, func(now time.Time) {
-			d.look(stallStep(now.Sub(last)))
-			last = now
-		})
+		tick := time.NewTicker(stallPoll)
+		defer tick.Stop()
+		for last := time.Now(); ; {
+			select {
+			case <-d.stop:
+				return
+			case <-died:
+				return
+			case due := <-tick.C:
+				if d.env.Polled != nil {
+					d.env.Polled(due)
+				}
+				now := time.Now()
+				d.look(stallStep(now.Sub(last)))
+				last = now
+			}
+		}
 	})
 }
 
