@@ -2683,6 +2683,8 @@ type NodeSummary struct {
 	SetAside      []*SetAsideReplica `protobuf:"bytes,60,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	History       *HistoryStatus     `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
 	ClockOffsetUs int64              `protobuf:"zigzag64,70,opt,name=clock_offset_us,json=clockOffsetUs,proto3" json:"clock_offset_us,omitempty"`
+	// Absent before release 0.7.0.
+	Pace          *NodePace `protobuf:"bytes,71,opt,name=pace,proto3" json:"pace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2925,6 +2927,13 @@ func (x *NodeSummary) GetClockOffsetUs() int64 {
 		return x.ClockOffsetUs
 	}
 	return 0
+}
+
+func (x *NodeSummary) GetPace() *NodePace {
+	if x != nil {
+		return x.Pace
+	}
+	return nil
 }
 
 // PeerLink is how a node's own connection to another node is. The connection of the
@@ -3802,6 +3811,8 @@ type NodeStatusResponse struct {
 	// How far its wall clock is at least ahead of a majority of the members; negative if it is behind.
 	// It is 0 unless that is known to exceed a second.
 	ClockOffsetUs int64 `protobuf:"zigzag64,70,opt,name=clock_offset_us,json=clockOffsetUs,proto3" json:"clock_offset_us,omitempty"`
+	// Absent before release 0.7.0.
+	Pace          *NodePace `protobuf:"bytes,71,opt,name=pace,proto3" json:"pace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4051,6 +4062,13 @@ func (x *NodeStatusResponse) GetClockOffsetUs() int64 {
 		return x.ClockOffsetUs
 	}
 	return 0
+}
+
+func (x *NodeStatusResponse) GetPace() *NodePace {
+	if x != nil {
+		return x.Pace
+	}
+	return nil
 }
 
 // HistoryStatus describes the files in which a node keeps the change history.
@@ -5746,6 +5764,169 @@ func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
 	return nil
 }
 
+// How promptly a node has worked in the last five seconds.
+type NodePace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How late its timers were.
+	LatenessUs uint64 `protobuf:"varint,1,opt,name=lateness_us,json=latenessUs,proto3" json:"lateness_us,omitempty"`
+	// How long a sync of its Raft log took.
+	SyncUs uint64 `protobuf:"varint,2,opt,name=sync_us,json=syncUs,proto3" json:"sync_us,omitempty"`
+	// Why this node is marked as slow: "cpu" or "disk". Empty if it is not.
+	SlowCause string `protobuf:"bytes,3,opt,name=slow_cause,json=slowCause,proto3" json:"slow_cause,omitempty"`
+	// The controller's latest finding, which may be about another node.
+	Mark          *SlowMark `protobuf:"bytes,4,opt,name=mark,proto3" json:"mark,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodePace) Reset() {
+	*x = NodePace{}
+	mi := &file_admin_v1_admin_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodePace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodePace) ProtoMessage() {}
+
+func (x *NodePace) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodePace.ProtoReflect.Descriptor instead.
+func (*NodePace) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *NodePace) GetLatenessUs() uint64 {
+	if x != nil {
+		return x.LatenessUs
+	}
+	return 0
+}
+
+func (x *NodePace) GetSyncUs() uint64 {
+	if x != nil {
+		return x.SyncUs
+	}
+	return 0
+}
+
+func (x *NodePace) GetSlowCause() string {
+	if x != nil {
+		return x.SlowCause
+	}
+	return ""
+}
+
+func (x *NodePace) GetMark() *SlowMark {
+	if x != nil {
+		return x.Mark
+	}
+	return nil
+}
+
+// What the controller knows about the node that it last found slow. Nodes keep it only in memory.
+type SlowMark struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A mark with a higher number replaces this one.
+	Sequence uint64 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	NodeId   string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// "cpu" or "disk". Empty once the node may lead again.
+	Cause string `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	// How often the node has become slow again.
+	Relapses uint32 `protobuf:"varint,4,opt,name=relapses,proto3" json:"relapses,omitempty"`
+	// For how long it has not looked slow.
+	CalmUs uint64 `protobuf:"varint,5,opt,name=calm_us,json=calmUs,proto3" json:"calm_us,omitempty"`
+	// For how much longer no other node may be marked.
+	EmbargoUs     uint64 `protobuf:"varint,6,opt,name=embargo_us,json=embargoUs,proto3" json:"embargo_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlowMark) Reset() {
+	*x = SlowMark{}
+	mi := &file_admin_v1_admin_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlowMark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlowMark) ProtoMessage() {}
+
+func (x *SlowMark) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlowMark.ProtoReflect.Descriptor instead.
+func (*SlowMark) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{73}
+}
+
+func (x *SlowMark) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *SlowMark) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *SlowMark) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *SlowMark) GetRelapses() uint32 {
+	if x != nil {
+		return x.Relapses
+	}
+	return 0
+}
+
+func (x *SlowMark) GetCalmUs() uint64 {
+	if x != nil {
+		return x.CalmUs
+	}
+	return 0
+}
+
+func (x *SlowMark) GetEmbargoUs() uint64 {
+	if x != nil {
+		return x.EmbargoUs
+	}
+	return 0
+}
+
 type VerificationPass_Replica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5759,7 +5940,7 @@ type VerificationPass_Replica struct {
 
 func (x *VerificationPass_Replica) Reset() {
 	*x = VerificationPass_Replica{}
-	mi := &file_admin_v1_admin_proto_msgTypes[74]
+	mi := &file_admin_v1_admin_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5771,7 +5952,7 @@ func (x *VerificationPass_Replica) String() string {
 func (*VerificationPass_Replica) ProtoMessage() {}
 
 func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[74]
+	mi := &file_admin_v1_admin_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5987,7 +6168,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x124\n" +
 	"\vdelete_jobs\x18` \x03(\v2\x13.admin.v1.DeleteJobR\n" +
 	"deleteJobs\x121\n" +
-	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\"\xcc\t\n" +
+	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\"\xf4\t\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -6020,7 +6201,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\trestarted\x183 \x01(\bR\trestarted\x126\n" +
 	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x121\n" +
 	"\ahistory\x18= \x01(\v2\x17.admin.v1.HistoryStatusR\ahistory\x12&\n" +
-	"\x0fclock_offset_us\x18F \x01(\x12R\rclockOffsetUs\x1aA\n" +
+	"\x0fclock_offset_us\x18F \x01(\x12R\rclockOffsetUs\x12&\n" +
+	"\x04pace\x18G \x01(\v2\x12.admin.v1.NodePaceR\x04pace\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +
@@ -6112,7 +6294,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x8c\v\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xb4\v\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -6149,7 +6331,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\trestarted\x183 \x01(\bR\trestarted\x126\n" +
 	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x121\n" +
 	"\ahistory\x18= \x01(\v2\x17.admin.v1.HistoryStatusR\ahistory\x12&\n" +
-	"\x0fclock_offset_us\x18F \x01(\x12R\rclockOffsetUs\x1aA\n" +
+	"\x0fclock_offset_us\x18F \x01(\x12R\rclockOffsetUs\x12&\n" +
+	"\x04pace\x18G \x01(\v2\x12.admin.v1.NodePaceR\x04pace\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x01\n" +
@@ -6303,7 +6486,22 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\areplica\x18\x03 \x01(\x04R\areplica\"D\n" +
 	"\x16RebuildReplicaResponse\x12*\n" +
-	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record*S\n" +
+	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\"\x8b\x01\n" +
+	"\bNodePace\x12\x1f\n" +
+	"\vlateness_us\x18\x01 \x01(\x04R\n" +
+	"latenessUs\x12\x17\n" +
+	"\async_us\x18\x02 \x01(\x04R\x06syncUs\x12\x1d\n" +
+	"\n" +
+	"slow_cause\x18\x03 \x01(\tR\tslowCause\x12&\n" +
+	"\x04mark\x18\x04 \x01(\v2\x12.admin.v1.SlowMarkR\x04mark\"\xa9\x01\n" +
+	"\bSlowMark\x12\x1a\n" +
+	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x17\n" +
+	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x14\n" +
+	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x1a\n" +
+	"\brelapses\x18\x04 \x01(\rR\brelapses\x12\x17\n" +
+	"\acalm_us\x18\x05 \x01(\x04R\x06calmUs\x12\x1d\n" +
+	"\n" +
+	"embargo_us\x18\x06 \x01(\x04R\tembargoUs*S\n" +
 	"\n" +
 	"AccessMode\x12\x14\n" +
 	"\x10ACCESS_MODE_OPEN\x10\x00\x12\x16\n" +
@@ -6385,7 +6583,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 75)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                      // 0: admin.v1.AccessMode
 	(AccessRight)(0),                     // 1: admin.v1.AccessRight
@@ -6463,43 +6661,45 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*RecordVerificationResponse)(nil),   // 73: admin.v1.RecordVerificationResponse
 	(*RebuildReplicaRequest)(nil),        // 74: admin.v1.RebuildReplicaRequest
 	(*RebuildReplicaResponse)(nil),       // 75: admin.v1.RebuildReplicaResponse
-	nil,                                  // 76: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                                  // 77: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*VerificationPass_Replica)(nil),     // 78: admin.v1.VerificationPass.Replica
-	(*UserLimits)(nil),                   // 79: admin.v1.UserLimits
-	(*v1.ShardRecord)(nil),               // 80: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 81: kv.v1.NodeInfo
-	(*BackupStatus)(nil),                 // 82: admin.v1.BackupStatus
-	(*DeleteJob)(nil),                    // 83: admin.v1.DeleteJob
-	(*StandbyStatus)(nil),                // 84: admin.v1.StandbyStatus
-	(*SetAsideReplica)(nil),              // 85: admin.v1.SetAsideReplica
-	(*TrafficRequest)(nil),               // 86: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 87: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 88: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 89: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 90: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 91: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 92: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 93: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 94: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 95: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 96: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 97: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 98: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 99: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 100: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 101: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 102: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 103: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 104: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 105: admin.v1.MarkRestoreResponse
+	(*NodePace)(nil),                     // 76: admin.v1.NodePace
+	(*SlowMark)(nil),                     // 77: admin.v1.SlowMark
+	nil,                                  // 78: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 79: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*VerificationPass_Replica)(nil),     // 80: admin.v1.VerificationPass.Replica
+	(*UserLimits)(nil),                   // 81: admin.v1.UserLimits
+	(*v1.ShardRecord)(nil),               // 82: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 83: kv.v1.NodeInfo
+	(*BackupStatus)(nil),                 // 84: admin.v1.BackupStatus
+	(*DeleteJob)(nil),                    // 85: admin.v1.DeleteJob
+	(*StandbyStatus)(nil),                // 86: admin.v1.StandbyStatus
+	(*SetAsideReplica)(nil),              // 87: admin.v1.SetAsideReplica
+	(*TrafficRequest)(nil),               // 88: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 89: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 90: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 91: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 92: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 93: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 94: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 95: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 96: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 97: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 98: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 99: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 100: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 101: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 102: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 103: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 104: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 105: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 106: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 107: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
 	5,   // 1: admin.v1.AccessTable.users:type_name -> admin.v1.AccessUser
 	7,   // 2: admin.v1.AccessTable.roles:type_name -> admin.v1.AccessRole
 	6,   // 3: admin.v1.AccessUser.tokens:type_name -> admin.v1.AccessToken
-	79,  // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
+	81,  // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
 	9,   // 5: admin.v1.AccessRole.rules:type_name -> admin.v1.AccessRule
 	1,   // 6: admin.v1.AccessRole.rights:type_name -> admin.v1.AccessRight
 	8,   // 7: admin.v1.AccessRole.databases:type_name -> admin.v1.DatabaseRules
@@ -6515,123 +6715,126 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	26,  // 17: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
 	25,  // 18: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
 	29,  // 19: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	80,  // 20: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	80,  // 21: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	80,  // 22: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	80,  // 23: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	81,  // 24: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	82,  // 20: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	82,  // 21: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	82,  // 22: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	82,  // 23: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	83,  // 24: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
 	42,  // 25: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
 	44,  // 26: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	82,  // 27: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	83,  // 28: admin.v1.ClusterStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	84,  // 29: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	81,  // 30: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	84,  // 27: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	85,  // 28: admin.v1.ClusterStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	86,  // 29: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	83,  // 30: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
 	58,  // 31: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
 	2,   // 32: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
 	43,  // 33: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
 	57,  // 34: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	76,  // 35: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	78,  // 35: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
 	55,  // 36: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
 	54,  // 37: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	85,  // 38: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	87,  // 38: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
 	53,  // 39: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
-	2,   // 40: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	80,  // 41: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	45,  // 42: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	70,  // 43: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	46,  // 44: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	47,  // 45: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	50,  // 46: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	81,  // 47: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	45,  // 48: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	59,  // 49: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	58,  // 50: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	43,  // 51: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	57,  // 52: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	12,  // 53: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	70,  // 54: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	77,  // 55: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	55,  // 56: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	82,  // 57: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	83,  // 58: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	84,  // 59: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	54,  // 60: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	85,  // 61: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
-	53,  // 62: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
-	56,  // 63: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 64: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	78,  // 65: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	70,  // 66: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	80,  // 67: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	38,  // 68: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	40,  // 69: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	51,  // 70: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	48,  // 71: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	86,  // 72: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	87,  // 73: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	88,  // 74: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	89,  // 75: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	60,  // 76: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	62,  // 77: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	64,  // 78: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	66,  // 79: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	68,  // 80: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	72,  // 81: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	74,  // 82: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	32,  // 83: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	34,  // 84: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	36,  // 85: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	30,  // 86: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	19,  // 87: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	21,  // 88: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	23,  // 89: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	27,  // 90: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	16,  // 91: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	90,  // 92: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	91,  // 93: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	10,  // 94: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	13,  // 95: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	92,  // 96: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	93,  // 97: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	94,  // 98: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	95,  // 99: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	39,  // 100: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	41,  // 101: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	52,  // 102: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	49,  // 103: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	96,  // 104: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	97,  // 105: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	98,  // 106: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	99,  // 107: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	61,  // 108: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	63,  // 109: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	65,  // 110: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	67,  // 111: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	69,  // 112: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	73,  // 113: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	75,  // 114: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	33,  // 115: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	35,  // 116: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	37,  // 117: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	31,  // 118: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	20,  // 119: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	22,  // 120: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	24,  // 121: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	28,  // 122: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	17,  // 123: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	100, // 124: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	101, // 125: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	11,  // 126: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	14,  // 127: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	102, // 128: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	103, // 129: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	104, // 130: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	105, // 131: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	100, // [100:132] is the sub-list for method output_type
-	68,  // [68:100] is the sub-list for method input_type
-	68,  // [68:68] is the sub-list for extension type_name
-	68,  // [68:68] is the sub-list for extension extendee
-	0,   // [0:68] is the sub-list for field type_name
+	76,  // 40: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
+	2,   // 41: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	82,  // 42: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	45,  // 43: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	70,  // 44: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	46,  // 45: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	47,  // 46: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	50,  // 47: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	83,  // 48: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	45,  // 49: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	59,  // 50: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	58,  // 51: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	43,  // 52: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	57,  // 53: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	12,  // 54: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	70,  // 55: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	79,  // 56: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	55,  // 57: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	84,  // 58: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	85,  // 59: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	86,  // 60: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	54,  // 61: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	87,  // 62: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	53,  // 63: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
+	76,  // 64: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
+	56,  // 65: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 66: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	80,  // 67: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	70,  // 68: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	82,  // 69: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	77,  // 70: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
+	38,  // 71: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	40,  // 72: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	51,  // 73: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	48,  // 74: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	88,  // 75: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	89,  // 76: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	90,  // 77: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	91,  // 78: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	60,  // 79: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	62,  // 80: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	64,  // 81: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	66,  // 82: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	68,  // 83: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	72,  // 84: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	74,  // 85: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	32,  // 86: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	34,  // 87: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	36,  // 88: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	30,  // 89: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 90: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 91: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 92: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	27,  // 93: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 94: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	92,  // 95: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	93,  // 96: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 97: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 98: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	94,  // 99: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	95,  // 100: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	96,  // 101: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	97,  // 102: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	39,  // 103: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	41,  // 104: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	52,  // 105: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	49,  // 106: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	98,  // 107: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	99,  // 108: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	100, // 109: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	101, // 110: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	61,  // 111: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	63,  // 112: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	65,  // 113: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	67,  // 114: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	69,  // 115: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	73,  // 116: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	75,  // 117: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	33,  // 118: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	35,  // 119: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	37,  // 120: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	31,  // 121: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 122: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 123: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 124: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	28,  // 125: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 126: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	102, // 127: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	103, // 128: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 129: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 130: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	104, // 131: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	105, // 132: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	106, // 133: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	107, // 134: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	103, // [103:135] is the sub-list for method output_type
+	71,  // [71:103] is the sub-list for method input_type
+	71,  // [71:71] is the sub-list for extension type_name
+	71,  // [71:71] is the sub-list for extension extendee
+	0,   // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -6656,7 +6859,7 @@ func file_admin_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   75,
+			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
