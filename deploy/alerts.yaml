@@ -308,6 +308,15 @@ groups:
           description: Run kvctl cluster status. Raise history-bytes or free disk space.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#the-change-history
 
+      - alert: RingfortNodeSlow
+        expr: ringfort_node_slow == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Leaders are kept off {{ $labels.instance }} because its {{ $labels.cause }} is slow."
+          description: Check the processors or the disk of its machine. If another node fails, writes will wait for this one.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#node_slow
+
       - alert: RingfortClockOffset
         expr: abs(ringfort_clock_offset_seconds) > 1
         for: 1m

@@ -1055,6 +1055,26 @@ tests:
         eval_time: 40m
         exp_samples: []
 
+  - name: RingfortNodeSlow fires when a node stays marked
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_node_slow{job="ringfort",instance="n1",cause="cpu"}', values: '0x60'}
+      - {series: 'ringfort_node_slow{job="ringfort",instance="n1",cause="disk"}', values: '1x60'}
+      - {series: 'ringfort_node_slow{job="ringfort",instance="n2",cause="disk"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count by (instance, cause) (ALERTS{alertname="RingfortNodeSlow",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="n1",cause="disk"}', value: 1}]
+
+  - name: RingfortNodeSlow is quiet when the node recovers at once
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_node_slow{job="ringfort",instance="n1",cause="cpu"}', values: '0x5 1 0x54'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortNodeSlow",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortClockOffset fires when a clock is ahead or behind
     interval: 1m
     input_series:

@@ -92,11 +92,13 @@ func (n *Node) buildControlPlane(s *services) {
 	s.results = verification.NewResults(n.maps, n.replicas.Catalog)
 	n.observer = &controlplane.Observer{
 		Maps: n.maps, Gate: n.gate, Cluster: cluster, Verifications: s.results, Leadership: n.changed,
-		SystemShard: n.replicas.Catalog, Members: n.gossip.Members,
+		SystemShard: n.replicas.Catalog, Members: n.gossip.Members, SlowNodes: &n.slowNodes,
 	}
 	live := func() controller.Settings {
 		c := n.settings.Current()
-		return controller.Settings{RepairAfter: c.RepairAfter, Balance: c.Balance, SplitBytes: c.SplitBytes, SplitLoad: c.SplitLoad}
+		return controller.Settings{
+			RepairAfter: c.RepairAfter, Balance: c.Balance, AvoidSlowNodes: c.AvoidSlowNodes, SplitBytes: c.SplitBytes, SplitLoad: c.SplitLoad,
+		}
 	}
 	n.controller = controller.New(controller.Config{Self: n.self, Settings: live, Clock: n.deps.Clock, Logger: n.log},
 		controlplane.Shards{Client: client, Agent: n.agent}, n.observer)
@@ -213,6 +215,7 @@ func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
 		Dir: n.dir, Settings: n.settings, Maps: n.maps, Agent: n.agent, Replicas: n.local, Store: n.Store(), KV: n.kv,
 		Gate: n.gate, Guard: n.guard, Security: n.security, Network: n.network, Mux: mux, Ports: n.ports,
 		Controller: n.controller, Backups: n.backups, Verifications: s.results, DeleteJobs: s.deleter.Status, Standby: s.standby.Status,
+		Pace: &n.pace, SlowNodes: &n.slowNodes,
 		Lacking: n.replicas.Lacking, Members: n.gossip.Members, Usage: n.deps.Usage, Now: n.now, Clock: n.deps.Clock, Logger: n.log,
 	})
 	s.admin.Collector.Own = s.admin.Reporter.Status

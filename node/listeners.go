@@ -17,6 +17,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/auth"
+	"github.com/ringfort/ringfort/node/controlplane"
 	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/portmux"
@@ -92,6 +93,7 @@ func (n *Node) openServers(handlers *services, mux *portmux.Mux) *servers {
 	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
 	peerv1.RegisterDeleteJobsServer(s.peers, handlers.deleter)
 	peerv1.RegisterStandbyServer(s.peers, handlers.standby.PeerService())
+	peerv1.RegisterSlowNodesServer(s.peers, controlplane.SlowNodeService{Board: &n.slowNodes})
 	peerv1.RegisterRangeChecksServer(s.peers, n.kv.RangeChecks().PeerService())
 	n.ports.RegisterPeerServices(s.peers)
 	n.health.SetServingStatus("", healthv1.HealthCheckResponse_SERVING)

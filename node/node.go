@@ -28,6 +28,7 @@ import (
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/security"
 	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/node/slownode"
 	"github.com/ringfort/ringfort/node/status"
 	"github.com/ringfort/ringfort/node/status/slowlog"
 	"github.com/ringfort/ringfort/node/status/traffic"
@@ -58,6 +59,8 @@ type Node struct {
 	probes    *status.Probes
 	addresses *peers.AddressTable
 	changed   *wake.Broadcast // this node's membership, or the system shard's leader
+	pace      slownode.Meter
+	slowNodes slownode.Board
 
 	// These are opened before or with the store.
 	self        shardmap.Node // complete once gossip has started
@@ -160,6 +163,13 @@ func (n *Node) Map() *shardmap.Map { return n.maps.Map() }
 
 // Store is the node's replicas, for tests and measurements.
 func (n *Node) Store() *raftstore.Store { return n.local.Store() }
+
+// IsSlow reports whether a node is marked as slow. It takes no lock, and may be called from New on.
+func (n *Node) IsSlow(id shardmap.NodeID) bool { return n.slowNodes.Cause(id) != "" }
+
+// OnSlowChange has changed called after each later change of what IsSlow reports. It may be called
+// from New on, and changed must not block.
+func (n *Node) OnSlowChange(changed func()) { n.slowNodes.Subscribe(changed) }
 
 // Parts are the components through which tests steer a running node.
 type Parts struct {

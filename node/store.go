@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/node/slownode"
 	"github.com/ringfort/ringfort/node/status"
 	"github.com/ringfort/ringfort/node/status/slowlog"
 	"github.com/ringfort/ringfort/node/userlimit"
@@ -46,7 +47,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		Events: raftstore.Events{
 			Leader: n.leader, Ready: n.leadershipChanged, LostWrites: n.generations.MarkStale,
 			Applied: func(shardmap.ShardID) { n.maps.SystemShardApplied() },
-			Started: n.local.Started,
+			Started: n.local.Started, Tick: n.tick,
 		},
 	}
 	if !n.cfg.DefaultMaxLogBytes {
@@ -60,7 +61,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.Purged = func() shardmap.PurgeFloors { return n.maps.Map().Purged() }
 	options.PreviousValues = func() state.PreviousPrefixes { return n.settings.Current().PreviousValues }
 	options.MaybeRolledBack = n.cfg.AllowStaleData
-	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) }
+	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) || n.IsSlow(id) }
 	options.HistoryPeers = n.replicaClient()
 	options.CheckLinks = n.checkLinks
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
@@ -143,6 +144,13 @@ func (n *Node) leadershipChanged(shard shardmap.ShardID) {
 	if shard == shardmap.SystemShard {
 		n.changed.Fire()
 	}
+}
+
+// tick borrows a timer of the store, so that watching for slowness does not wake an idle node.
+func (n *Node) tick(due time.Time, syncTime time.Duration) {
+	now := time.Now()
+	n.pace.Observe(now, slownode.Pace{Lateness: max(0, now.Sub(due)), Sync: syncTime})
+	n.slowNodes.Expire(now)
 }
 
 // checkLinks is called by the store, which starts before the observer exists.

@@ -52,6 +52,10 @@ func (e Event) String() string {
 		text = e.Node + " was cordoned"
 	case "uncordoned":
 		text = e.Node + " is no longer cordoned"
+	case "slow":
+		text = e.Node + " was marked as slow"
+	case "not-slow":
+		text = e.Node + " is no longer marked as slow"
 	case "lost":
 		text = e.Node + " was declared dead: its replicas are being replaced on other nodes"
 	case "unreachable":

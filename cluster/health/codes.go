@@ -53,6 +53,7 @@ const (
 	SingleCopy           Code = "single_copy"
 	ReplicaSetAside      Code = "replica_set_aside"
 	NodeCordoned         Code = "node_cordoned"
+	NodeSlow             Code = "node_slow"
 	ZoneQuorum           Code = "zone_quorum"
 	SettingsDiffer       Code = "settings_differ"
 	CertificateExpiring  Code = "certificate_expiring"
@@ -85,7 +86,7 @@ const (
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
-	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower, ClockOffset, HistoryFaulty:
+	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, NodeSlow, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower, ClockOffset, HistoryFaulty:
 		return Warning
 	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable, BackupChangesBehind, BackupGap, StandbyBehind:
 		return Warning

@@ -110,6 +110,7 @@ func TestDiagnose(t *testing.T) {
 		"zone majority": {func(r *response) { setVoters(r, 1, 2, 4) }, "warning zone_quorum [id1 id4] [2]", "losing zone a would leave shard 2"},
 		"no zones":      {func(r *response) { r.Nodes[0].Node.Zone, r.Nodes[1].Node.Zone = "", "" }, "", ""},
 		"settings":      {func(r *response) { r.Nodes[1].SharedSettings["balance"] = "off" }, "warning settings_differ [id1 id2 id3 id4] []", "(n2: off; n1, n3, n4: on)"},
+		"slow node":     {func(r *response) { r.Nodes[1].Pace = &adminv1.NodePace{SlowCause: "cpu"} }, "warning node_slow [id2] []", "n2 because its CPU"},
 		"older version": {func(r *response) { r.Nodes[1].SharedSettings = nil }, "", ""},
 		"removed node":  {func(r *response) { r.Nodes[3].Phase, r.Nodes[3].SharedSettings["balance"] = phaseRemoved, "off" }, "", ""},
 		"CA expires":    {certificate(&adminv1.Certificate{Renew: true, ExpiringCa: "CN=x"}), "warning certificate_expiring [id1] []", "--new-ca"},

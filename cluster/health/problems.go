@@ -20,7 +20,7 @@ func (s *Report) findProblems() []Problem {
 
 func (s *Report) nodeProblems() (all []Problem) {
 	for _, n := range s.Nodes {
-		for _, p := range slices.Concat(s.connectivity(n), n.cordonProblems(), n.problems(n.Label()), n.certificateProblems(), n.clockProblems(), n.limitProblems(), n.flowProblems(), n.historyProblems()) {
+		for _, p := range slices.Concat(s.connectivity(n), n.cordonProblems(), n.slowProblems(), n.problems(n.Label()), n.certificateProblems(), n.clockProblems(), n.limitProblems(), n.flowProblems(), n.historyProblems()) {
 			p.Nodes = []string{n.ID}
 			all = append(all, p)
 		}

@@ -112,6 +112,10 @@ type Node struct {
 	LogBytes     uint64  `json:"log_bytes"`
 	StateBytes   uint64  `json:"state_bytes"`
 	Disk
+	// Slow is why leaders are kept off the node: "cpu" or "disk". It is empty if they are not.
+	Slow string `json:"slow,omitempty"`
+	// Lateness is how late its timers have recently been.
+	Lateness float64 `json:"lateness_s,omitempty"`
 	// ClockOffset is how far its clock is ahead of most other nodes, or behind if negative; 0 within a second.
 	ClockOffset float64 `json:"clock_offset_s,omitempty"`
 	// Its own connections to other nodes.

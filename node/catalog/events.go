@@ -38,6 +38,9 @@ const (
 	EventCordoned   = "cordoned"   // a node was cordoned, or the duration of its cordon was changed
 	EventUncordoned = "uncordoned" // a cordon was ended or has expired
 
+	EventSlow    = "slow"     // a node was marked as slow
+	EventNotSlow = "not-slow" // that mark was removed
+
 	EventDiverged     = "diverged"     // a replica was quarantined because its log conflicts with its leader's
 	EventInconsistent = "inconsistent" // a verification found that replicas differ
 	EventConsistent   = "consistent"   // a later verification found them equal

@@ -129,6 +129,9 @@ type Config struct {
 	// the node that leads the system shard.
 	RepairAfter time.Duration
 	Balance     bool
+	// AvoidSlowNodes moves leaders off a node that is much slower than the others. The value on the
+	// leader of the system shard applies.
+	AvoidSlowNodes bool
 	// VerifyInterval is how often the replicas of each shard are compared; 0 disables it.
 	// VerifyRate limits the bytes per second that a node reads for that; 0 means no limit. The
 	// values on the leader of the system shard apply.

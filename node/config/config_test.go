@@ -47,7 +47,7 @@ func TestDefaults(t *testing.T) {
 		DiskStallTimeout: 2 * time.Second, DiskExitTimeout: 15 * time.Second,
 		MaxKeyBytes: 4096, MaxValueBytes: 1 << 20, MaxClientMemory: 512 << 20, CacheSize: 128 << 20, StopTimeout: 10 * time.Second, EntriesInFlight: 1,
 		DefaultMaxLogBytes: true, DefaultFlushInterval: true,
-		MaxLogBytes: 256 << 20, LogBytesPerShard: 16 << 20, MaxRetainedLogBytes: 64 << 30, FlushInterval: 30 * time.Second, SnapshotRate: 64 << 20, SplitBytes: 64 << 30, SplitLoad: 10000, HistoryKeep: 24 * time.Hour, VerifyInterval: 24 * time.Hour, VerifyRate: 16 << 20, SlowRequestThreshold: 100 * time.Millisecond, RepairAfter: 5 * time.Minute, Balance: true,
+		MaxLogBytes: 256 << 20, LogBytesPerShard: 16 << 20, MaxRetainedLogBytes: 64 << 30, FlushInterval: 30 * time.Second, SnapshotRate: 64 << 20, SplitBytes: 64 << 30, SplitLoad: 10000, HistoryKeep: 24 * time.Hour, VerifyInterval: 24 * time.Hour, VerifyRate: 16 << 20, SlowRequestThreshold: 100 * time.Millisecond, RepairAfter: 5 * time.Minute, Balance: true, AvoidSlowNodes: true,
 	}
 	if d := cmp.Diff(want, c); d != "" {
 		t.Fatal(d)

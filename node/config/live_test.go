@@ -33,7 +33,7 @@ func TestNormalize(t *testing.T) {
 		{"repair-afer", "1h", "", "did you mean repair-after?"},
 		{"log-level", "debug", "", "kvctl node log-level"},
 		{"data-dir", "x", "", "restart each node with --data-dir"},
-		{"nothing like it", "1", "", "are balance, election-timeout"},
+		{"nothing like it", "1", "", "are avoid-slow-nodes, balance, election-timeout"},
 	} {
 		got, err := Normalize(tc.name, tc.value)
 		if got != tc.want || (err == nil) != (tc.problem == "") || !strings.Contains(fmt.Sprint(err), tc.problem) {

@@ -103,6 +103,8 @@ func nodeState(n health.Node, state *clusterState) badge {
 		return badge{warning, sentence(n.Phase)}
 	case cutOff:
 		return badge{warning, "Links down"}
+	case n.Slow != "":
+		return badge{warning, "Slow " + n.SlowPart()}
 	case state.draining[n.ID]:
 		return badge{neutral, "Draining"}
 	case n.Cordoned():

@@ -69,6 +69,8 @@ type Observer interface {
 	Suspects(shard shardmap.ShardID) []string
 	// AccessVersion returns the version of the newest access table that this node has seen.
 	AccessVersion() uint64
+	// ShareSlowMark gives a mark to this node, and makes one attempt to give it to the others.
+	ShareSlowMark(ctx context.Context, mark *adminv1.SlowMark, others []shardmap.Node)
 }
 
 // The values in a status that the controller acts on.

@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/node/slownode"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -30,6 +31,8 @@ type Settings struct {
 	RepairAfter time.Duration
 	// Balance enables the rebalancing of replicas and leaders.
 	Balance bool
+	// AvoidSlowNodes enables the marking of slow nodes.
+	AvoidSlowNodes bool
 	// SplitBytes and SplitLoad, in keys per second, are the limits above which a shard is split. Zero
 	// disables a limit, and a zero SplitBytes also the splits for new nodes and all merges.
 	SplitBytes int64
@@ -68,6 +71,8 @@ type Controller struct {
 	leading   int                              // the nodes that could lead in the last pass
 	loads     loads
 	timers    resizeTimers
+	slowness  slownode.Policy
+	slow      shardmap.NodeID // the node that is marked as slow, if any
 
 	mu        sync.Mutex
 	stayApart map[shardmap.ShardID]time.Time // when a shard last refused to merge with its neighbor

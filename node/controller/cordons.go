@@ -155,7 +155,12 @@ func (c *Controller) enforceCordons(ctx context.Context, m *shardmap.Map, status
 }
 
 // offCordoned gives each shard that a cordoned node leads to the successor that leads the fewest.
-func (c *Controller) offCordoned(m *shardmap.Map, status *adminv1.ClusterStatusResponse) (due []placement.HandOver) {
+func (c *Controller) offCordoned(m *shardmap.Map, status *adminv1.ClusterStatusResponse) []placement.HandOver {
+	return c.offNodes(m, status, m.Cordoned)
+}
+
+// offNodes is like offCordoned, for the nodes that yields selects.
+func (c *Controller) offNodes(m *shardmap.Map, status *adminv1.ClusterStatusResponse, yields func(shardmap.NodeID) bool) (due []placement.HandOver) {
 	running, leads := runningMembers(m, status), make(map[shardmap.NodeID]uint32)
 	for id, node := range running {
 		leads[id] = node.GetLeaders()
@@ -163,10 +168,10 @@ func (c *Controller) offCordoned(m *shardmap.Map, status *adminv1.ClusterStatusR
 	for _, s := range status.GetShards() {
 		from := shardmap.NodeID(s.GetLeaderNode())
 		// If the replicas differ, the choice of the leader decides which data survives.
-		if !m.Cordoned(from) || !s.GetReady() || running[from] == nil || hasDiverged(s) {
+		if !yields(from) || !s.GetReady() || running[from] == nil || hasDiverged(s) {
 			continue
 		}
-		if fit := c.uncordonedSuccessors(m, s, running); len(fit) > 0 {
+		if fit := c.withoutSlow(c.uncordonedSuccessors(m, s, running)); len(fit) > 0 {
 			to := slices.MinFunc(fit, func(a, b shardmap.NodeID) int { return cmp.Compare(leads[a], leads[b]) })
 			leads[to]++
 			due = append(due, placement.HandOver{Shard: shardmap.ShardID(s.GetRecord().GetShard()), From: from, To: to})
@@ -180,7 +185,7 @@ func (c *Controller) offCordoned(m *shardmap.Map, status *adminv1.ClusterStatusR
 func (c *Controller) uncordonedSuccessors(m *shardmap.Map, s *adminv1.ShardSummary, running map[shardmap.NodeID]*adminv1.NodeSummary) (fit []shardmap.NodeID) {
 	leader := running[shardmap.NodeID(s.GetLeaderNode())]
 	for _, space := range []string{diskspace.OK.String(), leader.GetDisk().GetSpaceLevel()} {
-		fit = slices.DeleteFunc(c.successorsWith(space, s, running).Nodes, func(id shardmap.NodeID) bool {
+		fit = slices.DeleteFunc(c.successorsWith(space, s, running).Nodes[1:], func(id shardmap.NodeID) bool {
 			return m.Cordoned(id) || c.hasBrokenLink(m, id)
 		})
 		if len(fit) > 0 {

@@ -83,7 +83,7 @@ func (c *Controller) leadership(m *shardmap.Map, status *adminv1.ClusterStatusRe
 	for _, s := range status.GetNodes() {
 		id := shardmap.NodeID(s.GetNode().GetId())
 		serving[id] = s.GetReachable() && s.GetPhase() == PhaseServing
-		fit[id] = serving[id] && !m.Cordoned(id) && !s.GetDisk().GetHangs() && s.GetDisk().GetSpaceLevel() == diskspace.OK.String()
+		fit[id] = serving[id] && !m.Cordoned(id) && id != c.slow && !s.GetDisk().GetHangs() && s.GetDisk().GetSpaceLevel() == diskspace.OK.String()
 	}
 	// A new controller would have to start its timers and estimates again.
 	keepSystem := time.Since(c.timers.merged) < excessFor ||

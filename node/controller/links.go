@@ -61,7 +61,8 @@ func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own,
 	running, direct := runningMembers(m, status), runningMembers(m, own)
 	for _, s := range status.GetShards() {
 		if s.GetReady() && running[shardmap.NodeID(s.GetLeaderNode())] != nil {
-			shards = append(shards, withoutCordoned(m, c.successorsAround(lasting, s, running), lasting))
+			led := withoutCordoned(m, c.successorsAround(lasting, s, running), lasting)
+			shards = append(shards, withoutAvoided(c.isSlow, led, lasting))
 		}
 	}
 	for _, h := range placement.AwayFromLinks(lasting, shards) {
@@ -80,7 +81,12 @@ func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own,
 // withoutCordoned drops a shard's cordoned successors if another one has no broken link (MT1).
 // They lead the fewest shards, so they would win every tie.
 func withoutCordoned(m *shardmap.Map, s placement.Led, broken []placement.Link) placement.Led {
-	others := slices.DeleteFunc(slices.Clone(s.Nodes[1:]), m.Cordoned)
+	return withoutAvoided(m.Cordoned, s, broken)
+}
+
+// withoutAvoided is like withoutCordoned, for the nodes that avoided selects.
+func withoutAvoided(avoided func(shardmap.NodeID) bool, s placement.Led, broken []placement.Link) placement.Led {
+	others := slices.DeleteFunc(slices.Clone(s.Nodes[1:]), avoided)
 	intact := func(id shardmap.NodeID) bool { return !placement.IsEnd(broken, id) }
 	if slices.ContainsFunc(others, intact) {
 		s.Nodes = slices.Concat(s.Nodes[:1], others)

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/node/slownode"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -36,6 +37,7 @@ func (c *Controller) reset() {
 	c.given = make(map[placement.HandOver]time.Time)
 	c.uneven, c.loads, c.broken, c.timers = time.Time{}, loads{}, nil, resizeTimers{}
 	c.diverged, c.outages = make(map[[2]uint64]bool), nil
+	c.slowness, c.slow = slownode.Policy{}, ""
 	c.targets.reset()
 	c.show(placement.View{}, placement.Plan{}, "")
 	c.mu.Lock()
@@ -134,11 +136,17 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	for _, event := range c.newlyDiverged(status) {
 		c.RecordEvent(ctx, system, event)
 	}
+	if event := c.markSlowNode(ctx, m, status, time.Now()); event != nil {
+		c.RecordEvent(ctx, system, event)
+	}
 	c.avoidBrokenLinks(ctx, m, status, combined)
 	if !system.Leads() {
 		return nil
 	}
 	if c.enforceCordons(ctx, m, status); !system.Leads() {
+		return nil
+	}
+	if c.avoidSlowNode(ctx, m, status); !system.Leads() {
 		return nil
 	}
 	err = c.resize(ctx, system, m, status, view, points, &plan)

@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/slownode"
 	"github.com/ringfort/ringfort/node/status"
 	"github.com/ringfort/ringfort/node/verification"
 	"github.com/ringfort/ringfort/raftstore"
@@ -25,6 +26,7 @@ type Observer struct {
 	Leadership    *wake.Broadcast // of the system shard
 	SystemShard   func() (catalog.Catalog, bool)
 	Members       func() []gossip.Member // the live nodes
+	SlowNodes     *slownode.Board
 }
 
 // Catalog implements controller.Observer.

@@ -7,6 +7,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/version"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/slownode"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore"
 )
@@ -44,6 +45,9 @@ type NodeFacts struct {
 	ShardsInconsistent int     // whose replicas differ, if this node leads the system shard
 	VerifiedAge        float64 // seconds since the least recent verification; NaN if unknown here
 
+	Slow     slownode.Cause // why this node is marked as slow, if it is
+	Lateness float64        // of its timers, in seconds
+
 	Backups *adminv1.BackupStatus
 	Standby *adminv1.StandbyStatus
 
@@ -67,6 +71,7 @@ func Registry(from Sources) *prometheus.Registry {
 func newCatalog(from Sources) *catalog {
 	b := &catalog{}
 	addNode(b, from)
+	addSlowNode(b, from)
 	addBackups(b, from)
 	addStandby(b, from)
 	addOperations(b, from)
@@ -146,6 +151,9 @@ func addNode(b *catalog, from Sources) {
 	s.gauge("ringfort_clock_offset_seconds", "How far the node's clock is ahead of a majority of the nodes; negative if it is behind, and 0 within a second.",
 		"Check the time synchronization of its machine.",
 		func(f NodeFacts) float64 { return f.ClockOffset })
+	s.gauge("ringfort_timer_lateness_seconds", "How late the node's timers have been in the last five seconds.",
+		"More than a few milliseconds means that the process waits for a processor or is being paused.",
+		func(f NodeFacts) float64 { return f.Lateness })
 	s.gauge("ringfort_tls_expiry_seconds", "Time until the first certificate in the node's chain expires; absent without TLS.",
 		"Run kvctl cert renew a few weeks before it reaches 0.",
 		func(f NodeFacts) float64 { return f.CertExpires })
@@ -167,4 +175,17 @@ func addNode(b *catalog, from Sources) {
 		func(f NodeFacts) float64 { return float64(f.MembersKnown) })
 	s.gauge("ringfort_gossip_members_in_maintenance", "Cordoned nodes that gossip does not report as alive.", "",
 		func(f NodeFacts) float64 { return float64(f.CordonedDown) })
+}
+
+func addSlowNode(b *catalog, from Sources) {
+	s := section(b, "Slow node",
+		"One series for each cause: cpu or disk.",
+		rows(from.Node, func(f NodeFacts) (all []row[bool]) {
+			for _, cause := range []slownode.Cause{slownode.CPU, slownode.Disk} {
+				all = append(all, row[bool]{labels: []string{string(cause)}, value: f.Slow == cause})
+			}
+			return all
+		}), "cause")
+	s.gauge("ringfort_node_slow", "1 while leaders are kept off this node because it has been much slower than the others.",
+		"Check the processors or the disk of its machine.", truth)
 }

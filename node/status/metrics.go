@@ -25,6 +25,7 @@ func (rep *Reporter) facts() metrics.NodeFacts {
 	}
 	f.AccessVersion, f.AccessRefused = rep.o.Gate.Held().GetVersion(), rep.o.Gate.Refused()
 	f.ClockOffset = rep.clockCheck.Offset().Seconds()
+	f.Slow, f.Lateness = rep.slowCause(), rep.o.Pace.Pace().Lateness.Seconds()
 	f.Backups, f.Standby = rep.o.Backups.Status(), rep.o.Standby()
 	moves := rep.o.Controller.Stats()
 	f.MovesDue, f.MovesStuck, f.MovedBytes, f.BytesDue = moves.MovesDue, moves.MovesStuck, moves.MovedBytes, moves.BytesDue

@@ -29,6 +29,7 @@ import (
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/security"
 	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/node/slownode"
 	"github.com/ringfort/ringfort/node/status/clockcheck"
 	"github.com/ringfort/ringfort/node/verification"
 	"github.com/ringfort/ringfort/raftstore"
@@ -71,6 +72,8 @@ type Sources struct {
 	Standby       func() *adminv1.StandbyStatus
 	DeleteJobs    func() []*adminv1.DeleteJob
 	Verifications *verification.Results
+	Pace          *slownode.Meter
+	SlowNodes     *slownode.Board
 
 	Lacking func() []raftstore.Quarantined
 	Members func() []gossip.Member                    // the live nodes
@@ -113,6 +116,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	resp.RefusedScans, resp.RefusedWatches = rep.o.KV.Refusals()
 	resp.RefusedCommands = rep.o.Ports.Refusals().Repeated()
 	resp.Usage, resp.Restarted = rep.usage(), rep.o.Restarted
+	resp.Pace = rep.pace()
 	resp.ClockOffsetUs = rep.clockCheck.Offset().Microseconds()
 	resp.Backups, resp.DeleteJobs, resp.Standby = rep.o.Backups.Status(), rep.o.DeleteJobs(), rep.o.Standby()
 	if rep.o.Security != nil {
@@ -146,6 +150,23 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 		})
 	}
 	return resp
+}
+
+func (rep *Reporter) pace() *adminv1.NodePace {
+	p := rep.o.Pace.Pace()
+	return &adminv1.NodePace{
+		LatenessUs: uint64(p.Lateness.Microseconds()), SyncUs: uint64(p.Sync.Microseconds()),
+		SlowCause: string(rep.slowCause()), Mark: rep.o.SlowNodes.Held(),
+	}
+}
+
+// slowCause returns why this node is marked as slow. A stalled disk is reported as such instead.
+func (rep *Reporter) slowCause() slownode.Cause {
+	cause := rep.o.SlowNodes.Cause(rep.o.Self.ID)
+	if cause != "" && rep.o.Store.Disk().LogStalled {
+		return ""
+	}
+	return cause
 }
 
 // abridge removes the parts of a node's status that grow with the cluster.

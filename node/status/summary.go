@@ -63,6 +63,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer pe
 		s.RefusedCommands = answer.GetRefusedCommands()
 		s.ClockOffsetUs = answer.GetClockOffsetUs()
 		s.Flow = answer.GetFlow()
+		s.Pace = answer.GetPace()
 		s.SetAside = answer.GetSetAside()
 		s.History = answer.GetHistory()
 		s.Usage, s.Restarted = answer.GetUsage(), answer.GetRestarted()
@@ -103,6 +104,8 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer pe
 		s.Note = "is drained, but has set-aside replicas: see kvctl shard set-aside list"
 	case entry.Draining:
 		s.Note = "is drained: remove it with kvctl node remove, or return it to service with kvctl node drain --cancel"
+	case s.Note == "" && s.GetPace().GetSlowCause() != "":
+		s.Note = "is marked as slow (" + s.GetPace().GetSlowCause() + "), so leaders are kept off it"
 	case s.Note == "" && s.GetCertificate().GetRenew():
 		s.Note = fmt.Sprintf("its certificate or the CA expires on %s: renew with kvctl cert renew",
 			time.UnixMicro(s.GetCertificate().GetExpiresUs()).UTC().Format(time.DateOnly))

@@ -1,11 +1,35 @@
 package mutants
 
-// maintenance covers cordons, manual compactions and debug bundles.
+// maintenance covers cordons, slow nodes, manual compactions and debug bundles.
 var maintenance = []Mutant{
 	{
 		Name:  "balancing-ignores-cordons",
 		Bug:   "Leader balancing gives leaderships back to a cordoned node (MT1).",
 		Edits: []Edit{{File: "node/controller/leaders.go", Old: " && !m.Cordoned(id)", New: ""}},
+		Suite: []string{"operations"},
+	},
+	{
+		Name:  "busy-node-is-slow",
+		Bug:   "A leader that is saturated by its own load is marked as slow (SL1).",
+		Edits: []Edit{{File: "node/slownode/policy.go", Old: " && reports[id].Load < busyLoad", New: ""}},
+		Suite: []string{"slow-nodes"},
+	},
+	{
+		Name:  "slow-mark-chases-load",
+		Bug:   "The mark follows the load from node to node (SL2).",
+		Edits: []Edit{{File: "node/slownode/policy.go", Old: "m.Embargo > embargo-followsWithin", New: "false"}},
+		Suite: []string{"slow-nodes"},
+	},
+	{
+		Name:  "relapses-are-free",
+		Bug:   "A node that keeps relapsing is trusted as soon as the first time (SL3).",
+		Edits: []Edit{{File: "node/slownode/policy.go", Old: "m.Relapses + 1", New: "0"}},
+		Suite: []string{"slow-nodes"},
+	},
+	{
+		Name:  "balancing-ignores-slow-nodes",
+		Bug:   "Leader balancing gives leaderships back to a slow node (SL4).",
+		Edits: []Edit{{File: "node/controller/leaders.go", Old: " && id != c.slow", New: ""}},
 		Suite: []string{"operations"},
 	},
 	{

@@ -102,6 +102,8 @@ func whyNotLead(n *health.Node) string {
 	switch {
 	case n.Cordoned():
 		return "it is cordoned"
+	case n.Slow != "":
+		return "it is marked as slow"
 	case n.Hangs:
 		return "its disk is stalled"
 	case n.Level == "" || n.Level == "ok":
