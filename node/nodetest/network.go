@@ -35,9 +35,10 @@ type Network struct {
 	listeners map[string]*listener // by address
 	redirects map[string]string    // the addresses that lead to the listener of another
 	cut       map[link]bool
-	healed    chan struct{} // closed at the next change of cut
-	fenced    map[int]bool  // nodes that may not dial
-	refused   map[int]error // why the dials of a node fail, while others still dial it
+	paused    map[int]time.Time // since when; see Server.Pause
+	healed    chan struct{}     // closed at the next change of cut or paused
+	fenced    map[int]bool      // nodes that may not dial
+	refused   map[int]error     // why the dials of a node fail, while others still dial it
 	conns     map[*conn]struct{}
 	carried   map[link]*atomic.Uint64 // bytes, over all connections so far
 }
@@ -63,6 +64,7 @@ func newNetwork(latency time.Duration) *Network {
 		latency: latency, carried: make(map[link]*atomic.Uint64), redirects: make(map[string]string),
 		listeners: make(map[string]*listener), cut: make(map[link]bool), healed: make(chan struct{}),
 		fenced: make(map[int]bool), refused: make(map[int]error), conns: make(map[*conn]struct{}),
+		paused: make(map[int]time.Time),
 	}
 }
 
@@ -148,7 +150,7 @@ var errGone = errors.New("connection severed")
 func (n *Network) pass(l link, gone <-chan struct{}) error {
 	for {
 		n.mu.Lock()
-		cut, healed := n.cut[l], n.healed
+		cut, healed := n.cut[l] || n.pausedFor(l, 0), n.healed
 		n.mu.Unlock()
 		select {
 		case <-gone:
@@ -198,11 +200,11 @@ func (n *Network) set(cut bool, links ...link) {
 	n.changed()
 }
 
-// open reports whether nothing is cut between two nodes.
+// open reports whether nothing is cut between two nodes, as far as gossip can tell.
 func (n *Network) open(a, b int) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return !n.cut[link{a, b}] && !n.cut[link{b, a}]
+	return !n.cut[link{a, b}] && !n.cut[link{b, a}] && !n.pausedFor(link{a, b}, gossipNotices)
 }
 
 // sever breaks all connections of a node and keeps it from making new ones until

@@ -39,6 +39,7 @@ type Server struct {
 	logHang, applyHang hang.Point    // of the disk, in any life
 	syncTime           atomic.Int64  // see SlowLog
 	hungShard          atomic.Uint64 // see HangApplyOf
+	pause              pause
 
 	node *node.Node // of the current or last life
 	life *life      // nil while it is down
@@ -164,6 +165,7 @@ func (s *Server) deps(l *life) node.Deps {
 			if c.options.Tune != nil {
 				c.options.Tune(s.Index, o)
 			}
+			s.tunePauses(o)
 		},
 	}
 }
@@ -193,6 +195,7 @@ func (s *Server) finish(cause error) error {
 	}
 	s.running.Store(nil)
 	s.Unhang() // a stop waits for the disk
+	s.resume()
 	l.end(cause)
 	<-l.done
 	s.cluster.Network.sever(s.Index)
