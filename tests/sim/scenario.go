@@ -113,7 +113,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 				c.ElectionTimeout = 4 * time.Second
 			}
 			if p.Nodes > factor { // replicas leave nodes that are down, and come back
-				c.RepairAfter, c.Balance = 2*time.Second, true
+				c.RepairAfter, c.Balance, c.AvoidSlowNodes = 2*time.Second, true, true
 			}
 		},
 		Tune: func(i int, o *raftstore.Options) {
