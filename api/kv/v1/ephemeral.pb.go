@@ -33,8 +33,11 @@ type KeepAliveRequest struct {
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
 	// One slot of each shard for whose sake the call is made, and the lower 32 bits of the member
 	// epoch in the caller's record of that shard, or 0. The two lists have the same length.
-	Slots         []uint32 `protobuf:"fixed32,3,rep,packed,name=slots,proto3" json:"slots,omitempty"`
-	MemberEpochs  []uint32 `protobuf:"fixed32,4,rep,packed,name=member_epochs,json=memberEpochs,proto3" json:"member_epochs,omitempty"`
+	Slots        []uint32 `protobuf:"fixed32,3,rep,packed,name=slots,proto3" json:"slots,omitempty"`
+	MemberEpochs []uint32 `protobuf:"fixed32,4,rep,packed,name=member_epochs,json=memberEpochs,proto3" json:"member_epochs,omitempty"`
+	// The ID of a node that the caller cannot reach. The keep-alive is forwarded to it, and the
+	// response is that node's. An older node ignores this.
+	RelayTo       string `protobuf:"bytes,5,opt,name=relay_to,json=relayTo,proto3" json:"relay_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -95,6 +98,13 @@ func (x *KeepAliveRequest) GetMemberEpochs() []uint32 {
 		return x.MemberEpochs
 	}
 	return nil
+}
+
+func (x *KeepAliveRequest) GetRelayTo() string {
+	if x != nil {
+		return x.RelayTo
+	}
+	return ""
 }
 
 // KeepAliveResponse summarizes the owner's keys in the shards that the node leads. An owner that
@@ -281,12 +291,13 @@ var File_kv_v1_ephemeral_proto protoreflect.FileDescriptor
 
 const file_kv_v1_ephemeral_proto_rawDesc = "" +
 	"\n" +
-	"\x15kv/v1/ephemeral.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"w\n" +
+	"\x15kv/v1/ephemeral.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"\x92\x01\n" +
 	"\x10KeepAliveRequest\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\fR\x05owner\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
 	"\x05slots\x18\x03 \x03(\aR\x05slots\x12#\n" +
-	"\rmember_epochs\x18\x04 \x03(\aR\fmemberEpochs\"\x8f\x01\n" +
+	"\rmember_epochs\x18\x04 \x03(\aR\fmemberEpochs\x12\x19\n" +
+	"\brelay_to\x18\x05 \x01(\tR\arelayTo\"\x8f\x01\n" +
 	"\x11KeepAliveResponse\x12 \n" +
 	"\x05slots\x18\x01 \x03(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\x12\n" +

@@ -895,7 +895,9 @@ type ClientFrame struct {
 	WantMapAfter uint64 `protobuf:"varint,5,opt,name=want_map_after,json=wantMapAfter,proto3" json:"want_map_after,omitempty"`
 	// If not 0, asks for this shard's leader and its changes, if the node has a replica of it.
 	// Sending an operation for the shard does the same.
-	FollowShard   uint64 `protobuf:"varint,6,opt,name=follow_shard,json=followShard,proto3" json:"follow_shard,omitempty"`
+	FollowShard uint64 `protobuf:"varint,6,opt,name=follow_shard,json=followShard,proto3" json:"follow_shard,omitempty"`
+	// Asks for a frame with the node's health. A node whose first frame had none ignores this.
+	Ping          bool `protobuf:"varint,30,opt,name=ping,proto3" json:"ping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -970,6 +972,13 @@ func (x *ClientFrame) GetFollowShard() uint64 {
 		return x.FollowShard
 	}
 	return 0
+}
+
+func (x *ClientFrame) GetPing() bool {
+	if x != nil {
+		return x.Ping
+	}
+	return false
 }
 
 // LeaseUpdate is what a client says about one of its cache leases. A lease belongs to one stream
@@ -1260,7 +1269,9 @@ type ServerFrame struct {
 	// client with an older map should ask one node for the new one, unless this frame includes it.
 	LayoutEpoch uint64 `protobuf:"varint,7,opt,name=layout_epoch,json=layoutEpoch,proto3" json:"layout_epoch,omitempty"`
 	// Sent when a cluster setting changes the limits that the hello announced.
-	SizeLimits    *SizeLimits `protobuf:"bytes,30,opt,name=size_limits,json=sizeLimits,proto3" json:"size_limits,omitempty"`
+	SizeLimits *SizeLimits `protobuf:"bytes,30,opt,name=size_limits,json=sizeLimits,proto3" json:"size_limits,omitempty"`
+	// Sent with the hello, in response to a ping, and when it changes.
+	Health        *NodeHealth `protobuf:"bytes,31,opt,name=health,proto3" json:"health,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1351,6 +1362,68 @@ func (x *ServerFrame) GetSizeLimits() *SizeLimits {
 	return nil
 }
 
+func (x *ServerFrame) GetHealth() *NodeHealth {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
+// NodeHealth is what a node says about itself.
+type NodeHealth struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node is slow or reaches no quorum. Clients should prefer other replicas.
+	Degraded bool `protobuf:"varint,1,opt,name=degraded,proto3" json:"degraded,omitempty"`
+	// A client that only waits for watch events should not ping more often than this.
+	IdlePingIntervalMs uint32 `protobuf:"varint,2,opt,name=idle_ping_interval_ms,json=idlePingIntervalMs,proto3" json:"idle_ping_interval_ms,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *NodeHealth) Reset() {
+	*x = NodeHealth{}
+	mi := &file_kv_v1_kv_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeHealth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeHealth) ProtoMessage() {}
+
+func (x *NodeHealth) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeHealth.ProtoReflect.Descriptor instead.
+func (*NodeHealth) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *NodeHealth) GetDegraded() bool {
+	if x != nil {
+		return x.Degraded
+	}
+	return false
+}
+
+func (x *NodeHealth) GetIdlePingIntervalMs() uint32 {
+	if x != nil {
+		return x.IdlePingIntervalMs
+	}
+	return 0
+}
+
 // SizeLimits replace the fields of the same names in ServerHello.
 type SizeLimits struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1363,7 +1436,7 @@ type SizeLimits struct {
 
 func (x *SizeLimits) Reset() {
 	*x = SizeLimits{}
-	mi := &file_kv_v1_kv_proto_msgTypes[5]
+	mi := &file_kv_v1_kv_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1448,7 @@ func (x *SizeLimits) String() string {
 func (*SizeLimits) ProtoMessage() {}
 
 func (x *SizeLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[5]
+	mi := &file_kv_v1_kv_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1461,7 @@ func (x *SizeLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SizeLimits.ProtoReflect.Descriptor instead.
 func (*SizeLimits) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{5}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SizeLimits) GetMaxKeyBytes() uint32 {
@@ -1430,7 +1503,7 @@ type ServerHello struct {
 
 func (x *ServerHello) Reset() {
 	*x = ServerHello{}
-	mi := &file_kv_v1_kv_proto_msgTypes[6]
+	mi := &file_kv_v1_kv_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1515,7 @@ func (x *ServerHello) String() string {
 func (*ServerHello) ProtoMessage() {}
 
 func (x *ServerHello) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[6]
+	mi := &file_kv_v1_kv_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1528,7 @@ func (x *ServerHello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerHello.ProtoReflect.Descriptor instead.
 func (*ServerHello) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{6}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ServerHello) GetFormat() uint32 {
@@ -1518,7 +1591,7 @@ type Collection struct {
 
 func (x *Collection) Reset() {
 	*x = Collection{}
-	mi := &file_kv_v1_kv_proto_msgTypes[7]
+	mi := &file_kv_v1_kv_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +1603,7 @@ func (x *Collection) String() string {
 func (*Collection) ProtoMessage() {}
 
 func (x *Collection) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[7]
+	mi := &file_kv_v1_kv_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +1616,7 @@ func (x *Collection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Collection.ProtoReflect.Descriptor instead.
 func (*Collection) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{7}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Collection) GetType() CollectionType {
@@ -1625,13 +1698,16 @@ type Operation struct {
 	IdempotencyKeyHash uint64 `protobuf:"fixed64,42,opt,name=idempotency_key_hash,json=idempotencyKeyHash,proto3" json:"idempotency_key_hash,omitempty"`
 	// Between nodes only: a get renews this reservation in its shard. An older node ignores this.
 	RenewsReservation uint64 `protobuf:"fixed64,50,opt,name=renews_reservation,json=renewsReservation,proto3" json:"renews_reservation,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// On a stream: the client cannot reach the leader, so a follower should forward the operation
+	// instead of redirecting it. An older node ignores this.
+	Relay         bool `protobuf:"varint,51,opt,name=relay,proto3" json:"relay,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_kv_v1_kv_proto_msgTypes[8]
+	mi := &file_kv_v1_kv_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1719,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[8]
+	mi := &file_kv_v1_kv_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1732,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{8}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Operation) GetId() uint64 {
@@ -1883,6 +1959,13 @@ func (x *Operation) GetRenewsReservation() uint64 {
 	return 0
 }
 
+func (x *Operation) GetRelay() bool {
+	if x != nil {
+		return x.Relay
+	}
+	return false
+}
+
 // Txn: if all compares hold the leaves of then are applied, otherwise those of
 // otherwise; all of them or none, under one version.
 type Txn struct {
@@ -1915,7 +1998,7 @@ type Txn struct {
 
 func (x *Txn) Reset() {
 	*x = Txn{}
-	mi := &file_kv_v1_kv_proto_msgTypes[9]
+	mi := &file_kv_v1_kv_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2010,7 @@ func (x *Txn) String() string {
 func (*Txn) ProtoMessage() {}
 
 func (x *Txn) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[9]
+	mi := &file_kv_v1_kv_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2023,7 @@ func (x *Txn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Txn.ProtoReflect.Descriptor instead.
 func (*Txn) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{9}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Txn) GetCompares() []*Compare {
@@ -2017,7 +2100,7 @@ type ArcVersion struct {
 
 func (x *ArcVersion) Reset() {
 	*x = ArcVersion{}
-	mi := &file_kv_v1_kv_proto_msgTypes[10]
+	mi := &file_kv_v1_kv_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2029,7 +2112,7 @@ func (x *ArcVersion) String() string {
 func (*ArcVersion) ProtoMessage() {}
 
 func (x *ArcVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[10]
+	mi := &file_kv_v1_kv_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2042,7 +2125,7 @@ func (x *ArcVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArcVersion.ProtoReflect.Descriptor instead.
 func (*ArcVersion) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{10}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ArcVersion) GetArc() *Arc {
@@ -2072,7 +2155,7 @@ type Compare struct {
 
 func (x *Compare) Reset() {
 	*x = Compare{}
-	mi := &file_kv_v1_kv_proto_msgTypes[11]
+	mi := &file_kv_v1_kv_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2084,7 +2167,7 @@ func (x *Compare) String() string {
 func (*Compare) ProtoMessage() {}
 
 func (x *Compare) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[11]
+	mi := &file_kv_v1_kv_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2097,7 +2180,7 @@ func (x *Compare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compare.ProtoReflect.Descriptor instead.
 func (*Compare) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{11}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Compare) GetKind() CompareKind {
@@ -2152,7 +2235,7 @@ type KeyRange struct {
 
 func (x *KeyRange) Reset() {
 	*x = KeyRange{}
-	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	mi := &file_kv_v1_kv_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2164,7 +2247,7 @@ func (x *KeyRange) String() string {
 func (*KeyRange) ProtoMessage() {}
 
 func (x *KeyRange) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	mi := &file_kv_v1_kv_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2177,7 +2260,7 @@ func (x *KeyRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRange.ProtoReflect.Descriptor instead.
 func (*KeyRange) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{12}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *KeyRange) GetFrom() []byte {
@@ -2242,7 +2325,7 @@ type Leaf struct {
 
 func (x *Leaf) Reset() {
 	*x = Leaf{}
-	mi := &file_kv_v1_kv_proto_msgTypes[13]
+	mi := &file_kv_v1_kv_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2254,7 +2337,7 @@ func (x *Leaf) String() string {
 func (*Leaf) ProtoMessage() {}
 
 func (x *Leaf) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[13]
+	mi := &file_kv_v1_kv_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2267,7 +2350,7 @@ func (x *Leaf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leaf.ProtoReflect.Descriptor instead.
 func (*Leaf) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{13}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Leaf) GetKind() OperationKind {
@@ -2367,7 +2450,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_kv_v1_kv_proto_msgTypes[14]
+	mi := &file_kv_v1_kv_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2462,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[14]
+	mi := &file_kv_v1_kv_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2475,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Error) GetKind() ErrorKind {
@@ -2550,7 +2633,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_kv_v1_kv_proto_msgTypes[15]
+	mi := &file_kv_v1_kv_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2645,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[15]
+	mi := &file_kv_v1_kv_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2658,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{15}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -2813,7 +2896,7 @@ type Timing struct {
 
 func (x *Timing) Reset() {
 	*x = Timing{}
-	mi := &file_kv_v1_kv_proto_msgTypes[16]
+	mi := &file_kv_v1_kv_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +2908,7 @@ func (x *Timing) String() string {
 func (*Timing) ProtoMessage() {}
 
 func (x *Timing) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[16]
+	mi := &file_kv_v1_kv_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +2921,7 @@ func (x *Timing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timing.ProtoReflect.Descriptor instead.
 func (*Timing) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{16}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Timing) GetTotalUs() uint64 {
@@ -2911,7 +2994,7 @@ type Previous struct {
 
 func (x *Previous) Reset() {
 	*x = Previous{}
-	mi := &file_kv_v1_kv_proto_msgTypes[17]
+	mi := &file_kv_v1_kv_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2923,7 +3006,7 @@ func (x *Previous) String() string {
 func (*Previous) ProtoMessage() {}
 
 func (x *Previous) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[17]
+	mi := &file_kv_v1_kv_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2936,7 +3019,7 @@ func (x *Previous) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Previous.ProtoReflect.Descriptor instead.
 func (*Previous) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{17}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Previous) GetFound() bool {
@@ -2991,7 +3074,7 @@ type LeafAnswer struct {
 
 func (x *LeafAnswer) Reset() {
 	*x = LeafAnswer{}
-	mi := &file_kv_v1_kv_proto_msgTypes[18]
+	mi := &file_kv_v1_kv_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3003,7 +3086,7 @@ func (x *LeafAnswer) String() string {
 func (*LeafAnswer) ProtoMessage() {}
 
 func (x *LeafAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[18]
+	mi := &file_kv_v1_kv_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3016,7 +3099,7 @@ func (x *LeafAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeafAnswer.ProtoReflect.Descriptor instead.
 func (*LeafAnswer) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{18}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LeafAnswer) GetFound() bool {
@@ -3090,7 +3173,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[19]
+	mi := &file_kv_v1_kv_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3185,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[19]
+	mi := &file_kv_v1_kv_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3198,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{19}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetRequest) GetKey() []byte {
@@ -3187,7 +3270,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[20]
+	mi := &file_kv_v1_kv_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3199,7 +3282,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[20]
+	mi := &file_kv_v1_kv_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3212,7 +3295,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{20}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetResponse) GetFound() bool {
@@ -3303,7 +3386,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[21]
+	mi := &file_kv_v1_kv_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3398,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[21]
+	mi := &file_kv_v1_kv_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3411,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{21}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PutRequest) GetKey() []byte {
@@ -3408,7 +3491,7 @@ type PutResponse struct {
 
 func (x *PutResponse) Reset() {
 	*x = PutResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[22]
+	mi := &file_kv_v1_kv_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3420,7 +3503,7 @@ func (x *PutResponse) String() string {
 func (*PutResponse) ProtoMessage() {}
 
 func (x *PutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[22]
+	mi := &file_kv_v1_kv_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3433,7 +3516,7 @@ func (x *PutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResponse.ProtoReflect.Descriptor instead.
 func (*PutResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{22}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PutResponse) GetVersion() uint64 {
@@ -3493,7 +3576,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[23]
+	mi := &file_kv_v1_kv_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3505,7 +3588,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[23]
+	mi := &file_kv_v1_kv_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3518,7 +3601,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{23}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteRequest) GetKey() []byte {
@@ -3577,7 +3660,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[24]
+	mi := &file_kv_v1_kv_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3589,7 +3672,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[24]
+	mi := &file_kv_v1_kv_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3602,7 +3685,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{24}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteResponse) GetVersion() uint64 {
@@ -3658,7 +3741,7 @@ type AddRequest struct {
 
 func (x *AddRequest) Reset() {
 	*x = AddRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[25]
+	mi := &file_kv_v1_kv_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3670,7 +3753,7 @@ func (x *AddRequest) String() string {
 func (*AddRequest) ProtoMessage() {}
 
 func (x *AddRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[25]
+	mi := &file_kv_v1_kv_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3683,7 +3766,7 @@ func (x *AddRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRequest.ProtoReflect.Descriptor instead.
 func (*AddRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{25}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AddRequest) GetKey() []byte {
@@ -3720,7 +3803,7 @@ type AddResponse struct {
 
 func (x *AddResponse) Reset() {
 	*x = AddResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[26]
+	mi := &file_kv_v1_kv_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3732,7 +3815,7 @@ func (x *AddResponse) String() string {
 func (*AddResponse) ProtoMessage() {}
 
 func (x *AddResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[26]
+	mi := &file_kv_v1_kv_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3745,7 +3828,7 @@ func (x *AddResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddResponse.ProtoReflect.Descriptor instead.
 func (*AddResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{26}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AddResponse) GetCounter() int64 {
@@ -3796,7 +3879,7 @@ type ExpireRequest struct {
 
 func (x *ExpireRequest) Reset() {
 	*x = ExpireRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[27]
+	mi := &file_kv_v1_kv_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3808,7 +3891,7 @@ func (x *ExpireRequest) String() string {
 func (*ExpireRequest) ProtoMessage() {}
 
 func (x *ExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[27]
+	mi := &file_kv_v1_kv_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3821,7 +3904,7 @@ func (x *ExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireRequest.ProtoReflect.Descriptor instead.
 func (*ExpireRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{27}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExpireRequest) GetKey() []byte {
@@ -3865,7 +3948,7 @@ type ExpireResponse struct {
 
 func (x *ExpireResponse) Reset() {
 	*x = ExpireResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[28]
+	mi := &file_kv_v1_kv_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3877,7 +3960,7 @@ func (x *ExpireResponse) String() string {
 func (*ExpireResponse) ProtoMessage() {}
 
 func (x *ExpireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[28]
+	mi := &file_kv_v1_kv_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3890,7 +3973,7 @@ func (x *ExpireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireResponse.ProtoReflect.Descriptor instead.
 func (*ExpireResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{28}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExpireResponse) GetFound() bool {
@@ -3938,7 +4021,7 @@ type TxnRequest struct {
 
 func (x *TxnRequest) Reset() {
 	*x = TxnRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[29]
+	mi := &file_kv_v1_kv_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3950,7 +4033,7 @@ func (x *TxnRequest) String() string {
 func (*TxnRequest) ProtoMessage() {}
 
 func (x *TxnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[29]
+	mi := &file_kv_v1_kv_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3963,7 +4046,7 @@ func (x *TxnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnRequest.ProtoReflect.Descriptor instead.
 func (*TxnRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{29}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TxnRequest) GetTxn() *Txn {
@@ -4000,7 +4083,7 @@ type TxnResponse struct {
 
 func (x *TxnResponse) Reset() {
 	*x = TxnResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[30]
+	mi := &file_kv_v1_kv_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4012,7 +4095,7 @@ func (x *TxnResponse) String() string {
 func (*TxnResponse) ProtoMessage() {}
 
 func (x *TxnResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[30]
+	mi := &file_kv_v1_kv_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4025,7 +4108,7 @@ func (x *TxnResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnResponse.ProtoReflect.Descriptor instead.
 func (*TxnResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{30}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TxnResponse) GetOtherwise() bool {
@@ -4135,7 +4218,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[31]
+	mi := &file_kv_v1_kv_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4147,7 +4230,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[31]
+	mi := &file_kv_v1_kv_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4160,7 +4243,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{31}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ScanRequest) GetShard() uint64 {
@@ -4306,7 +4389,7 @@ type ScanItem struct {
 
 func (x *ScanItem) Reset() {
 	*x = ScanItem{}
-	mi := &file_kv_v1_kv_proto_msgTypes[32]
+	mi := &file_kv_v1_kv_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4318,7 +4401,7 @@ func (x *ScanItem) String() string {
 func (*ScanItem) ProtoMessage() {}
 
 func (x *ScanItem) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[32]
+	mi := &file_kv_v1_kv_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4331,7 +4414,7 @@ func (x *ScanItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanItem.ProtoReflect.Descriptor instead.
 func (*ScanItem) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{32}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ScanItem) GetKey() []byte {
@@ -4411,7 +4494,7 @@ type ScanPage struct {
 
 func (x *ScanPage) Reset() {
 	*x = ScanPage{}
-	mi := &file_kv_v1_kv_proto_msgTypes[33]
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4423,7 +4506,7 @@ func (x *ScanPage) String() string {
 func (*ScanPage) ProtoMessage() {}
 
 func (x *ScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[33]
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4436,7 +4519,7 @@ func (x *ScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanPage.ProtoReflect.Descriptor instead.
 func (*ScanPage) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{33}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ScanPage) GetError() *Error {
@@ -4544,7 +4627,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4556,7 +4639,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4569,7 +4652,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WatchRequest) GetShard() uint64 {
@@ -4667,7 +4750,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4679,7 +4762,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4692,7 +4775,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Change) GetKind() ChangeKind {
@@ -4760,7 +4843,7 @@ type ChangeSet struct {
 
 func (x *ChangeSet) Reset() {
 	*x = ChangeSet{}
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4772,7 +4855,7 @@ func (x *ChangeSet) String() string {
 func (*ChangeSet) ProtoMessage() {}
 
 func (x *ChangeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4785,7 +4868,7 @@ func (x *ChangeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSet.ProtoReflect.Descriptor instead.
 func (*ChangeSet) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ChangeSet) GetVersion() uint64 {
@@ -4832,7 +4915,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4844,7 +4927,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4857,7 +4940,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatchFrame) GetError() *Error {
@@ -4908,7 +4991,7 @@ type RequestId struct {
 
 func (x *RequestId) Reset() {
 	*x = RequestId{}
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4920,7 +5003,7 @@ func (x *RequestId) String() string {
 func (*RequestId) ProtoMessage() {}
 
 func (x *RequestId) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4933,7 +5016,7 @@ func (x *RequestId) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestId.ProtoReflect.Descriptor instead.
 func (*RequestId) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RequestId) GetClientId() []byte {
@@ -4975,7 +5058,7 @@ type Arc struct {
 
 func (x *Arc) Reset() {
 	*x = Arc{}
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4987,7 +5070,7 @@ func (x *Arc) String() string {
 func (*Arc) ProtoMessage() {}
 
 func (x *Arc) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5000,7 +5083,7 @@ func (x *Arc) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arc.ProtoReflect.Descriptor instead.
 func (*Arc) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Arc) GetFrom() uint32 {
@@ -5028,7 +5111,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5040,7 +5123,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5053,7 +5136,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -5091,7 +5174,7 @@ type ShardRecord struct {
 
 func (x *ShardRecord) Reset() {
 	*x = ShardRecord{}
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5103,7 +5186,7 @@ func (x *ShardRecord) String() string {
 func (*ShardRecord) ProtoMessage() {}
 
 func (x *ShardRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5116,7 +5199,7 @@ func (x *ShardRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRecord.ProtoReflect.Descriptor instead.
 func (*ShardRecord) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ShardRecord) GetShard() uint64 {
@@ -5165,7 +5248,7 @@ type LeaderHint struct {
 
 func (x *LeaderHint) Reset() {
 	*x = LeaderHint{}
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5177,7 +5260,7 @@ func (x *LeaderHint) String() string {
 func (*LeaderHint) ProtoMessage() {}
 
 func (x *LeaderHint) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5190,7 +5273,7 @@ func (x *LeaderHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderHint.ProtoReflect.Descriptor instead.
 func (*LeaderHint) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LeaderHint) GetShard() uint64 {
@@ -5235,7 +5318,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_kv_v1_kv_proto_msgTypes[43]
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5247,7 +5330,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[43]
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5260,7 +5343,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -5352,7 +5435,7 @@ type ShardMap struct {
 
 func (x *ShardMap) Reset() {
 	*x = ShardMap{}
-	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5364,7 +5447,7 @@ func (x *ShardMap) String() string {
 func (*ShardMap) ProtoMessage() {}
 
 func (x *ShardMap) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5377,7 +5460,7 @@ func (x *ShardMap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardMap.ProtoReflect.Descriptor instead.
 func (*ShardMap) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ShardMap) GetEpoch() uint64 {
@@ -5474,7 +5557,7 @@ type Site struct {
 
 func (x *Site) Reset() {
 	*x = Site{}
-	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	mi := &file_kv_v1_kv_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5486,7 +5569,7 @@ func (x *Site) String() string {
 func (*Site) ProtoMessage() {}
 
 func (x *Site) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	mi := &file_kv_v1_kv_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5499,7 +5582,7 @@ func (x *Site) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Site.ProtoReflect.Descriptor instead.
 func (*Site) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Site) GetRole() string {
@@ -5541,7 +5624,7 @@ type PurgeFloor struct {
 
 func (x *PurgeFloor) Reset() {
 	*x = PurgeFloor{}
-	mi := &file_kv_v1_kv_proto_msgTypes[46]
+	mi := &file_kv_v1_kv_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5553,7 +5636,7 @@ func (x *PurgeFloor) String() string {
 func (*PurgeFloor) ProtoMessage() {}
 
 func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[46]
+	mi := &file_kv_v1_kv_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5566,7 +5649,7 @@ func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeFloor.ProtoReflect.Descriptor instead.
 func (*PurgeFloor) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{46}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PurgeFloor) GetArc() *Arc {
@@ -5596,7 +5679,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_kv_v1_kv_proto_msgTypes[47]
+	mi := &file_kv_v1_kv_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5608,7 +5691,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[47]
+	mi := &file_kv_v1_kv_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5621,7 +5704,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{47}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Fence) GetShard() uint64 {
@@ -5649,7 +5732,7 @@ var File_kv_v1_kv_proto protoreflect.FileDescriptor
 
 const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
-	"\x0ekv/v1/kv.proto\x12\x05kv.v1\"\x85\x02\n" +
+	"\x0ekv/v1/kv.proto\x12\x05kv.v1\"\x99\x02\n" +
 	"\vClientFrame\x12(\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.kv.v1.ClientHelloR\x05hello\x120\n" +
 	"\n" +
@@ -5659,7 +5742,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"lowestOpen\x12*\n" +
 	"\x06leases\x18\x04 \x03(\v2\x12.kv.v1.LeaseUpdateR\x06leases\x12$\n" +
 	"\x0ewant_map_after\x18\x05 \x01(\x04R\fwantMapAfter\x12!\n" +
-	"\ffollow_shard\x18\x06 \x01(\x04R\vfollowShardJ\x04\b\a\x10\x10\"q\n" +
+	"\ffollow_shard\x18\x06 \x01(\x04R\vfollowShard\x12\x12\n" +
+	"\x04ping\x18\x1e \x01(\bR\x04pingJ\x04\b\a\x10\x10\"q\n" +
 	"\vLeaseUpdate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\facknowledged\x18\x02 \x01(\x04R\facknowledged\x12\x14\n" +
@@ -5682,7 +5766,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12*\n" +
 	"\x11newest_error_kind\x18\x05 \x01(\rR\x0fnewestErrorKind\x12%\n" +
 	"\x0elease_prefixes\x18\x06 \x03(\fR\rleasePrefixes\x12(\n" +
-	"\x10routes_on_demand\x18\a \x01(\bR\x0eroutesOnDemandJ\x04\b\b\x10\x10\"\xd8\x02\n" +
+	"\x10routes_on_demand\x18\a \x01(\bR\x0eroutesOnDemandJ\x04\b\b\x10\x10\"\x83\x03\n" +
 	"\vServerFrame\x12(\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.kv.v1.ServerHelloR\x05hello\x12'\n" +
 	"\aanswers\x18\x02 \x03(\v2\r.kv.v1.AnswerR\aanswers\x12!\n" +
@@ -5693,7 +5777,12 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06leases\x18\x06 \x03(\v2\x12.kv.v1.LeaseNoticeR\x06leases\x12!\n" +
 	"\flayout_epoch\x18\a \x01(\x04R\vlayoutEpoch\x122\n" +
 	"\vsize_limits\x18\x1e \x01(\v2\x11.kv.v1.SizeLimitsR\n" +
-	"sizeLimitsJ\x04\b\b\x10\x10\"\x80\x01\n" +
+	"sizeLimits\x12)\n" +
+	"\x06health\x18\x1f \x01(\v2\x11.kv.v1.NodeHealthR\x06healthJ\x04\b\b\x10\x10\"[\n" +
+	"\n" +
+	"NodeHealth\x12\x1a\n" +
+	"\bdegraded\x18\x01 \x01(\bR\bdegraded\x121\n" +
+	"\x15idle_ping_interval_ms\x18\x02 \x01(\rR\x12idlePingIntervalMs\"\x80\x01\n" +
 	"\n" +
 	"SizeLimits\x12\"\n" +
 	"\rmax_key_bytes\x18\x01 \x01(\rR\vmaxKeyBytes\x12&\n" +
@@ -5711,7 +5800,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"Collection\x12)\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x15.kv.v1.CollectionTypeR\x04type\x12\x1a\n" +
-	"\belements\x18\x02 \x01(\x04R\belements\"\x80\b\n" +
+	"\belements\x18\x02 \x01(\x04R\belements\"\x96\b\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
@@ -5754,7 +5843,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x12\x18\n" +
 	"\aprepaid\x18+ \x01(\bR\aprepaid\x120\n" +
 	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12-\n" +
-	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservationJ\x04\b\x1d\x10)\"\xba\x02\n" +
+	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservation\x12\x14\n" +
+	"\x05relay\x183 \x01(\bR\x05relayJ\x04\b\x1d\x10)\"\xba\x02\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
@@ -6276,7 +6366,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(LeaseResult)(0),       // 0: kv.v1.LeaseResult
 	(OperationKind)(0),     // 1: kv.v1.OperationKind
@@ -6295,165 +6385,167 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*LeaseNotice)(nil),    // 14: kv.v1.LeaseNotice
 	(*ClientHello)(nil),    // 15: kv.v1.ClientHello
 	(*ServerFrame)(nil),    // 16: kv.v1.ServerFrame
-	(*SizeLimits)(nil),     // 17: kv.v1.SizeLimits
-	(*ServerHello)(nil),    // 18: kv.v1.ServerHello
-	(*Collection)(nil),     // 19: kv.v1.Collection
-	(*Operation)(nil),      // 20: kv.v1.Operation
-	(*Txn)(nil),            // 21: kv.v1.Txn
-	(*ArcVersion)(nil),     // 22: kv.v1.ArcVersion
-	(*Compare)(nil),        // 23: kv.v1.Compare
-	(*KeyRange)(nil),       // 24: kv.v1.KeyRange
-	(*Leaf)(nil),           // 25: kv.v1.Leaf
-	(*Error)(nil),          // 26: kv.v1.Error
-	(*Answer)(nil),         // 27: kv.v1.Answer
-	(*Timing)(nil),         // 28: kv.v1.Timing
-	(*Previous)(nil),       // 29: kv.v1.Previous
-	(*LeafAnswer)(nil),     // 30: kv.v1.LeafAnswer
-	(*GetRequest)(nil),     // 31: kv.v1.GetRequest
-	(*GetResponse)(nil),    // 32: kv.v1.GetResponse
-	(*PutRequest)(nil),     // 33: kv.v1.PutRequest
-	(*PutResponse)(nil),    // 34: kv.v1.PutResponse
-	(*DeleteRequest)(nil),  // 35: kv.v1.DeleteRequest
-	(*DeleteResponse)(nil), // 36: kv.v1.DeleteResponse
-	(*AddRequest)(nil),     // 37: kv.v1.AddRequest
-	(*AddResponse)(nil),    // 38: kv.v1.AddResponse
-	(*ExpireRequest)(nil),  // 39: kv.v1.ExpireRequest
-	(*ExpireResponse)(nil), // 40: kv.v1.ExpireResponse
-	(*TxnRequest)(nil),     // 41: kv.v1.TxnRequest
-	(*TxnResponse)(nil),    // 42: kv.v1.TxnResponse
-	(*ScanRequest)(nil),    // 43: kv.v1.ScanRequest
-	(*ScanItem)(nil),       // 44: kv.v1.ScanItem
-	(*ScanPage)(nil),       // 45: kv.v1.ScanPage
-	(*WatchRequest)(nil),   // 46: kv.v1.WatchRequest
-	(*Change)(nil),         // 47: kv.v1.Change
-	(*ChangeSet)(nil),      // 48: kv.v1.ChangeSet
-	(*WatchFrame)(nil),     // 49: kv.v1.WatchFrame
-	(*RequestId)(nil),      // 50: kv.v1.RequestId
-	(*Arc)(nil),            // 51: kv.v1.Arc
-	(*Replica)(nil),        // 52: kv.v1.Replica
-	(*ShardRecord)(nil),    // 53: kv.v1.ShardRecord
-	(*LeaderHint)(nil),     // 54: kv.v1.LeaderHint
-	(*NodeInfo)(nil),       // 55: kv.v1.NodeInfo
-	(*ShardMap)(nil),       // 56: kv.v1.ShardMap
-	(*Site)(nil),           // 57: kv.v1.Site
-	(*PurgeFloor)(nil),     // 58: kv.v1.PurgeFloor
-	(*Fence)(nil),          // 59: kv.v1.Fence
-	nil,                    // 60: kv.v1.ShardMap.SettingsEntry
+	(*NodeHealth)(nil),     // 17: kv.v1.NodeHealth
+	(*SizeLimits)(nil),     // 18: kv.v1.SizeLimits
+	(*ServerHello)(nil),    // 19: kv.v1.ServerHello
+	(*Collection)(nil),     // 20: kv.v1.Collection
+	(*Operation)(nil),      // 21: kv.v1.Operation
+	(*Txn)(nil),            // 22: kv.v1.Txn
+	(*ArcVersion)(nil),     // 23: kv.v1.ArcVersion
+	(*Compare)(nil),        // 24: kv.v1.Compare
+	(*KeyRange)(nil),       // 25: kv.v1.KeyRange
+	(*Leaf)(nil),           // 26: kv.v1.Leaf
+	(*Error)(nil),          // 27: kv.v1.Error
+	(*Answer)(nil),         // 28: kv.v1.Answer
+	(*Timing)(nil),         // 29: kv.v1.Timing
+	(*Previous)(nil),       // 30: kv.v1.Previous
+	(*LeafAnswer)(nil),     // 31: kv.v1.LeafAnswer
+	(*GetRequest)(nil),     // 32: kv.v1.GetRequest
+	(*GetResponse)(nil),    // 33: kv.v1.GetResponse
+	(*PutRequest)(nil),     // 34: kv.v1.PutRequest
+	(*PutResponse)(nil),    // 35: kv.v1.PutResponse
+	(*DeleteRequest)(nil),  // 36: kv.v1.DeleteRequest
+	(*DeleteResponse)(nil), // 37: kv.v1.DeleteResponse
+	(*AddRequest)(nil),     // 38: kv.v1.AddRequest
+	(*AddResponse)(nil),    // 39: kv.v1.AddResponse
+	(*ExpireRequest)(nil),  // 40: kv.v1.ExpireRequest
+	(*ExpireResponse)(nil), // 41: kv.v1.ExpireResponse
+	(*TxnRequest)(nil),     // 42: kv.v1.TxnRequest
+	(*TxnResponse)(nil),    // 43: kv.v1.TxnResponse
+	(*ScanRequest)(nil),    // 44: kv.v1.ScanRequest
+	(*ScanItem)(nil),       // 45: kv.v1.ScanItem
+	(*ScanPage)(nil),       // 46: kv.v1.ScanPage
+	(*WatchRequest)(nil),   // 47: kv.v1.WatchRequest
+	(*Change)(nil),         // 48: kv.v1.Change
+	(*ChangeSet)(nil),      // 49: kv.v1.ChangeSet
+	(*WatchFrame)(nil),     // 50: kv.v1.WatchFrame
+	(*RequestId)(nil),      // 51: kv.v1.RequestId
+	(*Arc)(nil),            // 52: kv.v1.Arc
+	(*Replica)(nil),        // 53: kv.v1.Replica
+	(*ShardRecord)(nil),    // 54: kv.v1.ShardRecord
+	(*LeaderHint)(nil),     // 55: kv.v1.LeaderHint
+	(*NodeInfo)(nil),       // 56: kv.v1.NodeInfo
+	(*ShardMap)(nil),       // 57: kv.v1.ShardMap
+	(*Site)(nil),           // 58: kv.v1.Site
+	(*PurgeFloor)(nil),     // 59: kv.v1.PurgeFloor
+	(*Fence)(nil),          // 60: kv.v1.Fence
+	nil,                    // 61: kv.v1.ShardMap.SettingsEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
-	15, // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
-	20, // 1: kv.v1.ClientFrame.operations:type_name -> kv.v1.Operation
-	13, // 2: kv.v1.ClientFrame.leases:type_name -> kv.v1.LeaseUpdate
-	18, // 3: kv.v1.ServerFrame.hello:type_name -> kv.v1.ServerHello
-	27, // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
-	56, // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
-	54, // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
-	14, // 7: kv.v1.ServerFrame.leases:type_name -> kv.v1.LeaseNotice
-	17, // 8: kv.v1.ServerFrame.size_limits:type_name -> kv.v1.SizeLimits
-	2,  // 9: kv.v1.Collection.type:type_name -> kv.v1.CollectionType
-	1,  // 10: kv.v1.Operation.kind:type_name -> kv.v1.OperationKind
-	5,  // 11: kv.v1.Operation.level:type_name -> kv.v1.ReadLevel
-	3,  // 12: kv.v1.Operation.condition:type_name -> kv.v1.Condition
-	4,  // 13: kv.v1.Operation.expiry:type_name -> kv.v1.Expiry
-	21, // 14: kv.v1.Operation.txn:type_name -> kv.v1.Txn
-	23, // 15: kv.v1.Txn.compares:type_name -> kv.v1.Compare
-	25, // 16: kv.v1.Txn.then:type_name -> kv.v1.Leaf
-	25, // 17: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
-	51, // 18: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
-	6,  // 19: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
-	24, // 20: kv.v1.Compare.range:type_name -> kv.v1.KeyRange
-	51, // 21: kv.v1.KeyRange.slots:type_name -> kv.v1.Arc
-	22, // 22: kv.v1.KeyRange.versions:type_name -> kv.v1.ArcVersion
-	1,  // 23: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
-	4,  // 24: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
-	7,  // 25: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
-	7,  // 26: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
-	26, // 27: kv.v1.Answer.error:type_name -> kv.v1.Error
-	8,  // 28: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
-	53, // 29: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
-	54, // 30: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
-	29, // 31: kv.v1.Answer.previous:type_name -> kv.v1.Previous
-	30, // 32: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
-	0,  // 33: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
-	28, // 34: kv.v1.Answer.timing:type_name -> kv.v1.Timing
-	22, // 35: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
-	19, // 36: kv.v1.Answer.collection:type_name -> kv.v1.Collection
-	29, // 37: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
-	19, // 38: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
-	5,  // 39: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
-	8,  // 40: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
-	19, // 41: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
-	50, // 42: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
-	3,  // 43: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
-	4,  // 44: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
-	8,  // 45: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
-	29, // 46: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
-	50, // 47: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
-	3,  // 48: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
-	8,  // 49: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
-	29, // 50: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
-	50, // 51: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
-	8,  // 52: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
-	4,  // 53: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
-	50, // 54: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
-	8,  // 55: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
-	21, // 56: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
-	50, // 57: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
-	30, // 58: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
-	8,  // 59: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
-	22, // 60: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
-	51, // 61: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
-	9,  // 62: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
-	5,  // 63: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
-	19, // 64: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
-	26, // 65: kv.v1.ScanPage.error:type_name -> kv.v1.Error
-	53, // 66: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
-	54, // 67: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
-	44, // 68: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
-	8,  // 69: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
-	51, // 70: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
-	10, // 71: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
-	2,  // 72: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
-	29, // 73: kv.v1.Change.previous:type_name -> kv.v1.Previous
-	47, // 74: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	26, // 75: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	53, // 76: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	54, // 77: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	48, // 78: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	11, // 79: kv.v1.Replica.role:type_name -> kv.v1.Role
-	51, // 80: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	52, // 81: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	53, // 82: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	55, // 83: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	59, // 84: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	60, // 85: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	58, // 86: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
-	57, // 87: kv.v1.ShardMap.site:type_name -> kv.v1.Site
-	51, // 88: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
-	51, // 89: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12, // 90: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	31, // 91: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	33, // 92: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	35, // 93: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	37, // 94: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	39, // 95: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	41, // 96: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	43, // 97: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	46, // 98: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16, // 99: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	32, // 100: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	34, // 101: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	36, // 102: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	38, // 103: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	40, // 104: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	42, // 105: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	45, // 106: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	49, // 107: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	99, // [99:108] is the sub-list for method output_type
-	90, // [90:99] is the sub-list for method input_type
-	90, // [90:90] is the sub-list for extension type_name
-	90, // [90:90] is the sub-list for extension extendee
-	0,  // [0:90] is the sub-list for field type_name
+	15,  // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
+	21,  // 1: kv.v1.ClientFrame.operations:type_name -> kv.v1.Operation
+	13,  // 2: kv.v1.ClientFrame.leases:type_name -> kv.v1.LeaseUpdate
+	19,  // 3: kv.v1.ServerFrame.hello:type_name -> kv.v1.ServerHello
+	28,  // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
+	57,  // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
+	55,  // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
+	14,  // 7: kv.v1.ServerFrame.leases:type_name -> kv.v1.LeaseNotice
+	18,  // 8: kv.v1.ServerFrame.size_limits:type_name -> kv.v1.SizeLimits
+	17,  // 9: kv.v1.ServerFrame.health:type_name -> kv.v1.NodeHealth
+	2,   // 10: kv.v1.Collection.type:type_name -> kv.v1.CollectionType
+	1,   // 11: kv.v1.Operation.kind:type_name -> kv.v1.OperationKind
+	5,   // 12: kv.v1.Operation.level:type_name -> kv.v1.ReadLevel
+	3,   // 13: kv.v1.Operation.condition:type_name -> kv.v1.Condition
+	4,   // 14: kv.v1.Operation.expiry:type_name -> kv.v1.Expiry
+	22,  // 15: kv.v1.Operation.txn:type_name -> kv.v1.Txn
+	24,  // 16: kv.v1.Txn.compares:type_name -> kv.v1.Compare
+	26,  // 17: kv.v1.Txn.then:type_name -> kv.v1.Leaf
+	26,  // 18: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
+	52,  // 19: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
+	6,   // 20: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
+	25,  // 21: kv.v1.Compare.range:type_name -> kv.v1.KeyRange
+	52,  // 22: kv.v1.KeyRange.slots:type_name -> kv.v1.Arc
+	23,  // 23: kv.v1.KeyRange.versions:type_name -> kv.v1.ArcVersion
+	1,   // 24: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
+	4,   // 25: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
+	7,   // 26: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
+	7,   // 27: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
+	27,  // 28: kv.v1.Answer.error:type_name -> kv.v1.Error
+	8,   // 29: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
+	54,  // 30: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
+	55,  // 31: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
+	30,  // 32: kv.v1.Answer.previous:type_name -> kv.v1.Previous
+	31,  // 33: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
+	0,   // 34: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
+	29,  // 35: kv.v1.Answer.timing:type_name -> kv.v1.Timing
+	23,  // 36: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
+	20,  // 37: kv.v1.Answer.collection:type_name -> kv.v1.Collection
+	30,  // 38: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
+	20,  // 39: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
+	5,   // 40: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
+	8,   // 41: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
+	20,  // 42: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
+	51,  // 43: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
+	3,   // 44: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
+	4,   // 45: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
+	8,   // 46: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
+	30,  // 47: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
+	51,  // 48: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
+	3,   // 49: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
+	8,   // 50: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
+	30,  // 51: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
+	51,  // 52: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
+	8,   // 53: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
+	4,   // 54: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
+	51,  // 55: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
+	8,   // 56: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
+	22,  // 57: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
+	51,  // 58: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
+	31,  // 59: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
+	8,   // 60: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
+	23,  // 61: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
+	52,  // 62: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
+	9,   // 63: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
+	5,   // 64: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
+	20,  // 65: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
+	27,  // 66: kv.v1.ScanPage.error:type_name -> kv.v1.Error
+	54,  // 67: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
+	55,  // 68: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
+	45,  // 69: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
+	8,   // 70: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
+	52,  // 71: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
+	10,  // 72: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
+	2,   // 73: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
+	30,  // 74: kv.v1.Change.previous:type_name -> kv.v1.Previous
+	48,  // 75: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	27,  // 76: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	54,  // 77: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	55,  // 78: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	49,  // 79: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	11,  // 80: kv.v1.Replica.role:type_name -> kv.v1.Role
+	52,  // 81: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	53,  // 82: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	54,  // 83: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	56,  // 84: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	60,  // 85: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	61,  // 86: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	59,  // 87: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
+	58,  // 88: kv.v1.ShardMap.site:type_name -> kv.v1.Site
+	52,  // 89: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
+	52,  // 90: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12,  // 91: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	32,  // 92: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	34,  // 93: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	36,  // 94: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	38,  // 95: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	40,  // 96: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	42,  // 97: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	44,  // 98: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	47,  // 99: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16,  // 100: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	33,  // 101: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	35,  // 102: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	37,  // 103: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	39,  // 104: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	41,  // 105: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	43,  // 106: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	46,  // 107: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	50,  // 108: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	100, // [100:109] is the sub-list for method output_type
+	91,  // [91:100] is the sub-list for method input_type
+	91,  // [91:91] is the sub-list for extension type_name
+	91,  // [91:91] is the sub-list for extension extendee
+	0,   // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -6467,7 +6559,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
