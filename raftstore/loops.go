@@ -17,6 +17,35 @@ func (s *Store) every(period time.Duration, do func(now time.Time)) func() {
 	return func() { wake.Every(period, s.engine.Stopping(), s.engine.Died(), do) }
 }
 
+// runTicks calls tick periodically. Between two ticks, it wakes only if a silent leader expires.
+func (s *Store) runTicks() {
+	ticker := time.NewTicker(TickEvery)
+	defer ticker.Stop()
+	var expiry <-chan time.Time
+	for {
+		var due time.Time
+		select {
+		case <-s.engine.Stopping():
+			return
+		case <-s.engine.Died():
+			return
+		case due = <-ticker.C:
+			s.tick(time.Now())
+		case due = <-expiry:
+		}
+		now := time.Now()
+		if now.Sub(due) > TickEvery {
+			continue // this process stood still, so the heartbeats may be waiting in its sockets
+		}
+		if next := s.watchdog.ExpireLeaders(now); next < TickEvery {
+			expiry = time.After(next)
+		}
+		if report := s.opts.Events.Isolated; report != nil {
+			report(s.watchdog.Isolated(now))
+		}
+	}
+}
+
 // tick must not wait for the disk.
 func (s *Store) tick(now time.Time) {
 	changed := s.env.Roles.Election.Advance(now)

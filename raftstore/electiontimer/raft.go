@@ -47,6 +47,19 @@ func (t Timers) Apply(r *raft.Raft) error {
 	return r.ReloadConfig(reloadable) // this also shortens the timer that a follower has running
 }
 
+// CheckNow makes a follower compare its leader's silence with the timeout at once, as Raft does whenever
+// the timeout is shortened. Nobody else may reload its configuration meanwhile.
+func CheckNow(r *raft.Raft) error {
+	current := r.ReloadableConfig()
+	longer := current
+	longer.HeartbeatTimeout++
+	longer.ElectionTimeout++
+	if err := r.ReloadConfig(longer); err != nil {
+		return err
+	}
+	return r.ReloadConfig(current)
+}
+
 // configOf returns the private field that ReloadConfig writes, or an empty value if there is none.
 // The library reads the lease from it at every check, but version 1.7.3 has no way to reload the lease.
 func configOf(r *raft.Raft) *atomic.Value {

@@ -140,6 +140,7 @@ func (g *Group) start(log *raftLog, snapshots *snapshot.Store) error {
 	log.raft.Store(r)
 	trans.SetCommitIndex(r.CommitIndex)
 	trans.SetConfiguration(r.GetConfiguration)
+	trans.SetCandidacy(g.role)
 	r.RegisterObserver(raft.NewObserver(g.observations, false, wantedObservation))
 	g.workers.Go(g.watch)
 	g.workers.Go(g.runProposer)

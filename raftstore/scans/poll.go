@@ -18,6 +18,7 @@ func (p *polledGroup) Standing() (readindex.Standing, bool) {
 	leader, known := g.Leader()
 	applied := g.Applied().Current()
 	s := readindex.Standing{Shard: g.Shard(), Term: g.Role().Raft().CurrentTerm(), Members: applied.Record.Replicas, Configuration: applied.Configuration}
+	s.Leader = leader.Node
 	s.Lead = leadOf(g, s.Term)
 	own, member := applied.Record.On(g.Node())
 	return s, member && own.ID == g.Replica() && known && (s.Lead.Index != 0 || leader.Node != g.Node())

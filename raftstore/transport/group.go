@@ -51,6 +51,7 @@ type Group struct {
 	configuration atomic.Pointer[func() raft.ConfigurationFuture] // see SetConfiguration
 
 	ballot atomic.Pointer[ballot]
+	rivals rivals
 	guard  LogGuard
 	sender sender
 	probes errgroup.Group // checks of probes; started under mu
@@ -295,31 +296,6 @@ func (g *Group) RequestVote(_ raft.ServerID, target raft.ServerAddress,
 	}
 	*resp = raft.RequestVoteResponse{
 		RPCHeader: headerOf(target, v.GetProtocol()), Term: v.GetTerm(), Granted: v.GetGranted(),
-	}
-	return nil
-}
-
-// RequestPreVote implements raft.WithPreVote. Every campaign begins with it, but for those that
-// a leader, or this node, asks for.
-func (g *Group) RequestPreVote(_ raft.ServerID, target raft.ServerAddress,
-	args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if !g.net.opts.MayCampaign(g.id, g.replica) || g.lacksVote() {
-		return kverr.New(kverr.Unavailable, "group %d: the replica on this node may not start an election yet", g.id)
-	}
-	answer, err := g.ask(target, g.controlRoute(), &peerv1.Message{PreVote: &peerv1.Vote{
-		Protocol: uint32(args.ProtocolVersion), Term: args.Term,
-		LastLogIndex: args.LastLogIndex, LastLogTerm: args.LastLogTerm,
-	}})
-	if err != nil {
-		return err
-	}
-	v := answer.GetPreVoteResult()
-	if v == nil {
-		return errMismatch(g.nodeOf(target))
-	}
-	granted := v.GetGranted() && !g.yieldElection()
-	*resp = raft.RequestPreVoteResponse{
-		RPCHeader: headerOf(target, v.GetProtocol()), Term: v.GetTerm(), Granted: granted,
 	}
 	return nil
 }

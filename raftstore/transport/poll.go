@@ -24,6 +24,7 @@ func (n *Network) Poll(node shardmap.NodeID, poll *peerv1.Poll, deadline time.Du
 	l, err := n.link(node, peerv1.Lane_LANE_CONTROL)
 	if err == nil {
 		_, err = l.submit(&peerv1.Message{Poll: poll}, &call{
+			reads:  poll.Groups,
 			expire: max(deadline, 1), // 0 would mean no limit
 			finish: func(m *peerv1.Message, err error) {
 				if err == nil && !answersPoll(m.GetPollResult(), len(poll.Groups)) {

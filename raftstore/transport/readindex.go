@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"slices"
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -95,6 +96,7 @@ func (n *Network) ReadIndex(node shardmap.NodeID, groups []uint64, deadline time
 	l, err := n.link(node, peerv1.Lane_LANE_CONTROL)
 	if err == nil {
 		_, err = l.submit(&peerv1.Message{ReadIndex: &peerv1.ReadIndex{Groups: groups}}, &call{
+			reads:  groups,
 			expire: max(deadline, 1), // 0 would mean for ever
 			finish: func(m *peerv1.Message, err error) {
 				r := m.GetReadIndexResult()
@@ -111,6 +113,15 @@ func (n *Network) ReadIndex(node shardmap.NodeID, groups []uint64, deadline time
 	}
 	if err != nil {
 		done(nil, err)
+	}
+}
+
+// AbandonReads fails the calls of ReadIndex and Poll that have asked a former leader about this group.
+// If it is silent, their readers would otherwise wait for it long after it has been replaced.
+func (g *Group) AbandonReads(leader shardmap.NodeID) {
+	if l, err := g.net.link(leader, peerv1.Lane_LANE_CONTROL); err == nil {
+		l.mu.Lock()
+		l.failLocked(errInterrupted(), func(c *call) bool { return slices.Contains(c.reads, g.id) })
 	}
 }
 

@@ -319,6 +319,9 @@ func (g *Group) returnAnswers() {
 			if vote, is := r.Response.(*raft.RequestVoteResponse); is && !vote.Granted {
 				g.rejectBallot(u.rpc)
 			}
+			if preVote, is := r.Response.(*raft.RequestPreVoteResponse); is {
+				g.reviewPreVote(u.command.(*raft.RequestPreVoteRequest), preVote)
+			}
 			u.in.respond(u.rpc, r, g)
 		case <-g.closed:
 			g.refusePending()

@@ -190,7 +190,7 @@ func (l *link) down(why error) {
 		l.mu.since = time.Now()
 	}
 	l.mu.state, l.mu.why, l.mu.cause = linkDown, why, errDown(l.node, why)
-	l.failLocked(func(c *call) bool { return c.sent || !c.waitForReady })
+	l.failLocked(l.mu.cause, func(c *call) bool { return c.sent || !c.waitForReady })
 }
 
 // close fails everything, now and later.
@@ -198,11 +198,11 @@ func (l *link) close() {
 	l.mu.Lock()
 	l.mu.state, l.mu.cause = linkClosed, errNetworkClosed()
 	l.out.close()
-	l.failLocked(func(*call) bool { return true })
+	l.failLocked(l.mu.cause, func(*call) bool { return true })
 }
 
-// failLocked finishes the chosen calls with the link's cause. It unlocks first.
-func (l *link) failLocked(which func(*call) bool) {
+// failLocked finishes the chosen calls with an error. It unlocks first.
+func (l *link) failLocked(cause error, which func(*call) bool) {
 	var gone []*call
 	for _, c := range l.mu.calls {
 		if which(c) {
@@ -210,7 +210,6 @@ func (l *link) failLocked(which func(*call) bool) {
 			gone = append(gone, c)
 		}
 	}
-	cause := l.mu.cause
 	l.mu.Unlock()
 	for _, c := range gone {
 		c.finish(nil, cause)
@@ -419,6 +418,8 @@ type call struct {
 	waitForReady bool
 	// expire, unless 0, is after how long the link itself gives the call up.
 	expire time.Duration
+	// reads are the groups whose read indexes it asks for; see AbandonReads.
+	reads []uint64
 	// finish is called with the answer or with an error, outside all locks. It
 	// must not block.
 	finish func(*peerv1.Message, error)

@@ -8,14 +8,6 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// The next replica in line waits successionPause plus the time of successionSyncs syncs for the vote
-// request of the one before it. A candidate first syncs its term and its own vote, and each of them
-// may wait for a sync that is in progress.
-const (
-	successionPause = 100 * time.Millisecond
-	successionSyncs = 4
-)
-
 // Succeed has the shards that a node leads elect another leader now, instead of after the
 // election timeout. Call it when the node's machine refuses connections: its process has ended.
 // While that node still has a stream to this one, nothing happens.
@@ -63,7 +55,7 @@ func (w *Watchdog) succeed(node shardmap.NodeID) {
 			return place <= turn
 		})
 		if len(orphaned) > 0 {
-			_ = w.engine.Pause(successionPause + successionSyncs*w.engine.Log().LastSyncTime()) // it never fails
+			_ = w.engine.Pause(orphaned[0].Role().Turn()) // it never fails
 		}
 		orphaned = slices.DeleteFunc(orphaned, func(g *group.Group) bool { return !g.Role().Orphaned(node) })
 	}

@@ -51,13 +51,14 @@ const (
 // is counted, logged with its reason, and tried on one replica at most once a
 // minute, half as often each time it has to be repeated. One runs at a time.
 type Watchdog struct {
-	engine   *storage.Engine
-	opts     Options
-	ended    chan shardmap.NodeID // see Succeed
-	counters struct{ stuckTransfers, commitStalls, stuckFollowers, laggingReplicas atomic.Uint64 }
-	pending  func() time.Duration // how long the oldest log sync has waited
-	remedies sync.WaitGroup
-	idle     chan struct{} // capacity 1, empty while a remedy runs
+	engine    *storage.Engine
+	opts      Options
+	ended     chan shardmap.NodeID // see Succeed
+	counters  struct{ stuckTransfers, commitStalls, stuckFollowers, laggingReplicas atomic.Uint64 }
+	pending   func() time.Duration // how long the oldest log sync has waited
+	isolation isolation
+	remedies  sync.WaitGroup
+	idle      chan struct{} // capacity 1, empty while a remedy runs
 
 	// Below is the watchdog goroutine's alone.
 

@@ -24,6 +24,7 @@ type poll struct {
 type tally struct {
 	replica             Replica
 	term, configuration uint64
+	leader              shardmap.NodeID
 	lead                Lead
 	own                 bool
 	voters, yes, asked  int32 // asked are the voters that have yet to answer
@@ -73,6 +74,7 @@ func (p *poll) prepare(self shardmap.NodeID, now time.Duration) (all []*question
 			continue
 		}
 		t.term, t.configuration, t.lead, t.own = s.Term, s.Configuration, s.Lead, s.Lead.Index != 0
+		t.leader = s.Leader
 		for _, m := range s.Members {
 			if m.Role != shardmap.Voter {
 				continue
@@ -125,6 +127,9 @@ func (p *poll) count(q *questions, result *peerv1.PollResult) {
 			t.yes++
 		}
 		t.settle()
+		if q.node == t.leader && t.lead.Index == 0 { // no other voter has an index, and one may be silent
+			t.settled = true
+		}
 	}
 	p.wake()
 }

@@ -32,6 +32,8 @@ type Standing struct {
 	// Members are those of the configuration at the log index Configuration. They are read only.
 	Members       []shardmap.Replica
 	Configuration uint64
+	// Leader is the node that the replica follows.
+	Leader shardmap.NodeID
 	// Lead is set if the replica leads Term itself.
 	Lead Lead
 }

@@ -108,6 +108,9 @@ func (ic *readIndexClient) send(node shardmap.NodeID) {
 	var members []*Reader
 	var calls [][]*readCall
 	for rd := range waiting {
+		if h, _ := rd.role.Leader(); h.Node != node {
+			continue // it has been replaced meanwhile, and the sweeper asks its successor
+		}
 		if c := rd.backlog.takeAsking(); len(c) > 0 { // R3: fixed before the message leaves
 			noteAsked(c)
 			groups, members, calls = append(groups, uint64(rd.shard)), append(members, rd), append(calls, c)

@@ -2,7 +2,6 @@ package role
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -53,6 +52,9 @@ func (r *Role) ReportLeader() {
 		r.shared.counters.termChanges.Add(1)
 	}
 	r.leader.Store(&hint)
+	if last != nil && last.Node != "" && last.Node != r.shared.Self {
+		r.trans.AbandonReads(last.Node)
+	}
 	if hint.Node != "" && r.shared.OnLeader != nil {
 		r.shared.OnLeader(hint)
 	}
@@ -105,32 +107,4 @@ func (r *Role) ServesNobody() error {
 		return nil
 	}
 	return r.Unavailable()
-}
-
-// Orphaned reports whether the shard was led by a node last, and nobody else was elected. One
-// that has had no leader for long lacks a majority: to campaign on would only raise its term.
-func (r *Role) Orphaned(by shardmap.NodeID) bool {
-	last, since := r.followed.Load(), r.leaderless.Load()
-	return last != nil && *last == by &&
-		(since == 0 || r.shared.Clock.Mono()-time.Duration(since-1) < r.shared.Election.Timeout())
-}
-
-// InLine is the place of this replica among those that may follow a leader, and the last place;
-// -1 if it does not vote. Cordoned nodes come last.
-func (r *Role) InLine(leader shardmap.NodeID) (place, last int) {
-	var voters []shardmap.NodeID
-	for _, m := range r.applied.Record().Replicas {
-		if m.Role == shardmap.Voter && m.Node != leader {
-			voters = append(voters, m.Node)
-		}
-	}
-	var line, cordoned []shardmap.NodeID
-	for i := range voters {
-		if node := voters[(i+int(r.shard))%len(voters)]; r.shared.cordoned(node) {
-			cordoned = append(cordoned, node)
-		} else {
-			line = append(line, node)
-		}
-	}
-	return slices.Index(append(line, cordoned...), r.shared.Self), len(voters) - 1
 }
