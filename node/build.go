@@ -36,7 +36,9 @@ import (
 
 // This file builds the components that need the open store or gossip. It starts none of them.
 
-func (n *Node) replicaClient() replicas.Client { return replicas.Client{Dir: n.dir, Pool: n.pool} }
+func (n *Node) replicaClient() replicas.Client {
+	return replicas.Client{Dir: n.dir, Pool: n.pool, Leaders: n.kv.Leaders()}
+}
 
 // buildMembership builds what makes the node a part of its cluster: its map, replicas, entry and users.
 func (n *Node) buildMembership(s *services, seeds *membership.Seeds) {
@@ -49,7 +51,7 @@ func (n *Node) buildMembership(s *services, seeds *membership.Seeds) {
 	cluster := &status.Collector{Self: n.self, Dir: n.dir, Maps: n.maps, Pool: n.pool, Members: n.gossip.Members} // buildStatus sets Own
 	registrar := membership.NewRegistrar(membership.RegistrarOptions{
 		Self: n.self, NewestLevel: n.deps.NewestLevel, Dir: n.dir, Maps: n.maps, Replicas: n.local, Catalog: n.replicas.Catalog,
-		Cluster: cluster, Pool: n.pool, Forwarder: n.forwarder, Clock: n.deps.Clock, Logger: n.log,
+		Cluster: cluster, Pool: n.pool, Leaders: n.kv.Leaders(), Forwarder: n.forwarder, Clock: n.deps.Clock, Logger: n.log,
 	})
 	n.agent = membership.NewAgent(membership.Options{
 		Self: n.self, NewestLevel: n.deps.NewestLevel, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
@@ -73,12 +75,12 @@ func (n *Node) buildMembership(s *services, seeds *membership.Seeds) {
 
 // buildPorts builds what serves the clients that have no shard map.
 func (n *Node) buildPorts(s *services, listeners *ports.Listeners) (err error) {
-	s.keepAlive = &keepalive.Service{Registry: n.Store().Ephemeral(), User: n.guard.ActingUser, Locate: n.kv.Locate}
+	s.keepAlive = &keepalive.Service{Registry: n.Store().Ephemeral(), User: n.guard.ActingUser, Locate: n.kv.Locate, Peer: n.pool.Ready}
 	n.ports, err = ports.New(ports.Options{
 		Self: n.self, Config: &n.cfg, Settings: n.settings, Listeners: listeners, Dir: n.dir, Maps: n.maps, Replicas: n.local,
 		Groups: n.Store().Groups, SyncTime: n.Store().Engine().Log().SyncTime,
 		KV: n.kv, KeepAlive: s.keepAlive, Gate: n.gate, Guard: n.guard, Security: n.security,
-		Pool: n.pool, Forwarder: n.forwarder, Members: n.gossip.Members, Phase: n.agent.Phase,
+		Pool: n.pool, Forwarder: n.forwarder, Members: n.gossip.Members, Phase: n.agent.Phase, Slow: n.IsSlow,
 		Version: n.deps.Version, Memory: n.deps.Memory, Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
 	})
 	s.peer.Ports = n.ports
@@ -128,7 +130,7 @@ func (n *Node) buildBackups(s *services) {
 	}
 	n.backups = backupjob.New(backupjob.Options{
 		Environment: n.deps.Backups, Self: n.self.ID, Map: n.maps.Map, Access: n.gate.Held, Controller: n.controller, Disk: n.dir,
-		Cuts: snapshots, Status: s.admin.Collector.ClusterStatus, Pool: n.pool, Dial: n.security.Dialer(n.deps.Dial),
+		Cuts: snapshots, Status: s.admin.Collector.ClusterStatus, Pool: n.pool, Leaders: n.kv.Leaders(), Dial: n.security.Dialer(n.deps.Dial),
 		Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
 		Clocks: backupjob.Clocks{Live: n.ports.Live, Wall: n.wallClockOf, ShardTime: n.ports.ShardTime},
 	})
@@ -183,7 +185,7 @@ func (n *Node) buildMaintenance(s *services) {
 
 // buildDeleteJobs builds this node's three roles in delete jobs.
 func (n *Node) buildDeleteJobs(s *services) {
-	leaders := deletejob.Leaders{Map: n.maps.Map, Hint: n.kv.Leader, Pool: n.pool}
+	leaders := deletejob.Leaders{Map: n.maps.Map, Tracker: n.kv.Leaders(), Pool: n.pool}
 	s.deleteJobs = deletejob.Service{Leaders: leaders, Gate: n.gate, Guard: n.guard}
 	s.deleter.Worker = deletejob.NewWorker(n.local.DataShards(), n.kv, n.guard, runtime.GOMAXPROCS(0))
 	s.deleter.Coordinator = deletejob.NewCoordinator(deletejob.Options{
@@ -201,7 +203,7 @@ func (n *Node) buildDeleteJobs(s *services) {
 // buildStandby builds this node's part in disaster recovery.
 func (n *Node) buildStandby(s *services) {
 	s.standby = standby.New(standby.Options{
-		Environment: n.deps.Backups, Identifies: n.cfg.Identifies(), Map: n.maps.Map, Hint: n.kv.Leader, Pool: n.pool,
+		Environment: n.deps.Backups, Identifies: n.cfg.Identifies(), Map: n.maps.Map, Leaders: n.kv.Leaders(), Pool: n.pool,
 		Controller: n.controller, Catalog: n.replicas.Catalog, Backups: n.backups, Logger: n.log,
 		Shard: func(slot shardmap.Slot) (standby.Shard, bool) { return n.local.ForSlot(slot) },
 	})

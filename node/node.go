@@ -167,10 +167,6 @@ func (n *Node) Store() *raftstore.Store { return n.local.Store() }
 // IsSlow reports whether a node is marked as slow. It takes no lock, and may be called from New on.
 func (n *Node) IsSlow(id shardmap.NodeID) bool { return n.slowNodes.Cause(id) != "" }
 
-// OnSlowChange has changed called after each later change of what IsSlow reports. It may be called
-// from New on, and changed must not block.
-func (n *Node) OnSlowChange(changed func()) { n.slowNodes.Subscribe(changed) }
-
 // Parts are the components through which tests steer a running node.
 type Parts struct {
 	Maps     *maps.Holder

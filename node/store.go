@@ -63,6 +63,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.MaybeRolledBack = n.cfg.AllowStaleData
 	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) || n.IsSlow(id) }
 	options.HistoryPeers = n.replicaClient()
+	options.Events.Isolated = func(isolated bool) { n.kv.SetDegraded(isolated || n.IsSlow(options.Self)) }
 	options.CheckLinks = n.checkLinks
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize
@@ -119,6 +120,7 @@ func (n *Node) kvOptions() kvserver.Options {
 	return kvserver.Options{
 		ClusterID: n.dir.ClusterID, Self: n.self.ID, Shards: n.local.DataShards(), Peers: n.forwarder, Clock: n.deps.Clock,
 		Random: n.deps.Random, Failpoints: n.deps.Failpoints,
+		AskLeaders: n.forwarder.Leaderships, ElectionTimeout: func() time.Duration { return n.settings.Current().ElectionTimeout },
 		NodeView: n.local.DataShards().NodeView, History: n.local.WatchFiles(),
 		CurrentReplicas: n.local.DataShards().Current, Connect: n.pool.Ready, ActingUser: n.guard.ActingUser,
 		Authorize: n.guard.AuthorizeKey, AuthorizeRange: n.guard.AuthorizeRange, PermissionsVersion: n.guard.Version,

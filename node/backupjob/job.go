@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -50,6 +51,7 @@ type Options struct {
 	Cuts       Cuts
 	Status     func(context.Context, *adminv1.ClusterStatusRequest) (*adminv1.ClusterStatusResponse, error)
 	Pool       *peers.Pool
+	Leaders    *leadersearch.Tracker
 	Dial       peers.Dialer // connects as a node
 	Clock      clock.Clock
 	Clocks     Clocks

@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -38,7 +39,6 @@ type candidate struct {
 	runner  *runner       // nil unless this node holds the lease
 	version uint64        // of the entry when it was last read
 	seen    time.Duration // when that version was first read
-	leader  int           // the replica of the system shard to ask first
 	yields  time.Duration // until when it leaves the lease to others
 }
 
@@ -164,26 +164,14 @@ func (c *candidate) resign(reason string) {
 	}
 }
 
-// askLeader calls the replicas of the system shard in turn until its leader answers.
+// askLeader calls the leader of the system shard. A swap is conditional, so it may be sent again.
 func (c *candidate) askLeader(ctx context.Context, m method[peerv1.BackupJob], argument *peerv1.BackupJob) (entry *peerv1.BackupJob, err error) {
 	held := c.Held()
-	system, _ := c.o.Map().Shard(shardmap.SystemShard)
-	err = kverr.New(kverr.Unavailable, "the system shard has no replicas")
-	var refusal error // of the leader, which says more than those of its followers
-	for range system.Replicas {
-		c.leader %= len(system.Replicas)
-		entry, err = call(ctx, c.Job, system.Replicas[c.leader].Node, callTimeout, m, argument)
-		if err == nil || errors.Is(err, kverr.CondFailed) || ctx.Err() != nil {
-			break
-		}
-		if errors.Is(err, kverr.NoSpace) || errors.Is(err, kverr.Overloaded) {
-			refusal = err
-		}
-		c.leader++
-	}
-	if err != nil && refusal != nil {
-		return nil, refusal
-	}
+	request := leadersearch.Request{Shard: leadersearch.OwnerOf(shardmap.SystemArc.From, c.o.Map), Resend: true}
+	err = c.o.Leaders.Call(ctx, request, func(ctx context.Context, node shardmap.NodeID) (err error) {
+		entry, err = call(ctx, c.Job, node, callTimeout, m, argument)
+		return err
+	})
 	if err == nil {
 		c.adopt(held, entry)
 	}

@@ -8,17 +8,16 @@ import (
 	"google.golang.org/grpc"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // ClientOptions configure a Client. All are required.
 type ClientOptions struct {
-	Local *Server
-	Dial  func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
-	// Hint returns the last known leader of a shard, and Learn reports one.
-	Hint  func(shardmap.ShardID) shardmap.LeaderHint
-	Learn func(shardmap.LeaderHint)
+	Local   *Server
+	Dial    func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
+	Leaders *leadersearch.Tracker
 }
 
 // Client carries the tickets of a node's waits, over one link for each node that they go to.
@@ -61,12 +60,55 @@ type link struct {
 	node    shardmap.NodeID
 	out     *peers.Outbox[*peerv1.WaitTicket]
 	tickets map[uint64]*ticket
+	shards  map[shardmap.ShardID]*linkedShard
+}
+
+// linkedShard watches whether the node of a link still leads the shard of some tickets.
+type linkedShard struct {
+	id      shardmap.ShardID
+	tickets int
+	stop    func()
+}
+
+func (l *link) addLocked(t *ticket, shard shardmap.ShardID) {
+	s := l.shards[shard]
+	if s == nil {
+		s = &linkedShard{id: shard}
+		s.stop = l.opts.Leaders.Watch(leadersearch.Target{Node: l.node, Shard: shard, Repeatable: true, Blocking: true}, func() { l.leave(s) })
+		l.shards[shard] = s
+	}
+	s.tickets++
+	l.lastID++
+	t.link, t.shard, t.id = l, s, l.lastID
+	l.tickets[t.id] = t
+}
+
+func (l *link) removeLocked(t *ticket) {
+	delete(l.tickets, t.id)
+	t.link = nil
+	if t.shard.tickets--; t.shard.tickets == 0 {
+		t.shard.stop()
+		delete(l.shards, t.shard.id)
+	}
+}
+
+// leave withdraws the tickets of a shard that has another leader, since a silent one cannot drop them.
+func (l *link) leave(s *linkedShard) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, t := range l.tickets {
+		if t.shard == s {
+			l.out.Push(&peerv1.WaitTicket{Id: t.id})
+			t.noteLocked(dropped, 0)
+		}
+	}
 }
 
 func (c *Client) linkLocked(node shardmap.NodeID) *link {
 	l := c.links[node]
 	if l == nil {
 		l = &link{Client: c, node: node, out: newOutbox[*peerv1.WaitTicket](), tickets: make(map[uint64]*ticket)}
+		l.shards = make(map[shardmap.ShardID]*linkedShard)
 		if c.links[node] = l; node == c.opts.Local.opts.Self {
 			c.running.Go(l.runLocal)
 		} else {
@@ -113,8 +155,8 @@ func (l *link) open(ctx context.Context) (peerv1.Blocking_WaitClient, error) {
 
 func (l *link) apply(notices []*peerv1.WaitNotice) error {
 	for _, n := range notices { // a node without a replica has no other way to learn of an election
-		if shard := shardmap.ShardID(n.Shard); n.Status != dropped && n.Term > l.opts.Hint(shard).Term {
-			l.opts.Learn(shardmap.LeaderHint{Shard: shard, Term: n.Term, Node: l.node})
+		if n.Status != dropped && n.Term > 0 {
+			l.opts.Leaders.Learn(shardmap.LeaderHint{Shard: shardmap.ShardID(n.Shard), Term: n.Term, Node: l.node})
 		}
 	}
 	l.mu.Lock()

@@ -75,6 +75,7 @@ type ticket struct {
 	seen      uint64    // the version in which a reader has found nothing
 
 	link    *link // nil while it is dropped
+	shard   *linkedShard
 	id      uint64
 	search  leadersearch.Search
 	retryAt time.Time
@@ -179,8 +180,8 @@ func (w *Wait) Close() {
 	defer w.client.mu.Unlock()
 	for _, t := range w.tickets {
 		if t.link != nil {
-			delete(t.link.tickets, t.id)
 			t.link.out.Push(&peerv1.WaitTicket{Id: t.id})
+			t.link.removeLocked(t)
 		}
 	}
 }
@@ -188,14 +189,13 @@ func (w *Wait) Close() {
 func (t *ticket) findLeaderLocked() {
 	c := t.wait.client
 	record, _ := c.opts.Local.opts.Map().Lookup(shardmap.SlotOf(t.key))
-	node := t.search.Next(c.opts.Hint(record.Shard).Node, func() []shardmap.Replica { return record.Replicas })
+	t.search.Tracker = c.opts.Leaders
+	node := t.search.Next(c.opts.Leaders.Leader(record.Shard).Node, func() []shardmap.Replica { return record.Replicas })
 	if node == "" {
 		t.noteLocked(dropped, 0)
 		return
 	}
-	c.lastID++
-	t.link, t.id = c.linkLocked(node), c.lastID
-	t.link.tickets[t.id] = t
+	c.linkLocked(node).addLocked(t, record.Shard)
 	t.sendLocked()
 }
 
@@ -217,7 +217,7 @@ func (t *ticket) noteLocked(s status, version uint64) {
 		return
 	}
 	if t.link != nil {
-		delete(t.link.tickets, t.id)
+		t.link.removeLocked(t)
 	}
-	t.link, t.retryAt = nil, t.noted.Add(t.search.Pause())
+	t.retryAt = t.noted.Add(t.search.Pause())
 }

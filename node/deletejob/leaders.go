@@ -17,34 +17,17 @@ const electionTime = 4 * time.Second
 
 // Leaders reaches the leaders of shards, including this node.
 type Leaders struct {
-	Map  func() *shardmap.Map
-	Hint func(shardmap.ShardID) shardmap.LeaderHint
-	Pool *peers.Pool
+	Map     func() *shardmap.Map
+	Tracker *leadersearch.Tracker
+	Pool    *peers.Pool
 }
 
-// route is the search for one leader. The zero value is ready to use.
-type route struct {
-	leadersearch.Search
-	node  shardmap.NodeID // of the last attempt
-	leads bool            // that node has answered as the leader, of which this one may have no hint
-}
-
-// of returns the next node to try for a slot.
-func (l Leaders) of(slot shardmap.Slot, r *route) peerv1.DeleteJobsClient {
-	if !r.leads {
-		shard, _ := l.Map().Lookup(slot)
-		r.node = r.Next(l.Hint(shard.Shard).Node, func() []shardmap.Replica { return shard.Replicas })
-	}
-	return peerv1.NewDeleteJobsClient(l.Pool.To(r.node, peers.ChangeTimeout, wire.MaybeSent))
-}
-
-// leaderless reports whether a call has had no effect, and another node may do better.
-func leaderless(err error) bool {
-	switch kverr.KindOf(err) {
-	case kverr.NotLeader, kverr.WrongShard, kverr.Unavailable, kverr.Closed, kverr.NotInitialized, kverr.WrongCluster:
-		return true
-	}
-	return false
+// call calls the leader of a slot. It retries only what has certainly had no effect.
+func (l Leaders) call(ctx context.Context, slot shardmap.Slot, retryFor time.Duration, send func(context.Context, peerv1.DeleteJobsClient) error) error {
+	request := leadersearch.Request{Shard: leadersearch.OwnerOf(slot, l.Map), RetryFor: retryFor}
+	return l.Tracker.Call(ctx, request, func(ctx context.Context, node shardmap.NodeID) error {
+		return send(ctx, peerv1.NewDeleteJobsClient(l.Pool.To(node, peers.ChangeTimeout, wire.MaybeSent)))
+	})
 }
 
 // leaderTimeout returns how long to look for a leader. It leaves time for a refusal to reach the caller, who

@@ -34,17 +34,21 @@ type part struct {
 // runPart requests steps until the part is finished or running ends. It awaits the last step, so that its
 // deletes are counted.
 func (r *runner) runPart(ctx, running context.Context, p *part) {
-	var leader route
+	var retries leadersearch.Search
 	for p.slots.Valid() && running.Err() == nil {
-		step, err := r.o.Leaders.of(p.slots.From, &leader).Step(ctx, r.request(p))
-		if leader.leads = err == nil; leader.leads {
+		var step *peerv1.DeleteStepResponse
+		err := r.o.Leaders.call(ctx, p.slots.From, 0, func(ctx context.Context, leader peerv1.DeleteJobsClient) (err error) {
+			step, err = leader.Step(ctx, r.request(p))
+			return err
+		})
+		if err == nil {
 			err = wire.ErrorFromProto(step.Error)
 		}
 		pause := r.advance(p, step, err)
 		if err != nil {
-			pause = max(pause, leader.Pause())
+			pause = max(pause, retries.Pause())
 		} else {
-			leader.Search = leadersearch.Search{}
+			retries = leadersearch.Search{}
 		}
 		if pause > 0 && clock.Sleep(running, pause) != nil {
 			return
@@ -108,7 +112,7 @@ func obstacleOf(shard shardmap.ShardID, err error) error {
 		return err
 	case isDenial(err):
 		return errNoPermission
-	case leaderless(err), errors.Is(err, kverr.OutcomeUnknown):
+	case leadersearch.Leaderless(err), errors.Is(err, kverr.OutcomeUnknown):
 		return kverr.New(kverr.Unavailable, "shard %d has no reachable leader", shard)
 	}
 	return kverr.New(kverr.KindOf(err), "shard %d has refused deletes: %v", shard, kverr.KindOf(err))

@@ -4,17 +4,16 @@ import (
 	"cmp"
 	"context"
 	"regexp"
-	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -97,19 +96,18 @@ func (s Service) forward(ctx context.Context, call *peerv1.DeleteJobCall) (*admi
 	caller := access.From(ctx)
 	call.ClusterId, call.User = s.Leaders.Map().ClusterID(), caller.Name()
 	call.Operator = s.Gate.IsOperator(caller) || s.Gate.Held() != nil && !s.Gate.Enforces()
-	var search route
-	for until := time.Now().Add(leaderTimeout(ctx)); ; {
-		found, err := s.Leaders.of(shardmap.SystemArc.From, &search).Coordinate(ctx, call)
-		for _, job := range found.GetJobs() {
-			if job.User != call.User && !s.Gate.MayReadAll(caller) {
-				job.Spec = nil
-			}
-		}
-		if !leaderless(err) {
-			return found, err
-		}
-		if time.Now().After(until) || clock.Sleep(ctx, search.Pause()) != nil {
-			return nil, kverr.New(kverr.Unavailable, "a shard is unavailable; see kvctl cluster status: %v", err)
+	var found *adminv1.ListDeleteJobsResponse
+	err := s.Leaders.call(ctx, shardmap.SystemArc.From, leaderTimeout(ctx), func(ctx context.Context, leader peerv1.DeleteJobsClient) (err error) {
+		found, err = leader.Coordinate(ctx, call)
+		return err
+	})
+	if leadersearch.Leaderless(err) {
+		return nil, kverr.New(kverr.Unavailable, "a shard is unavailable; see kvctl cluster status: %v", err)
+	}
+	for _, job := range found.GetJobs() {
+		if job.User != call.User && !s.Gate.MayReadAll(caller) {
+			job.Spec = nil
 		}
 	}
+	return found, err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/rangedelete"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -60,11 +61,14 @@ func (c *Coordinator) currentVersions(ctx context.Context, call *peerv1.DeleteJo
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout(ctx))
 	defer cancel()
 	parts, errs := fanout.Try(fanout.Bounded, rangedelete.Divide(c.o.Leaders.Map(), slots), func(rest shardmap.Arc) (parts []*kvv1.ArcVersion, _ error) {
-		var search route
+		var search leadersearch.Search
 		for rest.Valid() { // the shard may have been split
+			var step *peerv1.DeleteStepResponse
 			attempt, cancel := context.WithTimeout(ctx, search.Timeout(time.Now()))
-			step, err := c.o.Leaders.of(rest.From, &search).Step(attempt,
-				&peerv1.DeleteStepRequest{ClusterId: call.ClusterId, User: call.User, Spec: call.Start, Part: newPart(rest, 0)})
+			err := c.o.Leaders.call(attempt, rest.From, 0, func(ctx context.Context, leader peerv1.DeleteJobsClient) (err error) {
+				step, err = leader.Step(ctx, &peerv1.DeleteStepRequest{ClusterId: call.ClusterId, User: call.User, Spec: call.Start, Part: newPart(rest, 0)})
+				return err
+			})
 			cancel()
 			if err == nil {
 				parts, rest.From = append(parts, step.Shard), slotsOf(step.Shard).To

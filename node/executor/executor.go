@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -18,9 +19,7 @@ import (
 type Local interface {
 	BatchLen(ops []*kvv1.Operation) int
 	ServeBatch(ctx context.Context, ops []*kvv1.Operation, deadline time.Time) []*kvv1.Answer
-	Leader(shardmap.ShardID) shardmap.LeaderHint
-	LeaderChanged() <-chan struct{}
-	PushLeader(shardmap.LeaderHint)
+	Leaders() *leadersearch.Tracker
 	Limits() kvserver.Limits
 	Memory() *clientmem.Pool
 	NoteRefusedScan(error) error
@@ -85,7 +84,7 @@ func (e *Executor) Map() *shardmap.Map { return e.opts.Map() }
 // Leads reports whether this node was the last known leader of a key's shard.
 func (e *Executor) Leads(key []byte) bool {
 	record, _ := e.Map().Lookup(shardmap.SlotOf(key))
-	return e.opts.Local.Leader(record.Shard).Node == e.opts.Self
+	return e.opts.Local.Leaders().Leader(record.Shard).Node == e.opts.Self
 }
 
 // Hosts reports whether the shard map gives this node a replica of a shard.

@@ -2,11 +2,10 @@ package executor
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/node/leadersearch"
 )
 
 // expensiveTimeout is how long after the start of a call its expensive reads must have ended. The largest
@@ -15,18 +14,13 @@ const expensiveTimeout = 30 * time.Second
 
 // forwardExpensive repeats reads that a node has found to be expensive. That response has shown that the node
 // serves the shard, so it gets more time than an attempt, and that time does not count against the lane.
-func (l *lane) forwardExpensive(ctx context.Context, node shardmap.NodeID) ([]*kvv1.Answer, *kvv1.LeaderHint, error) {
-	began, term := time.Now(), l.opts.Local.Leader(l.shard).Term
+func (l *lane) forwardExpensive(ctx context.Context, target leadersearch.Target) ([]*kvv1.Answer, *kvv1.LeaderHint, error) {
+	began := time.Now()
 	once, cancel := context.WithDeadline(ctx, l.began.Add(expensiveTimeout))
-	executor, shard := l.Executor, l.shard // the lane stays on the stack
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		executor.awaitSuccessor(once, shardmap.LeaderHint{Shard: shard, Term: term, Node: node})
-		cancel()
-	})
-	answers, leader, err := l.opts.Peers.ForwardAlone(once, node, l.ops[:l.batch])
-	cancel()
-	watching.Wait()
+	defer cancel()
+	once, done := l.search.Tracker.Attempt(once, target)
+	defer done()
+	answers, leader, err := l.opts.Peers.ForwardAlone(once, target.Node, l.ops[:l.batch])
 
 	l.deadline = l.deadline.Add(time.Since(began))
 	if at, limited := ctx.Deadline(); limited && at.Before(l.deadline) {
@@ -34,18 +28,4 @@ func (l *lane) forwardExpensive(ctx context.Context, node shardmap.NodeID) ([]*k
 	}
 	l.until = l.deadline
 	return answers, leader, err
-}
-
-// awaitSuccessor returns when another node leads the shard in a later term, or when ctx ends.
-func (e *Executor) awaitSuccessor(ctx context.Context, of shardmap.LeaderHint) {
-	for ctx.Err() == nil {
-		changed := e.opts.Local.LeaderChanged()
-		if now := e.opts.Local.Leader(of.Shard); now.Term > of.Term && now.Node != of.Node {
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-	}
 }

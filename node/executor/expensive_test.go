@@ -25,26 +25,6 @@ func (l decliningLeader) ForwardAlone(ctx context.Context, node shardmap.NodeID,
 	return l.slowLeader.ForwardBatch(ctx, node, ops)
 }
 
-// election makes node 3 the leader when its context ends.
-type election struct {
-	Local
-	over context.Context
-}
-
-func (e election) LeaderChanged() <-chan struct{} {
-	if e.over.Err() != nil {
-		return nil
-	}
-	return e.over.Done()
-}
-
-func (e election) Leader(shard shardmap.ShardID) shardmap.LeaderHint {
-	if e.over.Err() != nil {
-		return shardmap.LeaderHint{Shard: shard, Term: 2, Node: nodeID(3)}
-	}
-	return e.Local.Leader(shard)
-}
-
 func TestOnlyAnExpensiveReadGetsMoreTime(t *testing.T) {
 	const never = time.Hour
 	for name, row := range map[string]struct {
@@ -59,10 +39,9 @@ func TestOnlyAnExpensiveReadGetsMoreTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				over, cancel := context.WithTimeout(t.Context(), row.election)
-				defer cancel()
+				defer time.AfterFunc(row.election, func() { w.leaders.Learn(shardmap.LeaderHint{Shard: lower.Shard, Term: 2, Node: nodeID(3)}) }).Stop()
 				w.script(kinds(kverr.NotLeader))
-				w.batchLen, w.executor.opts.Peers, w.executor.opts.Local = 1, row.peers, election{w, over}
+				w.batchLen, w.executor.opts.Peers = 1, row.peers
 				began := time.Now()
 				if row.want == applied {
 					w.want(gets(a, a), Mode{}, applied, applied)

@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -61,6 +62,7 @@ func (a attempt) String() string {
 
 // world is an executor whose nodes answer as a test says.
 type world struct {
+	leaders  *leadersearch.Tracker
 	Guard    // for the methods that no test reaches
 	t        *testing.T
 	executor *Executor
@@ -86,6 +88,11 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 			t.Fatal(err)
 		}
 		w := &world{t: t, batchLen: 1024, memory: clientmem.NewPool(1<<30, func() error { return kverr.New(kverr.Overloaded, "no memory") })}
+		w.leaders = leadersearch.NewTracker(leadersearch.Options{})
+		defer w.leaders.Close()
+		for _, record := range spec.Records {
+			w.leaders.Learn(shardmap.LeaderHint{Shard: record.Shard, Term: 1, Node: nodeID(2)})
+		}
 		w.executor, err = New(Options{
 			Self: self, Map: func() *shardmap.Map { return m }, Local: w, Peers: w, Guard: w, Clock: clock.NewVirtual(), Random: rand.NewChaCha8([32]byte{}),
 		})
@@ -104,17 +111,12 @@ func (w *world) Authenticate(ctx context.Context, _ Credentials) (context.Contex
 }
 
 func (w *world) BatchLen(ops []*kvv1.Operation) int { return min(len(ops), w.batchLen) }
-func (w *world) LeaderChanged() <-chan struct{}     { return nil }
-func (w *world) PushLeader(shardmap.LeaderHint)     {}
+func (w *world) Leaders() *leadersearch.Tracker     { return w.leaders }
 func (w *world) Limits() kvserver.Limits            { return kvserver.Limits{MaxValueBytes: 1 << 20} }
 
 func (w *world) Memory() *clientmem.Pool          { return w.memory }
 func (w *world) NoteRefusedScan(err error) error  { w.refusedScan = err; return err }
 func (w *world) NoteRefusedWatch(err error) error { return err }
-
-func (w *world) Leader(shard shardmap.ShardID) shardmap.LeaderHint {
-	return shardmap.LeaderHint{Shard: shard, Term: 1, Node: nodeID(2)}
-}
 
 func (w *world) Dial(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed }
 

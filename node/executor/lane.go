@@ -74,17 +74,18 @@ func (l *lane) runBatch(ctx context.Context) error {
 			return err
 		}
 	}
-	l.search = leadersearch.Search{Skip: l.opts.Self}
+	l.search = leadersearch.Search{Skip: l.opts.Self, Tracker: l.opts.Local.Leaders()}
 	for {
 		if err := l.dropAbandonedPops(); err != nil || l.batch == 0 {
 			return err
 		}
+		changed := l.search.Tracker.Changed()
 		if err := l.attempt(ctx); err != nil || l.batch == 0 {
 			return err
 		}
 		l.extendForReservation(ctx, numbers)
 		l.extendForPops(numbers)
-		if l.retriesTimedOut() || !l.pause(ctx) {
+		if l.retriesTimedOut() || !l.pause(ctx, changed) {
 			return errTooLate
 		}
 		if !l.inDoubt() { // the pops that have succeeded so far may have filled the memory
@@ -107,7 +108,7 @@ func (l *lane) inDoubt() bool {
 func (l *lane) attempt(ctx context.Context) error {
 	for i, p := range l.pending[:l.batch] {
 		if p.inDoubt || l.mode.IdempotencyKey != "" {
-			l.ops[i] = withoutRefusal(l.ops[i])
+			l.ops[i] = kvserver.WithoutRefusal(l.ops[i])
 		}
 	}
 	if l.batch > 1 { // A replica that is behind a merge must not take a part of the batch (X2).
@@ -159,7 +160,8 @@ func (l *lane) redirects(answers []*kvv1.Answer) bool {
 
 // forward sends the current batch to the node that most likely leads its shard.
 func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord, until time.Time) error {
-	node := l.search.Next(l.opts.Local.Leader(shardmap.ShardID(record.GetShard())).Node, func() []shardmap.Replica {
+	leaders, shard := l.search.Tracker, shardmap.ShardID(record.GetShard())
+	node := l.search.Next(leaders.Leader(shard).Node, func() []shardmap.Replica {
 		rec, _ := wire.RecordFromProto(record) // without a descriptor there is nobody to ask
 		return rec.Replicas
 	})
@@ -168,12 +170,16 @@ func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord, until time
 	}
 	once, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now())+l.syncAllowance, time.Until(until)))
 	defer cancel()
+	target := leadersearch.Target{Node: node, Shard: shard}
+	target.Repeatable = !slices.ContainsFunc(l.ops[:l.batch], func(op *kvv1.Operation) bool { return !kvserver.Repeatable(op) })
+	once, done := leaders.Attempt(once, target)
 	answers, leader, err := l.opts.Peers.ForwardBatch(once, node, l.ops[:l.batch])
+	done()
 	if kverr.KindOf(err) == kverr.TooLarge && !isWrite(l.ops[0]) {
-		answers, leader, err = l.forwardExpensive(ctx, node)
+		answers, leader, err = l.forwardExpensive(ctx, target)
 	}
 	if hint, err := wire.HintFromProto(leader); err == nil {
-		l.opts.Local.PushLeader(hint)
+		leaders.Learn(hint)
 	}
 	if err != nil || len(answers) != l.batch {
 		kind := kverr.OutcomeUnknown
@@ -308,7 +314,7 @@ func (l *lane) abandon(err error) {
 }
 
 // pause waits before a retry, and reports whether there is time for one.
-func (l *lane) pause(ctx context.Context) bool {
+func (l *lane) pause(ctx context.Context, leaderChanged <-chan struct{}) bool {
 	pause := max(l.search.Pause(), time.Duration(l.pending[0].last.Error.RetryAfterUs)*time.Microsecond)
 	if time.Until(l.until) < pause+minAttemptTime {
 		return false
@@ -317,7 +323,7 @@ func (l *lane) pause(ctx context.Context) bool {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-l.opts.Local.LeaderChanged():
+	case <-leaderChanged:
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -31,7 +32,8 @@ type Cluster struct {
 	Local *Service
 	Map   func() *shardmap.Map
 	// Peer returns the connection to another node.
-	Peer func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
+	Peer    func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
+	Leaders *leadersearch.Tracker
 	// Do runs operations as the caller, wherever their leaders are.
 	Do func(context.Context, []*kvv1.Operation) []*kvv1.Answer
 }
@@ -143,10 +145,16 @@ func askPeers[Q, R any](ctx context.Context, c *Cluster,
 ) []*R {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
+	led := make(map[shardmap.NodeID]shardmap.ShardID) // a silent leader is awaited until it has been replaced
+	for _, record := range c.Map().Records() {
+		led[c.Leaders.Leader(record.Shard).Node] = record.Shard
+	}
 	responses := fanout.Map(fanout.AtOnce, c.Map().Nodes(), func(node shardmap.Node) *R {
 		if node.ID == c.Self {
 			return nil
 		}
+		ctx, done := c.Leaders.Attempt(ctx, leadersearch.Target{Node: node.ID, Shard: led[node.ID]})
+		defer done()
 		conn, err := c.Peer(ctx, node.ID)
 		if err != nil {
 			return nil

@@ -12,6 +12,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -35,7 +36,8 @@ func TestAKeepAliveDoesNotWaitBehindUnreachableNodes(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
-		c := &Cluster{Self: spec.Nodes[0].ID, Map: func() *shardmap.Map { return m }, Peer: hang}
+		c := &Cluster{Self: spec.Nodes[0].ID, Map: func() *shardmap.Map { return m }, Peer: hang, Leaders: leadersearch.NewTracker(leadersearch.Options{})}
+		defer c.Leaders.Close()
 		askPeers(t.Context(), c, kvv1.EphemeralClient.KeepAlive, &kvv1.KeepAliveRequest{})
 		if atOnce.Load() != others || time.Since(began) != peerTimeout {
 			t.Errorf("%d of %d nodes were called at once, and it took %v", atOnce.Load(), others, time.Since(began))

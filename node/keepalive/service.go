@@ -2,6 +2,9 @@ package keepalive
 
 import (
 	"context"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
@@ -16,8 +19,8 @@ import (
 // maxListBytes is about the size of the longest list of keys in one response.
 const maxListBytes = 1 << 20
 
-// Service implements kv.v1.Ephemeral. Its calls never wait, so they are not subject to the limit of
-// concurrent calls: an overloaded node must not take live owners for dead.
+// Service implements kv.v1.Ephemeral. Its calls wait only if they are relayed, and are not subject to the
+// limit of concurrent calls: an overloaded node must not take live owners for dead.
 type Service struct {
 	kvv1.UnimplementedEphemeralServer
 	Registry *ephemeral.Registry
@@ -26,6 +29,10 @@ type Service struct {
 	User func(ctx context.Context, onBehalfOf string) (string, error)
 	// Locate returns the record of the shard that owns a slot. Nil means that shards never move.
 	Locate func(shardmap.Slot) (shardmap.Record, bool)
+	// Peer returns the connection to another node. Nil means that nothing is relayed.
+	Peer func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
+
+	relays atomic.Int32 // in progress
 }
 
 // KeepAlive implements kvv1.EphemeralServer.
@@ -38,12 +45,41 @@ func (s *Service) KeepAlive(ctx context.Context, r *kvv1.KeepAliveRequest) (*kvv
 	if err != nil {
 		return nil, err
 	}
+	if r.GetRelayTo() != "" && s.Peer != nil {
+		return s.relay(ctx, r)
+	}
 	summary := s.Registry.KeepAlive(owner)
 	response := &kvv1.KeepAliveResponse{Keys: uint64(summary.Keys), Digest: summary.Digest, Records: records}
 	for _, arc := range summary.Slots {
 		if arc != shardmap.SystemArc {
 			response.Slots = append(response.Slots, &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)})
 		}
+	}
+	return response, nil
+}
+
+// maxRelays bounds the keep-alives that wait for another node.
+const maxRelays = 1024
+
+// relay passes a keep-alive on to a node that its client cannot reach.
+func (s *Service) relay(ctx context.Context, r *kvv1.KeepAliveRequest) (*kvv1.KeepAliveResponse, error) {
+	user, err := s.user(ctx, r.Owner, r.User)
+	if err != nil {
+		return nil, err
+	}
+	defer s.relays.Add(-1)
+	if s.relays.Add(1) > maxRelays {
+		return nil, kverr.New(kverr.Overloaded, "this node is relaying %d keep-alives already; use another node", maxRelays)
+	}
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	var response *kvv1.KeepAliveResponse
+	conn, err := s.Peer(ctx, shardmap.NodeID(r.RelayTo))
+	if err == nil {
+		response, err = kvv1.NewEphemeralClient(conn).KeepAlive(ctx, &kvv1.KeepAliveRequest{Owner: r.Owner, User: user, Slots: r.Slots, MemberEpochs: r.MemberEpochs})
+	}
+	if err != nil { // even a denial may concern this node instead of the user
+		return nil, kverr.New(kverr.Unavailable, "could not relay the keep-alive: %v", err)
 	}
 	return response, nil
 }

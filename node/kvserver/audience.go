@@ -16,6 +16,7 @@ import (
 type audience struct {
 	mu        sync.Mutex
 	newest    publishedMap
+	degraded  bool
 	all       streamSet // want every map and leader, as the clients of earlier releases do
 	onDemand  streamSet
 	followers map[shardmap.ShardID]streamSet // subsets of onDemand
@@ -86,13 +87,8 @@ func (a *audience) publish(p publishedMap) {
 	a.newest = p
 }
 
-// PushLeader sends a new hint to the streams that want it. Each keeps the newest per shard until it
-// can send it. PushLeader does not block.
-func (s *Server) PushLeader(h shardmap.LeaderHint) {
-	if !s.hints.learn(h) {
-		return
-	}
-	a := s.audience
+// publishLeader sends a hint to the streams that want it. Each keeps the newest per shard until it can send it.
+func (a *audience) publishLeader(h shardmap.LeaderHint) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, streams := range []streamSet{a.all, a.followers[h.Shard]} {
@@ -111,7 +107,7 @@ func (st *stream) subscribe(hello *kvv1.ClientHello) {
 	}
 	s.PushMap(s.opts.Shards.Map()) // the node may use a map before it pushes it
 	for _, shard := range s.audience.join(st, hello).local {
-		st.outbox.pushLeader(s.leader(shard))
+		st.outbox.pushLeader(s.Leader(shard))
 	}
 }
 
@@ -122,6 +118,7 @@ func (a *audience) join(st *stream, hello *kvv1.ClientHello) publishedMap {
 	if hello.RoutesOnDemand {
 		streams, needed = a.onDemand, a.newest.layoutEpoch
 		st.outbox.pushLayout(needed)
+		st.outbox.pushHealth(a.healthLocked())
 	}
 	if streams[st] = struct{}{}; hello.MapEpoch < needed {
 		st.outbox.pushMap(a.newest.wire)
@@ -164,7 +161,7 @@ func (st *stream) follow(shard shardmap.ShardID) {
 	}
 	st.follows[shard] = true
 	st.server.audience.follow(st, shard)
-	st.outbox.pushLeader(st.server.leader(shard))
+	st.outbox.pushLeader(st.server.Leader(shard))
 }
 
 func (a *audience) follow(st *stream, shard shardmap.ShardID) {

@@ -70,6 +70,7 @@ type readOptions struct {
 func (s *Server) submitShard(t *shardBatch, in requestBatch) {
 	writes, reads := t.writes[t.submitted.writes:t.admitted.writes], t.reads[t.submitted.reads:t.admitted.reads]
 	t.submitted = t.admitted
+	writes, reads = s.relay(t, writes, in), s.relay(t, reads, in)
 	for _, writes := range s.separateHeld(writes, in) {
 		for len(writes) > 0 {
 			n := writesInOneProposal(writes, in)

@@ -31,8 +31,8 @@
 //     operation is in flight from its admission until its answer was handed to
 //     gRPC, and admission is bounded. Answers that carry values are bounded in
 //     bytes too (see outbox).
-//   - K4 Operations of a stream are never forwarded. A unary operation travels
-//     at most one hop, and a forwarded one none.
+//   - K4 Operations of a stream are forwarded only if they ask for it (relay.go). They
+//     and unary operations travel at most one hop, and a forwarded one none.
 //   - P8 A shard that answers slowly, or never, delays the operations of other shards
 //     behind it on a stream once, for at most maxQuotaWait (see shardQuota).
 //   - K5 An error tells the truth: whatever may have reached another node or a

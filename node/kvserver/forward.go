@@ -17,7 +17,7 @@ import (
 
 // maxLeaderWait bounds how long a unary call waits for a shard to get a leader;
 // half of the caller's time left bounds it too, so that the call can still be
-// served, or refused with the reason. An election takes one to two seconds.
+// served, or refused with the reason.
 const maxLeaderWait = 4 * time.Second
 
 // attempt is one unary operation's search for its leader.
@@ -28,18 +28,33 @@ type attempt struct {
 	answer    *kvv1.Answer    // the last refusal
 	reason    *kvv1.Answer    // the last refusal of another node that was not a redirect
 	unreached shardmap.NodeID // a leader that did not respond
+	inDoubt   *kvv1.Answer    // of an attempt that may have been applied
 }
 
 // serveOrForward serves op here or on the leader, which is one hop away (K4). While
 // there is no leader to be reached it waits a while: an election may be going on.
-// A write is tried again only after a refusal that means "not applied" (K5).
+// A write is tried again only after a refusal that means "not applied", or under its request ID (K5).
 func (s *Server) serveOrForward(ctx context.Context, op *kvv1.Operation) *kvv1.Answer {
-	at := attempt{op: op, search: leadersearch.Search{Skip: s.opts.Self}, giveUp: time.Now().Add(leaderWait(ctx))}
+	at := attempt{op: op, search: leadersearch.Search{Skip: s.opts.Self, Tracker: s.leaders}, giveUp: time.Now().Add(leaderWait(ctx))}
+	a := s.findLeader(ctx, &at)
+	if at.inDoubt != nil && a.Error != nil && !kverr.KindOf(wire.ErrorFromProto(a.Error)).Decided() {
+		return at.inDoubt
+	}
+	return a
+}
+
+// Repeatable reports whether sending an operation again has no further effect and gives the same answer.
+// The request table does not keep large values that a write returns.
+func Repeatable(op *kvv1.Operation) bool {
+	return isRead(op) || op.Number != 0 && ReturnedValues(op) == 0
+}
+
+func (s *Server) findLeader(ctx context.Context, at *attempt) *kvv1.Answer {
 	for {
-		changed := s.hints.changed() // before looking, so that no change is missed
-		setTimeLeft(ctx, op)
-		if at.answer = s.serveHere(ctx, op); at.answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_NOT_LEADER {
-			s.forward(ctx, &at)
+		changed := s.leaders.Changed() // before looking, so that no change is missed
+		setTimeLeft(ctx, at.op)
+		if at.answer = s.serveHere(ctx, at.op); at.answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_NOT_LEADER {
+			s.forward(ctx, at)
 		}
 		if !mayBeElection(at.answer.Error) {
 			return at.answer
@@ -49,10 +64,10 @@ func (s *Server) serveOrForward(ctx context.Context, op *kvv1.Operation) *kvv1.A
 		case <-time.After(min(at.search.Pause(), time.Until(at.giveUp))):
 		case <-ctx.Done():
 		case <-s.draining:
-			return s.noLeader(&at)
+			return s.noLeader(at)
 		}
 		if ctx.Err() != nil || !time.Now().Before(at.giveUp) {
-			return s.noLeader(&at)
+			return s.noLeader(at)
 		}
 	}
 }
@@ -94,7 +109,10 @@ func (s *Server) forward(ctx context.Context, at *attempt) {
 		limited, cancel = context.WithTimeout(ctx, at.search.Timeout(time.Now()))
 		defer cancel()
 	}
-	a := s.forwardTo(limited, node, at.op)
+	once, done := s.leaders.Attempt(limited, leadersearch.Target{Node: node, Shard: shardmap.ShardID(record.GetShard()), Repeatable: Repeatable(at.op)})
+	defer done()
+	a := s.forwardTo(once, node, at.op)
+	replaced := once.Err() != nil && limited.Err() == nil
 	kind := a.GetError().GetKind()
 	callEnds, _ := ctx.Deadline()
 	attemptEnds, _ := limited.Deadline()
@@ -103,6 +121,11 @@ func (s *Server) forward(ctx context.Context, at *attempt) {
 		if node == leader {
 			at.unreached, at.reason = node, nil
 		}
+	case replaced && (kind == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN && at.op.Number != 0 || a.Error != nil && isRead(at.op)):
+		if !isRead(at.op) {
+			at.inDoubt, at.op = a, WithoutRefusal(at.op)
+		}
+		at.unreached, at.reason, at.giveUp = node, nil, time.Now().Add(leaderWait(ctx))
 	case a.Error != nil && attemptEnds.Before(callEnds) && (kind == kvv1.ErrorKind_ERROR_KIND_DEADLINE || !time.Now().Before(attemptEnds)):
 		// Only the attempt has run out of time. The wait for another leader starts now.
 		at.unreached, at.reason, at.giveUp = node, nil, time.Now().Add(leaderWait(ctx))

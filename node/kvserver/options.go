@@ -138,7 +138,10 @@ type Options struct {
 	History watchhub.History
 	// Peers may be nil: then nothing is forwarded.
 	Peers Peers
-	Clock clock.Clock
+	// AskLeaders and ElectionTimeout are for leadersearch.Options. Without them, no peer counts as silent.
+	AskLeaders      func(context.Context, shardmap.NodeID) ([]shardmap.LeaderHint, error)
+	ElectionTimeout func() time.Duration
+	Clock           clock.Clock
 	// Random seeds the ids of transactions. Default: crypto/rand.
 	Random io.Reader
 	// Failpoints let a test crash the node between the steps of a transaction. It may be nil.

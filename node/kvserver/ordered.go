@@ -220,9 +220,3 @@ func (s *Server) failRest(answers []*kvv1.Answer, ops []*kvv1.Operation, cause f
 
 // ValueBytes returns the size of the values in an answer.
 func ValueBytes(a *kvv1.Answer) int { return valueBytes(a) }
-
-// Leader returns the newest hint for a shard. Its Node is empty if there is none.
-func (s *Server) Leader(shard shardmap.ShardID) shardmap.LeaderHint { return s.leader(shard) }
-
-// LeaderChanged returns a channel that is closed when this node next learns of a new leader.
-func (s *Server) LeaderChanged() <-chan struct{} { return s.hints.changed() }

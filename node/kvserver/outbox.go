@@ -6,6 +6,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -64,12 +65,14 @@ type notices struct {
 	layoutEpoch uint64
 	leaders     map[shardmap.ShardID]shardmap.LeaderHint
 	goAway      bool
+	health      *kvv1.NodeHealth
 	sizeLimits  *kvv1.SizeLimits
 	leases      []*kvv1.LeaseNotice // all of them, in order; the holder's callbacks bound them
 }
 
 func (u *notices) empty() bool {
-	return u.hello == nil && u.sizeLimits == nil && u.shardMap == nil && u.layoutEpoch == 0 && len(u.leaders) == 0 && !u.goAway && len(u.leases) == 0
+	return u.hello == nil && u.sizeLimits == nil && u.health == nil &&
+		u.shardMap == nil && u.layoutEpoch == 0 && len(u.leaders) == 0 && !u.goAway && len(u.leases) == 0
 }
 
 // delivery is the answers of one batch.
@@ -226,7 +229,7 @@ func (b *outbox) pushLayout(epoch uint64) {
 func (b *outbox) pushLeader(h shardmap.LeaderHint) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !newer(h, b.mu.notices.leaders[h.Shard]) {
+	if !leadersearch.Newer(h, b.mu.notices.leaders[h.Shard]) {
 		return
 	}
 	if b.mu.notices.leaders == nil {

@@ -1,7 +1,6 @@
 package kvserver
 
 import (
-	"sync"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -93,7 +92,7 @@ func (s *Server) fillRedirect(r *redirect) {
 		return
 	}
 	r.answer.Record = wire.RecordToProto(rec)
-	if h := s.leader(rec.Shard); h.Node != "" {
+	if h := s.Leader(rec.Shard); h.Node != "" {
 		r.answer.Leader = wire.HintToProto(h)
 	}
 }
@@ -149,64 +148,4 @@ func (s *Server) Locate(slot shardmap.Slot) (shardmap.Record, bool) {
 		return newest, true
 	}
 	return rec, ok
-}
-
-// hintTable keeps the newest leader hint per shard. It is as large as the number
-// of shards there ever were.
-type hintTable struct {
-	mu struct {
-		sync.Mutex
-		hints   map[shardmap.ShardID]shardmap.LeaderHint
-		changed chan struct{} // closed and replaced at each change
-	}
-}
-
-func newHintTable() *hintTable {
-	t := &hintTable{}
-	t.mu.hints = make(map[shardmap.ShardID]shardmap.LeaderHint)
-	t.mu.changed = make(chan struct{})
-	return t
-}
-
-// learn takes a hint in and reports whether it is new.
-func (t *hintTable) learn(h shardmap.LeaderHint) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !newer(h, t.mu.hints[h.Shard]) {
-		return false
-	}
-	t.mu.hints[h.Shard] = h
-	close(t.mu.changed)
-	t.mu.changed = make(chan struct{})
-	return true
-}
-
-// newer reports whether a says more than b: it names a node, in a later term. A
-// term has one leader, so equal terms say the same.
-func newer(a, b shardmap.LeaderHint) bool {
-	return a.Node != "" && (b.Node == "" || a.Term > b.Term)
-}
-
-func (t *hintTable) get(shard shardmap.ShardID) shardmap.LeaderHint {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.mu.hints[shard]
-}
-
-// changed is closed at the next change after this call.
-func (t *hintTable) changed() <-chan struct{} {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.mu.changed
-}
-
-// leader is the newest hint from anybody; its Node is empty when there is none.
-func (s *Server) leader(shard shardmap.ShardID) shardmap.LeaderHint {
-	hint := s.hints.get(shard)
-	if g, ok := s.opts.Shards.Group(shard); ok {
-		if h, ok := g.Leader(); ok && newer(h, hint) {
-			hint = h
-		}
-	}
-	return hint
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/workers"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/rangecheck"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/kvop"
@@ -28,7 +29,7 @@ type Server struct {
 	opts             Options
 	limits           Limits // as at the start; sizes has those that change
 	sizes            atomic.Pointer[sizeLimits]
-	hints            *hintTable
+	leaders          *leadersearch.Tracker
 	audience         *audience
 	counters         counters
 	measures         measures
@@ -74,12 +75,12 @@ func New(opts Options) (*Server, error) {
 	s := &Server{
 		opts:     opts,
 		limits:   opts.Limits,
-		hints:    newHintTable(),
 		audience: newAudience(),
 		holders:  lease.NewRegistry(opts.Limits.MaxLeaseBytes),
 		draining: make(chan struct{}),
 		idle:     make(chan struct{}),
 	}
+	s.leaders = s.newTracker()
 	s.sizes.Store(&sizeLimits{
 		Limits: kvop.Limits{MaxKeyBytes: s.limits.MaxKeyBytes, MaxValueBytes: s.limits.MaxValueBytes},
 		frame:  s.limits.MaxFrameBytes, storedValue: s.limits.MaxValueBytes,
@@ -90,7 +91,7 @@ func New(opts Options) (*Server, error) {
 	})
 	var err error
 	s.coordinator, err = txn.New(txn.Options{
-		Shards: stepRouter{s, new(sync.Map)}, Locks: s.lockMonitor, Random: opts.Random, Failpoints: opts.Failpoints,
+		Shards: stepRouter{s}, Locks: s.lockMonitor, Random: opts.Random, Failpoints: opts.Failpoints,
 		Level: func() int { return opts.Shards.Map().Level() },
 	})
 	if err != nil {
@@ -125,6 +126,7 @@ func (s *Server) GoingAway() {
 // clients then see UNAVAILABLE without knowing the outcome of what was open.
 // It may be called again.
 func (s *Server) Close(ctx context.Context) error {
+	defer s.leaders.Close()
 	defer s.hub.Close()
 	defer s.transactions.Close()
 	s.GoingAway()

@@ -3,7 +3,6 @@ package kvserver
 import (
 	"cmp"
 	"context"
-	"sync"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -16,10 +15,7 @@ import (
 )
 
 // stepRouter implements txn.Shards: it finds the leader for each step of a transaction.
-type stepRouter struct {
-	server *Server
-	silent *sync.Map // the IDs of the nodes that have left their latest step unanswered
-}
+type stepRouter struct{ server *Server }
 
 // ArcOf implements txn.Shards.
 func (r stepRouter) ArcOf(slot shardmap.Slot) shardmap.Arc {
@@ -37,17 +33,11 @@ func (r stepRouter) Apply(ctx context.Context, slot shardmap.Slot, build func(sh
 		return state.Result{}, kverr.New(kverr.Unavailable, "no shard is known for slot %d yet", slot)
 	}
 	// A step has no timeout per attempt, because one that may have been applied is never sent again (TX2).
-	var search leadersearch.Search
-	next := func() shardmap.NodeID {
-		return cmp.Or(search.Next(s.leader(rec.Shard).Node, func() []shardmap.Replica { return rec.Replicas }), s.opts.Self)
-	}
-	for first := true; ; first = false {
-		changed := s.hints.changed()
-		node := next()
-		if _, silent := r.silent.Load(node); silent && first { // another voter may know of an election
-			node = next()
-		}
-		res, refusal := r.send(ctx, node, build(rec.Arc))
+	search := leadersearch.Search{Tracker: s.leaders}
+	for {
+		changed := s.leaders.Changed()
+		node := search.Next(s.Leader(rec.Shard).Node, func() []shardmap.Replica { return rec.Replicas })
+		res, refusal := r.send(ctx, rec.Shard, cmp.Or(node, s.opts.Self), build(rec.Arc))
 		if refusal == nil {
 			return res, nil
 		}
@@ -85,17 +75,17 @@ func (r stepRouter) learn(slot shardmap.Slot, rec shardmap.Record, refusal *kvv1
 	return newest, newest.ArcEpoch != rec.ArcEpoch
 }
 
-func (r stepRouter) send(ctx context.Context, node shardmap.NodeID, op state.Op) (state.Result, *kvv1.Answer) {
+func (r stepRouter) send(ctx context.Context, shard shardmap.ShardID, node shardmap.NodeID, op state.Op) (state.Result, *kvv1.Answer) {
 	s := r.server
 	if node == s.opts.Self || s.opts.Peers == nil {
 		return s.applyStep(ctx, op)
 	}
+	ctx, done := s.leaders.Attempt(ctx, leadersearch.Target{Node: node, Shard: shard})
+	defer done()
 	response, err := s.opts.Peers.ApplyStep(ctx, node, &peerv1.StepRequest{Step: state.EncodeStep(&op), RefuseOutdated: refusesOutdated(&op)})
 	if err == nil {
-		r.silent.Delete(node)
 		return decodeStepResponse(response)
 	}
-	r.silent.Store(node, true)
 	kind := kverr.OutcomeUnknown
 	if kverr.KindOf(err) == kverr.Unavailable {
 		kind = kverr.Unavailable // it was not sent

@@ -3,7 +3,6 @@ package kvserver
 import (
 	"context"
 	"errors"
-	"sync"
 	"testing"
 	"time"
 
@@ -36,7 +35,7 @@ func (e *env) commit() error {
 	ctx, cancel := context.WithTimeout(e.t.Context(), 3*time.Second)
 	defer cancel()
 	op := state.Op{Kind: state.OpStep, Step: &state.Step{Kind: state.StepCommit, Home: upper.Arc.From, Answer: state.Result{Verdict: state.Applied}}}
-	_, err := stepRouter{e.server, new(sync.Map)}.Apply(ctx, op.StepSlot(), func(shardmap.Arc) state.Op { return op })
+	_, err := stepRouter{e.server}.Apply(ctx, op.StepSlot(), func(shardmap.Arc) state.Op { return op })
 	return err
 }
 

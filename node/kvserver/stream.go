@@ -169,7 +169,11 @@ func (st *stream) acceptHello(hello *kvv1.ClientHello) error {
 func (st *stream) serve(frame *kvv1.ClientFrame) bool {
 	s := st.server
 	arrived := time.Now() // time left runs from here, whatever admission takes
-	s.counters.frames.Add(1)
+	if frame.Ping {
+		s.audience.tellHealth(st)
+	} else {
+		s.counters.frames.Add(1)
+	}
 	s.counters.operations.Add(uint64(len(frame.Operations)))
 	st.caller.lowestOpen = frame.LowestOpen
 	st.leases.beginFrame(frame.Leases)
@@ -315,7 +319,7 @@ func (u *notices) moveTo(frame *kvv1.ServerFrame) {
 	for _, h := range u.leaders {
 		frame.Leaders = append(frame.Leaders, wire.HintToProto(h))
 	}
-	frame.SizeLimits = u.sizeLimits
+	frame.SizeLimits, frame.Health = u.sizeLimits, u.health
 	*u = notices{}
 }
 

@@ -20,6 +20,8 @@ const (
 type Search struct {
 	// Skip is never chosen. A caller that tries its own node before each attempt names it here.
 	Skip shardmap.NodeID
+	// Tracker, if it is set, keeps the search away from voters that may be silent.
+	Tracker *Tracker
 
 	last    shardmap.NodeID // chosen for the previous attempt, which has failed
 	turn    int             // position among the replicas
@@ -40,7 +42,7 @@ func (s *Search) Next(leader shardmap.NodeID, replicas func() []shardmap.Replica
 		for range all {
 			r := all[s.turn%len(all)]
 			s.turn++
-			if r.Role == shardmap.Voter && r.Node != s.Skip && r.Node != leader {
+			if r.Role == shardmap.Voter && r.Node != s.Skip && r.Node != leader && !s.avoids(r.Node) {
 				s.last = r.Node
 				return r.Node
 			}
@@ -48,6 +50,13 @@ func (s *Search) Next(leader shardmap.NodeID, replicas func() []shardmap.Replica
 	}
 	s.last = leader
 	return leader
+}
+
+func (s *Search) avoids(node shardmap.NodeID) (pending bool) {
+	if s.Tracker != nil {
+		_, pending = s.Tracker.unanswered(node)
+	}
+	return pending
 }
 
 // Timeout returns how long to wait for an attempt that starts now. It grows with the age of the search,

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"strconv"
 
 	"google.golang.org/grpc/metadata"
@@ -17,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/registry"
@@ -55,6 +55,7 @@ type RegistrarOptions struct {
 	Catalog     func() (catalog.Catalog, bool) // the local replica of the system shard, if any
 	Cluster     Cluster
 	Pool        *peers.Pool
+	Leaders     *leadersearch.Tracker
 	Forwarder   executor.Peers
 	Clock       clock.Clock
 	Logger      *slog.Logger
@@ -158,29 +159,22 @@ func (r *Registrar) writeEntry(ctx context.Context, node shardmap.Node, newest i
 // forwardJoin sends a join to the system shard's leader, or, while that is not known
 // here, to its replicas.
 func (r *Registrar) forwardJoin(ctx context.Context, req *peerv1.JoinRequest, hops int) (*peerv1.JoinResponse, error) {
-	var targets []shardmap.NodeID
-	if system, ok := r.o.Replicas.Group(shardmap.SystemShard); ok {
-		if leader, ok := system.Leader(); ok {
-			targets = append(targets, leader.Node)
-		}
-	} else if rec, ok := r.o.Maps.Map().Shard(shardmap.SystemShard); ok {
-		for _, i := range rand.Perm(len(rec.Replicas)) {
-			targets = append(targets, rec.Replicas[i].Node)
-		}
+	record, _ := r.o.Maps.Map().Shard(shardmap.SystemShard)
+	if system, ok := r.o.Replicas.Group(shardmap.SystemShard); ok { // other followers would only pass it on again
+		leader, _ := system.Leader()
+		record = shardmap.Record{Shard: shardmap.SystemShard, Replicas: []shardmap.Replica{{Node: leader.Node}}}
 	}
 	// With the id a node that belongs to another cluster by now refuses.
 	passed := &peerv1.JoinRequest{Format: req.GetFormat(), ClusterId: r.o.Dir.ClusterID(), Node: req.GetNode(), NewestLevel: req.GetNewestLevel()}
 	ctx = metadata.AppendToOutgoingContext(ctx, hopsKey, strconv.Itoa(hops))
-	err := error(kverr.New(kverr.Unavailable, "the system shard has no known leader; try again"))
-	for _, id := range targets {
-		if id == r.o.Self.ID {
-			continue
+	var resp *peerv1.JoinResponse
+	request := leadersearch.Request{Shard: func() shardmap.Record { return record }, Resend: true}
+	err := r.o.Leaders.Call(ctx, request, func(ctx context.Context, node shardmap.NodeID) (err error) {
+		if node == "" || node == r.o.Self.ID {
+			return kverr.New(kverr.Unavailable, "the system shard has no known leader; try again")
 		}
-		var resp *peerv1.JoinResponse
-		resp, err = r.o.Pool.Peer(id, peers.ChangeTimeout, wire.MaybeSent).Join(ctx, passed)
-		if err == nil {
-			return resp, nil
-		}
-	}
-	return nil, err
+		resp, err = r.o.Pool.Peer(node, peers.ChangeTimeout, wire.MaybeSent).Join(ctx, passed)
+		return err
+	})
+	return resp, err
 }

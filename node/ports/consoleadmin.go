@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
@@ -59,23 +60,20 @@ func (a *consoleAdmin) Invoke(ctx context.Context, method string, req, reply any
 	return err
 }
 
-// invokeOnSystemLeader asks the members of the system shard in turn, beginning with the last known leader.
 func (a *consoleAdmin) invokeOnSystemLeader(ctx context.Context, method string, req, reply any) error {
-	candidates := []shardmap.NodeID{a.kv.Leader(shardmap.SystemShard).Node}
-	record, _ := a.maps.Map().Shard(shardmap.SystemShard)
-	for _, r := range record.Replicas {
-		if r.Node != candidates[0] {
-			candidates = append(candidates, r.Node)
-		}
-	}
-	for _, node := range candidates {
-		if node == "" || node == a.self {
-			continue
+	request := leadersearch.Request{Shard: leadersearch.OwnerOf(shardmap.SystemArc.From, a.maps.Map)}
+	err := a.kv.Leaders().Call(ctx, request, func(ctx context.Context, node shardmap.NodeID) error {
+		if node == a.self {
+			return kverr.NotLeader
 		}
 		sent, err := a.pool.To(node, longestConsoleCall, wire.MaybeSent).Call(ctx, method, req, reply)
-		if sent == wire.MaybeSent && !errors.Is(err, kverr.NotLeader) {
-			return err
+		if sent == wire.Unsent {
+			return kverr.NotLeader
 		}
+		return err
+	})
+	if !errors.Is(err, kverr.NotLeader) {
+		return err
 	}
 	return kverr.New(kverr.Unavailable, "the system shard has no reachable leader; the overview shows why")
 }

@@ -6,6 +6,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -27,6 +28,8 @@ func (p *Ports) Live() []shardmap.NodeID {
 }
 
 func (p *Ports) leaderships(ctx context.Context, node shardmap.NodeID) (*peerv1.LeadershipsResponse, error) {
+	ctx, done := p.o.KV.Leaders().Attempt(ctx, leadersearch.Target{Node: node})
+	defer done()
 	return p.exchangeMasters(ctx, node, nil)
 }
 

@@ -65,8 +65,9 @@ type Options struct {
 	Security  *security.Guard // nil without TLS
 	Pool      *peers.Pool
 	Forwarder executor.Peers
-	Members   func() []gossip.Member // the live nodes
-	Phase     func() string          // see package membership
+	Members   func() []gossip.Member     // the live nodes
+	Phase     func() string              // see package membership
+	Slow      func(shardmap.NodeID) bool // whether a node is marked as slow
 	Version   string
 	Memory    uint64 // what the process may use, or 0
 	Clock     clock.Clock
@@ -96,13 +97,13 @@ type Ports struct {
 func New(o Options) (p *Ports, err error) {
 	p = &Ports{o: o}
 	p.queues = blocking.NewServer(blocking.ServerOptions{Self: o.Self.ID, Map: o.Maps.Map, Group: o.Replicas.ForSlot, Memory: o.KV.Memory()})
-	p.locks = advisorylock.New(advisorylock.Options{Self: o.Self.ID, Host: p.leaderOf, Dial: o.Pool.Ready})
+	p.locks = advisorylock.New(advisorylock.Options{Self: o.Self.ID, Host: p.leaderOf, Leaders: o.KV.Leaders(), Dial: o.Pool.Ready})
 	p.directory = topology.NewDirectory(topology.Options{
 		Self: o.Self.ID, Map: o.Maps.Map, Live: p.Live, Ask: p.leaderships, Hint: o.KV.Leader, Learn: o.KV.PushLeader, Now: o.Clock.Mono,
 	})
 	p.sentinel = sentinel.New(sentinel.Options{
 		Self: o.Self.ID, Names: o.Config.RedisSentinelNames, Map: o.Maps.Map, Topology: p.directory.Current, Exchange: p.exchangeMasters,
-		Clock: o.Clock, Logger: o.Logger, Ready: func() bool { return p.notReady() == "" },
+		Clock: o.Clock, Logger: o.Logger, Slow: o.Slow, Ready: func() bool { return p.notReady() == "" },
 		ElectionTimeout: func() time.Duration { return o.Settings.Current().ElectionTimeout },
 	})
 	if len(o.Listeners.byName) > 0 {
@@ -151,7 +152,7 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 	}
 	plain, cluster, sentinelPort := p.tracked(redisPort), p.tracked(redisClusterPort), p.tracked(redisSentinelPort)
 	if plain != nil || cluster != nil || sentinelPort != nil {
-		p.waits = blocking.NewClient(blocking.ClientOptions{Local: p.queues, Dial: p.o.Pool.Ready, Hint: p.o.KV.Leader, Learn: p.o.KV.PushLeader})
+		p.waits = blocking.NewClient(blocking.ClientOptions{Local: p.queues, Dial: p.o.Pool.Ready, Leaders: p.o.KV.Leaders()})
 		p.redis = resp.Start(resp.Options{
 			Refusals: &p.refusals,
 			Plain:    plain, Cluster: cluster, TLS: p.o.Security.AdminTLS(), RequireAuth: p.o.Config.Identifies(), ParallelPipelines: p.parallelPipelines,
@@ -219,7 +220,7 @@ func (p *Ports) Shutdown(ctx context.Context) error {
 // owners lets a port renew and release ephemeral keys on all nodes.
 func (p *Ports) owners() *keepalive.Cluster {
 	return &keepalive.Cluster{
-		Self: p.o.Self.ID, Local: p.o.KeepAlive, Map: p.o.Maps.Map, Peer: p.o.Pool.Ready,
+		Self: p.o.Self.ID, Local: p.o.KeepAlive, Map: p.o.Maps.Map, Peer: p.o.Pool.Ready, Leaders: p.o.KV.Leaders(),
 		Do: func(ctx context.Context, ops []*kvv1.Operation) []*kvv1.Answer {
 			return p.executor.Do(ctx, ops, executor.Mode{})
 		},

@@ -10,6 +10,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/keyrange"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/holds"
 	"github.com/ringfort/ringfort/raftstore/locks"
@@ -70,7 +71,7 @@ type Options struct {
 	Self      shardmap.NodeID
 	ClusterID func() string
 	Map       func() *shardmap.Map
-	Leader    func(shardmap.ShardID) shardmap.LeaderHint
+	Leaders   *leadersearch.Tracker
 	// CurrentReplicas returns the local replicas that become as new as the spec asks in time.
 	CurrentReplicas func(context.Context, *replica.NodeReadSpec) ([]Current, error)
 	NodeView        func(context.Context, *replica.NodeReadSpec) (replica.NodeView, error)
@@ -87,7 +88,6 @@ type Checker struct {
 	fileReads chan struct{}              // a semaphore
 	verdicts  [Changed + 1]atomic.Uint64 // errors have no verdict
 	failed    suspects                   // they are the last choice for a check
-	silent    suspects                   // holds do not wait for them
 }
 
 // New returns a checker.

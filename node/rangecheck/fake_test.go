@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/keyrange"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/locks"
@@ -60,7 +61,7 @@ func newFake(t *testing.T) *fake {
 	}
 	f.checker = New(Options{
 		Self: "n", Map: func() *shardmap.Map { return m }, History: f, CurrentReplicas: f.current, NodeView: f.view,
-		Leader: func(shardmap.ShardID) (none shardmap.LeaderHint) { return none },
+		Leaders: leadersearch.NewTracker(leadersearch.Options{}),
 	})
 	return f
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/raftstore/holds"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/shardmap"
@@ -57,21 +58,18 @@ func (c *Checker) tryHold(ctx context.Context, req *kvv1.HoldRequest, granted fu
 		err  error
 	}
 	nodes := c.opts.Map().Nodes()
-	answers := make(chan answer, len(nodes))
+	answers := make(chan answer, 2*len(nodes))
 	var awaited []shardmap.NodeID
 	for _, node := range nodes {
 		if node.ID == c.opts.Self {
 			continue
 		}
-		if !c.silent.has(node.ID) { // otherwise it would lengthen every hold
-			awaited = append(awaited, node.ID)
-		}
+		awaited = append(awaited, node.ID)
+		// A silent node is asked too, but waiting for it would lengthen every hold.
+		stop := c.opts.Leaders.Watch(leadersearch.Target{Node: node.ID}, func() { answers <- answer{node: node.ID} })
 		calls.Go(func() {
-			err := c.holdOnPeer(ctx, node.ID, req)
-			if err == nil {
-				c.silent.remove(node.ID)
-			}
-			answers <- answer{node.ID, err}
+			defer stop()
+			answers <- answer{node.ID, c.holdOnPeer(ctx, node.ID, req)}
 		})
 	}
 	deadline := time.Now().Add(maxDrain)
@@ -83,7 +81,6 @@ func (c *Checker) tryHold(ctx context.Context, req *kvv1.HoldRequest, granted fu
 			}
 			awaited = slices.DeleteFunc(awaited, func(node shardmap.NodeID) bool { return node == a.node })
 		case <-late:
-			c.silent.add(awaited...)
 			awaited = nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
@@ -34,6 +35,9 @@ func (c *Checker) peer(ctx context.Context, node shardmap.NodeID) (peerv1.RangeC
 func (c *Checker) checkOnPeer(ctx context.Context, req *Request, s share) (Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
+	first, _ := c.opts.Map().Lookup(s.slots[0].From)
+	ctx, done := c.opts.Leaders.Attempt(ctx, leadersearch.Target{Node: s.node, Shard: first.Shard, Repeatable: true})
+	defer done()
 	peer, err := c.peer(ctx, s.node)
 	if err != nil {
 		return Result{}, err

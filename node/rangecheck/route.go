@@ -101,7 +101,7 @@ func (c *Checker) choose(rec shardmap.Record, tried []shardmap.NodeID) (fallback
 	if _, here := rec.On(self); here && !slices.Contains(tried, self) && !c.failed.has(self) {
 		return self
 	}
-	candidates := []shardmap.NodeID{c.opts.Leader(rec.Shard).Node}
+	candidates := []shardmap.NodeID{c.opts.Leaders.Leader(rec.Shard).Node}
 	for _, r := range rec.Replicas {
 		candidates = append(candidates, r.Node)
 	}
@@ -109,7 +109,7 @@ func (c *Checker) choose(rec shardmap.Record, tried []shardmap.NodeID) (fallback
 		if node == "" || slices.Contains(tried, node) {
 			continue
 		}
-		if !c.failed.has(node) {
+		if !c.failed.has(node) && !c.opts.Leaders.Silent(node) {
 			return node
 		}
 		fallback = cmp.Or(fallback, node)

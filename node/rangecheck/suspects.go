@@ -16,7 +16,7 @@ type suspects struct {
 	until map[shardmap.NodeID]time.Time
 }
 
-func (s *suspects) add(nodes ...shardmap.NodeID) {
+func (s *suspects) add(node shardmap.NodeID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.until == nil {
@@ -24,15 +24,7 @@ func (s *suspects) add(nodes ...shardmap.NodeID) {
 	}
 	now := time.Now()
 	maps.DeleteFunc(s.until, func(_ shardmap.NodeID, until time.Time) bool { return until.Before(now) })
-	for _, node := range nodes {
-		s.until[node] = now.Add(suspectFor)
-	}
-}
-
-func (s *suspects) remove(node shardmap.NodeID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.until, node)
+	s.until[node] = now.Add(suspectFor)
 }
 
 func (s *suspects) has(node shardmap.NodeID) bool {

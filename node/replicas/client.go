@@ -8,9 +8,9 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/raftstore/group"
@@ -19,8 +19,9 @@ import (
 
 // Client calls the replicas on any node of the cluster.
 type Client struct {
-	Dir  *identity.Dir
-	Pool *peers.Pool
+	Dir     *identity.Dir
+	Pool    *peers.Pool
+	Leaders *leadersearch.Tracker
 }
 
 // awaitFrozenTimeout is short because the keys of the frozen shard are unavailable meanwhile.
@@ -34,7 +35,7 @@ func (c Client) ChangeMembers(ctx context.Context, rec shardmap.Record, change *
 ) (now shardmap.Record, resp *peerv1.ChangeMembersResponse, err error) {
 	change.ClusterId, change.Shard = c.Dir.ClusterID(), uint64(rec.Shard)
 	now = rec
-	err = c.askLeader(ctx, rec, func(peer peerv1.PeerClient) error {
+	err = c.askLeader(ctx, rec, func(ctx context.Context, peer peerv1.PeerClient) error {
 		resp, err = peer.ChangeMembers(ctx, change)
 		if err == nil {
 			now, err = wire.RecordFromProto(resp.GetRecord())
@@ -50,7 +51,7 @@ func (c Client) Split(ctx context.Context, rec shardmap.Record, child *shardmap.
 	if child != nil {
 		req.Record, req.Child = wire.RecordToProto(rec), wire.RecordToProto(*child)
 	}
-	err = c.askLeader(ctx, rec, func(peer peerv1.PeerClient) error {
+	err = c.askLeader(ctx, rec, func(ctx context.Context, peer peerv1.PeerClient) error {
 		resp, err := peer.SplitShard(ctx, req)
 		if err == nil {
 			parent, err = wire.RecordFromProto(resp.GetRecord())
@@ -66,7 +67,7 @@ func (c Client) Split(ctx context.Context, rec shardmap.Record, child *shardmap.
 // Merge implements controller.Shards.
 func (c Client) Merge(ctx context.Context, rec shardmap.Record, step *peerv1.MergeShardRequest) (now shardmap.Record, err error) {
 	step.ClusterId = c.Dir.ClusterID()
-	err = c.askLeader(ctx, rec, func(peer peerv1.PeerClient) error {
+	err = c.askLeader(ctx, rec, func(ctx context.Context, peer peerv1.PeerClient) error {
 		resp, err := peer.MergeShard(ctx, step)
 		if err == nil {
 			now, err = wire.RecordFromProto(resp.GetRecord())
@@ -76,25 +77,16 @@ func (c Client) Merge(ctx context.Context, rec shardmap.Record, step *peerv1.Mer
 	return now, err
 }
 
-// askLeader calls the members of a shard in turn until its leader answers or refuses.
-func (c Client) askLeader(ctx context.Context, rec shardmap.Record, call func(peerv1.PeerClient) error) error {
-	for {
-		var last error
-		for _, r := range rec.Replicas {
-			err := call(c.Pool.Peer(r.Node, controller.StepTimeout, wire.MaybeSent))
-			if err == nil || kverr.KindOf(err) == kverr.Conflict || kverr.KindOf(err) == kverr.Invalid {
-				return err
-			}
-			if kverr.KindOf(err) != kverr.NotLeader || last == nil {
-				last = err
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("shard %d: %w (%w)", rec.Shard, last, ctx.Err())
-		case <-time.After(controller.StepPause):
-		}
+// askLeader repeats a step of the controller until the shard's leader answers or refuses, or ctx ends.
+func (c Client) askLeader(ctx context.Context, rec shardmap.Record, call func(context.Context, peerv1.PeerClient) error) error {
+	request := leadersearch.Request{Shard: func() shardmap.Record { return rec }, Resend: true, RetryFor: leadersearch.UntilCanceled}
+	err := c.Leaders.Call(ctx, request, func(ctx context.Context, node shardmap.NodeID) error {
+		return call(ctx, c.Pool.Peer(node, controller.StepTimeout, wire.MaybeSent))
+	})
+	if !request.Final(err) {
+		return fmt.Errorf("shard %d: %w (%w)", rec.Shard, err, ctx.Err())
 	}
+	return err
 }
 
 // Place implements controller.Shards.

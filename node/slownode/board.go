@@ -18,9 +18,8 @@ const heldFor = 2 * time.Minute
 type Board struct {
 	held atomic.Pointer[adminv1.SlowMark]
 
-	mu          sync.Mutex
-	received    time.Time
-	subscribers []func()
+	mu       sync.Mutex
+	received time.Time
 }
 
 // Held returns the mark, or nil. It must not be modified.
@@ -34,21 +33,13 @@ func (b *Board) Cause(id shardmap.NodeID) Cause {
 	return ""
 }
 
-// Subscribe has changed called whenever a node gains or loses the mark. It must not block, and may
-// call only Held and Cause.
-func (b *Board) Subscribe(changed func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.subscribers = append(b.subscribers, changed)
-}
-
 // Offer keeps a mark if it is newer than the one that is held.
 func (b *Board) Offer(mark *adminv1.SlowMark, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if mark.GetSequence() > b.Held().GetSequence() {
 		b.received = now
-		b.replace(mark)
+		b.held.Store(mark)
 	}
 }
 
@@ -57,14 +48,6 @@ func (b *Board) Expire(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if now.Sub(b.received) >= heldFor {
-		b.replace(nil)
-	}
-}
-
-func (b *Board) replace(mark *adminv1.SlowMark) {
-	if was := b.held.Swap(mark); MarkFromProto(was).Slow() != MarkFromProto(mark).Slow() {
-		for _, changed := range b.subscribers {
-			changed()
-		}
+		b.held.Store(nil)
 	}
 }

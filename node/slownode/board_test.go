@@ -1,15 +1,12 @@
 package slownode
 
 import (
-	"slices"
 	"testing"
 	"time"
 )
 
 func TestSL3_ABoardKeepsTheNewestMarkUntilItExpires(t *testing.T) {
 	var b Board
-	var seen []Cause
-	b.Subscribe(func() { seen = append(seen, b.Cause("a")) })
 	now, mark := time.Unix(0, 0), Mark{Node: "a", Cause: Disk}
 	b.Offer(mark.Proto(2), now)
 	b.Offer(mark.Proto(3), now.Add(pass))
@@ -18,7 +15,7 @@ func TestSL3_ABoardKeepsTheNewestMarkUntilItExpires(t *testing.T) {
 	if b.Expire(now.Add(heldFor)); b.Cause("a") != Disk || b.Cause("b") != "" {
 		t.Errorf("the board holds %v", b.Held())
 	}
-	if b.Expire(now.Add(heldFor + pass)); !slices.Equal(seen, []Cause{Disk, ""}) {
-		t.Errorf("the subscriber saw %q", seen)
+	if b.Expire(now.Add(heldFor + pass)); b.Held() != nil {
+		t.Errorf("the board still holds %v", b.Held())
 	}
 }

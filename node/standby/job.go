@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -35,7 +36,7 @@ type Options struct {
 	backupjob.Environment
 	Identifies bool // the node requires credentials, so it can enforce permissions
 	Map        func() *shardmap.Map
-	Hint       func(shardmap.ShardID) shardmap.LeaderHint
+	Leaders    *leadersearch.Tracker
 	Shard      func(shardmap.Slot) (Shard, bool)
 	Catalog    func() (catalog.Catalog, bool) // the local replica of the system shard
 	Controller backupjob.Controller
@@ -61,7 +62,7 @@ type Job struct {
 
 // New returns a job, which needs Run.
 func New(o Options) *Job {
-	return &Job{o: o, shards: shards{o.Map, o.Hint, o.Pool}, turn: make(chan struct{}, 1)}
+	return &Job{o: o, shards: shards{o.Map, o.Leaders, o.Pool}, turn: make(chan struct{}, 1)}
 }
 
 // Run works until ctx ends.

@@ -17,7 +17,7 @@ const batchBytes = 512 << 10
 // sender passes a round's operations for consecutive slots to their shards, one batch at a time. It must
 // be given all operations of a slot or none, because it numbers them.
 type sender struct {
-	route
+	shards
 	round    state.Round
 	at       state.ReplayPoint // the shards have everything before it
 	next     state.ReplayPoint // after the last operation that was added
@@ -32,7 +32,7 @@ type sender struct {
 // replay runs a round. It calls fill with a sender for each shard.
 func (s shards) replay(ctx context.Context, round state.Round, atOnce int, fill func(*sender) error) error {
 	return s.each(atOnce, func(slots shardmap.Arc) error {
-		to := &sender{route: route{shards: s}, round: round, at: state.ReplayPoint{Slot: slots.From}, end: slots.To}
+		to := &sender{shards: s, round: round, at: state.ReplayPoint{Slot: slots.From}, end: slots.To}
 		if err := fill(to); err != nil {
 			return err
 		}

@@ -9,7 +9,6 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/rangedelete"
 	"github.com/ringfort/ringfort/node/leadersearch"
@@ -27,7 +26,7 @@ const (
 // shards reaches the leaders of the data shards.
 type shards struct {
 	current func() *shardmap.Map
-	hint    func(shardmap.ShardID) shardmap.LeaderHint
+	leaders *leadersearch.Tracker
 	pool    *peers.Pool
 }
 
@@ -52,8 +51,8 @@ func (s shards) requireEmpty(ctx context.Context) error { return s.directAll(ctx
 
 func (s shards) directAll(ctx context.Context, siteSwitch []byte) error {
 	return s.each(shardsAtOnce, func(rest shardmap.Arc) error {
-		for r := (route{shards: s}); rest.From < rest.To; {
-			next, err := r.direct(ctx, &peerv1.DirectRequest{Slot: uint32(rest.From), SiteSwitch: siteSwitch})
+		for rest.From < rest.To {
+			next, err := s.direct(ctx, &peerv1.DirectRequest{Slot: uint32(rest.From), SiteSwitch: siteSwitch})
 			if err != nil {
 				return err
 			}
@@ -63,31 +62,18 @@ func (s shards) directAll(ctx context.Context, siteSwitch []byte) error {
 	})
 }
 
-// route remembers the node that has last answered, of which this one may have no hint.
-type route struct {
-	shards
-	leader shardmap.NodeID
-}
-
 // direct retries a request until the leader of its slot answers.
-func (r *route) direct(ctx context.Context, req *peerv1.DirectRequest) (state.ReplayPoint, error) {
-	req.ClusterId = r.current().ClusterID()
+func (s shards) direct(ctx context.Context, req *peerv1.DirectRequest) (state.ReplayPoint, error) {
+	req.ClusterId = s.current().ClusterID()
+	request := leadersearch.Request{Shard: leadersearch.OwnerOf(shardmap.Slot(req.Slot), s.current), Resend: true, RetryFor: retryFor}
+	var resp *peerv1.DirectResponse
 	var search leadersearch.Search
-	var refusal error // of the leader, which says more than those of its followers
-	for until := time.Now().Add(retryFor); ; r.leader = "" {
-		shard, _ := r.current().Lookup(shardmap.Slot(req.Slot))
-		if r.leader == "" {
-			r.leader = search.Next(r.hint(shard.Shard).Node, func() []shardmap.Replica { return shard.Replicas })
-		}
-		resp, err := peerv1.NewStandbyClient(r.pool.To(r.leader, search.Timeout(time.Now()), wire.Unsent)).Direct(ctx, req)
-		if err == nil || errors.Is(err, kverr.Conflict) {
-			return state.ReplayPoint{Slot: shardmap.Slot(resp.GetSlot()), Ops: resp.GetOps()}, err
-		}
-		if refusal == nil || !errors.Is(err, kverr.NotLeader) {
-			refusal = err
-		}
-		if time.Now().After(until) || clock.Sleep(ctx, search.Pause()) != nil {
-			return state.ReplayPoint{}, kverr.New(kverr.Unavailable, "shard %d is unavailable; see kvctl cluster status: %v", shard.Shard, refusal)
-		}
+	err := s.leaders.Call(ctx, request, func(ctx context.Context, node shardmap.NodeID) (err error) {
+		resp, err = peerv1.NewStandbyClient(s.pool.To(node, search.Timeout(time.Now()), wire.Unsent)).Direct(ctx, req)
+		return err
+	})
+	if err != nil && !errors.Is(err, kverr.Conflict) {
+		err = kverr.New(kverr.Unavailable, "shard %d is unavailable; see kvctl cluster status: %v", request.Shard().Shard, err)
 	}
+	return state.ReplayPoint{Slot: shardmap.Slot(resp.GetSlot()), Ops: resp.GetOps()}, err
 }

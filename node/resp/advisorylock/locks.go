@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -22,8 +23,9 @@ const (
 type Options struct {
 	Self shardmap.NodeID
 	// Host returns the node that keeps a lock, or "" if that is not known.
-	Host func(name []byte) shardmap.NodeID
-	Dial func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
+	Host    func(name []byte) shardmap.NodeID
+	Leaders *leadersearch.Tracker
+	Dial    func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
 }
 
 // Locks takes locks for this node, and keeps those that it hosts. It is safe for concurrent use.
@@ -53,6 +55,7 @@ func (ls *Locks) Acquire(name string) (release func()) {
 		defer cancel()
 		return ls.AcquireLocal(ctx, name, maxHold)
 	}
+	defer ls.opts.Leaders.Watch(leadersearch.Target{Node: host}, cancel)()
 	if conn, err := ls.opts.Dial(ctx, host); err == nil {
 		if call, err := peerv1.NewAdvisoryLocksClient(conn).Hold(ctx, &peerv1.HoldLockRequest{Name: []byte(name)}); err == nil {
 			_, _ = call.Recv() // the caller goes on in any case

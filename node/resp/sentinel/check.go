@@ -56,7 +56,7 @@ func (m *Monitor) check(ctx context.Context) {
 	}
 	m.initialize(ctx, v)
 	m.record(v, began, true)
-	m.replace(ctx, v, "the master is drained or cordoned", func(group int, old *peerv1.SentinelMaster) shardmap.NodeID {
+	m.replace(ctx, v, "the master is drained, cordoned or slow", func(group int, old *peerv1.SentinelMaster) shardmap.NodeID {
 		if v.resigns(nodeOf(old)) {
 			if next := v.choose(group, ""); !v.leaving(next) {
 				return next
@@ -92,7 +92,7 @@ func (m *Monitor) initialize(ctx context.Context, v view) {
 
 // look returns a recent view, and merges the states in it.
 func (m *Monitor) look(ctx context.Context) view {
-	v := view{m.opts.Topology(ctx), m.opts.Map(), m.opts.Self}
+	v := view{m.opts.Topology(ctx), m.opts.Map(), m.opts.Self, m.opts.Slow}
 	var states []*peerv1.SentinelState
 	for _, id := range v.peers() {
 		states = append(states, v.Reports[id].Sentinel)

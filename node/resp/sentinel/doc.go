@@ -9,7 +9,7 @@
 //
 //   - SN1 Nodes that have exchanged their tables name the same masters. A node that has not been in
 //     contact with the cluster recently names none.
-//   - SN2 A master changes only if it fails, stops, is drained or cordoned, or if an operator asks. Neither
+//   - SN2 A master changes only if it fails, stops, is drained, cordoned or slow, or if an operator asks. Neither
 //     one broken link nor a node that joins or returns changes it, unless the master has a loopback address
 //     and that node does not.
 //   - SN3 Each node announces a change for every name that was asked for, or else disconnects its

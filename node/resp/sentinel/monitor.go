@@ -20,6 +20,8 @@ const maxAge = 3 * time.Second
 type Options struct {
 	Self  shardmap.NodeID
 	Names []string // listed and announced besides DefaultName
+	// Slow reports whether a node is marked as slow. It may be nil.
+	Slow func(shardmap.NodeID) bool
 	// Ready reports whether this node is a member that may serve clients.
 	Ready    func() bool
 	Map      func() *shardmap.Map

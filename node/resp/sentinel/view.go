@@ -19,6 +19,7 @@ type view struct {
 	*topology.Topology
 	shards *shardmap.Map
 	self   shardmap.NodeID
+	slow   func(shardmap.NodeID) bool // may be nil
 }
 
 func (v view) reachesMostNodes() bool { return len(v.Reports) > len(v.shards.Nodes())/2 }
@@ -42,7 +43,7 @@ func servingAt(report *peerv1.LeadershipsResponse) string {
 
 func (v view) leaving(id shardmap.NodeID) bool {
 	node, member := v.shards.Node(id)
-	return !member || node.Draining || node.Cordoned()
+	return !member || node.Draining || node.Cordoned() || v.slow != nil && v.slow(id)
 }
 
 // onLoopback reports whether only clients on a node's own machine can reach its plain port.
@@ -51,7 +52,7 @@ func (v view) onLoopback(id shardmap.NodeID) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
-// resigns reports whether this node should move the clients of a master that is drained or cordoned. That
+// resigns reports whether this node should move the clients of a master that is drained, cordoned or slow. That
 // is left to the master if it can do it, so that a peer with an old map changes nothing.
 func (v view) resigns(id shardmap.NodeID) bool {
 	report := v.Reports[id]

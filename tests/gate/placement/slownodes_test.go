@@ -3,6 +3,7 @@ package placement
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -38,7 +40,17 @@ func startCountingMarks(t *testing.T, o nodetest.Options) (*nodetest.Cluster, *a
 	for _, s := range c.Servers {
 		s.SlowLog(healthySync)
 	}
-	c.Servers[2].Node().OnSlowChange(func() { changes.Add(1) })
+	var counting sync.WaitGroup
+	t.Cleanup(counting.Wait)
+	counting.Go(func() {
+		isSlow := func(s *nodetest.Server) bool { return c.Servers[2].Node().IsSlow(s.Node().Self().ID) }
+		for marked := -1; clock.Sleep(t.Context(), 100*time.Millisecond) == nil; {
+			if now := slices.IndexFunc(c.Servers, isSlow); now != marked {
+				marked = now
+				changes.Add(1)
+			}
+		}
+	})
 	return c, changes
 }
 

@@ -1,0 +1,79 @@
+package kvserver
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file forwards the operations of a stream whose client cannot reach their leader (ADR 0100).
+// They have been checked and admitted like all others. Each gets one attempt, since the client retries.
+
+// relay forwards those of a shard's operations that ask for it, and returns the others. Beyond the limit
+// of unary calls, they are redirected as usual.
+func (s *Server) relay(t *shardBatch, ops []int32, in requestBatch) (rest []int32) {
+	st, isStream := in.responder.(*stream)
+	if !isStream || s.opts.Peers == nil || !slices.ContainsFunc(ops, func(i int32) bool { return in.ops[i].Relay }) {
+		return ops
+	}
+	leader, known := t.group.Leader()
+	if !known || leader.Node == s.opts.Self {
+		return ops
+	}
+	for _, i := range ops {
+		op := in.ops[i]
+		if !op.Relay || s.enterRelay() != nil {
+			rest = append(rest, i)
+			continue
+		}
+		if op.Number != 0 && len(op.ClientId) == 0 { // the leader does not know this stream
+			op.ClientId, op.LowestOpen = in.caller.client[:], in.caller.lowestOpen
+		}
+		d := delivery{answers: make([]kvv1.Answer, 1), quota: t.quota, charge: requestBytes(op, in.estimate), reads: isRead(op)}
+		group := t.group
+		ctx, cancel := context.WithDeadline(st.rpc.Context(), in.deadline(op))
+		go func() { // Close waits for it as for any unary call
+			defer s.leaveUnary()
+			defer s.untilCut(cancel)()
+			a := &d.answers[0]
+			proto.Merge(a, s.relayTo(ctx, leader, op))
+			if record := group.Record(); a.Error == nil && record.ArcEpoch > op.ArcEpoch {
+				a.Record = wire.RecordToProto(record)
+			}
+			if op.WantLease { // the leader could not revoke it
+				a.LeaseResult = kvv1.LeaseResult_LEASE_RESULT_SHARD_CHANGING
+			}
+			st.outbox.usage.ChargeRewritten(int(a.RewrittenBytes), costOf(op).Renewal)
+			st.deliver(d)
+		}()
+	}
+	return rest
+}
+
+// enterRelay leaves half of the unary calls to the ports and peers, since one stream could take them all.
+func (s *Server) enterRelay() error {
+	s.mu.Lock()
+	crowded := s.mu.unary >= s.limits.MaxUnary/2
+	s.mu.Unlock()
+	if crowded {
+		return kverr.Overloaded
+	}
+	return s.enterUnary()
+}
+
+func (s *Server) relayTo(ctx context.Context, leader shardmap.LeaderHint, op *kvv1.Operation) *kvv1.Answer {
+	attempt, done := s.leaders.Attempt(ctx, leadersearch.Target{Node: leader.Node, Shard: leader.Shard, Repeatable: Repeatable(op)})
+	defer done()
+	if a := s.forwardTo(attempt, leader.Node, op); a != nil {
+		return a
+	}
+	err := kverr.New(kverr.NotLeader, "shard %d: the leader is node %s, which this node cannot reach", leader.Shard, leader.Node.Short())
+	return &kvv1.Answer{Id: op.Id, Error: s.failure(leader.Shard, err), Leader: wire.HintToProto(s.Leader(leader.Shard))}
+}

@@ -1,0 +1,108 @@
+package leadersearch
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// Options configure a Tracker. With none, it knows only the leaders that it is told.
+type Options struct {
+	// Local returns the leader that this node's replica follows, and false if there is no replica.
+	Local func(shardmap.ShardID) (shardmap.LeaderHint, bool)
+	// Learned is called with each new hint. It must not block.
+	Learned func(shardmap.LeaderHint)
+	// Ask returns the leaderships of a node. It needs Replicas and ElectionTimeout.
+	Ask             func(context.Context, shardmap.NodeID) ([]shardmap.LeaderHint, error)
+	Replicas        func(shardmap.ShardID) []shardmap.Replica
+	ElectionTimeout func() time.Duration
+}
+
+// Tracker knows the leaders of shards and which nodes are silent. It is safe for concurrent use.
+type Tracker struct {
+	opts    Options
+	life    context.Context
+	stop    context.CancelFunc
+	running sync.WaitGroup
+	wake    chan struct{} // capacity 1: the watches need a look
+
+	hintsMu sync.Mutex
+	hints   map[shardmap.ShardID]shardmap.LeaderHint // of all shards that there ever were
+	changed chan struct{}                            // closed and replaced at each new hint
+
+	mu       sync.Mutex
+	watches  map[*watch]struct{}
+	timedOut map[Target]time.Time // when an attempt has last run out of time
+	probes   map[shardmap.NodeID]*probe
+	looping  bool
+	resting  bool // the loop waits for longer than checkEvery
+}
+
+// NewTracker returns a tracker that must be closed.
+func NewTracker(opts Options) *Tracker {
+	if opts.Local == nil {
+		opts.Local = func(shardmap.ShardID) (shardmap.LeaderHint, bool) { return shardmap.LeaderHint{}, false }
+	}
+	t := &Tracker{
+		opts: opts, wake: make(chan struct{}, 1), hints: make(map[shardmap.ShardID]shardmap.LeaderHint), changed: make(chan struct{}),
+		watches: make(map[*watch]struct{}), timedOut: make(map[Target]time.Time), probes: make(map[shardmap.NodeID]*probe),
+	}
+	t.life, t.stop = context.WithCancel(context.Background())
+	return t
+}
+
+// Close waits for the goroutines. Later attempts end only with their contexts.
+func (t *Tracker) Close() {
+	t.mu.Lock()
+	t.stop()
+	t.mu.Unlock()
+	t.running.Wait()
+}
+
+// Newer reports whether a says more than b: it names a node, in a later term. A term has one leader, so
+// equal terms say the same.
+func Newer(a, b shardmap.LeaderHint) bool {
+	return a.Node != "" && (b.Node == "" || a.Term > b.Term)
+}
+
+// Learn takes in a hint. It does not block.
+func (t *Tracker) Learn(h shardmap.LeaderHint) {
+	t.hintsMu.Lock()
+	if !Newer(h, t.hints[h.Shard]) {
+		t.hintsMu.Unlock()
+		return
+	}
+	t.hints[h.Shard] = h
+	close(t.changed)
+	t.changed = make(chan struct{})
+	t.hintsMu.Unlock()
+	wake.Up(t.wake)
+	if t.opts.Learned != nil {
+		t.opts.Learned(h)
+	}
+}
+
+// Leader returns the newest hint for a shard. Its Node is empty if there is none.
+func (t *Tracker) Leader(shard shardmap.ShardID) shardmap.LeaderHint {
+	hint := t.learned(shard)
+	if own, _ := t.opts.Local(shard); Newer(own, hint) {
+		return own
+	}
+	return hint
+}
+
+func (t *Tracker) learned(shard shardmap.ShardID) shardmap.LeaderHint {
+	t.hintsMu.Lock()
+	defer t.hintsMu.Unlock()
+	return t.hints[shard]
+}
+
+// Changed returns a channel that is closed when the tracker next learns of a leader.
+func (t *Tracker) Changed() <-chan struct{} {
+	t.hintsMu.Lock()
+	defer t.hintsMu.Unlock()
+	return t.changed
+}
