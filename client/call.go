@@ -9,6 +9,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/client/internal/fence"
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/readcache"
 	"github.com/ringfort/ringfort/internal/database"
@@ -52,8 +53,9 @@ type call struct {
 	leasePrefix              *leasing.Prefix // not nil if the read asks for a cache lease
 	leaseResult              LeaseResult
 
-	multiSlot bool // txn has keys in several slots; key is one of the lowest slot
-	readOnly  bool // txn changes nothing, so it needs no request id and is never in doubt
+	multiSlot bool          // txn has keys in several slots; key is one of the lowest slot
+	window    *fence.Window // of a lock that guards it
+	readOnly  bool          // txn changes nothing, so it needs no request id and is never in doubt
 
 	// Identity of a numbered write, set when it is put into a frame. notAfter
 	// stays the same for all attempts under one number: with a later one on a
@@ -75,6 +77,7 @@ type call struct {
 	backoffs         int     // waits so far
 	refusals         int     // refusals in a row that the same node would repeat
 	nextReplica      int     // rotates through the replicas
+	stream           bool    // it only stands for a scan, check or hold, which followers serve too
 	avoid            *conn   // who refused or failed last
 	unreachableSince instant // since when no node can be reached; 0: one can
 	waiting          bool    // until wake
@@ -109,6 +112,7 @@ type attempt struct {
 	arcEpoch uint64
 	route    *route
 	leader   *leaderHint // the hint that it followed, if any
+	relay    bool        // the leader is out of reach, so a follower should serve or forward it
 
 	stage      stage
 	id         uint64        // on the stream, when sent

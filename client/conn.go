@@ -8,21 +8,18 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
-	// attemptTimeout is how long the client waits for a node that says nothing at all
-	// before it asks another replica. It catches nodes that are stopped or cut off without
-	// their connections breaking.
+	// attemptTimeout is how long the client waits for a node that answers no call before it asks
+	// another replica. The health record finds most such nodes sooner.
 	attemptTimeout = 2 * time.Second
 	// connectTimeout is how long an attempt waits for a connection.
 	connectTimeout = 500 * time.Millisecond
-	// suspectFor is how long a node that did not answer an attempt in time is passed over,
-	// unless it answers something earlier.
-	suspectFor = time.Second
 )
 
 // phase is the state of a connection.
@@ -45,7 +42,7 @@ var (
 )
 
 // conn is the client's one connection to one node: queued calls, a stream, and the calls
-// sent on it. Its goroutines are run, which connects and then reads, and write. A call
+// sent on it. Its goroutines are run, which connects and then reads, write and checkHealth. A call
 // given to submit comes back to its driver exactly once: through the driver's channel, or
 // from withdraw or checkTimeout.
 type conn struct {
@@ -56,15 +53,13 @@ type conn struct {
 	kick     chan struct{}   // wakes write
 	ctx      context.Context // ends with the connection, never carries a call's
 	cancel   context.CancelFunc
+	health   *health.Record
 
 	// For readers without the lock; written under it.
-	phase        atomic.Int32
-	failed       atomic.Int32                    // tries in a row that came to nothing
-	suspectUntil atomic.Int64                    // instant
-	shunnedUntil atomic.Int64                    // instant; until then, scans prefer other nodes
-	known        atomic.Pointer[shardmap.NodeID] // node, once it has answered
-	streams      atomic.Int32                    // scans and watches that are open
-	readLatency  atomic.Int64                    // running mean for reads, in ns; 0: none yet
+	phase   atomic.Int32
+	failed  atomic.Int32                    // tries in a row that came to nothing
+	known   atomic.Pointer[shardmap.NodeID] // node, once it has answered
+	streams atomic.Int32                    // scans and watches that are open
 
 	mu         sync.Mutex
 	node       shardmap.NodeID // who answered; empty before the first hello
@@ -79,7 +74,8 @@ type conn struct {
 	session    *clientSession
 	held       *leasing.Held // the cache leases of the current stream; nil without WithLeases
 	maxFrame   int
-	lastHeard  instant
+	lastHeard  instant                 // apart from the answers to pings
+	ping       bool                    // one is to be sent
 	service    *services               // for scans and watches; valid while ready
 	changed    chan struct{}           // closed when the phase changes
 	routes     routeRequests           // of the current stream
@@ -92,7 +88,7 @@ func newConn(c *Client, expect shardmap.NodeID, address string) *conn {
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &conn{
 		client: c, seed: expect == "", endpoint: address, expect: expect, node: expect, addresses: []string{address},
-		kick: make(chan struct{}, 1), ctx: ctx, cancel: cancel,
+		kick: make(chan struct{}, 1), ctx: ctx, cancel: cancel, health: health.NewRecord(),
 		pending: make(map[uint64]*call), maxFrame: defaultMaxFrame, changed: make(chan struct{}),
 	}
 	n.queue.init()
@@ -110,9 +106,6 @@ func (n *conn) inPhase(p phase) bool { return phase(n.phase.Load()) == p }
 
 // open reports whether the connection takes calls.
 func (n *conn) open() bool { return phase(n.phase.Load()) <= phaseReady }
-
-// usable reports whether it takes calls and is expected to answer.
-func (n *conn) usable(now instant) bool { return n.open() && instant(n.suspectUntil.Load()) <= now }
 
 // start connects unless somebody has already, and returns when that began.
 func (n *conn) start() instant {
@@ -221,6 +214,7 @@ func (n *conn) submit(batch *callQueue, now instant) error {
 	if !n.open() {
 		return n.cause
 	}
+	n.health.Expect(now)
 	var l *shardQueue
 	for c := batch.pop(); c != nil; c = batch.pop() {
 		c.try.stage, c.try.at = stageQueued, now
@@ -289,7 +283,7 @@ func (n *conn) checkTimeout(c *call, now instant) (over bool, next instant, ok b
 		return false, due, true
 	}
 	if n.lastHeard <= c.try.at {
-		n.suspectUntil.Store(int64(now + suspectFor))
+		n.health.TimedOut(now)
 	}
 	c.timeouts++
 	was, _ := n.takeBackLocked(c)
@@ -306,12 +300,18 @@ func (n *conn) checkTimeout(c *call, now instant) (over bool, next instant, ok b
 // recall takes back the attempts for a shard whose leader is elsewhere by now, so that they
 // need not wait for a node that may never answer.
 func (n *conn) recall(shard shardmap.ShardID) {
+	n.recallIf(errLeaderMoved, func(c *call) bool { return c.try.shard == shard && c.replicas == replicaLeader })
+}
+
+// recallIf takes back the chosen attempts, except for sent writes that must not be repeated. chosen runs
+// under the connection's lock.
+func (n *conn) recallIf(cause error, chosen func(*call) bool) {
 	n.mu.Lock()
 	var out endedCalls
-	if l := n.queue.byShard[shard]; l != nil {
+	for _, l := range n.queue.byShard {
 		for c := l.calls.head; c != nil; {
 			next := c.try.next
-			if c.replicas == replicaLeader {
+			if chosen(c) {
 				n.queue.remove(c)
 				out.add(c, eventRerouted, nil)
 			}
@@ -319,9 +319,9 @@ func (n *conn) recall(shard shardmap.ShardID) {
 		}
 	}
 	for _, c := range n.pending {
-		if c.try.shard == shard && c.replicas == replicaLeader && !(c.identity == identityNone && c.hasEffect()) {
+		if !(c.identity == identityNone && c.hasEffect()) && chosen(c) {
 			n.removePendingLocked(c)
-			out.add(c, eventUnanswered, errLeaderMoved)
+			out.add(c, eventUnanswered, cause)
 		}
 	}
 	n.wakeWriterLocked()

@@ -135,6 +135,7 @@ func (n *conn) rest() bool {
 		return false
 	}
 	n.service, n.held = nil, nil
+	n.health.Forget()
 	n.enterLocked(phaseIdle)
 	return true
 }

@@ -48,6 +48,7 @@ type connQueue struct {
 	queued       int         // calls that wait
 	sent         int         // calls in flight
 	bytes        int         // of those
+	requestBytes int         // of their keys and values
 	readEstimate int         // expected bytes of the next read's answer
 }
 
@@ -132,9 +133,11 @@ func (q *connQueue) rotate(s *shardQueue) {
 	}
 }
 
+func (c *call) requestBytes() int { return len(c.key) + len(c.value) + c.txnBytes }
+
 // cost is how much of the bounds a call will take.
 func (q *connQueue) cost(c *call) int {
-	cost := callOverhead + len(c.key) + len(c.value) + c.txnBytes
+	cost := callOverhead + c.requestBytes()
 	if !c.isWrite() {
 		cost += q.readEstimate
 	}
@@ -160,6 +163,7 @@ func (q *connQueue) addInFlight(c *call, cost int) {
 	s.bytes += cost
 	q.sent++
 	q.bytes += cost
+	q.requestBytes += c.requestBytes()
 }
 
 // removeInFlight counts a call out that is not in flight any more.
@@ -169,6 +173,7 @@ func (q *connQueue) removeInFlight(c *call) {
 	s.bytes -= c.try.cost
 	q.sent--
 	q.bytes -= c.try.cost
+	q.requestBytes -= c.requestBytes()
 }
 
 // noteValueSize updates readEstimate with the largest value of a frame.
@@ -189,7 +194,7 @@ const (
 )
 
 // frameCost is an upper bound of a call's bytes in a frame.
-func frameCost(c *call) int { return operationOverhead + len(c.key) + len(c.value) + c.txnBytes }
+func frameCost(c *call) int { return operationOverhead + c.requestBytes() }
 
 // frameParts is how many parts a call has in a frame.
 func frameParts(c *call) int {
@@ -214,8 +219,15 @@ func (n *conn) nextFrame() *kvv1.ClientFrame {
 	defer n.mu.Unlock()
 	if n.held != nil { // first and in any phase, since writers are waiting for these
 		if updates := n.held.TakeUpdates(); len(updates) > 0 {
+			if n.held.Any() { // renewals are answered
+				n.health.Expect(n.client.now())
+			}
 			return &kvv1.ClientFrame{Leases: updates}
 		}
+	}
+	if n.ping {
+		n.ping = false
+		return &kvv1.ClientFrame{Ping: true}
 	}
 	if frame := n.routes.nextFrame(); frame != nil {
 		return frame
@@ -305,6 +317,7 @@ func (b *frameBuilder) add(i int, c *call, own *clientSession) *kvv1.Operation {
 	}
 	op.Key = b.copy(c.key)
 	op.Shard, op.ArcEpoch = uint64(c.try.shard), c.try.arcEpoch
+	op.Relay = c.try.relay
 	op.TimeLeftUs = max(1, micros(c.deadline-b.now)) // 0 would mean the node's default
 	if c.explanation != nil {
 		askForTiming(op)

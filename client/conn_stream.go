@@ -109,10 +109,14 @@ func (n *conn) run() {
 // serveStream connects, serves the stream until it ends, and says whether hellos were
 // exchanged.
 func (n *conn) serveStream(helloLimit time.Duration) (reached bool, err error) {
+	var checks sync.WaitGroup
+	defer checks.Wait()
 	ctx, cancel := context.WithCancelCause(n.ctx)
 	defer cancel(nil)
+	n.health.Dialing(n.client.now(), n.client.topology.usualRoundTrip())
+	checks.Go(func() { n.checkHealth(ctx) })
 	address := n.nextAddress()
-	cc, err := n.client.dial(address)
+	cc, err := n.dial(address)
 	if err != nil {
 		return false, err
 	}
@@ -139,12 +143,15 @@ func (n *conn) serveStream(helloLimit time.Duration) (reached bool, err error) {
 		<-ctx.Done() // the timer has fired, and its cause is about to be set
 		return false, streamEndError(ctx, address, ctx.Err())
 	}
-	if err := n.checkHello(address, first); err != nil {
+	n.noteHealth(first)
+	moved, err := n.checkHello(address, first)
+	if err != nil {
 		return false, err
 	}
 	n.client.counters.connections.Add(1)
 	defer n.client.counters.connections.Add(-1)
 	n.ready(first.GetHello(), session, service, cancel)
+	recallMoved(moved)
 
 	var writers sync.WaitGroup
 	writers.Go(func() { n.write(ctx, st) })
@@ -154,6 +161,9 @@ func (n *conn) serveStream(helloLimit time.Duration) (reached bool, err error) {
 	err = n.read(st)
 	cancel(nil)
 	writers.Wait()
+	n.mu.Lock()
+	n.routes = routeRequests{}
+	n.mu.Unlock()
 	return true, streamEndError(ctx, address, err)
 }
 
@@ -185,24 +195,17 @@ func (n *conn) ready(h *kvv1.ServerHello, session *clientSession, service *servi
 		n.maxFrame = int(m)
 	}
 	n.lastHeard, n.usedAt = now, now
-	n.suspectUntil.Store(0)
 	n.failed.Store(0)
 	n.writerIdle = false
 	if !n.inPhase(phaseClosed) {
 		n.enterLocked(phaseReady)
 	}
-	// Calls that came before there was a map can now go to the right node.
-	var out endedCalls
-	for c := n.queue.forShard(0).calls.head; c != nil; {
-		next := c.try.next
-		if n.client.topology.knows(c.slot) {
-			n.queue.remove(c)
-			out.add(c, eventRerouted, nil)
-		}
-		c = next
-	}
 	n.mu.Unlock()
-	out.deliver()
+	// Calls that came before there was a map can now go to the right node.
+	t := &n.client.topology
+	for _, waitedFor := range t.where(func(other *conn) bool { return other == n || other.inPhase(phaseConnecting) }) {
+		waitedFor.recallIf(nil, func(c *call) bool { return c.try.stage == stageQueued && c.try.shard == 0 && t.knows(c.slot) })
+	}
 	n.client.reached()
 }
 
@@ -264,14 +267,15 @@ func streamEndError(ctx context.Context, address string, err error) error {
 }
 
 // dial prepares a connection; it is made by the first stream.
-func (c *Client) dial(address string) (*grpc.ClientConn, error) {
+func (n *conn) dial(address string) (*grpc.ClientConn, error) {
+	c := n.client
 	token, err := wire.WithToken(c.cfg.accessToken, address, c.cfg.credentials)
 	if err != nil {
 		return nil, err
 	}
 	opts := []grpc.DialOption{
 		token,
-		grpc.WithTransportCredentials(c.cfg.credentials),
+		grpc.WithTransportCredentials(n.credentials()),
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithWriteBufferSize(writeBufferBytes),
@@ -309,44 +313,47 @@ func (c *Client) hello(n *conn, session *clientSession) *kvv1.ClientHello {
 }
 
 // checkHello checks the node's hello, and takes over what came with it.
-func (n *conn) checkHello(address string, f *kvv1.ServerFrame) error {
+func (n *conn) checkHello(address string, f *kvv1.ServerFrame) ([]leaderMove, error) {
 	h := f.GetHello()
 	if h == nil {
-		return kverr.New(kverr.Format, "node at %s: its first frame is not a handshake response", address)
+		return nil, kverr.New(kverr.Format, "node at %s: its first frame is not a handshake response", address)
 	}
 	if h.GetFormat() != wireFormat {
-		return kverr.New(kverr.Format, "node at %s uses wire format %d, but this client uses %d: use a compatible client version",
+		return nil, kverr.New(kverr.Format, "node at %s uses wire format %d, but this client uses %d: use a compatible client version",
 			address, h.GetFormat(), wireFormat)
 	}
 	node := shardmap.NodeID(h.GetNodeId())
 	if !node.Valid() {
-		return kverr.New(kverr.Format, "node at %s: %.60q is not a node id", address, h.GetNodeId())
+		return nil, kverr.New(kverr.Format, "node at %s: %.60q is not a node id", address, h.GetNodeId())
 	}
 	if n.expect != "" && node != n.expect {
-		return kverr.New(kverr.Unavailable, "node at %s has id %s, expected %s", address, node.Short(), n.expect.Short())
+		return nil, kverr.New(kverr.Unavailable, "node at %s has id %s, expected %s", address, node.Short(), n.expect.Short())
 	}
 	n.client.shardTime.hello(node, h.GetNowUs())
 	n.client.limits.adopt(h)
 	if err := n.client.topology.acceptHello(n, f); err != nil {
-		return err
+		return nil, err
 	}
-	n.mu.Lock()
-	n.routes = routeRequests{}
-	n.mu.Unlock()
-	n.updateTopology(f)
-	return nil
+	return n.updateTopology(f), nil
 }
 
 // handleFrame takes in one frame: first what it says of the cluster, so that a refused call
 // finds its way at once, then the answers. At last it recalls the calls of shards that this
 // or another node does not lead any more.
 func (n *conn) handleFrame(f *kvv1.ServerFrame) {
+	n.noteHealth(f)
 	moved := n.updateTopology(f)
 	if f.GetGoingAway() {
 		n.moveTo(phaseLeaving, errLeaving, eventRerouted, false)
 	}
 	n.handleLeaseNotices(f.GetLeases())
-	n.handleAnswers(f.GetAnswers())
+	if f.GetHealth() == nil || len(f.GetAnswers()) > 0 {
+		n.handleAnswers(f.GetAnswers())
+	}
+	recallMoved(moved)
+}
+
+func recallMoved(moved []leaderMove) {
 	for _, m := range moved {
 		m.from.recall(m.shard)
 	}
@@ -382,7 +389,6 @@ func (n *conn) handleAnswers(answers []*kvv1.Answer) {
 	n.mu.Lock()
 	now := n.client.now()
 	n.lastHeard = now
-	n.suspectUntil.Store(0)
 	reads, largest := false, 0
 	for _, a := range answers {
 		version = max(version, a.GetShardVersion(), a.GetVersion())
@@ -410,20 +416,9 @@ func (n *conn) handleAnswers(answers []*kvv1.Answer) {
 		n.wakeWriterLocked()
 	}
 	n.mu.Unlock()
-	n.recordLatency(pace)
+	if pace > 0 {
+		n.health.ReadTook(pace)
+	}
 	n.client.shardTime.saw(version)
 	out.deliver()
-}
-
-// recordLatency takes one read's time to answer into the mean; 0 is none. Only run calls
-// it.
-func (n *conn) recordLatency(d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	const weight = 8
-	if mean := n.readLatency.Load(); mean != 0 {
-		d = time.Duration(mean + (int64(d)-mean)/weight)
-	}
-	n.readLatency.Store(max(1, int64(d)))
 }

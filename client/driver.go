@@ -91,6 +91,10 @@ func (d *driver) release(err *error) {
 func (d *driver) run(ctx context.Context) {
 	d.checkSessions(ctx)
 	d.checkSizes(ctx)
+	if len(d.calls) == 1 && d.calls[0].window != nil {
+		leave := d.enterWindow(ctx, d.calls[0])
+		defer leave()
+	}
 	d.begin(ctx)
 	for d.dispatch(); d.open > 0; d.dispatch() {
 		// The connections themselves end what is under way when the client closes.
@@ -262,6 +266,7 @@ func (d *driver) timerFired() {
 func (d *driver) followLeaders() (any bool) {
 	for _, c := range d.calls {
 		if c.waiting && !c.patient && !c.finished && d.client.topology.leaderTerm(c.slot) > c.leaderTerm {
+			c.backoffs = 0 // the new leader will be ready in a moment
 			c.waiting = false
 			d.waiting--
 			d.runnable = append(d.runnable, c)
@@ -344,6 +349,7 @@ func (d *driver) abandon(cause error) {
 			c.live = false
 			d.live--
 			c.inDoubt = c.inDoubt || c.hasEffect() && was == stageSent
+			c.explainTimeout(d.client.now())
 		}
 	}
 	for d.live > 0 {

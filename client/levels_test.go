@@ -163,7 +163,7 @@ func TestP11_NearestFallsBackToTheLeader(t *testing.T) {
 				n.script(func(*fakeSession, *kvv1.Operation) *kvv1.Answer { return nil })
 			}
 		}
-		c.topology.lookup(slotOf("a")).likelyLeader().readLatency.Store(int64(time.Second))
+		c.topology.lookup(slotOf("a")).likelyLeader().health.ReadTook(8 * time.Second)
 		if _, err := c.Get(t.Context(), "a", Nearest()); !errors.Is(err, ErrNotFound) {
 			t.Error(err)
 		}

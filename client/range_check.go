@@ -6,6 +6,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -66,12 +67,14 @@ func (c *Client) checkRanges(ctx context.Context, v verb, ranges ...*kvv1.KeyRan
 		if err != nil {
 			return nil, err
 		}
-		if p := &retry.probe; p.attempts == 0 && p.avoid == nil && p.try.conn.shunned(c.now()) {
+		if p := &retry.probe; p.attempts == 0 && p.avoid == nil && p.try.conn.grade(c.now()) != health.Good {
 			p.avoid = p.try.conn // the scan has just waited for this node in vain
 			continue
 		}
 		attempt, cancel := context.WithTimeout(ctx, scanIdleTimeout)
+		stay := retry.leaveIfTroubled(func(error) { cancel() })
 		response, err := kvv1.NewChecksClient(service.channel).Check(attempt, &kvv1.CheckRequest{Ranges: ranges})
+		err = stay(err)
 		cancel()
 		switch {
 		case err != nil:
@@ -108,11 +111,13 @@ func (c *Client) requestHold(ctx context.Context, v verb, req *kvv1.HoldRequest)
 			if err != nil {
 				return
 			}
-			stream, err := kvv1.NewChecksClient(service.channel).Hold(ctx, req)
+			attempt, leave := context.WithCancelCause(ctx) // a granted hold lasts until ctx ends
+			stay := retry.leaveIfTroubled(leave)
+			stream, err := kvv1.NewChecksClient(service.channel).Hold(attempt, req)
 			if err == nil {
 				_, err = stream.Recv()
 			}
-			if err == nil || retry.afterFailure(ctx, streamError(err)) != nil {
+			if err = stay(err); err == nil || retry.afterFailure(ctx, streamError(err)) != nil {
 				return
 			}
 		}

@@ -73,6 +73,9 @@ func (k *keeper) renewAll() {
 			}
 			state := nodes[n]
 			k.workers.Go(func() { k.renew(n, request, state, interval) })
+			if via := k.relayFor(n, requests); via != nil {
+				k.workers.Go(func() { k.relay(via, n, request, state, interval) })
+			}
 		}
 		select {
 		case <-time.After(interval):
@@ -153,7 +156,9 @@ func (k *keeper) renew(n *conn, request *kvv1.KeepAliveRequest, state *renewal, 
 	before := k.changes
 	k.mu.Unlock()
 	sent := k.client.now()
+	stop := n.health.Await(sent, func() { wake.Up(k.hurry) }) // the next round relays it
 	service, response, err := k.keepAlive(n, request, interval)
+	stop(err == nil)
 	if refusedAccess(err) {
 		k.refused(err)
 	}

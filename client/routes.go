@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -47,6 +48,7 @@ func (t *topology) knows(s shardmap.Slot) bool { return t.lookup(s) != nil }
 func (t *topology) pick(c *call, now instant) *conn {
 	r := t.lookup(c.slot)
 	c.try.route, c.try.leader, c.try.shard, c.try.arcEpoch = r, nil, 0, 0
+	c.try.relay = false
 	if r == nil {
 		return t.pickAny(c, now)
 	}
@@ -57,10 +59,17 @@ func (t *topology) pick(c *call, now instant) *conn {
 		}
 	}
 	c.try.leader = r.leader.Load()
-	if l := c.try.leader; l != nil && l.conn != nil && l.conn != c.avoid && l.conn.usable(now) {
-		return l.conn
+	if l := c.try.leader; l != nil && l.conn != nil {
+		grade := l.conn.grade(now)
+		if grade == health.Degraded || grade == health.Suspect || grade == health.Silent && c.stream {
+			r.followElsewhere(l.conn) // a relayed call does that by itself
+		}
+		c.try.relay = grade == health.Silent || c.stream && !acceptable(grade, c.backoffs)
+		if !c.try.relay && l.conn != c.avoid {
+			return l.conn
+		}
 	}
-	if n := r.recent.Load(); n != nil && n != c.avoid && n.usable(now) {
+	if n := r.recent.Load(); n != nil && n != c.avoid && n.healthy(now) {
 		return n
 	}
 	if n := choose(r.conns, c, now); n != nil {
@@ -69,13 +78,22 @@ func (t *topology) pick(c *call, now instant) *conn {
 	return t.pickAny(c, now)
 }
 
+// choosyBackoffs is how often a call pauses before it settles for a degraded node, which may be the
+// only one that can serve it.
+const choosyBackoffs = 6
+
+// acceptable reports whether a request that has a choice may go to a node of some grade.
+func acceptable(grade health.Grade, backoffs int) bool {
+	return grade < health.Degraded || grade == health.Degraded && backoffs >= choosyBackoffs
+}
+
 // choose goes through the nodes from where the call stopped last. A call's first attempt
 // goes to a node that is connected already, if there is one. Later ones must not, or a
 // replica that nobody is connected to would never be asked.
 func choose(nodes []*conn, c *call, now instant) *conn {
 	if c.attempts == 0 {
 		for _, n := range nodes {
-			if n.inPhase(phaseReady) && n.usable(now) && n != c.avoid {
+			if n.inPhase(phaseReady) && n.healthy(now) && n != c.avoid {
 				return n
 			}
 		}
@@ -86,9 +104,9 @@ func choose(nodes []*conn, c *call, now instant) *conn {
 		c.nextReplica++
 		switch {
 		case !n.open():
-		case n.usable(now) && n != c.avoid:
+		case acceptable(n.grade(now), c.backoffs) && n != c.avoid:
 			return n
-		case second == nil:
+		case second == nil || n.usable(now) && n != c.avoid:
 			second = n
 		}
 	}
@@ -100,7 +118,7 @@ func choose(nodes []*conn, c *call, now instant) *conn {
 func (t *topology) pickAny(c *call, now instant) *conn {
 	all := *t.all.Load()
 	for _, n := range all {
-		if n.inPhase(phaseReady) && n.usable(now) && n != c.avoid {
+		if n.inPhase(phaseReady) && n.healthy(now) && n != c.avoid {
 			return n
 		}
 	}
@@ -140,11 +158,14 @@ func (r *route) replicas() []*conn {
 }
 
 // candidates is the number of nodes that could serve the slot.
-func (t *topology) candidates(s shardmap.Slot) int {
-	if r := t.lookup(s); r != nil {
-		return len(r.conns)
+func (t *topology) candidates(s shardmap.Slot) int { return len(t.alternatives(t.lookup(s))) }
+
+// alternatives are the nodes that could serve a route, or all if it is nil. It takes no lock.
+func (t *topology) alternatives(r *route) []*conn {
+	if r != nil {
+		return r.conns
 	}
-	return len(*t.all.Load())
+	return *t.all.Load()
 }
 
 // exploreEach: one in so many reads that want the nearest replica asks another
@@ -175,7 +196,7 @@ func (t *topology) pickReplica(r *route, c *call, now instant) *conn {
 	var room [8]*conn
 	fit := room[:0]
 	for _, n := range r.conns {
-		if n != leader && n != c.avoid && n.usable(now) {
+		if n != leader && n != c.avoid && n.healthy(now) {
 			fit = append(fit, n)
 		}
 	}
@@ -185,7 +206,7 @@ func (t *topology) pickReplica(r *route, c *call, now instant) *conn {
 	best := fit[c.nextReplica%len(fit)]
 	if c.replicas == replicaNearest && c.nextReplica%exploreEach != 0 {
 		for _, n := range fit { // 0, for one that was never asked, is the fastest of all
-			if n.readLatency.Load() < best.readLatency.Load() {
+			if n.health.ReadLatency() < best.health.ReadLatency() {
 				best = n
 			}
 		}

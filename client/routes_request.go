@@ -5,6 +5,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -79,7 +80,7 @@ func (t *topology) refreshMap() {
 	if now < instant(due) || !t.nextRefresh.CompareAndSwap(due, int64(now+refreshMapEvery)) {
 		return
 	}
-	ready := t.where(func(n *conn) bool { return n.inPhase(phaseReady) && n.usable(now) })
+	ready := t.where(func(n *conn) bool { return n.inPhase(phaseReady) && n.grade(now) < health.Suspect })
 	for len(ready) > 0 {
 		i := int(t.client.random.below(uint64(len(ready))))
 		if ready[i].requestMap() {
@@ -100,7 +101,7 @@ func (t *topology) where(condition func(*conn) bool) (conns []*conn) {
 }
 
 // followIfSlow asks the other replicas to report a new leader for a call that has waited for some
-// time. A leader that hangs cannot say that it has been replaced.
+// time. A leader that answers pings may still be cut off from its followers.
 func (d *driver) followIfSlow(c *call, now instant) {
 	if c.replicas != replicaLeader || now-d.began < connectTimeout {
 		return
@@ -112,11 +113,21 @@ func (d *driver) followIfSlow(c *call, now instant) {
 	}
 }
 
+// followElsewhere asks the other replicas to report a new leader, and connects to them if necessary.
+func (r *route) followElsewhere(leader *conn) {
+	for _, n := range r.conns {
+		if n != leader && n.open() {
+			n.start()
+			n.follow(r.record.Shard)
+		}
+	}
+}
+
 func (n *conn) follow(shard shardmap.ShardID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := &n.routes
-	if !r.served || r.followed[shard] {
+	if !r.served && n.inPhase(phaseReady) || r.followed[shard] {
 		return
 	}
 	if r.followed == nil {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -13,8 +14,6 @@ import (
 const (
 	// maxCovers bounds how many equivalent choices of nodes a client keeps and uses in turn.
 	maxCovers = 8
-	// shunFor is how long scans prefer other nodes to one that has failed or refused a scan.
-	shunFor = 5 * time.Second
 	// maxParallel bounds the nodes of a parallel scan. All their streams must be able to stay open.
 	maxParallel = 16
 )
@@ -154,10 +153,10 @@ func (t *topology) coverSlots(slots []shardmap.Arc, prefer replicas, tried []*co
 		}
 	}
 	usable := func(r *route, n *conn) bool {
-		return n.usable(now) && !slices.Contains(tried, n) && (prefer != replicaFollower || n != r.likelyLeader())
+		return n.healthy(now) && !slices.Contains(tried, n) && (prefer != replicaFollower || n != r.likelyLeader())
 	}
 	spans := l.within(slots)
-	shares := cover(spans, nil, func(r *route, n *conn) bool { return usable(r, n) && !n.shunned(now) })
+	shares := cover(spans, nil, func(r *route, n *conn) bool { return usable(r, n) && n.grade(now) == health.Good })
 	if shares[len(shares)-1].node == nil {
 		shares = cover(spans, nil, usable)
 	}
@@ -168,7 +167,7 @@ func (t *topology) coverSlots(slots []shardmap.Arc, prefer replicas, tried []*co
 func (t *topology) coverByLeaders(slots []shardmap.Arc) []share {
 	now := t.client.now()
 	shares := cover(t.currentLayout().within(slots), nil, func(r *route, n *conn) bool {
-		return n == r.likelyLeader() && n.usable(now) && !n.shunned(now)
+		return n == r.likelyLeader() && n.grade(now) == health.Good
 	})
 	if len(shares) > maxParallel || shares[len(shares)-1].node == nil {
 		return t.coverSlots(slots, replicaLeader, nil)
@@ -189,7 +188,7 @@ func (t *topology) nextCover(covers [][]share, prefer replicas, now instant) (be
 			if n != nil && n.inPhase(phaseIdle) && frequent {
 				n.start()
 			}
-			healthy = healthy && n != nil && n.inPhase(phaseReady) && n.usable(now) && !n.shunned(now)
+			healthy = healthy && n != nil && n.inPhase(phaseReady) && n.grade(now) == health.Good
 		}
 		switch {
 		case !healthy:
@@ -203,16 +202,12 @@ func (t *topology) nextCover(covers [][]share, prefer replicas, now instant) (be
 }
 
 // slowest returns the highest read latency among the nodes.
-func slowest(shares []share) (latency int64) {
+func slowest(shares []share) (latency time.Duration) {
 	for _, sh := range shares {
-		latency = max(latency, sh.node.readLatency.Load())
+		latency = max(latency, sh.node.health.ReadLatency())
 	}
 	return latency
 }
-
-func (n *conn) shun(now instant) { n.shunnedUntil.Store(int64(now + shunFor)) }
-
-func (n *conn) shunned(now instant) bool { return now < instant(n.shunnedUntil.Load()) }
 
 // appendArc appends a range of higher slots, or extends the last range by it.
 func appendArc(arcs []shardmap.Arc, arc shardmap.Arc) []shardmap.Arc {

@@ -65,7 +65,7 @@ func (src *scanSource) chooseNodes() (others []*scanSource) {
 // asking each shard instead would add load, unless the shards must be told apart to skip them.
 func (src *scanSource) leaveNode(kind kverr.Kind) {
 	if rules[kind].next != stepGiveUp && src.scan.ctx.Err() == nil {
-		src.node.shun(src.scan.client.now())
+		src.node.health.Refused(src.scan.client.now())
 	}
 	if kind != kverr.Overloaded || src.scan.missing != nil {
 		src.tried = append(src.tried, src.node)
@@ -182,7 +182,7 @@ func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource
 		return wire.ErrorFromProto(p.GetRefused()[0].GetError())
 	}
 	if len(refused) > 0 {
-		node.shun(s.client.now())
+		node.health.Refused(s.client.now())
 		other := src.sibling(refused[0])
 		other.assign(share{slots: refused})
 		other.routed, other.tried = false, append(slices.Clip(src.tried), node)

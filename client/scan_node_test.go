@@ -15,6 +15,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
@@ -139,7 +140,7 @@ func TestScansSpreadOverHealthyNodes(t *testing.T) {
 			t.Errorf("requests while the second node refuses some shards: %v", got)
 		}
 		m.refuses = nil
-		time.Sleep(shunFor)
+		time.Sleep(health.RefusingFor)
 		m.w.nodes[2].down()
 		synctest.Wait()
 		if got := scans(); got[0] == 0 || got[1] == 0 || got[0]+got[1] != 12 {
@@ -252,7 +253,7 @@ func TestNodeScanSkipsOnlyUnavailableShards(t *testing.T) {
 			if got := keysOf(t, c.Scan(context.Background(), All(), skip)); !slices.Equal(got, want) || !slices.Equal(missing, lost) {
 				t.Errorf("got %q without %v", got, missing)
 			}
-			time.Sleep(shunFor)
+			time.Sleep(health.RefusingFor)
 		}
 		var e *Error
 		if _, err := c.Count(context.Background(), Prefix("k")); !errors.As(err, &e) || e.Kind != ErrTimeout {

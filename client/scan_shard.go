@@ -42,7 +42,7 @@ func (src *scanSource) request(r *route) *kvv1.ScanRequest {
 		From:  []byte(keys.from), To: []byte(keys.to), After: src.lastKey,
 		Elements: s.elements, Reverse: s.reverse, Order: s.order, Limit: src.limitStream(wanted),
 		KeysOnly: s.keysOnly || src.withoutValues, CountOnly: s.count, ForDelete: s.verb == verbDeleteRange,
-		Level: s.wireLevel(&s.client.topology), MinVersion: s.floor().most(src.arc), MaxAgeUs: s.maxAge, AnyReplica: s.replicas != replicaLeader,
+		Level: s.wireLevel(&s.client.topology), MinVersion: s.floor().most(src.arc), MaxAgeUs: s.maxAge, AnyReplica: s.replicas != replicaLeader || src.retry.probe.try.relay,
 		AnyType: true, // see checkTypes
 	}
 	if src.keepsPosition() {

@@ -131,11 +131,13 @@ func (src *scanSource) receive(also func([]*scanSource)) (counted uint64, err er
 			return 0, err
 		}
 		disarm := src.idle.arm(scanIdleTimeout << min(src.retry.probe.timeouts, 4))
+		stay := src.retry.leaveIfTroubled(src.idle.cancel)
 		if src.viaRanges {
 			counted, err = src.receiveFromNode(also)
 		} else {
 			counted, err = src.receiveFromShard()
 		}
+		err = stay(err)
 		if disarm(); err == nil {
 			return counted, nil
 		}

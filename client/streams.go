@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -22,13 +23,16 @@ type streamRetry struct {
 	// timeout ends the stream when nothing came for so long; 0: never.
 	timeout time.Duration
 	// onFailure, if it is set, is called with the last cause before each retry and pause.
-	onFailure func(cause error)
+	onFailure  func(cause error)
+	departures int             // from troubled nodes, since the last progress
+	led        <-chan struct{} // closed when a leader is heard of after the last choice of a node
 }
 
 func newStreamRetry(c *Client, v verb, slot shardmap.Slot, r replicas) streamRetry {
 	now := c.now()
 	k := streamRetry{client: c, lastProgress: &now}
 	k.probe.verb, k.probe.slot, k.probe.params = v, slot, &params{replicas: r}
+	k.probe.stream = true
 	return k
 }
 
@@ -39,6 +43,7 @@ func (k *streamRetry) connect(ctx context.Context) (*services, *route, error) {
 			return nil, nil, err
 		}
 		t := &k.client.topology
+		k.led = t.nextLeader()
 		n := t.pick(&k.probe, k.client.now())
 		k.probe.try.conn, k.probe.lastNode = n, n
 		if n == nil {
@@ -79,15 +84,41 @@ func (k *streamRetry) connect(ctx context.Context) (*services, *route, error) {
 func (k *streamRetry) progressed() {
 	*k.lastProgress = k.client.now()
 	k.probe.attempts, k.probe.backoffs, k.probe.quickRetries, k.probe.refusals, k.probe.timeouts = 0, 0, 0, 0, 0
-	k.probe.avoid = nil
+	k.probe.avoid, k.departures = nil, 0
+}
+
+// maxDepartures keeps a long request from starting again and again while all nodes are overloaded.
+const maxDepartures = 2
+
+// leaveIfTroubled cancels the current attempt if its node stops being healthy and another can take over.
+// stop takes the attempt's error, and replaces it with the cause if that has happened.
+func (k *streamRetry) leaveIfTroubled(cancel context.CancelCauseFunc) (stop func(error) error) {
+	n, t, slot, mayLeave := k.probe.try.conn, &k.client.topology, k.probe.slot, k.departures < maxDepartures
+	var settled atomic.Bool
+	leave := func() {
+		if mayLeave && n.replaceable(t.alternatives(t.lookup(slot))) && !settled.Swap(true) {
+			cancel(nil)
+		}
+	}
+	now := k.client.now()
+	stopWaiting := n.health.Await(now, leave)
+	if !acceptable(n.grade(now), k.probe.backoffs) { // it may have said so only with its hello
+		leave()
+	}
+	return func(err error) error {
+		stopWaiting(err == nil)
+		if left := settled.Swap(true); !left || err == nil {
+			return err
+		}
+		k.departures++
+		return n.trouble()
+	}
 }
 
 // updateRoutes takes over what a refusal says about the cluster.
 func (k *streamRetry) updateRoutes(record *kvv1.ShardRecord, hint *kvv1.LeaderHint) {
 	k.client.topology.adoptRecord(record)
-	for _, m := range k.client.topology.adoptHint(nil, hint) {
-		m.from.recall(m.shard)
-	}
+	recallMoved(k.client.topology.adoptHint(nil, hint))
 }
 
 // afterFailure decides what follows a failed attempt. nil means that the next one may
@@ -142,8 +173,14 @@ func (k *streamRetry) pause(ctx context.Context, atLeast time.Duration) error {
 	pause := max(k.client.random.backoff(p.backoffs, backoffFirst, backoffMax), min(atLeast, maxRetryHint))
 	p.backoffs++
 	p.quickRetries = 0
+	led := k.led
+	if k.led = nil; atLeast > 0 {
+		led = nil
+	}
 	select {
 	case <-time.After(pause):
+	case <-led:
+		p.backoffs = 0
 	case <-ctx.Done():
 	case <-k.client.closing:
 	}
@@ -156,6 +193,7 @@ func (k *streamRetry) ended(ctx context.Context) error {
 	case k.client.isClosed():
 		return callError(&k.probe, ErrClosed, nil)
 	case ctx.Err() != nil:
+		k.probe.explainTimeout(k.client.now())
 		return callError(&k.probe, endKind(ctx.Err()), k.probe.lastErr)
 	case k.client.topology.clusterConflict() != nil:
 		return callError(&k.probe, ErrWrongCluster, k.client.topology.clusterConflict())
@@ -186,6 +224,11 @@ func (n *conn) awaitReady(ctx context.Context) (*services, error) {
 			timer := time.NewTimer(connectTimeout)
 			defer timer.Stop()
 			timeout = timer.C
+			defer n.health.Await(n.client.now(), func() {
+				if n.replaceable(*n.client.topology.all.Load()) {
+					timer.Reset(0)
+				}
+			})(false)
 		}
 		select {
 		case <-changed:

@@ -233,8 +233,8 @@ func (t *topology) adoptHint(moved []leaderMove, pb *kvv1.LeaderHint) []leaderMo
 	fresh := &leaderHint{term: hint.Term, node: hint.Node, conn: t.nodes[hint.Node]}
 	r.leader.Store(fresh)
 	t.tellLeader()
-	if old != nil && old.conn != nil && old.conn != fresh.conn {
-		moved = append(moved, leaderMove{from: old.conn, shard: hint.Shard})
+	if old != nil && old.node != hint.Node && t.nodes[old.node] != nil { // even if it has denied that it leads
+		moved = append(moved, leaderMove{from: t.nodes[old.node], shard: hint.Shard})
 	}
 	return moved
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/client/internal/fence"
 )
 
 // Txn builds a transaction. If all its comparisons hold, the Then operations are applied;
@@ -137,7 +138,8 @@ type Compare struct {
 	key     string
 	version uint64
 	value   []byte
-	of      *rangeRead // nil unless it is of a range
+	of      *rangeRead    // nil unless it is of a range
+	window  *fence.Window // nil unless it is the guard of a lock
 	problem string
 }
 

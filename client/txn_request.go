@@ -29,6 +29,7 @@ var errTxnLevel = kverr.New(kverr.CrossSlot, "%s, or give the keys a common {has
 // fill makes the call of the transaction. Everything is copied: the message is
 // shared by all attempts.
 func (t *Txn) fill(c *call) {
+	c.window = t.window()
 	b := txnBuilder{txn: t, limits: &t.client.limits, anySlots: c.used&optCrossSlot != 0}
 	pb := &kvv1.Txn{Reservation: t.reservation, ReserveUs: uint64(t.reserveFor.Microseconds()), RefuseOutdated: t.refuseOutdated}
 	for i := range t.compares {

@@ -1,8 +1,8 @@
 package client
 
 import (
-	"context"
 	"iter"
+	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
@@ -20,7 +20,7 @@ type leg struct {
 
 	mux    *watchmux.Mux // nil for a stream of its own
 	sub    *watchmux.Subscription
-	cancel context.CancelFunc // of a stream of its own
+	cancel func() // ends a stream of its own, or the observation of the node's health
 }
 
 // subscribeLocked adds shards to the watch's leg on the shared stream of a node.
@@ -32,7 +32,7 @@ func (w *watch) subscribeLocked(n *conn, mux *watchmux.Mux, shards []*shardWatch
 		if l.sub, err = mux.Subscribe(w.filter(), l); err != nil {
 			return err
 		}
-		w.legs[n] = l
+		w.legs[n], l.cancel = l, n.health.Observe(l.evade)
 	}
 	arcs := make([]*kvv1.WatchArc, len(shards))
 	for i, t := range shards {
@@ -64,13 +64,37 @@ func (w *watch) filter() watchmux.Filter {
 
 // close is called when the last shard has left.
 func (l *leg) close() {
-	if l.sub == nil {
-		l.cancel()
+	if l.cancel(); l.sub == nil {
 		return
 	}
 	l.sub.Cancel()
 	if l.watch.legs[l.node] == l {
 		delete(l.watch.legs, l.node)
+	}
+}
+
+// evadeEvery keeps watches from circling among overloaded nodes.
+const evadeEvery = 2 * time.Second
+
+// evade moves the shards off a node that is no longer healthy, if all of them have a healthy replica. A
+// stream of its own does not do that, because the node keeps its history only while it is connected.
+func (l *leg) evade() {
+	w := l.watch
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := w.client.now()
+	if w.stopped || l.shards == 0 || now < w.staysUntil {
+		return
+	}
+	for t := range l.within(allSlots) {
+		if !l.node.replaceable(w.client.topology.lookup(t.arc.From).replicas()) {
+			return
+		}
+	}
+	w.staysUntil = now + evadeEvery
+	cause := l.node.trouble()
+	for t := range l.within(allSlots) {
+		t.fail(l.node, cause)
 	}
 }
 

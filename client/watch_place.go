@@ -118,7 +118,7 @@ func (t *shardWatch) candidates() []*conn {
 		nodes = o.route.conns
 	}
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *conn) bool {
-		return !n.open() || slices.Contains(o.tried, n) || slices.Contains(o.compacted, n)
+		return !n.open() || o.avoids(n) || slices.Contains(o.tried, n) || slices.Contains(o.compacted, n)
 	})
 	if o.route == nil || len(nodes) < 2 {
 		return nodes
@@ -126,10 +126,15 @@ func (t *shardWatch) candidates() []*conn {
 	switch leader := o.route.likelyLeader(); {
 	case t.watch.replicas == replicaFollower:
 		return slices.DeleteFunc(nodes, func(n *conn) bool { return n == leader })
-	case t.watch.replicas == replicaLeader && slices.Contains(nodes, leader) && leader.usable(t.watch.client.now()):
+	case t.watch.replicas == replicaLeader && slices.Contains(nodes, leader) && leader.healthy(t.watch.client.now()):
 		return []*conn{leader} // a follower learns of a commit only with the next append
 	}
 	return nodes
+}
+
+// avoids reports whether a healthy replica is a better bet than n, even if it has just refused.
+func (o *outage) avoids(n *conn) bool {
+	return !acceptable(n.grade(n.client.now()), o.rounds) && n.replaceable(o.route.replicas())
 }
 
 // isCompacted reports whether no replica has the changes after the position. It waits a while for
@@ -191,7 +196,7 @@ func (p *placement) choose(w *watch) (*conn, []*shardWatch) {
 	}
 	all := *w.client.topology.all.Load() // in another order for each client, so that they spread
 	merits := func(n *conn) []int {
-		return []int{rank(n.usable(p.now)), len(served[n]), w.nearness(n), rank(n.inPhase(phaseReady)), -slices.Index(all, n)}
+		return []int{rank(n.usable(p.now)), rank(n.healthy(p.now)), len(served[n]), w.nearness(n), rank(n.inPhase(phaseReady)), -slices.Index(all, n)}
 	}
 	best := slices.MaxFunc(nodes, func(a, b *conn) int { return slices.Compare(merits(a), merits(b)) })
 	return best, served[best]
@@ -202,7 +207,7 @@ func (w *watch) nearness(n *conn) int {
 	if w.replicas != replicaNearest {
 		return 0
 	}
-	return -int(n.readLatency.Load() / int64(time.Microsecond))
+	return -int(n.health.ReadLatency().Microseconds())
 }
 
 func rank(better bool) int {
@@ -226,6 +231,8 @@ func (w *watch) ask(n *conn, shards []*shardWatch) {
 		case err != nil:
 			o.unreached = append(o.unreached, n)
 			t.fail(n, err)
+		case o.avoids(n): // by its hello
+			t.fail(n, n.trouble())
 		case o.route != nil:
 			o.node, routed = n, append(routed, t)
 		case w.client.topology.knows(t.arc.From): // the node has just said so

@@ -39,6 +39,7 @@ type watch struct {
 	mu         sync.Mutex
 	shards     []*shardWatch // in slot order
 	legs       map[*conn]*leg
+	staysUntil instant // see leg.evade
 	queue      []delivery
 	missing    int     // slots whose starting position is not known
 	followedAt instant // when the shards last took over the progress of their feeds

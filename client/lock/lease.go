@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/internal/fence"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 )
 
 // Lease is an acquired lock. It is renewed automatically until it is unlocked or lost. It
@@ -19,6 +21,7 @@ type Lease struct {
 	value  []byte // names this holder and no other, for ever
 	ttl    time.Duration
 	token  uint64
+	fenced *fence.Window
 
 	ctx   context.Context
 	end   context.CancelCauseFunc
@@ -53,6 +56,7 @@ const (
 // renewal, was sent after the clock had read sent.
 func newLease(ctx context.Context, a *attempt, self Holder, token uint64, sent time.Duration) *Lease {
 	l := &Lease{client: a.client, key: a.key, value: self.encode(), ttl: a.ttl, token: token, renew: make(chan struct{}, 1)}
+	l.fenced = fence.NewWindow(a.ttl / renewals / 2)
 	l.ctx, l.end = context.WithCancelCause(context.WithoutCancel(ctx))
 	l.acknowledged(sent)
 	return l
@@ -108,7 +112,12 @@ func (l *Lease) Token() uint64 { return l.token }
 // the lock when the transaction is applied. Unless the keys of the transaction share the
 // hash tag of the lock's key, commit it with [client.CrossSlot]. For [client.Client.Update],
 // pass it to [client.WithGuard].
-func (l *Lease) Guard() client.Compare { return client.ValueIs(l.key, l.value) }
+//
+// A renewal waits for the transactions over several shards that the lease guards. While those take longer
+// than a sixth of the TTL, the client therefore sends only 64 at a time.
+func (l *Lease) Guard() client.Compare {
+	return clienthooks.Fenced(l.key, l.value, l.fenced).(client.Compare)
+}
 
 // Unlock cancels [Lease.Context] and releases the lock so that a waiter can acquire it. It
 // never releases another holder's lock: if another holder has or had the lock, Unlock
@@ -208,7 +217,8 @@ func (l *Lease) renewLoop() {
 // ErrLost. A renewal in doubt leaves the lock as certain as it was: the next one asks for
 // the same, whether or not it was applied.
 func (l *Lease) renewOnce(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, l.ttl/renewals)
+	// It may take all the time that is left. A new one would lose its place behind fenced writes.
+	ctx, cancel := context.WithTimeout(ctx, max(l.ValidUntil()-l.now()-renewPause, l.ttl/renewals))
 	defer cancel()
 	sent := l.now()
 	r, err := l.client.Txn().If(l.Guard()).Then(client.OpExpire(l.key, l.ttl)).Commit(ctx)

@@ -30,6 +30,8 @@ var (
 	WithElements func() any
 	// OnBehalfOf returns a client.ScanOption with which a node charges the holds of a scan to a user.
 	OnBehalfOf func(user string) any
+	// Fenced is client.ValueIs for the guard of a lock, whose transactions share a *fence.Window.
+	Fenced func(key string, value []byte, window any) any
 	// WithPatches returns a client.WatchOption that asks for the changed elements of collections.
 	WithPatches func() any
 )
