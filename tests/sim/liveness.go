@@ -31,6 +31,9 @@ const (
 	pressureTime = requestBound + time.Second
 	// shortTTL is that of the keys that must expire.
 	shortTTL = 3 * time.Second
+	// A client whose calls all have hastyDeadline must be served within hastyBound after the failover.
+	hastyDeadline, hastyBound = 200 * time.Millisecond, 3 * time.Second
+	hastySeed                 = 0xfa
 )
 
 // liveness is the phase of a scenario in which one node stays faulty, and the others must make
@@ -52,6 +55,12 @@ func (s *scenario) runLiveness() error {
 	if err := l.healMajority(); err != nil {
 		return err
 	}
+	hasty, err := s.open(hastySeed)
+	if err != nil {
+		return err
+	}
+	defer hasty.Close()
+	_, _ = hasty.GetMany(l.ctx, l.keyPerShard("failover/"), client.ReadTimeout(hastyDeadline)) // it only has to connect
 	if l.plan.Pressure == backlog {
 		l.buildBacklog()
 	}
@@ -63,7 +72,7 @@ func (s *scenario) runLiveness() error {
 	if l.plan.Swapped > 0 {
 		l.swapAddresses()
 	}
-	if l.awaitFailover() {
+	if l.awaitFailover(hasty) {
 		if faulty := s.cluster.Servers[l.plan.Faulty]; faulty.Fatal() != nil {
 			faulty.Crash(0, l.rng) // its process has exited, but simulated gossip still lists it
 		}
@@ -120,11 +129,35 @@ func (l *liveness) swapAddresses() {
 }
 
 // awaitFailover writes to every shard while it waits, because an idle node does not notice that its
-// disk has failed. These writes may fail.
-func (l *liveness) awaitFailover() bool {
+// disk has failed. These writes may fail. Then hasty, which has made no call since the faults, must find the leaders.
+func (l *liveness) awaitFailover(hasty *client.Client) bool {
 	keys := l.keyPerShard("failover/")
 	defer l.start(len(keys), func(running context.Context, i int) { _, _ = l.kv.Put(running, keys[i], nil) })()
-	return l.rest(l.plan.failoverTime(len(l.majority)))
+	if !l.rest(l.plan.failoverTime(len(l.majority))) {
+		return false
+	}
+	if l.plan.Pressure == backlog { // a new leader may first have to apply it
+		return true
+	}
+	for _, key := range keys {
+		if !l.demand("a get with short deadlines", hastyBound, func(ctx context.Context) error { return getHastily(ctx, hasty, key) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// getHastily repeats a get until it is answered within hastyDeadline.
+func getHastily(ctx context.Context, kv *client.Client, key string) error {
+	for {
+		_, err := kv.Get(ctx, key, client.ReadTimeout(hastyDeadline))
+		if err == nil || errors.Is(err, client.ErrNotFound) {
+			return nil
+		}
+		if clock.Sleep(ctx, progressPoll) != nil {
+			return err
+		}
+	}
 }
 
 func (l *liveness) demandProgress() {
