@@ -45,8 +45,9 @@ type follower struct {
 	reachable chan struct{} // not nil after a failed append: closed when a heartbeat is answered
 	committed uint64        // how far it has committed, by its latest answer in the term
 	beaten    time.Time     // when the latest heartbeat was sent
-	storing   time.Time     // when it last answered one in place of its raft, see acceptHeartbeat
-	matches   bool          // its log is known to match, so requests need no probe
+	heartbeat openHeartbeat
+	storing   time.Time // when it last answered one in place of its raft, see acceptHeartbeat
+	matches   bool      // its log is known to match, so requests need no probe
 
 	announcement announcement
 }

@@ -165,6 +165,7 @@ func (g *Group) AppendEntries(_ raft.ServerID, target raft.ServerAddress,
 		}
 		return nil
 	}
+	g.awaitOverdueHeartbeat(f)
 	loaded := len(args.Entries) // not the slice, which appendWhenRoom frees during an outage
 	if err := g.appendPart(f, target, args, resp); err != nil || !resp.Success {
 		return err
@@ -248,7 +249,9 @@ func (g *Group) heartbeat(f *follower, target raft.ServerAddress,
 	if m.KnownCommit > 0 { // a leader that steps down is still caught up
 		g.catchUp.Observe(time.Now(), m.KnownCommit, g.guard.Applied())
 	}
+	ended := f.beginHeartbeat()
 	answer, err := g.append(f, target, r, m, resp)
+	ended()
 	if err != nil {
 		return err
 	}

@@ -13,30 +13,58 @@ import (
 // isolation tells a node that is cut off from one whose leaders have failed.
 type isolation struct {
 	isolated bool
-	asked    time.Time
-	answered *sync.Map // the nodes that have answered since then; nil between two rounds
+	asked    time.Time // when the current round of pings began; zero between two rounds
+	decideAt time.Time
+
+	mu    sync.Mutex
+	peers map[shardmap.NodeID]contact
+}
+
+type contact struct {
+	answered  time.Time
+	roundTrip time.Duration // the shortest
+}
+
+func (s *isolation) noteAnswer(node shardmap.NodeID, took time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.peers == nil {
+		s.peers = make(map[shardmap.NodeID]contact)
+	}
+	if earlier, known := s.peers[node]; known {
+		took = min(took, earlier.roundTrip)
+	}
+	s.peers[node] = contact{time.Now(), took}
+}
+
+func (s *isolation) contactWith(node shardmap.NodeID) contact {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.peers[node]
 }
 
 // Isolated reports whether none of the node's replicas reaches a quorum. It sends pings only while some
 // replica misses its heartbeats, and does not wait for them. One goroutine must call it periodically.
 func (w *Watchdog) Isolated(now time.Time) bool {
-	s, groups, patience := &w.isolation, w.opts.Groups(), 2*w.opts.Election.Timeout()/5
-	if now.Sub(s.asked) < patience {
+	s, groups, timeout := &w.isolation, w.opts.Groups(), w.opts.Election.Timeout()
+	if now.Before(s.decideAt) {
 		return s.isolated
 	}
-	if s.answered != nil {
+	if !s.asked.IsZero() {
 		s.isolated = len(groups) > 0 && !slices.ContainsFunc(groups, s.reachesQuorum)
-		s.answered = nil
+		s.asked = time.Time{}
 	}
-	since := now.Add(-w.opts.Election.Timeout() / 2)
+	since := now.Add(-timeout / 2)
 	if s.isolated || slices.ContainsFunc(groups, func(g *group.Group) bool { return !g.Role().HasContact(since) }) {
-		s.asked, s.answered = now, w.pingMembers(groups, patience)
+		farthest := w.pingMembers(groups, timeout)
+		s.asked, s.decideAt = now, now.Add(timeout/3+farthest)
 	}
 	return s.isolated
 }
 
-func (w *Watchdog) pingMembers(groups []*group.Group, timeout time.Duration) (answered *sync.Map) {
-	answered = new(sync.Map)
+// pingMembers returns the longest of their round trips so far.
+func (w *Watchdog) pingMembers(groups []*group.Group, timeout time.Duration) (farthest time.Duration) {
+	sent := time.Now()
 	asked := make(map[shardmap.NodeID]bool)
 	for _, g := range groups {
 		for _, m := range g.Record().Replicas {
@@ -44,14 +72,15 @@ func (w *Watchdog) pingMembers(groups []*group.Group, timeout time.Duration) (an
 				continue
 			}
 			asked[m.Node] = true
+			farthest = max(farthest, w.isolation.contactWith(m.Node).roundTrip)
 			w.opts.Network.Confirm(m.Node, nil, timeout, func(_ transport.Confirmation, err error) {
 				if err == nil {
-					answered.Store(m.Node, true)
+					w.isolation.noteAnswer(m.Node, time.Since(sent))
 				}
 			})
 		}
 	}
-	return answered
+	return farthest
 }
 
 func (s *isolation) reachesQuorum(g *group.Group) bool {
@@ -61,7 +90,7 @@ func (s *isolation) reachesQuorum(g *group.Group) bool {
 			continue
 		}
 		voters++
-		if _, answered := s.answered.Load(m.Node); answered || m.Node == g.Node() {
+		if m.Node == g.Node() || !s.contactWith(m.Node).answered.Before(s.asked) {
 			reached++
 		}
 	}

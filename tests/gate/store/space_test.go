@@ -41,7 +41,7 @@ func TestReadsGoOnWhereAllDisksAreFull(t *testing.T) {
 				next := c.Ready(2)
 				return next != nil && next.Node() != self
 			})
-			g = c.Ready(2)
+			g = c.Leader(2, self) // the former leader may not have noticed yet
 			storetest.MustGet(t, g, "a", "1")
 			c.Isolate(self, false)
 			time.Sleep(5 * time.Second)
