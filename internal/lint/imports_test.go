@@ -50,7 +50,7 @@ var directions = map[string][]string{
 		"cluster", "cluster/backup", "cluster/collectionclient", "cluster/health", "cluster/local", "cluster/seed", "cluster/verify", "cluster/views",
 	},
 
-	"node/backupjob":       {"node/peers", "node", "client", "cluster/backup", "raftstore/replica", "shardmap", "api", "api/wire", "internal"},
+	"node/backupjob":       {"node/leadersearch", "node/peers", "node", "client", "cluster/backup", "raftstore/replica", "shardmap", "api", "api/wire", "internal"},
 	"node/userlimit":       {"api", "internal"},
 	"node/watchhub":        {"node/userlimit", "raftstore/state", "shardmap", "api", "internal"},
 	"node/blocking":        {"node/peers", "node/leadersearch", "raftstore", "raftstore/replica", "raftstore/state", "shardmap", "api", "internal"},
@@ -82,7 +82,7 @@ var testsMay = map[string][]string{
 	"node/watchhub":   {"raftstore/changes"},
 	"node/rangecheck": {"raftstore/changes"},
 	"node/executor":   {"client/kvtest"},
-	"cmd/kvctl":       {"node", "client/kvtest", "tests"},
+	"cmd/kvctl":       {"node", "client/kvtest", "client/readthrough", "tests"},
 	"client":          {"client/kvtest"},
 	"client/kvotel":   {"client/kvtest"},
 	"tests":           {"client/kvtest", "client/examples"},

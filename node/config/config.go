@@ -78,8 +78,8 @@ type Config struct {
 	LogLevel slog.Level
 	// LogFormat is "text" or "json".
 	LogFormat string
-	// ElectionTimeout is how long followers wait for a leader that does not answer: 1 to 3
-	// times this. Shorter fails over faster and takes busy machines for dead ones.
+	// ElectionTimeout is how long followers wait for a leader that does not answer.
+	// Shorter fails over faster and takes busy machines for dead ones.
 	ElectionTimeout time.Duration
 	// LeaderLeases lets leaders serve linearizable gets without asking a quorum each time.
 	LeaderLeases bool

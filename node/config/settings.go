@@ -151,7 +151,7 @@ var settings = []setting{
 		help: "Format of the log, which goes to standard error: text or json.",
 		set:  text(func(c *Config) *string { return &c.LogFormat })},
 	{name: "election-timeout", value: "DURATION", def: "500ms",
-		help: "Raft election timeout. A follower starts an election after it has not heard from its leader for one to three times " +
+		help: "Raft election timeout. A follower starts an election after it has not heard from its leader for " +
 			"this duration. A shorter timeout fails over faster, but may mistake a busy node for a failed one. " +
 			"On slow disks, candidates wait longer for votes automatically.",
 		set:  duration(func(c *Config) *time.Duration { return &c.ElectionTimeout }),

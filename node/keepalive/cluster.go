@@ -145,15 +145,12 @@ func askPeers[Q, R any](ctx context.Context, c *Cluster,
 ) []*R {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	led := make(map[shardmap.NodeID]shardmap.ShardID) // a silent leader is awaited until it has been replaced
-	for _, record := range c.Map().Records() {
-		led[c.Leaders.Leader(record.Shard).Node] = record.Shard
-	}
+	mayLead := c.possibleLeaders()
 	responses := fanout.Map(fanout.AtOnce, c.Map().Nodes(), func(node shardmap.Node) *R {
 		if node.ID == c.Self {
 			return nil
 		}
-		ctx, done := c.Leaders.Attempt(ctx, leadersearch.Target{Node: node.ID, Shard: led[node.ID]})
+		ctx, done := c.whileNeeded(ctx, node.ID, mayLead[node.ID])
 		defer done()
 		conn, err := c.Peer(ctx, node.ID)
 		if err != nil {

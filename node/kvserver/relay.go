@@ -16,8 +16,12 @@ import (
 // This file forwards the operations of a stream whose client cannot reach their leader (ADR 0100).
 // They have been checked and admitted like all others. Each gets one attempt, since the client retries.
 
-// relay forwards those of a shard's operations that ask for it, and returns the others. Beyond the limit
-// of unary calls, they are redirected as usual.
+// These bound the relayed operations of a stream and of a node. Each is a unary call on both nodes, and
+// its value is charged only when it has arrived.
+const maxStreamRelays, maxNodeRelays = 64, 256
+
+// relay forwards those of a shard's operations that ask for it, and returns the others. Beyond the
+// limits, they are redirected as usual.
 func (s *Server) relay(t *shardBatch, ops []int32, in requestBatch) (rest []int32) {
 	st, isStream := in.responder.(*stream)
 	if !isStream || s.opts.Peers == nil || !slices.ContainsFunc(ops, func(i int32) bool { return in.ops[i].Relay }) {
@@ -29,7 +33,7 @@ func (s *Server) relay(t *shardBatch, ops []int32, in requestBatch) (rest []int3
 	}
 	for _, i := range ops {
 		op := in.ops[i]
-		if !op.Relay || s.enterRelay() != nil {
+		if !op.Relay || !st.enterRelay() {
 			rest = append(rest, i)
 			continue
 		}
@@ -41,6 +45,7 @@ func (s *Server) relay(t *shardBatch, ops []int32, in requestBatch) (rest []int3
 		ctx, cancel := context.WithDeadline(st.rpc.Context(), in.deadline(op))
 		go func() { // Close waits for it as for any unary call
 			defer s.leaveUnary()
+			defer st.leaveRelay()
 			defer s.untilCut(cancel)()
 			a := &d.answers[0]
 			proto.Merge(a, s.relayTo(ctx, leader, op))
@@ -57,15 +62,18 @@ func (s *Server) relay(t *shardBatch, ops []int32, in requestBatch) (rest []int3
 	return rest
 }
 
-// enterRelay leaves half of the unary calls to the ports and peers, since one stream could take them all.
-func (s *Server) enterRelay() error {
-	s.mu.Lock()
-	crowded := s.mu.unary >= s.limits.MaxUnary/2
-	s.mu.Unlock()
-	if crowded {
-		return kverr.Overloaded
+func (st *stream) enterRelay() bool {
+	own, all := st.relays.Add(1), st.server.relays.Add(1)
+	if own > maxStreamRelays || all > maxNodeRelays || st.server.enterUnary() != nil {
+		st.leaveRelay()
+		return false
 	}
-	return s.enterUnary()
+	return true
+}
+
+func (st *stream) leaveRelay() {
+	st.relays.Add(-1)
+	st.server.relays.Add(-1)
 }
 
 func (s *Server) relayTo(ctx context.Context, leader shardmap.LeaderHint, op *kvv1.Operation) *kvv1.Answer {

@@ -36,6 +36,7 @@ type Server struct {
 	activity         bulk.Activity
 	observer         Observer // may be nil
 	memory           *clientmem.Pool
+	relays           atomic.Int32
 	refusedForMemory atomic.Uint64
 	refusedScan      atomic.Pointer[limitRefusal]
 	refusedWatch     atomic.Pointer[limitRefusal]

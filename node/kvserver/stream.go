@@ -33,6 +33,7 @@ type stream struct {
 	routing routing       // the reader's alone
 	leases  *streamLeases // the reader's alone; nil if the client wants none
 	parked  parkedWrites
+	relays  atomic.Int32
 	follows map[shardmap.ShardID]bool // the reader's alone; nil unless the client wants routes on demand
 	blocked *clientmem.Wait           // runs while the reader waits for room
 

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// checkEvery is how often attempts are looked at, and the age from which they are. A leader that hands
-	// its shard over usually answers within that time, which leaves nothing in doubt.
+	// checkEvery is how often attempts are looked at, once they are half that old. A leader that hands
+	// its shard over usually answers sooner, which leaves nothing in doubt.
 	checkEvery = 50 * time.Millisecond
 	// restingCheckEvery applies if all watches can wait for news from local replicas.
 	restingCheckEvery = time.Second
@@ -121,7 +121,7 @@ func (t *Tracker) check(now time.Time) time.Duration {
 		t.investigate(target)
 	}
 	for _, w := range watches {
-		if now.Sub(w.began) < checkEvery {
+		if now.Sub(w.began) < checkEvery/2 {
 			continue
 		}
 		if t.investigate(w.Target) {

@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/nodetest/fixture"
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/shardmap"
@@ -53,8 +54,11 @@ func TestAJoinIsPassedOnALimitedNumberOfTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, leader := fixture.Dir(t), new(systemLeader)
 		holder := fixture.Holder(dir, fixture.Map(t, 1, fixture.Cluster, fixture.Shard(shardmap.SystemShard, shardmap.SystemArc, 1)))
+		leaders := leadersearch.NewTracker(leadersearch.Options{})
+		defer leaders.Close()
 		r := NewRegistrar(RegistrarOptions{
-			Dir: dir, Maps: holder, Replicas: replicas.NewLocal(fixture.NodeID(4), holder), Pool: fixture.Peers(t, map[int]any{2: leader}),
+			Leaders: leaders,
+			Dir:     dir, Maps: holder, Replicas: replicas.NewLocal(fixture.NodeID(4), holder), Pool: fixture.Peers(t, map[int]any{2: leader}),
 			Catalog: func() (catalog.Catalog, bool) { return catalog.Catalog{}, false },
 		})
 		req := &peerv1.JoinRequest{Format: peerFormat, Node: wire.NodeToProto(shardmap.Node{ID: fixture.NodeID(5), Name: "n5", Address: "n5.test:7401"})}

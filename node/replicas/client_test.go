@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/nodetest/fixture"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -41,7 +42,9 @@ func TestTheClientAsksMembersUntilTheLeaderAnswersOrRefuses(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			client := Client{Dir: fixture.Dir(t), Pool: fixture.Peers(t, c.members)}
+			leaders := leadersearch.NewTracker(leadersearch.Options{})
+			defer leaders.Close()
+			client := Client{Dir: fixture.Dir(t), Pool: fixture.Peers(t, c.members), Leaders: leaders}
 			rec, _, err := client.ChangeMembers(ctx, before, &peerv1.ChangeMembersRequest{})
 			if rec.MemberEpoch != c.epoch || !errors.Is(err, c.err) {
 				t.Errorf("%s: got epoch %d and %v, want %d and %v", name, rec.MemberEpoch, err, c.epoch, c.err)

@@ -32,7 +32,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Both calls concern only the node that receives them. They are never forwarded, and they write
+// Both calls concern only the node that receives them, or the one that relay_to names. They write
 // nothing.
 type EphemeralClient interface {
 	// KeepAlive restarts the timers of all keys of an owner. Send it three times per TTL to every
@@ -74,7 +74,7 @@ func (c *ephemeralClient) ListOwned(ctx context.Context, in *ListOwnedRequest, o
 // All implementations must embed UnimplementedEphemeralServer
 // for forward compatibility.
 //
-// Both calls concern only the node that receives them. They are never forwarded, and they write
+// Both calls concern only the node that receives them, or the one that relay_to names. They write
 // nothing.
 type EphemeralServer interface {
 	// KeepAlive restarts the timers of all keys of an owner. Send it three times per TTL to every

@@ -1691,6 +1691,9 @@ type Operation struct {
 	AnyType bool `protobuf:"varint,28,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	// With want_lease: no lease is wanted if the key is absent. An older node ignores this.
 	LeaseIfPresent bool `protobuf:"varint,41,opt,name=lease_if_present,json=leaseIfPresent,proto3" json:"lease_if_present,omitempty"`
+	// On a stream: the client cannot reach the leader, so a follower should forward the operation
+	// instead of redirecting it. An older node ignores this.
+	Relay bool `protobuf:"varint,51,opt,name=relay,proto3" json:"relay,omitempty"`
 	// Between nodes only: a pop has just freed the space for this transaction, so a low disk admits it as
 	// a move. An older node ignores this.
 	Prepaid bool `protobuf:"varint,43,opt,name=prepaid,proto3" json:"prepaid,omitempty"`
@@ -1698,11 +1701,8 @@ type Operation struct {
 	IdempotencyKeyHash uint64 `protobuf:"fixed64,42,opt,name=idempotency_key_hash,json=idempotencyKeyHash,proto3" json:"idempotency_key_hash,omitempty"`
 	// Between nodes only: a get renews this reservation in its shard. An older node ignores this.
 	RenewsReservation uint64 `protobuf:"fixed64,50,opt,name=renews_reservation,json=renewsReservation,proto3" json:"renews_reservation,omitempty"`
-	// On a stream: the client cannot reach the leader, so a follower should forward the operation
-	// instead of redirecting it. An older node ignores this.
-	Relay         bool `protobuf:"varint,51,opt,name=relay,proto3" json:"relay,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Operation) Reset() {
@@ -1938,6 +1938,13 @@ func (x *Operation) GetLeaseIfPresent() bool {
 	return false
 }
 
+func (x *Operation) GetRelay() bool {
+	if x != nil {
+		return x.Relay
+	}
+	return false
+}
+
 func (x *Operation) GetPrepaid() bool {
 	if x != nil {
 		return x.Prepaid
@@ -1957,13 +1964,6 @@ func (x *Operation) GetRenewsReservation() uint64 {
 		return x.RenewsReservation
 	}
 	return 0
-}
-
-func (x *Operation) GetRelay() bool {
-	if x != nil {
-		return x.Relay
-	}
-	return false
 }
 
 // Txn: if all compares hold the leaves of then are applied, otherwise those of
@@ -5840,11 +5840,11 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aexplain\x18\x1a \x01(\bR\aexplain\x12\x14\n" +
 	"\x05owner\x18\x1b \x01(\fR\x05owner\x12\x19\n" +
 	"\bany_type\x18\x1c \x01(\bR\aanyType\x12(\n" +
-	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x12\x18\n" +
+	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x12\x14\n" +
+	"\x05relay\x183 \x01(\bR\x05relay\x12\x18\n" +
 	"\aprepaid\x18+ \x01(\bR\aprepaid\x120\n" +
 	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12-\n" +
-	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservation\x12\x14\n" +
-	"\x05relay\x183 \x01(\bR\x05relayJ\x04\b\x1d\x10)\"\xba\x02\n" +
+	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservationJ\x04\b\x1d\x10)\"\xba\x02\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +

@@ -24,6 +24,7 @@ import (
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
@@ -87,9 +88,11 @@ func (w *world) Authenticate(ctx context.Context, _ executor.Credentials) (conte
 
 func (w *world) Grants(context.Context, access.Right, []byte) bool { return true }
 func (w *world) BatchLen(ops []*kvv1.Operation) int                { return len(ops) }
-func (w *world) LeaderChanged() <-chan struct{}                    { return nil }
-func (w *world) Limits() kvserver.Limits                           { return kvserver.Limits{MaxValueBytes: 1 << 20} }
-func (w *world) Memory() *clientmem.Pool                           { return w.memory }
+func (w *world) Leaders() *leadersearch.Tracker {
+	return leadersearch.NewTracker(leadersearch.Options{})
+}
+func (w *world) Limits() kvserver.Limits { return kvserver.Limits{MaxValueBytes: 1 << 20} }
+func (w *world) Memory() *clientmem.Pool { return w.memory }
 
 func (w *world) ServeBatch(_ context.Context, ops []*kvv1.Operation, _ time.Time) (answers []*kvv1.Answer) {
 	time.Sleep(time.Millisecond)

@@ -31,7 +31,7 @@ func TestShardsAreSplitUnderWrites(t *testing.T) {
 			if got, want := resp.GetChild().GetShard(), uint64(3+i); got != want {
 				t.Errorf("the new shard is %d, not %d", got, want)
 			}
-			time.Sleep(100 * time.Millisecond) // clients write to both
+			time.Sleep(150 * time.Millisecond) // clients write to both
 		}
 		written := endWrites()
 		for _, s := range c.Servers {
