@@ -9,7 +9,6 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/client/internal/fence"
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/readcache"
 	"github.com/ringfort/ringfort/internal/database"
@@ -53,9 +52,8 @@ type call struct {
 	leasePrefix              *leasing.Prefix // not nil if the read asks for a cache lease
 	leaseResult              LeaseResult
 
-	multiSlot bool          // txn has keys in several slots; key is one of the lowest slot
-	window    *fence.Window // of a lock that guards it
-	readOnly  bool          // txn changes nothing, so it needs no request id and is never in doubt
+	multiSlot bool // txn has keys in several slots; key is one of the lowest slot
+	readOnly  bool // txn changes nothing, so it needs no request id and is never in doubt
 
 	// Identity of a numbered write, set when it is put into a frame. notAfter
 	// stays the same for all attempts under one number: with a later one on a
@@ -67,7 +65,8 @@ type call struct {
 	inDoubt  bool // some attempt may have been applied
 	renewed  bool // was answered Expired before, and had its time renewed
 
-	live bool // an attempt is under way
+	live   bool // an attempt is under way
+	stream bool // it only stands for a scan, check or hold, which followers serve too
 
 	overdue []sentAttempt // of a write: attempts that timed out, but may still be answered
 
@@ -77,7 +76,6 @@ type call struct {
 	backoffs         int     // waits so far
 	refusals         int     // refusals in a row that the same node would repeat
 	nextReplica      int     // rotates through the replicas
-	stream           bool    // it only stands for a scan, check or hold, which followers serve too
 	avoid            *conn   // who refused or failed last
 	unreachableSince instant // since when no node can be reached; 0: one can
 	waiting          bool    // until wake
@@ -112,9 +110,9 @@ type attempt struct {
 	arcEpoch uint64
 	route    *route
 	leader   *leaderHint // the hint that it followed, if any
-	relay    bool        // the leader is out of reach, so a follower should serve or forward it
 
 	stage      stage
+	relay      bool          // the leader is out of reach, so a follower should serve or forward it
 	id         uint64        // on the stream, when sent
 	at         instant       // when queued, then when sent
 	boot       time.Duration // by the cache's clock: before it was sent

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/client/internal/fence"
 )
 
 // ReadOption configures a read. If an option does not apply to the method that it is passed
@@ -307,6 +308,8 @@ type params struct {
 
 	used    optionSet
 	problem string // the first thing wrong with the options
+
+	window *fence.Window // of a lock that guards the transaction
 }
 
 // optionSet says which kinds of option were given.

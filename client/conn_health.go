@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"time"
@@ -36,12 +37,23 @@ func (n *conn) replaceable(among []*conn) bool {
 	return slices.ContainsFunc(among, func(other *conn) bool { return other != n && other.healthy(now) })
 }
 
-// trouble returns the cause for an attempt that has left the node because of its health.
+// trouble returns the cause for a call that has left the node because of its health. It has no kind, so a
+// call that then times out reports a timeout.
 func (n *conn) trouble() error {
 	if n.grade(n.client.now()) == health.Degraded {
-		return kverr.New(kverr.Unavailable, "node at %s: it is slow or has no quorum", n.endpoint)
+		return fmt.Errorf("node at %s: it is slow or has no quorum", n.endpoint)
 	}
-	return kverr.New(kverr.Unavailable, "node at %s: %w", n.endpoint, errNoAnswer)
+	return fmt.Errorf("node at %s: %w", n.endpoint, errNoAnswer)
+}
+
+// streamTrouble is trouble for a scan or a watch, whose next step depends on the kind.
+func (n *conn) streamTrouble() error { return kverr.New(kverr.Unavailable, "%w", n.trouble()) }
+
+// wantsRelay reports whether a follower should forward the attempt. Some calls first do without, in case
+// the leader hangs: reads that a follower can serve, and writes that could not be repeated.
+func (c *call) wantsRelay(op *kvv1.Operation) bool {
+	reluctant := op.AnyReplica || op.Level > kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE || c.identity == identityNone && c.hasEffect()
+	return c.try.relay && (!reluctant || c.backoffs >= choosyBackoffs)
 }
 
 // explainTimeout names the node that a call has waited for in vain, if nothing else has failed.
@@ -136,7 +148,17 @@ func (n *conn) workAround(verdict health.Verdict) {
 			led[r] = true
 			return false
 		}
-		return verdict.Proven && n.replaceable(n.client.topology.alternatives(r))
+		if !verdict.Proven || !n.replaceable(n.client.topology.alternatives(r)) {
+			return false
+		}
+		if c.try.stage == stageSent && c.isWrite() {
+			if verdict.Reached < health.Silent || c.timeouts > 0 {
+				return false // on a slow line, more copies would only delay each other
+			}
+			c.timeouts++
+			c.overdue = append(c.overdue, sentAttempt{n, c.try.id})
+		}
+		return true
 	})
 	for r := range led {
 		r.followElsewhere(n)

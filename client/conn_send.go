@@ -264,6 +264,7 @@ func (n *conn) nextFrame() *kvv1.ClientFrame {
 			c.notAfter = n.client.shardTime.expiry(c.deadline-b.now, c.try.route)
 		}
 		frame.Operations[i] = b.add(i, c, n.session)
+		frame.Operations[i].Relay = c.wantsRelay(frame.Operations[i])
 	}
 	frame.LowestOpen = n.session.lowest.Load()
 	numbers.mu.Unlock()
@@ -317,7 +318,6 @@ func (b *frameBuilder) add(i int, c *call, own *clientSession) *kvv1.Operation {
 	}
 	op.Key = b.copy(c.key)
 	op.Shard, op.ArcEpoch = uint64(c.try.shard), c.try.arcEpoch
-	op.Relay = c.try.relay
 	op.TimeLeftUs = max(1, micros(c.deadline-b.now)) // 0 would mean the node's default
 	if c.explanation != nil {
 		askForTiming(op)

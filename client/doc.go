@@ -191,14 +191,15 @@ package client
 //
 // # Goroutines
 //
-// A connection has two: one connects and reads, one writes. Calls and scans run in those of
-// their callers. A watch has one for each shard, which its loop waits for when it ends.
+// A connection has three: one connects and reads, one writes, and one checks the node's health.
+// Calls and scans run in those of their callers.
+// A watch has one for each shard, which its loop waits for when it ends.
 // One more closes idle connections. Close waits for all. Scans and watches have gRPC streams
 // of their own, on the same connection as calls; the end of the loop ends them.
 //
 // # Locks
 //
 // They are taken in this order: topology.mu, conn.mu, and then one of requestNumbers.mu,
-// shardTime.mu, random.mu, Session.mu, Client.life and that of a stripe of the cache.
+// shardTime.mu, random.mu, Session.mu, Client.life and those of a health record or a cache stripe.
 // Nobody holds one while waiting for a channel, a timer or gRPC. Looking up a route takes
 // none.

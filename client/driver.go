@@ -27,6 +27,8 @@ type driver struct {
 	runnable []*call // to be given to a connection now
 	batches  []batch // of dispatch
 
+	place func(succeeded bool) // gives up the place in the window of a lock; nil without one
+
 	single [1]call // the call of a pooled driver
 	params params  // its options
 	trace  trace   // of it
@@ -91,12 +93,8 @@ func (d *driver) release(err *error) {
 func (d *driver) run(ctx context.Context) {
 	d.checkSessions(ctx)
 	d.checkSizes(ctx)
-	if len(d.calls) == 1 && d.calls[0].window != nil {
-		leave := d.enterWindow(ctx, d.calls[0])
-		defer leave()
-	}
 	d.begin(ctx)
-	for d.dispatch(); d.open > 0; d.dispatch() {
+	for d.dispatch(ctx); d.open > 0; d.dispatch(ctx) {
 		// The connections themselves end what is under way when the client closes.
 		var closing, led <-chan struct{}
 		if d.waiting > 0 {
@@ -165,7 +163,8 @@ func (d *driver) begin(ctx context.Context) {
 }
 
 // dispatch gives every runnable call to a connection, or makes it wait.
-func (d *driver) dispatch() {
+func (d *driver) dispatch(ctx context.Context) {
+	d.enterWindow(ctx)
 	for len(d.runnable) > 0 {
 		now := d.client.now()
 		for _, c := range d.runnable {
@@ -305,6 +304,7 @@ func (d *driver) retryLater(c *call, atLeast time.Duration) {
 	}
 	pause := max(d.client.random.backoff(c.backoffs, backoffFirst, backoffMax), atLeast)
 	d.client.topology.refreshMapAfter(c.lastErr)
+	d.leaveWindow(false) // an unavailable shard must not keep the transactions of others waiting (P8)
 	c.backoffs++
 	c.quickRetries = 0
 	c.waiting, c.patient, c.leaderTerm = true, atLeast > 0, d.client.topology.leaderTerm(c.slot)
@@ -318,6 +318,7 @@ func (d *driver) retryLater(c *call, atLeast time.Duration) {
 func (d *driver) finish(c *call, answer *kvv1.Answer, err *Error) {
 	c.finished = true
 	d.open--
+	d.leaveWindow(err == nil)
 	d.client.numbers.close(c.number)
 	if err != nil {
 		if err.InDoubt {

@@ -8,22 +8,33 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client/internal/health"
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 // This file keeps ephemeral keys alive at a leader that only other nodes can reach.
 
-// relayFor returns a node that can pass a keep-alive on to n, or nil if that is unnecessary or impossible.
-func (k *keeper) relayFor(n *conn, among map[*conn]*kvv1.KeepAliveRequest) *conn {
-	now := k.client.now()
-	if n.grade(now) < health.Suspect || n.name() == "" {
-		return nil
-	}
-	for via := range among {
-		if via.inPhase(phaseReady) && via.healthy(now) {
-			return via
+// relayIfSilent sends a keep-alive to n through another node too, if n does not answer before stop is called.
+func (k *keeper) relayIfSilent(n *conn, request *kvv1.KeepAliveRequest, state *renewal, interval time.Duration) (stop func(answered bool)) {
+	c := k.client
+	troubled, stopped := make(chan struct{}, 1), make(chan struct{})
+	stopWaiting := n.health.Await(c.now(), func() { wake.Up(troubled) })
+	k.workers.Go(func() {
+		for n.grade(c.now()) < health.Suspect {
+			select {
+			case <-troubled:
+			case <-stopped:
+				return
+			}
 		}
+		others := c.topology.where(func(via *conn) bool { return via.inPhase(phaseReady) && via.healthy(c.now()) })
+		if len(others) > 0 && n.name() != "" {
+			k.relay(others[c.random.below(uint64(len(others)))], n, request, state, interval)
+		}
+	})
+	return func(answered bool) {
+		stopWaiting(answered)
+		close(stopped)
 	}
-	return nil
 }
 
 // relay ignores errors, because the direct keep-alives report them. It repairs no keys, since only the

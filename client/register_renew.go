@@ -73,9 +73,6 @@ func (k *keeper) renewAll() {
 			}
 			state := nodes[n]
 			k.workers.Go(func() { k.renew(n, request, state, interval) })
-			if via := k.relayFor(n, requests); via != nil {
-				k.workers.Go(func() { k.relay(via, n, request, state, interval) })
-			}
 		}
 		select {
 		case <-time.After(interval):
@@ -156,7 +153,7 @@ func (k *keeper) renew(n *conn, request *kvv1.KeepAliveRequest, state *renewal, 
 	before := k.changes
 	k.mu.Unlock()
 	sent := k.client.now()
-	stop := n.health.Await(sent, func() { wake.Up(k.hurry) }) // the next round relays it
+	stop := k.relayIfSilent(n, request, state, interval)
 	service, response, err := k.keepAlive(n, request, interval)
 	stop(err == nil)
 	if refusedAccess(err) {

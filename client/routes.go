@@ -69,7 +69,7 @@ func (t *topology) pick(c *call, now instant) *conn {
 			return l.conn
 		}
 	}
-	if n := r.recent.Load(); n != nil && n != c.avoid && n.healthy(now) {
+	if n := r.recent.Load(); n != nil && n != c.avoid && (n.healthy(now) || c.try.leader == nil && n.usable(now)) {
 		return n
 	}
 	if n := choose(r.conns, c, now); n != nil {

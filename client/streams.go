@@ -9,6 +9,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -24,6 +25,7 @@ type streamRetry struct {
 	timeout time.Duration
 	// onFailure, if it is set, is called with the last cause before each retry and pause.
 	onFailure  func(cause error)
+	flowing    bool            // the current attempt has made progress
 	departures int             // from troubled nodes, since the last progress
 	led        <-chan struct{} // closed when a leader is heard of after the last choice of a node
 }
@@ -85,6 +87,7 @@ func (k *streamRetry) progressed() {
 	*k.lastProgress = k.client.now()
 	k.probe.attempts, k.probe.backoffs, k.probe.quickRetries, k.probe.refusals, k.probe.timeouts = 0, 0, 0, 0, 0
 	k.probe.avoid, k.departures = nil, 0
+	k.flowing = true
 }
 
 // maxDepartures keeps a long request from starting again and again while all nodes are overloaded.
@@ -93,17 +96,21 @@ const maxDepartures = 2
 // leaveIfTroubled cancels the current attempt if its node stops being healthy and another can take over.
 // stop takes the attempt's error, and replaces it with the cause if that has happened.
 func (k *streamRetry) leaveIfTroubled(cancel context.CancelCauseFunc) (stop func(error) error) {
-	n, t, slot, mayLeave := k.probe.try.conn, &k.client.topology, k.probe.slot, k.departures < maxDepartures
+	n, t, slot := k.probe.try.conn, &k.client.topology, k.probe.slot
+	mayLeave, worst := k.departures < maxDepartures, health.Refusing
+	if k.flowing { // a degraded node can still deliver the rest of its snapshot
+		worst = health.Degraded
+	}
 	var settled atomic.Bool
 	leave := func() {
-		if mayLeave && n.replaceable(t.alternatives(t.lookup(slot))) && !settled.Swap(true) {
+		if mayLeave && n.grade(k.client.now()) > worst && n.replaceable(t.alternatives(t.lookup(slot))) && !settled.Swap(true) {
 			cancel(nil)
 		}
 	}
 	now := k.client.now()
 	stopWaiting := n.health.Await(now, leave)
-	if !acceptable(n.grade(now), k.probe.backoffs) { // it may have said so only with its hello
-		leave()
+	if grade := n.grade(now); grade == health.Silent || grade == health.Degraded && k.probe.backoffs < choosyBackoffs {
+		leave() // it has become so since it was chosen
 	}
 	return func(err error) error {
 		stopWaiting(err == nil)
@@ -111,7 +118,7 @@ func (k *streamRetry) leaveIfTroubled(cancel context.CancelCauseFunc) (stop func
 			return err
 		}
 		k.departures++
-		return n.trouble()
+		return n.streamTrouble()
 	}
 }
 
@@ -131,6 +138,7 @@ func (k *streamRetry) afterFailure(ctx context.Context, cause error) error {
 	p := &k.probe
 	p.lastErr = cause
 	p.attempts++
+	k.flowing = false
 	if k.onFailure != nil {
 		k.onFailure(cause)
 	}

@@ -25,13 +25,22 @@ func (t *Txn) window() *fence.Window {
 	return nil
 }
 
-// enterWindow makes a transaction over several slots wait for a place, within its deadline.
-func (d *driver) enterWindow(ctx context.Context, one *call) (leave func()) {
-	if !one.multiSlot || one.finished {
-		return func() {}
+// enterWindow makes the next attempt of a guarded transaction over several slots wait for a place.
+func (d *driver) enterWindow(ctx context.Context) {
+	if len(d.runnable) != 1 || !d.runnable[0].multiSlot || d.runnable[0].window == nil || d.place != nil {
+		return
 	}
-	d.limit(ctx)
 	ctx, cancel := context.WithTimeout(ctx, d.deadline-d.client.now())
 	defer cancel()
-	return one.window.Enter(ctx)
+	var err error
+	if d.place, err = d.runnable[0].window.Enter(ctx); err != nil {
+		d.abandon(err)
+	}
+}
+
+func (d *driver) leaveWindow(succeeded bool) {
+	if d.place != nil {
+		d.place(succeeded)
+		d.place = nil
+	}
 }

@@ -92,7 +92,7 @@ func (l *leg) evade() {
 		}
 	}
 	w.staysUntil = now + evadeEvery
-	cause := l.node.trouble()
+	cause := l.node.streamTrouble()
 	for t := range l.within(allSlots) {
 		t.fail(l.node, cause)
 	}

@@ -232,7 +232,7 @@ func (w *watch) ask(n *conn, shards []*shardWatch) {
 			o.unreached = append(o.unreached, n)
 			t.fail(n, err)
 		case o.avoids(n): // by its hello
-			t.fail(n, n.trouble())
+			t.fail(n, n.streamTrouble())
 		case o.route != nil:
 			o.node, routed = n, append(routed, t)
 		case w.client.topology.knows(t.arc.From): // the node has just said so

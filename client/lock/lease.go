@@ -113,8 +113,8 @@ func (l *Lease) Token() uint64 { return l.token }
 // hash tag of the lock's key, commit it with [client.CrossSlot]. For [client.Client.Update],
 // pass it to [client.WithGuard].
 //
-// A renewal waits for the transactions over several shards that the lease guards. While those take longer
-// than a sixth of the TTL, the client therefore sends only 64 at a time.
+// A renewal waits for the transactions over several shards that the lease guards. The client therefore
+// starts none during a renewal. While they take longer than a sixth of the TTL, it sends only 64 at a time.
 func (l *Lease) Guard() client.Compare {
 	return clienthooks.Fenced(l.key, l.value, l.fenced).(client.Compare)
 }
@@ -217,8 +217,12 @@ func (l *Lease) renewLoop() {
 // ErrLost. A renewal in doubt leaves the lock as certain as it was: the next one asks for
 // the same, whether or not it was applied.
 func (l *Lease) renewOnce(ctx context.Context) error {
-	// It may take all the time that is left. A new one would lose its place behind fenced writes.
-	ctx, cancel := context.WithTimeout(ctx, max(l.ValidUntil()-l.now()-renewPause, l.ttl/renewals))
+	timeout := l.ttl / renewals
+	defer l.fenced.Resume()
+	if busy := l.fenced.Pause(); busy { // it has to wait for the fenced transactions, and a new renewal would lose its place in the queue
+		timeout = max(timeout, l.ValidUntil()-l.now()-renewPause)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	sent := l.now()
 	r, err := l.client.Txn().If(l.Guard()).Then(client.OpExpire(l.key, l.ttl)).Commit(ctx)

@@ -16,6 +16,7 @@ type Window struct {
 	target time.Duration
 
 	mu       sync.Mutex
+	paused   bool
 	limit    int
 	inFlight int
 	waiting  list.List // of chan struct{}, which is closed on admission
@@ -24,19 +25,34 @@ type Window struct {
 // NewWindow returns a window that aims for transactions of at most target.
 func NewWindow(target time.Duration) *Window { return &Window{target: target, limit: minWindow} }
 
-// Enter waits for a place, or until ctx ends. In both cases the caller must call leave. A place expires
-// after twice the target, so that a shard without a quorum cannot take them all.
-func (w *Window) Enter(ctx context.Context) (leave func()) {
+// Enter waits for a place. A place expires after twice the target, so that a silent shard cannot keep them all.
+func (w *Window) Enter(ctx context.Context) (leave func(succeeded bool), _ error) {
 	if !w.await(ctx) {
-		return func() {}
+		return nil, ctx.Err()
 	}
 	began := time.Now()
 	expiry := time.AfterFunc(2*w.target, func() { w.release(false) })
-	return func() {
+	return func(succeeded bool) {
 		if expiry.Stop() {
-			w.release(time.Since(began) <= w.target)
+			w.release(succeeded && time.Since(began) <= w.target)
 		}
-	}
+	}, nil
+}
+
+// Pause admits nothing until Resume is called, and reports whether any transaction is still in flight.
+func (w *Window) Pause() (busy bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.paused = true
+	return w.inFlight > 0
+}
+
+// Resume ends a pause.
+func (w *Window) Resume() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.paused = false
+	w.admitLocked()
 }
 
 func (w *Window) await(ctx context.Context) bool {
@@ -67,7 +83,7 @@ func (w *Window) release(inTime bool) {
 	defer w.mu.Unlock()
 	if !inTime {
 		w.limit = max(w.limit-1, minWindow)
-	} else if w.waiting.Len() > 0 {
+	} else if w.waiting.Len() > 0 && !w.paused {
 		w.limit++
 	}
 	w.inFlight--
@@ -75,7 +91,7 @@ func (w *Window) release(inTime bool) {
 }
 
 func (w *Window) admitLocked() {
-	for w.inFlight < w.limit && w.waiting.Len() > 0 {
+	for !w.paused && w.inFlight < w.limit && w.waiting.Len() > 0 {
 		close(w.waiting.Remove(w.waiting.Front()).(chan struct{}))
 		w.inFlight++
 	}

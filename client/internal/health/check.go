@@ -15,6 +15,8 @@ const (
 	// These count from the ping, and grow by a round trip.
 	suspectAfter = 200 * time.Millisecond
 	silentAfter  = 450 * time.Millisecond
+	// slowLine is the lowest rate, in bytes per second, at which large requests are not taken for silence.
+	slowLine = 64 << 10
 	// minDialWait is the least time that a new connection gets before other nodes are tried beside it. It
 	// can be short, because nothing has been sent that would have to be repeated.
 	minDialWait = 50 * time.Millisecond
@@ -33,6 +35,7 @@ type checks struct {
 
 	pingedFor  int64 // the value of dueSince
 	pinged     time.Duration
+	sending    time.Duration // how long the ping may wait behind requests
 	nextVerify time.Duration
 	nextCheck  time.Duration // 0 if it may be late
 }
@@ -138,7 +141,7 @@ func (r *Record) Check(now time.Duration, load Load) (v Verdict) {
 	r.resting.Store(true) // before dueSince is read, so that no request is missed
 	if due, wait := r.dueLocked(now, load); due != 0 {
 		r.resting.Store(false)
-		v = r.judgeLocked(now, due, load)
+		v = r.gradeLocked(now, due, load)
 	} else {
 		v.Next = wait
 	}
@@ -152,8 +155,8 @@ func (r *Record) Check(now time.Duration, load Load) (v Verdict) {
 	return v
 }
 
-// patienceLocked is longer at a node with thousands of clients, whose pings would add to an overload.
-func (r *Record) patienceLocked() time.Duration { return max(pingAfter, r.idlePing/10) }
+// pingAfterLocked is longer at a node with thousands of clients, whose pings would add to an overload.
+func (r *Record) pingAfterLocked() time.Duration { return max(pingAfter, r.idlePing/10) }
 
 // dueLocked returns dueSince, or else the time until the next check.
 func (r *Record) dueLocked(now time.Duration, load Load) (due int64, wait time.Duration) {
@@ -161,23 +164,23 @@ func (r *Record) dueLocked(now time.Duration, load Load) (due int64, wait time.D
 	if due = r.dueSince.Load(); due != 0 {
 		return due, 0
 	}
-	patience := r.patienceLocked()
+	quietFor := r.pingAfterLocked()
 	switch {
-	case now-heard < patience: // a busy connection need not wake the checks for each request
+	case now-heard < quietFor: // a busy connection need not wake the checks for each request
 		r.resting.Store(false)
-		return 0, heard + patience - now
+		return 0, heard + quietFor - now
 	case load.Calls > 0 || r.waiters > 0:
 	case len(r.listeners) == 0 || !r.answersPings:
 		return 0, 0
 	case now-heard < max(idlePingAfter, r.idlePing):
 		return 0, heard + max(idlePingAfter, r.idlePing) - now
 	}
-	due = int64(now-patience) + 1
+	due = int64(now-quietFor) + 1
 	r.dueSince.Store(due)
 	return due, 0
 }
 
-func (r *Record) judgeLocked(now time.Duration, due int64, load Load) (v Verdict) {
+func (r *Record) gradeLocked(now time.Duration, due int64, load Load) (v Verdict) {
 	since := time.Duration(due - 1)
 	if r.dialing.Load() {
 		if now < since+r.dialWait {
@@ -185,16 +188,15 @@ func (r *Record) judgeLocked(now time.Duration, due int64, load Load) (v Verdict
 		}
 		return Verdict{Reached: r.lowerLocked(Silent, due), Proven: true}
 	}
-	if pingAt := since + r.patienceLocked(); now < pingAt {
+	if pingAt := since + r.pingAfterLocked(); now < pingAt {
 		return Verdict{Next: pingAt - now}
 	}
 	if r.pingedFor != due {
 		r.pingedFor, r.pinged, v.Ping = due, now, r.answersPings
+		r.sending = time.Duration(load.Bytes) * time.Second / slowLine
 		v.Late = load.Calls > 0 || r.waiters > 0
 	}
-	// On a slow line, the ping waits behind the requests. This allows for 1 MiB per second.
-	sending := time.Duration(load.Bytes) * time.Second >> 20
-	suspectAt, silentAt := r.pinged+r.roundTrip+suspectAfter, r.pinged+r.roundTrip+silentAfter+sending
+	suspectAt, silentAt := r.pinged+r.roundTrip+suspectAfter, r.pinged+r.roundTrip+silentAfter+r.sending
 	v.Proven = r.answersPings
 	switch {
 	case now < suspectAt:

@@ -1,0 +1,127 @@
+package health
+
+import (
+	"testing"
+	"time"
+)
+
+const ms = time.Millisecond
+
+// node checks a record exactly when it asks for that.
+type node struct {
+	*Record
+	now, due time.Duration
+	load     Load
+	answers  bool
+	idlePing time.Duration
+	pings    int
+	proven   bool
+}
+
+func connect(knowsPings bool) *node {
+	n := &node{Record: NewRecord()}
+	n.Dialing(0, 0)
+	if n.Heard(0); knowsPings {
+		n.Report(0, false, 0)
+	}
+	n.pass(time.Second)
+	return n
+}
+
+func (n *node) pass(d time.Duration) Grade {
+	for end := n.now + d; n.now < end; n.now += ms {
+		select {
+		case <-n.Wake():
+		default:
+			if n.due == 0 || n.now < n.due {
+				continue
+			}
+		}
+		v := n.Check(n.now, n.load)
+		if n.due = 0; v.Next > 0 {
+			n.due = n.now + v.Next
+		}
+		n.proven = n.proven || v.Proven && v.Reached != Good
+		if v.Ping {
+			n.pings++
+		}
+		if v.Ping && n.answers {
+			n.pong()
+		}
+	}
+	return n.Grade(n.now)
+}
+
+func (n *node) pong() {
+	n.Heard(n.now)
+	n.Report(n.now, false, n.idlePing)
+}
+
+func want(t *testing.T, when string, got, want Grade) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: grade %d, want %d", when, got, want)
+	}
+}
+
+func TestHN3_AnAbandonedCallFindsASilentNode(t *testing.T) {
+	n := connect(true)
+	n.Expect(n.now)
+	want(t, "after 290 ms", n.pass(290*ms), Good)
+	want(t, "after 310 ms", n.pass(20*ms), Suspect)
+	want(t, "after 560 ms", n.pass(250*ms), Silent)
+	n.Heard(n.now)
+	want(t, "while it only sends", n.pass(ms), Degraded)
+	n.pong()
+	want(t, "after its answer", n.pass(time.Minute), Good)
+	if n.pings != 1 {
+		t.Errorf("%d pings", n.pings)
+	}
+}
+
+func TestHN3_ASlowRequestIsNotSilence(t *testing.T) {
+	busy, old, slowLine := connect(true), connect(false), connect(true)
+	busy.answers, slowLine.load.Bytes = true, 4<<20
+	for _, n := range []*node{busy, old, slowLine} {
+		n.load.Calls = 1
+		n.Expect(n.now)
+	}
+	want(t, "a node that answers pings", busy.pass(time.Minute), Good)
+	want(t, "a node without pings", old.pass(time.Minute), Suspect)
+	want(t, "behind 4 MiB", slowLine.pass(3*time.Second), Suspect)
+	if busy.proven || old.proven || old.pings > 0 {
+		t.Errorf("requests were told to leave: %t, %t; %d useless pings", busy.proven, old.proven, old.pings)
+	}
+}
+
+func TestAPauseOfTheClientIsNotSilence(t *testing.T) {
+	n := connect(true)
+	n.Expect(n.now)
+	n.pass(150 * ms)
+	n.now += time.Second
+	want(t, "just after the pause", n.pass(10*ms), Good)
+	want(t, "later", n.pass(100*ms), Silent)
+}
+
+func TestIdleWatchesPingAsOftenAsTheNodeAllows(t *testing.T) {
+	for interval, pings := range map[time.Duration]int{0: 150, 10 * time.Second: 6} {
+		n := connect(true)
+		n.answers, n.idlePing = true, interval
+		stop := n.Observe(func() {})
+		n.pass(time.Minute)
+		stop()
+		if n.pass(time.Minute); n.pings != pings {
+			t.Errorf("interval %v: %d pings, want %d", interval, n.pings, pings)
+		}
+	}
+}
+
+func TestADistantNodeGetsLongerToConnect(t *testing.T) {
+	for usual, grade := range map[time.Duration]Grade{ms: Silent, 100 * ms: Good} {
+		n := &node{Record: NewRecord()}
+		n.Dialing(0, usual)
+		want(t, "after 200 ms", n.pass(200*ms), grade)
+		n.Heard(n.now)
+		want(t, "once it is connected", n.pass(ms), Good)
+	}
+}
