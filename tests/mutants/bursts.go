@@ -17,7 +17,7 @@ var bursts = []Mutant{
 	{
 		Name:  "outdated-port-retry-refused",
 		Bug:   "A command whose answer was lost is refused because of its own writes (TX13).",
-		Edits: []Edit{{File: "node/executor/outdated.go", Old: "op.Txn.RefuseOutdated = false", New: ""}},
+		Edits: []Edit{{File: "node/kvserver/outdated.go", Old: "op.Txn.RefuseOutdated = false", New: ""}},
 		Suite: []string{"outdated-ports"},
 	},
 	{

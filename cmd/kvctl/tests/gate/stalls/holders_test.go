@@ -38,7 +38,7 @@ func TestLocksAndEphemeralKeysOutliveASilentNode(t *testing.T) {
 }
 
 // Slow syncs stand in for an overloaded machine. Each fenced write locks the key of the lock.
-func TestAHolderKeepsItsLockAmongItsOwnFencedWrites(t *testing.T) {
+func TestHN5_AHolderKeepsItsLockAmongItsOwnFencedWrites(t *testing.T) {
 	testtier.Require(t, testtier.Soak)
 	const callers, ttl = 800, 6 * time.Second
 	for _, syncTime := range []time.Duration{100 * time.Millisecond, 150 * time.Millisecond} {

@@ -138,10 +138,16 @@ func (k *caller) run(length time.Duration) []outcome {
 }
 
 // checkRecovery fails if a call that has failed or was slow ends after the bound.
-func (k *caller) checkRecovery(t *testing.T, faultAt time.Time, outcomes []outcome) {
+func (k *caller) checkRecovery(c *cluster, faultAt time.Time, outcomes []outcome) {
+	t := c.t
+	disturbed := func(o outcome) bool { return o.err != nil || o.took() > prompt+k.overhead }
+	// Among five nodes, scans that take turns may first meet the victim long after the fault.
+	if i := slices.IndexFunc(outcomes, disturbed); len(c.Servers) > 3 && i >= 0 && outcomes[i].began.After(faultAt) {
+		faultAt = outcomes[i].began
+	}
 	last := outcome{began: faultAt, ended: faultAt}
 	for _, o := range outcomes {
-		if (o.err != nil || o.took() > prompt+k.overhead) && o.ended.After(last.ended) {
+		if disturbed(o) && o.ended.After(last.ended) {
 			last = o
 		}
 		if o.err != nil && k.deadline > bound+k.lease+k.overhead+prompt {
@@ -156,31 +162,42 @@ func (k *caller) checkRecovery(t *testing.T, faultAt time.Time, outcomes []outco
 	}
 }
 
+// Together, these would have more scans waiting than a node admits, so each line gets its own cluster.
+var deadlineSets = [][]time.Duration{
+	{shortDeadline, longDeadline},
+	{400 * time.Millisecond},
+	{time.Second},
+	{3 * time.Second},
+}
+
 func TestEveryCallRecoversFromASilentNode(t *testing.T) {
-	gate := []time.Duration{shortDeadline, longDeadline}
-	deadlines := testtier.Pick(t, gate, gate, append(gate, 400*time.Millisecond, time.Second, 3*time.Second))
+	seeds := rand.New(rand.NewPCG(*seed, 0))
 	for i, l := range layouts {
 		for j, f := range faults {
-			t.Run(fmt.Sprint(l, "/", f.name), func(t *testing.T) {
-				if i != j%2 { // the gate has each fault once, with six shards or one
-					testtier.Require(t, testtier.Soak)
+			for k, deadlines := range deadlineSets {
+				rng := rand.New(rand.NewPCG(seeds.Uint64(), 0))
+				inGate := i == j%2 && k == 0 // each fault once, with six shards or one
+				if !testtier.Pick(t, inGate, inGate, true) {
+					continue
 				}
-				rng := rand.New(rand.NewPCG(*seed, uint64(i*len(faults)+j)))
-				synctest.Test(t, func(t *testing.T) {
-					c := start(t, l)
-					reachable := slices.DeleteFunc(rows(), func(r row) bool { return r.redirected && f.keepsRoles })
-					callers := newCallers(c, rng, reachable, deadlines)
-					time.Sleep(time.Duration(rng.Int64N(int64(bound)))) // any moment between two heartbeats
-					faultAt := time.Now().Add(warmUp)
-					var running sync.WaitGroup
-					for _, k := range callers {
-						running.Go(func() { k.checkRecovery(t, faultAt, k.run(warmUp+bound+k.lease+observed)) })
-					}
-					time.Sleep(warmUp)
-					f.inject(c)
-					running.Wait()
+				t.Run(fmt.Sprint(l, "/", f.name, "/", deadlines), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) { runColumn(start(t, l), f, deadlines, rng) })
 				})
-			})
+			}
 		}
 	}
+}
+
+func runColumn(c *cluster, f fault, deadlines []time.Duration, rng *rand.Rand) {
+	reachable := slices.DeleteFunc(rows(), func(r row) bool { return r.redirected && f.keepsRoles })
+	callers := newCallers(c, rng, reachable, deadlines)
+	time.Sleep(time.Duration(rng.Int64N(int64(bound)))) // any moment between two heartbeats
+	faultAt := time.Now().Add(warmUp)
+	var running sync.WaitGroup
+	for _, k := range callers {
+		running.Go(func() { k.checkRecovery(c, faultAt, k.run(warmUp+bound+k.lease+observed)) })
+	}
+	time.Sleep(warmUp)
+	f.inject(c)
+	running.Wait()
 }
