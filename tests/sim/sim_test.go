@@ -15,6 +15,7 @@ import (
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/fault"
+	"github.com/ringfort/ringfort/tests/workload"
 )
 
 const (
@@ -128,6 +129,10 @@ func runScenario(t *testing.T, scenario func(t *testing.T)) {
 }
 
 func runPlan(t *testing.T, plan Plan) Report {
+	if *withLeases {
+		plan.LeaderLeases = true
+		plan.Holder = !slices.Contains(plan.Loads, workload.Cache) && !slices.Contains(plan.Loads, workload.ReadThrough)
+	}
 	t.Helper()
 	if err := os.MkdirAll(*keep, 0o755); err != nil {
 		t.Fatal(err)
