@@ -35,6 +35,7 @@ type Table struct {
 	restarted time.Duration // when the timers last restarted
 	next      time.Duration // no key is due before this
 	evicting  bool
+	closed    bool
 }
 
 // holding is the keys of one owner in one table.
@@ -57,6 +58,9 @@ func (t *Table) Replace(arc shardmap.Arc, all iter.Seq[*state.Registration]) {
 	r := t.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if t.closed {
+		return
+	}
 	now := r.now()
 	t.clear()
 	for reg := range all {
@@ -74,6 +78,9 @@ func (t *Table) Update(changes []state.RegistrationChange) {
 	}
 	t.registry.mu.Lock()
 	defer t.registry.mu.Unlock()
+	if t.closed {
+		return
+	}
 	now := t.registry.now()
 	for _, c := range changes {
 		if c.Ended {
@@ -105,12 +112,14 @@ func (t *Table) LeadershipChanged() {
 	t.enlist()
 }
 
-// Close empties the table of a replica that has stopped.
+// Close empties the table of a replica that has stopped. It stays empty, although a merge may still apply
+// the rest of that replica's log.
 func (t *Table) Close() {
 	r := t.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	t.clear()
+	t.closed = true
 	t.term, r.slots = 0, nil
 	t.enlist()
 }

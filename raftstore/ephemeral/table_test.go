@@ -232,3 +232,16 @@ func TestStoppingNodeEvictsNothing(t *testing.T) {
 	s.registry.Suspend()
 	s.pass(2*ttl, 1)
 }
+
+// After a restart, a merge stops the right replica and then applies the rest of its log.
+func TestAClosedTableIgnoresReplayedEntries(t *testing.T) {
+	s := newShard(t, 0)
+	key := &state.Registration{Key: "k", TTL: time.Minute}
+	s.Update([]state.RegistrationChange{{Registration: key}})
+	s.Close()
+	s.Update([]state.RegistrationChange{{Registration: key, Ended: true}})
+	s.Replace(shardmap.Arc{To: shardmap.Slots}, slices.Values([]*state.Registration{key}))
+	if owners := s.registry.owners; len(owners) != 0 {
+		t.Errorf("the registry still has %d owners", len(owners))
+	}
+}
