@@ -74,12 +74,7 @@ func (c *Client) ApplyStep(ctx context.Context, id shardmap.NodeID, step *peerv1
 
 // Leaderships asks a node which shards it leads.
 func (c *Client) Leaderships(ctx context.Context, node shardmap.NodeID) (hints []shardmap.LeaderHint, _ error) {
-	conn, release, err := c.pool.Fresh(ctx, node)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	response, err := peerv1.NewPeerClient(conn).Leaderships(ctx, &peerv1.LeadershipsRequest{ClusterId: c.dir.ClusterID()})
+	response, err := c.pool.Leaderships(ctx, node, &peerv1.LeadershipsRequest{ClusterId: c.dir.ClusterID()})
 	for _, l := range response.GetLeaderships() {
 		hints = append(hints, shardmap.LeaderHint{Shard: shardmap.ShardID(l.Shard), Term: l.Term, Node: node})
 	}

@@ -68,10 +68,11 @@ func Newer(a, b shardmap.LeaderHint) bool {
 	return a.Node != "" && (b.Node == "" || a.Term > b.Term)
 }
 
-// Learn takes in a hint. It does not block.
+// Learn takes in a hint. It does not block. Another node for the same term corrects a hint that came from
+// the wrong address.
 func (t *Tracker) Learn(h shardmap.LeaderHint) {
 	t.hintsMu.Lock()
-	if !Newer(h, t.hints[h.Shard]) {
+	if known := t.hints[h.Shard]; h.Node == "" || h == known || Newer(known, h) {
 		t.hintsMu.Unlock()
 		return
 	}
@@ -88,7 +89,7 @@ func (t *Tracker) Learn(h shardmap.LeaderHint) {
 // Leader returns the newest hint for a shard. Its Node is empty if there is none.
 func (t *Tracker) Leader(shard shardmap.ShardID) shardmap.LeaderHint {
 	hint := t.learned(shard)
-	if own, _ := t.opts.Local(shard); Newer(own, hint) {
+	if own, _ := t.opts.Local(shard); own.Node != "" && !Newer(hint, own) {
 		return own
 	}
 	return hint

@@ -133,3 +133,15 @@ func TestCallReportsTheRefusalOfTheLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestP11_AHintFromTheWrongAddressIsCorrected(t *testing.T) {
+	right, wrong := shardmap.LeaderHint{Shard: 2, Term: 9, Node: "a"}, shardmap.LeaderHint{Shard: 2, Term: 9, Node: "b"}
+	withReplica := NewTracker(Options{Local: func(shardmap.ShardID) (shardmap.LeaderHint, bool) { return right, true }})
+	withReplica.Learn(wrong)
+	without := NewTracker(Options{})
+	without.Learn(wrong)
+	without.Learn(right)
+	if withReplica.Leader(2) != right || without.Leader(2) != right {
+		t.Errorf("with a replica %v, and without %v", withReplica.Leader(2), without.Leader(2))
+	}
+}

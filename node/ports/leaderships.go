@@ -5,16 +5,12 @@ import (
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // shardTimeTimeout is how long one node may take to tell a shard's time. A client is waiting for it.
 const shardTimeTimeout = 250 * time.Millisecond
-
-// leadershipsTimeout exceeds the deadlines that callers set, such as that of a probe of a Sentinel master.
-const leadershipsTimeout = 5 * time.Second
 
 // Live returns this node and those that gossip considers alive.
 func (p *Ports) Live() []shardmap.NodeID {
@@ -39,7 +35,7 @@ func (p *Ports) exchangeMasters(ctx context.Context, node shardmap.NodeID, chose
 	if node == p.o.Self.ID {
 		return p.Leaderships(ctx, req)
 	}
-	return p.o.Pool.Peer(node, leadershipsTimeout, wire.Unsent).Leaderships(ctx, req)
+	return p.o.Pool.Leaderships(ctx, node, req)
 }
 
 // ShardTime returns the time of a shard that this node leads, or else of one that a peer leads. It
@@ -63,7 +59,7 @@ func (p *Ports) Leaderships(_ context.Context, req *peerv1.LeadershipsRequest) (
 	if err := p.o.Dir.CheckCluster(req.GetClusterId()); err != nil {
 		return nil, err
 	}
-	response := &peerv1.LeadershipsResponse{RedisClusterAddress: p.o.Listeners.redisClusterAddress}
+	response := &peerv1.LeadershipsResponse{NodeId: string(p.o.Self.ID), RedisClusterAddress: p.o.Listeners.redisClusterAddress}
 	if p.notReady() == "" {
 		response.RedisAddress, response.RedisSentinelAddress = p.o.Listeners.redisAddress, p.o.Listeners.redisSentinelAddress
 	}

@@ -5035,7 +5035,9 @@ type LeadershipsResponse struct {
 	// The same for the Sentinel port.
 	RedisSentinelAddress string `protobuf:"bytes,5,opt,name=redis_sentinel_address,json=redisSentinelAddress,proto3" json:"redis_sentinel_address,omitempty"`
 	// Set if the request has the field sentinel, from 0.6.0 on.
-	Sentinel      *SentinelState `protobuf:"bytes,6,opt,name=sentinel,proto3" json:"sentinel,omitempty"`
+	Sentinel *SentinelState `protobuf:"bytes,6,opt,name=sentinel,proto3" json:"sentinel,omitempty"`
+	// Who has answered, since an address may lead to another node for a while. Empty up to 0.6.0.
+	NodeId        string `protobuf:"bytes,7,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5110,6 +5112,13 @@ func (x *LeadershipsResponse) GetSentinel() *SentinelState {
 		return x.Sentinel
 	}
 	return nil
+}
+
+func (x *LeadershipsResponse) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
 }
 
 // SentinelState is what a node knows about the masters of Redis Sentinel clients.
@@ -6501,14 +6510,15 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\bsentinel\x18\x02 \x01(\bR\bsentinel\x12B\n" +
-	"\x10sentinel_masters\x18\x03 \x03(\v2\x17.peer.v1.SentinelMasterR\x0fsentinelMasters\"\xb3\x02\n" +
+	"\x10sentinel_masters\x18\x03 \x03(\v2\x17.peer.v1.SentinelMasterR\x0fsentinelMasters\"\xcc\x02\n" +
 	"\x13LeadershipsResponse\x125\n" +
 	"\vleaderships\x18\x01 \x03(\v2\x13.peer.v1.LeadershipR\vleaderships\x122\n" +
 	"\x15redis_cluster_address\x18\x02 \x01(\tR\x13redisClusterAddress\x12\"\n" +
 	"\rshard_time_us\x18\x03 \x01(\x04R\vshardTimeUs\x12#\n" +
 	"\rredis_address\x18\x04 \x01(\tR\fredisAddress\x124\n" +
 	"\x16redis_sentinel_address\x18\x05 \x01(\tR\x14redisSentinelAddress\x122\n" +
-	"\bsentinel\x18\x06 \x01(\v2\x16.peer.v1.SentinelStateR\bsentinel\"\x8b\x01\n" +
+	"\bsentinel\x18\x06 \x01(\v2\x16.peer.v1.SentinelStateR\bsentinel\x12\x17\n" +
+	"\anode_id\x18\a \x01(\tR\x06nodeId\"\x8b\x01\n" +
 	"\rSentinelState\x121\n" +
 	"\amasters\x18\x01 \x03(\v2\x17.peer.v1.SentinelMasterR\amasters\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12\x18\n" +
