@@ -63,7 +63,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.MaybeRolledBack = n.cfg.AllowStaleData
 	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) || n.IsSlow(id) }
 	options.HistoryPeers = n.replicaClient()
-	options.Events.Isolated = func(isolated bool) { n.kv.SetDegraded(isolated || n.IsSlow(options.Self)) }
+	options.Events.Degraded = func(degraded bool) { n.kv.SetDegraded(degraded || n.IsSlow(options.Self)) }
 	options.CheckLinks = n.checkLinks
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize

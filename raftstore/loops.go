@@ -40,8 +40,8 @@ func (s *Store) runTicks() {
 		if next := s.watchdog.ExpireLeaders(now); next < TickEvery {
 			expiry = time.After(next)
 		}
-		if report := s.opts.Events.Isolated; report != nil {
-			report(s.watchdog.Isolated(now))
+		if report := s.opts.Events.Degraded; report != nil {
+			report(s.watchdog.Isolated(now) || s.health.LogStalled())
 		}
 	}
 }

@@ -24,8 +24,8 @@ import (
 type Events struct {
 	// Leader is called when this node learns of a shard's leader.
 	Leader func(shardmap.LeaderHint)
-	// Isolated is told several times a second whether none of the replicas reaches a quorum.
-	Isolated func(bool)
+	// Degraded is told several times a second whether the disk is stalled or no replica reaches a quorum.
+	Degraded func(bool)
 	// Ready is called when this node has begun to serve a shard as its leader.
 	Ready func(shardmap.ShardID)
 	// Applied is called after a batch of the system shard was applied.

@@ -109,6 +109,9 @@ type Status struct {
 	Stalls        uint64 // of the log, or of one replica that applies entries
 }
 
+// LogStalled is that field of Status, without the cost of the others.
+func (d *Detector) LogStalled() bool { return d.logStalled.Load() }
+
 // Status returns the current findings.
 func (d *Detector) Status() Status {
 	s := Status{LogStalled: d.logStalled.Load(), WaitsOutStall: d.waitsOutStall.Load(), Stalls: d.stalls.Load()}

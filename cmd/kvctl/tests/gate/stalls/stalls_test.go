@@ -66,6 +66,8 @@ type fault struct {
 	name       string
 	inject     func(*cluster)
 	keepsRoles bool // the other nodes notice nothing
+	// detection is how long the victim waits before it acts like a failed node.
+	detection time.Duration
 }
 
 var faults = []fault{
@@ -162,6 +164,14 @@ func (k *caller) checkRecovery(c *cluster, faultAt time.Time, outcomes []outcome
 	}
 }
 
+func TestScansAndWatchesLeaveAHungDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hung := fault{inject: func(c *cluster) { c.victim.HangLog() }, detection: 2200 * time.Millisecond}
+		wanted := slices.DeleteFunc(rows(), func(r row) bool { return r.name != "scan" && r.name != "watch" })
+		runColumn(start(t, layouts[0]), hung, wanted, deadlineSets[0], rand.New(rand.NewPCG(*seed, 0)))
+	})
+}
+
 // Together, these would have more scans waiting than a node admits, so each line gets its own cluster.
 var deadlineSets = [][]time.Duration{
 	{shortDeadline, longDeadline},
@@ -181,21 +191,21 @@ func TestEveryCallRecoversFromASilentNode(t *testing.T) {
 					continue
 				}
 				t.Run(fmt.Sprint(l, "/", f.name, "/", deadlines), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { runColumn(start(t, l), f, deadlines, rng) })
+					synctest.Test(t, func(t *testing.T) { runColumn(start(t, l), f, rows(), deadlines, rng) })
 				})
 			}
 		}
 	}
 }
 
-func runColumn(c *cluster, f fault, deadlines []time.Duration, rng *rand.Rand) {
-	reachable := slices.DeleteFunc(rows(), func(r row) bool { return r.redirected && f.keepsRoles })
+func runColumn(c *cluster, f fault, rows []row, deadlines []time.Duration, rng *rand.Rand) {
+	reachable := slices.DeleteFunc(rows, func(r row) bool { return r.redirected && f.keepsRoles })
 	callers := newCallers(c, rng, reachable, deadlines)
 	time.Sleep(time.Duration(rng.Int64N(int64(bound)))) // any moment between two heartbeats
-	faultAt := time.Now().Add(warmUp)
+	faultAt := time.Now().Add(warmUp + f.detection)
 	var running sync.WaitGroup
 	for _, k := range callers {
-		running.Go(func() { k.checkRecovery(c, faultAt, k.run(warmUp+bound+k.lease+observed)) })
+		running.Go(func() { k.checkRecovery(c, faultAt, k.run(warmUp+f.detection+bound+k.lease+observed)) })
 	}
 	time.Sleep(warmUp)
 	f.inject(c)
