@@ -116,7 +116,8 @@ func (o *outgoing) askStaged(conn *grpc.ClientConn) (*peerv1.StagedResponse, err
 }
 
 // hold finds a view on a node, or opens one if id is empty, and has Raft's store adopt it.
-func (o *outgoing) hold(source shardmap.NodeID, id string) (h *heldView, err error) {
+func (o *outgoing) hold(source shardmap.NodeID, id string) (_ *heldView, err error) {
+	var h *heldView
 	request := &peerv1.ViewRequest{Group: o.g.id, Receiver: string(o.target), View: id}
 	if source == o.g.net.opts.Self {
 		h, err = o.holdLocal(request)
@@ -126,8 +127,12 @@ func (o *outgoing) hold(source shardmap.NodeID, id string) (h *heldView, err err
 	if err != nil {
 		return nil, err
 	}
+	defer func() { // Adopt reads the log, which ends the goroutine if the log database has failed.
+		if h.unpin == nil {
+			h.release(true) // another leader may be able to use it
+		}
+	}()
 	if h.unpin, err = o.source.Adopt(raft.ServerID(o.target), h.offer); err != nil {
-		h.release(true) // another leader may be able to use it
 		return nil, err
 	}
 	h.resumed, h.offer.Source = id != "", string(source)
