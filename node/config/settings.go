@@ -260,7 +260,7 @@ var settings = []setting{
 		set:  onOff(func(c *Config) *bool { return &c.Balance }),
 		live: func(c *Config) any { return c.Balance }, shared: true},
 	{name: "avoid-slow-nodes", value: "on|off", def: "on",
-		help: "Move leaders off a node whose processor or disk is much slower than those of the others, until it has recovered.",
+		help: "Move leaders away from a node whose processor or disk is much slower than those of the others, until it has recovered.",
 		set:  onOff(func(c *Config) *bool { return &c.AvoidSlowNodes }),
 		live: func(c *Config) any { return c.AvoidSlowNodes }, shared: true},
 	{name: "verify-interval", value: "DURATION", def: "24h",
