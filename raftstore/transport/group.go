@@ -251,6 +251,9 @@ func (g *Group) heartbeat(f *follower, target raft.ServerAddress,
 	}
 	ended := f.beginHeartbeat()
 	answer, err := g.append(f, target, r, m, resp)
+	if err != nil && g.hearsNoFollower() {
+		g.awaitStepDown(stop)
+	}
 	ended()
 	if err != nil {
 		return err

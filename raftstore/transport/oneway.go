@@ -46,6 +46,16 @@ func (g *Group) awaitOverdueHeartbeat(f *follower) {
 	}
 }
 
+// awaitStepDown keeps a failed heartbeat open for a moment. Raft checks its quorum up to 10 ms late, and the
+// delayed appends must not be sent meanwhile.
+func (g *Group) awaitStepDown(stop <-chan struct{}) {
+	select {
+	case <-time.After(heartbeatSlack):
+	case <-stop:
+	case <-g.closed:
+	}
+}
+
 func (g *Group) hearsNoFollower() bool {
 	g.leadership.Lock()
 	defer g.leadership.Unlock()

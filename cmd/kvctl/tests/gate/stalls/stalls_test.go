@@ -172,6 +172,24 @@ func TestScansAndWatchesLeaveAHungDisk(t *testing.T) {
 	})
 }
 
+// The leader's last heartbeats then time out just before Raft makes it step down.
+func TestALeaderStopsReceivingDuringItsHeartbeats(t *testing.T) {
+	const beat = 500 * time.Millisecond / 3
+	synctest.Test(t, func(t *testing.T) {
+		started := time.Now()
+		c := start(t, layouts[1])
+		puts := slices.DeleteFunc(slices.Clone(clientRows), func(r row) bool { return r.name != "put" })
+		k := newCallers(c, rand.New(rand.NewPCG(*seed, 0)), puts, []time.Duration{longDeadline})[0]
+		time.Sleep(3*beat - time.Since(started)%beat - 4*syncTime)
+		c.must(k.once(k.nextName(), longDeadline).err)
+		time.Sleep(beat - time.Since(started)%beat + roundTrip/4)
+		c.cut(nil, c.everybody())
+		faultAt := time.Now()
+		time.Sleep(beat / 2)
+		k.checkRecovery(c, faultAt, k.run(bound+observed))
+	})
+}
+
 // Together, these would have more scans waiting than a node admits, so each line gets its own cluster.
 var deadlineSets = [][]time.Duration{
 	{shortDeadline, longDeadline},
