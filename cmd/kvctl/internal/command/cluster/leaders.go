@@ -243,10 +243,10 @@ func moveLeader(ctx context.Context, env *cmdenv.Env, id uint64, named string) e
 		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("the cluster has no shard %d", id), Hint: "kvctl cluster shards lists the shards"}
 	case to.Cordoned():
 		return kverr.New(kverr.Conflict, "%s is cordoned, so the leadership would move away again: choose another node, or run kvctl node uncordon", to.Label())
-	case to.Slow != "":
-		return kverr.New(kverr.Conflict, "%s is marked as slow, so the leadership would move away again: choose another node, or run kvctl settings set avoid-slow-nodes off", to.Label())
 	case shard.Leader == nil:
 		return kverr.New(kverr.Unavailable, "shard %d currently has no leader", id)
+	case to.Slow != "":
+		env.Out.Note("warning: %s is marked as slow, so the leadership will move away again unless you run kvctl settings set avoid-slow-nodes off", to.Label())
 	}
 	if named == "" {
 		for _, out := range leftOut(status) {

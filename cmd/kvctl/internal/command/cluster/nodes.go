@@ -37,8 +37,8 @@ threshold for low), store_dir, disk_hangs and sync_s. The field unreachable says
 cannot reach it, links_up counts its connections to other nodes, and links_down lists the missing
 connections with node, node_id, cause and down_s. For an unreachable node, the fields that only
 the node itself can report are empty or 0. A cordoned node also has cordoned_until.
-The field lateness_s is how late its timers are, and a node that is marked as slow has slow, which
-is cpu or disk.
+The field lateness_s says how late the node's timers are. If the node is marked as slow, the field
+slow gives the cause: cpu or disk.
 
 -o raw prints one tab-separated line per node, without a header: name, id, address, admin_address,
 zone, state, phase, replicas, leaders, log_bytes, state_bytes, version, uptime_s, space_level,
