@@ -5,7 +5,7 @@ var hungNodes = []Mutant{
 	{
 		Name:  "silent-leader-expires-late",
 		Bug:   "Followers look at their leader's silence only when Raft's random timer fires (HN1).",
-		Edits: []Edit{{File: "raftstore/watchdog/silence.go", Old: "left > 0 {", New: "left > -timeout {"}},
+		Edits: []Edit{{File: "raftstore/watchdog/silence.go", Old: "left := timeout - now", New: "left := 3*timeout - now"}},
 		Suite: []string{"silent-leaders"},
 	},
 	{
