@@ -40,7 +40,8 @@ cluster version 3.
 
 Under kvctl lock, --fenced adds a last comparison, which is true only while that lock is held. It
 implies --cross-slot and the lock's --database. It also uses the connection flags of kvctl lock,
-unless you give any. "else" may then only read.
+unless you give any. "else" may then only read. Nested locks with the same endpoints and database
+each add a comparison, and any others cause a warning.
 
 The input is text or JSON, encoded in UTF-8 or UTF-16; use --encoding for other encodings. The text
 format has one comparison or operation per line, and # starts a comment. Quote words that contain
@@ -112,15 +113,16 @@ Exit code 13 means that a comparison failed and "else" was applied; the error sa
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := readTxn(cmd.Context(), env, f, append(args, "-")[0], encoding)
+			var locks []string
 			if err == nil && fenced {
-				err = lockenv.Fence(env.Getenv, &t)
+				locks, err = lockenv.Fence(env, &t)
 			}
 			if err != nil {
 				return err
 			}
 			t.CrossSlot = t.CrossSlot || crossSlot
 			return env.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				return commit(ctx, env, c, f, t, fenced)
+				return commit(ctx, env, c, f, t, locks)
 			})
 		},
 	}
@@ -165,7 +167,7 @@ func readTxn(ctx context.Context, env *cmdenv.Env, c output.Coding, name, encodi
 	return t, exit.Usagef(forms, "%s: %w", input.Name, err)
 }
 
-func commit(ctx context.Context, env *cmdenv.Env, c *client.Client, f output.Coding, t kvjson.Txn, fenced bool) error {
+func commit(ctx context.Context, env *cmdenv.Env, c *client.Client, f output.Coding, t kvjson.Txn, locks []string) error {
 	compares, err := clientCompares(t.If)
 	if err != nil {
 		return err
@@ -196,8 +198,8 @@ func commit(ctx context.Context, env *cmdenv.Env, c *client.Client, f output.Cod
 		return nil
 	}
 	why, then := "", `"else" was applied`
-	if fenced && result.FailedCompare == len(t.If) {
-		why = fmt.Sprintf("the lock %q is no longer held: ", lockenv.Key(env.Getenv))
+	if own := len(t.If) - len(locks); result.FailedCompare > own {
+		why = fmt.Sprintf("the lock %q is no longer held: ", locks[result.FailedCompare-own-1])
 	} else if result.FailedCompare > 0 {
 		why = fmt.Sprintf("comparison %d of %d is false: ", result.FailedCompare, len(t.If))
 	}

@@ -18,19 +18,21 @@ import (
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
-// kvctl lock describes its lock to the command in these variables. The last two are only for kvctl.
+// kvctl lock describes its lock to the command in these variables. The last three are only for kvctl.
 const (
 	envLockKey   = "RINGFORT_LOCK_KEY"
 	envLockValue = "RINGFORT_LOCK_VALUE"
 	envLockToken = "RINGFORT_LOCK_TOKEN"
 	envLockFlags = "RINGFORT_LOCK_FLAGS" // the flags that lead to the lock, as a URL query
 	envLockChain = "RINGFORT_LOCK_CHAIN" // the acquisition IDs of all enclosing locks
+	envLockOuter = "RINGFORT_LOCK_OUTER" // the key, value and flags of each lock around the innermost, as a URL query
 )
 
 // Variables returns the variables that describe a lock, as NAME=VALUE.
 func Variables(env *cmdenv.Env, key string, lease *lock.Lease) []string {
 	flags := url.Values{
 		"database": {env.Flags.Database.String()}, "endpoints": {strings.Join(env.Flags.Endpoints, ",")}, "context": {env.Flags.Context},
+		"cluster": {strings.Join(slices.Sorted(slices.Values(env.Cluster.Target.Endpoints)), ",")},
 	}
 	for name, path := range map[string]string{"tls-ca": env.Flags.TLSCA, "certs": env.Flags.Certs, "token-file": env.Flags.TokenFile} {
 		isPath := path != "" && (name != "tls-ca" || path != config.SystemCA)
@@ -46,11 +48,20 @@ func Variables(env *cmdenv.Env, key string, lease *lock.Lease) []string {
 		fmt.Sprint(envLockToken, "=", lease.Token()),
 		envLockFlags + "=" + flags.Encode(),
 		envLockChain + "=" + strings.TrimSpace(env.Getenv(envLockChain)+" "+acquisitionID(value)),
+		envLockOuter + "=" + enclosing(env.Getenv).Encode(),
 	}
 }
 
-// Key returns the key of the enclosing lock, or "".
-func Key(getenv func(string) string) string { return getenv(envLockKey) }
+// enclosing returns the "key", "value" and "flags" of each enclosing lock, the outermost first.
+func enclosing(getenv func(string) string) url.Values {
+	locks, _ := url.ParseQuery(getenv(envLockOuter)) // Fence notices missing values
+	if key := getenv(envLockKey); key != "" {
+		locks.Add("key", key)
+		locks.Add("value", getenv(envLockValue))
+		locks.Add("flags", getenv(envLockFlags))
+	}
+	return locks
+}
 
 func acquisitionID(value string) string { return value[strings.LastIndexByte(value, ' ')+1:] }
 
@@ -89,13 +100,31 @@ func InheritFlags(env *cmdenv.Env, cmd *cobra.Command) error {
 	return nil
 }
 
-// Fence makes the enclosing lock the last comparison of a transaction.
-func Fence(getenv func(string) string, t *kvjson.Txn) error {
+// Fence makes the enclosing locks the last comparisons of a transaction, and returns their keys.
+func Fence(env *cmdenv.Env, t *kvjson.Txn) (keys []string, _ error) {
 	if slices.ContainsFunc(t.Else, func(op kvjson.Op) bool { return op.Name != "get" }) {
-		return exit.Usagef("use a second transaction for those writes", `--fenced: "else" may only read, because it also runs if the lock is lost`)
+		return nil, exit.Usagef("use a second transaction for those writes", `--fenced: "else" may only read, because it also runs if the lock is lost`)
 	}
-	value := getenv(envLockValue)
-	guard, err := kvjson.Compare{Key: getenv(envLockKey), Is: "=", Value: &value}.Checked()
-	t.If, t.CrossSlot = append(t.If, guard), true
-	return err
+	locks := enclosing(env.Getenv)
+	if n := len(locks["key"]); len(locks["value"]) != n || len(locks["flags"]) != n {
+		return nil, exit.Usagef("", "--fenced: %s is damaged", envLockOuter)
+	}
+	for i, key := range locks["key"] {
+		if placeOf(locks["flags"][i]) != placeOf(env.Getenv(envLockFlags)) {
+			env.Out.Note("warning: --fenced does not check the outer lock %q, because it has other endpoints or another database", key)
+			continue
+		}
+		guard, err := kvjson.Compare{Key: key, Is: "=", Value: &locks["value"][i]}.Checked()
+		if err != nil {
+			return nil, err
+		}
+		t.If, t.CrossSlot, keys = append(t.If, guard), true, append(keys, key)
+	}
+	return keys, nil
+}
+
+// placeOf returns the cluster and the database in a lock's flags.
+func placeOf(encoded string) [2]string {
+	flags, _ := url.ParseQuery(encoded) // damaged ones match no others
+	return [2]string{flags.Get("cluster"), flags.Get("database")}
 }
