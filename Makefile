@@ -295,7 +295,7 @@ drill-recording: ## kill the node that records changes, take its location away, 
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 45m ./tests/soak/drill -run RecordingDrill -recording.size $(or $(SIZE),full) -recording.seed $(or $(SEED),1)
 
 .PHONY: drill-standby
-drill-standby: ## lose a site and switch sites under load; ONLY=Measure reports the lag and the promotion time, and needs weed (ROUNDS=20 SEED=1 KEYS=10000 ONLY=pattern)
+drill-standby: ## lose a site and switch sites under load; ONLY=Races makes commands compete, ONLY=Measure reports times, and both need weed (ROUNDS=20 SEED=1 KEYS=10000 ONLY=pattern)
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 90m ./tests/soak/drill -run '$(or $(ONLY),TestStandby)' \
 		-standby.rounds $(or $(ROUNDS),20) -standby.seed $(or $(SEED),1) -standby.keys $(or $(KEYS),10000)
 

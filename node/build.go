@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"runtime"
 	"sync"
 	"time"
 
@@ -129,15 +128,15 @@ func (n *Node) buildBackups(s *services) {
 		Self: n.self, Dir: n.dir, Map: n.maps.Map, Local: n.Store().Cuts(), Pool: n.pool, Lead: n.controller.Lead, Random: n.deps.Random, Logger: n.log,
 	}
 	n.backups = backupjob.New(backupjob.Options{
-		Environment: n.deps.Backups, Self: n.self.ID, Map: n.maps.Map, Access: n.gate.Held, Controller: n.controller, Disk: n.dir,
+		Environment: n.deps.Backups, Self: n.self.ID, Map: n.maps.Map, Site: n.guard.Site, Access: n.gate.Held, Controller: n.controller, Disk: n.dir,
 		Cuts: snapshots, Status: s.admin.Collector.ClusterStatus, Pool: n.pool, Leaders: n.kv.Leaders(), Dial: n.security.Dialer(n.deps.Dial),
 		Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
 		Clocks: backupjob.Clocks{Live: n.ports.Live, Wall: n.wallClockOf, ShardTime: n.ports.ShardTime},
 	})
-	snapshots.Clock = n.backups.Clock()
+	snapshots.Clock, snapshots.Site, snapshots.NoteRestore = n.backups.Clock(), n.guard.Site, n.backups.NoteRestore
 	s.admin.Coordinator, s.backups = snapshots, n.backups.AdminService()
 	s.clock = n.backups.ClockService()
-	s.restores = cuts.RestoreService{Self: n.self.ID, Maps: n.maps, Pool: n.pool, Lead: n.controller.Lead, Activity: n.kv.Activity()}
+	s.restores = cuts.RestoreService{Self: n.self.ID, Maps: n.maps, Pool: n.pool, Lead: n.controller.Lead, Activity: n.kv.Activity(), Budget: n.Store().Engine().Budget()}
 	s.seeds = &seeding.Service{
 		Self: n.self, Map: n.maps.Map, Form: n.agent.InitSeeded, Replicas: n.Store(), Clock: n.deps.Clock, ClusterClock: n.backups.Clock(), Logger: n.log,
 	}
@@ -160,7 +159,7 @@ func (n *Node) wallClockOf(node shardmap.NodeID, timeout time.Duration) uint64 {
 func (n *Node) buildMaintenance(s *services) {
 	others := func() []shardmap.Node { return n.maps.Others(n.self.ID) }
 	s.history = purge.Service{
-		Self: n.self, Map: n.maps.Map, Controller: n.controller, ShardTime: n.ports.ShardTime,
+		Self: n.self, Map: n.maps.Map, Controller: n.controller, ShardTime: n.ports.ShardTime, Gate: n.gate, FlushChanges: n.backups.Flush,
 		Replicas: n.Store().Keeper(), HasStoppedReplicas: n.Store().HasStoppedReplicas,
 		AskVersions: func(ctx context.Context) []*adminv1.LeaderVersionsResponse {
 			answers, _ := peers.AskAll(ctx, n.pool, others(), adminv1.NewHistoryClient, adminv1.HistoryClient.LeaderVersions, &adminv1.LeaderVersionsRequest{})
@@ -187,7 +186,7 @@ func (n *Node) buildMaintenance(s *services) {
 func (n *Node) buildDeleteJobs(s *services) {
 	leaders := deletejob.Leaders{Map: n.maps.Map, Tracker: n.kv.Leaders(), Pool: n.pool}
 	s.deleteJobs = deletejob.Service{Leaders: leaders, Gate: n.gate, Guard: n.guard}
-	s.deleter.Worker = deletejob.NewWorker(n.local.DataShards(), n.kv, n.guard, runtime.GOMAXPROCS(0))
+	s.deleter.Worker = deletejob.NewWorker(n.local.DataShards(), n.kv, n.guard, n.Store().Engine().Budget())
 	s.deleter.Coordinator = deletejob.NewCoordinator(deletejob.Options{
 		Lead: n.controller.Lead, Leaders: leaders, Guard: n.guard, Clock: n.deps.Clock, Logger: n.log,
 		DiskCritical: func() bool { return n.Store().Disk().Space.Level >= diskspace.Critical },
@@ -204,7 +203,7 @@ func (n *Node) buildDeleteJobs(s *services) {
 func (n *Node) buildStandby(s *services) {
 	s.standby = standby.New(standby.Options{
 		Environment: n.deps.Backups, Identifies: n.cfg.Identifies(), Map: n.maps.Map, Leaders: n.kv.Leaders(), Pool: n.pool,
-		Controller: n.controller, Catalog: n.replicas.Catalog, Backups: n.backups, Logger: n.log,
+		Controller: n.controller, Catalog: n.replicas.Catalog, Backups: n.backups, Guard: n.guard, Logger: n.log,
 		Shard: func(slot shardmap.Slot) (standby.Shard, bool) { return n.local.ForSlot(slot) },
 	})
 }

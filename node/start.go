@@ -75,6 +75,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 
 	// Nothing fails from here on, and the servers close their own listeners.
 	unservedListener.close, unservedPorts.close = nil, nil
+	s.standby.LookForSuccessor(ctx)
 	mux := n.openMux(listener)
 	n.buildStatus(s, mux, facts)
 	servers := n.openServers(s, mux)

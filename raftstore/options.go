@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -43,13 +44,15 @@ type Events struct {
 
 // Options configure a Store. Zero means the default where one is named.
 type Options struct {
-	Dir     string          // holds the log and state databases
-	FS      vfs.FS          // default: the machine's
-	Self    shardmap.NodeID // this node
-	Name    string          // this node's for people, in messages; default: the beginning of Self
-	Clock   clock.Clock
-	Nonce   uint64 // random, new for every process start (rule L6)
-	Logger  *slog.Logger
+	Dir    string          // holds the log and state databases
+	FS     vfs.FS          // default: the machine's
+	Self   shardmap.NodeID // this node
+	Name   string          // this node's for people, in messages; default: the beginning of Self
+	Clock  clock.Clock
+	Nonce  uint64 // random, new for every process start (rule L6)
+	Logger *slog.Logger
+	// Clients is what background work yields to. It may be nil.
+	Clients *bulk.Activity
 	Network *transport.Network
 	Events  Events
 	Locks   *locks.Monitor // gives each replica its lock table; default: one that nobody watches

@@ -95,6 +95,10 @@ const (
 	LargeMemberLevel = 6
 	// StandbyLevel is needed for any SiteRole other than Primary.
 	StandbyLevel = 6
+	// ArbitrationLevel is needed for sites to compete in their backup location, and to reload a standby.
+	ArbitrationLevel = 7
+	// DataVersionLevel is needed to tell a new TTL from a write of a key's data.
+	DataVersionLevel = 7
 	// NewestLevel is the highest that this build knows.
-	NewestLevel = 6
+	NewestLevel = 7
 )

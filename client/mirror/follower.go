@@ -52,7 +52,7 @@ func (f *follower) run(ctx context.Context) error {
 				f.gaveUp = time.Now()
 			}
 		}
-		if !temporary(err) {
+		if !temporary(err) && !f.onlyDemoted(ctx, err) {
 			return err
 		}
 		f.setErr(err)
@@ -74,6 +74,19 @@ func temporary(err error) bool {
 		return e.Op == "watch" && e.Shard != 0
 	}
 	return false
+}
+
+// onlyDemoted reports whether a cluster that has refused a listing may serve again. Its watches then wait.
+func (f *follower) onlyDemoted(ctx context.Context, err error) bool {
+	if !errors.Is(err, client.ErrWrongCluster) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxPause)
+	defer cancel()
+	for _, err = range f.client.Watch(ctx, f.keys, client.FromNow(), client.AnyType()) {
+		break
+	}
+	return !errors.Is(err, client.ErrWrongCluster)
 }
 
 // pause waits, and meanwhile follows the shards that are available: a listing needs all of them.

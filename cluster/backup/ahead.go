@@ -62,7 +62,13 @@ func (h *history) recordedBy(q chain, at time.Time) (reached position) {
 }
 
 // limit returns the highest version of a slot that belongs to p.
-func (p *Past) limit(slot uint32) uint64 { return max(uint64(p.At.UnixMicro()), p.floor.at(slot)) }
+func (p *Past) limit(slot uint32) uint64 {
+	limit := max(uint64(p.At.UnixMicro()), p.floor.at(slot))
+	if p.ceiling != nil {
+		return min(limit, p.ceiling.at(slot))
+	}
+	return limit
+}
 
 // VersionsAhead reports whether the versions of some changes do not tell when they were made.
 func (p *Past) VersionsAhead() bool { return slices.ContainsFunc(p.steps, (*Segment).versionsAhead) }

@@ -25,6 +25,7 @@ type Catalog struct {
 	manifests []loaded[Manifest] // oldest first
 	segments  []loaded[Segment]  // oldest first
 	packs     *inventory
+	fates     map[string]Fate // by cluster; see ReadFates
 }
 
 // loaded is a listed object with either its contents or a *DamagedError.
@@ -133,6 +134,8 @@ type Entry struct {
 	// Gap is set if the recording has skipped times before the next restorable backup. Its ends are
 	// restorable, and To is zero if no such backup exists.
 	Gap Interval
+	// Successor is as in a Fate.
+	Successor string
 }
 
 // Entries returns all backups, oldest first.
@@ -152,13 +155,14 @@ func (c *Catalog) Entry(m *Manifest) Entry {
 	if i := slices.IndexFunc(h.backups, func(own *Manifest) bool { return own.ID == m.ID }); i >= 0 {
 		m = h.backups[i] // its time is corrected
 	}
-	e := Entry{ID: m.ID, Manifest: m, Problem: h.problem(m), ChangesProblem: h.damage(m)}
+	fate := c.fates[m.ClusterID]
+	e := Entry{ID: m.ID, Manifest: m, Problem: h.problem(m), ChangesProblem: h.damage(m), Successor: fate.Successor}
 	if e.Problem != nil {
 		return e
 	}
 	q := h.after(m, time.Time{})
-	if q.until.After(m.Time) {
-		e.Until = q.until
+	if until := fate.Limit(q.until); until.After(m.Time) {
+		e.Until = until
 	}
 	e.Gap = h.gapAfter(m, q)
 	return e

@@ -33,6 +33,8 @@ const (
 	finishWithin = 10 * time.Second
 	// tryAgain is the pause after a failure that will pass.
 	tryAgain = 5 * time.Second
+	// recheckAfter is how long the frequent segments of a schedule rely on a check of the location.
+	recheckAfter = 30 * time.Second
 )
 
 // FollowOptions are those of Follow, and of the backups that it makes.
@@ -52,6 +54,9 @@ type FollowOptions struct {
 	Site SiteFunc
 	// AuditUnit replaces Every in the timing of audits if it is longer.
 	AuditUnit time.Duration
+	// Flushes asks for a segment now. Each channel is closed when every write that was acknowledged before
+	// it was sent is stored. It stays open if the recording fails meanwhile.
+	Flushes <-chan chan<- struct{}
 }
 
 // Schedule is what Follow needs from the job that creates a cluster's regular backups.
@@ -159,15 +164,18 @@ type follower struct {
 	o            FollowOptions
 	z            *zstd.Encoder
 	auditor      *auditor
-	backups      []string // the ids of all backups, as of the last segment
-	stored       bool     // a segment has been written
-	deleteFailed bool     // the user has been warned
-	ephemeral    int64    // writes of ephemeral keys that were recorded as deletes
+	backups      []string   // the ids of all backups, as of the last segment
+	key          recipients // likewise
+	listedAt     time.Time  // when those were last checked
+	stored       bool       // a segment has been written
+	deleteFailed bool       // the user has been warned
+	ephemeral    int64      // writes of ephemeral keys that were recorded as deletes
 
 	from     client.Token // every change up to it is written; zero before the first watch is set up
 	at       client.Token // … or in raw
 	until    time.Time    // everything is that was acknowledged by then
 	agreed   bool         // … by a majority of clocks
+	moment   position     // as in a Segment
 	previous string       // the last segment
 	idle     *Segment     // … if it only says that nothing has changed
 	written  time.Time    // when that was
@@ -192,7 +200,7 @@ type follower struct {
 // continueAfter drops the changes in memory, and makes s the predecessor of the next segment.
 func (f *follower) continueAfter(s *Segment) {
 	f.at, f.from, f.until, f.previous, f.idle = s.To, s.To, s.Until, s.ID, nil
-	f.agreed, f.last.all = s.TimeAgreed, slices.Clone(s.Last)
+	f.agreed, f.moment, f.last.all = s.TimeAgreed, s.moment(), slices.Clone(s.Last)
 	if at := written(s.ID); at.After(f.written) {
 		f.written = at
 	}
@@ -228,6 +236,7 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 		looking bool      // for one
 		stopped time.Time // zero while it goes on
 		late    <-chan time.Time
+		flushed chan<- struct{} // waits for the next mark
 	)
 	for {
 		if f.next != nil && !f.at.IsZero() && f.next.at.within(positionOf(f.at)) {
@@ -237,13 +246,22 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 			if !stopped.IsZero() && !f.next.asked.Before(stopped) {
 				return nil
 			}
-			f.next = nil
+			if flushed != nil {
+				close(flushed)
+			}
+			f.next, flushed = nil, nil
 		}
 		if (due || !stopped.IsZero()) && !looking && f.next == nil {
 			due, looking = false, true
 			running.Go(func() { f.look(watching, marks) })
 		}
+		flushes := f.o.Flushes
+		if looking || f.next != nil { // that mark is too old for a new request
+			flushes = nil
+		}
 		select {
+		case flushed = <-flushes:
+			due = true
 		case d := <-backlog.queue:
 			backlog.room.Release(d.bytes)
 			if d.err == nil && len(d.Events) > 0 {
@@ -288,23 +306,32 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 
 // look finds a mark.
 func (f *follower) look(ctx context.Context, to chan<- mark) {
+	m := f.newMark(ctx)
+	if m.err == nil && time.Since(m.asked) > clocksApart { // it has waited for a shard, so it is not one moment
+		m = f.newMark(ctx)
+	}
+	if m.err != nil {
+		select {
+		case <-time.After(tryAgain):
+		case <-ctx.Done():
+		}
+	}
+	select {
+	case to <- m:
+	case <-ctx.Done():
+	}
+}
+
+func (f *follower) newMark(ctx context.Context) mark {
 	m := mark{agreed: f.o.sync(ctx)}
 	m.time, m.asked = f.o.Now(), time.Now()
 	if f.o.Site != nil {
 		m.site, _, _ = f.o.Site()
 	}
 	head, err := f.feed.head(ctx)
-	if m.at, m.err = positionOf(head), err; err != nil {
-		select {
-		case <-time.After(tryAgain):
-		case <-ctx.Done():
-		}
-	}
+	m.at, m.err = positionOf(head), err
 	m.ahead = int64(m.at.newest()) > f.o.Now().Add(clocksApart).UnixMicro()
-	select {
-	case to <- m:
-	case <-ctx.Done():
-	}
+	return m
 }
 
 var kinds = map[client.EventType]kvv1.ChangeKind{
@@ -330,7 +357,7 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 		if !f.abandoned.within(positionOf(f.at)) { // the lost changes would seem to follow the next backup
 			f.timeline++
 		}
-		f.from, f.abandoned = f.at, nil
+		f.from, f.moment, f.abandoned = f.at, positionOf(f.at), nil
 		if err := f.write(ctx); err != nil {
 			return err
 		}
@@ -398,13 +425,17 @@ func (f *follower) write(ctx context.Context) error {
 		if until := f.next.coveredBy(positionOf(f.at)); until.After(f.until) || inFuture && f.next.at.within(positionOf(f.at)) {
 			f.until, f.agreed = until, f.next.agreed
 		}
+		f.moment = f.moment.with(f.next.momentIn(positionOf(f.at))).compact()
 	}
 	s := &Segment{
 		Format: segmentFormat, ClusterID: f.o.ClusterID, ToKey: key.toKey, Previous: f.previous,
 		From: f.from, To: f.at, Until: f.until.UTC(), Deadlines: f.deadlines, TxnAware: true, Scheduled: f.o.Scheduled,
 		TimeAgreed: f.agreed, Timeline: f.timeline, Last: slices.Clone(f.last.all),
 	}
-	if err := f.describeSite(s, key); err != nil {
+	if !positionOf(f.at).within(f.moment) {
+		s.Moment = f.moment
+	}
+	if err := f.describeSite(s, key); err != nil || f.repeatsReplacement(s) {
 		return err
 	}
 	if f.txns {
@@ -484,6 +515,9 @@ func (f *follower) announce(s *Segment, audit bool) {
 
 // checkBackups returns the key for the next segment, and whether backups were added or removed.
 func (f *follower) checkBackups(ctx context.Context) (key recipients, changed bool, err error) {
+	if f.o.Schedule != nil && f.isIdle() && time.Since(f.listedAt) < recheckAfter {
+		return f.key, false, nil
+	}
 	ids, err := IDs(ctx, f.to)
 	var p precedent
 	if changed = !slices.Equal(ids, f.backups); changed && err == nil {
@@ -497,8 +531,18 @@ func (f *follower) checkBackups(ctx context.Context) (key recipients, changed bo
 	}
 	if key, err = f.o.keyring.update(p.newest); err == nil {
 		f.backups, f.timeline = ids, max(f.timeline, p.timeline())
+		f.key, f.listedAt = key, time.Now()
 	}
 	return key, changed, err
+}
+
+// isIdle reports whether the next segment, like the last one, has nothing to encrypt.
+func (f *follower) isIdle() bool {
+	if f.idle == nil || f.raw.Len() > 0 || f.o.Site == nil {
+		return false
+	}
+	info, _, _ := f.o.Site()
+	return info.AccessVersion == f.storedAccess
 }
 
 // removeReplaced deletes an empty segment that a newer one covers. Leaving it does no harm, and

@@ -39,12 +39,13 @@ func (h *history) restorable() []*Manifest {
 
 // chain is the segments that follow a backup without a gap.
 type chain struct {
-	steps []*Segment
-	at    position
-	until time.Time
-	last  string   // the id of the segment that has set until
-	sure  bool     // until is the time of the backup, or an agreed one
-	gap   *Segment // the first segment with changes that the chain does not reach; nil if there is none
+	steps  []*Segment
+	at     position
+	moment position // as in a Segment
+	until  time.Time
+	last   string   // the id of the segment that has set until
+	sure   bool     // until is the time of the backup, or an agreed one
+	gap    *Segment // the first segment with changes that the chain does not reach; nil if there is none
 }
 
 // after returns the restorable chain that follows a backup. It ends as soon as it covers upTo,
@@ -61,7 +62,7 @@ func (h *history) recorded(m *Manifest) chain {
 // walk builds a chain from usable segments. They may overlap, since each change has a version, so
 // a later one can bridge a gap.
 func (h *history) walk(m *Manifest, upTo time.Time, usable func(*Segment) bool) chain {
-	q := chain{at: m.position(), until: m.Time, sure: true}
+	q := chain{at: m.position(), moment: m.position(), until: m.Time, sure: true}
 	var skipped []*Segment
 	for _, s := range h.segments {
 		if !upTo.IsZero() && !q.until.Before(upTo) {
@@ -80,6 +81,11 @@ func (h *history) walk(m *Manifest, upTo time.Time, usable func(*Segment) bool) 
 				continue
 			}
 			q.steps, q.at = append(q.steps, s), q.at.with(to)
+		}
+		if s.Moment == nil {
+			q.moment = q.at
+		} else {
+			q.moment = q.moment.with(s.Moment)
 		}
 		if s.Until.After(q.until) {
 			q.until, q.last, q.sure = s.Until, s.ID, s.TimeAgreed

@@ -1,6 +1,10 @@
 package backup
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
 
 // mark is a position that has everything which was acknowledged by a time.
 type mark struct {
@@ -27,4 +31,17 @@ func (m *mark) coveredBy(p position) time.Time {
 		}
 	}
 	return time.UnixMicro(until).Add(-clocksApart)
+}
+
+// momentIn returns the latest state of the cluster within p that the mark can vouch for, or nil (SB8).
+func (m *mark) momentIn(p position) position {
+	switch reached := m.at.within(p); {
+	case reached && time.Since(m.asked) <= clocksApart:
+		return p
+	case reached:
+		return m.at
+	case m.ahead:
+		return nil
+	}
+	return m.at.upTo(p).upTo(position{{0, shardmap.Slots, uint64(m.coveredBy(p).Add(clocksApart).UnixMicro())}})
 }

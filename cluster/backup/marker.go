@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
+	"sync/atomic"
+	"time"
 )
 
 // MarkDirectory leaves a marker for Follow in a directory, and returns a Storage that is unavailable
@@ -30,13 +33,28 @@ func MarkDirectory(ctx context.Context, dir Storage) (Storage, error) {
 
 // Marked returns a location that can be changed only while check finds its marker (BS5).
 func Marked(location Storage, bucket bool, check func(context.Context) error) Storage {
-	return marked{location, bucket, check}
+	return marked{location, bucket, check, new(atomic.Pointer[time.Time])}
 }
 
 type marked struct {
 	inner  Storage
 	bucket bool
 	check  func(context.Context) error
+	found  *atomic.Pointer[time.Time] // when check last succeeded
+}
+
+// admit looks for the marker before a change. A bucket cannot be unmounted, and charges for each request, so a
+// recent look suffices for its segments.
+func (m marked) admit(ctx context.Context, name string) error {
+	if at := m.found.Load(); m.bucket && strings.HasPrefix(name, segmentPrefix) && at != nil && time.Since(*at) < recheckAfter {
+		return nil
+	}
+	if err := m.check(ctx); err != nil {
+		m.found.Store(nil)
+		return err
+	}
+	m.found.Store(new(time.Now()))
+	return nil
 }
 
 // confirm looks for the marker after an operation on a directory. If its file system was unmounted
@@ -49,7 +67,7 @@ func (m marked) confirm(ctx context.Context) error {
 }
 
 func (m marked) Put(ctx context.Context, name string, data []byte) error {
-	if err := m.check(ctx); err != nil {
+	if err := m.admit(ctx, name); err != nil {
 		return err
 	}
 	if err := m.inner.Put(ctx, name, data); err != nil {
@@ -59,7 +77,7 @@ func (m marked) Put(ctx context.Context, name string, data []byte) error {
 }
 
 func (m marked) Delete(ctx context.Context, name string) error {
-	if err := m.check(ctx); err != nil {
+	if err := m.admit(ctx, name); err != nil {
 		return err
 	}
 	return m.inner.Delete(ctx, name)

@@ -18,7 +18,8 @@ type NameLister interface {
 	NamesAfter(ctx context.Context, prefix, after string) ([]string, error)
 }
 
-// NamesAfter returns the names with a prefix that sort after a name, in any order.
+// NamesAfter returns the names in a directory that sort after a name, in any order. The prefix of the top
+// directory is empty.
 func NamesAfter(ctx context.Context, from Storage, prefix, after string) (names []string, _ error) {
 	if lister, capable := from.(NameLister); capable {
 		return lister.NamesAfter(ctx, prefix, after)
@@ -61,7 +62,7 @@ func (d Dir) NamesAfter(_ context.Context, prefix, after string) (names []string
 func (s *S3) NamesAfter(ctx context.Context, prefix, after string) (names []string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, objectTimeout)
 	defer cancel()
-	request := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix)}
+	request := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix), Delimiter: aws.String("/")}
 	if !s.isDirectoryBucket() { // those have no order
 		request.StartAfter = aws.String(s.prefix + after)
 	}

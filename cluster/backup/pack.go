@@ -122,6 +122,13 @@ func readPack[T any, M interface {
 	if err != nil {
 		return err
 	}
+	return decodePack(data, keys, p, toKey, fn)
+}
+
+func decodePack[T any, M interface {
+	*T
+	proto.Message
+}](data []byte, keys Keys, p *Pack, toKey string, fn func(M) error) (err error) {
 	packed := io.Reader(bytes.NewReader(data))
 	if toKey != "" {
 		if packed, err = age.Decrypt(packed, keys...); err != nil {

@@ -21,9 +21,13 @@ type Past struct {
 	PartialTxns bool
 	// Now is the clock by which keys expire; nil for that of the machine.
 	Now func() time.Time
+	// Fate is set by FindPast and Followed.
+	Fate Fate
 
-	steps []*Segment
-	floor position // the changes up to it were made before At, whatever their versions say
+	moment  position // the latest one that the steps reach
+	ceiling position // unless it is nil, later changes are left out
+	steps   []*Segment
+	floor   position // the changes up to it were made before At, whatever their versions say
 }
 
 // GapError says that nobody knows what there was at a time.
@@ -66,6 +70,10 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 	if err != nil {
 		return nil, err
 	}
+	fate := h.fate(ctx, from, of.ClusterID, at)
+	if !at.Equal(Latest) && at.After(fate.Limit(at)) {
+		return nil, &ReplacedError{of.ClusterID, fate}
+	}
 	gap := &GapError{At: at}
 	var tried *Manifest
 	for _, m := range h.backups {
@@ -95,7 +103,7 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 				if err := h.packs.compare(ctx, from, packsOf(later), func(int) {}); err != nil {
 					return nil, err
 				}
-				return &Past{Manifest: m, At: at, Until: q.until, steps: h.stepsTo(m, q, at), floor: h.recordedBy(q, at)}, nil
+				return &Past{Manifest: m, At: at, Until: q.until, Fate: fate, moment: q.moment, steps: h.stepsTo(m, q, at), floor: h.recordedBy(q, at)}, nil
 			}
 			gap.Before, gap.Cause = q.until, errors.Join(gap.Cause, h.damage(m))
 			tried = m
@@ -112,7 +120,7 @@ func Followed(ctx context.Context, from Storage, m *Manifest) (p *Past, until ti
 		return nil, until, err
 	}
 	q := h.after(m, time.Time{})
-	return &Past{Manifest: m, At: Latest, Until: q.until, steps: q.steps}, q.until, h.damage(m)
+	return &Past{Manifest: m, At: Latest, Until: q.until, Fate: h.fate(ctx, from, m.ClusterID, Latest), steps: q.steps}, q.until, h.damage(m)
 }
 
 // Spread returns how far beyond Until a restore of the latest time takes some shards. It exceeds the
@@ -125,6 +133,9 @@ func (p *Past) Spread() time.Duration {
 	newest := min(int64(positionOf(last.To).newest()), last.recorded.From.UnixMicro())
 	return max(0, time.UnixMicro(newest).Sub(p.Until))
 }
+
+// LimitToOneMoment leaves out the changes that a standby would not apply yet, because other shards are behind.
+func (p *Past) LimitToOneMoment() { p.ceiling = p.moment }
 
 // Extended5 reports whether restoring the backup and its changes needs cluster version 5.
 func (p *Past) Extended5() bool {

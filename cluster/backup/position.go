@@ -87,6 +87,15 @@ func (p position) with(q position) position {
 	return parts
 }
 
+// upTo is the nearer one of two, slot by slot.
+func (p position) upTo(q position) position {
+	parts := p.common(q)
+	for i := range parts {
+		parts[i].version = min(p.at(parts[i].from), q.at(parts[i].from))
+	}
+	return parts
+}
+
 // compare is a total order in which p comes before every position that it is within.
 func (p position) compare(q position) int {
 	order := cmp.Compare(p.newest(), q.newest())

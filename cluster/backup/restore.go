@@ -89,8 +89,8 @@ type RestoreOptions struct {
 	Progress func(int)
 	// Rate limits the bytes of keys and values that are written per second, unless it is 0.
 	Rate int64
-	// Busy makes the restore yield to clients; see bulk.NewPacer.
-	Busy func() float64
+	// Share makes the restore yield to clients; see bulk.NewPacer.
+	Share func() float64
 
 	// The other options are for full restores into a ShardedTarget.
 
@@ -164,6 +164,7 @@ func (m *Manifest) packsIn(slots shardmap.Arc) (packs []Pack) {
 type restoring struct {
 	from     Storage
 	keys     Keys
+	changes  *changeReader
 	to       Target
 	only     Selection
 	progress func(int)
@@ -185,7 +186,7 @@ type restoring struct {
 
 func newRestoring(ctx context.Context, from Storage, keys Keys, to Target, o RestoreOptions) *restoring {
 	r := &restoring{
-		from: from, keys: keys, to: to, only: o.Only, progress: o.Progress, seeded: o.Seeded,
+		from: from, keys: keys, changes: &changeReader{from: from, keys: keys}, to: to, only: o.Only, progress: o.Progress, seeded: o.Seeded,
 		shards: []shardmap.Arc{{To: shardmap.Slots}}, rate: rate.NewLimiter(rate.Inf, batchBytes),
 	}
 	sharded, is := to.(ShardedTarget)
@@ -201,7 +202,7 @@ func newRestoring(ctx context.Context, from Storage, keys Keys, to Target, o Res
 		r.rate = rate.NewLimiter(rate.Limit(o.Rate), int(min(o.Rate/10+1, batchBytes)))
 	}
 	r.streams = min(len(r.shards), maxStreams)
-	r.pacer = bulk.NewPacer(r.streams*batchesAtOnce*batchKeys, o.Busy)
+	r.pacer = bulk.NewPacer(r.streams*batchesAtOnce*batchKeys, o.Share)
 	return r
 }
 
@@ -271,21 +272,18 @@ func (r *restoring) eachChange(ctx context.Context, p *Past, restore changeFunc,
 // eachSet calls fn for the change sets of the wanted segments. Segments may overlap, so fn also gets
 // the position up to which the backup and the earlier segments have the changes already.
 func (r *restoring) eachSet(ctx context.Context, p *Past, wanted func(*Segment) bool, fn func(set *kvv1.ChangeSet, seen position)) error {
-	seen := p.position()
-	for _, s := range p.steps {
-		for _, pack := range s.Packs {
-			if !wanted(s) {
-				break
-			}
-			err := readPack(ctx, r.from, r.keys, &pack, s.ToKey, func(set *kvv1.ChangeSet) error {
-				fn(set, seen)
-				return ctx.Err()
-			})
-			if err != nil {
-				return err
-			}
+	seen, rest := p.position(), p.steps
+	for f := range r.changes.fetch(ctx, slices.DeleteFunc(slices.Clone(p.steps), func(s *Segment) bool { return !wanted(s) })) {
+		for ; rest[0] != f.Segment; rest = rest[1:] {
+			seen = seen.with(positionOf(rest[0].To))
 		}
-		seen = seen.with(positionOf(s.To))
+		err := r.changes.decode(f, func(set *kvv1.ChangeSet) error {
+			fn(set, seen)
+			return ctx.Err()
+		})
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -33,16 +33,20 @@ type S3 struct {
 
 // Put implements Storage: a single PUT makes the whole object or none.
 func (s *S3) Put(ctx context.Context, name string, data []byte) error {
+	return s.explain(s.put(ctx, name, data, nil))
+}
+
+func (s *S3) put(ctx context.Context, name string, data []byte, ifNoneMatch *string) error {
 	ctx, cancel := context.WithTimeout(ctx, objectTimeout)
 	defer cancel()
-	put := &s3.PutObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + name), Body: bytes.NewReader(data)}
+	put := &s3.PutObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + name), Body: bytes.NewReader(data), IfNoneMatch: ifNoneMatch}
 	// Object Lock requires a checksum, and only Amazon's directory buckets do not support this one.
 	if !s.isDirectoryBucket() {
 		digest := md5.Sum(data)
 		put.ContentMD5 = aws.String(base64.StdEncoding.EncodeToString(digest[:]))
 	}
 	_, err := s.client.PutObject(ctx, put)
-	return s.explain(err)
+	return err
 }
 
 func (s *S3) isDirectoryBucket() bool {

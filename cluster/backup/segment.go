@@ -49,6 +49,9 @@ type Segment struct {
 	Last []ChangeID `json:"last,omitempty"`
 	// Written is the writer's time. Unlike that in the id, it goes back when a clock is corrected.
 	Written time.Time `json:"written,omitzero"`
+	// Moment is set if the shards in To may be further apart than the clocks. It is then a state that the
+	// cluster had, with every write that was acknowledged by Until.
+	Moment position `json:"moment,omitempty"`
 	// Site and Access are for a standby. Only a schedule writes them.
 	Site   *SiteInfo     `json:"site,omitempty"`
 	Access *StoredAccess `json:"access,omitempty"`
@@ -96,6 +99,19 @@ func loadSegment(ctx context.Context, from Storage, id string) (*Segment, error)
 	}
 	s.ID, s.claimed = id, s.Until
 	return s, nil
+}
+
+// moment returns the latest state of the cluster that the changes up to this segment are known to form.
+func (s *Segment) moment() position {
+	if s.Moment != nil {
+		return s.Moment
+	}
+	return positionOf(s.To)
+}
+
+// hasChangesBetween reports whether the segment may have changes after one position, and up to another.
+func (s *Segment) hasChangesBetween(after, upTo position) bool {
+	return len(s.Packs) > 0 && !positionOf(s.To).upTo(upTo).within(positionOf(s.From).with(after))
 }
 
 // before reports whether a segment has nothing that a backup lacks.

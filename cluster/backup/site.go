@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"time"
@@ -25,6 +24,13 @@ type SiteInfo struct {
 	AccessVersion uint64            `json:"access_version,omitempty"`
 	Settings      map[string]string `json:"settings,omitempty"`
 	Every         time.Duration     `json:"every_ns"` // the interval between segments
+
+	// Competes says that the cluster cancels a demotion only through an Arbiter.
+	Competes bool `json:"competes,omitempty"`
+	// These are as in a Fate. Restore is the latest one.
+	Restore   *RestorePeriod `json:"restore,omitempty"`
+	Ended     bool           `json:"ended,omitempty"`
+	Successor string         `json:"successor,omitempty"`
 }
 
 // SiteFunc returns the current description of a cluster, and its users and roles. ok is false while the
@@ -57,44 +63,10 @@ func (f *follower) describeSite(s *Segment, key recipients) error {
 	return err
 }
 
-// NoticeName returns the name of the object which says that a cluster has been replaced.
-func NoticeName(cluster string) string { return "replaced-" + cluster }
-
-type notice struct {
-	Successor string `json:"successor"`
-}
-
-// Announce tells a cluster, through its location, that another one has replaced it.
-func Announce(ctx context.Context, location Storage, cluster, successor string) error {
-	ids, err := IDs(ctx, location)
-	if err != nil {
-		return err
-	}
-	if len(ids) == 0 { // nobody would find a notice in an empty mount point
-		return ErrNone
-	}
-	data, err := json.Marshal(notice{successor})
-	if err != nil {
-		return err
-	}
-	return location.Put(ctx, NoticeName(cluster), data)
-}
-
-// Successor returns the cluster that has replaced one, or "" if none has.
-func Successor(ctx context.Context, location Storage, cluster string) (string, error) {
-	data, err := location.Get(ctx, NoticeName(cluster))
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	if err != nil {
-		return "", err
-	}
-	const maxID = 64
-	var n notice
-	if json.Unmarshal(data, &n) != nil || n.Successor == "" || len(n.Successor) > maxID {
-		return "", &DamagedError{NoticeName(cluster), "does not name a cluster"}
-	}
-	return n.Successor, nil
+// repeatsReplacement reports whether a segment would only give a replaced cluster's data a later date.
+func (f *follower) repeatsReplacement(s *Segment) bool {
+	return f.raw.Len() == 0 && s.Site != nil && s.Site.Successor != "" &&
+		f.idle != nil && f.idle.Site != nil && f.idle.Site.Successor == s.Site.Successor
 }
 
 // CheckNotSource keeps a former standby from adding its backups to those of the cluster that it followed.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -31,7 +32,9 @@ type Cursor struct {
 	Read     position  `json:"read"`
 	Recorded time.Time `json:"recorded"`
 	Last     string    `json:"last"`
-	// Held are the segments with changes that wait for the rest of a transaction.
+	// Moment is as in a Segment, for Read.
+	Moment position `json:"moment,omitempty"`
+	// Held are the segments with changes that wait for the rest of a transaction, or for other shards.
 	Held []string `json:"held,omitempty"`
 	Site SiteInfo `json:"site"`
 	// Manual says that no schedule has written the last segment, so the users and roles may be outdated.
@@ -42,6 +45,21 @@ type Cursor struct {
 
 // Newest returns the highest version that is known.
 func (c *Cursor) Newest() uint64 { return c.Read.newest() }
+
+func (c *Cursor) moment() position {
+	if c.Moment != nil {
+		return c.Moment
+	}
+	return c.Read
+}
+
+// Withheld returns how much further than the state some shards are recorded, while others are behind.
+func (c *Cursor) Withheld() time.Duration {
+	if c.Moment == nil || len(c.Held) == 0 {
+		return 0
+	}
+	return max(0, minTime(timeOf(c.Newest()), written(c.Last)).Sub(c.Until))
+}
 
 // Final reports whether the state has every write of a demoted cluster.
 func (c *Cursor) Final() bool { return c.Site.Final && len(c.Held) == 0 }
@@ -63,14 +81,15 @@ var ErrKeyMissing = errors.New("the private key is missing")
 
 // Tail reads a recording while it grows. It never writes. It is not safe for concurrent use.
 type Tail struct {
-	files  *tailFiles
-	keys   Keys
-	idleAt time.Time // when Next last found nothing new
+	files   *tailFiles
+	changes *changeReader
+	keys    Keys
+	idleAt  time.Time // when Next last reached the end
 }
 
 // NewTail returns a reader of a location.
 func NewTail(from Storage, keys Keys) *Tail {
-	return &Tail{files: &tailFiles{Storage: from, segments: make(map[string]*Segment), packs: make(map[string][]byte)}, keys: keys}
+	return &Tail{files: &tailFiles{Storage: from, segments: make(map[string]*Segment)}, changes: &changeReader{from: from, keys: keys}, keys: keys}
 }
 
 // Begin returns the cursor of a backup, provided that the recording continues from it.
@@ -101,7 +120,7 @@ func (t *Tail) Begin(ctx context.Context, m *Manifest, now time.Time) (Cursor, e
 // as far as they fit, kept in memory. Unless eager is set, it may wait for an advance that is worth its cost.
 func (t *Tail) Next(ctx context.Context, c Cursor, now time.Time, eager bool) (*Advance, error) {
 	if len(c.Held) > maxHeld {
-		return nil, fmt.Errorf("the rest of a transaction is missing from the last %d segments, because a shard of the primary was unavailable", len(c.Held))
+		return nil, fmt.Errorf("the changes of the last %d segments cannot be applied, because a shard of the primary was unavailable", len(c.Held))
 	}
 	found, err := t.files.poll(ctx, &c)
 	if err != nil {
@@ -117,21 +136,37 @@ func (t *Tail) Next(ctx context.Context, c Cursor, now time.Time, eager bool) (*
 	if err != nil {
 		return nil, err
 	}
-	unreadable := t.files.fetch(ctx, &c, slices.Concat(held, found.segments))
-	if err := cmp.Or(unreadable[:len(held)]...); err != nil {
-		return nil, err
-	}
-	obstacle := t.acceptAll(a, found, unreadable[len(held):], now)
+	obstacle := t.acceptAll(a, found, t.check(ctx, &c, held, found.segments), now)
 	if obstacle != nil {
 		t.files.listed, a.More = nil, true
 	}
+	if !a.More {
+		t.idleAt = now
+	}
 	if a.To.Last == c.Last && a.To.Read.within(c.Read) {
-		if obstacle == nil {
-			t.idleAt = now
-		}
 		return nil, obstacle
 	}
-	return a, t.keepTxnsWhole(ctx, &c, a)
+	return a, t.holdBack(ctx, &c, a)
+}
+
+// check fetches the packs that a cursor has not read, and returns an error or nil for each segment. They
+// replace the applied ones in memory, so that an advance can end without the location.
+func (t *Tail) check(ctx context.Context, c *Cursor, held, segments []*Segment) []error {
+	unread := slices.DeleteFunc(slices.Clone(segments), func(s *Segment) bool { return positionOf(s.To).within(c.Read) })
+	t.changes.keepOnly(slices.Concat(held, unread))
+	errs := make([]error, len(segments))
+	for f := range t.changes.fetch(ctx, unread) {
+		errs[slices.Index(segments, f.Segment)] = f.err
+	}
+	return errs
+}
+
+// Ping makes one small request, which shows whether the location is reachable.
+func (t *Tail) Ping(ctx context.Context, c *Cursor) error {
+	if _, err := t.files.Get(ctx, segmentPrefix+c.Last+manifestSuffix); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // acceptAll extends an advance as far as possible, and returns what has stopped it. Segments may overlap,
@@ -179,10 +214,13 @@ func (t *Tail) accept(a *Advance, s *Segment, unreadable error, now time.Time) e
 	if adds && len(s.Packs) > 0 {
 		a.Segments = append(a.Segments, s.ID)
 	}
-	c.Read = c.Read.with(to).compact()
+	c.Moment, c.Read = c.moment().with(s.moment()).compact(), c.Read.with(to).compact()
+	if c.Read.within(c.Moment) {
+		c.Moment = nil
+	}
 	// A late read underestimates the lead, so only new changes that are read at once can show that a clock
 	// has been corrected.
-	prompt := adds && len(s.Packs) > 0 && now.Sub(t.idleAt).Abs() < clocksApart
+	prompt := adds && len(s.Packs) > 0 && now.Sub(t.idleAt).Abs() < 2*clocksApart
 	if lead := s.lead(now); lead > c.Lead || prompt && lead < c.Lead-leadTolerance {
 		c.Lead = lead
 	}
@@ -211,7 +249,7 @@ func (t *Tail) acceptSite(a *Advance, s *Segment) error {
 	have, newest := &a.To.Site, s.ID > a.To.Last
 	if s.Site == nil {
 		if newest {
-			have.Final, a.To.Manual = false, true
+			have.Final, have.Ended, a.To.Manual = false, false, true
 		}
 		return nil
 	}
@@ -237,38 +275,59 @@ func (t *Tail) acceptSite(a *Advance, s *Segment) error {
 	}
 	if newest {
 		have.Settings, have.Every, a.To.Manual = s.Site.Settings, s.Site.Every, false
+		have.Competes, have.Restore, have.Ended, have.Successor = s.Site.Competes, s.Site.Restore, s.Site.Ended, s.Site.Successor
 	}
 	return nil
 }
 
-// keepTxnsWhole holds back the changes that a restore of the latest time would leave out (SB2).
-func (t *Tail) keepTxnsWhole(ctx context.Context, from *Cursor, a *Advance) error {
+// holdBack limits an advance to one moment of the cluster (SB8), and to whole transactions (SB2).
+func (t *Tail) holdBack(ctx context.Context, from *Cursor, a *Advance) error {
 	to := &a.To
-	to.Applied, to.Until, to.Held = to.Read, to.Recorded, nil
-	steps, err := t.files.loadAll(ctx, a.Segments)
-	if err != nil || !slices.ContainsFunc(steps, hasTxns) {
+	unapplied, err := t.files.loadAll(ctx, a.Segments)
+	if err != nil {
 		return err
 	}
-	past := &Past{Manifest: &Manifest{}, At: Latest, steps: steps}
+	to.Applied, to.Until, to.Held, a.Segments = to.moment(), to.Recorded, nil, nil
+	steps := slices.DeleteFunc(slices.Clone(unapplied), func(s *Segment) bool { return !s.hasChangesBetween(from.Applied, to.Applied) })
+	t.changes.keepOnly(steps)
+	for f := range t.changes.fetch(ctx, steps) { // a held pack may have been lost since it was checked
+		if f.err != nil {
+			return f.err
+		}
+		a.Segments = append(a.Segments, f.ID)
+	}
+	if slices.ContainsFunc(steps, hasTxns) {
+		if err := t.keepTxnsWhole(ctx, from, to, steps); err != nil {
+			return err
+		}
+	}
+	for _, s := range unapplied {
+		if s.hasChangesBetween(to.Applied, to.Read) {
+			to.Held = append(to.Held, s.ID)
+		}
+	}
+	return nil
+}
+
+// keepTxnsWhole lowers a cursor as a restore of its state would.
+func (t *Tail) keepTxnsWhole(ctx context.Context, from, to *Cursor, steps []*Segment) error {
+	past := &Past{Manifest: &Manifest{}, At: Latest, steps: steps, ceiling: to.Applied}
 	for _, s := range from.Applied {
 		past.Ranges = append(past.Ranges, Range{From: s.from, To: s.to, Version: s.version})
 	}
-	limits, _, err := (&restoring{from: t.files, keys: t.keys}).wholeTxns(ctx, past, tailBytes)
+	limits, _, err := (&restoring{changes: t.changes}).wholeTxns(ctx, past, keptBytes)
 	if err != nil {
 		return err
 	}
 	applied := make(position, shardmap.Slots)
 	for slot := range uint32(shardmap.Slots) {
-		applied[slot] = span{slot, slot + 1, min(limits[slot], to.Read.at(slot))}
-	}
-	to.Applied = slices.Clone(applied.compact())
-	for _, s := range steps {
-		if !positionOf(s.To).within(to.Applied) {
-			to.Held = append(to.Held, s.ID)
+		applied[slot] = span{slot, slot + 1, limits[slot]}
+		if limits[slot] < past.ceiling.at(slot) {
+			to.Until = minTime(to.Until, timeOf(limits[slot]).Add(-to.Lead-clocksApart))
 		}
 	}
-	if len(to.Held) > 0 {
-		to.Until = minTime(to.Until, timeOf(slices.Min(limits)).Add(-to.Lead-clocksApart))
+	to.Applied = slices.Clone(applied.compact())
+	if !past.ceiling.within(to.Applied) {
 		to.Until = lastUntilWithin(steps, to.Applied, maxTimeOf(to.Until, from.Until))
 	}
 	return nil
@@ -301,7 +360,7 @@ func (t *Tail) Changes(ctx context.Context, from *Cursor, a *Advance, apply func
 		return err
 	}
 	seen := from.Applied
-	for _, s := range steps {
+	for s := range t.changes.fetch(ctx, steps) {
 		var changes []SlotChange
 		collect := func(set *kvv1.ChangeSet) error {
 			for _, c := range set.GetChanges() {
@@ -312,10 +371,8 @@ func (t *Tail) Changes(ctx context.Context, from *Cursor, a *Advance, apply func
 			}
 			return nil
 		}
-		for _, pack := range s.Packs {
-			if err := readPack(ctx, t.files, t.keys, &pack, s.ToKey, collect); err != nil {
-				return err
-			}
+		if err := t.changes.decode(s, collect); err != nil {
+			return err
 		}
 		slices.SortStableFunc(changes, func(a, b SlotChange) int { return cmp.Compare(a.Slot, b.Slot) })
 		if len(changes) > 0 {

@@ -8,35 +8,24 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/fanout"
 )
 
 const (
-	// tailBatch is how many new segments an advance usually takes, and tailBytes holds their packs.
+	// tailBatch is how many new segments an advance usually takes.
 	tailBatch = 16
-	tailBytes = 2 * tailBatch * segmentBytes
 	// tailOverlap is how far before the last segment a listing begins. When a recording moves to another
 	// node, its segments can appear out of order.
 	tailOverlap = 30 * time.Second
 )
 
-// tailFiles is a location that remembers the files around a cursor.
+// tailFiles is a location that remembers the segments around a cursor.
 type tailFiles struct {
 	Storage
 	listed   []string // the IDs of segments, in order
 	segments map[string]*Segment
-	packs    map[string][]byte // only intact ones
-}
-
-// Get implements Storage.
-func (f *tailFiles) Get(ctx context.Context, name string) ([]byte, error) {
-	if data, kept := f.packs[name]; kept {
-		return data, nil
-	}
-	return f.Storage.Get(ctx, name)
 }
 
 // polled is a cluster's next segments, preceded by a few that the cursor has passed.
@@ -69,9 +58,13 @@ func (f *tailFiles) pollOnce(ctx context.Context, c *Cursor) (found polled, err 
 		passed, _ = slices.BinarySearch(f.listed, c.Last)
 	}
 	ids := f.listed[max(0, passed-tailBatch):]
+	held := make(map[string]bool, len(c.Held))
+	for _, id := range c.Held {
+		held[id] = true
+	}
 	maps.DeleteFunc(f.segments, func(id string, _ *Segment) bool {
 		_, listed := slices.BinarySearch(ids, id)
-		return !listed && !slices.Contains(c.Held, id)
+		return !listed && !held[id]
 	})
 	for len(ids) > 0 && want > 0 {
 		batch := ids[:min(len(ids), want)]
@@ -134,30 +127,4 @@ func (f *tailFiles) load(ctx context.Context, ids []string) ([]*Segment, []error
 func (f *tailFiles) loadAll(ctx context.Context, ids []string) ([]*Segment, error) {
 	segments, errs := f.load(ctx, ids)
 	return segments, cmp.Or(errs...)
-}
-
-// fetch checks the packs that a cursor has not applied, and returns an error or nil for each segment.
-// It keeps them instead of the earlier ones, so that an advance can end without the location.
-func (f *tailFiles) fetch(ctx context.Context, c *Cursor, segments []*Segment) []error {
-	var mu sync.Mutex
-	kept, bytes := make(map[string][]byte), 0
-	errs := fanout.Map(tailBatch, segments, func(s *Segment) error {
-		if positionOf(s.To).within(c.Applied) {
-			return nil
-		}
-		for _, pack := range s.Packs {
-			data, err := pack.load(ctx, f)
-			if err != nil {
-				return err
-			}
-			mu.Lock()
-			if bytes += len(data); bytes <= tailBytes {
-				kept[pack.name()] = data
-			}
-			mu.Unlock()
-		}
-		return nil
-	})
-	f.packs = kept
-	return errs
 }

@@ -75,12 +75,13 @@ const (
 	BackupGap              Code = "backup_gap"
 )
 
-// Codes about disaster recovery. Only the first is a warning.
+// Codes about disaster recovery. Only the first two are warnings.
 const (
-	StandbyBehind   Code = "standby_behind"
-	StandbyStopped  Code = "standby_stopped"
-	ClusterDemoted  Code = "cluster_demoted"
-	ClusterReplaced Code = "cluster_replaced"
+	StandbyBehind          Code = "standby_behind"
+	StandbyLocationLimited Code = "standby_location_limited"
+	StandbyStopped         Code = "standby_stopped"
+	ClusterDemoted         Code = "cluster_demoted"
+	ClusterReplaced        Code = "cluster_replaced"
 )
 
 // Severity returns the severity of problems with this code.
@@ -88,7 +89,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, NodeSlow, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower, ClockOffset, HistoryFaulty:
 		return Warning
-	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable, BackupChangesBehind, BackupGap, StandbyBehind:
+	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable, BackupChangesBehind, BackupGap, StandbyBehind, StandbyLocationLimited:
 		return Warning
 	}
 	return Error

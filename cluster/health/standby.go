@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -25,7 +26,9 @@ type Standby struct {
 	Final      bool      `json:"final"`
 	PromotedAt time.Time `json:"promoted_at,omitzero"`
 	Rehearsal  bool      `json:"rehearsal,omitempty"`
-	// Caveats say what the promotion has overridden or left undone.
+	// Limitation is why the location cannot decide between the sites.
+	Limitation string `json:"limitation,omitempty"`
+	// Caveats say what the promotion has overridden or left undone, or could not guarantee.
 	Caveats  []string  `json:"caveats,omitempty"`
 	Problems []Problem `json:"problems"`
 }
@@ -43,11 +46,20 @@ func StandbyOf(status *adminv1.StandbyStatus) *Standby {
 	if s.State == "promoted" && !s.Rehearsal && !promotion.GetAnnounced() {
 		s.Caveats = append(s.Caveats, "the old primary has not been told that it is replaced, because its location cannot be written: keep it stopped")
 	}
+	if s.Limitation = status.GetLimitation(); s.Limitation != "" {
+		s.Caveats = append(s.Caveats, s.limited().What+"; "+s.limited().Hint)
+	}
 	if p := s.problem(status); p.Code != "" {
 		p.Severity = p.Code.Severity()
 		s.Problems = append(s.Problems, p)
 	}
 	return s
+}
+
+// limited is not among the Problems, which make kvctl standby status fail, because such a standby still works.
+func (s *Standby) limited() Problem {
+	return Problem{Code: StandbyLocationLimited, Severity: Warning, What: "a promotion could leave two primaries, because " + s.Limitation,
+		Hint: "grant that permission, or use a store with conditional writes"}
 }
 
 func standbyState(status *adminv1.StandbyStatus) string {
@@ -70,7 +82,7 @@ func (s *Standby) problem(status *adminv1.StandbyStatus) Problem {
 	switch s.State {
 	case "stopped":
 		return Problem{Code: StandbyStopped, What: "the standby has stopped following: " + status.GetProblem(),
-			Hint: "it resumes when the cause is removed; if changes are lost for good, create a new standby, and keep this one until that has caught up"}
+			Hint: "it resumes when the cause is removed; if changes are lost for good, run kvctl standby reload"}
 	case "replaced":
 		return Problem{Code: ClusterReplaced, What: "this cluster has been replaced by its standby, cluster " + s.Successor + ", and refuses clients",
 			Hint: "move applications to that cluster; to return to this site, create a new standby here"}
@@ -121,6 +133,9 @@ func (s *Standby) String() string {
 func (s *Report) standbyProblems() []Problem {
 	if s.Standby == nil {
 		return nil
+	}
+	if s.Standby.Limitation != "" {
+		return append(slices.Clone(s.Standby.Problems), s.Standby.limited())
 	}
 	return s.Standby.Problems
 }

@@ -25,18 +25,39 @@ type File struct {
 // Write replaces the file at path and returns when the change is durable. The umask applies to mode.
 // If the process is killed, a file named .NAME.NUMBER.part may remain in the same directory.
 func Write(path string, content []byte, mode fs.FileMode) error {
+	f, err := writeTemporary(path, content, mode)
+	if err != nil {
+		return err
+	}
+	return f.Commit()
+}
+
+// WriteNew is Write, but fails with fs.ErrExist if the file exists. It uses a hard link, which an NFS server
+// creates atomically, and which never shows an incomplete file.
+func WriteNew(path string, content []byte, mode fs.FileMode) error {
+	f, err := writeTemporary(path, content, mode)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(f.temp.Sync(), f.close()); err == nil {
+		err = os.Link(f.temp.Name(), path)
+	}
+	return errors.Join(err, f.Discard(), platform.SyncDir(filepath.Dir(path)))
+}
+
+func writeTemporary(path string, content []byte, mode fs.FileMode) (*File, error) {
 	dir, name := filepath.Split(path)
 	name = fmt.Sprintf(".%s.%d%s", name, rand.Uint32(), Suffix)
 	// The mode is set at creation because some network file systems refuse chmod.
 	temp, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	f := &File{path: path, temp: temp}
 	if _, err := f.Write(content); err != nil {
-		return errors.Join(err, f.Discard())
+		return nil, errors.Join(err, f.Discard())
 	}
-	return f.Commit()
+	return f, nil
 }
 
 // IsLeftover reports whether name is that of a temporary file of a Write to path.

@@ -51,7 +51,7 @@ func work(t *testing.T, p *Pacer, writers int, each time.Duration) (share float6
 func TestAllWritersTogetherTakeTheirShare(t *testing.T) {
 	for busy, want := range map[float64]float64{0: 1, 0.1: 1, 0.45: 0.575, 1: 0.15} {
 		synctest.Test(t, func(t *testing.T) {
-			if got, _ := work(t, NewPacer(4096, func() float64 { return busy }), 12, 10*time.Millisecond); math.Abs(got-want) > 0.02 {
+			if got, _ := work(t, NewPacer(4096, func() float64 { return Share(busy) }), 12, 10*time.Millisecond); math.Abs(got-want) > 0.02 {
 				t.Errorf("busy %v: a share of %.3f, want %v", busy, got, want)
 			}
 		})
@@ -72,13 +72,49 @@ func TestTheWindowFollowsTheLatency(t *testing.T) {
 
 func TestAStuckWriteDoesNotStopTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPacer(4096, func() float64 { return 1 })
+		p := NewPacer(4096, func() float64 { return Share(1) })
 		if _, err := p.Admit(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
 		if share, _ := work(t, p, 1, time.Millisecond); share == 0 {
 			t.Error("no write was admitted")
+		}
+	})
+}
+
+func TestRunningWorkDividesTheBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var clients Activity
+		b := NewBudget(&clients, 2)
+		serve := func() { clients.Record(time.Now().Add(-time.Second), time.Second) }
+		want := func(w Work, share float64) {
+			if t.Helper(); math.Abs(b.Share(w)-share) > 0.001 {
+				t.Errorf("work %d has a share of %.3f, want %.3f", w, b.Share(w), share)
+			}
+		}
+		want(Delete, 1)
+		b.Report(Delete, 0.5)
+		want(Delete, 0.55)
+		serve()
+		want(Delete, 0.1)
+		want(Verify, 0.25/2)
+		want(Restore, 0.15/3)
+		time.Sleep(remembered)
+		serve()
+		want(Restore, 0.15)
+	})
+}
+
+func TestASingleWorkerRestsForItsShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, began := NewPacer(1, func() float64 { return 0.25 }), time.Now()
+		for range 1000 {
+			time.Sleep(time.Millisecond)
+			p.Rest(t.Context(), time.Millisecond)
+		}
+		if share := float64(time.Second) / float64(time.Since(began)); math.Abs(share-0.25) > 0.02 {
+			t.Errorf("a share of %.3f", share)
 		}
 	})
 }

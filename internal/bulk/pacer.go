@@ -10,10 +10,6 @@ import (
 )
 
 const (
-	// Bulk work takes all the time up to idleBelow, which allows for health checks, and minShare of it from
-	// busyAbove on. Followers and compactions go on working in its pauses, so clients lose more than that.
-	idleBelow, busyAbove = 0.2, 0.7
-	minShare             = 0.15
 	// burst is how far the work may exceed its share before it pauses.
 	burst = 20 * time.Millisecond
 	// recheck is how often a pause checks whether the clients have left.
@@ -26,16 +22,12 @@ const (
 	yieldDivisor = 8
 )
 
-// Share returns the fraction of the time that bulk work may take, given the result of [Activity.Busy].
-func Share(busy float64) float64 {
-	return max(minShare, 1-(1-minShare)*max(0, busy-idleBelow)/(busyAbove-idleBelow))
-}
-
 // Pacer admits the concurrent writes of one bulk operation. It pauses all of them together, so that they
-// are in flight only for their Share of the time. It also limits the keys in flight to a window, which grows
+// are in flight only for their share of the time. It also limits the keys in flight to a window, which grows
 // while writes are quick. Under a user's rate limit, a fixed window would make them time out.
 type Pacer struct {
-	busy      func() float64
+	share     func() float64
+	burst     time.Duration
 	maxWindow int
 	turn      chan struct{} // held by the one caller that waits for room
 	finished  chan struct{} // wakes that caller
@@ -47,13 +39,13 @@ type Pacer struct {
 	updated, admitted time.Time
 }
 
-// NewPacer returns a pacer for up to maxKeys in flight. If busy is nil, the work does not yield.
-func NewPacer(maxKeys int, busy func() float64) *Pacer {
-	if busy == nil {
-		busy = func() float64 { return 0 }
+// NewPacer returns a pacer for up to maxKeys in flight. If share is nil, the work does not yield.
+func NewPacer(maxKeys int, share func() float64) *Pacer {
+	if share == nil {
+		share = func() float64 { return 1 }
 	}
 	return &Pacer{
-		busy: busy, maxWindow: maxKeys, window: minWindow, updated: time.Now(),
+		share: share, burst: burst, maxWindow: maxKeys, window: minWindow, updated: time.Now(),
 		turn: make(chan struct{}, 1), finished: make(chan struct{}, 1),
 	}
 }
@@ -87,6 +79,16 @@ func (p *Pacer) Admit(ctx context.Context, keys int) (done func(), err error) {
 		}
 	}
 	return nil, ctx.Err()
+}
+
+// Rest is for work that runs on one goroutine. It pauses for the part that has just ended, or until ctx ends.
+func (p *Pacer) Rest(ctx context.Context, worked time.Duration) {
+	p.mu.Lock()
+	p.excess += min(worked, slowWrite)
+	p.mu.Unlock()
+	if done, err := p.Admit(ctx, 0); err == nil {
+		done()
+	}
 }
 
 // tryAdmit returns the time of the admission, or how long to pause, or neither if the window is full.
@@ -123,13 +125,13 @@ func (p *Pacer) finish(keys int, began time.Time) {
 
 // updateLocked accounts for the time since its last call, and returns the current share.
 func (p *Pacer) updateLocked() (share float64) {
-	now, share := time.Now(), Share(p.busy())
+	now, share := time.Now(), p.share()
 	elapsed := now.Sub(p.updated)
 	if p.inFlight > 0 { // a shard without a leader must not pause the others indefinitely
 		p.excess += max(0, min(elapsed, p.admitted.Add(slowWrite).Sub(p.updated)))
 	}
 	p.excess = max(0, p.excess-time.Duration(share*float64(elapsed)))
-	p.pausing = share < 1 && (p.excess > burst || p.pausing && p.excess > 0)
+	p.pausing = share < 1 && (p.excess > p.burst || p.pausing && p.excess > 0)
 	p.updated = now
 	return share
 }

@@ -78,3 +78,9 @@ var (
 	Standby           = row(shardmap.StandbyLevel, "standby clusters and planned switches", "operate/disaster-recovery.md")
 	RangeChecks       = row(shardmap.RangeCheckLevel, "consistent scans and ranges in transactions", "develop/ranges.md")
 )
+
+// The features of cluster version 7.
+var (
+	Arbitration  = row(shardmap.ArbitrationLevel, "lossless promotions and reloading a standby", "operate/disaster-recovery.md")
+	DataVersions = row(shardmap.DataVersionLevel, "delete jobs that count or delete changed keys", "operate/delete.md")
+)

@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clientmem"
@@ -46,8 +47,9 @@ type Options struct {
 
 // Guard admits or refuses calls.
 type Guard struct {
-	o      Options
-	limits *clientLimits
+	o           Options
+	limits      *clientLimits
+	anticipated atomic.Pointer[shardmap.Site]
 }
 
 var _ executor.Guard = (*Guard)(nil)
@@ -75,7 +77,7 @@ func (g *Guard) Authorize(ctx context.Context, call string, right access.Right) 
 
 // Grants implements executor.Guard.
 func (g *Guard) Grants(ctx context.Context, right access.Right, key []byte) bool {
-	return g.site().Role == shardmap.Primary && g.o.Gate.Grants(access.From(ctx), right, key)
+	return g.Site().Role == shardmap.Primary && g.o.Gate.Grants(access.From(ctx), right, key)
 }
 
 // rightOf is what verbs on keys need.
@@ -123,6 +125,9 @@ func (g *Guard) ActingUser(ctx context.Context, onBehalfOf string) (string, erro
 		return "", g.audited(ctx, caller, "keep-alive", right, nil, nil, err)
 	}
 	if err := g.checkSite(ctx, kvserver.VerbPut); err != nil {
+		if role := g.Site().Role; role != shardmap.Standby && role != shardmap.Replaced { // the demotion may be canceled
+			return "", kverr.New(kverr.Unavailable, "%v", err)
+		}
 		return "", kverr.New(kverr.Denied, "%v", err) // only this kind makes released clients end their registrations
 	}
 	return user, nil

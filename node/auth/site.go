@@ -11,7 +11,7 @@ import (
 // checkSite refuses the use of keys unless the cluster is a primary. Nodes may still watch, because a
 // demoted cluster has to record its last writes. For their clients' watches, they make this check first.
 func (g *Guard) checkSite(ctx context.Context, verb kvserver.Verb) error {
-	site := g.site()
+	site := g.Site()
 	if site.Role == shardmap.Primary {
 		return nil
 	}
@@ -24,15 +24,37 @@ func (g *Guard) checkSite(ctx context.Context, verb kvserver.Verb) error {
 	case shardmap.Replaced:
 		return kverr.New(kverr.WrongCluster, "this cluster has been replaced by its standby, and serves no clients: connect to cluster %s", site.Successor)
 	}
-	return kverr.New(kverr.WrongCluster, "this cluster was demoted for a planned switch, and serves no clients: connect to its standby once that is promoted")
+	kind := kverr.WrongCluster
+	if verb == kvserver.VerbWatch { // watches and mirrors wait, because the demotion may be canceled
+		kind = kverr.Unavailable
+	}
+	return kverr.New(kind, "this cluster was demoted for a planned switch, and serves no clients: connect to its standby once that is promoted")
 }
 
-func (g *Guard) site() shardmap.Site {
+// Site returns the role by which this node acts.
+func (g *Guard) Site() shardmap.Site {
 	if g.o.Map == nil {
 		return shardmap.Site{}
 	}
-	return g.o.Map().Site()
+	site := g.o.Map().Site()
+	if next := g.anticipated.Load(); next != nil && next.Epoch == site.Epoch {
+		return *next
+	}
+	return site
 }
 
+// NotPrimary says why this node serves no clients because of its cluster's role, or returns nil.
+func (g *Guard) NotPrimary() error { return g.checkSite(context.Background(), kvserver.VerbGet) }
+
+// Anticipate replaces the role in the map for as long as that has the same epoch. A node that has found a
+// successor must not wait for a quorum before it refuses clients.
+func (g *Guard) Anticipate(site shardmap.Site) { g.anticipated.Store(&site) }
+
 // Version changes whenever a decision about keys may have changed.
-func (g *Guard) Version() uint64 { return g.o.Gate.Version() + g.site().Epoch }
+func (g *Guard) Version() uint64 {
+	site := g.Site()
+	if site.Role == shardmap.Replaced {
+		site.Epoch++
+	}
+	return g.o.Gate.Version() + site.Epoch
+}

@@ -50,7 +50,7 @@ func (s adminService) SetBackupSchedule(ctx context.Context, req *adminv1.SetBac
 		}
 		return nil, err
 	}
-	_, err = s.publish(ctx, next)
+	_, err = s.publish(ctx, next, false)
 	return &adminv1.SetBackupScheduleResponse{Unchecked: unchecked, Encrypted: next.Encrypted}, err
 }
 
@@ -78,7 +78,7 @@ func (s adminService) checkForStandby(ctx context.Context, schedule *adminv1.Bac
 func (s adminService) sharesLocation(ctx context.Context, location string) bool {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	from, err := s.j.o.open(location)
+	from, err := s.j.o.Location(location)
 	if err != nil {
 		return false
 	}
@@ -89,12 +89,13 @@ func (s adminService) sharesLocation(ctx context.Context, location string) bool 
 
 // RemoveBackupSchedule implements adminv1.BackupsServer. The entry stays, so that it outranks the
 // copy of a node that was down.
-func (s adminService) RemoveBackupSchedule(ctx context.Context, _ *adminv1.RemoveBackupScheduleRequest) (*adminv1.RemoveBackupScheduleResponse, error) {
+func (s adminService) RemoveBackupSchedule(ctx context.Context, req *adminv1.RemoveBackupScheduleRequest) (*adminv1.RemoveBackupScheduleResponse, error) {
 	if _, err := s.current(ctx); err != nil {
 		return nil, err
 	}
-	replaced, err := s.publish(ctx, &peerv1.BackupJob{})
-	return &adminv1.RemoveBackupScheduleResponse{Removed: replaced.GetSchedule()}, err
+	next := new(peerv1.BackupJob)
+	replaced, err := s.publish(ctx, next, req.GetForget())
+	return &adminv1.RemoveBackupScheduleResponse{Removed: replaced.GetSchedule(), WatchedLocations: WatchedLocations(next)}, err
 }
 
 func (s adminService) current(ctx context.Context) (*peerv1.BackupJob, error) {
@@ -107,12 +108,16 @@ func (s adminService) current(ctx context.Context) (*peerv1.BackupJob, error) {
 
 // publish stores a schedule and tells all nodes. The lease stays with its holder, which may still be
 // working for the previous schedule (BS1).
-func (s adminService) publish(ctx context.Context, next *peerv1.BackupJob) (replaced *peerv1.BackupJob, err error) {
+func (s adminService) publish(ctx context.Context, next *peerv1.BackupJob, forget bool) (replaced *peerv1.BackupJob, err error) {
 	s.j.clock.Sync(ctx)
 	stored, err := s.j.change(ctx, func(was *peerv1.BackupJob) (*peerv1.BackupJob, error) {
 		replaced, next.Runner, next.Cut = was, was.GetRunner(), was.GetCut()
 		if next.Progress = proto.CloneOf(was.GetProgress()); next.Marker != was.GetMarker() || next.Progress == nil {
 			next.Progress = &adminv1.BackupProgress{SinceUs: s.j.now().UnixMicro()}
+		}
+		next.LastRestore = was.GetLastRestore()
+		if !forget && feature.Arbitration.EnabledAt(s.j.o.Map().Level()) {
+			next.FormerLocations = WatchedLocations(was)
 		}
 		pruneIfKeepChanged(was, next)
 		return next, nil
@@ -148,7 +153,7 @@ func (s adminService) awaitRunner(ctx context.Context, stored *peerv1.BackupJob)
 func (s adminService) mark(ctx context.Context, location string, current *peerv1.BackupJob) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, errNoResponse)
 	defer cancel()
-	to, err := s.j.o.open(location)
+	to, err := s.j.o.Location(location)
 	if err != nil {
 		return "", err
 	}
@@ -172,7 +177,7 @@ func (s adminService) mark(ctx context.Context, location string, current *peerv1
 func (s adminService) unmark(ctx context.Context, entry *peerv1.BackupJob) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if to, err := s.j.o.open(entry.GetSchedule().GetLocation()); err == nil {
+	if to, err := s.j.o.Location(entry.GetSchedule().GetLocation()); err == nil {
 		_ = to.Delete(ctx, entry.GetMarker())
 	}
 }

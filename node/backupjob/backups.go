@@ -29,7 +29,9 @@ func (r *runner) backUp(ctx context.Context) {
 		pause(ctx, r.segmentInterval(), r.started)
 	}
 	for retry := minRetry; ctx.Err() == nil; {
-		if wait := r.untilDue(every); wait > 0 {
+		if r.replaced() { // its data must get no new dates, and must not be pruned
+			pause(ctx, followRetry, nil)
+		} else if wait := r.untilDue(every); wait > 0 {
 			if pause(ctx, min(wait, verifyEvery), nil); wait > verifyEvery {
 				r.verifyLast(ctx)
 			}

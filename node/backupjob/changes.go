@@ -14,9 +14,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/wake"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -57,25 +55,8 @@ func (r *runner) follow(ctx context.Context) error {
 	return backup.Follow(ctx, r.cluster(), c, to, backup.FollowOptions{
 		Options: r.options(), ClusterID: m.ClusterID(), Now: r.now, Sync: r.clock.Sync, Schedule: r,
 		Every: r.segmentInterval(), AuditUnit: min(segmentEvery, micros(r.entry.GetSchedule().GetEveryUs())),
-		Site: r.site, Stored: r.noteSite,
+		Site: r.site, Stored: r.noteSite, Flushes: r.flushes,
 	})
-}
-
-// site implements backup.SiteFunc. A cluster of an earlier version would not notice that it has been replaced.
-func (r *runner) site() (backup.SiteInfo, *adminv1.AccessTable, bool) {
-	m, access := r.o.Map(), r.o.Access()
-	info := backup.SiteInfo{Epoch: m.Site().Epoch, Final: m.Site().Role == shardmap.Demoted, Settings: m.Settings()}
-	if access != nil {
-		info.AccessVersion = access.GetVersion() + 1 // the empty table of a new cluster has version 0
-	}
-	return info, access.GetTable(), feature.Standby.EnabledAt(m.Level())
-}
-
-// noteSite lets a planned switch know that its role is recorded.
-func (r *runner) noteSite(s *backup.Segment) {
-	if p, _ := r.report(); s.Site != nil && s.Site.Epoch > p.GetSiteEpoch() {
-		r.update(func(p *adminv1.BackupProgress) { p.SiteEpoch = s.Site.Epoch })
-	}
 }
 
 func (r *runner) segmentInterval() time.Duration {
@@ -104,7 +85,7 @@ func (r *runner) stalledUnnoticed() bool {
 	defer r.mu.Unlock()
 	p := r.progress
 	awaitsFirstBackup := p.GetChangesUntilUs() == 0 && (p.GetLast() == nil || p.GetRunningSinceUs() != 0)
-	if awaitsFirstBackup {
+	if awaitsFirstBackup || r.replaced() {
 		r.recordedAt = r.o.Clock.Mono()
 	}
 	return r.stalledLocked() && p.GetFailures()[taskChanges] == ""

@@ -92,7 +92,7 @@ func (j *Job) openMarked(ctx context.Context, entry *peerv1.BackupJob) (backup.S
 	if entry.GetEncrypted() && j.o.ToKey == "" {
 		return nil, fmt.Errorf("the schedule is encrypted, but %s is not set", EnvToKey)
 	}
-	to, err := j.o.open(entry.GetSchedule().GetLocation())
+	to, err := j.o.Location(entry.GetSchedule().GetLocation())
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,8 @@
 //     a backup that the pruning had to keep.
 //   - BS3: a backup is removed only if a later one is restorable.
 //   - BS4: only the scheduled backups of this cluster are removed.
-//   - BS5: a node looks for the schedule's marker before each write or delete in the location.
+//   - BS5: a node looks for the schedule's marker before each write or delete in the location. For the
+//     segments in a bucket, a look within the last 30 seconds suffices.
 //   - BS6: rebuilding the system shard keeps the schedule.
 //   - BS7: a recording stores a position before its first backup, and resumes from the last stored one.
 //

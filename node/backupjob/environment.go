@@ -51,11 +51,12 @@ func (e Environment) OpenSource(location string) (from backup.Storage, keys back
 	if e.openSource != nil {
 		e.Open = e.openSource
 	}
-	from, err = e.open(location)
+	from, err = e.Location(location)
 	return from, keys, err
 }
 
-func (e Environment) open(location string) (backup.Storage, error) {
+// Location returns a location without accessing it.
+func (e Environment) Location(location string) (backup.Storage, error) {
 	if e.Open == nil {
 		return nil, errors.New("this node has no access to backup locations")
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,6 +47,7 @@ type Options struct {
 	Self       shardmap.NodeID
 	Map        func() *shardmap.Map           // nil while the node has none
 	Access     func() *peerv1.VersionedAccess // likewise
+	Site       func() shardmap.Site
 	Controller Controller
 	Disk       Disk
 	Cuts       Cuts
@@ -73,11 +75,13 @@ type Job struct {
 
 	// Each of these wakes one of the loops.
 	poll, check, save chan struct{}
+	flushes           chan chan<- struct{} // as in backup.FollowOptions
 }
 
 // New returns a job that knows the saved schedule. It starts nothing.
 func New(o Options) *Job {
 	j := &Job{o: o, poll: make(chan struct{}, 1), check: make(chan struct{}, 1), save: make(chan struct{}, 1)}
+	j.flushes = make(chan chan<- struct{})
 	saved, err := o.Disk.LoadBackupJob()
 	if err != nil {
 		o.Logger.Warn("the saved backup schedule cannot be used; waiting for a current copy", "error", err)
@@ -99,11 +103,6 @@ func (j *Job) Run(ctx context.Context) {
 
 // Held returns the node's copy of the entry, or nil. It must not be modified.
 func (j *Job) Held() *peerv1.BackupJob { return j.held.Load() }
-
-// Location opens the location of the schedule, provided that it has its marker.
-func (j *Job) Location(ctx context.Context) (backup.Storage, error) {
-	return j.openMarked(ctx, j.Held())
-}
 
 // offer replaces the node's copy if entry is newer.
 func (j *Job) offer(entry *peerv1.BackupJob) {
@@ -127,7 +126,7 @@ func (j *Job) replace(was, entry *peerv1.BackupJob) {
 	if changed || len(entry.GetProgress().GetFailures()) != len(was.GetProgress().GetFailures()) {
 		wake.Up(j.check)
 	}
-	if changed || !proto.Equal(was.GetProgress().GetLast(), entry.GetProgress().GetLast()) {
+	if changed || !slices.Equal(was.GetFormerLocations(), entry.GetFormerLocations()) || !proto.Equal(was.GetProgress().GetLast(), entry.GetProgress().GetLast()) {
 		wake.Up(j.save)
 	}
 }

@@ -19,6 +19,10 @@ func (g guarded) Put(ctx context.Context, name string, data []byte) error {
 	return g.guard(ctx, func(ctx context.Context) error { return g.inner.Put(ctx, name, data) })
 }
 
+func (g guarded) PutNew(ctx context.Context, name string, data []byte) error {
+	return g.guard(ctx, func(ctx context.Context) error { return backup.PutNew(ctx, g.inner, name, data) })
+}
+
 func (g guarded) Delete(ctx context.Context, name string) error {
 	return g.guard(ctx, func(ctx context.Context) error { return g.inner.Delete(ctx, name) })
 }
@@ -52,6 +56,7 @@ func fetch[T any](ctx context.Context, g guarded, read func(context.Context, str
 type lister interface {
 	backup.Storage
 	backup.NameLister
+	backup.ExclusivePutter
 	ListAtMost(ctx context.Context, prefix string, limit int) ([]backup.Object, error)
 }
 

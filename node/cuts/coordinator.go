@@ -40,6 +40,9 @@ type Coordinator struct {
 	Lead   func() (catalog.Catalog, error) // fails unless this node leads the system shard
 	Random io.Reader
 	Logger *slog.Logger
+	Site   func() shardmap.Site
+	// NoteRestore tells the recording that a full restore begins or has ended.
+	NoteRestore func(ctx context.Context, backup string, done bool) error
 }
 
 const (
@@ -55,6 +58,9 @@ func (c *Coordinator) CreateCut(ctx context.Context, req *adminv1.CreateCutReque
 	}
 	if c.Map().Site().Role == shardmap.Standby {
 		return nil, kverr.New(kverr.Invalid, "a standby cannot be backed up or exported until it is promoted: use its primary")
+	}
+	if site := c.Site(); site.Role == shardmap.Replaced && !req.GetAllowReplaced() {
+		return nil, kverr.New(kverr.Invalid, "this cluster has been replaced by its standby, so its data is outdated: use cluster %s, or pass --allow-replaced", site.Successor)
 	}
 	if req.GetForExport() {
 		if err := feature.ConsistentExport.Require(c.Map().Level()); err != nil {

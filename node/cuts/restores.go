@@ -29,10 +29,13 @@ func (c *Coordinator) MarkRestore(ctx context.Context, req *adminv1.MarkRestoreR
 		case now != "" && now != backup:
 			return nil, kverr.New(kverr.Conflict, "the cluster has an unfinished restore of backup %s: complete it, or run kvctl backup abandon-restore", now)
 		case req.GetDone():
-			return registry.RestoringEntry("").Value, nil
+			return registry.RestoringEntry("").Value, c.NoteRestore(ctx, backup, true)
 		}
 		return registry.RestoringEntry(backup).Value, nil
 	})
+	if err == nil && !req.GetDone() { // the mark outlasts the note at both ends, so a retry completes either
+		err = c.NoteRestore(ctx, backup, false)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package cuts
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -30,6 +31,7 @@ type RestoreService struct {
 	Pool     *peers.Pool
 	Lead     func() (catalog.Catalog, error) // as in Coordinator
 	Activity *bulk.Activity
+	Budget   *bulk.Budget
 }
 
 // SaveCheckpoint implements adminv1.RestoresServer. Nothing ever has to invalidate a checkpoint, because
@@ -60,7 +62,7 @@ func (s RestoreService) LoadCheckpoint(ctx context.Context, _ *adminv1.LoadCheck
 
 // ClientActivity implements adminv1.RestoresServer.
 func (s RestoreService) ClientActivity(ctx context.Context, req *adminv1.ClientActivityRequest) (*adminv1.ClientActivityResponse, error) {
-	resp := &adminv1.ClientActivityResponse{Busy: s.Activity.Busy(time.Now())}
+	resp := &adminv1.ClientActivityResponse{Busy: s.Activity.Busy(time.Now()), Share: s.Budget.Share(bulk.Restore)}
 	if req.GetLocal() {
 		return resp, nil
 	}
@@ -69,6 +71,7 @@ func (s RestoreService) ClientActivity(ctx context.Context, req *adminv1.ClientA
 	others, _ := peers.AskAll(ctx, s.Pool, s.Maps.Others(s.Self), adminv1.NewRestoresClient, adminv1.RestoresClient.ClientActivity, &adminv1.ClientActivityRequest{Local: true})
 	for _, other := range others {
 		resp.Busy = max(resp.Busy, other.GetBusy())
+		resp.Share = min(resp.Share, cmp.Or(other.GetShare(), bulk.Share(other.GetBusy())))
 	}
 	return resp, nil
 }

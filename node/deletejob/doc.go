@@ -8,7 +8,7 @@
 //
 // # Invariants
 //
-//   - DJ1 A job deletes a key only at a version that is not above its slot's version at the start.
+//   - DJ1 Unless it is told to, a job deletes no key whose data was written after the start. It counts those.
 //   - DJ2 The position of a job passes a key only when its delete has been decided.
 //   - DJ3 A job that has ended never runs again, and starting a known ID changes nothing.
 //   - DJ4 A job fails when its user may no longer read and write the range, or a shard was repaired.

@@ -28,7 +28,9 @@ type part struct {
 	slots    shardmap.Arc
 	version  uint64
 	after    []byte
-	obstacle error // of the last step
+	obstacle error   // of the last step
+	load     float64 // of its leader, likewise
+	loadedAt time.Time
 }
 
 // runPart requests steps until the part is finished or running ends. It awaits the last step, so that its
@@ -70,12 +72,19 @@ func (r *runner) request(p *part) *peerv1.DeleteStepRequest {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	req.Yield = r.yieldsLocked()
+	req.Load = r.loadLocked()
+	req.Yield = req.Load > 0
 	return req
 }
 
-func (r *runner) yieldsLocked() bool {
-	return !r.adopted.Job.Spec.NoYield && time.Now().Before(r.yieldUntil)
+// loadLocked returns the load that the job yields to.
+func (r *runner) loadLocked() (load float64) {
+	for _, p := range r.parts {
+		if !r.adopted.Job.Spec.NoYield && time.Since(p.loadedAt) < yieldTime {
+			load = max(load, p.load)
+		}
+	}
+	return load
 }
 
 // advance takes the result of a step, which is nil if the call has failed. It returns the pause that the
@@ -91,10 +100,9 @@ func (r *runner) advance(p *part, step *peerv1.DeleteStepResponse, err error) ti
 	}
 	p.slots.From, p.after = shardmap.Slot(step.NextSlot), step.After
 	r.deleted += step.Deleted
+	r.skipped += step.Skipped
 	now := time.Now()
-	if step.Busy {
-		r.yieldUntil = now.Add(yieldTime)
-	}
+	p.load, p.loadedAt = loadOf(step.Busy, step.Load), now
 	rate := r.adopted.Job.Spec.Rate
 	if rate == 0 || step.Deleted == 0 {
 		return 0

@@ -50,16 +50,16 @@ type runner struct {
 	mu           sync.Mutex
 	parts        []part
 	deleted      uint64
+	skipped      uint64
 	undercounted bool
-	unsaved      error // why the job waits for the system shard
-	yieldUntil   time.Time
+	unsaved      error     // why the job waits for the system shard
 	paidAt       time.Time // when the job's rate allows the next step
 }
 
 func newRunner(o *Options, record *peerv1.DeleteJobRecord) *runner {
 	r := &runner{
 		o: o, id: record.Job.Id, adopted: record, canceled: make(chan error, 1), done: make(chan struct{}),
-		deleted: record.Job.Deleted, undercounted: record.Job.Undercounted,
+		deleted: record.Job.Deleted, skipped: record.Job.GetSkipped(), undercounted: record.Job.Undercounted,
 	}
 	for _, p := range record.Parts {
 		r.parts = append(r.parts, part{slots: slotsOf(p), version: p.Version})
@@ -150,6 +150,9 @@ func (r *runner) check(ctx context.Context) error {
 	if _, err = authorize(access.With(ctx, access.Forwarded(job.User)), r.o.Guard, job.Spec); isDenial(err) {
 		return failure(errNoPermission)
 	}
+	if errors.Is(err, kverr.WrongCluster) {
+		return failure(kverr.New(kverr.Conflict, "the cluster is no longer the primary; repeat the delete on the one that is"))
+	}
 	return err
 }
 
@@ -195,6 +198,9 @@ func (r *runner) record() *peerv1.DeleteJobRecord {
 	defer r.mu.Unlock()
 	job := record.Job
 	record.Parts, job.Deleted, job.Undercounted, job.SlotsDone = nil, r.deleted, r.undercounted, job.Slots
+	if job.Skipped != nil {
+		job.Skipped = new(r.skipped)
+	}
 	for _, p := range r.parts {
 		if p.slots.Valid() {
 			record.Parts = append(record.Parts, newPart(p.slots, p.version))
@@ -209,7 +215,7 @@ func (r *runner) status() *adminv1.DeleteJob {
 	job := r.record().Job
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	job.Yielding, job.Error = r.yieldsLocked(), wire.ErrorToProto(r.unsaved)
+	job.Yielding, job.Error = r.loadLocked() > 0, wire.ErrorToProto(r.unsaved)
 	for _, p := range r.parts {
 		job.Error = cmp.Or(job.Error, wire.ErrorToProto(p.obstacle))
 	}

@@ -37,6 +37,15 @@ func readTable(ctx context.Context, system catalog.Catalog) (table, error) {
 	return registry.DeleteJobsOf(stored.Data)
 }
 
+// FindRunning returns the ID of a running job, or "" if there is none.
+func FindRunning(ctx context.Context, system catalog.Catalog) (string, error) {
+	jobs, err := readTable(ctx, system)
+	if running := jobs.running(); len(running) > 0 {
+		return running[0].Job.Id, nil
+	}
+	return "", err
+}
+
 // changeTable stores the result of edit, unless that is nil.
 func changeTable(ctx context.Context, system catalog.Catalog, edit func(table) (table, error)) error {
 	return system.Change(ctx, registry.DeleteJobsKey(), func(stored replica.Value) ([]byte, error) {

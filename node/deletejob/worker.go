@@ -8,13 +8,16 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/userlimit"
+	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
@@ -40,13 +43,14 @@ type Worker struct {
 	shards kvserver.Shards
 	kv     *kvserver.Server
 	guard  *auth.Guard
-	pacer  *pacer
+	budget *bulk.Budget
+	pacer  *bulk.Pacer
 	steps  chan struct{} // a semaphore
 }
 
-// NewWorker returns the worker of a node with so many processors.
-func NewWorker(shards kvserver.Shards, kv *kvserver.Server, guard *auth.Guard, processors int) *Worker {
-	return &Worker{shards: shards, kv: kv, guard: guard, pacer: newPacer(processors, kv.Activity()), steps: make(chan struct{}, maxSteps)}
+// NewWorker returns the worker of a node.
+func NewWorker(shards kvserver.Shards, kv *kvserver.Server, guard *auth.Guard, budget *bulk.Budget) *Worker {
+	return &Worker{shards: shards, kv: kv, guard: guard, budget: budget, pacer: budget.NewPacer(bulk.Delete, maxSteps*batchKeys), steps: make(chan struct{}, maxSteps)}
 }
 
 // Step implements peerv1.DeleteJobsServer. If it returns an error, it has deleted nothing.
@@ -81,7 +85,8 @@ func (w *Worker) Step(ctx context.Context, req *peerv1.DeleteStepRequest) (*peer
 	step := &peerv1.DeleteStepResponse{Shard: newPart(keys.Slots, view.Info().Version), NextSlot: uint32(keys.Slots.From), After: req.After}
 	keys.Slots.To = min(keys.Slots.To, keys.Slots.From+stepSlots)
 	step.Error = wire.ErrorToProto(w.sweep(database.With(ctx, keys.Database), view, keys, req, step))
-	step.Busy = w.pacer.busy()
+	step.Load = w.budget.Load()
+	step.Busy = step.Load > 0
 	return step, nil
 }
 
@@ -108,39 +113,33 @@ func (w *Worker) sweep(ctx context.Context, view kvserver.View, keys keyrange.Ra
 		Shard: view.Info().Record.Shard, Slots: keys.Slots, Database: &keys.Database, From: req.Spec.From, To: req.Spec.To, After: req.After, KeysOnly: true,
 	}
 	var pages *scan.Scan
-	for end := time.Now().Add(stepTime); step.Deleted < req.MaxKeys && time.Now().Before(end); {
-		yields := !req.Spec.NoYield && (w.pacer.busy() || req.Yield)
-		if yields && !w.pacer.wait(ctx, end) {
-			return nil
+	pacing, cancel := context.WithTimeout(ctx, stepTime)
+	defer cancel()
+	for step.Deleted < req.MaxKeys && pacing.Err() == nil {
+		size := int(min(batchKeys, req.MaxKeys-step.Deleted))
+		done, err := w.admit(pacing, req, size)
+		if err != nil {
+			return nil // the step is over
 		}
-		began := time.Now()
 		var page scan.Page
-		err := view.Use(func(at scan.Cursor) (err error) {
+		err = view.Use(func(at scan.Cursor) (err error) {
 			if pages == nil {
 				pages = scan.New(spec, at)
 			}
-			page, err = pages.Page(scan.Bounds{Items: int(min(batchKeys, req.MaxKeys-step.Deleted)), Bytes: batchBytes, Steps: pageWork})
+			page, err = pages.Page(scan.Bounds{Items: size, Bytes: batchBytes, Steps: pageWork})
 			return err
 		})
-		if err != nil {
-			return err
+		passed := 0
+		if err == nil {
+			passed, err = w.deleteItems(ctx, page.Items, keys.Database, req, step)
 		}
-		ops := deletesOf(page.Items, keys.Database, req.Part.Version)
-		worked := time.Since(began)
-		taken := w.guard.Users().User(req.User).TakeSpare(ctx, w.kv.BatchLen(ops), func(i int) userlimit.Cost {
-			return userlimit.Cost{Requests: 1, Bytes: len(ops[i].Key)}
-		})
-		began = time.Now()
-		deleted, err := w.apply(ctx, ops[:taken])
-		if step.Deleted += deleted; yields {
-			w.pacer.charge(worked + time.Since(began))
-		}
+		done()
 		switch {
-		case err == nil && 0 < taken && taken < len(ops):
-			step.After, _ = keys.Database.Load(ops[taken-1].Key)
+		case 0 < passed && passed < len(page.Items):
+			step.After = page.Items[passed-1].Key
 			step.NextSlot = uint32(shardmap.SlotOf(step.After))
 			return nil
-		case err != nil || taken < len(ops): // the next step finds what remains of the page (DJ2)
+		case err != nil || passed < len(page.Items): // the next step finds what remains of the page (DJ2)
 			return err
 		case page.Done:
 			step.NextSlot, step.After = uint32(keys.Slots.To), nil
@@ -152,39 +151,81 @@ func (w *Worker) sweep(ctx context.Context, view kvserver.View, keys keyrange.Ra
 	return nil
 }
 
-// deletesOf returns the deletes for the items up to a version (DJ1). They need no request IDs, because a
-// repeated one fails its condition.
-func deletesOf(items []scan.Item, db database.Number, newest uint64) (ops []*kvv1.Operation) {
-	for _, item := range items {
-		if item.Version <= newest {
-			ops = append(ops, &kvv1.Operation{
-				Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: db.Store(item.Key),
-				Condition: kvv1.Condition_CONDITION_VERSION, IfVersion: item.Version,
-			})
-		}
+func (w *Worker) admit(ctx context.Context, req *peerv1.DeleteStepRequest, keys int) (done func(), _ error) {
+	if req.Spec.NoYield {
+		return func() {}, nil
 	}
-	return ops
+	w.budget.Report(bulk.Delete, loadOf(req.Yield, req.Load))
+	return w.pacer.Admit(ctx, keys)
 }
 
-// apply returns an error unless every delete was decided.
-func (w *Worker) apply(ctx context.Context, ops []*kvv1.Operation) (deleted uint64, err error) {
+// loadOf allows for release 0.6.0, which says only whether a node is busy.
+func loadOf(busy bool, load float64) float64 {
+	if busy && load == 0 {
+		return 1
+	}
+	return load
+}
+
+// deleteItems deletes or skips as many items as the user's limits allow, counts them, and returns their number.
+func (w *Worker) deleteItems(ctx context.Context, items []scan.Item, db database.Number, req *peerv1.DeleteStepRequest, step *peerv1.DeleteStepResponse) (passed int, _ error) {
+	var ops []*kvv1.Operation
+	var positions []int // of each operation's item
+	for i := range items {
+		if op := w.deleteOf(&items[i], db, req); op != nil {
+			ops, positions = append(ops, op), append(positions, i)
+		}
+	}
+	taken := w.guard.Users().User(req.User).TakeSpare(ctx, w.kv.BatchLen(ops), func(i int) userlimit.Cost {
+		return userlimit.Cost{Requests: 1, Bytes: len(ops[i].Key)}
+	})
+	deleted, changed, err := w.apply(ctx, ops[:taken])
+	if step.Deleted += deleted; err != nil {
+		return 0, err
+	}
+	passed = append(positions, len(items))[taken]
+	step.Skipped += uint64(passed-taken) + changed
+	return passed, nil
+}
+
+// deleteOf returns nil for an item that must stay (DJ1). A delete needs no request ID, because it is safe to repeat.
+func (w *Worker) deleteOf(item *scan.Item, db database.Number, req *peerv1.DeleteStepRequest) *kvv1.Operation {
+	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: db.Store(item.Key)}
+	switch {
+	case req.Spec.IncludeChanged:
+		op.Condition = kvv1.Condition_CONDITION_PRESENT
+	case cmp.Or(item.DataVersion, item.Version) > req.Part.Version:
+		return nil
+	case feature.DataVersions.EnabledAt(w.shards.Map().Level()):
+		op.Condition, op.IfVersion = kvop.IfWrittenBy, req.Part.Version
+	default:
+		op.Condition, op.IfVersion = kvv1.Condition_CONDITION_VERSION, item.Version
+	}
+	return op
+}
+
+// apply returns an error unless every delete was decided. changed counts the keys that were written since the scan.
+func (w *Worker) apply(ctx context.Context, ops []*kvv1.Operation) (deleted, changed uint64, err error) {
 	if len(ops) == 0 {
-		return 0, nil
+		return 0, 0, nil
 	}
 	if ctx.Err() != nil {
-		return 0, kverr.New(kverr.Deadline, "a step of a delete job has run out of time")
+		return 0, 0, kverr.New(kverr.Deadline, "a step of a delete job has run out of time")
 	}
 	deadline, _ := ctx.Deadline()
 	for _, answer := range w.kv.ServeBulkBatch(ctx, ops, deadline) {
 		switch kverr.Kind(answer.Error.GetKind()) {
 		case kverr.None:
 			deleted++
-		case kverr.CondFailed: // the key has been written or deleted since
+		case kverr.CondFailed:
+			if answer.Found {
+				changed++
+			}
 		case kverr.OutcomeUnknown:
 			err = wire.ErrorFromProto(answer.Error)
 		default:
 			err = cmp.Or(err, wire.ErrorFromProto(answer.Error))
 		}
 	}
-	return deleted, err
+	return deleted, changed, err
 }

@@ -9,6 +9,13 @@ func (x *exchange) live() error {
 	return nil
 }
 
+func (x *exchange) primary() error {
+	if err := x.server.notPrimary(); err != nil {
+		return err
+	}
+	return x.ready()
+}
+
 func (x *exchange) ready() error {
 	if reason := x.server.notReady(); reason != "" {
 		return unavailable.errorf("this node is not ready: %s", reason)

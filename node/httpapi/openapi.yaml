@@ -434,6 +434,24 @@ paths:
       security: []
       responses: *readyResponses
 
+  /primary:
+    get:
+      operationId: primary
+      summary: Check that the node is ready, and that its cluster is the primary
+      security: []
+      responses: &primaryResponses
+        "200": {$ref: "#/components/responses/OK"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "503":
+          description: The cluster serves no clients (not-primary), or the node is not ready (unavailable).
+          content: *problem
+        default: {$ref: "#/components/responses/Problem"}
+    head:
+      operationId: headPrimary
+      summary: Check that the node is ready, and that its cluster is the primary
+      security: []
+      responses: *primaryResponses
+
 components:
   securitySchemes:
     token: {type: http, scheme: bearer, description: A token from kvctl user token.}

@@ -67,6 +67,8 @@ var routes = slices.Concat(
 		{method: http.MethodHead, path: "/healthz", serve: (*exchange).live, public: true},
 		{method: http.MethodGet, path: "/readyz", serve: (*exchange).ready, public: true},
 		{method: http.MethodHead, path: "/readyz", serve: (*exchange).ready, public: true},
+		{method: http.MethodGet, path: "/primary", serve: (*exchange).primary, public: true},
+		{method: http.MethodHead, path: "/primary", serve: (*exchange).primary, public: true},
 	},
 )
 

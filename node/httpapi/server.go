@@ -32,7 +32,9 @@ type Options struct {
 	Origins  []string      // of the web pages that may use the API
 	Console  http.Handler  // serves /ui/; it may be nil
 	NotReady func() string // says why the node cannot serve this port, or returns ""
-	Logger   *slog.Logger
+	// NotPrimary fails unless the cluster is a primary.
+	NotPrimary func() error
+	Logger     *slog.Logger
 
 	// ShardTime estimates the time in which changes are dated. By default it is the node's clock.
 	ShardTime func() time.Time
@@ -40,14 +42,15 @@ type Options struct {
 
 // Server serves the HTTP API on one listener.
 type Server struct {
-	executor *executor.Executor
-	owners   Owners
-	hosts    hostSet
-	origins  []string
-	console  http.Handler
-	notReady func() string
-	now      func() time.Time
-	http     *http.Server
+	executor   *executor.Executor
+	owners     Owners
+	hosts      hostSet
+	origins    []string
+	console    http.Handler
+	notReady   func() string
+	notPrimary func() error
+	now        func() time.Time
+	http       *http.Server
 
 	stopping context.Context // ends when Shutdown begins
 	stop     context.CancelFunc
@@ -59,7 +62,7 @@ type Server struct {
 func Start(opts Options) *Server {
 	s := &Server{
 		executor: opts.Executor, owners: opts.Owners, now: opts.ShardTime,
-		hosts: newHostSet(opts.Hosts), origins: opts.Origins, console: opts.Console, notReady: opts.NotReady,
+		hosts: newHostSet(opts.Hosts), origins: opts.Origins, console: opts.Console, notReady: opts.NotReady, notPrimary: opts.NotPrimary,
 	}
 	if s.now == nil {
 		s.now = time.Now

@@ -134,6 +134,9 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		verb = VerbPut
 	case kvv1.OperationKind_OPERATION_KIND_DELETE:
 		verb = VerbDelete
+		if op.Condition == kvop.IfWrittenBy && c != &bulkCaller {
+			return kverr.New(kverr.Invalid, "condition %d is not supported by this node", op.Condition)
+		}
 	case kvv1.OperationKind_OPERATION_KIND_ADD:
 		verb = VerbAdd
 	case kvv1.OperationKind_OPERATION_KIND_EXPIRE:

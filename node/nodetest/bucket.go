@@ -25,6 +25,14 @@ func (b *Bucket) Put(_ context.Context, name string, data []byte) error {
 	return nil
 }
 
+// PutNew implements backup.ExclusivePutter.
+func (b *Bucket) PutNew(_ context.Context, name string, data []byte) error {
+	if _, exists := b.objects.LoadOrStore(name, object{slices.Clone(data), time.Now()}); exists {
+		return fs.ErrExist
+	}
+	return nil
+}
+
 // Get implements backup.Storage.
 func (b *Bucket) Get(_ context.Context, name string) ([]byte, error) {
 	if o, found := b.objects.Load(name); found {
@@ -49,7 +57,8 @@ func (b *Bucket) Delete(_ context.Context, name string) error {
 	return nil
 }
 
-// Intercepted is a storage that calls Before ahead of each Put and Get, and fails if that does.
+// Intercepted is a storage that calls Before ahead of each write, Get and listing of the top directory, and
+// fails if that does.
 type Intercepted struct {
 	backup.Storage
 	Before func(ctx context.Context, name string, put bool) error
@@ -69,4 +78,22 @@ func (s Intercepted) Get(ctx context.Context, name string) ([]byte, error) {
 		return nil, err
 	}
 	return s.Storage.Get(ctx, name)
+}
+
+// PutNew implements backup.ExclusivePutter.
+func (s Intercepted) PutNew(ctx context.Context, name string, data []byte) error {
+	if err := s.Before(ctx, name, true); err != nil {
+		return err
+	}
+	return backup.PutNew(ctx, s.Storage, name, data)
+}
+
+// NamesAfter implements backup.NameLister.
+func (s Intercepted) NamesAfter(ctx context.Context, prefix, after string) ([]string, error) {
+	if prefix == "" {
+		if err := s.Before(ctx, after, false); err != nil {
+			return nil, err
+		}
+	}
+	return backup.NamesAfter(ctx, s.Storage, prefix, after)
 }

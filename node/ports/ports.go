@@ -145,7 +145,7 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 			Gate: p.o.Gate, Executor: p.executor, ShardTime: shardClock.Now, Node: p.o.Self.Name,
 		})
 		p.http = httpapi.Start(httpapi.Options{
-			Listener: l, TLS: p.o.Security.AdminTLS(), Executor: p.executor, Console: p.console, NotReady: p.notReady, Logger: p.o.Logger,
+			Listener: l, TLS: p.o.Security.AdminTLS(), Executor: p.executor, Console: p.console, NotReady: p.notReady, NotPrimary: p.o.Guard.NotPrimary, Logger: p.o.Logger,
 			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised)}, p.o.Config.HTTPAllowedHosts), Origins: p.o.Config.HTTPAllowedOrigins,
 			Owners: p.owners(), ShardTime: shardClock.Now,
 		})
@@ -157,7 +157,7 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 			Refusals: &p.refusals,
 			Plain:    plain, Cluster: cluster, TLS: p.o.Security.AdminTLS(), RequireAuth: p.o.Config.Identifies(), ParallelPipelines: p.parallelPipelines,
 			Executor: p.executor, ShardTime: shardClock.Now, Self: p.o.Self.ID, Version: p.o.Version, Seed: p.o.Clock.WallMicros(), Logger: p.o.Logger,
-			Broker: p.broker, Waits: p.waits, Locks: p.locks, SentinelPort: sentinelPort,
+			Broker: p.broker, Waits: p.waits, Locks: p.locks, SentinelPort: sentinelPort, NotPrimary: p.o.Guard.NotPrimary,
 			Directory: p.directory, Sentinel: p.sentinel, SystemMemory: p.o.Memory, MaxClients: p.o.Listeners.maxClients, RefusedClients: p.o.Listeners.refusedRedisClients,
 		})
 	}

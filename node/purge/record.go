@@ -2,6 +2,7 @@ package purge
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -23,10 +24,17 @@ const (
 	versionsPause   = 100 * time.Millisecond
 	// grace lets the watches that keep up receive the last changes before those are purged.
 	grace = time.Second
+	// recordingTimeout allows for a short outage of the backup location.
+	recordingTimeout = 20 * time.Second
 )
 
 // PurgeHistory implements adminv1.HistoryServer.
-func (s Service) PurgeHistory(ctx context.Context, _ *adminv1.PurgeHistoryRequest) (*adminv1.PurgeHistoryResponse, error) {
+func (s Service) PurgeHistory(ctx context.Context, req *adminv1.PurgeHistoryRequest) (*adminv1.PurgeHistoryResponse, error) {
+	if req.GetForce() { // it can stop a standby, as removing the schedule would
+		if err := s.Gate.Call(access.From(ctx), access.Grant); err != nil {
+			return nil, err
+		}
+	}
 	system, err := s.Controller.Lead()
 	if err != nil {
 		return nil, err
@@ -46,6 +54,9 @@ func (s Service) PurgeHistory(ctx context.Context, _ *adminv1.PurgeHistoryReques
 		}
 		var floors shardmap.PurgeFloors
 		floors, purge.UnavailableShards = floorsOf(m, s.currentVersions(ctx), purge.TimeUs)
+		if err := s.awaitRecording(ctx, req.GetForce()); err != nil {
+			return nil, err
+		}
 		return registry.PurgeEntry(floors).Value, clock.Sleep(ctx, grace)
 	})
 	if err != nil {
@@ -65,6 +76,28 @@ func (s Service) PurgeHistory(ctx context.Context, _ *adminv1.PurgeHistoryReques
 	}
 	purge.MapEpoch = m.Epoch()
 	return purge, nil
+}
+
+// awaitRecording keeps a purge from leaving a gap in the recorded changes, which would stop every standby.
+func (s Service) awaitRecording(ctx context.Context, force bool) error {
+	timeout := recordingTimeout
+	if force {
+		timeout = versionsTimeout
+	}
+	if deadline, limited := ctx.Deadline(); limited { // the refusal must reach the caller
+		timeout = min(timeout, time.Until(deadline)*3/4)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := s.FlushChanges(ctx)
+	switch {
+	case err == nil, force:
+		return nil
+	case errors.Is(err, kverr.NotLeader):
+		return err
+	}
+	return kverr.New(kverr.Conflict, "the history was not purged, because the backup schedule has not recorded all changes (%v): see kvctl backup schedule show and retry; "+
+		"kvctl history purge --yes --force leaves a gap, after which each standby must be reloaded", err)
 }
 
 // LeaderVersions implements adminv1.HistoryServer.

@@ -7,6 +7,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -29,6 +30,9 @@ type Service struct {
 	Map        func() *shardmap.Map
 	Controller *controller.Controller
 	Replicas   Replicas
+	Gate       *access.Gate
+	// FlushChanges returns when the backup schedule, if there is one, has recorded all acknowledged writes.
+	FlushChanges func(context.Context) error
 	// HasStoppedReplicas reports whether any replica is quarantined or set aside.
 	HasStoppedReplicas func() bool
 	// ShardTime returns the time of some shard, or 0 if no leader answers.

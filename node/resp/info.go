@@ -84,6 +84,9 @@ func (c *conn) infoSection(title string) string {
 	case "Stats":
 		return c.totalStats()
 	case "Replication":
+		if !c.isPrimary() {
+			return lines("role", "slave", "master_link_status", "down", "connected_slaves", 0)
+		}
 		return lines("role", "master", "connected_slaves", 0)
 	case "Commandstats":
 		return c.commandStats()
@@ -131,9 +134,19 @@ func (c *conn) configSet(args [][]byte) protocol.Value {
 	return protocol.OK
 }
 
+func (c *conn) helloRole() string {
+	if c.isPrimary() {
+		return "master"
+	}
+	return "replica"
+}
+
 func role(c *conn, _ [][]byte) protocol.Value {
 	if c.sentinel {
 		return c.sentinelRole()
+	}
+	if !c.isPrimary() { // as a replica that has no link, because the sites do not know each other's addresses
+		return protocol.Array(protocol.Bulk("slave"), protocol.Bulk("?"), protocol.Int(0), protocol.Bulk("connect"), protocol.Int(-1))
 	}
 	return protocol.Array(protocol.Bulk("master"), protocol.Int(0), protocol.Array())
 }

@@ -11,7 +11,7 @@ import (
 
 // This file has the SENTINEL command. Package sentinel chooses the masters.
 
-var errNoMaster = protocol.Errorf("TRYAGAIN this node is not ready, is cut off, or knows no node with --redis-listen; ask another node")
+var errNoMaster = protocol.Errorf("TRYAGAIN this node is not ready, is cut off, is not in the primary cluster, or knows no node with --redis-listen; ask another node")
 
 func sentinelCommand() *entry {
 	subcommands := []*entry{
@@ -37,7 +37,15 @@ func sentinelCommand() *entry {
 	return define("sentinel", -2, nil).with(subcommands...)
 }
 
-func (c *conn) advise(name string) sentinel.Advice { return c.opts.Sentinel.Advise(c.life, name) }
+// advise names no master unless the cluster is the primary, so that clients ask the other site.
+func (c *conn) advise(name string) sentinel.Advice {
+	if !c.isPrimary() {
+		return sentinel.Advice{}
+	}
+	return c.opts.Sentinel.Advise(c.life, name)
+}
+
+func (c *conn) isPrimary() bool { return c.opts.NotPrimary == nil || c.opts.NotPrimary() == nil }
 
 // sentinelAddress and sentinelMasters report a missing master without an error, after which redis-py and
 // redis-rb would not ask their next sentinel.

@@ -58,10 +58,12 @@ type Options struct {
 	Directory *topology.Directory
 	Refusals  *SizeRefusals
 	Sentinel  *sentinel.Monitor
-	Self      shardmap.NodeID
-	Version   string
-	Seed      uint64 // of RANDOMKEY and of the cursors of SCAN
-	Logger    *slog.Logger
+	// NotPrimary fails unless the cluster is a primary. It may be nil.
+	NotPrimary func() error
+	Self       shardmap.NodeID
+	Version    string
+	Seed       uint64 // of RANDOMKEY and of the cursors of SCAN
+	Logger     *slog.Logger
 
 	// These are only for INFO.
 	SystemMemory   uint64 // what the process may use, or 0 if that is unknown

@@ -40,7 +40,7 @@ func (c *conn) hello(args [][]byte) protocol.Value {
 	c.setIdentity(&c.identity.protocol, strconv.FormatInt(version, 10))
 	return fields(
 		"server", protocol.Bulk("redis"), "version", protocol.Bulk(redisVersion), "proto", protocol.Int(version), "id", protocol.Int(c.id),
-		"mode", protocol.Bulk(c.mode()), "role", protocol.Bulk("master"), "modules", protocol.Array(),
+		"mode", protocol.Bulk(c.mode()), "role", protocol.Bulk(c.helloRole()), "modules", protocol.Array(),
 	)
 }
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/deletejob"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -43,6 +43,9 @@ func (t *task) demote(ctx context.Context) error {
 		if !t.records() || progress.GetChangesUntilUs() == 0 {
 			return conflict("the cluster was not demoted, because no continuous schedule is recording its changes: see kvctl backup schedule show")
 		}
+		if err := t.checkNoDeleteJob(ctx); err != nil {
+			return err
+		}
 		if err := t.setRole(ctx, shardmap.Demoting); err != nil {
 			return err
 		}
@@ -53,16 +56,32 @@ func (t *task) demote(ctx context.Context) error {
 	return t.awaitRecording(ctx)
 }
 
-// settleRole completes a change of role, or looks for a successor.
+// checkNoDeleteJob keeps a switch from leaving a range half deleted, because the standby continues no job.
+func (t *task) checkNoDeleteJob(ctx context.Context) error {
+	id, err := deletejob.FindRunning(ctx, t.system)
+	if id != "" {
+		return conflict("the cluster was not demoted, because a range delete is running: run kvctl job wait %s or kvctl job cancel %[1]s", id)
+	}
+	return err
+}
+
+// settleRole completes a change of role.
 func (t *task) settleRole(ctx context.Context) (err error) {
-	if t.site.Role != shardmap.Replaced && t.records() {
-		recorded := t.roleIsRecorded() // before the look (SB5)
-		err = t.lookForSuccessor(ctx)
-		if err == nil && t.site.Role == shardmap.Resuming && recorded {
+	switch found := t.o.Guard.Site(); {
+	case found.Epoch == t.site.Epoch && found.Successor != t.site.Successor:
+		err = t.yield(ctx, found.Successor)
+	case t.site.Role == shardmap.Resuming && t.roleIsRecorded():
+		if err = t.defend(ctx); err == nil {
 			return t.resume(ctx)
 		}
 	}
 	return errors.Join(err, t.seal(ctx), t.reconcile(ctx))
+}
+
+func (t *task) yield(ctx context.Context, successor string) error {
+	t.o.Logger.Warn("this cluster has been replaced by its standby, and now refuses clients", "successor", successor)
+	t.site.Successor = successor
+	return t.setRole(ctx, shardmap.Replaced)
 }
 
 // seal closes the shards of a demoting cluster, and waits for their transactions.
@@ -93,79 +112,25 @@ func (t *task) reconcile(ctx context.Context) error {
 	return err
 }
 
-func (t *task) successor(ctx context.Context) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
-	defer cancel()
-	location, err := t.o.Backups.Location(ctx)
-	if err != nil {
-		return "", err
-	}
-	return backup.Successor(ctx, location, t.o.Map().ClusterID())
-}
-
-func (t *task) lookForSuccessor(ctx context.Context) (err error) {
-	if t.site.Successor, err = t.successor(ctx); t.site.Successor == "" {
-		return err
-	}
-	t.o.Logger.Warn("this cluster has been replaced by its standby, and now refuses clients", "successor", t.site.Successor)
-	return t.setRole(ctx, shardmap.Replaced)
-}
-
 func (t *task) roleIsRecorded() bool {
 	return t.o.Backups.Held().GetProgress().GetSiteEpoch() >= t.site.Epoch
 }
 
 func (t *task) awaitRecording(ctx context.Context) error {
 	every := cmp.Or(time.Duration(t.o.Backups.Held().GetSchedule().GetChangesEveryUs())*time.Microsecond, time.Minute)
-	for until := time.Now().Add(maxLag(every) + silence); time.Now().Before(until); {
+	for until := time.Now().Add(maxLag(every) + answerTime); time.Now().Before(until); {
 		if _, err := t.o.Controller.Lead(); err != nil {
 			return err
 		}
 		if t.o.Backups.Refresh(ctx); t.roleIsRecorded() {
 			return nil
 		}
+		flush, cancel := context.WithTimeout(ctx, time.Second)
+		_ = t.o.Backups.Flush(flush) // it only shortens the wait
+		cancel()
 		if err := clock.Sleep(ctx, pollEvery/5); err != nil {
 			return err
 		}
 	}
 	return errNotRecorded
-}
-
-func (t *task) cancelDemotion(ctx context.Context, force bool) error {
-	if t.site.Role == shardmap.Primary {
-		return nil
-	}
-	if t.site.Role == shardmap.Replaced && !force {
-		return t.errReplaced(t.site.Successor)
-	}
-	if successor, _ := t.successor(ctx); successor != "" { // without force, a second look must succeed
-		return t.errReplaced(successor)
-	}
-	t.site.Successor = ""
-	if err := t.setRole(ctx, shardmap.Resuming); err != nil {
-		return err
-	}
-	// After the whole wait, no standby trusts the demotion any longer.
-	if err := t.awaitRecording(ctx); err != nil && (!force || !errors.Is(err, errNotRecorded)) {
-		return err
-	}
-	if err := t.lookForSuccessor(ctx); err != nil && !force {
-		return err
-	}
-	if t.site.Successor != "" { // also if the role could not be stored
-		return t.errReplaced(t.site.Successor)
-	}
-	return t.resume(ctx)
-}
-
-func (t *task) errReplaced(successor string) error {
-	return conflict("cluster %s has replaced this one; to give up that cluster and its writes, stop it, delete %s from the backup location, and add --force",
-		successor, backup.NoticeName(t.o.Map().ClusterID()))
-}
-
-func (t *task) resume(ctx context.Context) error {
-	if err := t.shards.switchAll(ctx, state.SiteSwitch{Mode: state.Serving, Epoch: t.site.Epoch}); err != nil {
-		return err
-	}
-	return t.setRole(ctx, shardmap.Primary)
 }

@@ -1,9 +1,10 @@
 // Package standby runs a cluster's part in disaster recovery (ADR 0098).
 //
 // The leader of the system shard does the work. On a standby, it loads a backup and applies the recorded
-// changes (follow.go) until a promotion (promote.go). On a primary, it carries out a demotion, and looks
-// for the notice of a successor (demote.go). Every decision is stored before any shard acts on it, so the
-// next leader completes it.
+// changes (follow.go) until a promotion (promote.go). On a primary, it carries out a demotion (demote.go)
+// or its cancellation (cancel.go), and looks for a successor (lookout.go). The location decides between the
+// sites (contest.go, ADR 0102). Every decision is stored before any shard acts on it, so the next leader
+// completes it.
 //
 // Invariants:
 //
@@ -13,9 +14,12 @@
 //   - SB3: only a primary serves clients, and a standby expires no key.
 //   - SB4: after a promotion, versions exceed those of the old primary.
 //   - SB5: a promotion reports that nothing is lost only if it has every acknowledged write.
-//   - SB6: a standby writes nothing to the location but the notice of its promotion, and a rehearsal
-//     not even that.
-//   - SB7: a primary that can be followed stops for that notice, and other standbys heed it too.
+//   - SB6: a standby writes nothing to the location but one probe and its promotion, and a rehearsal
+//     changes nothing there.
+//   - SB7: of the promotions and cancellations that compete, one wins. A primary that reaches its location
+//     is replaced only by force or after a demotion, and then stops.
+//   - SB8: between two advances, all shards have the data of one moment, within the clock allowance.
+//   - SB9: the recording says whether its cluster was restoring, has ended it, or was replaced.
 //
 // Job.Run and the calls of operators take turns. Each waits for the goroutines that it starts.
 package standby

@@ -10,6 +10,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -17,7 +18,6 @@ import (
 )
 
 const (
-	loadRound = 1
 	// loadStreams bounds the memory of the load, because each stream holds a pack.
 	loadStreams = 16
 	// readTimeout turns a hung file system into a failure. It allows for a backlog on a slow link.
@@ -31,15 +31,52 @@ func (e sourceError) Unwrap() error { return e.error }
 
 var errProgressLost = conflict("a repair of the system shard has lost the progress of the standby")
 
-// checkNotReplaced fails if another standby was promoted, after which the source would only seem idle.
-func (t *task) checkNotReplaced(ctx context.Context) error {
-	if time.Since(t.lookedAt) < reportAfter {
-		return nil
+var errUnreachable = errors.New("the location cannot be read")
+
+// follow is one poll of a standby.
+func (t *task) follow(ctx context.Context) error {
+	began, last := time.Now(), t.Cursor.Last
+	err := t.checkSource(ctx)
+	if err == nil {
+		err = t.catchUp(ctx, false)
 	}
-	if successor, _ := t.successorOfSource(ctx); successor != "" { // reading the changes reports an outage
-		return conflict("cluster %s has replaced the primary: a new standby must follow that cluster's location", successor)
+	if err == nil && t.Cursor.Fate().Ended {
+		err = errEnded
 	}
-	t.lookedAt = time.Now()
+	t.nextPoll = t.cadence.polled(began, t.Cursor.Last != last, t.Cursor.Site.Every)
+	return t.report(ctx, err)
+}
+
+// applyRest is catchUp for a promotion. It retries for as long as it gets further, so that a slow or failed
+// request does not cost the backlog.
+func (t *task) applyRest(ctx context.Context) error {
+	if t.Location == "" {
+		return errProgressLost
+	}
+	for progressed := time.Now(); ; {
+		last, err := t.Cursor.Last, t.ping(ctx)
+		if err == nil {
+			err = t.catchUp(ctx, true)
+		}
+		if t.Cursor.Last != last {
+			progressed = time.Now()
+		}
+		if _, reading := errors.AsType[sourceError](err); !reading || time.Since(progressed) >= noticeTimeout || clock.Sleep(ctx, pollEvery) != nil {
+			return err
+		}
+	}
+}
+
+func (t *task) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, lostAfter)
+	defer cancel()
+	err := t.openTail()
+	if err == nil {
+		err = t.tail.Ping(ctx, &t.Cursor)
+	}
+	if err != nil {
+		return sourceError{fmt.Errorf("%w: %w", errUnreachable, err)}
+	}
 	return nil
 }
 
@@ -175,7 +212,8 @@ func (t *task) load(ctx context.Context) error {
 	t.loadedSlots.Store(0)
 	// A load can take hours, so its first progress ends an earlier failure.
 	progressed := sync.OnceValue(func() error { return t.report(ctx, nil) })
-	err = t.shards.replay(ctx, state.Round{Number: loadRound, Floor: t.Cursor.Newest()}, loadStreams, func(s *sender) error {
+	round := state.Round{Number: t.Cleared + 1, Previous: t.Cleared, Floor: t.Cursor.Newest()}
+	err = t.shards.replay(ctx, round, loadStreams, func(s *sender) error {
 		s.finished = &t.loadedSlots
 		if err := s.send(ctx, s.at); err != nil || s.at.Slot >= s.end {
 			return err
@@ -191,7 +229,7 @@ func (t *task) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.Round, t.Problem = loadRound, ""
+	t.Round, t.Problem = round.Number, ""
 	return t.save(ctx)
 }
 
@@ -199,12 +237,7 @@ func (t *task) prepare(ctx context.Context, table *adminv1.AccessTable) error {
 	if err := t.shards.switchAll(ctx, state.SiteSwitch{Mode: state.Standby, Epoch: t.site.Epoch}); err != nil {
 		return err
 	}
-	err := t.shards.requireEmpty(ctx)
-	if errors.Is(err, kverr.Conflict) { // a client has written since the first check, and keeps its data
-		t.site.Source = ""
-		return errors.Join(err, t.setRole(ctx, shardmap.Primary))
-	}
-	if err != nil {
+	if err := t.ensureEmpty(ctx); err != nil {
 		return err
 	}
 	if err := t.setAccess(ctx, table); err != nil {
@@ -212,6 +245,18 @@ func (t *task) prepare(ctx context.Context, table *adminv1.AccessTable) error {
 	}
 	t.Prepared = true
 	return t.save(ctx)
+}
+
+func (t *task) ensureEmpty(ctx context.Context) error {
+	if t.Cleared != 0 {
+		return t.shards.clear(ctx, t.Cleared)
+	}
+	err := t.shards.requireEmpty(ctx)
+	if errors.Is(err, kverr.Conflict) { // a client has written since the first check, and keeps its data
+		t.site.Source = ""
+		return errors.Join(err, t.setRole(ctx, shardmap.Primary))
+	}
+	return err
 }
 
 // report stores a lasting failure, or its end, for the status. It returns the failure.

@@ -4,14 +4,15 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/leadersearch"
@@ -20,14 +21,14 @@ import (
 )
 
 const (
-	// pollEvery is the pause of a standby that has caught up, and idleEvery that of any other cluster.
+	// pollEvery is the pause of a node that may soon have work, and idleEvery that of any other.
 	pollEvery = 250 * time.Millisecond
 	idleEvery = 2 * time.Second
 	// reportAfter keeps elections, and files that appear out of order, from showing as failures.
 	reportAfter = 5 * time.Second
 	// noticeTimeout bounds a request for one small object, which shows whether the location is reachable.
 	noticeTimeout = 3 * time.Second
-	// lostAfter is how much longer a promotion waits for a location that has failed such a request.
+	// lostAfter is how long a promotion waits for such a request.
 	lostAfter = 10 * time.Second
 )
 
@@ -41,6 +42,7 @@ type Options struct {
 	Catalog    func() (catalog.Catalog, bool) // the local replica of the system shard
 	Controller backupjob.Controller
 	Backups    *backupjob.Job
+	Guard      *auth.Guard
 	Pool       *peers.Pool
 	Logger     *slog.Logger
 }
@@ -52,33 +54,49 @@ type Job struct {
 	shards      shards
 	loadedSlots atomic.Int64
 	interrupt   atomic.Pointer[context.CancelFunc] // ends the current step of Run
+	wake        chan struct{}                      // starts the next one
+	lookouts    [backupjob.MaxWatched]lookout
+
+	nextPoll time.Time // belongs to Run
 
 	turn         chan struct{} // guards the fields below
 	tail         *backup.Tail
 	failingSince time.Time
 	lookedAt     time.Time // when the source was last seen to have no successor
-	reconciled   uint64    // the map epoch at which all shards last had the mode of the role
+	probedAt     time.Time
+	cadence      cadence
+	reconciled   uint64 // the map epoch at which all shards last had the mode of the role
 }
 
 // New returns a job, which needs Run.
 func New(o Options) *Job {
-	return &Job{o: o, shards: shards{o.Map, o.Leaders, o.Pool}, turn: make(chan struct{}, 1)}
+	return &Job{o: o, shards: shards{o.Map, o.Leaders, o.Pool}, turn: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 }
 
 // Run works until ctx ends.
 func (j *Job) Run(ctx context.Context) {
-	for pause := pollEvery; clock.Sleep(ctx, pause) == nil; {
-		pause = idleEvery
-		site := j.o.Map().Site()
+	var looking sync.WaitGroup
+	defer looking.Wait()
+	looking.Go(func() { j.keepLooking(ctx) })
+	for j.nextPoll = time.Now().Add(pollEvery); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-j.wake:
+		case <-time.After(time.Until(j.nextPoll)):
+		}
+		j.nextPoll = time.Now().Add(idleEvery)
+		site := j.o.Guard.Site()
 		if site.Role == shardmap.Standby {
-			pause = pollEvery
+			j.nextPoll = time.Now().Add(pollEvery)
 			j.o.Backups.Clock().Sync(ctx) // for the lag that this node reports
 		}
-		if site.Epoch != 0 || j.records() && feature.Standby.EnabledAt(j.o.Map().Level()) {
-			if err := j.step(ctx); err != nil {
-				j.o.Logger.Debug("a step of disaster recovery has failed and will be retried", "error", err)
-				pause = idleEvery
-			}
+		if site == (shardmap.Site{}) {
+			continue
+		}
+		if err := j.step(ctx); err != nil {
+			j.o.Logger.Debug("a step of disaster recovery has failed and will be retried", "error", err)
+			j.nextPoll = time.Now().Add(idleEvery)
 		}
 	}
 }
@@ -110,11 +128,11 @@ func (j *Job) step(ctx context.Context) error {
 		return cmp.Or(t.settleRole(ctx), t.announce(ctx))
 	case t.Promotion != nil:
 		return t.finishPromotion(ctx)
+	case t.Location != "" && t.site.Source != t.Cursor.Cluster: // a reload was interrupted
+		t.site.Source = t.Cursor.Cluster
+		return t.setRole(ctx, shardmap.Standby)
 	}
-	if err = t.checkNotReplaced(ctx); err == nil {
-		err = t.catchUp(ctx, false)
-	}
-	return t.report(ctx, err)
+	return t.follow(ctx)
 }
 
 // call runs an operator's request in place of the current step, which may be waiting for a lost location.

@@ -9,114 +9,203 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// silence is how long a recording must have paused before its primary is taken for stopped. It is also
-// enough for a running primary to find the notice.
-const silence = idleEvery + time.Second
+// promotion is one attempt to promote the standby.
+type promotion struct {
+	*task
+	outcome                            *adminv1.Promotion // to be stored
+	force, allowInconsistent, lossless bool
+
+	seen backup.Standing
+}
 
 // Promote implements adminv1.StandbyServer.
 func (j *Job) Promote(ctx context.Context, req *adminv1.PromoteRequest) (*adminv1.StandbyStatus, error) {
 	return j.call(ctx, func(t *task) error {
-		switch {
-		case t.Promotion.GetRehearsal() && !req.Rehearsal:
-			return conflict("this cluster was promoted as a rehearsal, and has not followed since: promote another standby, or restore the latest time")
-		case t.site.Role == shardmap.Primary && t.Promotion != nil:
-			return nil
-		case t.site.Role != shardmap.Standby:
-			return conflict("this cluster is not a standby: check the endpoints, and see kvctl standby status")
-		case t.Location != "" && t.Round == 0:
-			return conflict("the standby is still loading its first backup: see kvctl standby status")
-		case t.Promotion == nil:
-			if err := t.decidePromotion(ctx, req); err != nil {
-				return err
-			}
-		}
-		return t.finishPromotion(ctx)
+		p := promotion{task: t, outcome: &adminv1.Promotion{Rehearsal: req.Rehearsal}, force: req.Force || req.AllowInconsistent, allowInconsistent: req.AllowInconsistent}
+		return p.run(ctx)
 	})
 }
 
-// decidePromotion stores the decision, or leaves the cluster a standby.
-func (t *task) decidePromotion(ctx context.Context, req *adminv1.PromoteRequest) error {
-	p, force := &adminv1.Promotion{Rehearsal: req.Rehearsal}, req.Force || req.AllowInconsistent
-	objection, err := t.readToEnd(ctx, p, force)
-	if err == nil {
-		err = t.checkWhole(ctx)
-	}
-	if err != nil {
-		if _, leadErr := t.o.Controller.Lead(); leadErr != nil || ctx.Err() != nil || errors.Is(err, kverr.NotLeader) {
-			return cmp.Or(leadErr, err)
+// PromoteLossless implements adminv1.StandbyServer.
+func (j *Job) PromoteLossless(ctx context.Context, _ *adminv1.PromoteLosslessRequest) (*adminv1.StandbyStatus, error) {
+	return j.call(ctx, func(t *task) error {
+		if err := feature.Arbitration.Require(j.o.Map().Level()); err != nil {
+			return err
 		}
-		if !req.AllowInconsistent {
-			return conflict("the standby was not promoted: %s; remove the cause and retry, restore a backup instead, "+
-				"or accept partial transactions and missing keys with --allow-inconsistent", summary(err))
-		}
-		p.Inconsistent, p.Warnings = true, append(p.Warnings, summary(err))
-	}
-	if objection != nil {
-		if !force {
-			return conflict("the standby was not promoted: %s; --force promotes it with the writes until %s",
-				summary(objection), t.Cursor.Until.UTC().Format(time.RFC3339))
-		}
-		p.Warnings = append(p.Warnings, summary(objection))
-	}
-	if t.Cursor.Manual {
-		p.Warnings = append(p.Warnings, "no schedule has recorded the last changes, so check the users, roles and revocations, and keep the old primary stopped")
-	}
-	if t.Cursor.Lead > silence {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("the old primary's time was %v ahead, so clients that connect within that time see TTLs as shorter until they restart",
-			t.Cursor.Lead.Round(time.Second)))
-	}
-	p.UnixUs = t.now().UnixMicro()
-	t.Promotion, t.Problem = p, ""
-	return t.save(ctx)
+		p := promotion{task: t, outcome: new(adminv1.Promotion), lossless: true}
+		return p.run(ctx)
+	})
 }
 
-// readToEnd applies the rest of the recording. An objection is a reason against the promotion that
-// leaves the data whole.
-func (t *task) readToEnd(ctx context.Context, p *adminv1.Promotion, force bool) (objection, err error) {
-	if t.Location == "" {
-		return nil, errProgressLost
+func (p *promotion) run(ctx context.Context) error {
+	switch {
+	case p.Promotion.GetRehearsal() && !p.outcome.Rehearsal:
+		return conflict("this cluster was promoted as a rehearsal, and has not followed since: promote another standby, or restore the latest time")
+	case p.Promotion != nil && p.lossless && !p.Cursor.Final():
+		return conflict("this cluster has already been promoted, and may lack writes: see kvctl standby status")
+	case p.site.Role == shardmap.Primary && p.Promotion != nil:
+		return nil
+	case p.site.Role != shardmap.Standby:
+		return conflict("this cluster is not a standby: check the endpoints, and see kvctl standby status")
+	case p.Location != "" && p.Round == 0:
+		return conflict("the standby is still loading its first backup: see kvctl standby status")
+	case p.Promotion == nil:
+		if err := p.decide(ctx); err != nil {
+			return err
+		}
 	}
-	successor, err := t.successorOfSource(ctx)
-	if err != nil && !t.changesAreReadable(ctx) {
-		return fmt.Errorf("the location cannot be read: %w", err), nil
+	return p.finishPromotion(ctx)
+}
+
+// decide stores the promotion, or leaves the cluster a standby.
+func (p *promotion) decide(ctx context.Context) error {
+	reachable, err := p.examine(ctx)
+	if err != nil {
+		return err
 	}
-	err = t.catchUp(ctx, true)
-	if err == nil && !force && !p.Rehearsal {
-		err = t.awaitSilence(ctx)
+	if p.lossless {
+		if err := p.checkLossless(); err != nil {
+			return p.object(err)
+		}
 	}
-	if successor == "" { // another standby may have been promoted meanwhile
-		successor, objection = t.successorOfSource(ctx)
+	overrule := p.force || p.hasWon() || p.hasEveryWrite()
+	if !overrule && !p.outcome.Rehearsal {
+		if overrule, err = p.challenge(ctx); err != nil {
+			return cmp.Or(p.interruption(ctx, err), p.object(err))
+		}
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), retryFor)
+	defer cancel()
+	final := reachable && p.hasEveryWrite()
+	if reachable && !p.outcome.Rehearsal {
+		if final, err = p.replacePrimary(ctx, final, overrule); err != nil {
+			return err
+		}
+	}
+	p.Cursor.Site.Final = final
+	p.outcome.Warnings, p.outcome.UnixUs = append(p.outcome.Warnings, p.caveats()...), p.now().UnixMicro()
+	p.Promotion, p.Problem = p.outcome, ""
+	return p.save(ctx)
+}
+
+// examine applies the rest of the recording, and fails if something speaks against the promotion.
+func (p *promotion) examine(ctx context.Context) (reachable bool, err error) {
+	var objection error
+	err = p.applyRest(ctx)
 	if _, whole := errors.AsType[sourceError](err); whole {
 		objection, err = err, nil
 	}
-	if successor != "" && !p.Rehearsal {
-		objection = fmt.Errorf("cluster %s has already replaced the primary", successor)
+	if err == nil {
+		err = p.checkWhole(ctx)
 	}
-	if !t.final(t.now()) {
-		p.Warnings = t.warnOfNewerBackup(ctx)
+	if err != nil {
+		if err := p.acceptInconsistent(ctx, err); err != nil {
+			return false, err
+		}
 	}
-	return objection, err
+	if p.Location != "" && !errors.Is(objection, errUnreachable) {
+		if p.seen, err = p.standing(ctx); err == nil && !p.outcome.Rehearsal {
+			err = p.probe(ctx)
+		}
+		reachable, objection = err == nil, cmp.Or(objection, err)
+	}
+	if objection != nil {
+		p.Cursor.Site.Final = false // the unread segments may cancel the demotion
+	}
+	if reachable && !p.hasEveryWrite() {
+		p.outcome.Warnings = append(p.outcome.Warnings, p.warnOfNewerBackup(ctx)...)
+	}
+	switch {
+	case p.outcome.Rehearsal, p.hasWon():
+	case p.seen.Successor != "":
+		objection = errSucceeded(p.seen.Successor)
+	case objection == nil && p.Cursor.Fate().Ended && !p.hasEveryWrite():
+		objection = errEnded
+	}
+	return reachable, cmp.Or(ctx.Err(), p.object(objection))
 }
 
-// changesAreReadable keeps one slow or failed request from costing the whole backlog.
-func (t *task) changesAreReadable(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, lostAfter)
-	defer cancel()
-	_, err := t.next(ctx, true)
-	return err == nil
+// object refuses the promotion for a reason that leaves the data whole, unless it is forced or the reason is nil.
+func (p *promotion) object(reason error) error {
+	switch {
+	case reason == nil:
+		return nil
+	case p.lossless:
+		return conflict("the standby was not promoted: %s", summary(reason))
+	case !p.force:
+		return conflict("the standby was not promoted: %s; --force promotes it with the writes until %s",
+			summary(reason), p.Cursor.Until.UTC().Format(time.RFC3339))
+	}
+	p.outcome.Warnings = append(p.outcome.Warnings, summary(reason))
+	return nil
+}
+
+func (p *promotion) acceptInconsistent(ctx context.Context, cause error) error {
+	if err := p.interruption(ctx, cause); err != nil {
+		return err
+	}
+	if !p.allowInconsistent {
+		return conflict("the standby was not promoted: %s; remove the cause and retry, restore a backup instead, "+
+			"or accept partial transactions and missing keys with --allow-inconsistent", summary(cause))
+	}
+	p.outcome.Inconsistent, p.outcome.Warnings = true, append(p.outcome.Warnings, summary(cause))
+	return nil
+}
+
+// interruption returns an error if a failure only means that the caller or another node must try again.
+func (t *task) interruption(ctx context.Context, failure error) error {
+	if _, err := t.o.Controller.Lead(); err != nil || ctx.Err() != nil || errors.Is(failure, kverr.NotLeader) {
+		return cmp.Or(err, failure)
+	}
+	return nil
+}
+
+func (p *promotion) checkLossless() error {
+	switch {
+	case p.Limitation != "":
+		return fmt.Errorf("a lossless promotion cannot be guaranteed, because %s", p.Limitation)
+	case p.hasEveryWrite() && !p.Cursor.Site.Competes:
+		return errors.New("a lossless promotion needs cluster version 7 on the primary too: finish its upgrade, or omit --lossless")
+	case p.hasEveryWrite():
+		return nil
+	case p.hasWon():
+		return errors.New("an interrupted promotion without --lossless has already replaced the primary: repeat that command")
+	case p.demoted():
+		return errors.New("the demotion is too old to be trusted: check that the primary is running and recording, and that the clocks of both sites agree")
+	}
+	return errors.New("it may lack writes, because the recording shows no demotion: run kvctl standby demote on the primary until that succeeds")
+}
+
+// caveats says what the operator must know about the data.
+func (p *promotion) caveats() (all []string) {
+	c := &p.Cursor
+	if !c.Final() && !p.outcome.Rehearsal && !p.force {
+		all = append(all, "the old primary has not confirmed its last write; if it is running but cannot reach the location, it still accepts writes, so keep it stopped")
+	}
+	all = append(all, backup.Fate{Restoring: c.Fate().Restoring}.Warnings(p.site.Source)...)
+	if withheld := c.Withheld(); withheld > answerTime {
+		all = append(all, fmt.Sprintf("up to %v of later changes were recorded for only some shards, and are left out; kvctl backup restore --at latest includes them",
+			withheld.Round(time.Second)))
+	}
+	if c.Manual {
+		all = append(all, "no schedule has recorded the last changes, so check the users, roles and revocations, and keep the old primary stopped")
+	}
+	if c.Lead > answerTime {
+		all = append(all, fmt.Sprintf("the old primary's time was %v ahead, so clients that connect within that time see TTLs as shorter until they restart",
+			c.Lead.Round(time.Second)))
+	}
+	return all
 }
 
 func (t *task) warnOfNewerBackup(ctx context.Context) (warnings []string) {
-	err := t.withSource(ctx, func(ctx context.Context, from backup.Storage) error {
-		id, err := t.Cursor.NewerBackup(ctx, from)
+	err := t.withSource(ctx, func(ctx context.Context, a *backup.Arbiter) error {
+		id, err := t.Cursor.NewerBackup(ctx, a.Location)
 		if id != "" {
 			warnings = append(warnings, "backup "+id+" has later writes, which you can restore into another cluster")
 		}
@@ -128,23 +217,6 @@ func (t *task) warnOfNewerBackup(ctx context.Context) (warnings []string) {
 	return warnings
 }
 
-// awaitSilence fails if the recording of a primary that is not demoted still grows.
-func (t *task) awaitSilence(ctx context.Context) error {
-	if t.final(t.now()) {
-		return nil
-	}
-	last := t.Cursor.Last
-	if err := clock.Sleep(ctx, silence); err != nil {
-		return err
-	}
-	t.awaitedSilence = true
-	// A segment that has just arrived is recent, even if the primary's clocks are behind.
-	if err := t.catchUp(ctx, true); err != nil || t.Cursor.Last == last || t.Cursor.Final() {
-		return err
-	}
-	return sourceError{errors.New("the primary is still running: run kvctl standby demote there to lose nothing, or pass --rehearsal to leave it alone")}
-}
-
 // checkWhole completes the last advance, and asks every shard whether it still has that state.
 func (t *task) checkWhole(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*retryFor) // the advance may need a location that hangs
@@ -153,109 +225,4 @@ func (t *task) checkWhole(ctx context.Context) error {
 		return err
 	}
 	return t.shards.replay(ctx, state.Round{Number: t.Round, Previous: t.Round}, shardsAtOnce, func(*sender) error { return nil })
-}
-
-// finishPromotion carries out the stored decision. Clients are admitted last.
-func (t *task) finishPromotion(ctx context.Context) error {
-	if err := t.announce(ctx); err != nil {
-		t.o.Logger.Warn("could not tell the old primary that it has been replaced; retrying in the background", "error", err)
-	}
-	if t.Cursor.Site.Final && !t.FinalChecked {
-		t.Cursor.Site.Final, t.FinalChecked = t.staysDemoted(ctx), true
-		if err := ctx.Err(); err != nil { // an interrupted check has no result, and is repeated
-			return err
-		}
-		if err := t.save(ctx); err != nil {
-			return err
-		}
-	}
-	floor, err := t.versionFloor(ctx)
-	if err != nil {
-		return err
-	}
-	if err := t.shards.switchAll(ctx, state.SiteSwitch{Mode: state.Serving, Epoch: t.site.Epoch + 1, Floor: floor}); err != nil {
-		return fmt.Errorf("the promotion continues in the background: %w", err)
-	}
-	if err := t.addSettings(ctx); err != nil {
-		return err
-	}
-	t.tail = nil
-	return t.setRole(ctx, shardmap.Primary)
-}
-
-// versionFloor returns a version above those of the old primary (SB4). It waits instead of adding a margin,
-// because clients take a version for a lower bound of the time.
-func (t *task) versionFloor(ctx context.Context) (uint64, error) {
-	floor := t.Cursor.Newest() + 1
-	if t.Cursor.Final() {
-		return floor, nil
-	}
-	if t.Promotion.Announced && !t.awaitedSilence {
-		if err := clock.Sleep(ctx, silence); err != nil {
-			return 0, err
-		}
-	}
-	return max(floor, uint64(t.now().Add(t.Cursor.Lead).UnixMicro())), nil
-}
-
-// staysDemoted reports whether the primary had not begun to cancel its demotion before the notice (SB5).
-func (t *task) staysDemoted(ctx context.Context) bool {
-	if p := t.Promotion; p.Inconsistent || !p.Announced && !p.Rehearsal || t.behind(t.now()) {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
-	defer cancel()
-	a, err := t.next(ctx, true)
-	return err == nil && (a == nil || !a.More && a.To.Site.Final && a.To.Site.Epoch == t.Cursor.Site.Epoch)
-}
-
-// addSettings takes the primary's value of each setting for which this cluster has none, as a restore does.
-func (t *task) addSettings(ctx context.Context) error {
-	for name, value := range t.Cursor.Site.Settings {
-		if _, err := config.Normalize(name, value); err != nil {
-			t.o.Logger.Warn("a setting of the old primary cannot be used", "error", err)
-		} else if t.o.Map().Settings()[name] == "" {
-			if _, err := t.system.SetSetting(ctx, name, value); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// announce writes the notice of a promotion, if one is due.
-func (t *task) announce(ctx context.Context) error {
-	if t.Promotion == nil || t.Promotion.Rehearsal || t.Promotion.Announced {
-		return nil
-	}
-	err := t.withSource(ctx, func(ctx context.Context, to backup.Storage) error {
-		return backup.Announce(ctx, to, t.site.Source, t.o.Map().ClusterID())
-	})
-	if err != nil {
-		return err
-	}
-	t.Promotion.Announced = true
-	return t.save(ctx)
-}
-
-func (t *task) successorOfSource(ctx context.Context) (successor string, err error) {
-	err = t.withSource(ctx, func(ctx context.Context, from backup.Storage) (err error) {
-		successor, err = backup.Successor(ctx, from, t.site.Source)
-		return err
-	})
-	if err != nil {
-		return "", fmt.Errorf("look for another promoted standby: %w", err)
-	}
-	return successor, nil
-}
-
-// withSource makes a brief use of the location.
-func (t *task) withSource(ctx context.Context, use func(context.Context, backup.Storage) error) error {
-	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
-	defer cancel()
-	from, _, err := t.o.OpenSource(t.Location)
-	if err != nil {
-		return err
-	}
-	return use(ctx, from)
 }

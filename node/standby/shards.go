@@ -44,15 +44,25 @@ func (s shards) each(atOnce int, do func(shardmap.Arc) error) error {
 }
 
 func (s shards) switchAll(ctx context.Context, to state.SiteSwitch) error {
-	return s.directAll(ctx, to.AppendTo(nil))
+	return s.directAll(ctx, &peerv1.DirectRequest{SiteSwitch: to.AppendTo(nil)})
 }
 
-func (s shards) requireEmpty(ctx context.Context) error { return s.directAll(ctx, nil) }
+func (s shards) requireEmpty(ctx context.Context) error {
+	return s.directAll(ctx, new(peerv1.DirectRequest))
+}
 
-func (s shards) directAll(ctx context.Context, siteSwitch []byte) error {
+// clear deletes all keys. It first ends the earlier rounds, so that a delayed batch cannot bring one back.
+func (s shards) clear(ctx context.Context, round uint64) error {
+	if err := s.replay(ctx, state.Round{Number: round, Previous: state.AnyRound}, shardsAtOnce, func(*sender) error { return nil }); err != nil {
+		return err
+	}
+	return s.directAll(ctx, &peerv1.DirectRequest{ClearRound: round})
+}
+
+func (s shards) directAll(ctx context.Context, request *peerv1.DirectRequest) error {
 	return s.each(shardsAtOnce, func(rest shardmap.Arc) error {
 		for rest.From < rest.To {
-			next, err := s.direct(ctx, &peerv1.DirectRequest{Slot: uint32(rest.From), SiteSwitch: siteSwitch})
+			next, err := s.direct(ctx, &peerv1.DirectRequest{Slot: uint32(rest.From), SiteSwitch: request.SiteSwitch, ClearRound: request.ClearRound})
 			if err != nil {
 				return err
 			}

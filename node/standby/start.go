@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
@@ -28,7 +29,7 @@ func (j *Job) Follow(ctx context.Context, req *adminv1.FollowRequest) (*adminv1.
 		case t.site.Role == shardmap.Standby && strings.TrimRight(t.Location, "/") == strings.TrimRight(req.Location, "/"):
 			return nil
 		case t.site.Role == shardmap.Standby:
-			return conflict("this cluster already follows %s, and another location needs a new standby", t.Location)
+			return conflict("this cluster already follows %s: to replace its data, run kvctl standby reload --from", t.Location)
 		case t.site.Role != shardmap.Primary || t.site.Source != "":
 			return conflict("only a new cluster can become a standby, and this one has already had a role: see kvctl standby status")
 		case j.o.Backups.Held().GetSchedule() != nil:
@@ -36,15 +37,38 @@ func (j *Job) Follow(ctx context.Context, req *adminv1.FollowRequest) (*adminv1.
 		case j.o.Map().Restoring() != "":
 			return conflict("only a new cluster can become a standby, and this one has an unfinished restore")
 		}
+		if err := t.shards.requireEmpty(ctx); err != nil {
+			return err
+		}
 		return t.start(ctx, req.Location)
+	})
+}
+
+// Reload implements adminv1.StandbyServer.
+func (j *Job) Reload(ctx context.Context, req *adminv1.FollowRequest) (*adminv1.StandbyStatus, error) {
+	return j.call(ctx, func(t *task) error {
+		location := cmp.Or(req.Location, t.Location)
+		switch {
+		case t.site.Role != shardmap.Standby || t.Promotion != nil:
+			return conflict("only a standby can be reloaded, and this cluster is not one: check the endpoints, and see kvctl standby status")
+		case location == "":
+			return conflict("the standby has lost its location in a repair: name it with --from")
+		}
+		if err := cmp.Or(feature.Arbitration.Require(j.o.Map().Level()), backup.CheckScheduleLocation(location)); err != nil {
+			return err
+		}
+		lastRound := max(t.Cleared+1, t.Round, uint64(t.now().UnixMicro()))
+		if t.Pending != nil {
+			lastRound = max(lastRound, t.PendingRound+uint64(len(t.Pending.Segments)))
+		}
+		t.progress, t.tail = progress{Cleared: lastRound + 1, stored: t.stored}, nil
+		t.loadedSlots.Store(0)
+		return t.start(ctx, location)
 	})
 }
 
 // start changes nothing unless all checks pass, because the command may have reached the wrong cluster.
 func (t *task) start(ctx context.Context, location string) error {
-	if err := t.shards.requireEmpty(ctx); err != nil {
-		return err
-	}
 	t.Location = location
 	if err := t.chooseBackup(ctx); err != nil {
 		return conflict("cannot follow %s: %s", location, summary(err))
@@ -74,8 +98,8 @@ func (t *task) chooseBackup(ctx context.Context) error {
 	case m.ClusterID == t.o.Map().ClusterID():
 		return errors.New("it has this cluster's own backups")
 	}
-	t.Backup, t.site.Source, t.lookedAt = m.ID, m.ClusterID, time.Time{}
-	if err := cmp.Or(t.checkNotReplaced(ctx), t.checkNodes(ctx), m.Verify(ctx, from, false, func(int) {})); err != nil {
+	t.Backup, t.site.Source, t.lookedAt, t.probedAt = m.ID, m.ClusterID, time.Time{}, time.Time{}
+	if err := cmp.Or(t.checkSource(ctx), t.checkNodes(ctx), m.Verify(ctx, from, false, func(int) {})); err != nil {
 		return err
 	}
 	if t.Cursor, err = backup.NewTail(from, keys).Begin(ctx, m, t.now()); errors.Is(err, backup.ErrNotRecorded) {

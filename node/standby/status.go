@@ -60,7 +60,7 @@ func (j *Job) statusOf(site shardmap.Site, p *progress) *adminv1.StandbyStatus {
 	}
 	if site.Role == shardmap.Standby {
 		s.LagUs, s.MaxLagUs = p.lag(j.now()).Microseconds(), maxLag(p.Cursor.Site.Every).Microseconds()
-		s.Final = p.final(j.now())
+		s.Final, s.Limitation = p.final(j.now()), p.Limitation
 	}
 	return s
 }

@@ -23,6 +23,8 @@ type progress struct {
 	Backup   string `json:"backup"`
 	// Prepared says that all shards were empty and in standby mode.
 	Prepared bool `json:"prepared,omitempty"`
+	// Cleared is the round in which a reload deletes the earlier data, or 0.
+	Cleared uint64 `json:"cleared,omitempty"`
 	// Round is the one that has led to Cursor, or 0 until the backup is loaded.
 	Round  uint64        `json:"round"`
 	Cursor backup.Cursor `json:"cursor"`
@@ -34,8 +36,8 @@ type progress struct {
 
 	Problem   string             `json:"problem,omitempty"`
 	Promotion *adminv1.Promotion `json:"promotion,omitempty"`
-	// FinalChecked says that Cursor.Site.Final was verified after the notice of the promotion.
-	FinalChecked bool `json:"final_checked,omitempty"`
+	// Limitation is why the location cannot decide between the sites.
+	Limitation string `json:"limitation,omitempty"`
 
 	version uint64 // when it was read
 	stored  []byte
@@ -58,8 +60,6 @@ type task struct {
 	progress
 	system catalog.Catalog
 	site   shardmap.Site
-
-	awaitedSilence bool
 }
 
 var errOvertaken = kverr.New(kverr.NotLeader, "another node has led the system shard meanwhile")

@@ -61,6 +61,8 @@ func (w worker) Direct(ctx context.Context, req *peerv1.DirectRequest) (_ *peerv
 	switch {
 	case len(req.Replay) > 0:
 		return proposeReplay(ctx, shard, req)
+	case req.ClearRound != 0:
+		return deleteSome(ctx, shard, req)
 	case len(req.SiteSwitch) > 0:
 		var to state.SiteSwitch
 		if to, err = state.DecodeSiteSwitch(req.SiteSwitch); err == nil {
@@ -116,4 +118,35 @@ func emptySlots(ctx context.Context, shard Shard) (shardmap.Arc, error) {
 		}
 		return err
 	})
+}
+
+// clearKeys bounds the deletes of one log entry.
+const clearKeys = 1024
+
+// deleteSome deletes the first keys from a slot on. It returns the first slot that may still have any.
+func deleteSome(ctx context.Context, shard Shard, req *peerv1.DirectRequest) (*peerv1.DirectResponse, error) {
+	view, err := shard.View(ctx, replica.ReadSpec{})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	slots := shardmap.Arc{From: shardmap.Slot(req.Slot), To: view.Record.Arc.To}
+	if !view.Record.Arc.Contains(slots.From) {
+		return nil, errMoved
+	}
+	batch := state.Replay{Round: state.Round{Number: req.ClearRound, Previous: state.AnyRound}}
+	err = view.Use(func(at scan.Cursor) error {
+		spec := scan.Spec{Shard: view.Record.Shard, Slots: slots, KeysOnly: true}
+		page, err := scan.New(spec, at).Page(scan.Bounds{Items: clearKeys, Bytes: batchBytes, Steps: math.MaxInt32})
+		for _, item := range page.Items {
+			batch.Ops = append(batch.Ops, state.Op{Kind: state.OpDelete, Key: item.Key})
+		}
+		return err
+	})
+	if err != nil || len(batch.Ops) == 0 {
+		return &peerv1.DirectResponse{Slot: uint32(slots.To)}, err
+	}
+	batch.From.Slot = shardmap.SlotOf(batch.Ops[0].Key)
+	_, err = proposeReplay(ctx, shard, &peerv1.DirectRequest{Slot: req.Slot, Replay: batch.Encode()})
+	return &peerv1.DirectResponse{Slot: uint32(batch.From.Slot)}, err
 }

@@ -15,7 +15,7 @@ import (
 
 // readiness is what /readyz shows. It answers from memory.
 func (rep *Reporter) readiness() adminhttp.Readiness {
-	r := adminhttp.Readiness{Shards: []adminhttp.Shard{}}
+	r := adminhttp.Readiness{Shards: []adminhttp.Shard{}, NotPrimary: rep.o.Guard.NotPrimary()}
 	r.Phase, r.Problem = rep.o.Agent.Phase(), rep.o.Security.Problem(rep.o.Now())
 	r.Ready = r.Phase == membership.PhaseServing && r.Problem == ""
 	for _, g := range rep.o.Store.Groups() {

@@ -190,13 +190,20 @@ func (l Limits) KeyLimit(kind kvv1.OperationKind) int {
 	return state.MaxKeyBytes
 }
 
+// IfWrittenBy is the condition of a delete job's operations. Clients cannot use it.
+const IfWrittenBy = kvv1.Condition(state.IfWrittenBy)
+
+func knownCondition(c kvv1.Condition) bool {
+	return 0 <= c && c <= kvv1.Condition_CONDITION_ABSENT_OR_OWNED || c == IfWrittenBy
+}
+
 // Check refuses a write that could never be applied, as Invalid, TooLarge or CrossSlot. Keys
 // and values of a write that is no transaction are the caller's to bound.
 func (l Limits) Check(op *kvv1.Operation) error {
 	if isPlain(op) {
 		return nil
 	}
-	if op.Condition < 0 || op.Condition > kvv1.Condition_CONDITION_ABSENT_OR_OWNED || !knownExpiry(op.Expiry) {
+	if !knownCondition(op.Condition) || !knownExpiry(op.Expiry) {
 		return kverr.New(kverr.Invalid, "condition %d or expiry mode %d is not supported by this node", op.Condition, op.Expiry)
 	}
 	if len(op.Owner) > 0 {

@@ -62,7 +62,7 @@ func TestValueRefused(t *testing.T) {
 		{"format 0", append([]byte{0, 0}, make([]byte, 8)...), kverr.Format},
 		{"format 2", stored(1, nil)[:1:1], kverr.Internal},
 		{"newer format", []byte{2}, kverr.Format},
-		{"unknown flag", []byte{1, 8, 0, 0, 0, 0, 0, 0, 0, 1}, kverr.Format},
+		{"unknown flag", []byte{1, 16, 0, 0, 0, 0, 0, 0, 0, 1}, kverr.Format},
 		{"cut short", []byte{1, 0, 0, 0, 0, 0, 0, 0, 0}, kverr.Internal},
 		{"no room for a deadline", []byte{1, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0}, kverr.Internal},
 		{"deadline 0", append(stored(1, nil)[:1:1], 1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0), kverr.Internal},

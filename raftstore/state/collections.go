@@ -165,7 +165,7 @@ func (d *decision) run(op *Op, t *keyState) (reply collection.Reply, changed boo
 	if err != nil {
 		return reply, false, err
 	}
-	cmd.Rules = collection.Rules(d.rules)
+	cmd.Rules = collection.Rules(min(d.rules, Rules6))
 	replaces := t.exists && cmd.Replaces()
 	if replaces {
 		t.delete()

@@ -343,6 +343,8 @@ func (d *decision) holds(o *Op, t *keyState) bool {
 		return t.exists
 	case IfVersion:
 		return t.exists && t.value.Version == o.IfVersion
+	case IfWrittenBy:
+		return t.exists && t.value.Written() <= o.IfVersion
 	}
 	return true
 }
@@ -461,7 +463,11 @@ func (d *decision) leaf(op *Op, version uint64) (Leaf, Verdict) {
 		}
 	case OpExpire:
 		if t.exists {
+			written := t.value.Written()
 			t.set(t.value.Data, op.deadline(d.now, 0), version, ChangeDeadline)
+			if d.rules >= Rules7 && written != version {
+				t.value.DataVersion = written
+			}
 		}
 	case OpAdd:
 		sum, verdict := add(t, op.Delta)

@@ -173,7 +173,9 @@ func appendStored(dst []byte, v *Value) []byte {
 	if v.Expires != 0 {
 		n += deadlineBytes
 	}
-	return v.AppendTo(binary.AppendUvarint(dst, uint64(n)))
+	reply := *v
+	reply.DataVersion = 0 // no client gets it
+	return reply.AppendTo(binary.AppendUvarint(dst, uint64(n)))
 }
 
 func (d *Detail) decode(c *cursor) {

@@ -10,7 +10,7 @@ import (
 
 // An encoded entry, the payload of one Raft log entry:
 //
-//	format     u8 = 3, plus 16 times the Rules, plus formatOwners if a request has an owner,
+//	format     u8 = 3, plus the bits of the Rules, plus formatOwners if a request has an owner,
 //	           plus formatPrevious if it has prefixes
 //	shard time uvarint, µs
 //	term       uvarint
@@ -129,7 +129,7 @@ func DecodeEntry(b []byte) (Entry, error) {
 //	          5 and 6 the third bits of condition and expiry, 7 new version
 //	key       uvarint length, bytes; 16 of them for a verification
 //	value     uvarint length, bytes; puts, commands on collections, reclaims and OpUnindex only
-//	version   uvarint, if the condition is IfVersion
+//	version   uvarint, if the condition has one
 //	ttl       uvarint, µs, if the expiry has one
 //	key owner user u64 BE, ID 16 bytes, if the condition or expiry needs one
 //	delta     zigzag varint; adds only
@@ -244,7 +244,7 @@ func (o *Op) appendTo(dst []byte, shardTime uint64, last *RequestID) []byte {
 	if o.Kind.hasValue() {
 		dst = appendBytes(dst, o.Value)
 	}
-	if o.Condition == IfVersion {
+	if o.Condition.hasVersion() {
 		dst = binary.AppendUvarint(dst, o.IfVersion)
 	}
 	if o.Expiry.timed() {
@@ -369,7 +369,7 @@ func (o *Op) decodeBody(c *cursor, head byte) error {
 	if o.Kind.hasValue() {
 		o.Value = c.bytes(c.limited(uint64(o.Kind.maxValueBytes())))
 	}
-	if o.Condition == IfVersion {
+	if o.Condition.hasVersion() {
 		o.IfVersion = c.uvarint()
 	}
 	if o.Expiry.timed() {

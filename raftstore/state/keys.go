@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 
 	"github.com/ringfort/ringfort/internal/database"
@@ -298,12 +299,14 @@ func (c *cursor) slot() shardmap.Slot { return shardmap.Slot(c.limited(uint64(sh
 // A flag may add a field of its own between version and data; a flag this build
 // does not know makes the whole value unreadable, so it is refused as a format.
 const (
-	valueFormat    = 1
-	valueHeader    = 10
-	flagDeadline   = 0x01
-	flagEphemeral  = 0x02 // only from cluster version 4 on
-	flagCollection = 0x04 // likewise
-	deadlineBytes  = 8
+	valueFormat      = 1
+	valueHeader      = 10
+	flagDeadline     = 0x01
+	flagEphemeral    = 0x02 // only from cluster version 4 on
+	flagCollection   = 0x04 // likewise
+	flagDataVersion  = 0x08 // a u64 BE follows the deadline; only under Rules7
+	deadlineBytes    = 8
+	dataVersionBytes = 8
 )
 
 // Value is a decoded stored value. Data aliases what was decoded.
@@ -315,7 +318,12 @@ type Value struct {
 	Ephemeral bool
 	// Collection says that Data is not a string, but the head of a collection; see [Value.Head].
 	Collection bool
+	// DataVersion is the version that wrote Data, if later ones have changed only the TTL. Otherwise it is 0.
+	DataVersion uint64
 }
+
+// Written returns the version of the last write that was more than a new TTL.
+func (v *Value) Written() uint64 { return cmp.Or(v.DataVersion, v.Version) }
 
 // Due reports whether the value's deadline has come at shard time now.
 func (v *Value) Due(now uint64) bool { return v.Expires != 0 && v.Expires <= now }
@@ -328,10 +336,14 @@ func (v *Value) AppendTo(dst []byte) []byte {
 	}
 	setFlag(&flags, flagEphemeral, v.Ephemeral)
 	setFlag(&flags, flagCollection, v.Collection)
+	setFlag(&flags, flagDataVersion, v.DataVersion != 0)
 	dst = append(dst, valueFormat, flags)
 	dst = binary.BigEndian.AppendUint64(dst, v.Version)
 	if v.Expires != 0 {
 		dst = binary.BigEndian.AppendUint64(dst, v.Expires)
+	}
+	if v.DataVersion != 0 {
+		dst = binary.BigEndian.AppendUint64(dst, v.DataVersion)
 	}
 	return append(dst, v.Data...)
 }
@@ -346,7 +358,7 @@ func DecodeValue(b []byte) (Value, error) {
 		return Value{}, corrupt("stored value is truncated at %d bytes", len(b))
 	}
 	flags := b[1]
-	if flags&^(flagDeadline|flagEphemeral|flagCollection) != 0 {
+	if flags&^(flagDeadline|flagEphemeral|flagCollection|flagDataVersion) != 0 {
 		return Value{}, kverr.New(kverr.Format, "stored value has flags %#x, which this version does not support", flags)
 	}
 	v := Value{Version: binary.BigEndian.Uint64(b[2:]), Data: b[valueHeader:], Ephemeral: flags&flagEphemeral != 0, Collection: flags&flagCollection != 0}
@@ -360,6 +372,15 @@ func DecodeValue(b []byte) (Value, error) {
 		v.Expires, v.Data = binary.BigEndian.Uint64(v.Data), v.Data[deadlineBytes:]
 		if v.Expires == 0 || v.Expires > MaxVersion {
 			return Value{}, corrupt("stored value has the invalid expiration time %d", v.Expires)
+		}
+	}
+	if flags&flagDataVersion != 0 {
+		if len(v.Data) < dataVersionBytes {
+			return Value{}, corrupt("stored value is truncated at %d bytes", len(b))
+		}
+		v.DataVersion, v.Data = binary.BigEndian.Uint64(v.Data), v.Data[dataVersionBytes:]
+		if v.DataVersion == 0 {
+			return Value{}, corrupt("stored value has the data version 0")
 		}
 	}
 	return v, nil

@@ -84,7 +84,25 @@ const (
 	IfOwned         Condition = 4 // the key is ephemeral and belongs to Op.KeyOwner
 	IfAbsentOrOwned Condition = 5
 	AnyType         Condition = 6 // of a get, which otherwise requires that the key is no collection
+
+	// IfWrittenBy says that the key exists, and that only its TTL has changed after Op.IfVersion. It is for
+	// deletes, from cluster version 7 on.
+	IfWrittenBy Condition = 7
 )
+
+func (c Condition) hasVersion() bool { return c == IfVersion || c == IfWrittenBy }
+
+func (c Condition) appliesTo(kind OpKind) bool {
+	switch c {
+	case Always:
+		return true
+	case AnyType:
+		return kind == OpGet
+	case IfWrittenBy:
+		return kind == OpDelete
+	}
+	return c <= IfAbsentOrOwned && (kind == OpPut || kind == OpDelete || kind == OpEvict)
+}
 
 // Expiry is what a put or expire does to the key's deadline.
 type Expiry uint8
@@ -283,13 +301,13 @@ func (o *Op) validateFields() error {
 		return kverr.New(kverr.Invalid, "operation %d does not take a value", o.Kind)
 	case len(o.Value) > o.Kind.maxValueBytes():
 		return kverr.New(kverr.TooLarge, "value of %d bytes is over the limit of %d", len(o.Value), o.Kind.maxValueBytes())
-	case (o.Condition > IfAbsentOrOwned || o.Condition != Always && !put && !del && o.Kind != OpEvict) && (o.Kind != OpGet || o.Condition != AnyType):
+	case !o.Condition.appliesTo(o.Kind):
 		return kverr.New(kverr.Invalid, "operation %d does not support condition %d", o.Kind, o.Condition)
 	case o.Measured && !o.reads():
 		return kverr.New(kverr.Invalid, "operation %d reads nothing, so its growth cannot be measured", o.Kind)
 	case o.Previous && !put && !del:
 		return kverr.New(kverr.Invalid, "operation %d cannot return the previous value", o.Kind)
-	case (o.Condition == IfVersion) != (o.IfVersion != 0) || o.IfVersion > MaxVersion:
+	case o.Condition.hasVersion() != (o.IfVersion != 0) || o.IfVersion > MaxVersion:
 		return kverr.New(kverr.Invalid, "condition %d is invalid with version %d", o.Condition, o.IfVersion)
 	case o.Expiry > WithOwner || o.Expiry != NoExpiry && !put && o.Kind != OpExpire ||
 		(o.Expiry == KeepExpiry || o.Expiry == WithOwner) && !put:

@@ -65,7 +65,7 @@ func (d *decision) rename(op *Op, t *keyState, version uint64) (Leaf, bool) {
 
 func (d *decision) move(from, to *keyState, version uint64) {
 	to.exists, to.value, to.changed = true, from.value, ChangePut
-	to.value.Version, to.value.Ephemeral = version, false
+	to.value.Version, to.value.DataVersion, to.value.Ephemeral = version, 0, false
 	if from.value.Collection {
 		to.changed, to.elements, to.origin, to.adopted = ChangeCollection, from.elements, from.origin, true
 		if to.elements == nil {

@@ -1,6 +1,10 @@
 package state
 
-import "github.com/ringfort/ringfort/shardmap"
+import (
+	"math"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
 
 // Replay is a part of a round, which is a fixed sequence of another cluster's writes in slot order. A
 // shard in Standby mode applies each of them once, however the round is divided or repeated (SB1).
@@ -18,6 +22,10 @@ type Round struct {
 	// Floor is the other cluster's highest version, so that no key's version falls.
 	Floor uint64
 }
+
+// AnyRound as Round.Previous marks a round that clears a standby, from cluster version 7 on. It ends all
+// earlier rounds. Its operations are deletes, which are not counted, and may be left out or repeated.
+const AnyRound = math.MaxUint64
 
 // ReplayPoint is the place in a round after a number of a slot's operations.
 type ReplayPoint struct {
@@ -114,6 +122,9 @@ func (m *Machine) applyReplay(b Batch, op *Op) (Result, error) {
 func (m *Machine) replaySlot(b Batch, r *Replay, from ReplayPoint, ops []Op, cursor *replayCursor) (done uint64, _ Verdict, _ error) {
 	follows := *cursor == replayCursor{round: r.Previous}
 	switch {
+	case r.Previous == AnyRound:
+		verdict, err := m.clearSlot(b, r.Number, from.Slot, ops, cursor)
+		return 0, verdict, err
 	case r.Number == r.Previous && !follows:
 		return 0, CondFailed, nil
 	case cursor.finished(r.Number):
@@ -136,6 +147,20 @@ func (m *Machine) replaySlot(b Batch, r *Replay, from ReplayPoint, ops []Op, cur
 		*cursor = replayCursor{round: r.Number}
 	}
 	return cursor.ops, Applied, nil
+}
+
+// clearSlot applies the deletes that fit the entry's budget, unless the slot is being loaded again.
+func (m *Machine) clearSlot(b Batch, round uint64, slot shardmap.Slot, deletes []Op, cursor *replayCursor) (Verdict, error) {
+	if cursor.round > round {
+		return CondFailed, nil
+	}
+	*cursor = replayCursor{round: round}
+	for i := 0; i < len(deletes) && !m.busy(); i++ {
+		if res, err := m.replayOp(b, slot, &deletes[i]); err != nil || res.Verdict != Applied {
+			return res.Verdict, err
+		}
+	}
+	return Applied, nil
 }
 
 // replayOp also removes the index entry that a plain write leaves behind, because no sweep would.

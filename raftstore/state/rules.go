@@ -14,10 +14,14 @@ const (
 	Rules4 = Rules(collection.Rules4) // also those of all earlier versions
 	Rules5 = Rules(collection.Rules5)
 	Rules6 = Rules(collection.Rules6)
+	Rules7 = Rules6 + 1 // collections have no new rules
 )
 
 // RulesAt returns the rules for new entries at a cluster version.
 func RulesAt(level int) Rules {
+	if feature.DataVersions.EnabledAt(level) {
+		return Rules7
+	}
 	if feature.LargeMembers.EnabledAt(level) {
 		return Rules6
 	}
@@ -28,18 +32,18 @@ func RulesAt(level int) Rules {
 }
 
 // rulesMask covers what rules add to the format of an entry or an intent. The bit between is formatPrevious.
-const rulesMask = 0x50
+const rulesMask = 0x58
 
-func (r Rules) bits() byte { return [...]byte{Rules4: 0, Rules5: 0x10, Rules6: 0x50}[r] }
+func (r Rules) bits() byte { return [...]byte{Rules4: 0, Rules5: 0x10, Rules6: 0x50, Rules7: 0x58}[r] }
 
 func (r Rules) format() byte { return entryFormat | r.bits() }
 
 // rulesIn returns the rules of an encoded entry or intent. The caller checks the whole format.
 func rulesIn(b []byte) Rules {
-	for r := range Rules6 {
+	for r := range Rules7 {
 		if len(b) > 0 && b[0]&rulesMask == r.bits() {
 			return r
 		}
 	}
-	return Rules6
+	return Rules7
 }

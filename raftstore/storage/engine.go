@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"runtime"
@@ -11,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
@@ -25,12 +27,13 @@ import (
 
 // Options configure an Engine. They have no defaults, and mean the same as those of raftstore.
 type Options struct {
-	Dir    string
-	FS     vfs.FS
-	Self   shardmap.NodeID
-	Nonce  uint64
-	Logger *slog.Logger
-	Fatal  func(error)
+	Dir     string
+	FS      vfs.FS
+	Self    shardmap.NodeID
+	Nonce   uint64
+	Logger  *slog.Logger
+	Clients *bulk.Activity // it may be nil
+	Fatal   func(error)
 	// LogEvents and StateEvents count what the two databases report.
 	LogEvents, StateEvents *dbevents.Counter
 
@@ -74,7 +77,7 @@ type Engine struct {
 	snapshotRate *snapshot.Limiter
 
 	throttle     *throttle.Throttle
-	readThrottle *throttle.Throttle
+	budget       *bulk.Budget
 	idle         atomic.Bool // it has no clients to yield to
 	sampled      activity    // at the latest call of SetThrottle
 	appliedBytes atomic.Uint64
@@ -91,7 +94,7 @@ type Engine struct {
 // New returns an engine that has not touched the disk yet.
 func New(o Options) *Engine {
 	e := &Engine{opts: o, throttle: throttle.New(runtime.GOMAXPROCS(0)), died: make(chan struct{}), stopping: make(chan struct{})}
-	e.readThrottle = throttle.New(runtime.GOMAXPROCS(0))
+	e.budget = bulk.NewBudget(cmp.Or(o.Clients, new(bulk.Activity)), runtime.GOMAXPROCS(0))
 	e.running, e.cancel = context.WithCancel(context.Background())
 	return e
 }
@@ -129,9 +132,9 @@ func (e *Engine) SnapshotRate() *snapshot.Limiter { return e.snapshotRate }
 // Throttle returns the throttle of compactions and snapshots.
 func (e *Engine) Throttle() *throttle.Throttle { return e.throttle }
 
-// ReadThrottle returns the throttle of verifications. No write depends on them, so unlike Throttle it
-// stays on under heavy load.
-func (e *Engine) ReadThrottle() *throttle.Throttle { return e.readThrottle }
+// Budget returns the time for background work. No write depends on that, so unlike Throttle it also applies
+// under heavy load.
+func (e *Engine) Budget() *bulk.Budget { return e.budget }
 
 // AddAppliedBytes counts a batch that a replica writes to the state database.
 func (e *Engine) AddAppliedBytes(n uint64) { e.appliedBytes.Add(n) }

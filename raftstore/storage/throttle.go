@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -40,8 +41,15 @@ func (e *Engine) SetThrottle(d Databases, keysRead, pagesRead uint64, paced bool
 	now := activity{at: d.At, applied: e.appliedBytes.Load(), read: keysRead, pages: pagesRead}
 	e.throttle.Set(givesWay(e.sampled, now, d.State, e.MemTableBytes()) && e.space.Level() == diskspace.OK && !paced)
 	e.idle.Store(isIdle(e.sampled, now))
-	e.readThrottle.Set(!e.idle.Load())
+	e.budget.Report(bulk.Verify, writeLoad(e.sampled, now))
 	e.sampled = now
+}
+
+// writeLoad stands in for the clients of the leaders that this node follows.
+func writeLoad(before, now activity) float64 {
+	const busyAppliedBytes = 16 * idleAppliedBytes
+	rate := float64(now.applied-before.applied) / max(now.at.Sub(before.at), SampleAge).Seconds()
+	return (rate - idleAppliedBytes) / (busyAppliedBytes - idleAppliedBytes)
 }
 
 func isIdle(before, now activity) bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
@@ -248,7 +249,7 @@ const paceBytes = 64 << 10
 
 // Scan implements state.Reader.
 func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
-	read, since, job := 0, time.Now(), r.of.owner.engine.ReadThrottle().NewJob()
+	read, since, pacer := 0, time.Now(), r.of.owner.engine.Budget().NewPacer(bulk.Verify, 1)
 	return r.Reader.Scan(from, to, func(k, v []byte) error {
 		if read == 0 && r.of.ctx.Err() != nil {
 			return kverr.New(kverr.Closed, "the verification was cancelled")
@@ -260,7 +261,7 @@ func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
 				pause := time.Duration(uint64(read)*uint64(time.Second)/rate) - time.Since(since)
 				_ = clock.Sleep(r.of.ctx, pause) // the next key checks the context
 			} else {
-				job.Step()
+				pacer.Rest(r.of.ctx, time.Since(since))
 			}
 			read, since = 0, time.Now()
 		}

@@ -68,7 +68,7 @@ var backups = []Mutant{
 	{
 		Name:  "export-excludes-backups",
 		Bug:   "An export with a slow reader stops the scheduled backups (BK5).",
-		Edits: []Edit{{File: "cmd/kvctl/internal/command/transfer/exportcut.go", Old: "cluster.ForExport = true", New: "cluster.ForExport = false"}},
+		Edits: []Edit{{File: "cmd/kvctl/internal/command/transfer/exportcut.go", Old: "cluster.AllowReplaced = true,", New: "cluster.AllowReplaced = false,"}},
 		Suite: []string{"collection-copies"},
 	},
 	{

@@ -5,19 +5,19 @@ var deleteJobs = []Mutant{
 	{
 		Name:  "job-deletes-newer-keys",
 		Bug:   "A delete job removes keys that were written after its start (DJ1).",
-		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "item.Version <= newest", New: "true"}},
+		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "case req.Spec.IncludeChanged:", New: "case req.Spec.IncludeChanged, item.Version > req.Part.Version:"}},
 		Suite: []string{"delete-job-sim"},
 	},
 	{
 		Name:  "job-deletes-unconditionally",
 		Bug:   "A delete job removes a key that was written after its scan (DJ1).",
-		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "Condition: kvv1.Condition_CONDITION_VERSION, IfVersion: item.Version,", New: ""}},
+		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "kvop.IfWrittenBy, req.Part.Version", New: "kvop.IfWrittenBy, 2*req.Part.Version"}},
 		Suite: []string{"services"},
 	},
 	{
 		Name:  "job-passes-refused-deletes",
 		Bug:   "A delete job continues after a batch that was refused (DJ2).",
-		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "err != nil || taken < len(ops)", New: "taken < len(ops)"}},
+		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "err != nil || passed < len(page.Items)", New: "false"}},
 		Suite: []string{"services"},
 	},
 	{
@@ -42,6 +42,12 @@ var deleteJobs = []Mutant{
 		Name:  "job-yields-to-itself",
 		Bug:   "A delete job takes its own deletes for the requests of clients.",
 		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "ServeBulkBatch", New: "ServeBatch"}},
+		Suite: []string{"services"},
+	},
+	{
+		Name:  "job-spares-renewed-keys",
+		Bug:   "A new TTL spares a key (DJ1).",
+		Edits: []Edit{{File: "raftstore/state/decide.go", Old: "d.rules >= Rules7 && written != version", New: "false"}},
 		Suite: []string{"services"},
 	},
 }

@@ -23,7 +23,7 @@ var standby = []Mutant{
 	{
 		Name:  "standby-divides-a-transaction",
 		Bug:   "A promoted standby has half of a transfer (SB2).",
-		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "min(limits[slot], to.Read.at(slot))", New: "to.Read.at(slot)"}},
+		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "slot + 1, limits[slot]}", New: "slot + 1, past.ceiling.at(slot)}"}},
 		Suite: []string{"standby"},
 	},
 	{
@@ -35,7 +35,7 @@ var standby = []Mutant{
 	{
 		Name:  "standby-ignores-the-lead",
 		Bug:   "Fencing tokens fall if the primary's clocks were ahead (SB4).",
-		Edits: []Edit{{File: "node/standby/promote.go", Old: "t.now().Add(t.Cursor.Lead)", New: "t.now()"}},
+		Edits: []Edit{{File: "node/standby/takeover.go", Old: "t.now().Add(t.Cursor.Lead)", New: "t.now()"}},
 		Suite: []string{"standby"},
 	},
 	{
@@ -53,7 +53,7 @@ var standby = []Mutant{
 	{
 		Name:  "standby-misses-a-cancellation",
 		Bug:   "A promotion claims to have every write of a primary that has reopened (SB5).",
-		Edits: []Edit{{File: "node/standby/promote.go", Old: "= t.staysDemoted(ctx)", New: "= true"}},
+		Edits: []Edit{{File: "node/standby/contest.go", Old: " && p.staysDemoted(ctx)", New: ""}},
 		Suite: []string{"standby"},
 	},
 	{
@@ -71,13 +71,13 @@ var standby = []Mutant{
 	{
 		Name:  "standby-doubts-a-slow-clock",
 		Bug:   "A planned switch is refused if the primary's clocks are behind, while neither site serves.",
-		Edits: []Edit{{File: "node/standby/promote.go", Old: "== last || t.Cursor.Final()", New: "== last || t.final(t.now())"}},
+		Edits: []Edit{{File: "node/standby/contest.go", Old: "grown && !p.demoted()", New: "grown && !p.hasEveryWrite()"}},
 		Suite: []string{"standby"},
 	},
 	{
 		Name:  "standby-cancels-past-a-notice",
 		Bug:   "A forced cancellation reopens a primary that was replaced while it waited (SB5).",
-		Edits: []Edit{{File: "node/standby/demote.go", Old: `if t.site.Successor != "" {`, New: `if t.site.Successor != "" && !force {`}},
+		Edits: []Edit{{File: "node/standby/cancel.go", Old: "(!force || t.site.Successor != \"\")", New: "!force"}},
 		Suite: []string{"standby"},
 	},
 	{
@@ -89,25 +89,79 @@ var standby = []Mutant{
 	{
 		Name:  "standby-drops-its-backlog",
 		Bug:   "One failed request makes a forced promotion skip changes that it could read (SB1).",
-		Edits: []Edit{{File: "node/standby/promote.go", Old: ` && !t.changesAreReadable(ctx)`, New: ""}},
+		Edits: []Edit{{File: "node/standby/follow.go", Old: "time.Since(progressed) >= noticeTimeout", New: "time.Since(progressed) >= 0"}},
 		Suite: []string{"standby"},
 	},
 	{
 		Name:  "standby-misses-a-rival",
 		Bug:   "Two standbys are promoted within seconds, without a warning.",
-		Edits: []Edit{{File: "node/standby/promote.go", Old: `if successor == "" {`, New: "if false {"}},
+		Edits: []Edit{{File: "node/standby/contest.go", Old: "case s.Successor != \"\":", New: "case false:"}},
 		Suite: []string{"standby"},
 	},
 	{
 		Name:  "standby-follows-an-old-version",
 		Bug:   "A standby follows a primary that would ignore its promotion.",
-		Edits: []Edit{{File: "node/backupjob/changes.go", Old: `feature.Standby.EnabledAt(m.Level())`, New: "feature.Standby.EnabledAt(m.Level()) || true"}},
+		Edits: []Edit{{File: "node/backupjob/site.go", Old: "feature.Standby.EnabledAt(m.Level())", New: "true"}},
 		Suite: []string{"standby"},
 	},
 	{
 		Name:  "standby-announces-a-rehearsal",
 		Bug:   "A rehearsal stops the primary (SB6).",
-		Edits: []Edit{{File: "node/standby/promote.go", Old: " || t.Promotion.Rehearsal || ", New: " || "}},
+		Edits: []Edit{{File: "node/standby/takeover.go", Old: " || t.Promotion.Rehearsal || ", New: " || "}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-overrules-a-cancellation",
+		Bug:   "A promotion and a cancellation both succeed (SB7).",
+		Edits: []Edit{{File: "cluster/backup/arbiter.go", Old: " || winner.Resumed != seen.Resumed", New: ""}},
+		Suite: []string{"standby-segments"},
+	},
+	{
+		Name:  "standby-overrules-a-promotion",
+		Bug:   "Two promotions succeed (SB7).",
+		Edits: []Edit{{File: "cluster/backup/arbiter.go", Old: " || winner.Primary != seen.Primary", New: ""}},
+		Suite: []string{"standby-segments"},
+	},
+	{
+		Name:  "standby-gets-no-answer",
+		Bug:   "A running primary is replaced without force (SB7).",
+		Edits: []Edit{{File: "cluster/backup/arbiter.go", Old: "(s.Challenger != \"\" || s.Resumed < resumed)", New: "s.Resumed < resumed"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-is-sought-too-late",
+		Bug:   "A replaced primary accepts writes after its restart (SB7).",
+		Edits: []Edit{{File: "node/start.go", Old: "s.standby.LookForSuccessor(ctx)", New: ""}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-is-forgotten",
+		Bug:   "A primary without a schedule never finds its successor (SB7).",
+		Edits: []Edit{{File: "node/backupjob/admin.go", Old: "if !forget &&", New: "if false && !forget &&"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-applies-shards-apart",
+		Bug:   "A promoted standby has a state that its primary never had (SB8).",
+		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "= to.moment(), to.Recorded", New: "= to.Read, to.Recorded"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-drops-a-restore-mark",
+		Bug:   "Half of a restore becomes a healthy cluster (SB9).",
+		Edits: []Edit{{File: "node/standby/takeover.go", Old: "; mark != \"\" {", New: "; false {"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-loses-to-a-purge",
+		Bug:   "A purge during an outage of the location leaves a gap (SB1).",
+		Edits: []Edit{{File: "node/purge/record.go", Old: "case err == nil, force:", New: "case true:"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-reloads-over-old-keys",
+		Bug:   "A reloaded standby keeps keys that were deleted in the gap (SB1).",
+		Edits: []Edit{{File: "node/standby/worker.go", Old: "err != nil || len(batch.Ops) == 0", New: "true"}},
 		Suite: []string{"standby"},
 	},
 }

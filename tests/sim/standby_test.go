@@ -228,6 +228,7 @@ func (s *site) restoreLatest(t *testing.T, location backup.Storage) sites.Conten
 	s.must(err)
 	past, err := backup.FindPast(ctx, location, newest, backup.Latest)
 	s.must(err)
+	past.LimitToOneMoment()
 	_, err = past.Restore(ctx, location, nil, backup.ClusterTarget{Client: kv, Timeout: time.Minute}, func(int) {})
 	s.must(err)
 	contents, err := sites.Read(ctx, kv)

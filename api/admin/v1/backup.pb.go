@@ -301,7 +301,9 @@ func (x *SetBackupScheduleResponse) GetEncrypted() bool {
 }
 
 type RemoveBackupScheduleRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Also stop looking for a promoted standby in the locations of this schedule and of earlier ones.
+	Forget        bool `protobuf:"varint,1,opt,name=forget,proto3" json:"forget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -336,12 +338,21 @@ func (*RemoveBackupScheduleRequest) Descriptor() ([]byte, []int) {
 	return file_admin_v1_backup_proto_rawDescGZIP(), []int{5}
 }
 
+func (x *RemoveBackupScheduleRequest) GetForget() bool {
+	if x != nil {
+		return x.Forget
+	}
+	return false
+}
+
 type RemoveBackupScheduleResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absent if there was no schedule.
-	Removed       *BackupSchedule `protobuf:"bytes,1,opt,name=removed,proto3" json:"removed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Removed *BackupSchedule `protobuf:"bytes,1,opt,name=removed,proto3" json:"removed,omitempty"`
+	// Where the cluster keeps looking for a promoted standby.
+	WatchedLocations []string `protobuf:"bytes,2,rep,name=watched_locations,json=watchedLocations,proto3" json:"watched_locations,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RemoveBackupScheduleResponse) Reset() {
@@ -377,6 +388,13 @@ func (*RemoveBackupScheduleResponse) Descriptor() ([]byte, []int) {
 func (x *RemoveBackupScheduleResponse) GetRemoved() *BackupSchedule {
 	if x != nil {
 		return x.Removed
+	}
+	return nil
+}
+
+func (x *RemoveBackupScheduleResponse) GetWatchedLocations() []string {
+	if x != nil {
+		return x.WatchedLocations
 	}
 	return nil
 }
@@ -761,10 +779,12 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\bschedule\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\bschedule\"W\n" +
 	"\x19SetBackupScheduleResponse\x12\x1c\n" +
 	"\tunchecked\x18\x01 \x03(\tR\tunchecked\x12\x1c\n" +
-	"\tencrypted\x18\x02 \x01(\bR\tencrypted\"\x1d\n" +
-	"\x1bRemoveBackupScheduleRequest\"R\n" +
+	"\tencrypted\x18\x02 \x01(\bR\tencrypted\"5\n" +
+	"\x1bRemoveBackupScheduleRequest\x12\x16\n" +
+	"\x06forget\x18\x01 \x01(\bR\x06forget\"\x7f\n" +
 	"\x1cRemoveBackupScheduleResponse\x122\n" +
-	"\aremoved\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\aremoved\"\x97\x03\n" +
+	"\aremoved\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\aremoved\x12+\n" +
+	"\x11watched_locations\x18\x02 \x03(\tR\x10watchedLocations\"\x97\x03\n" +
 	"\x0eBackupProgress\x12\x19\n" +
 	"\bsince_us\x18\x01 \x01(\x03R\asinceUs\x12-\n" +
 	"\x04last\x18\x02 \x01(\v2\x19.admin.v1.ScheduledBackupR\x04last\x12(\n" +

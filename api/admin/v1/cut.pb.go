@@ -27,7 +27,9 @@ type CreateCutRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The cut is for an export. It excludes other exports instead of backups, and leaves out the keys
 	// that had expired at its moment.
-	ForExport     bool `protobuf:"varint,1,opt,name=for_export,json=forExport,proto3" json:"for_export,omitempty"`
+	ForExport bool `protobuf:"varint,1,opt,name=for_export,json=forExport,proto3" json:"for_export,omitempty"`
+	// Read the outdated data of a cluster that its standby has replaced.
+	AllowReplaced bool `protobuf:"varint,2,opt,name=allow_replaced,json=allowReplaced,proto3" json:"allow_replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,6 +67,13 @@ func (*CreateCutRequest) Descriptor() ([]byte, []int) {
 func (x *CreateCutRequest) GetForExport() bool {
 	if x != nil {
 		return x.ForExport
+	}
+	return false
+}
+
+func (x *CreateCutRequest) GetAllowReplaced() bool {
+	if x != nil {
+		return x.AllowReplaced
 	}
 	return false
 }
@@ -784,10 +793,11 @@ var File_admin_v1_cut_proto protoreflect.FileDescriptor
 
 const file_admin_v1_cut_proto_rawDesc = "" +
 	"\n" +
-	"\x12admin/v1/cut.proto\x12\badmin.v1\"1\n" +
+	"\x12admin/v1/cut.proto\x12\badmin.v1\"X\n" +
 	"\x10CreateCutRequest\x12\x1d\n" +
 	"\n" +
-	"for_export\x18\x01 \x01(\bR\tforExport\"\xa3\x03\n" +
+	"for_export\x18\x01 \x01(\bR\tforExport\x12%\n" +
+	"\x0eallow_replaced\x18\x02 \x01(\bR\rallowReplaced\"\xa3\x03\n" +
 	"\x11CreateCutResponse\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x1d\n" +
 	"\n" +

@@ -149,9 +149,11 @@ type DeleteJobSpec struct {
 	// The most keys to delete per second; 0 for no limit.
 	Rate uint64 `protobuf:"varint,4,opt,name=rate,proto3" json:"rate,omitempty"`
 	// Do not slow down while clients use the cluster.
-	NoYield       bool `protobuf:"varint,5,opt,name=no_yield,json=noYield,proto3" json:"no_yield,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NoYield bool `protobuf:"varint,5,opt,name=no_yield,json=noYield,proto3" json:"no_yield,omitempty"`
+	// Also delete the keys that are written after the start. It requires cluster version 7.
+	IncludeChanged bool `protobuf:"varint,6,opt,name=include_changed,json=includeChanged,proto3" json:"include_changed,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DeleteJobSpec) Reset() {
@@ -215,6 +217,13 @@ func (x *DeleteJobSpec) GetRate() uint64 {
 func (x *DeleteJobSpec) GetNoYield() bool {
 	if x != nil {
 		return x.NoYield
+	}
+	return false
+}
+
+func (x *DeleteJobSpec) GetIncludeChanged() bool {
+	if x != nil {
+		return x.IncludeChanged
 	}
 	return false
 }
@@ -377,7 +386,9 @@ type DeleteJob struct {
 	// It is slowed down in favor of clients.
 	Yielding bool `protobuf:"varint,11,opt,name=yielding,proto3" json:"yielding,omitempty"`
 	// Why it has ended early or, while it runs, why a part of it is being retried.
-	Error         *v1.Error `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	Error *v1.Error `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	// The keys that it has left because they were written after the start. Unset before cluster version 7.
+	Skipped       *uint64 `protobuf:"varint,13,opt,name=skipped,proto3,oneof" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -496,6 +507,13 @@ func (x *DeleteJob) GetError() *v1.Error {
 	return nil
 }
 
+func (x *DeleteJob) GetSkipped() uint64 {
+	if x != nil && x.Skipped != nil {
+		return *x.Skipped
+	}
+	return 0
+}
+
 var File_admin_v1_deletejobs_proto protoreflect.FileDescriptor
 
 const file_admin_v1_deletejobs_proto_rawDesc = "" +
@@ -505,13 +523,14 @@ const file_admin_v1_deletejobs_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12+\n" +
-	"\x04spec\x18\x03 \x01(\v2\x17.admin.v1.DeleteJobSpecR\x04spec\"~\n" +
+	"\x04spec\x18\x03 \x01(\v2\x17.admin.v1.DeleteJobSpecR\x04spec\"\xa7\x01\n" +
 	"\rDeleteJobSpec\x12\x1a\n" +
 	"\bdatabase\x18\x01 \x01(\tR\bdatabase\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\fR\x02to\x12\x12\n" +
 	"\x04rate\x18\x04 \x01(\x04R\x04rate\x12\x19\n" +
-	"\bno_yield\x18\x05 \x01(\bR\anoYield\"6\n" +
+	"\bno_yield\x18\x05 \x01(\bR\anoYield\x12'\n" +
+	"\x0finclude_changed\x18\x06 \x01(\bR\x0eincludeChanged\"6\n" +
 	"\x15ListDeleteJobsRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"A\n" +
@@ -520,7 +539,7 @@ const file_admin_v1_deletejobs_proto_rawDesc = "" +
 	"\x10DeleteJobRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xf9\x02\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xa4\x03\n" +
 	"\tDeleteJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12+\n" +
 	"\x04spec\x18\x02 \x01(\v2\x17.admin.v1.DeleteJobSpecR\x04spec\x12\x12\n" +
@@ -536,7 +555,10 @@ const file_admin_v1_deletejobs_proto_rawDesc = "" +
 	"slots_done\x18\n" +
 	" \x01(\rR\tslotsDone\x12\x1a\n" +
 	"\byielding\x18\v \x01(\bR\byielding\x12\"\n" +
-	"\x05error\x18\f \x01(\v2\f.kv.v1.ErrorR\x05error*\x85\x01\n" +
+	"\x05error\x18\f \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x1d\n" +
+	"\askipped\x18\r \x01(\x04H\x00R\askipped\x88\x01\x01B\n" +
+	"\n" +
+	"\b_skipped*\x85\x01\n" +
 	"\x0eDeleteJobState\x12\x1c\n" +
 	"\x18DELETE_JOB_STATE_RUNNING\x10\x00\x12\x19\n" +
 	"\x15DELETE_JOB_STATE_DONE\x10\x01\x12\x1d\n" +
@@ -599,6 +621,7 @@ func file_admin_v1_deletejobs_proto_init() {
 	if File_admin_v1_deletejobs_proto != nil {
 		return
 	}
+	file_admin_v1_deletejobs_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -25,7 +25,9 @@ const (
 )
 
 type PurgeHistoryRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Purge even if the backup schedule has not recorded the changes. It needs the grant permission.
+	Force         bool `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -58,6 +60,13 @@ func (x *PurgeHistoryRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use PurgeHistoryRequest.ProtoReflect.Descriptor instead.
 func (*PurgeHistoryRequest) Descriptor() ([]byte, []int) {
 	return file_admin_v1_history_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *PurgeHistoryRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type PurgeHistoryResponse struct {
@@ -396,8 +405,9 @@ var File_admin_v1_history_proto protoreflect.FileDescriptor
 
 const file_admin_v1_history_proto_rawDesc = "" +
 	"\n" +
-	"\x16admin/v1/history.proto\x12\badmin.v1\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x15\n" +
-	"\x13PurgeHistoryRequest\"{\n" +
+	"\x16admin/v1/history.proto\x12\badmin.v1\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"+\n" +
+	"\x13PurgeHistoryRequest\x12\x14\n" +
+	"\x05force\x18\x01 \x01(\bR\x05force\"{\n" +
 	"\x14PurgeHistoryResponse\x12\x1b\n" +
 	"\tmap_epoch\x18\x01 \x01(\x04R\bmapEpoch\x12\x17\n" +
 	"\atime_us\x18\x02 \x01(\x04R\x06timeUs\x12-\n" +

@@ -233,7 +233,10 @@ type ClientActivityResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The fraction of the last second in which the node served requests, from 0 to 1. Calls with the
 	// header ringfort-bulk do not count.
-	Busy          float64 `protobuf:"fixed64,1,opt,name=busy,proto3" json:"busy,omitempty"`
+	Busy float64 `protobuf:"fixed64,1,opt,name=busy,proto3" json:"busy,omitempty"`
+	// The fraction of the time that a restore or an import may take, beside the node's other background
+	// work. It is 0 before release 0.7.0.
+	Share         float64 `protobuf:"fixed64,2,opt,name=share,proto3" json:"share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -275,6 +278,13 @@ func (x *ClientActivityResponse) GetBusy() float64 {
 	return 0
 }
 
+func (x *ClientActivityResponse) GetShare() float64 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
+}
+
 var File_admin_v1_restores_proto protoreflect.FileDescriptor
 
 const file_admin_v1_restores_proto_rawDesc = "" +
@@ -291,9 +301,10 @@ const file_admin_v1_restores_proto_rawDesc = "" +
 	"checkpoint\x18\x01 \x01(\fR\n" +
 	"checkpoint\"-\n" +
 	"\x15ClientActivityRequest\x12\x14\n" +
-	"\x05local\x18\x01 \x01(\bR\x05local\",\n" +
+	"\x05local\x18\x01 \x01(\bR\x05local\"B\n" +
 	"\x16ClientActivityResponse\x12\x12\n" +
-	"\x04busy\x18\x01 \x01(\x01R\x04busy2\x89\x02\n" +
+	"\x04busy\x18\x01 \x01(\x01R\x04busy\x12\x14\n" +
+	"\x05share\x18\x02 \x01(\x01R\x05share2\x89\x02\n" +
 	"\bRestores\x12S\n" +
 	"\x0eSaveCheckpoint\x12\x1f.admin.v1.SaveCheckpointRequest\x1a .admin.v1.SaveCheckpointResponse\x12S\n" +
 	"\x0eLoadCheckpoint\x12\x1f.admin.v1.LoadCheckpointRequest\x1a .admin.v1.LoadCheckpointResponse\x12S\n" +

@@ -132,6 +132,42 @@ func (x *PromoteRequest) GetAllowInconsistent() bool {
 	return false
 }
 
+type PromoteLosslessRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromoteLosslessRequest) Reset() {
+	*x = PromoteLosslessRequest{}
+	mi := &file_admin_v1_standby_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromoteLosslessRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromoteLosslessRequest) ProtoMessage() {}
+
+func (x *PromoteLosslessRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_standby_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromoteLosslessRequest.ProtoReflect.Descriptor instead.
+func (*PromoteLosslessRequest) Descriptor() ([]byte, []int) {
+	return file_admin_v1_standby_proto_rawDescGZIP(), []int{2}
+}
+
 type DemoteRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Serve clients again, unless the standby has been promoted.
@@ -144,7 +180,7 @@ type DemoteRequest struct {
 
 func (x *DemoteRequest) Reset() {
 	*x = DemoteRequest{}
-	mi := &file_admin_v1_standby_proto_msgTypes[2]
+	mi := &file_admin_v1_standby_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -156,7 +192,7 @@ func (x *DemoteRequest) String() string {
 func (*DemoteRequest) ProtoMessage() {}
 
 func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_standby_proto_msgTypes[2]
+	mi := &file_admin_v1_standby_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -169,7 +205,7 @@ func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteRequest.ProtoReflect.Descriptor instead.
 func (*DemoteRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_standby_proto_rawDescGZIP(), []int{2}
+	return file_admin_v1_standby_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *DemoteRequest) GetCancel() bool {
@@ -205,15 +241,17 @@ type StandbyStatus struct {
 	// Why following has stopped.
 	Problem string `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"`
 	// The primary is demoted, and the data has all its writes.
-	Final         bool       `protobuf:"varint,10,opt,name=final,proto3" json:"final,omitempty"`
-	Promotion     *Promotion `protobuf:"bytes,11,opt,name=promotion,proto3" json:"promotion,omitempty"`
+	Final     bool       `protobuf:"varint,10,opt,name=final,proto3" json:"final,omitempty"`
+	Promotion *Promotion `protobuf:"bytes,11,opt,name=promotion,proto3" json:"promotion,omitempty"`
+	// Why the location cannot decide between the sites; empty if it can.
+	Limitation    string `protobuf:"bytes,12,opt,name=limitation,proto3" json:"limitation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StandbyStatus) Reset() {
 	*x = StandbyStatus{}
-	mi := &file_admin_v1_standby_proto_msgTypes[3]
+	mi := &file_admin_v1_standby_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -225,7 +263,7 @@ func (x *StandbyStatus) String() string {
 func (*StandbyStatus) ProtoMessage() {}
 
 func (x *StandbyStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_standby_proto_msgTypes[3]
+	mi := &file_admin_v1_standby_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -238,7 +276,7 @@ func (x *StandbyStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyStatus.ProtoReflect.Descriptor instead.
 func (*StandbyStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_standby_proto_rawDescGZIP(), []int{3}
+	return file_admin_v1_standby_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StandbyStatus) GetSite() *v1.Site {
@@ -318,6 +356,13 @@ func (x *StandbyStatus) GetPromotion() *Promotion {
 	return nil
 }
 
+func (x *StandbyStatus) GetLimitation() string {
+	if x != nil {
+		return x.Limitation
+	}
+	return ""
+}
+
 type Promotion struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	UnixUs    int64                  `protobuf:"varint,1,opt,name=unix_us,json=unixUs,proto3" json:"unix_us,omitempty"`
@@ -333,7 +378,7 @@ type Promotion struct {
 
 func (x *Promotion) Reset() {
 	*x = Promotion{}
-	mi := &file_admin_v1_standby_proto_msgTypes[4]
+	mi := &file_admin_v1_standby_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -345,7 +390,7 @@ func (x *Promotion) String() string {
 func (*Promotion) ProtoMessage() {}
 
 func (x *Promotion) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_standby_proto_msgTypes[4]
+	mi := &file_admin_v1_standby_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -358,7 +403,7 @@ func (x *Promotion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promotion.ProtoReflect.Descriptor instead.
 func (*Promotion) Descriptor() ([]byte, []int) {
-	return file_admin_v1_standby_proto_rawDescGZIP(), []int{4}
+	return file_admin_v1_standby_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Promotion) GetUnixUs() int64 {
@@ -406,10 +451,11 @@ const file_admin_v1_standby_proto_rawDesc = "" +
 	"\x0ePromoteRequest\x12\x1c\n" +
 	"\trehearsal\x18\x01 \x01(\bR\trehearsal\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12-\n" +
-	"\x12allow_inconsistent\x18\x03 \x01(\bR\x11allowInconsistent\"=\n" +
+	"\x12allow_inconsistent\x18\x03 \x01(\bR\x11allowInconsistent\"\x18\n" +
+	"\x16PromoteLosslessRequest\"=\n" +
 	"\rDemoteRequest\x12\x16\n" +
 	"\x06cancel\x18\x01 \x01(\bR\x06cancel\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"\xe7\x02\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"\x87\x03\n" +
 	"\rStandbyStatus\x12\x1f\n" +
 	"\x04site\x18\x01 \x01(\v2\v.kv.v1.SiteR\x04site\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +
@@ -423,15 +469,20 @@ const file_admin_v1_standby_proto_rawDesc = "" +
 	"\aproblem\x18\t \x01(\tR\aproblem\x12\x14\n" +
 	"\x05final\x18\n" +
 	" \x01(\bR\x05final\x121\n" +
-	"\tpromotion\x18\v \x01(\v2\x13.admin.v1.PromotionR\tpromotion\"\xa0\x01\n" +
+	"\tpromotion\x18\v \x01(\v2\x13.admin.v1.PromotionR\tpromotion\x12\x1e\n" +
+	"\n" +
+	"limitation\x18\f \x01(\tR\n" +
+	"limitation\"\xa0\x01\n" +
 	"\tPromotion\x12\x17\n" +
 	"\aunix_us\x18\x01 \x01(\x03R\x06unixUs\x12\x1c\n" +
 	"\trehearsal\x18\x02 \x01(\bR\trehearsal\x12\x1c\n" +
 	"\tannounced\x18\x03 \x01(\bR\tannounced\x12\"\n" +
 	"\finconsistent\x18\x04 \x01(\bR\finconsistent\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings2\xbf\x01\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings2\xc9\x02\n" +
 	"\aStandby\x12:\n" +
-	"\x06Follow\x12\x17.admin.v1.FollowRequest\x1a\x17.admin.v1.StandbyStatus\x12<\n" +
+	"\x06Follow\x12\x17.admin.v1.FollowRequest\x1a\x17.admin.v1.StandbyStatus\x12:\n" +
+	"\x06Reload\x12\x17.admin.v1.FollowRequest\x1a\x17.admin.v1.StandbyStatus\x12L\n" +
+	"\x0fPromoteLossless\x12 .admin.v1.PromoteLosslessRequest\x1a\x17.admin.v1.StandbyStatus\x12<\n" +
 	"\aPromote\x12\x18.admin.v1.PromoteRequest\x1a\x17.admin.v1.StandbyStatus\x12:\n" +
 	"\x06Demote\x12\x17.admin.v1.DemoteRequest\x1a\x17.admin.v1.StandbyStatusB3Z1github.com/ringfort/ringfort/api/admin/v1;adminv1b\x06proto3"
 
@@ -447,26 +498,31 @@ func file_admin_v1_standby_proto_rawDescGZIP() []byte {
 	return file_admin_v1_standby_proto_rawDescData
 }
 
-var file_admin_v1_standby_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_admin_v1_standby_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_admin_v1_standby_proto_goTypes = []any{
-	(*FollowRequest)(nil),  // 0: admin.v1.FollowRequest
-	(*PromoteRequest)(nil), // 1: admin.v1.PromoteRequest
-	(*DemoteRequest)(nil),  // 2: admin.v1.DemoteRequest
-	(*StandbyStatus)(nil),  // 3: admin.v1.StandbyStatus
-	(*Promotion)(nil),      // 4: admin.v1.Promotion
-	(*v1.Site)(nil),        // 5: kv.v1.Site
+	(*FollowRequest)(nil),          // 0: admin.v1.FollowRequest
+	(*PromoteRequest)(nil),         // 1: admin.v1.PromoteRequest
+	(*PromoteLosslessRequest)(nil), // 2: admin.v1.PromoteLosslessRequest
+	(*DemoteRequest)(nil),          // 3: admin.v1.DemoteRequest
+	(*StandbyStatus)(nil),          // 4: admin.v1.StandbyStatus
+	(*Promotion)(nil),              // 5: admin.v1.Promotion
+	(*v1.Site)(nil),                // 6: kv.v1.Site
 }
 var file_admin_v1_standby_proto_depIdxs = []int32{
-	5, // 0: admin.v1.StandbyStatus.site:type_name -> kv.v1.Site
-	4, // 1: admin.v1.StandbyStatus.promotion:type_name -> admin.v1.Promotion
+	6, // 0: admin.v1.StandbyStatus.site:type_name -> kv.v1.Site
+	5, // 1: admin.v1.StandbyStatus.promotion:type_name -> admin.v1.Promotion
 	0, // 2: admin.v1.Standby.Follow:input_type -> admin.v1.FollowRequest
-	1, // 3: admin.v1.Standby.Promote:input_type -> admin.v1.PromoteRequest
-	2, // 4: admin.v1.Standby.Demote:input_type -> admin.v1.DemoteRequest
-	3, // 5: admin.v1.Standby.Follow:output_type -> admin.v1.StandbyStatus
-	3, // 6: admin.v1.Standby.Promote:output_type -> admin.v1.StandbyStatus
-	3, // 7: admin.v1.Standby.Demote:output_type -> admin.v1.StandbyStatus
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
+	0, // 3: admin.v1.Standby.Reload:input_type -> admin.v1.FollowRequest
+	2, // 4: admin.v1.Standby.PromoteLossless:input_type -> admin.v1.PromoteLosslessRequest
+	1, // 5: admin.v1.Standby.Promote:input_type -> admin.v1.PromoteRequest
+	3, // 6: admin.v1.Standby.Demote:input_type -> admin.v1.DemoteRequest
+	4, // 7: admin.v1.Standby.Follow:output_type -> admin.v1.StandbyStatus
+	4, // 8: admin.v1.Standby.Reload:output_type -> admin.v1.StandbyStatus
+	4, // 9: admin.v1.Standby.PromoteLossless:output_type -> admin.v1.StandbyStatus
+	4, // 10: admin.v1.Standby.Promote:output_type -> admin.v1.StandbyStatus
+	4, // 11: admin.v1.Standby.Demote:output_type -> admin.v1.StandbyStatus
+	7, // [7:12] is the sub-list for method output_type
+	2, // [2:7] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name
@@ -483,7 +539,7 @@ func file_admin_v1_standby_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_standby_proto_rawDesc), len(file_admin_v1_standby_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,9 +21,11 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Standby_Follow_FullMethodName  = "/admin.v1.Standby/Follow"
-	Standby_Promote_FullMethodName = "/admin.v1.Standby/Promote"
-	Standby_Demote_FullMethodName  = "/admin.v1.Standby/Demote"
+	Standby_Follow_FullMethodName          = "/admin.v1.Standby/Follow"
+	Standby_Reload_FullMethodName          = "/admin.v1.Standby/Reload"
+	Standby_PromoteLossless_FullMethodName = "/admin.v1.Standby/PromoteLossless"
+	Standby_Promote_FullMethodName         = "/admin.v1.Standby/Promote"
+	Standby_Demote_FullMethodName          = "/admin.v1.Standby/Demote"
 )
 
 // StandbyClient is the client API for Standby service.
@@ -35,6 +37,12 @@ const (
 type StandbyClient interface {
 	// Follow makes an empty cluster the standby of a backup location.
 	Follow(ctx context.Context, in *FollowRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
+	// Reload deletes the data of a standby, which then starts again from the newest backup. Without a
+	// location, it keeps the current one. It requires cluster version 7.
+	Reload(ctx context.Context, in *FollowRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
+	// PromoteLossless is Promote, but changes nothing unless the standby has every write of a demoted
+	// primary. It is a method of its own, so that an older node refuses it. It requires cluster version 7.
+	PromoteLossless(ctx context.Context, in *PromoteLosslessRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
 	// Promote applies the remaining changes, and opens a standby to clients.
 	Promote(ctx context.Context, in *PromoteRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
 	// Demote closes a primary to clients, and returns when its last write is in the location.
@@ -53,6 +61,26 @@ func (c *standbyClient) Follow(ctx context.Context, in *FollowRequest, opts ...g
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(StandbyStatus)
 	err := c.cc.Invoke(ctx, Standby_Follow_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *standbyClient) Reload(ctx context.Context, in *FollowRequest, opts ...grpc.CallOption) (*StandbyStatus, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StandbyStatus)
+	err := c.cc.Invoke(ctx, Standby_Reload_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *standbyClient) PromoteLossless(ctx context.Context, in *PromoteLosslessRequest, opts ...grpc.CallOption) (*StandbyStatus, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StandbyStatus)
+	err := c.cc.Invoke(ctx, Standby_PromoteLossless_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -88,6 +116,12 @@ func (c *standbyClient) Demote(ctx context.Context, in *DemoteRequest, opts ...g
 type StandbyServer interface {
 	// Follow makes an empty cluster the standby of a backup location.
 	Follow(context.Context, *FollowRequest) (*StandbyStatus, error)
+	// Reload deletes the data of a standby, which then starts again from the newest backup. Without a
+	// location, it keeps the current one. It requires cluster version 7.
+	Reload(context.Context, *FollowRequest) (*StandbyStatus, error)
+	// PromoteLossless is Promote, but changes nothing unless the standby has every write of a demoted
+	// primary. It is a method of its own, so that an older node refuses it. It requires cluster version 7.
+	PromoteLossless(context.Context, *PromoteLosslessRequest) (*StandbyStatus, error)
 	// Promote applies the remaining changes, and opens a standby to clients.
 	Promote(context.Context, *PromoteRequest) (*StandbyStatus, error)
 	// Demote closes a primary to clients, and returns when its last write is in the location.
@@ -104,6 +138,12 @@ type UnimplementedStandbyServer struct{}
 
 func (UnimplementedStandbyServer) Follow(context.Context, *FollowRequest) (*StandbyStatus, error) {
 	return nil, status.Error(codes.Unimplemented, "method Follow not implemented")
+}
+func (UnimplementedStandbyServer) Reload(context.Context, *FollowRequest) (*StandbyStatus, error) {
+	return nil, status.Error(codes.Unimplemented, "method Reload not implemented")
+}
+func (UnimplementedStandbyServer) PromoteLossless(context.Context, *PromoteLosslessRequest) (*StandbyStatus, error) {
+	return nil, status.Error(codes.Unimplemented, "method PromoteLossless not implemented")
 }
 func (UnimplementedStandbyServer) Promote(context.Context, *PromoteRequest) (*StandbyStatus, error) {
 	return nil, status.Error(codes.Unimplemented, "method Promote not implemented")
@@ -146,6 +186,42 @@ func _Standby_Follow_Handler(srv interface{}, ctx context.Context, dec func(inte
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(StandbyServer).Follow(ctx, req.(*FollowRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Standby_Reload_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FollowRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbyServer).Reload(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standby_Reload_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbyServer).Reload(ctx, req.(*FollowRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Standby_PromoteLossless_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PromoteLosslessRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbyServer).PromoteLossless(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standby_PromoteLossless_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbyServer).PromoteLossless(ctx, req.(*PromoteLosslessRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -196,6 +272,14 @@ var Standby_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Follow",
 			Handler:    _Standby_Follow_Handler,
+		},
+		{
+			MethodName: "Reload",
+			Handler:    _Standby_Reload_Handler,
+		},
+		{
+			MethodName: "PromoteLossless",
+			Handler:    _Standby_PromoteLossless_Handler,
 		},
 		{
 			MethodName: "Promote",

@@ -42,8 +42,12 @@ type BackupJob struct {
 	Cut []byte `protobuf:"bytes,7,opt,name=cut,proto3" json:"cut,omitempty"`
 	// The version at which the schedule was removed, if the lease was released after that.
 	RemovedVersion uint64 `protobuf:"varint,8,opt,name=removed_version,json=removedVersion,proto3" json:"removed_version,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The locations of earlier continuous schedules, newest first. They may still have standbys. This
+	// field and the next require cluster version 7.
+	FormerLocations []string       `protobuf:"bytes,9,rep,name=former_locations,json=formerLocations,proto3" json:"former_locations,omitempty"`
+	LastRestore     *RestorePeriod `protobuf:"bytes,10,opt,name=last_restore,json=lastRestore,proto3" json:"last_restore,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *BackupJob) Reset() {
@@ -132,6 +136,119 @@ func (x *BackupJob) GetRemovedVersion() uint64 {
 	return 0
 }
 
+func (x *BackupJob) GetFormerLocations() []string {
+	if x != nil {
+		return x.FormerLocations
+	}
+	return nil
+}
+
+func (x *BackupJob) GetLastRestore() *RestorePeriod {
+	if x != nil {
+		return x.LastRestore
+	}
+	return nil
+}
+
+// RestorePeriod is the time during which the cluster had only a part of a backup.
+type RestorePeriod struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in admin.v1.MarkRestoreRequest.
+	Backup string `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
+	FromUs int64  `protobuf:"varint,2,opt,name=from_us,json=fromUs,proto3" json:"from_us,omitempty"`
+	// 0 while the restore is unfinished.
+	ToUs          int64 `protobuf:"varint,3,opt,name=to_us,json=toUs,proto3" json:"to_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestorePeriod) Reset() {
+	*x = RestorePeriod{}
+	mi := &file_peer_v1_backup_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestorePeriod) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestorePeriod) ProtoMessage() {}
+
+func (x *RestorePeriod) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_backup_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestorePeriod.ProtoReflect.Descriptor instead.
+func (*RestorePeriod) Descriptor() ([]byte, []int) {
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RestorePeriod) GetBackup() string {
+	if x != nil {
+		return x.Backup
+	}
+	return ""
+}
+
+func (x *RestorePeriod) GetFromUs() int64 {
+	if x != nil {
+		return x.FromUs
+	}
+	return 0
+}
+
+func (x *RestorePeriod) GetToUs() int64 {
+	if x != nil {
+		return x.ToUs
+	}
+	return 0
+}
+
+type FlushChangesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlushChangesResponse) Reset() {
+	*x = FlushChangesResponse{}
+	mi := &file_peer_v1_backup_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlushChangesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlushChangesResponse) ProtoMessage() {}
+
+func (x *FlushChangesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_backup_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlushChangesResponse.ProtoReflect.Descriptor instead.
+func (*FlushChangesResponse) Descriptor() ([]byte, []int) {
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{2}
+}
+
 type BackupJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -142,7 +259,7 @@ type BackupJobRequest struct {
 
 func (x *BackupJobRequest) Reset() {
 	*x = BackupJobRequest{}
-	mi := &file_peer_v1_backup_proto_msgTypes[1]
+	mi := &file_peer_v1_backup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -154,7 +271,7 @@ func (x *BackupJobRequest) String() string {
 func (*BackupJobRequest) ProtoMessage() {}
 
 func (x *BackupJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_backup_proto_msgTypes[1]
+	mi := &file_peer_v1_backup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -167,7 +284,7 @@ func (x *BackupJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupJobRequest.ProtoReflect.Descriptor instead.
 func (*BackupJobRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_backup_proto_rawDescGZIP(), []int{1}
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BackupJobRequest) GetClusterId() string {
@@ -192,7 +309,7 @@ type OfferBackupJobResponse struct {
 
 func (x *OfferBackupJobResponse) Reset() {
 	*x = OfferBackupJobResponse{}
-	mi := &file_peer_v1_backup_proto_msgTypes[2]
+	mi := &file_peer_v1_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -204,7 +321,7 @@ func (x *OfferBackupJobResponse) String() string {
 func (*OfferBackupJobResponse) ProtoMessage() {}
 
 func (x *OfferBackupJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_backup_proto_msgTypes[2]
+	mi := &file_peer_v1_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -217,7 +334,7 @@ func (x *OfferBackupJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferBackupJobResponse.ProtoReflect.Descriptor instead.
 func (*OfferBackupJobResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_backup_proto_rawDescGZIP(), []int{2}
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{4}
 }
 
 type CheckBackupJobResponse struct {
@@ -232,7 +349,7 @@ type CheckBackupJobResponse struct {
 
 func (x *CheckBackupJobResponse) Reset() {
 	*x = CheckBackupJobResponse{}
-	mi := &file_peer_v1_backup_proto_msgTypes[3]
+	mi := &file_peer_v1_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -244,7 +361,7 @@ func (x *CheckBackupJobResponse) String() string {
 func (*CheckBackupJobResponse) ProtoMessage() {}
 
 func (x *CheckBackupJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_backup_proto_msgTypes[3]
+	mi := &file_peer_v1_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -257,7 +374,7 @@ func (x *CheckBackupJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBackupJobResponse.ProtoReflect.Descriptor instead.
 func (*CheckBackupJobResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_backup_proto_rawDescGZIP(), []int{3}
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CheckBackupJobResponse) GetProblem() string {
@@ -278,7 +395,7 @@ var File_peer_v1_backup_proto protoreflect.FileDescriptor
 
 const file_peer_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x14peer/v1/backup.proto\x12\apeer.v1\x1a\x15admin/v1/backup.proto\"\x9a\x02\n" +
+	"\x14peer/v1/backup.proto\x12\apeer.v1\x1a\x15admin/v1/backup.proto\"\x80\x03\n" +
 	"\tBackupJob\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x124\n" +
 	"\bschedule\x18\x02 \x01(\v2\x18.admin.v1.BackupScheduleR\bschedule\x12\x16\n" +
@@ -287,7 +404,15 @@ const file_peer_v1_backup_proto_rawDesc = "" +
 	"\x06runner\x18\x05 \x01(\tR\x06runner\x124\n" +
 	"\bprogress\x18\x06 \x01(\v2\x18.admin.v1.BackupProgressR\bprogress\x12\x10\n" +
 	"\x03cut\x18\a \x01(\fR\x03cut\x12'\n" +
-	"\x0fremoved_version\x18\b \x01(\x04R\x0eremovedVersion\"W\n" +
+	"\x0fremoved_version\x18\b \x01(\x04R\x0eremovedVersion\x12)\n" +
+	"\x10former_locations\x18\t \x03(\tR\x0fformerLocations\x129\n" +
+	"\flast_restore\x18\n" +
+	" \x01(\v2\x16.peer.v1.RestorePeriodR\vlastRestore\"U\n" +
+	"\rRestorePeriod\x12\x16\n" +
+	"\x06backup\x18\x01 \x01(\tR\x06backup\x12\x17\n" +
+	"\afrom_us\x18\x02 \x01(\x03R\x06fromUs\x12\x13\n" +
+	"\x05to_us\x18\x03 \x01(\x03R\x04toUs\"\x16\n" +
+	"\x14FlushChangesResponse\"W\n" +
 	"\x10BackupJobRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12$\n" +
@@ -295,13 +420,14 @@ const file_peer_v1_backup_proto_rawDesc = "" +
 	"\x16OfferBackupJobResponse\"I\n" +
 	"\x16CheckBackupJobResponse\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x15\n" +
-	"\x06to_key\x18\x02 \x01(\tR\x05toKey2\xa8\x02\n" +
+	"\x06to_key\x18\x02 \x01(\tR\x05toKey2\xf2\x02\n" +
 	"\n" +
 	"BackupJobs\x12>\n" +
 	"\rReadBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x12.peer.v1.BackupJob\x12>\n" +
 	"\rSwapBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x12.peer.v1.BackupJob\x12L\n" +
 	"\x0eOfferBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x1f.peer.v1.OfferBackupJobResponse\x12L\n" +
-	"\x0eCheckBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x1f.peer.v1.CheckBackupJobResponseB1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
+	"\x0eCheckBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x1f.peer.v1.CheckBackupJobResponse\x12H\n" +
+	"\fFlushChanges\x12\x19.peer.v1.BackupJobRequest\x1a\x1d.peer.v1.FlushChangesResponseB1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_peer_v1_backup_proto_rawDescOnce sync.Once
@@ -315,32 +441,37 @@ func file_peer_v1_backup_proto_rawDescGZIP() []byte {
 	return file_peer_v1_backup_proto_rawDescData
 }
 
-var file_peer_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_peer_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_peer_v1_backup_proto_goTypes = []any{
 	(*BackupJob)(nil),              // 0: peer.v1.BackupJob
-	(*BackupJobRequest)(nil),       // 1: peer.v1.BackupJobRequest
-	(*OfferBackupJobResponse)(nil), // 2: peer.v1.OfferBackupJobResponse
-	(*CheckBackupJobResponse)(nil), // 3: peer.v1.CheckBackupJobResponse
-	(*v1.BackupSchedule)(nil),      // 4: admin.v1.BackupSchedule
-	(*v1.BackupProgress)(nil),      // 5: admin.v1.BackupProgress
+	(*RestorePeriod)(nil),          // 1: peer.v1.RestorePeriod
+	(*FlushChangesResponse)(nil),   // 2: peer.v1.FlushChangesResponse
+	(*BackupJobRequest)(nil),       // 3: peer.v1.BackupJobRequest
+	(*OfferBackupJobResponse)(nil), // 4: peer.v1.OfferBackupJobResponse
+	(*CheckBackupJobResponse)(nil), // 5: peer.v1.CheckBackupJobResponse
+	(*v1.BackupSchedule)(nil),      // 6: admin.v1.BackupSchedule
+	(*v1.BackupProgress)(nil),      // 7: admin.v1.BackupProgress
 }
 var file_peer_v1_backup_proto_depIdxs = []int32{
-	4, // 0: peer.v1.BackupJob.schedule:type_name -> admin.v1.BackupSchedule
-	5, // 1: peer.v1.BackupJob.progress:type_name -> admin.v1.BackupProgress
-	0, // 2: peer.v1.BackupJobRequest.job:type_name -> peer.v1.BackupJob
-	1, // 3: peer.v1.BackupJobs.ReadBackupJob:input_type -> peer.v1.BackupJobRequest
-	1, // 4: peer.v1.BackupJobs.SwapBackupJob:input_type -> peer.v1.BackupJobRequest
-	1, // 5: peer.v1.BackupJobs.OfferBackupJob:input_type -> peer.v1.BackupJobRequest
-	1, // 6: peer.v1.BackupJobs.CheckBackupJob:input_type -> peer.v1.BackupJobRequest
-	0, // 7: peer.v1.BackupJobs.ReadBackupJob:output_type -> peer.v1.BackupJob
-	0, // 8: peer.v1.BackupJobs.SwapBackupJob:output_type -> peer.v1.BackupJob
-	2, // 9: peer.v1.BackupJobs.OfferBackupJob:output_type -> peer.v1.OfferBackupJobResponse
-	3, // 10: peer.v1.BackupJobs.CheckBackupJob:output_type -> peer.v1.CheckBackupJobResponse
-	7, // [7:11] is the sub-list for method output_type
-	3, // [3:7] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	6, // 0: peer.v1.BackupJob.schedule:type_name -> admin.v1.BackupSchedule
+	7, // 1: peer.v1.BackupJob.progress:type_name -> admin.v1.BackupProgress
+	1, // 2: peer.v1.BackupJob.last_restore:type_name -> peer.v1.RestorePeriod
+	0, // 3: peer.v1.BackupJobRequest.job:type_name -> peer.v1.BackupJob
+	3, // 4: peer.v1.BackupJobs.ReadBackupJob:input_type -> peer.v1.BackupJobRequest
+	3, // 5: peer.v1.BackupJobs.SwapBackupJob:input_type -> peer.v1.BackupJobRequest
+	3, // 6: peer.v1.BackupJobs.OfferBackupJob:input_type -> peer.v1.BackupJobRequest
+	3, // 7: peer.v1.BackupJobs.CheckBackupJob:input_type -> peer.v1.BackupJobRequest
+	3, // 8: peer.v1.BackupJobs.FlushChanges:input_type -> peer.v1.BackupJobRequest
+	0, // 9: peer.v1.BackupJobs.ReadBackupJob:output_type -> peer.v1.BackupJob
+	0, // 10: peer.v1.BackupJobs.SwapBackupJob:output_type -> peer.v1.BackupJob
+	4, // 11: peer.v1.BackupJobs.OfferBackupJob:output_type -> peer.v1.OfferBackupJobResponse
+	5, // 12: peer.v1.BackupJobs.CheckBackupJob:output_type -> peer.v1.CheckBackupJobResponse
+	2, // 13: peer.v1.BackupJobs.FlushChanges:output_type -> peer.v1.FlushChangesResponse
+	9, // [9:14] is the sub-list for method output_type
+	4, // [4:9] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_backup_proto_init() }
@@ -354,7 +485,7 @@ func file_peer_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_backup_proto_rawDesc), len(file_peer_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

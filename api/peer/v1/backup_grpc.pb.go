@@ -25,6 +25,7 @@ const (
 	BackupJobs_SwapBackupJob_FullMethodName  = "/peer.v1.BackupJobs/SwapBackupJob"
 	BackupJobs_OfferBackupJob_FullMethodName = "/peer.v1.BackupJobs/OfferBackupJob"
 	BackupJobs_CheckBackupJob_FullMethodName = "/peer.v1.BackupJobs/CheckBackupJob"
+	BackupJobs_FlushChanges_FullMethodName   = "/peer.v1.BackupJobs/FlushChanges"
 )
 
 // BackupJobsClient is the client API for BackupJobs service.
@@ -39,6 +40,8 @@ type BackupJobsClient interface {
 	OfferBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*OfferBackupJobResponse, error)
 	// CheckBackupJob asks whether a node could run the job.
 	CheckBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*CheckBackupJobResponse, error)
+	// FlushChanges returns when the runner has stored every write that was acknowledged before the call.
+	FlushChanges(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*FlushChangesResponse, error)
 }
 
 type backupJobsClient struct {
@@ -89,6 +92,16 @@ func (c *backupJobsClient) CheckBackupJob(ctx context.Context, in *BackupJobRequ
 	return out, nil
 }
 
+func (c *backupJobsClient) FlushChanges(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*FlushChangesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FlushChangesResponse)
+	err := c.cc.Invoke(ctx, BackupJobs_FlushChanges_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // BackupJobsServer is the server API for BackupJobs service.
 // All implementations must embed UnimplementedBackupJobsServer
 // for forward compatibility.
@@ -101,6 +114,8 @@ type BackupJobsServer interface {
 	OfferBackupJob(context.Context, *BackupJobRequest) (*OfferBackupJobResponse, error)
 	// CheckBackupJob asks whether a node could run the job.
 	CheckBackupJob(context.Context, *BackupJobRequest) (*CheckBackupJobResponse, error)
+	// FlushChanges returns when the runner has stored every write that was acknowledged before the call.
+	FlushChanges(context.Context, *BackupJobRequest) (*FlushChangesResponse, error)
 	mustEmbedUnimplementedBackupJobsServer()
 }
 
@@ -122,6 +137,9 @@ func (UnimplementedBackupJobsServer) OfferBackupJob(context.Context, *BackupJobR
 }
 func (UnimplementedBackupJobsServer) CheckBackupJob(context.Context, *BackupJobRequest) (*CheckBackupJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckBackupJob not implemented")
+}
+func (UnimplementedBackupJobsServer) FlushChanges(context.Context, *BackupJobRequest) (*FlushChangesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FlushChanges not implemented")
 }
 func (UnimplementedBackupJobsServer) mustEmbedUnimplementedBackupJobsServer() {}
 func (UnimplementedBackupJobsServer) testEmbeddedByValue()                    {}
@@ -216,6 +234,24 @@ func _BackupJobs_CheckBackupJob_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BackupJobs_FlushChanges_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BackupJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupJobsServer).FlushChanges(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BackupJobs_FlushChanges_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupJobsServer).FlushChanges(ctx, req.(*BackupJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // BackupJobs_ServiceDesc is the grpc.ServiceDesc for BackupJobs service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -238,6 +274,10 @@ var BackupJobs_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CheckBackupJob",
 			Handler:    _BackupJobs_CheckBackupJob_Handler,
+		},
+		{
+			MethodName: "FlushChanges",
+			Handler:    _BackupJobs_FlushChanges_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -28,9 +28,11 @@ type DirectRequest struct {
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// Selects the shard.
 	Slot uint32 `protobuf:"varint,2,opt,name=slot,proto3" json:"slot,omitempty"`
-	// These are encoded as in the log. Without either, the shard checks that it has no keys.
-	SiteSwitch    []byte `protobuf:"bytes,3,opt,name=site_switch,json=siteSwitch,proto3" json:"site_switch,omitempty"`
-	Replay        []byte `protobuf:"bytes,4,opt,name=replay,proto3" json:"replay,omitempty"`
+	// These are encoded as in the log. Without any field from here on, the shard checks that it has no keys.
+	SiteSwitch []byte `protobuf:"bytes,3,opt,name=site_switch,json=siteSwitch,proto3" json:"site_switch,omitempty"`
+	Replay     []byte `protobuf:"bytes,4,opt,name=replay,proto3" json:"replay,omitempty"`
+	// The shard deletes some of its keys, as a part of this round. It requires cluster version 7.
+	ClearRound    uint64 `protobuf:"varint,5,opt,name=clear_round,json=clearRound,proto3" json:"clear_round,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -91,6 +93,13 @@ func (x *DirectRequest) GetReplay() []byte {
 		return x.Replay
 	}
 	return nil
+}
+
+func (x *DirectRequest) GetClearRound() uint64 {
+	if x != nil {
+		return x.ClearRound
+	}
+	return 0
 }
 
 // DirectResponse says where the work continues.
@@ -255,14 +264,16 @@ var File_peer_v1_standby_proto protoreflect.FileDescriptor
 
 const file_peer_v1_standby_proto_rawDesc = "" +
 	"\n" +
-	"\x15peer/v1/standby.proto\x12\apeer.v1\"{\n" +
+	"\x15peer/v1/standby.proto\x12\apeer.v1\"\x9c\x01\n" +
 	"\rDirectRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
 	"\x04slot\x18\x02 \x01(\rR\x04slot\x12\x1f\n" +
 	"\vsite_switch\x18\x03 \x01(\fR\n" +
 	"siteSwitch\x12\x16\n" +
-	"\x06replay\x18\x04 \x01(\fR\x06replay\"6\n" +
+	"\x06replay\x18\x04 \x01(\fR\x06replay\x12\x1f\n" +
+	"\vclear_round\x18\x05 \x01(\x04R\n" +
+	"clearRound\"6\n" +
 	"\x0eDirectResponse\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
 	"\x03ops\x18\x02 \x01(\x04R\x03ops\"g\n" +

@@ -5,6 +5,7 @@
 //	/metrics         Prometheus text format
 //	/healthz         200 while the process answers
 //	/readyz          200 while the node serves; ?verbose adds the shards
+//	/primary         200 while the node serves, and its cluster is the primary
 //	/shards          200 while a rolling restart may go on: every voter that belongs here
 //	                 serves or has caught up with its leader, its shard has all its voters, and
 //	                 the node can connect to others

@@ -24,6 +24,7 @@ const index = `Ringfort node
 /healthz              liveness: the process responds
 /readyz               readiness: the node is serving; add ?verbose to list its shards
 /readyz?caught-up     the same, but only after its replicas have caught up once
+/primary              the node is serving, and its cluster is the primary and not a standby
 /shards               this node's replicas have caught up, so the next node may be restarted
 /debug/pprof/         Go profiles
 `
@@ -61,6 +62,13 @@ func newMux(o Options) *http.ServeMux {
 			}
 			writeJSON(w, code(ready.Ready), ready)
 			return
+		}
+		ready.write(w)
+	})
+	handle("GET /primary", access.Anybody, func(w http.ResponseWriter, _ *http.Request) {
+		ready := o.Readiness()
+		if ready.NotPrimary != nil {
+			ready.Ready, ready.Problem = false, ready.NotPrimary.Error()
 		}
 		ready.write(w)
 	})

@@ -21,6 +21,8 @@ type Readiness struct {
 	Unfinished string `json:"unfinished,omitempty"`
 	// Shards are the replicas on this node, by shard; never null.
 	Shards []Shard `json:"shards"`
+	// NotPrimary is why the role of the cluster admits no clients.
+	NotPrimary error `json:"-"`
 }
 
 // Shard is one replica.

@@ -96,6 +96,7 @@ func (s *Spec) Validate() error {
 type Item struct {
 	Key, Value       []byte
 	Version, Expires uint64
+	DataVersion      uint64 // as in state.Value; set only by a scan in slot order
 	Ephemeral        bool
 	Collection       bool   // Value is its head, even with KeysOnly
 	IsPrefix         bool   // Key is the name of a child, and nothing else is set

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -21,8 +22,11 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/tests/respclient"
+	"github.com/ringfort/ringfort/tests/sites"
 )
 
 const endpoints = "kv://n1.test:7401,n2.test:7401,n3.test:7401"
@@ -158,10 +162,33 @@ func TestDJ1_KeysThatChangeAfterTheScanSurvive(t *testing.T) {
 		c.must(c.kv.Expire(c.ctx, "{t}z1", time.Hour))
 		c.fill("{t}z", 1)
 		job, err := c.AwaitDeleteJob(c.ctx, "job")
-		if err != nil || job.Deleted != 8001 || job.Undercounted || job.Slots != 1 {
+		if err != nil || job.Deleted != 8002 || job.GetSkipped() != 1 || job.Undercounted || job.Slots != 1 {
 			t.Errorf("%v, %v", job, err)
 		}
-		c.wantCount("{t}", 2)
+		c.wantCount("{t}", 1)
+	})
+}
+
+func TestDJ1_OnlyNewDataSparesAKey(t *testing.T) {
+	o := nodetest.Options{Nodes: 1, Configure: func(_ int, c *config.Config) { c.RedisListen = "n1.test:6379" }}
+	withDeleteCluster(t, o, func(t *testing.T, c deleteCluster) {
+		redis := respclient.New(c.Dial, "n1.test:6379")
+		defer redis.Close()
+		run := func(commands string) { c.must(nil, sites.Run(c.ctx, redis, strings.ReplaceAll(commands, "$", "{t}z"))) }
+		for i, want := range []uint64{4, 0} {
+			c.fill("{t}", 50)
+			run("MSET $a v $b v $c v $d v $same v $both v {t}~ v | SET $e v EX 999 | HSET $hash f v | RPUSH $queue a b | EXPIRE {t}~ 999")
+			slow := spec("{t}", 10)
+			slow.IncludeChanged = want == 0
+			c.must(c.start("", fmt.Sprint(i), slow))
+			run("EXPIRE $a 999 | EXPIRE $a 9999 GT | GETEX $b EX 999 | PERSIST $e | EXPIRE $hash 999 | MULTI | EXPIRE $c 999 | INCR other | EXEC")
+			run("EVAL return(redis.call('EXPIRE',KEYS[1],999)) 1 $d")
+			run("SET $same v | SET $both w | EXPIRE $both 999 | LPOP $queue | RENAME {t}~ $renamed")
+			if job, err := c.AwaitDeleteJob(c.ctx, fmt.Sprint(i)); err != nil || job.GetSkipped() != want {
+				t.Errorf("%v, %v", job, err)
+			}
+			c.wantCount("{t}", want)
+		}
 	})
 }
 

@@ -33,6 +33,7 @@ type site struct {
 	*nodetest.Cluster
 	p       *pair
 	env     backupjob.Environment
+	mount   sites.Mount
 	skews   nodetest.Skews
 	hanging atomic.Pointer[string] // requests for names with this prefix wait
 	puts    atomic.Int64
@@ -48,8 +49,8 @@ func inPair(t *testing.T, test func(*pair)) {
 }
 
 func (s *site) options(p *pair, shards int) nodetest.Options {
-	s.p = p
-	store := nodetest.Intercepted{Storage: &p.location, Before: func(ctx context.Context, name string, put bool) error {
+	s.p, s.mount.Location = p, &p.location
+	store := nodetest.Intercepted{Storage: &s.mount, Before: func(ctx context.Context, name string, put bool) error {
 		for prefix := s.hanging.Load(); prefix != nil && strings.HasPrefix(name, *prefix); prefix = s.hanging.Load() {
 			if err := clock.Sleep(ctx, 100*time.Millisecond); err != nil {
 				return err

@@ -80,7 +80,6 @@ func TestSB5_ADemotionEndsAllUse(t *testing.T) {
 		p.must(p.demote(&adminv1.DemoteRequest{}))
 		load.Stop()
 		p.wantError(<-ended, "demoted")
-		p.wantError(<-ended, "demoted")
 		if sites.Run(ctx, subscriber, "PING") == nil {
 			p.Error("the subscriber is still connected")
 		}
@@ -91,14 +90,17 @@ func TestSB5_ADemotionEndsAllUse(t *testing.T) {
 		p.must(load.Check(ctx, p.b.kv(), time.Now()))
 		p.wantError(p.demote(&adminv1.DemoteRequest{Cancel: true, Force: true}), "has replaced this one")
 		p.a.await("replaced")
+		p.wantError(<-ended, "has been replaced")
 		p.must(p.location.Delete(ctx, backup.NoticeName(p.a.Servers[0].Node().Map().ClusterID())))
 		p.must(errors.Join(p.demote(&adminv1.DemoteRequest{Cancel: true, Force: true}), p.a.redis("SET k v")))
 	})
 }
 
-// The cancellation comes after the promotion has read the recording, but before its notice.
+// The cancellation comes after the promotion has read the recording, but before its notice. That is all
+// that it writes without conditional writes.
 func TestSB5_ACanceledDemotionIsNotFinal(t *testing.T) {
 	inPair(t, func(p *pair) {
+		p.b.mount.IgnoresConditions.Store(true)
 		p.connect()
 		p.must(p.demote(&adminv1.DemoteRequest{}))
 		canceled := make(chan error, 1)
@@ -130,7 +132,7 @@ func TestSB5_AForcedCancellationNoticesASuccessor(t *testing.T) {
 		p.must(p.demote(&adminv1.DemoteRequest{}))
 		source := p.a.Servers[0].Node().Map().ClusterID()
 		p.a.hanging.Store(new("changes/"))
-		time.AfterFunc(15*time.Second, func() { p.must(backup.Announce(p.Context(), &p.location, source, "other")) })
+		time.AfterFunc(15*time.Second, func() { p.must(backup.Announce(p.Context(), &p.location, source, "other", time.Now())) })
 		p.wantError(p.demote(&adminv1.DemoteRequest{Cancel: true, Force: true}), "has replaced this one")
 	})
 }
@@ -157,6 +159,9 @@ func TestSB5_AnInterruptedPromotionStaysFinal(t *testing.T) {
 func TestSB6_ARehearsalLeavesThePrimaryAlone(t *testing.T) {
 	inPair(t, func(p *pair) {
 		p.connect()
+		if probes := p.b.puts.Swap(0); probes != 2 {
+			p.Errorf("the standby has made %d writes to test the location", probes)
+		}
 		p.wantError(p.b.schedule(), "only a primary")
 		p.must(errorOf(p.promote(&adminv1.PromoteRequest{Rehearsal: true})))
 		p.wantError(p.b.schedule(), "choose a new location")
@@ -229,7 +234,7 @@ func TestSB7_APromotionNoticesOneThatOvertakesIt(t *testing.T) {
 		p.connect()
 		source := p.a.Servers[0].Node().Map().ClusterID()
 		nodetest.LoseNodes(p.a.Servers...)
-		time.AfterFunc(time.Second, func() { p.must(backup.Announce(p.Context(), &p.location, source, "other")) })
+		time.AfterFunc(time.Second, func() { p.must(backup.Announce(p.Context(), &p.location, source, "other", time.Now())) })
 		p.wantError(errorOf(p.promote(&adminv1.PromoteRequest{})), "cluster other has already replaced")
 	})
 }

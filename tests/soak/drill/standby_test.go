@@ -35,10 +35,22 @@ type site struct {
 	location string
 }
 
-func newSite(t *testing.T, number int) *site {
+func requireRounds(t *testing.T) {
 	if *standbyRounds == 0 {
 		t.Skip("it takes minutes: make drill-standby")
 	}
+}
+
+func startS3(t *testing.T) {
+	requireRounds(t)
+	for _, variable := range seaweed.Start(t, "127.0.0.1", 26751).Env {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value) // the nodes inherit it
+	}
+}
+
+func newSite(t *testing.T, number int) *site {
+	requireRounds(t)
 	side := number % 2
 	cluster := harness.New(t, t.TempDir(), local.Config{Nodes: 3 + side, Shards: 6 - 2*side, FirstPort: firstPort + 60 + 10*side})
 	return &site{cluster, number, filepath.Join(t.TempDir(), "backups")}
@@ -110,7 +122,7 @@ func TestStandbyInAPlannedSwitch(t *testing.T) {
 		standby.Agree()
 		began := time.Now()
 		primary.Must(0, "standby", "demote")
-		standby.Must(0, "standby", "promote").Wants(t, "every write that the demoted primary acknowledged")
+		standby.Must(0, "standby", "promote", "--lossless").Wants(t, "every write that the demoted primary acknowledged")
 		t.Logf("%d transfers; the switch took %.1f s", load.Transfers(), time.Since(began).Seconds())
 		load.Stop()
 		primary.Must(9, "standby", "status")
@@ -126,12 +138,7 @@ func TestStandbyInAPlannedSwitch(t *testing.T) {
 func TestMeasureLag(t *testing.T) {
 	t.Run("directory", func(t *testing.T) { measureLag(newSite(t, 0)) })
 	t.Run("s3", func(t *testing.T) {
-		if *standbyRounds > 0 {
-			for _, variable := range seaweed.Start(t, "127.0.0.1", 26751).Env {
-				name, value, _ := strings.Cut(variable, "=")
-				t.Setenv(name, value) // the nodes inherit it
-			}
-		}
+		startS3(t)
 		primary := newSite(t, 0)
 		primary.location = location
 		measureLag(primary)

@@ -38,8 +38,8 @@ type Options struct {
 	Timeout time.Duration
 	// Rate bounds operations per second; 0 means no bound.
 	Rate float64
-	// Busy makes the operations yield to other clients, if it is set; see bulk.NewPacer.
-	Busy func() float64
+	// Share makes the operations yield to other clients, if it is set; see bulk.NewPacer.
+	Share func() float64
 	// Sections, if set, lets an export be read at one position for each of the Shards.
 	Sections *Sections
 	Shards   []shardmap.Arc

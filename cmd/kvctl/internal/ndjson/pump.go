@@ -76,7 +76,7 @@ func (p *pump) open(r io.Reader) recordReader {
 
 // read feeds the window until the end of the input or of ctx.
 func (p *pump) read(ctx context.Context, records recordReader) error {
-	limit, pacer := newLimiter(p.opts.Rate), bulk.NewPacer(p.opts.Concurrency, p.opts.Busy)
+	limit, pacer := newLimiter(p.opts.Rate), bulk.NewPacer(p.opts.Concurrency, p.opts.Share)
 	for {
 		if ctx.Err() != nil { // lines that are passed over wait for nothing
 			return context.Cause(ctx)

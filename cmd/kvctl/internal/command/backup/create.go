@@ -41,15 +41,17 @@ By default, a backup is encrypted for the same keys as the cluster's newest back
 		RunE:    func(cmd *cobra.Command, _ []string) error { return createBackup(cmd.Context(), env, flags) },
 	}
 	flags.define(cmd)
+	cmd.Flags().BoolVar(&flags.allowReplaced, "allow-replaced", false, "back up the outdated data of a cluster that its standby has replaced")
 	return cmd
 }
 
 // backupFlags are the flags of the commands that write backups.
 type backupFlags struct {
-	to, rate     string
-	keys         publicKeys
-	noEncryption bool
-	newLocation  bool
+	to, rate      string
+	keys          publicKeys
+	noEncryption  bool
+	newLocation   bool
+	allowReplaced bool
 }
 
 func (f *backupFlags) define(cmd *cobra.Command) {
@@ -103,7 +105,9 @@ func createBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags) error
 	bar := env.Out.NewBar("reading", -1, true)
 	began := time.Now()
 	options.Progress = bar.Add
-	made, err := backup.Create(ctx, backups.NewCluster(env), to, options)
+	cluster := backups.NewCluster(env)
+	cluster.AllowReplaced = flags.allowReplaced
+	made, err := backup.Create(ctx, cluster, to, options)
 	bar.Finish()
 	if err != nil {
 		return fmt.Errorf("no backup was created: %w", encryptionError(err))

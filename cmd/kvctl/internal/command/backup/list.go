@@ -26,12 +26,13 @@ func listBackupsCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `List backups, oldest first. Every time from a backup to its UNTIL can be restored. PROBLEM names
 missing, truncated and archived objects; kvctl backup verify --read also finds corrupt packs. CLUSTER
 is shown if there are several clusters, and KEY if any backup is encrypted. Each gap in the recorded
-changes causes a warning.
+changes causes a warning, and so does a cluster that was replaced, was being restored, or has ended
+its recording.
 
 -o json prints an array of id, time, cluster_id, records, bytes (of keys and values), until, to_keys
 (if encrypted), access (whether it contains users and roles), problem (if it is not restorable),
-changes_problem (if changes recorded after it are damaged) and gap (with from and to, if the recording
-has skipped times before the next backup).`,
+changes_problem (if changes recorded after it are damaged), gap (with from and to, if the recording
+has skipped times before the next backup) and successor_cluster_id (if a standby has replaced the cluster).`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return listBackups(cmd.Context(), env, from) },
 	}
 	storageFlag(cmd, &from, "from")
@@ -53,6 +54,7 @@ type backupLine struct {
 	Problem        string              `json:"problem,omitempty"`
 	ChangesProblem string              `json:"changes_problem,omitempty"`
 	Gap            health.RecordingGap `json:"gap,omitzero"`
+	Successor      string              `json:"successor_cluster_id,omitempty"`
 }
 
 func lineOf(m *backup.Manifest) backupLine {
@@ -73,7 +75,7 @@ func linesOf(entries []backup.Entry) []backupLine {
 			line = lineOf(e.Manifest)
 		}
 		line.Until, line.Problem, line.ChangesProblem = e.Until, firstDamage(e.Problem), firstDamage(e.ChangesProblem)
-		line.Gap = health.RecordingGap(e.Gap)
+		line.Gap, line.Successor = health.RecordingGap(e.Gap), e.Successor
 		lines = append(lines, line)
 	}
 	return lines
@@ -118,6 +120,7 @@ func listBackups(ctx context.Context, env *cmdenv.Env, place string) error {
 	if catalog.Empty() && strings.HasPrefix(place, backup.S3Scheme) { // the equivalent of a missing directory
 		return noBackups(place)
 	}
+	defer backups.Warn(env.Out, catalog.ReadFates(ctx))
 	entries := catalog.Entries()
 	defer warnOfGaps(env.Out, entries)
 	lines := linesOf(entries)

@@ -118,7 +118,7 @@ func setSchedule(ctx context.Context, env *cmdenv.Env, s *adminv1.BackupSchedule
 		env.Out.Note("warning: without --changes-every, a standby can be a minute behind")
 	}
 	if previous.ChangesEvery != 0 && previous.Location != s.GetLocation() {
-		env.Out.Note("warning: a standby of %s gets no more changes; create one for the new location", previous.Location)
+		env.Out.Note("warning: a standby of %s gets no more changes; run kvctl standby reload there with the new location", previous.Location)
 	}
 	inherited := previous.Location == s.GetLocation() && previous.Last != nil && previous.Last.Encrypted
 	if !done.GetEncrypted() && !inherited {
@@ -132,21 +132,29 @@ func setSchedule(ctx context.Context, env *cmdenv.Env, s *adminv1.BackupSchedule
 }
 
 func removeScheduleCommand(env *cmdenv.Env) *cobra.Command {
-	return &cobra.Command{
+	request := new(adminv1.RemoveBackupScheduleRequest)
+	cmd := &cobra.Command{
 		Use:   "remove",
 		Short: "Stop scheduled backups and their pruning",
 		Long: `Remove the backup schedule, and interrupt its backup if one is in progress. Finished backups stay
-in their location. It needs the grant permission.`,
+in their location. It needs the grant permission.
+
+After a continuous schedule, the cluster keeps looking in its location for a promoted standby, so that
+it stops if it is replaced. --forget ends that, also after the schedule has been removed.`,
 		Example: `  kvctl backup schedule remove`,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return removeSchedule(cmd.Context(), env) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return removeSchedule(cmd.Context(), env, request) },
 	}
+	cmd.Flags().BoolVar(&request.Forget, "forget", false, "stop looking for a promoted standby in this location and earlier ones")
+	return cmd
 }
 
-func removeSchedule(ctx context.Context, env *cmdenv.Env) error {
-	request := &adminv1.RemoveBackupScheduleRequest{}
+func removeSchedule(ctx context.Context, env *cmdenv.Env, request *adminv1.RemoveBackupScheduleRequest) error {
 	done, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(scheduleTimeout)), admin.Conn.RemoveBackupSchedule, request)
 	if err != nil {
 		return err
+	}
+	if watched := done.GetWatchedLocations(); len(watched) > 0 {
+		env.Out.Note("the cluster keeps looking for a promoted standby in %s; if it has no standby, repeat the command with --forget", strings.Join(watched, ", "))
 	}
 	text := errNoSchedule.Error()
 	if s := done.GetRemoved(); s != nil {

@@ -64,6 +64,7 @@ func verifyBackups(ctx context.Context, env *cmdenv.Env, f verifyBackupFlags) (e
 	if err != nil {
 		return err
 	}
+	defer backups.Warn(env.Out, catalog.ReadFates(ctx))
 	chosen := catalog.Entries
 	if !f.all {
 		chosen = func() []backup.Entry { return []backup.Entry{catalog.Entry(only)} }

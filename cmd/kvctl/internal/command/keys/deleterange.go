@@ -5,20 +5,24 @@ import (
 	"crypto/rand"
 	"errors"
 	"os"
+	"os/signal"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -43,10 +47,14 @@ prints how many keys match. If neither is given, it does a dry run when standard
 and fails with exit code 2 otherwise. -o json prints {"deleted": …}, or {"keys": …} for a dry run.
 
 The deletion is not atomic. From cluster version 6, it runs as a job of the cluster, which slows down
-while other clients are active. Keys that are changed after the job has started survive. An interrupt
-or SIGTERM cancels it. If kvctl dies, loses the cluster or sees no progress within the timeout, the job
-continues; see kvctl job. --detach prints the ID of the job instead of waiting, or {"id": …} in JSON.
+while other clients are active. An interrupt, SIGTERM or SIGHUP cancels it. If kvctl dies, loses the
+cluster or sees no progress within the timeout, the job continues; see kvctl job. --detach prints the
+ID of the job instead of waiting, or {"id": …} in JSON.
 After a failover, the count may be too low, and the JSON then has "undercounted": true.
+
+Keys whose data is written after the job has started survive, unless you pass --include-changed.
+From cluster version 7, a new TTL alone does not spare a key, and the command warns of the keys that
+it has left. The JSON then has their number in "skipped".
 
 If no job can be started, kvctl deletes the keys itself, unless it has --detach or a rate limit.
 Keys written in the meantime then may or may not be deleted.
@@ -105,27 +113,49 @@ func (f *deleteRangeFlags) run(cmd *cobra.Command, env *cmdenv.Env, args []strin
 		return err
 	}
 	f.noYield = cmd.Flags().Changed("rate")
+	ctx, stop := interruptOnHangup(cmd.Context(), env)
+	defer stop()
 	switch {
 	case !f.yes:
-		return f.count(cmd.Context(), env, keys, args)
+		return f.count(ctx, env, keys, args)
 	case f.detach:
-		return f.startDetached(cmd.Context(), env, keys)
+		return f.startDetached(ctx, env, keys)
 	}
-	deleted, undercounted, err := f.deleteKeys(cmd.Context(), env, keys)
+	job, err := f.deleteKeys(ctx, env, keys)
 	if err != nil {
 		return err
 	}
-	if deleted == 0 && !undercounted {
+	if job.Deleted+job.GetSkipped() == 0 && !job.Undercounted {
 		keyspace.NotePattern(env.Out, f.Coding, args, everyKeyHint)
 	}
-	return output.Applied(printDeleted(env.Out, deleted, undercounted))
+	return output.Applied(printDeleted(env.Out, job))
 }
 
-func printDeleted(out *output.Printer, deleted uint64, undercounted bool) error {
-	if undercounted {
-		return out.Result(output.Object{{"deleted", deleted}, {"undercounted", true}}, strconv.FormatUint(deleted, 10))
+// interruptOnHangup treats a closed terminal like SIGTERM, unless kvctl runs under nohup.
+func interruptOnHangup(ctx context.Context, env *cmdenv.Env) (_ context.Context, stop func()) {
+	if env.Out.Stdout != os.Stdout || signal.Ignored(syscall.SIGHUP) { // only a process of its own gets signals
+		return ctx, func() {}
 	}
-	return printNumber(out, "deleted", deleted)
+	signal.Ignore(syscall.SIGPIPE) // a reader such as tee gets the signal too, and kvctl must still cancel
+	ctx, interrupt := context.WithCancelCause(ctx)
+	hangup, stop := signal.NotifyContext(ctx, syscall.SIGHUP)
+	context.AfterFunc(hangup, func() { interrupt(exit.ErrInterrupted) })
+	return ctx, stop
+}
+
+func printDeleted(out *output.Printer, job *adminv1.DeleteJob) error {
+	result := output.Object{{"deleted", job.Deleted}}
+	if job.GetSkipped() > 0 {
+		out.Note("warning: %s; kvctl delete-range --include-changed deletes such keys too", health.DeleteJobOf(job).Remainder())
+		result = append(result, output.Member{"skipped", job.GetSkipped()})
+	}
+	if job.Undercounted {
+		result = append(result, output.Member{"undercounted", true})
+	}
+	if len(result) == 1 {
+		return printNumber(out, "deleted", job.Deleted)
+	}
+	return out.Result(result, strconv.FormatUint(job.Deleted, 10))
 }
 
 func (f *deleteRangeFlags) count(ctx context.Context, env *cmdenv.Env, keys client.Keys, args []string) error {
@@ -146,21 +176,31 @@ func (f *deleteRangeFlags) count(ctx context.Context, env *cmdenv.Env, keys clie
 
 // jobFlags say how the cluster runs a range delete.
 type jobFlags struct {
-	detach, noYield bool
-	rate            uint64
+	detach, noYield, includeChanged bool
+	rate                            uint64
 }
 
 func (f *jobFlags) register(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.detach, "detach", false, "start the job, print its ID and exit")
+	cmd.Flags().BoolVar(&f.includeChanged, "include-changed", false, "also delete the keys that are written while the job runs, such as queues in use")
 	cmd.Flags().Uint64Var(&f.rate, "rate", 0, "delete up to this many `keys` per second instead of yielding to other clients; 0 for full speed")
 }
 
 func (f *jobFlags) start(ctx context.Context, j *jobClient, keys client.Keys) (*adminv1.DeleteJob, error) {
 	const idLength = 12
 	from, to := keys.Bounds()
-	return j.start(ctx, strings.ToLower(rand.Text()[:idLength]), &adminv1.DeleteJobSpec{
+	job, err := j.start(ctx, strings.ToLower(rand.Text()[:idLength]), &adminv1.DeleteJobSpec{
 		Database: j.env.Flags.Database.Number.String(), From: []byte(from), To: []byte(to), Rate: f.rate, NoYield: f.noYield,
+		IncludeChanged: f.includeChanged,
 	})
+	if err != nil || !f.includeChanged || job.Skipped != nil {
+		return job, err
+	}
+	// A node of release 0.6.0 has ignored the flag.
+	if _, err := callJob(context.WithoutCancel(ctx), j, admin.Conn.CancelDeleteJob, j.request(job.Id)); err != nil {
+		return nil, kverr.New(kverr.OutcomeUnknown, "delete job %s ignores --include-changed, and could not be canceled: %v", job.Id, err)
+	}
+	return nil, feature.DataVersions.Refusal(kverr.Conflict)
 }
 
 func (f *jobFlags) startDetached(ctx context.Context, env *cmdenv.Env, keys client.Keys) error {
@@ -178,15 +218,14 @@ func (f *jobFlags) startDetached(ctx context.Context, env *cmdenv.Env, keys clie
 
 // deleteKeys runs a job to its end. Deleting must remain possible without one, for example while the system
 // shard is down, so it otherwise uses the client library.
-func (f *jobFlags) deleteKeys(ctx context.Context, env *cmdenv.Env, keys client.Keys) (deleted uint64, undercounted bool, err error) {
-	err = withJobs(env, func(j *jobClient) error {
-		job, err := f.start(ctx, j, keys)
+func (f *jobFlags) deleteKeys(ctx context.Context, env *cmdenv.Env, keys client.Keys) (job *adminv1.DeleteJob, err error) {
+	err = withJobs(env, func(j *jobClient) (err error) {
+		job, err = f.start(ctx, j, keys)
 		switch {
 		case err == nil:
 			if job, err = j.await(ctx, job); err != nil && ctx.Err() != nil {
 				job, err = interruptJob(ctx, j, job)
 			}
-			deleted, undercounted = job.Deleted, job.Undercounted
 			return j.conclude(job, err)
 		case errors.Is(err, kverr.OutcomeUnknown) || errors.Is(err, kverr.Invalid) || ctx.Err() != nil || f.rate > 0:
 			return err
@@ -196,11 +235,12 @@ func (f *jobFlags) deleteKeys(ctx context.Context, env *cmdenv.Env, keys client.
 			if !errors.Is(refusal, kverr.Conflict) { // which is the usual answer of an older cluster
 				env.Out.Note("kvctl deletes the keys itself, because no job could be started: %v", refusal)
 			}
-			deleted, err = keyspace.DeleteRange(ctx, env.Out, c, keys)
+			job = new(adminv1.DeleteJob)
+			job.Deleted, err = keyspace.DeleteRange(ctx, env.Out, c, keys)
 			return err
 		})
 	})
-	return deleted, undercounted, err
+	return job, err
 }
 
 // interruptJob cancels a job after ctx has ended. Whoever has mistyped a prefix relies on that.

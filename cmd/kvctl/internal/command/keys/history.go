@@ -20,7 +20,7 @@ import (
 func historyCommand(env *cmdenv.Env) *cobra.Command {
 	var encoding output.Coding
 	var since string
-	var yes, dryRun bool
+	var yes, dryRun, force bool
 	cmd := &cobra.Command{
 		Use:   "history KEY",
 		Short: "List the retained changes of a key, or purge those of all keys",
@@ -37,6 +37,7 @@ With --since, exit code 14 means that the history does not reach back that far.
 kvctl history purge --yes deletes the past changes of all keys in all databases, and needs the
 operate permission. It waits until every node has done so durably, for 5 minutes or --timeout.
 Otherwise it names the missing nodes and exits with 5; they apply the purge when they return.
+It first waits for a continuous backup schedule to record the changes, and exits with 4 if that fails.
 Without --yes or --dry-run, "purge" is a key like any other.`,
 		Example: `  kvctl history config/main
   kvctl history config/main --since 2h -o json
@@ -47,7 +48,10 @@ Without --yes or --dry-run, "purge" is a key like any other.`,
 		Annotations: map[string]string{cmdline.Outputs: "table json ndjson raw"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if yes || dryRun {
-				return purgeHistory(env, cmd, args[0], dryRun)
+				return purgeHistory(env, cmd, args[0], dryRun, force)
+			}
+			if force {
+				return exit.Usagef("", "--force needs purge --yes")
 			}
 			if args[0] == purgeWord {
 				env.Out.Note("warning: this lists the key %q and purges nothing; to purge the history, add --dry-run or --yes", purgeWord)
@@ -79,6 +83,7 @@ Without --yes or --dry-run, "purge" is a key like any other.`,
 	encoding.Register(cmd)
 	cmd.Flags().StringVar(&since, "since", "", timeflag.SinceUsage)
 	cmd.Flags().BoolVar(&yes, "yes", false, "with purge: delete the history of all keys")
+	cmd.Flags().BoolVar(&force, "force", false, "with purge: accept a gap in the recording of the backup schedule; needs the grant permission")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with purge: only explain the effects")
 	return cmd
 }

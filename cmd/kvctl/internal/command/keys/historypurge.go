@@ -28,17 +28,18 @@ const (
 var (
 	purgeCosts = []string{
 		"Watches that keep up continue. Those that are behind or disconnected, and have missed a change, must read their keys again.",
-		"A backup recording that keeps up continues. One that is behind, is stopped, or crashes before its next segment has a gap until the next backup.",
+		"Unless it is forced, a purge waits for the backup recording of a schedule. Any other one that is behind or stopped has a gap until the next backup.",
 	}
 	purgeCopies = []string{
 		"backups, recorded changes and exports",
+		"standby clusters, until you repeat the purge on each",
 		"Raft logs, until later writes displace them, and tables, until kvctl node compact; no port reads these",
 		"stored replies, for a client that retries its own request",
 		"mirrors, client caches, disk images and the disks of removed nodes",
 	}
 )
 
-func purgeHistory(env *cmdenv.Env, cmd *cobra.Command, word string, dryRun bool) error {
+func purgeHistory(env *cmdenv.Env, cmd *cobra.Command, word string, dryRun, force bool) error {
 	if word != purgeWord || cmdline.Given(cmd, "since") || cmdline.Given(cmd, "database") {
 		return exit.Usagef("kvctl history purge --dry-run explains the effects", "a purge deletes the history of all keys, times and databases, and cannot be limited")
 	}
@@ -48,7 +49,7 @@ func purgeHistory(env *cmdenv.Env, cmd *cobra.Command, word string, dryRun bool)
 	if dryRun {
 		return printPurge(env.Out, "With --yes, this deletes all past changes of all keys in all databases. Current values stay.", output.Object{{"dry_run", true}}, nil)
 	}
-	purge, err := admin.Call(cmd.Context(), env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.PurgeHistory, &adminv1.PurgeHistoryRequest{})
+	purge, err := admin.Call(cmd.Context(), env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.PurgeHistory, &adminv1.PurgeHistoryRequest{Force: force})
 	if err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ unknown. An interrupt ends only the wait.`,
 				if err := j.conclude(job, err); err != nil {
 					return err
 				}
-				return printDeleted(env.Out, job.Deleted, job.Undercounted)
+				return printDeleted(env.Out, job)
 			})
 		},
 	}

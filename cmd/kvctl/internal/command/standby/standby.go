@@ -28,7 +28,7 @@ const stalledAfter = time.Minute
 // Command returns kvctl standby.
 func Command(env *cmdenv.Env) *cobra.Command {
 	return cmdline.Parent(&cobra.Command{Use: "standby", Short: "Keep a second cluster ready for disaster recovery, and fail over to it"},
-		followCommand(env), statusCommand(env), promoteCommand(env), demoteCommand(env))
+		followCommand(env), reloadCommand(env), statusCommand(env), promoteCommand(env), demoteCommand(env))
 }
 
 func followCommand(env *cmdenv.Env) *cobra.Command {
@@ -42,6 +42,7 @@ has ended. It takes over the primary's users and roles, and refuses clients unti
 
 LOCATION is s3://BUCKET/PATH, or the absolute path of a directory that all nodes share. The nodes take
 credentials from their own environment, and private keys from the file in RINGFORT_BACKUP_KEY_FILE.
+The command warns if the standby cannot make the conditional writes that decide a promotion.
 
 It needs the grant permission.`,
 		Example: `  kvctl standby follow --from s3://backups/shop --wait`,
@@ -49,20 +50,52 @@ It needs the grant permission.`,
 			if err := backup.CheckScheduleLocation(req.Location); err != nil {
 				return exit.Usagef("", "--from: %w", err)
 			}
-			s, err := change(cmd.Context(), env, admin.Conn.Follow, req)
-			if err == nil && wait {
-				s, err = awaitFollowing(cmd.Context(), env)
-			}
-			if err != nil {
-				return err
-			}
-			return env.Out.Result(s, s.String())
+			return startLoading(cmd.Context(), env, admin.Conn.Follow, req, wait)
 		},
 	}
 	cmd.Flags().StringVar(&req.Location, "from", "", "the primary's backup location: a directory or s3://BUCKET/PATH")
 	cmdline.RefuseEmpty(cmd.Flags(), "from", "specify a directory or s3://BUCKET/PATH")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the backup is loaded and the standby has caught up")
 	return cmd
+}
+
+func reloadCommand(env *cmdenv.Env) *cobra.Command {
+	req, wait, yes := new(adminv1.FollowRequest), false, false
+	cmd := &cobra.Command{
+		Use:   "reload --yes",
+		Short: "Replace the data of a standby with the newest backup",
+		Long: `Delete the data of a standby, load the newest backup, and follow the changes again. Use it after a gap
+in the recording or a repair of the standby, or with --from to follow another location.
+
+Nothing is deleted unless the backup is complete and its recording continues. The standby cannot be
+promoted until the backup is loaded. It needs the grant permission and cluster version 7.`,
+		Example: `  kvctl standby reload --yes --wait`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !yes {
+				return exit.Usagef("pass --yes to confirm", "a reload deletes the data of the standby, which cannot be promoted until it is loaded again")
+			}
+			if err := backup.CheckScheduleLocation(req.Location); err != nil && req.Location != "" {
+				return exit.Usagef("", "--from: %w", err)
+			}
+			return startLoading(cmd.Context(), env, admin.Conn.Reload, req, wait)
+		},
+	}
+	cmd.Flags().StringVar(&req.Location, "from", "", "the primary's backup location (default the current one)")
+	cmdline.RefuseEmpty(cmd.Flags(), "from", "omit --from to keep the location")
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the backup is loaded and the standby has caught up")
+	return cmd
+}
+
+func startLoading(ctx context.Context, env *cmdenv.Env, method admin.Method[*adminv1.FollowRequest, *adminv1.StandbyStatus], req *adminv1.FollowRequest, wait bool) error {
+	s, err := change(ctx, env, method, req)
+	if err == nil && wait {
+		s, err = awaitFollowing(ctx, env)
+	}
+	if err != nil {
+		return err
+	}
+	return show(env, s)
 }
 
 func awaitFollowing(ctx context.Context, env *cmdenv.Env) (*health.Standby, error) {
@@ -114,21 +147,26 @@ The exit code is 9 unless the cluster is a primary, or a standby that has caught
 }
 
 func promoteCommand(env *cmdenv.Env) *cobra.Command {
-	req := new(adminv1.PromoteRequest)
+	req, lossless := new(adminv1.PromoteRequest), false
 	cmd := &cobra.Command{
 		Use:   "promote",
 		Short: "Turn a standby into the primary",
 		Long: `Apply the rest of the recording, open the standby to clients, and print the time until which its data
-is complete. This cannot be undone. A notice in the backup location makes the old primary refuse clients.
+is complete. This cannot be undone. The old primary learns of it in the backup location, and then
+refuses clients.
 
-The promotion is refused if the primary is still seen to record, or if its recording cannot be read
-to the end. For a switch that loses nothing, first run kvctl standby demote on the primary.
+The promotion is refused if the primary shows there that it is running, or if its recording was ended
+or cannot be read to the end. A primary that cannot reach the location looks like a lost one.
+
+For a planned switch, run kvctl standby demote on the primary, and then pass --lossless. It changes
+nothing unless the standby has every write, and needs cluster version 7 at both sites.
 
 It needs the grant permission.`,
 		Example: `  kvctl standby promote
+  kvctl standby promote --lossless
   kvctl standby promote --rehearsal`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := change(cmd.Context(), env, admin.Conn.Promote, req)
+			s, err := promote(cmd.Context(), env, req, lossless)
 			if err != nil {
 				return err
 			}
@@ -138,10 +176,21 @@ It needs the grant permission.`,
 			return show(env, s)
 		},
 	}
+	cmd.Flags().BoolVar(&lossless, "lossless", false, "promote only if the standby has every write of a demoted primary")
 	cmd.Flags().BoolVar(&req.Rehearsal, "rehearsal", false, "leave the primary and its location alone; this cluster still stops following")
 	cmd.Flags().BoolVar(&req.Force, "force", false, "promote although the primary is running, or the recording cannot be read to its end")
 	cmd.Flags().BoolVar(&req.AllowInconsistent, "allow-inconsistent", false, "like --force, but even if the data may have partial transactions or lack keys")
 	return cmd
+}
+
+func promote(ctx context.Context, env *cmdenv.Env, req *adminv1.PromoteRequest, lossless bool) (*health.Standby, error) {
+	switch {
+	case !lossless:
+		return change(ctx, env, admin.Conn.Promote, req)
+	case req.Force || req.AllowInconsistent || req.Rehearsal:
+		return nil, exit.Usagef("", "--lossless cannot be combined with --force, --allow-inconsistent or --rehearsal")
+	}
+	return change(ctx, env, admin.Conn.PromoteLossless, new(adminv1.PromoteLosslessRequest))
 }
 
 func demoteCommand(env *cmdenv.Env) *cobra.Command {
@@ -151,7 +200,8 @@ func demoteCommand(env *cmdenv.Env) *cobra.Command {
 		Short: "Close the primary to clients for a planned switch",
 		Long: `Make the primary refuse all clients, and wait until its last write is in the backup location.
 Promoting the standby then loses nothing. Check kvctl standby status on the standby first, because
-no cluster serves clients until it is promoted, or until you cancel the demotion.
+no cluster serves clients until it is promoted, or until you cancel the demotion. The command is
+refused while a range delete is running, because the standby would not continue it.
 
 It needs the grant permission.`,
 		Example: `  kvctl standby demote
@@ -167,8 +217,7 @@ It needs the grant permission.`,
 			if req.Cancel {
 				return env.Out.Result(s, "the cluster is the primary, and serves clients")
 			}
-			return env.Out.Result(s, "the cluster refuses clients, and all its writes are recorded; now run kvctl standby promote on the standby, "+
-				"once kvctl standby status there says that it has every write")
+			return env.Out.Result(s, "the cluster refuses clients, and all its writes are recorded; now run kvctl standby promote --lossless on the standby")
 		},
 	}
 	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "serve clients again, unless the standby has been promoted")

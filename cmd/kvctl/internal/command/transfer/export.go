@@ -33,6 +33,7 @@ type exportFlags struct {
 	implied         bool
 	report, partial bool
 	consistent      bool
+	allowReplaced   bool
 	file            string
 }
 
@@ -90,6 +91,9 @@ warns about each shard that has no leader and whose replicas have not applied al
 					return err
 				}
 			}
+			if f.allowReplaced && !f.consistent {
+				return exit.Usagef("", "--allow-replaced needs --consistent")
+			}
 			keys, err := f.RangeFlags.Keys(cmd, f.Coding, args)
 			if err != nil {
 				return err
@@ -111,6 +115,7 @@ warns about each shard that has no leader and whose replicas have not applied al
 	cmdline.RefuseEmpty(cmd.Flags(), "file", "omit --file to write to standard output")
 	cmd.Flags().BoolVar(&f.Hex, "hex", false, "PREFIX, --from and --to are hexadecimal")
 	cmd.Flags().BoolVar(&f.Base64, "base64", false, "PREFIX, --from and --to are base64")
+	cmd.Flags().BoolVar(&f.allowReplaced, "allow-replaced", false, "with --consistent, export a cluster that its standby has replaced")
 	cmd.Flags().BoolVar(&f.consistent, "consistent", false, "export all shards as of one moment; needs the backup permission")
 	cmd.Flags().BoolVar(&f.partial, "partial", false, keyspace.PartialUsage)
 	cmd.Flags().Var(&f.database, "database", "export only this database `number`; the default is all, or 0 with PREFIX, --from or --to")

@@ -37,7 +37,7 @@ func (x *exporter) readCut(ctx context.Context, args []string) error {
 		signal.Ignore(syscall.SIGPIPE)
 	}
 	cluster := backups.NewCluster(x.env)
-	cluster.ForExport = true
+	cluster.ForExport, cluster.AllowReplaced = true, x.flags.allowReplaced
 	cut, err := cluster.Cut(ctx)
 	if err != nil {
 		return explainCut(ctx, err)

@@ -209,9 +209,9 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 		opts.Concurrency *= min(len(opts.Shards), scaledShards)
 	}
 	if f.yields {
-		busy, stop := pacing.Start(ctx, env.Cluster, env.Out, bar)
+		share, stop := pacing.Start(ctx, env.Cluster, env.Out, bar)
 		defer stop()
-		opts.Busy = busy
+		opts.Share = share
 	}
 	return load(ctx, env.Out, f, input, to, opts, bar)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/platform"
 )
 
@@ -61,4 +62,11 @@ func ExplainDamage(err error) error {
 	}
 	return &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup is damaged: %w", err),
 		Hint: "kvctl backup list shows other backups to choose with --id; " + hint}
+}
+
+// Warn prints warnings about a location.
+func Warn(out *output.Printer, warnings []string) {
+	for _, warning := range warnings {
+		out.Note("warning: %s", warning)
+	}
 }

@@ -21,9 +21,10 @@ const SnapshotWait = 70 * time.Second
 // Cluster implements backup.Cluster over the admin service of every node.
 type Cluster struct {
 	backup.Remote
-	env       *cmdenv.Env
-	conns     *admin.Pool
-	ForExport bool
+	env           *cmdenv.Env
+	conns         *admin.Pool
+	ForExport     bool
+	AllowReplaced bool
 }
 
 // NewCluster returns the cluster of env as the source of a backup or an export.
@@ -39,7 +40,7 @@ func NewCluster(env *cmdenv.Env) *Cluster {
 func (c *Cluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
 	member := c.env.Cluster.Member().Within(c.env.TimeoutOr(backup.CutTimeout))
 	for began, told := time.Now(), false; ; told = true {
-		cut, err := admin.Call(ctx, member, admin.Conn.CreateCut, &adminv1.CreateCutRequest{ForExport: c.ForExport})
+		cut, err := admin.Call(ctx, member, admin.Conn.CreateCut, &adminv1.CreateCutRequest{ForExport: c.ForExport, AllowReplaced: c.AllowReplaced})
 		if err == nil && cut.Access == nil {
 			cut.Access = c.accessOfOlderNodes(ctx)
 		}

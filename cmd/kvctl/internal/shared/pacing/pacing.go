@@ -1,6 +1,7 @@
 package pacing
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"sync"
@@ -33,10 +34,11 @@ func AsBulk() client.Option {
 }
 
 // Start polls the activity of clients until stop is called, and shows beside the bar whether the writes
-// yield. busy returns the last answer. Nodes of release 0.5 and earlier give none, and so count as idle.
-func Start(ctx context.Context, cluster *admin.Cluster, out *output.Printer, bar *output.Bar) (busy func() float64, stop func()) {
+// yield. share returns the last answer. Nodes of release 0.5 and earlier give none, and so count as idle.
+func Start(ctx context.Context, cluster *admin.Cluster, out *output.Printer, bar *output.Bar) (share func() float64, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var last atomic.Uint64
+	last.Store(math.Float64bits(1))
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		pool, endpoints := &admin.Pool{Cluster: cluster}, cluster.Target.Endpoints
@@ -47,7 +49,7 @@ func Start(ctx context.Context, cluster *admin.Cluster, out *output.Printer, bar
 				i++
 				continue
 			}
-			if bulk.Share(answer) < 1 {
+			if answer < 1 {
 				bar.Describe("yielding to clients (see --rate)")
 				if yielded++; yielded == noteAfter {
 					out.Note("writing more slowly because clients are using the cluster; --rate 0 runs at full speed")
@@ -61,7 +63,7 @@ func Start(ctx context.Context, cluster *admin.Cluster, out *output.Printer, bar
 	return func() float64 { return math.Float64frombits(last.Load()) }, func() { cancel(); polling.Wait() }
 }
 
-func ask(ctx context.Context, pool *admin.Pool, address string) (busy float64, err error) {
+func ask(ctx context.Context, pool *admin.Pool, address string) (share float64, err error) {
 	conn, err := pool.Get(address)
 	if err != nil {
 		return 0, err
@@ -69,5 +71,5 @@ func ask(ctx context.Context, pool *admin.Pool, address string) (busy float64, e
 	ctx, cancel := context.WithTimeout(ctx, admin.ProbeTimeout)
 	defer cancel()
 	answer, err := conn.ClientActivity(ctx, &adminv1.ClientActivityRequest{})
-	return answer.GetBusy(), err
+	return cmp.Or(answer.GetShare(), bulk.Share(answer.GetBusy())), err
 }

@@ -97,7 +97,7 @@ func summarize(out *output.Printer, source *Source, done restoreResult) any {
 	var until time.Time
 	back := source.wentBack(done.Txns)
 	if source.Past.At.Equal(backup.Latest) {
-		until = source.Past.Until.Add(-back)
+		until = source.Past.Fate.Limit(source.Past.Until.Add(-back))
 		out.Note("restored with all changes until %s", until.Format(time.RFC3339))
 	}
 	return struct {
@@ -117,6 +117,11 @@ func summarize(out *output.Printer, source *Source, done restoreResult) any {
 // restoreLive writes the selected keys into a cluster that may be in use. It deletes nothing and
 // does not mark the cluster, which would stop its backups.
 func restoreLive(ctx context.Context, env *cmdenv.Env, source *Source, only backup.Selection, f Flags) (done backup.Restored, err error) {
+	newest := source.Past.At.Equal(backup.Latest) || f.at == "" && f.ID == ""
+	if fate := source.Past.Fate; fate.Successor != "" && newest && only.Into == nil && mayBeCluster(ctx, env, fate.Successor) {
+		return done, &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("nothing was restored: %w", &backup.ReplacedError{Cluster: source.Past.ClusterID, Fate: fate}),
+			Hint: "use this cluster's own location; for the old data, name a time with --at or a backup with --id, or restore it with --into-prefix"}
+	}
 	if err := source.Verify(ctx, only, false); err != nil {
 		return done, err
 	}
@@ -129,6 +134,12 @@ func restoreLive(ctx context.Context, env *cmdenv.Env, source *Source, only back
 		return done, err
 	}
 	return WriteLive(ctx, env, source, only, f.ifAbsent, f.skipped)
+}
+
+// mayBeCluster reports false if env is known to lead to another cluster.
+func mayBeCluster(ctx context.Context, env *cmdenv.Env, id string) bool {
+	status, err := env.Cluster.Status(ctx)
+	return err != nil || status.ClusterID == id
 }
 
 // WriteLive is restoreLive for a source that has been verified and fits the size limits.
@@ -179,7 +190,7 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 	o.Progress, o.Rate = bar.Add, source.rate
 	stop := func() {}
 	if source.yields {
-		o.Busy, stop = pacing.Start(ctx, env.Cluster, env.Out, bar)
+		o.Share, stop = pacing.Start(ctx, env.Cluster, env.Out, bar)
 	}
 	done, err := source.Past.RestoreWith(ctx, source.storage, source.keys, to, o)
 	stop()

@@ -61,6 +61,7 @@ func OpenSource(ctx context.Context, env *cmdenv.Env, f SourceFlags) (_ *Source,
 		}
 	}
 	if f.at == "" {
+		s.Past.Fate = backup.FateOf(ctx, storage, m)
 		return s, nil
 	}
 	if strings.HasPrefix(f.at, "-") {
@@ -69,6 +70,9 @@ func OpenSource(ctx context.Context, env *cmdenv.Env, f SourceFlags) (_ *Source,
 		}
 	}
 	s.Past, err = backup.FindPast(ctx, storage, m, at)
+	if _, replaced := errors.AsType[*backup.ReplacedError](err); replaced {
+		return nil, &exit.Error{Code: exit.NotFound, Err: err, Hint: "use the location of that cluster, or an earlier time; --at latest reads the last state of the replaced one"}
+	}
 	if gap, is := errors.AsType[*backup.GapError](err); is && gap.Cause == nil {
 		hint := "kvctl backup list shows which times can be restored"
 		if gap.After.IsZero() { // an earlier time would lose writes that may be about to arrive
@@ -120,7 +124,7 @@ func (s *Source) time() time.Time {
 	case at.IsZero():
 		return s.Past.Time.UTC()
 	case at.Equal(backup.Latest):
-		return s.Past.Until.UTC()
+		return s.Past.Fate.Limit(s.Past.Until).UTC()
 	default:
 		return at.UTC()
 	}
@@ -154,6 +158,7 @@ const usualSpread = 2 * time.Minute
 
 // NoteOmittedChanges warns if the source leaves out recorded changes.
 func NoteOmittedChanges(ctx context.Context, out *output.Printer, s *Source) {
+	backups.Warn(out, s.Past.Fate.Warnings(s.Past.ClusterID))
 	if lead, since := s.Past.Lead(); lead > 0 {
 		out.Note("warning: a shard's versions were at least %s ahead of the time at which they were recorded, so its changes between "+
 			"%s and --at may be missing; --at latest restores all recorded changes", lead.Truncate(time.Second), since.UTC().Format(time.RFC3339))

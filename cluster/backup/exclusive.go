@@ -1,0 +1,62 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"path/filepath"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/ringfort/ringfort/internal/atomicfile"
+	"github.com/ringfort/ringfort/internal/clock"
+)
+
+// This file has the conditional writes of each kind of location (ADR 0102).
+
+// ExclusivePutter is a Storage with conditional writes.
+type ExclusivePutter interface {
+	// PutNew is Put, but fails with fs.ErrExist if the object exists. That may be the caller's own, because
+	// S3 and NFS clients repeat a request whose response is lost.
+	PutNew(ctx context.Context, name string, data []byte) error
+}
+
+// PutNew makes a conditional write, or fails with errors.ErrUnsupported.
+func PutNew(ctx context.Context, to Storage, name string, data []byte) error {
+	if putter, capable := to.(ExclusivePutter); capable {
+		return putter.PutNew(ctx, name, data)
+	}
+	return errors.ErrUnsupported
+}
+
+// PutNew implements ExclusivePutter. It creates no directory.
+func (d Dir) PutNew(_ context.Context, name string, data []byte) error {
+	return atomicfile.WriteNew(filepath.Join(string(d), filepath.FromSlash(name)), data, 0o600)
+}
+
+// PutNew implements ExclusivePutter.
+func (s *S3) PutNew(ctx context.Context, name string, data []byte) error {
+	const conflictTries, conflictPause = 5, 50 * time.Millisecond
+	for try := 1; ; try++ {
+		err := s.put(ctx, name, data, aws.String("*"))
+		response, answered := errors.AsType[*smithyhttp.ResponseError](err)
+		if !answered {
+			return s.explain(err)
+		}
+		switch response.HTTPStatusCode() {
+		case http.StatusPreconditionFailed:
+			return fmt.Errorf("%s: %w", name, fs.ErrExist)
+		case http.StatusNotImplemented, http.StatusBadRequest:
+			return fmt.Errorf("%w: %w", errors.ErrUnsupported, s.explain(err))
+		case http.StatusConflict: // a concurrent write is undecided
+			if try < conflictTries && clock.Sleep(ctx, conflictPause) == nil {
+				continue
+			}
+		}
+		return s.explain(err)
+	}
+}

@@ -1,0 +1,51 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+)
+
+// This file has the notice of a promotion. Restores, clusters of version 6 and locations without
+// conditional writes go by it.
+
+const noticePrefix = "replaced-"
+
+// NoticeName returns the name of the object which says that a cluster has been replaced.
+func NoticeName(cluster string) string { return noticePrefix + cluster }
+
+type notice struct {
+	Successor string    `json:"successor"`
+	Time      time.Time `json:"time,omitzero"` // release 0.6.0 does not write it
+}
+
+// Announce tells a cluster, through its location, that another one has replaced it at some time.
+func Announce(ctx context.Context, location Storage, cluster, successor string, at time.Time) error {
+	if err := requireBackups(ctx, location); err != nil {
+		return err
+	}
+	data, err := json.Marshal(notice{successor, at.UTC()})
+	if err != nil {
+		return err
+	}
+	return location.Put(ctx, NoticeName(cluster), data)
+}
+
+func readNotice(ctx context.Context, location Storage, cluster string) (n notice, _ error) {
+	data, err := location.Get(ctx, NoticeName(cluster))
+	if err == nil && (json.Unmarshal(data, &n) != nil || !isClusterID(n.Successor)) {
+		return notice{}, &DamagedError{NoticeName(cluster), "does not name a cluster"}
+	}
+	return n, err
+}
+
+func isClusterID(id string) bool { return id != "" && len(id) <= 64 }
+
+// requireBackups keeps an empty mount point, which no other site sees, from passing for the location.
+func requireBackups(ctx context.Context, location Storage) error {
+	ids, err := IDs(ctx, location)
+	if err == nil && len(ids) == 0 {
+		return ErrNone
+	}
+	return err
+}

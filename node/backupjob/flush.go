@@ -1,0 +1,56 @@
+package backupjob
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	flushAttempt = 5 * time.Second
+	flushRetry   = 200 * time.Millisecond
+)
+
+// Flush returns when a continuous schedule, if there is one, has stored every write that was acknowledged
+// before the call. It retries until ctx ends. The node must lead the system shard.
+func (j *Job) Flush(ctx context.Context) error {
+	for {
+		entry, err := j.read(ctx)
+		if err != nil || !entry.GetSchedule().GetContinuous() {
+			return err
+		}
+		failure := entry.GetProgress().GetFailures()[taskChanges]
+		if runner := shardmap.NodeID(entry.GetRunner()); runner != "" {
+			_, err = call(ctx, j, runner, flushAttempt, peerv1.BackupJobsClient.FlushChanges, nil)
+			if err == nil || errors.Is(err, kverr.Format) && failure == "" { // release 0.6.0 cannot be asked
+				return nil
+			}
+		}
+		if clock.Sleep(ctx, flushRetry) != nil {
+			return kverr.New(kverr.Unavailable, "%s", cmp.Or(failure, "the recording is behind, or waits for the location or a shard"))
+		}
+	}
+}
+
+// FlushChanges implements peerv1.BackupJobsServer.
+func (s peerService) FlushChanges(ctx context.Context, req *peerv1.BackupJobRequest) (*peerv1.FlushChangesResponse, error) {
+	if err := s.admit(req); err != nil {
+		return nil, err
+	}
+	stored := make(chan struct{})
+	for requests := s.j.flushes; ; requests = nil {
+		select {
+		case requests <- stored:
+		case <-stored:
+			return new(peerv1.FlushChangesResponse), nil
+		case <-ctx.Done():
+			return nil, kverr.New(kverr.Unavailable, "this node has not recorded the changes in time")
+		}
+	}
+}

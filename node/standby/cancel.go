@@ -1,0 +1,113 @@
+package standby
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file makes a demoted or replaced cluster the primary again.
+
+func (t *task) cancelDemotion(ctx context.Context, force bool) error {
+	switch {
+	case t.site.Role == shardmap.Primary:
+		_ = t.withArbiter(ctx, 0, t.compete) // an unreachable location stops no primary
+		return t.checkNoSuccessor()
+	case t.site.Role == shardmap.Replaced && !force:
+		return t.checkNoSuccessor()
+	case t.site.Role == shardmap.Replaced:
+		if err := t.takeBack(ctx); err != nil {
+			return err
+		}
+	}
+	t.site.Successor = ""
+	if err := t.setRole(ctx, shardmap.Resuming); err != nil {
+		return err
+	}
+	if err := t.defend(ctx); t.site.Successor != "" { // the second attempt reports any other failure
+		return err
+	}
+	// A standby that cannot compete goes by the recording. After the whole wait, it no longer trusts the demotion.
+	if err := t.awaitRecording(ctx); err != nil && (!force || !errors.Is(err, errNotRecorded)) {
+		return err
+	}
+	if err := t.defend(ctx); err != nil && (!force || t.site.Successor != "") {
+		return err
+	}
+	return t.resume(ctx)
+}
+
+// withArbiter makes a brief use of one of the watched locations, if the cluster has that many.
+func (t *task) withArbiter(ctx context.Context, i int, use func(context.Context, *backup.Arbiter) error) error {
+	locations := backupjob.WatchedLocations(t.o.Backups.Held())
+	if i >= len(locations) {
+		return errNotRecorded
+	}
+	storage, err := t.o.Location(locations[i])
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	defer cancel()
+	return use(ctx, &backup.Arbiter{Location: storage, Cluster: t.o.Map().ClusterID()})
+}
+
+// defend fails unless the location that has recorded the demotion lets this cluster resume (SB5).
+func (t *task) defend(ctx context.Context) error {
+	err := t.withArbiter(ctx, 0, t.compete)
+	return cmp.Or(t.checkNoSuccessor(), err) // also if the role could not be stored
+}
+
+func (t *task) compete(ctx context.Context, a *backup.Arbiter) error {
+	var resumed uint64
+	if t.competes() && t.site.Role == shardmap.Resuming {
+		resumed = t.site.Epoch
+	}
+	s, err := a.Defend(ctx, resumed)
+	if backup.IsLimitation(err) {
+		s, err = a.Read(ctx)
+	}
+	if s.Successor == "" {
+		return err
+	}
+	return errors.Join(t.ensureNotice(ctx, a, s), t.yield(ctx, s.Successor))
+}
+
+// takeBack gives up the successor, provided that an operator has deleted its notice.
+func (t *task) takeBack(ctx context.Context) error {
+	for i := range backupjob.MaxWatched {
+		err := t.withArbiter(ctx, i, func(ctx context.Context, a *backup.Arbiter) error {
+			switch s, _ := a.Read(ctx); { // the command is forced, so it needs no reachable location
+			case s.Announced:
+				return t.checkNoSuccessor()
+			case s.Successor != "":
+				return a.Claim(ctx, s.Decision, backup.Decision{Primary: a.Cluster}, false)
+			}
+			return nil
+		})
+		if err != nil && !errors.Is(err, errNotRecorded) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *task) checkNoSuccessor() error {
+	if t.site.Successor == "" {
+		return nil
+	}
+	return conflict("cluster %s has replaced this one; to give up that cluster and its writes, stop it, delete %s from the backup location, and add --force",
+		t.site.Successor, backup.NoticeName(t.o.Map().ClusterID()))
+}
+
+func (t *task) resume(ctx context.Context) error {
+	if err := t.shards.switchAll(ctx, state.SiteSwitch{Mode: state.Serving, Epoch: t.site.Epoch}); err != nil {
+		return err
+	}
+	return t.setRole(ctx, shardmap.Primary)
+}

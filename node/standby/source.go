@@ -1,0 +1,74 @@
+package standby
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/feature"
+)
+
+// This file has a standby's checks of the cluster that it follows, and of its location.
+
+const (
+	lookEvery  = 30 * time.Second
+	probeEvery = 10 * time.Minute
+)
+
+func (j *Job) competes() bool { return feature.Arbitration.EnabledAt(j.o.Map().Level()) }
+
+// withSource makes a brief use of the location.
+func (t *task) withSource(ctx context.Context, use func(context.Context, *backup.Arbiter) error) error {
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	defer cancel()
+	from, _, err := t.o.OpenSource(t.Location)
+	if err != nil {
+		return err
+	}
+	return use(ctx, &backup.Arbiter{Location: from, Cluster: t.site.Source})
+}
+
+func (t *task) standing(ctx context.Context) (s backup.Standing, err error) {
+	err = t.withSource(ctx, func(ctx context.Context, a *backup.Arbiter) (err error) {
+		s, err = a.Read(ctx)
+		return err
+	})
+	return s, err
+}
+
+// probe updates t.Limitation, unless the location is unreachable.
+func (t *task) probe(ctx context.Context) error {
+	if !t.competes() {
+		return nil
+	}
+	return t.withSource(ctx, func(ctx context.Context, a *backup.Arbiter) error {
+		limitation, err := a.Probe(ctx, t.o.Map().ClusterID())
+		if err == nil {
+			t.Limitation, t.probedAt = limitation, time.Now()
+		}
+		return err
+	})
+}
+
+// checkSource fails if a standby was promoted, after which the source would only seem idle. It ignores an
+// outage, which reading the changes reports.
+func (t *task) checkSource(ctx context.Context) error {
+	if time.Since(t.lookedAt) < lookEvery && t.Cursor.Fate().Successor == "" {
+		return nil
+	}
+	switch s, _ := t.standing(ctx); s.Successor {
+	case "":
+	case t.o.Map().ClusterID():
+		return conflict("a promotion of this cluster has replaced the primary, but was interrupted: repeat kvctl standby promote")
+	default:
+		return conflict("cluster %s has replaced the primary: run kvctl standby reload --from with that cluster's location", s.Successor)
+	}
+	t.lookedAt = time.Now()
+	if t.Limitation != "" || time.Since(t.probedAt) >= probeEvery {
+		_ = t.probe(ctx) // the next look repeats it, and the next advance stores its result
+	}
+	return nil
+}
+
+// errEnded is a reason against a promotion, because the silence of that primary means nothing.
+var errEnded = conflict("the primary has removed or moved its continuous backup schedule, and may still be serving")

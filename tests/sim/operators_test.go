@@ -1,0 +1,420 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/tests/sites"
+)
+
+// Operators issue commands at random on both sites, while the location fails for either. Each success must
+// be true, and both sites may serve only in the cases that docs/operate/disaster-recovery.md lists.
+func TestSB7_OperatorsAtRandom(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		o := &operators{T: t, rng: rand.New(rand.NewPCG(seed, 0))}
+		o.east, o.west = o.newSite("east", 2*seed, []int{1, 1, 3}[seed%3]), o.newSite("west", 2*seed+1, 1)
+		writing, stop := context.WithCancel(t.Context())
+		var writer sync.WaitGroup
+		writer.Go(func() { o.write(writing) })
+		defer writer.Wait()
+		defer stop()
+		o.setSchedule(o.east)
+		o.insist("follow", func() bool {
+			_, err := operate(o.west, adminv1.NewStandbyClient, adminv1.StandbyClient.Follow, &adminv1.FollowRequest{Location: "/east"})
+			return err == nil
+		})
+		o.awaitStandby()
+		for step := 0; step < 12; step++ {
+			o.act()
+			o.checkOnePrimary()
+			if o.promoted {
+				step += 2
+			}
+		}
+		o.finish()
+	})
+}
+
+// operators is one such scenario. East is the first primary.
+type operators struct {
+	*testing.T
+	rng        *rand.Rand
+	location   nodetest.Bucket
+	east, west *operatedSite
+
+	acknowledged sync.Map // the time of each write to east, by key
+	valueBytes   atomic.Int64
+
+	scheduled, promoted bool
+	mayHaveGap          bool // an operator has removed changes that the standby may need
+	restores            int  // odd while one is unfinished
+}
+
+type operatedSite struct {
+	*nodetest.Cluster
+	o     *operators
+	name  string
+	mount *sites.Mount
+}
+
+func (o *operators) must(err error) {
+	if o.Helper(); err != nil {
+		o.Fatal(err)
+	}
+}
+
+func (o *operators) insist(what string, try func() bool) {
+	for began := time.Now(); !try(); time.Sleep(2 * time.Second) {
+		if time.Since(began) > 3*time.Minute {
+			o.Fatalf("%s keeps failing", what)
+		}
+	}
+}
+
+func (o *operators) newSite(name string, seed uint64, nodes int) *operatedSite {
+	mount := &sites.Mount{Location: &o.location, Delay: between(o.rng, time.Millisecond, 40*time.Millisecond), CacheMissing: time.Duration(o.rng.IntN(2)) * time.Minute}
+	env := backupjob.Environment{Open: func(string) (backup.Storage, error) { return mount, nil }}
+	cluster := nodetest.Start(o.T, nodetest.Options{Seed: seed, Nodes: nodes, Shards: 2, Backups: func(int) backupjob.Environment { return env }})
+	return &operatedSite{cluster, o, name, mount}
+}
+
+// operate makes one call to the leader of the system shard.
+func operate[C, Q, R any](s *operatedSite, service func(grpc.ClientConnInterface) C, method func(C, context.Context, Q, ...grpc.CallOption) (R, error), req Q) (R, error) {
+	ctx, cancel := context.WithTimeout(s.o.Context(), 3*time.Minute)
+	defer cancel()
+	s.o.must(s.AwaitLeaders(ctx))
+	conn := s.Conn(s.Leader(shardmap.SystemShard).Index)
+	defer conn.Close()
+	resp, err := method(service(conn), ctx, req)
+	s.o.Logf("%s %s: %T{%v}: %v", time.Now().Format(time.TimeOnly), s.name, req, req, err)
+	return resp, err
+}
+
+func (s *operatedSite) use(ctx context.Context, do func(*client.Client) error) error {
+	kv, err := client.Open(ctx, s.Servers[0].Address(), client.WithDialer(s.Dial), client.WithClock(clock.NewVirtual()))
+	if err != nil {
+		return err
+	}
+	defer kv.Close()
+	return do(kv)
+}
+
+func (s *operatedSite) put(key string) error {
+	return s.use(s.o.Context(), func(kv *client.Client) error {
+		_, err := kv.Put(s.o.Context(), key, nil)
+		return err
+	})
+}
+
+func (s *operatedSite) serves() bool { return s.put("probe") == nil }
+
+func (s *operatedSite) shardMap() *shardmap.Map {
+	s.o.must(s.AwaitLeaders(s.o.Context()))
+	return s.Leader(shardmap.SystemShard).Node().Map()
+}
+
+// write alternates between the shards of east. Only one gets large values, so it falls behind in a backlog.
+func (o *operators) write(ctx context.Context) {
+	tags := []string{o.east.KeyOf(2), o.east.KeyOf(3)}
+	err := o.east.use(ctx, func(kv *client.Client) error {
+		for n := 0; clock.Sleep(ctx, 200*time.Millisecond) == nil; n++ {
+			key := fmt.Sprintf("{%s}%d", tags[n%2], n)
+			if _, err := kv.Put(ctx, key, make([]byte, o.valueBytes.Load()*int64(n%2))); err == nil {
+				o.acknowledged.Store(key, time.Now())
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		o.Error(err)
+	}
+}
+
+func (o *operators) act() {
+	usual, other := o.east, o.west
+	if o.rng.IntN(6) == 0 {
+		usual, other = other, usual
+	}
+	actions := []func(){
+		func() { o.setOutage(o.east, !o.east.mount.Down.Load()) },
+		func() { o.setOutage(o.west, !o.west.mount.Down.Load()) },
+		func() { o.setOutage(o.east, false); o.setOutage(o.west, false) },
+		func() { o.leaveBacklog(); o.promote(o.west, "") },
+		func() { o.restart(usual) },
+		func() { o.promote(other, "") },
+		func() { o.promote(other, []string{"lossless", "lossless", "force"}[o.rng.IntN(3)]) },
+		func() { o.demote(usual) },
+		func() { o.cancel(usual, o.rng.IntN(3) == 0) },
+		o.race,
+		func() { o.purge(usual) },
+		o.purgeInAnOutage,
+		o.restore,
+		func() { o.deleteRange(usual) },
+		o.prune,
+		func() { o.removeSchedule(usual) },
+		func() { o.setSchedule(usual) },
+	}
+	actions[o.rng.IntN(len(actions))]()
+	time.Sleep(between(o.rng, 0, 3*time.Second))
+}
+
+func (o *operators) setOutage(s *operatedSite, down bool) {
+	o.Logf("%s %s: location down: %t", time.Now().Format(time.TimeOnly), s.name, down)
+	s.mount.SegmentsLeft.Store(0)
+	s.mount.Down.Store(down)
+}
+
+// leaveBacklog ends the recording while it is catching up.
+func (o *operators) leaveBacklog() {
+	o.setOutage(o.east, true)
+	o.valueBytes.Store(300 << 10)
+	time.Sleep(16 * time.Second)
+	o.valueBytes.Store(0)
+	o.setOutage(o.east, false)
+	o.east.mount.SegmentsLeft.Store(1 + o.rng.Int64N(2))
+	for began := time.Now(); !o.east.mount.Down.Load() && time.Since(began) < 20*time.Second; {
+		time.Sleep(time.Second)
+	}
+	o.setOutage(o.east, true)
+}
+
+func (o *operators) restart(s *operatedSite) {
+	o.Logf("%s: restart", s.name)
+	for _, server := range s.Servers {
+		server.Crash(50, o.rng)
+	}
+	nodetest.StartNodes(o.T, s.Servers...)
+	o.must(s.AwaitLeaders(o.Context()))
+}
+
+func (o *operators) setSchedule(s *operatedSite) {
+	schedule := &adminv1.BackupSchedule{Location: "/east", EveryUs: 60e6, KeepUs: 3600e6, Continuous: true, ChangesEveryUs: []int64{1e6, 1e6, 5e6}[o.rng.IntN(3)]}
+	_, err := operate(s, adminv1.NewBackupsClient, adminv1.BackupsClient.SetBackupSchedule, &adminv1.SetBackupScheduleRequest{Schedule: schedule})
+	if o.scheduled = o.scheduled || err == nil; err == nil && s == o.west {
+		o.Fatal("west records into the location of east")
+	}
+}
+
+func (o *operators) removeSchedule(s *operatedSite) {
+	if _, err := operate(s, adminv1.NewBackupsClient, adminv1.BackupsClient.RemoveBackupSchedule, &adminv1.RemoveBackupScheduleRequest{}); err == nil && s == o.east {
+		o.scheduled = false
+	}
+}
+
+func (o *operators) purge(s *operatedSite) {
+	_, err := operate(s, adminv1.NewHistoryClient, adminv1.HistoryClient.PurgeHistory, &adminv1.PurgeHistoryRequest{})
+	o.mayHaveGap = o.mayHaveGap || err == nil && s == o.east && !o.scheduled
+}
+
+func (o *operators) purgeInAnOutage() {
+	o.setOutage(o.east, true)
+	lasting := between(o.rng, 4*time.Second, 20*time.Second)
+	together(func() { time.Sleep(3 * time.Second); o.purge(o.east) }, func() { time.Sleep(lasting); o.setOutage(o.east, false) })
+}
+
+func (o *operators) prune() {
+	removed, err := backup.Expire(o.Context(), &o.location, o.east.shardMap().ClusterID(), 10*time.Second, time.Now(), true)
+	o.Logf("pruned %d backups: %v", removed, err)
+	o.mayHaveGap = o.mayHaveGap || removed > 0
+}
+
+// restore begins or completes a restore of two keys into east, with the calls of kvctl.
+func (o *operators) restore() {
+	mark := func(done bool) {
+		_, err := operate(o.east, adminv1.NewAdminClient, adminv1.AdminClient.MarkRestore, &adminv1.MarkRestoreRequest{Backup: "b", Done: done})
+		o.must(err)
+	}
+	if o.promoted || !o.east.serves() {
+		return
+	}
+	mark(false)
+	o.must(o.east.put(fmt.Sprint("{restored}", o.restores)))
+	if o.restores++; o.restores%2 == 0 {
+		mark(true)
+	}
+}
+
+func (o *operators) deleteRange(s *operatedSite) {
+	for i := range 8 {
+		if s.put(fmt.Sprint("old/", i)) != nil {
+			break
+		}
+	}
+	spec := &adminv1.DeleteJobSpec{Database: "0", From: []byte("old/"), To: []byte("old0"), Rate: 1}
+	_, err := operate(s, adminv1.NewDeleteJobsClient, adminv1.DeleteJobsClient.StartDeleteJob, &adminv1.StartDeleteJobRequest{Id: fmt.Sprint(o.rng.Int()), Spec: spec})
+	if err == nil && s == o.west && !o.promoted {
+		o.Fatal("a standby runs a delete job")
+	}
+}
+
+func (o *operators) demote(s *operatedSite) bool {
+	if _, err := operate(s, adminv1.NewStandbyClient, adminv1.StandbyClient.Demote, &adminv1.DemoteRequest{}); err != nil {
+		return false
+	}
+	jobs, err := operate(s, adminv1.NewDeleteJobsClient, adminv1.DeleteJobsClient.ListDeleteJobs, &adminv1.ListDeleteJobsRequest{})
+	o.must(err)
+	for _, job := range jobs.Jobs {
+		if job.State != adminv1.DeleteJobState_DELETE_JOB_STATE_DONE {
+			o.Fatalf("the demotion has left a range half deleted: %v", job)
+		}
+	}
+	if s.serves() {
+		o.Fatal("a demoted cluster serves")
+	}
+	return true
+}
+
+func (o *operators) cancel(s *operatedSite, force bool) bool {
+	if _, err := operate(s, adminv1.NewStandbyClient, adminv1.StandbyClient.Demote, &adminv1.DemoteRequest{Cancel: true, Force: force}); err != nil {
+		return false
+	}
+	if time.Sleep(100 * time.Millisecond); !s.serves() { // the other nodes get the map meanwhile
+		o.Fatal("the cluster does not serve after a cancellation")
+	}
+	return true
+}
+
+func (o *operators) race() {
+	if o.promoted || o.east.mount.Down.Load() || o.west.mount.Down.Load() || !o.demote(o.east) {
+		return
+	}
+	kind, delay := []string{"", "lossless"}[o.rng.IntN(2)], between(o.rng, 0, 400*time.Millisecond)
+	var canceled bool
+	together(func() { o.promote(o.west, kind) }, func() { time.Sleep(delay); canceled = o.cancel(o.east, false) })
+	if canceled && o.promoted || !canceled && !o.promoted && o.scheduled {
+		o.Fatalf("canceled: %t, promoted: %t", canceled, o.promoted)
+	}
+}
+
+func (o *operators) promote(s *operatedSite, kind string) {
+	running := !o.east.mount.Down.Load() && o.east.serves()
+	var status *adminv1.StandbyStatus
+	var err error
+	if kind == "lossless" {
+		status, err = operate(s, adminv1.NewStandbyClient, adminv1.StandbyClient.PromoteLossless, &adminv1.PromoteLosslessRequest{})
+	} else {
+		status, err = operate(s, adminv1.NewStandbyClient, adminv1.StandbyClient.Promote, &adminv1.PromoteRequest{Force: kind == "force"})
+	}
+	switch result := health.StandbyOf(status); {
+	case err != nil:
+		if !o.promoted && o.west.serves() {
+			o.Fatal("the standby serves after a failed promotion")
+		}
+	case s == o.east:
+		o.Fatal("a primary was promoted")
+	case kind == "lossless" && !result.Final:
+		o.Fatalf("a lossless promotion reports: %v", result)
+	case !o.promoted:
+		o.promoted = true
+		if running && kind != "force" {
+			o.Error("a running primary that reaches the location was replaced without force")
+		}
+		if !result.Final && kind != "force" && len(result.Caveats) == 0 {
+			o.Error("a promotion that may have lost writes gives no warning")
+		}
+		o.checkData(result)
+	}
+}
+
+func (o *operators) checkData(result *health.Standby) {
+	has := make(map[string]bool)
+	o.must(o.west.use(o.Context(), func(kv *client.Client) (errs error) {
+		for item, err := range kv.Scan(o.Context(), client.All(), client.KeysOnly()) {
+			has[item.Key], errs = true, errors.Join(errs, err)
+		}
+		return errs
+	}))
+	firstLost, lastKept := backup.Latest, time.Time{}
+	for key, at := range o.acknowledged.Range {
+		if at := at.(time.Time); has[key.(string)] && at.After(lastKept) {
+			lastKept = at
+		} else if !has[key.(string)] && at.Before(firstLost) {
+			firstLost = at
+		}
+	}
+	if result.Final && firstLost.Before(backup.Latest) || !firstLost.After(result.CompleteUntil) {
+		o.Errorf("a write of %v is lost, but: %v", firstLost, result)
+	}
+	if apart := lastKept.Sub(firstLost); apart > time.Second {
+		o.Errorf("the shards are %v apart", apart)
+	}
+	for n := 0; n < o.restores; n += 2 {
+		if has[fmt.Sprint("{restored}", n)] && !has[fmt.Sprint("{restored}", n+1)] && o.west.shardMap().Restoring() == "" {
+			o.Error("half a restore has become a healthy cluster")
+		}
+	}
+}
+
+// checkOnePrimary allows a second one only while the news of the promotion cannot pass through the location.
+func (o *operators) checkOnePrimary() {
+	if !o.promoted {
+		return
+	}
+	time.Sleep(5 * time.Second)
+	_, unannounced := o.location.Get(o.Context(), backup.NoticeName(o.east.shardMap().ClusterID()))
+	excused := o.east.mount.Down.Load() || unannounced != nil && o.west.mount.Down.Load()
+	if !excused && o.east.serves() {
+		o.Fatal("both sites serve")
+	}
+	if !o.west.serves() {
+		o.Fatal("the new primary does not serve")
+	}
+}
+
+func (o *operators) awaitStandby() {
+	began := time.Now()
+	sites.AwaitRole(o, o.west.Cluster, "the standby to catch up", func(s *health.Standby) bool {
+		if s.State == "stopped" && o.mayHaveGap && time.Since(began) > 20*time.Second {
+			_, err := operate(o.west, adminv1.NewStandbyClient, adminv1.StandbyClient.Reload, &adminv1.FollowRequest{})
+			o.mayHaveGap = err != nil
+		}
+		return s.State == "following" && s.CompleteUntil.After(began)
+	})
+}
+
+// finish ends the outages, switches sites unless that has happened, and examines what is left of east.
+func (o *operators) finish() {
+	o.setOutage(o.east, false)
+	o.setOutage(o.west, false)
+	if !o.promoted {
+		if !o.cancel(o.east, !o.scheduled) {
+			o.Fatal("east cannot serve again")
+		}
+		if o.restores%2 == 1 {
+			o.restore()
+		}
+		o.setSchedule(o.east)
+		o.awaitStandby()
+		o.insist("demote", func() bool { return o.demote(o.east) })
+		if o.promote(o.west, "lossless"); !o.promoted {
+			o.Fatal("the planned switch has failed")
+		}
+	}
+	o.checkOnePrimary()
+	afterward := time.Now()
+	time.Sleep(20 * time.Second)
+	newest, err := backup.Find(o.Context(), &o.location, "")
+	o.must(err)
+	if _, err := backup.FindPast(o.Context(), &o.location, newest, afterward); err == nil {
+		o.Error("the location of east restores a time after the promotion")
+	}
+	if _, err := operate(o.east, adminv1.NewAdminClient, adminv1.AdminClient.CreateCut, &adminv1.CreateCutRequest{}); err == nil {
+		o.Error("the replaced cluster is backed up")
+	}
+}
