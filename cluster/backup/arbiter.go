@@ -29,8 +29,8 @@ type Decision struct {
 	Challenger string `json:"challenger,omitempty"`
 	// Resumed is the recorded cluster's site epoch at its last cancellation. Earlier demotions are void.
 	Resumed uint64 `json:"resumed,omitempty"`
-	// Lossless says that the primary was promoted with every write of the recorded cluster.
-	Lossless bool `json:"lossless,omitempty"`
+	// Final is the last version of the recorded cluster, if the primary was promoted with every write.
+	Final *uint64 `json:"final,omitempty"`
 }
 
 // Standing is what a location says about the role of a recorded cluster.
@@ -64,7 +64,7 @@ func (a *Arbiter) prefix() string { return decisionPrefix + a.Cluster + "-" }
 
 func (a *Arbiter) nameOf(epoch uint64) string { return fmt.Sprintf("%s%06d", a.prefix(), epoch) }
 
-// Read returns the current standing.
+// Read returns the current standing. It may name a successor together with an error.
 func (a *Arbiter) Read(ctx context.Context) (s Standing, _ error) {
 	names, err := NamesAfter(ctx, a.Location, "", noticePrefix)
 	if err != nil {
@@ -76,16 +76,12 @@ func (a *Arbiter) Read(ctx context.Context) (s Standing, _ error) {
 			newest = max(newest, epoch)
 		}
 	}
-	if s.Decision, err = a.load(ctx, newest); err != nil {
-		return s, err
-	}
 	s.Announced = slices.Contains(names, NoticeName(a.Cluster))
-	if s.Primary != a.Cluster {
+	if s.Decision, err = a.load(ctx, newest); err == nil && s.Primary != a.Cluster {
 		s.Successor = s.Primary
-	} else if s.Announced {
-		var n notice
-		n, err = readNotice(ctx, a.Location, a.Cluster)
-		s.Successor = n.Successor
+	} else if s.Announced { // also if the decision is damaged
+		n, unread := readNotice(ctx, a.Location, a.Cluster)
+		s.Successor, err = n.Successor, cmp.Or(err, unread)
 	}
 	return s, err
 }
@@ -112,7 +108,7 @@ func (a *Arbiter) load(ctx context.Context, epoch uint64) (Decision, error) {
 // propose competes for the epoch after seen, and returns its winner.
 func (a *Arbiter) propose(ctx context.Context, seen, next Decision) (Decision, error) {
 	if seen.Epoch == 0 {
-		if err := requireBackups(ctx, a.Location); err != nil {
+		if err := RequireBackups(ctx, a.Location); err != nil {
 			return seen, err
 		}
 	}
@@ -171,7 +167,7 @@ func (a *Arbiter) Defend(ctx context.Context, resumed uint64) (Standing, error) 
 func (a *Arbiter) Probe(ctx context.Context, standby string) (limitation string, _ error) {
 	name, text := decisionPrefix+"probe-"+standby, []byte("A standby has tested conditional writes with this file, which can be deleted.\n")
 	_, err := a.Read(ctx)
-	err = cmp.Or(err, requireBackups(ctx, a.Location))
+	err = cmp.Or(err, RequireBackups(ctx, a.Location))
 	for try := 0; try < 2 && err == nil; try++ {
 		err = PutNew(ctx, a.Location, name, text)
 	}

@@ -7,9 +7,11 @@ import (
 	"io/fs"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/ringfort/ringfort/internal/atomicfile"
@@ -38,6 +40,8 @@ func (d Dir) PutNew(_ context.Context, name string, data []byte) error {
 	return atomicfile.WriteNew(filepath.Join(string(d), filepath.FromSlash(name)), data, 0o600)
 }
 
+var refusalsOfAHeader = []string{"NotImplemented", "InvalidArgument", "InvalidRequest"}
+
 // PutNew implements ExclusivePutter.
 func (s *S3) PutNew(ctx context.Context, name string, data []byte) error {
 	const conflictTries, conflictPause = 5, 50 * time.Millisecond
@@ -50,7 +54,12 @@ func (s *S3) PutNew(ctx context.Context, name string, data []byte) error {
 		switch response.HTTPStatusCode() {
 		case http.StatusPreconditionFailed:
 			return fmt.Errorf("%s: %w", name, fs.ErrExist)
-		case http.StatusNotImplemented, http.StatusBadRequest:
+		case http.StatusBadRequest: // some stores refuse the header with this, but it is also for timeouts
+			if answer, is := errors.AsType[smithy.APIError](err); !is || !slices.Contains(refusalsOfAHeader, answer.ErrorCode()) {
+				break
+			}
+			fallthrough
+		case http.StatusNotImplemented:
 			return fmt.Errorf("%w: %w", errors.ErrUnsupported, s.explain(err))
 		case http.StatusConflict: // a concurrent write is undecided
 			if try < conflictTries && clock.Sleep(ctx, conflictPause) == nil {

@@ -33,6 +33,8 @@ const (
 	finishWithin = 10 * time.Second
 	// tryAgain is the pause after a failure that will pass.
 	tryAgain = 5 * time.Second
+	// markBusyEvery is how often a recording that fills segments looks for a mark, whatever its interval.
+	markBusyEvery = 5 * time.Second
 	// recheckAfter is how long the frequent segments of a schedule rely on a check of the location.
 	recheckAfter = 30 * time.Second
 )
@@ -270,9 +272,12 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 			if d.err != nil {
 				return f.interrupted(ctx, d.err)
 			}
+			previous := f.previous
 			if err := f.take(ctx, d.Changes); err != nil {
 				return err
 			}
+			// A standby applies a full segment only after the next mark, which a long interval would delay.
+			due = due || f.o.Site != nil && f.previous != previous && f.o.Now().Sub(f.until) > markBusyEvery
 		case m := <-marks:
 			if looking = false; m.err == nil {
 				if !began.within(m.at) { // the mark has arrived before the shard's refusal

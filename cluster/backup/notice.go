@@ -21,7 +21,7 @@ type notice struct {
 
 // Announce tells a cluster, through its location, that another one has replaced it at some time.
 func Announce(ctx context.Context, location Storage, cluster, successor string, at time.Time) error {
-	if err := requireBackups(ctx, location); err != nil {
+	if err := RequireBackups(ctx, location); err != nil {
 		return err
 	}
 	data, err := json.Marshal(notice{successor, at.UTC()})
@@ -41,8 +41,8 @@ func readNotice(ctx context.Context, location Storage, cluster string) (n notice
 
 func isClusterID(id string) bool { return id != "" && len(id) <= 64 }
 
-// requireBackups keeps an empty mount point, which no other site sees, from passing for the location.
-func requireBackups(ctx context.Context, location Storage) error {
+// RequireBackups keeps an empty mount point, which no other site sees, from passing for the location.
+func RequireBackups(ctx context.Context, location Storage) error {
 	ids, err := IDs(ctx, location)
 	if err == nil && len(ids) == 0 {
 		return ErrNone

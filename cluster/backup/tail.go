@@ -385,10 +385,15 @@ func (t *Tail) Changes(ctx context.Context, from *Cursor, a *Advance, apply func
 	return nil
 }
 
+// Covers reports whether the state has every write of a backup.
+func (c *Cursor) Covers(m *Manifest) bool {
+	return m.ClusterID == c.Cluster && m.Timeline <= c.Timeline && m.position().within(c.Applied)
+}
+
 // NewerBackup returns the ID of the newest backup if that has writes beyond a cursor, and otherwise "".
 func (c *Cursor) NewerBackup(ctx context.Context, from Storage) (string, error) {
 	earlier, err := findPrecedent(ctx, from, c.Cluster, Latest)
-	if m := earlier.newest; m != nil && (m.Timeline > c.Timeline || !m.position().within(c.Applied)) {
+	if m := earlier.newest; m != nil && !c.Covers(m) {
 		return m.ID, nil
 	}
 	return "", err

@@ -20,17 +20,19 @@ const (
 // Flush returns when a continuous schedule, if there is one, has stored every write that was acknowledged
 // before the call. It retries until ctx ends. The node must lead the system shard.
 func (j *Job) Flush(ctx context.Context) error {
-	for {
+	for timeout := flushAttempt; ; {
 		entry, err := j.read(ctx)
 		if err != nil || !entry.GetSchedule().GetContinuous() {
 			return err
 		}
 		failure := entry.GetProgress().GetFailures()[taskChanges]
 		if runner := shardmap.NodeID(entry.GetRunner()); runner != "" {
-			_, err = call(ctx, j, runner, flushAttempt, peerv1.BackupJobsClient.FlushChanges, nil)
+			began := time.Now()
+			_, err = call(ctx, j, runner, timeout, peerv1.BackupJobsClient.FlushChanges, nil)
 			if err == nil || errors.Is(err, kverr.Format) && failure == "" { // release 0.6.0 cannot be asked
 				return nil
 			}
+			timeout += 2 * time.Since(began) // a segment may take longer than one attempt
 		}
 		if clock.Sleep(ctx, flushRetry) != nil {
 			return kverr.New(kverr.Unavailable, "%s", cmp.Or(failure, "the recording is behind, or waits for the location or a shard"))

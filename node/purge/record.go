@@ -97,7 +97,7 @@ func (s Service) awaitRecording(ctx context.Context, force bool) error {
 		return err
 	}
 	return kverr.New(kverr.Conflict, "the history was not purged, because the backup schedule has not recorded all changes (%v): see kvctl backup schedule show and retry; "+
-		"kvctl history purge --yes --force leaves a gap, after which each standby must be reloaded", err)
+		"to accept a gap, after which each standby must be reloaded, remove the schedule first or pass --force to kvctl history purge", err)
 }
 
 // LeaderVersions implements adminv1.HistoryServer.

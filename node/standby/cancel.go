@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -16,7 +19,7 @@ import (
 func (t *task) cancelDemotion(ctx context.Context, force bool) error {
 	switch {
 	case t.site.Role == shardmap.Primary:
-		_ = t.withArbiter(ctx, 0, t.compete) // an unreachable location stops no primary
+		_, _ = t.defend(ctx) // an unreachable location stops no primary
 		return t.checkNoSuccessor()
 	case t.site.Role == shardmap.Replaced && !force:
 		return t.checkNoSuccessor()
@@ -29,14 +32,27 @@ func (t *task) cancelDemotion(ctx context.Context, force bool) error {
 	if err := t.setRole(ctx, shardmap.Resuming); err != nil {
 		return err
 	}
-	if err := t.defend(ctx); t.site.Successor != "" { // the second attempt reports any other failure
+	began := time.Now()
+	if _, err := t.defend(ctx); t.site.Successor != "" { // the second attempt reports any other failure
 		return err
 	}
 	// A standby that cannot compete goes by the recording. After the whole wait, it no longer trusts the demotion.
 	if err := t.awaitRecording(ctx); err != nil && (!force || !errors.Is(err, errNotRecorded)) {
 		return err
 	}
-	if err := t.defend(ctx); err != nil && (!force || t.site.Successor != "") {
+	return t.finishCancellation(ctx, began, force)
+}
+
+// finishCancellation reopens a cluster that has been resuming since began, unless it has a successor.
+func (t *task) finishCancellation(ctx context.Context, began time.Time, force bool) error {
+	voided, err := t.defend(ctx)
+	if !voided && t.site.Successor == "" && (err == nil || force) { // a standby could still win with the demotion
+		if err := clock.Sleep(ctx, time.Until(began.Add(t.trustTime()))); err != nil {
+			return err
+		}
+		_, err = t.defend(ctx)
+	}
+	if err != nil && (!force || t.site.Successor != "") {
 		return err
 	}
 	return t.resume(ctx)
@@ -57,25 +73,27 @@ func (t *task) withArbiter(ctx context.Context, i int, use func(context.Context,
 	return use(ctx, &backup.Arbiter{Location: storage, Cluster: t.o.Map().ClusterID()})
 }
 
-// defend fails unless the location that has recorded the demotion lets this cluster resume (SB5).
-func (t *task) defend(ctx context.Context) error {
-	err := t.withArbiter(ctx, 0, t.compete)
-	return cmp.Or(t.checkNoSuccessor(), err) // also if the role could not be stored
-}
-
-func (t *task) compete(ctx context.Context, a *backup.Arbiter) error {
+// defend fails unless the location that has recorded the demotion shows no successor (SB5). voided says that
+// no standby can claim an epoch for that demotion.
+func (t *task) defend(ctx context.Context) (voided bool, err error) {
 	var resumed uint64
 	if t.competes() && t.site.Role == shardmap.Resuming {
 		resumed = t.site.Epoch
 	}
-	s, err := a.Defend(ctx, resumed)
-	if backup.IsLimitation(err) {
-		s, err = a.Read(ctx)
+	err = t.withArbiter(ctx, 0, func(ctx context.Context, a *backup.Arbiter) error {
+		s, err := a.Defend(ctx, resumed)
+		if voided = err == nil || errors.Is(err, errors.ErrUnsupported); backup.IsLimitation(err) {
+			s, err = a.Read(ctx)
+		}
+		if s.Successor == "" {
+			return cmp.Or(err, backup.RequireBackups(ctx, a.Location))
+		}
+		return errors.Join(t.ensureNotice(ctx, a, s), t.yield(ctx, s.Successor))
+	})
+	if err != nil {
+		err = kverr.New(kverr.Unavailable, "the cluster refuses clients, because the location cannot confirm that it has no successor: %s", summary(err))
 	}
-	if s.Successor == "" {
-		return err
-	}
-	return errors.Join(t.ensureNotice(ctx, a, s), t.yield(ctx, s.Successor))
+	return voided && err == nil, cmp.Or(t.checkNoSuccessor(), err) // also if the role could not be stored
 }
 
 // takeBack gives up the successor, provided that an operator has deleted its notice.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // This file is how a promotion competes with the primary and with other standbys (ADR 0102).
@@ -29,13 +30,15 @@ func (p *promotion) demoted() bool { return p.Cursor.Final() && p.Cursor.Site.Ep
 
 // hasEveryWrite also allows for a forced cancellation, which the location may not show (SB5).
 func (p *promotion) hasEveryWrite() bool {
+	recent := p.demoted() && !p.behind(p.now())
 	switch {
 	case p.outcome.Inconsistent:
 		return false
 	case p.hasWon():
-		return p.seen.Lossless
+		unchanged := p.seen.Final != nil && *p.seen.Final == p.Cursor.Newest()
+		return unchanged && (recent || p.Cursor.Fate().Successor != "")
 	}
-	return p.seen.Successor == "" && p.demoted() && !p.behind(p.now())
+	return p.seen.Successor == "" && recent
 }
 
 // hasWon reports whether an interrupted attempt has already replaced the primary.
@@ -76,13 +79,16 @@ func (p *promotion) challenge(ctx context.Context) (stopped bool, err error) {
 // replacePrimary tells the location. It returns whether the promotion is still known to lose nothing.
 func (p *promotion) replacePrimary(ctx context.Context, final, overrule bool) (bool, error) {
 	err := p.claim(ctx, final, overrule)
-	if _, lost := errors.AsType[*backup.LostError](err); lost && p.force {
+	switch _, lost := errors.AsType[*backup.LostError](err); {
+	case err == nil:
+	case lost && p.force:
 		return false, conflict("the standby was not promoted, because another command came first: %v", p.explainLoss(err))
-	}
-	if err != nil {
-		if err := p.object(p.explainLoss(err)); err != nil {
-			return false, err
-		}
+	case lost:
+		return false, p.object(p.explainLoss(err))
+	case p.force:
+		p.outcome.Warnings = append(p.outcome.Warnings, summary(p.explainLoss(err)))
+	default:
+		return false, kverr.New(kverr.OutcomeUnknown, "the promotion may have replaced the primary, so repeat the command: %s", summary(p.explainLoss(err)))
 	}
 	decided := err == nil && p.arbitrated() && p.Cursor.Site.Competes
 	p.outcome.Announced = p.writeNotice(ctx, p.now()) == nil // or it is repeated later
@@ -100,16 +106,20 @@ func (p *promotion) claim(ctx context.Context, lossless, overrule bool) error {
 	if !p.arbitrated() || p.hasWon() {
 		return nil
 	}
+	claim := backup.Decision{Primary: p.o.Map().ClusterID()}
+	if lossless && p.Cursor.Site.Competes {
+		claim.Final = new(p.Cursor.Newest())
+	}
 	p.lookedAt = time.Time{} // the status must tell if this attempt wins and then fails
 	return p.withSource(ctx, func(ctx context.Context, a *backup.Arbiter) error {
-		return a.Claim(ctx, p.seen.Decision, backup.Decision{Primary: p.o.Map().ClusterID(), Lossless: lossless && p.Cursor.Site.Competes}, overrule)
+		return a.Claim(ctx, p.seen.Decision, claim, overrule)
 	})
 }
 
 func (p *promotion) explainLoss(err error) error {
 	switch lost, is := errors.AsType[*backup.LostError](err); {
 	case !is:
-		return fmt.Errorf("the location has not confirmed a write, so repeat the command: %w", err)
+		return fmt.Errorf("the location has not confirmed a write: %w", err)
 	case lost.Winner.Primary != p.site.Source:
 		return errSucceeded(lost.Winner.Primary)
 	}

@@ -71,9 +71,7 @@ func (t *task) settleRole(ctx context.Context) (err error) {
 	case found.Epoch == t.site.Epoch && found.Successor != t.site.Successor:
 		err = t.yield(ctx, found.Successor)
 	case t.site.Role == shardmap.Resuming && t.roleIsRecorded():
-		if err = t.defend(ctx); err == nil {
-			return t.resume(ctx)
-		}
+		err = t.finishCancellation(ctx, time.Now(), false)
 	}
 	return errors.Join(err, t.seal(ctx), t.reconcile(ctx))
 }
@@ -116,9 +114,14 @@ func (t *task) roleIsRecorded() bool {
 	return t.o.Backups.Held().GetProgress().GetSiteEpoch() >= t.site.Epoch
 }
 
-func (t *task) awaitRecording(ctx context.Context) error {
+// trustTime exceeds the time for which a standby trusts a demotion that is no longer recorded.
+func (t *task) trustTime() time.Duration {
 	every := cmp.Or(time.Duration(t.o.Backups.Held().GetSchedule().GetChangesEveryUs())*time.Microsecond, time.Minute)
-	for until := time.Now().Add(maxLag(every) + answerTime); time.Now().Before(until); {
+	return maxLag(every) + answerTime
+}
+
+func (t *task) awaitRecording(ctx context.Context) error {
+	for until := time.Now().Add(t.trustTime()); time.Now().Before(until); {
 		if _, err := t.o.Controller.Lead(); err != nil {
 			return err
 		}

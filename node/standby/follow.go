@@ -53,22 +53,23 @@ func (t *task) applyRest(ctx context.Context) error {
 	if t.Location == "" {
 		return errProgressLost
 	}
-	for progressed := time.Now(); ; {
-		last, err := t.Cursor.Last, t.ping(ctx)
+	var failingSince time.Time
+	for timeout := noticeTimeout; ; timeout = lostAfter {
+		last, err := t.Cursor.Last, t.ping(ctx, timeout)
 		if err == nil {
 			err = t.catchUp(ctx, true)
 		}
-		if t.Cursor.Last != last {
-			progressed = time.Now()
+		if failingSince.IsZero() || t.Cursor.Last != last {
+			failingSince = time.Now()
 		}
-		if _, reading := errors.AsType[sourceError](err); !reading || time.Since(progressed) >= noticeTimeout || clock.Sleep(ctx, pollEvery) != nil {
+		if _, reading := errors.AsType[sourceError](err); !reading || time.Since(failingSince) >= noticeTimeout || clock.Sleep(ctx, pollEvery) != nil {
 			return err
 		}
 	}
 }
 
-func (t *task) ping(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, lostAfter)
+func (t *task) ping(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := t.openTail()
 	if err == nil {

@@ -69,20 +69,21 @@ func (p *promotion) decide(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	final := reachable && p.hasEveryWrite()
 	if p.lossless {
-		if err := p.checkLossless(); err != nil {
+		if err := p.checkLossless(final); err != nil {
 			return p.object(err)
 		}
 	}
-	overrule := p.force || p.hasWon() || p.hasEveryWrite()
+	overrule := p.force || p.hasWon() || final
 	if !overrule && !p.outcome.Rehearsal {
 		if overrule, err = p.challenge(ctx); err != nil {
 			return cmp.Or(p.interruption(ctx, err), p.object(err))
 		}
+		final = p.hasEveryWrite()
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), retryFor)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*retryFor)
 	defer cancel()
-	final := reachable && p.hasEveryWrite()
 	if reachable && !p.outcome.Rehearsal {
 		if final, err = p.replacePrimary(ctx, final, overrule); err != nil {
 			return err
@@ -110,10 +111,11 @@ func (p *promotion) examine(ctx context.Context) (reachable bool, err error) {
 		}
 	}
 	if p.Location != "" && !errors.Is(objection, errUnreachable) {
-		if p.seen, err = p.standing(ctx); err == nil && !p.outcome.Rehearsal {
+		p.seen, err = p.standing(ctx)
+		if reachable = err == nil; reachable && !p.outcome.Rehearsal {
 			err = p.probe(ctx)
 		}
-		reachable, objection = err == nil, cmp.Or(objection, err)
+		objection = cmp.Or(objection, err)
 	}
 	if objection != nil {
 		p.Cursor.Site.Final = false // the unread segments may cancel the demotion
@@ -166,16 +168,16 @@ func (t *task) interruption(ctx context.Context, failure error) error {
 	return nil
 }
 
-func (p *promotion) checkLossless() error {
+func (p *promotion) checkLossless(final bool) error {
 	switch {
 	case p.Limitation != "":
 		return fmt.Errorf("a lossless promotion cannot be guaranteed, because %s", p.Limitation)
-	case p.hasEveryWrite() && !p.Cursor.Site.Competes:
+	case final && !p.Cursor.Site.Competes:
 		return errors.New("a lossless promotion needs cluster version 7 on the primary too: finish its upgrade, or omit --lossless")
-	case p.hasEveryWrite():
+	case final:
 		return nil
 	case p.hasWon():
-		return errors.New("an interrupted promotion without --lossless has already replaced the primary: repeat that command")
+		return errors.New("an interrupted promotion has already replaced the primary, but cannot be confirmed as lossless: omit --lossless to complete it")
 	case p.demoted():
 		return errors.New("the demotion is too old to be trusted: check that the primary is running and recording, and that the clocks of both sites agree")
 	}

@@ -19,7 +19,7 @@ func (j *Job) competes() bool { return feature.Arbitration.EnabledAt(j.o.Map().L
 
 // withSource makes a brief use of the location.
 func (t *task) withSource(ctx context.Context, use func(context.Context, *backup.Arbiter) error) error {
-	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lostAfter)
 	defer cancel()
 	from, _, err := t.o.OpenSource(t.Location)
 	if err != nil {

@@ -57,6 +57,9 @@ func (j *Job) Reload(ctx context.Context, req *adminv1.FollowRequest) (*adminv1.
 		if err := cmp.Or(feature.Arbitration.Require(j.o.Map().Level()), backup.CheckScheduleLocation(location)); err != nil {
 			return err
 		}
+		if err := t.checkReloadHelps(ctx, location); err != nil {
+			return err
+		}
 		lastRound := max(t.Cleared+1, t.Round, uint64(t.now().UnixMicro()))
 		if t.Pending != nil {
 			lastRound = max(lastRound, t.PendingRound+uint64(len(t.Pending.Segments)))
@@ -64,6 +67,24 @@ func (j *Job) Reload(ctx context.Context, req *adminv1.FollowRequest) (*adminv1.
 		t.progress, t.tail = progress{Cleared: lastRound + 1, stored: t.stored}, nil
 		t.loadedSlots.Store(0)
 		return t.start(ctx, location)
+	})
+}
+
+// checkReloadHelps keeps the data if the newest backup would only lead to the same gap or damaged file.
+func (t *task) checkReloadHelps(ctx context.Context, location string) error {
+	if t.Round == 0 || strings.TrimRight(t.Location, "/") != strings.TrimRight(location, "/") {
+		return nil
+	}
+	_, obstacle := t.next(ctx, true)
+	if obstacle == nil {
+		return nil
+	}
+	return t.withSource(ctx, func(ctx context.Context, a *backup.Arbiter) error {
+		newest, err := backup.Find(ctx, a.Location, "")
+		if err != nil || t.Cursor.Covers(newest) {
+			return conflict("the standby was not reloaded, because no backup follows the cause of its stop: %s; create one, or wait for the schedule", summary(cmp.Or(err, obstacle)))
+		}
+		return nil
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -16,8 +17,14 @@ import (
 
 // finishPromotion carries out the stored decision. Clients are admitted last.
 func (t *task) finishPromotion(ctx context.Context) error {
+	announced := t.Promotion.Announced
 	if err := t.announce(ctx); err != nil {
 		t.o.Logger.Warn("could not tell the old primary that it has been replaced; retrying in the background", "error", err)
+	}
+	if !announced && t.Promotion.Announced && !t.Cursor.Final() { // as in replacePrimary
+		if err := clock.Sleep(ctx, answerTime); err != nil {
+			return err
+		}
 	}
 	floor := t.Cursor.Newest() + 1
 	if !t.Cursor.Final() { // a margin would shorten TTLs, because clients take a version for a time (SB4)
@@ -57,7 +64,9 @@ func (t *task) announce(ctx context.Context) error {
 	if t.Promotion == nil || t.Promotion.Rehearsal || t.Promotion.Announced {
 		return nil
 	}
-	if err := t.writeNotice(ctx, time.UnixMicro(t.Promotion.UnixUs)); err != nil {
+	brief, cancel := context.WithTimeout(ctx, noticeTimeout) // the location may be lost, and clients wait
+	defer cancel()
+	if err := t.writeNotice(brief, time.UnixMicro(t.Promotion.UnixUs)); err != nil {
 		return err
 	}
 	t.Promotion.Announced = true

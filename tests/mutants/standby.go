@@ -89,7 +89,7 @@ var standby = []Mutant{
 	{
 		Name:  "standby-drops-its-backlog",
 		Bug:   "One failed request makes a forced promotion skip changes that it could read (SB1).",
-		Edits: []Edit{{File: "node/standby/follow.go", Old: "time.Since(progressed) >= noticeTimeout", New: "time.Since(progressed) >= 0"}},
+		Edits: []Edit{{File: "node/standby/follow.go", Old: "time.Since(failingSince) >= noticeTimeout", New: "time.Since(failingSince) >= 0"}},
 		Suite: []string{"standby"},
 	},
 	{

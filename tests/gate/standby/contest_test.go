@@ -101,21 +101,26 @@ func TestSB7_APromotionLosesToACancellation(t *testing.T) {
 	}
 }
 
+// interruptPromotion restarts the standby between its claim and its notice.
+func (p *pair) interruptPromotion() {
+	claimed, ended := make(chan struct{}), make(chan error, 1)
+	p.b.once("replaced-", true, func() { close(claimed); time.Sleep(time.Minute) })
+	conn := p.b.Conn(0)
+	defer conn.Close()
+	go func() {
+		ended <- errorOf(adminv1.NewStandbyClient(conn).Promote(p.Context(), &adminv1.PromoteRequest{}))
+	}()
+	<-claimed
+	p.b.Servers[0].Crash(0, nodetest.Rand(1))
+	p.wantError(<-ended, "")
+	nodetest.StartNodes(p.T, p.b.Servers...)
+}
+
 func TestSB7_APromotionThatCrashesAfterItsClaimIsRepeated(t *testing.T) {
 	inPair(t, func(p *pair) {
 		p.connect()
 		p.must(p.demote(&adminv1.DemoteRequest{}))
-		claimed, ended := make(chan struct{}), make(chan error, 1)
-		p.b.once("replaced-", true, func() { close(claimed); time.Sleep(time.Minute) })
-		conn := p.b.Conn(0)
-		defer conn.Close()
-		go func() {
-			ended <- errorOf(adminv1.NewStandbyClient(conn).Promote(p.Context(), &adminv1.PromoteRequest{}))
-		}()
-		<-claimed
-		p.b.Servers[0].Crash(0, nodetest.Rand(1))
-		p.wantError(<-ended, "")
-		nodetest.StartNodes(p.T, p.b.Servers...)
+		p.interruptPromotion()
 		p.a.await("replaced")
 		p.wantError(p.demote(&adminv1.DemoteRequest{Cancel: true, Force: true}), "has replaced this one")
 		p.wantError(errors.New(p.b.await("stopped").Problems[0].What), "was interrupted")
@@ -160,6 +165,44 @@ func TestSB1_AForcedPromotionReadsASlowBacklog(t *testing.T) {
 		})
 		if s, err := p.promote(&adminv1.PromoteRequest{Force: true}); err != nil || !p.b.has("k") {
 			p.Fatalf("without the backlog: %v, %v", s, err)
+		}
+	})
+}
+
+// The claim is stored, but the standby does not learn of it. The primary is then reopened by force.
+func TestSB5_AnOldClaimIsNotLossless(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.must(p.a.redis("SET k v"))
+		p.connect()
+		p.must(p.demote(&adminv1.DemoteRequest{}))
+		p.a.mount.Down.Store(true)
+		p.interruptPromotion()
+		p.must(errors.Join(p.demote(&adminv1.DemoteRequest{Cancel: true, Force: true}), p.a.redis("SET late v")))
+		p.wantError(errorOf(p.promoteLossless()), "cannot be confirmed")
+	})
+}
+
+func TestSB7_ADamagedDecisionHidesNoNotice(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.connect()
+		p.must(p.location.Put(p.Context(), "role-"+p.a.Servers[0].Node().Map().ClusterID()+"-000001", nil))
+		p.wantError(errorOf(p.promote(&adminv1.PromoteRequest{})), "does not name a cluster")
+		p.must(errorOf(p.promote(&adminv1.PromoteRequest{Force: true})))
+		p.wantError(p.a.redis("SET k v"), "has been replaced")
+	})
+}
+
+// The recording works, so only the age of the demotion keeps a standby that has read it from winning.
+func TestSB5_ACancellationWithoutAnEpochOutlastsTheDemotion(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.connect()
+		p.must(p.demote(&adminv1.DemoteRequest{}))
+		sites.AwaitRole(p, p.b.Cluster, "the demotion", func(s *health.Standby) bool { return s.Final })
+		p.b.mount.Down.Store(true)
+		p.a.hanging.Store(new("role-"))
+		p.must(p.demote(&adminv1.DemoteRequest{Cancel: true, Force: true}))
+		if s := p.b.await("stopped"); s.Final {
+			p.Errorf("the primary serves, but: %v", s)
 		}
 	})
 }

@@ -251,6 +251,7 @@ func TestSB2_DamageStopsTheStandbyWhole(t *testing.T) {
 				p.switchAndCompare()
 				return
 			}
+			p.wantError(p.b.reload(), "was not reloaded")
 			p.wantError(errorOf(p.promote(&adminv1.PromoteRequest{})), name)
 			if p.must(errorOf(p.promote(&adminv1.PromoteRequest{Force: true}))); !p.b.has("before") || p.b.has("after") {
 				p.Errorf("the standby has not stopped before %s", name)

@@ -120,8 +120,6 @@ func TestMeasureClientsBesideBackgroundWork(t *testing.T) {
 			harness.Check(t, command.Cmd.Process.Signal(os.Interrupt))
 			if result := command.Wait(); result.Code != 130 {
 				t.Errorf("some work has not lasted for the whole measurement: %v", result)
-			} else {
-				t.Log(result.Stderr)
 			}
 		}
 	}

@@ -217,7 +217,8 @@ It needs the grant permission.`,
 			if req.Cancel {
 				return env.Out.Result(s, "the cluster is the primary, and serves clients")
 			}
-			return env.Out.Result(s, "the cluster refuses clients, and all its writes are recorded; now run kvctl standby promote --lossless on the standby")
+			return env.Out.Result(s, "the cluster refuses clients, and all its writes are recorded; now run kvctl standby promote on the standby, "+
+				"with --lossless from cluster version 7 on")
 		},
 	}
 	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "serve clients again, unless the standby has been promoted")
