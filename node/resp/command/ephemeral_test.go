@@ -13,10 +13,11 @@ func TestAViewKeepsTheOwnerOfAKeyThatItDoesNotReplace(t *testing.T) {
 		run  func(*View)
 		want []expiry // of the writes
 	}{
-		"APPEND":      {func(v *View) { v.update(key, value) }, []expiry{keep}},
-		"SET KEEPTTL": {func(v *View) { v.do(keep.put(key, value)) }, []expiry{keep}},
-		"EXPIRE":      {func(v *View) { v.do(after.change(key)) }, []expiry{keep, after}},
-		"SET, APPEND": {func(v *View) { v.do(expiry{}.put(key, value)); v.update(key, value) }, []expiry{{}}},
+		"APPEND":         {func(v *View) { v.update(key, value) }, []expiry{keep}},
+		"SET KEEPTTL":    {func(v *View) { v.do(keep.put(key, value)) }, []expiry{keep}},
+		"EXPIRE":         {func(v *View) { v.do(after.change(key)) }, []expiry{after}},
+		"APPEND, EXPIRE": {func(v *View) { v.update(key, value); v.do(after.change(key)) }, []expiry{keep, after}},
+		"SET, APPEND":    {func(v *View) { v.do(expiry{}.put(key, value)); v.update(key, value) }, []expiry{{}}},
 	} {
 		v := NewView(&Env{}, [][]byte{key}, []*kvv1.Answer{{Found: true, Version: 1, ShardVersion: 1, ShardTimeUs: 1, Ephemeral: true}}, Source{})
 		tc.run(v)

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"slices"
-
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/feature"
@@ -59,14 +57,14 @@ func (v *View) SeparateSteps(level int) {
 }
 
 // endStep checks and records what a plan has written to its keys. Its leaves begin at first.
-func (v *View) endStep(p *Plan, keys []savedEntry, first int) {
+func (v *View) endStep(keys []savedEntry, first int) {
 	j := &v.journal
 	for _, saved := range keys {
 		e := saved.at
 		if !e.pending {
 			continue
 		}
-		e.pending, e.onlyTTL = false, slices.ContainsFunc(p.Ops, changesTTL)
+		e.pending = false
 		if e.isString() && len(e.value) > v.env.MaxValueBytes() { // the shard would refuse all other steps too
 			v.Abort(v.env.errTooLong())
 		}
@@ -83,9 +81,4 @@ func (v *View) endStep(p *Plan, keys []savedEntry, first int) {
 	if 0 < first && first < len(j.leaves) {
 		j.leaves[first].NewVersion = true
 	}
-}
-
-// changesTTL reports whether an operation is that of a command such as EXPIRE or GETEX, which keeps the value.
-func changesTTL(op *kvv1.Operation) bool {
-	return op.Kind == kindExpire || slices.ContainsFunc(op.Txn.GetThen(), func(l *kvv1.Leaf) bool { return l.Kind == kindExpire })
 }

@@ -92,7 +92,7 @@ func (v *View) Step(p *Plan, keys [][]byte) (reply protocol.Value, found int) {
 	ctx := v.ctx
 	reply = v.Run(p)
 	v.ctx = ctx // a transaction has set its own
-	v.endStep(p, v.undo[first:], firstLeaf)
+	v.endStep(v.undo[first:], firstLeaf)
 	return reply, found
 }
 

@@ -61,7 +61,7 @@ type entry struct {
 	origin     *entry                 // set by a rename; see stored
 	ephemeral  bool                   // the stored key has an owner, and no command has replaced or deleted it
 	ttlChanged bool
-	onlyTTL    bool // the last write was a step that only set or removed the TTL
+	onlyTTL    bool // the writes that are not in the journal have only set or removed the TTL
 	pending    bool // the current step has written it
 	step       int  // the last one that named the key
 	charge
@@ -226,7 +226,7 @@ func (v *View) read(key []byte) item {
 
 func (v *View) write(key []byte, it item) {
 	if e := v.byKey[string(key)]; v.spend(len(it.value)) && v.chargeValue(e, len(it.value)) {
-		e.item, e.written, e.ephemeral = it, true, false
+		e.item, e.written, e.ephemeral, e.onlyTTL = it, true, false, false
 		e.pending, e.dirty, e.elements, v.journal.changed = true, true, nil, true
 	}
 }
@@ -238,6 +238,14 @@ func (v *View) amend(key []byte, it item) {
 	e.ttlChanged = e.ttlChanged || it.expiry != e.expiry
 	v.write(key, it)
 	e.ephemeral = ephemeral
+}
+
+// expireString is amend for a new TTL, which the commit must not turn into a write of the value (DJ1).
+func (v *View) expireString(key []byte, it item) {
+	e := v.byKey[string(key)]
+	onlyTTL := !e.dirty || e.onlyTTL
+	v.amend(key, it)
+	e.onlyTTL = onlyTTL
 }
 
 // update writes a value and keeps the TTL.
@@ -346,7 +354,7 @@ func (v *View) doLeaf(l *kvv1.Leaf) *kvv1.Answer {
 		if it := stored(old.value); it.exists && old.kind != collection.None {
 			v.expireCollection(l.Key, e)
 		} else if old.exists {
-			v.amend(l.Key, it)
+			v.expireString(l.Key, it)
 		}
 	case kindAdd:
 		return v.add(l.Key, old, l.Delta)

@@ -172,7 +172,6 @@ func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 func (w *indexWalk) keep(v *state.Value) {
 	w.bytes += uint64(len(w.last) + len(v.Data))
 	w.found.Version, w.found.Expires, w.found.Ephemeral = v.Version, v.Expires, v.Ephemeral
-	w.found.DataVersion = v.DataVersion
 	w.found.Collection, w.found.Value = v.Collection, w.found.Value[:0]
 	if w.spec.wantsValues() || v.Collection {
 		w.found.Value = append(w.found.Value, v.Data...)

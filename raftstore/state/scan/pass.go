@@ -37,7 +37,9 @@ func (w *pass) narrowed()   { w.open, w.moved = false, false }
 
 func (w *pass) item(i *Item, withValue bool) error {
 	i.Version, i.Expires, i.Ephemeral = w.value.Version, w.value.Expires, w.value.Ephemeral
-	i.DataVersion = w.value.DataVersion
+	if w.spec.Order == BySlot {
+		i.DataVersion = w.value.DataVersion
+	}
 	if i.Collection = w.value.Collection; withValue || i.Collection {
 		i.Value = w.value.Data
 	}
