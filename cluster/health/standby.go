@@ -33,6 +33,8 @@ type Standby struct {
 	Problems []Problem `json:"problems"`
 }
 
+const notAnnounced = "the old primary has not been told that it is replaced, because its location cannot be written: keep it stopped"
+
 // StandbyOf describes a status, which may be nil.
 func StandbyOf(status *adminv1.StandbyStatus) *Standby {
 	site, promotion := status.GetSite(), status.GetPromotion()
@@ -44,7 +46,7 @@ func StandbyOf(status *adminv1.StandbyStatus) *Standby {
 	}
 	s.Caveats = append(s.Caveats, promotion.GetWarnings()...)
 	if s.State == "promoted" && !s.Rehearsal && !promotion.GetAnnounced() {
-		s.Caveats = append(s.Caveats, "the old primary has not been told that it is replaced, because its location cannot be written: keep it stopped")
+		s.Caveats = append(s.Caveats, notAnnounced)
 	}
 	if s.Limitation = status.GetLimitation(); s.Limitation != "" {
 		s.Caveats = append(s.Caveats, s.limited().What+"; "+s.limited().Hint)
@@ -116,6 +118,9 @@ func (s *Standby) String() string {
 		data = "it has every write that the demoted primary acknowledged"
 	} else if s.CompleteUntil.IsZero() {
 		data = "the data is not complete up to any known time"
+	}
+	if slices.Contains(s.Caveats, notAnnounced) {
+		data += "; the old primary may still accept writes"
 	}
 	switch {
 	case s.State == "loading":

@@ -17,7 +17,7 @@ const (
 )
 
 const (
-	// The load rises from 0 to 1 between these results of Activity.Busy. The first allows for a trickle.
+	// The load rises from 0 to 1 between these results of Activity.Busy. The first allows for a few requests.
 	idleBelow, busyAbove = 0.2, 0.7
 	// restoreShare is small because followers and compactions go on working in the pauses.
 	restoreShare = 0.15

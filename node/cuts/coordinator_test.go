@@ -59,7 +59,7 @@ func TestASnapshotCoversEverySlotOrIsReleased(t *testing.T) {
 			coordinator := &Coordinator{
 				Dir: dir, Map: fixture.Holder(dir, fixture.Map(t, 1, fixture.Cluster)).Map, Pool: fixture.Peers(t, map[int]any{1: system, 2: data}),
 				Clock:  backup.NewClock(clock.NewVirtual(), func(context.Context) backup.Reading { return backup.Reading{} }),
-				Random: rand.NewChaCha8([32]byte{}), Logger: fixture.Logger,
+				Random: rand.NewChaCha8([32]byte{}), Logger: fixture.Logger, Site: func() (primary shardmap.Site) { return primary },
 			}
 			cut, err := coordinator.CreateCut(t.Context(), &adminv1.CreateCutRequest{})
 			if !errors.Is(err, c.err) || data.released.Load() != c.released {

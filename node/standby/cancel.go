@@ -119,7 +119,7 @@ func (t *task) checkNoSuccessor() error {
 	if t.site.Successor == "" {
 		return nil
 	}
-	return conflict("cluster %s has replaced this one; to give up that cluster and its writes, stop it, delete %s from the backup location, and add --force",
+	return conflict("cluster %s has replaced this one; to give up that cluster and its writes, stop it, erase its data, delete %s from the backup location, and add --force",
 		t.site.Successor, backup.NoticeName(t.o.Map().ClusterID()))
 }
 

@@ -19,7 +19,7 @@ const answerTime = idleEvery + time.Second
 var errRunning = errors.New("the primary is still running: run kvctl standby demote there to lose nothing, or pass --rehearsal to leave it alone")
 
 func errSucceeded(successor string) error {
-	return fmt.Errorf("cluster %s has already replaced the primary", successor)
+	return fmt.Errorf("cluster %s has already replaced the primary, and must be stopped for good before any other promotion", successor)
 }
 
 // arbitrated reports whether this standby can claim an epoch. Otherwise it only writes the notice.

@@ -43,6 +43,9 @@ func (t *task) demote(ctx context.Context) error {
 		if !t.records() || progress.GetChangesUntilUs() == 0 {
 			return conflict("the cluster was not demoted, because no continuous schedule is recording its changes: see kvctl backup schedule show")
 		}
+		if t.o.Map().Restoring() != "" {
+			return conflict("the cluster was not demoted, because it has an unfinished restore: complete it, or run kvctl backup abandon-restore")
+		}
 		if err := t.checkNoDeleteJob(ctx); err != nil {
 			return err
 		}

@@ -81,8 +81,11 @@ func (t *task) checkReloadHelps(ctx context.Context, location string) error {
 	}
 	return t.withSource(ctx, func(ctx context.Context, a *backup.Arbiter) error {
 		newest, err := backup.Find(ctx, a.Location, "")
-		if err != nil || t.Cursor.Covers(newest) {
-			return conflict("the standby was not reloaded, because no backup follows the cause of its stop: %s; create one, or wait for the schedule", summary(cmp.Or(err, obstacle)))
+		if err != nil {
+			return conflict("the standby was not reloaded, because no backup can be read: %s; check the location", summary(err))
+		}
+		if t.Cursor.Covers(newest) {
+			return conflict("the standby was not reloaded, because no backup follows the cause of its stop: %s; create one, or wait for the schedule", summary(obstacle))
 		}
 		return nil
 	})

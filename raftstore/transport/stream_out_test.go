@@ -55,7 +55,7 @@ func TestLink_WaitingForAPeerThatIsDown(t *testing.T) {
 			{"timeout now", func() error {
 				return a.TimeoutNow("", b.LocalAddr(), &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{})
 			}, 0},
-			{"heartbeat", func() error { return heartbeat(a, b) }, time.Second},
+			{"heartbeat", func() error { return heartbeat(a, b) }, time.Second + heartbeatSlack},
 			{"vote", func() error {
 				return a.RequestVote("", b.LocalAddr(), &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{})
 			}, time.Second},

@@ -15,7 +15,7 @@ import (
 func TestA1_EveryRouteHasARight(t *testing.T) {
 	rights := map[string]access.Right{
 		"/": access.Anybody, "/healthz": access.Anybody, "/readyz": access.Anybody, "/shards": access.Anybody,
-		"/metrics": access.View, "/faults": access.Operate, "/faults/": access.Operate,
+		"/primary": access.Anybody, "/metrics": access.View, "/faults": access.Operate, "/faults/": access.Operate,
 		"/debug/pprof/": access.Operate, "/debug/pprof/cmdline": access.Operate, "/debug/pprof/profile": access.Operate,
 		"/debug/pprof/symbol": access.Operate, "/debug/pprof/trace": access.Operate,
 	}

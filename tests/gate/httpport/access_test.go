@@ -63,6 +63,8 @@ var matrix = []row{
 	{"HEAD /v1/openapi.yaml", "/v1/openapi.yaml", "", everyone},
 	{"GET /healthz", "/healthz", "", everyone},
 	{"HEAD /healthz", "/healthz", "", everyone},
+	{"GET /primary", "/primary", "", everyone},
+	{"HEAD /primary", "/primary", "", everyone},
 	{"GET /readyz", "/readyz", "", everyone},
 	{"HEAD /readyz", "/readyz", "", everyone},
 }

@@ -83,6 +83,11 @@ func TestSB9_HalfARestoreIsInherited(t *testing.T) {
 					p.Errorf("at %v, the fate is %+v", at, past.Fate)
 				}
 			}
+			if !finished {
+				if _, err := adminv1.NewStandbyClient(conn).Demote(p.Context(), &adminv1.DemoteRequest{}); !strings.Contains(fmt.Sprint(err), "unfinished restore") {
+					p.Errorf("the demotion returned %v", err)
+				}
+			}
 			nodetest.LoseNodes(p.a.Servers...)
 			s, err := p.promote(&adminv1.PromoteRequest{})
 			marked, warned := p.b.Servers[0].Node().Map().Restoring() == "b", strings.Contains(fmt.Sprint(s.Caveats), "unfinished restore")

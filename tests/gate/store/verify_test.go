@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
@@ -299,10 +300,9 @@ func TestVerifyYieldsToClients(t *testing.T) {
 		for i := range 8 {
 			r.Put(fmt.Sprint(i), string(make([]byte, verify.PaceBytes)))
 		}
-		r.Engine().SetThrottle(r.Engine().Metrics(), 0, 0, false)
 		var took [2]time.Duration
-		for i, keysRead := range []uint64{0, 1000} {
-			r.Engine().SetThrottle(r.Engine().Metrics(), keysRead, 0, false)
+		for i, load := range []float64{0, 1} {
+			r.Engine().Budget().Report(bulk.Verify, load)
 			id, began := state.VerifyID{byte(i)}, time.Now()
 			w, err := v.Expect(r.Shard(), id)
 			grouptest.Must(t, err)

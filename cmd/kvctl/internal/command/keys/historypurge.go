@@ -53,6 +53,9 @@ func purgeHistory(env *cmdenv.Env, cmd *cobra.Command, word string, dryRun, forc
 	if err != nil {
 		return err
 	}
+	if force {
+		env.Out.Note("warning: if the backup recording was behind, it now has a gap, and its standbys need kvctl standby reload after the next backup")
+	}
 	status, pending := awaitPurge(cmd.Context(), env, purge)
 	before := output.Instant(time.UnixMicro(int64(purge.GetTimeUs())))
 	summary := fmt.Sprintf("The purge is complete: no node returns a change from before %s.", before)

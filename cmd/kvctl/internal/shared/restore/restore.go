@@ -99,6 +99,9 @@ func summarize(out *output.Printer, source *Source, done restoreResult) any {
 	if source.Past.At.Equal(backup.Latest) {
 		until = source.Past.Fate.Limit(source.Past.Until.Add(-back))
 		out.Note("restored with all changes until %s", until.Format(time.RFC3339))
+		if source.Past.Fate.Successor != "" {
+			out.Note("any writes that the old primary accepted after it was replaced are restored too")
+		}
 	}
 	return struct {
 		ID       string            `json:"id"`
@@ -118,7 +121,7 @@ func summarize(out *output.Printer, source *Source, done restoreResult) any {
 // does not mark the cluster, which would stop its backups.
 func restoreLive(ctx context.Context, env *cmdenv.Env, source *Source, only backup.Selection, f Flags) (done backup.Restored, err error) {
 	newest := source.Past.At.Equal(backup.Latest) || f.at == "" && f.ID == ""
-	if fate := source.Past.Fate; fate.Successor != "" && newest && only.Into == nil && mayBeCluster(ctx, env, fate.Successor) {
+	if fate := source.Past.Fate; fate.Successor != "" && newest && only.Into == nil && !f.ifAbsent && mayBeSuccessor(ctx, env) {
 		return done, &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("nothing was restored: %w", &backup.ReplacedError{Cluster: source.Past.ClusterID, Fate: fate}),
 			Hint: "use this cluster's own location; for the old data, name a time with --at or a backup with --id, or restore it with --into-prefix"}
 	}
@@ -136,10 +139,10 @@ func restoreLive(ctx context.Context, env *cmdenv.Env, source *Source, only back
 	return WriteLive(ctx, env, source, only, f.ifAbsent, f.skipped)
 }
 
-// mayBeCluster reports false if env is known to lead to another cluster.
-func mayBeCluster(ctx context.Context, env *cmdenv.Env, id string) bool {
+// mayBeSuccessor is true of any promoted cluster, because the sites may have switched several times.
+func mayBeSuccessor(ctx context.Context, env *cmdenv.Env) bool {
 	status, err := env.Cluster.Status(ctx)
-	return err != nil || status.ClusterID == id
+	return err != nil || status.Standby != nil && status.Standby.Source != "" && !status.Standby.Rehearsal
 }
 
 // WriteLive is restoreLive for a source that has been verified and fits the size limits.
