@@ -6,6 +6,9 @@ import (
 	"context"
 
 	"github.com/ringfort/ringfort/raftstore/group/applied"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/keyindex"
 )
 
 const (
@@ -24,3 +27,8 @@ func (v *Verifier) TakeNow(a *applied.Replica) (hash func() Result) {
 
 // Cancel ends the verification.
 func (w *Verification) Cancel() { w.cancel() }
+
+// Paced returns the reader with which a verification without a rate hashes.
+func (v *Verifier) Paced(r statedb.Reader) state.Reader {
+	return pacedReader{Reader: r, of: &Verification{owner: v, ctx: context.Background()}, index: new(keyindex.Check)}
+}

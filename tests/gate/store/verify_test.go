@@ -17,6 +17,7 @@ import (
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/raftstore/verify"
 	"github.com/ringfort/ringfort/shardmap"
@@ -303,17 +304,15 @@ func TestVerifyYieldsToClients(t *testing.T) {
 		var took [2]time.Duration
 		for i, load := range []float64{0, 1} {
 			r.Engine().Budget().Report(bulk.Verify, load)
-			id, began := state.VerifyID{byte(i)}, time.Now()
-			w, err := v.Expect(r.Shard(), id)
-			grouptest.Must(t, err)
-			w.Limit(verify.PaceBytes) // so that the first part takes virtual time
-			v.Take(r.Applied(), r.Status().Applied, []state.VerifyID{id})
-			synctest.Wait()
-			w.Limit(0)
-			grouptest.Must(t, (<-w.Done()).Err)
+			began := time.Now()
+			from, to := state.Span(shardmap.Arc{To: shardmap.Slots})
+			grouptest.Must(t, v.Paced(statedb.Read(r.Engine().State())).Scan(from, to, func(_, _ []byte) error {
+				time.Sleep(time.Millisecond) // hashing takes no virtual time
+				return nil
+			}))
 			took[i] = time.Since(began)
 		}
-		if took[1] < took[0]+time.Millisecond {
+		if took[1] < 2*took[0] {
 			t.Errorf("hashing took %s on an idle node and %s on a busy one", took[0], took[1])
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +19,12 @@ func startSites(t *testing.T, location string, standbys int, cfg local.Config) (
 		cfg.FirstPort = firstPort + 60 + 10*i
 		all = append(all, &site{harness.New(t, t.TempDir(), cfg), i, location})
 	}
-	all[0].Must(0, "backup", "schedule", "set", "--to", location, "--keep", "12h", "--continuous", "--changes-every", "1s")
+	harness.Eventually(t, "the location", time.Minute, func() bool { // a new S3 server takes seconds to accept writes
+		return all[0].Kvctl("backup", "schedule", "set", "--to", location, "--keep", "12h", "--continuous", "--changes-every", "1s").Code == 0
+	})
+	harness.Eventually(t, "the recording", time.Minute, func() bool {
+		return strings.Contains(all[0].Kvctl("backup", "schedule", "show").Stdout, "recorded until")
+	})
 	for _, standby := range all[1:] {
 		harness.Eventually(t, "the first backup", time.Minute, func() bool { return standby.Kvctl("standby", "follow", "--from", location).Code == 0 })
 	}
