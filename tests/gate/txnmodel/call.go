@@ -103,6 +103,7 @@ type call struct {
 	span      slotSet // the keys of its range
 	ifEmpty   bool    // it compares the range with Empty
 	laterPage slotSet // the keys of a scan's second page
+	window    slotSet // the part of the span that a View reads only after its first check
 	holds     bool    // it first asks for a hold on its range
 }
 

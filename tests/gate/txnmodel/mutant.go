@@ -80,4 +80,10 @@ const (
 	expiryIgnoresHolds
 	preparesAwaitHolds
 	holderPassesOnlyItsHold
+
+	// Kept snapshots.
+	lostViewUnnoticed
+	windowUnchecked
+	windowIgnoresLocks
+	windowPrecedesLastView
 )

@@ -12,6 +12,8 @@ type rangeRead struct {
 	second   bool         // the call is at its later page, or at the second check of Empty
 	failed   bool
 	checks   [slots]slotCheck
+
+	changedInWindow bool // what a later check will find, unless the history is lost
 }
 
 // unread returns the slots that the call has yet to open a view of.
@@ -40,6 +42,9 @@ func (m *model) viewSteps(i int) {
 			}
 		})
 	}
+	if m.mutant == windowPrecedesLastView {
+		m.offerWindow(i)
+	}
 	if m.mutant == checkPrecedesLastView {
 		for slot := range m.from.calls[i].scan.opened.all {
 			m.checkSteps(i, slot)
@@ -62,7 +67,7 @@ func (m *model) checked(i int) slotSet {
 	if c := &m.calls[i]; c.kind == scan && m.from.calls[i].scan.second {
 		return c.laterPage
 	}
-	return m.calls[i].span
+	return m.calls[i].span &^ m.calls[i].window
 }
 
 // offerCheck offers the steps of the current check, and reports whether it has any left.
@@ -81,9 +86,13 @@ func (m *model) offerCheck(i int) (unfinished bool) {
 // scanSteps offers the steps of a consistent scan whose views are open.
 func (m *model) scanSteps(i int) {
 	now, next := &m.from.calls[i].scan, &m.next.calls[i].scan
+	windowOpen := !now.failed && m.offerWindow(i)
 	switch later := m.calls[i].laterPage; {
-	case now.failed, m.offerCheck(i):
+	case now.failed, m.offerCheck(i), windowOpen:
+	case now.changedInWindow && m.mutant != windowUnchecked:
+		m.must("finds a change in its window", noSlot, func() { m.failCheck(i) })
 	case later != 0 && !now.second:
+		m.keptSteps(i)
 		m.must("asks for its next page", noSlot, func() {
 			next.second, next.checks = true, [slots]slotCheck{}
 			next.opened &^= later

@@ -7,6 +7,7 @@ var (
 
 	scanXY  = call{kind: scan, span: xy}
 	pagesXY = call{kind: scan, span: xy, laterPage: only(y)}
+	viewXY  = call{kind: scan, span: xy, window: only(y)}
 	emptyXY = call{span: xy, ifEmpty: true, then: branch{z: put(1)}, otherwise: branch{z: put(2)}}
 	putX    = call{kind: write, then: branch{x: put(8)}}
 	expireY = call{kind: expiry, then: branch{y: remove}}
@@ -35,6 +36,9 @@ var rangeScenarios = map[string]scenario{
 	}},
 	"pages":              {starts: apart, orderedOnly: !*full, budget: budget{gaps: 1}, calls: []call{pagesXY, addXY}},
 	"pages of one shard": {starts: together, lagging: true, orderedOnly: !*full, budget: budget{splits: 1}, calls: []call{pagesXY, addXY}},
+	"view":               {starts: apart, orderedOnly: !*full, budget: budget{gaps: 1}, calls: []call{viewXY, addXY}},
+	"merged view":        {starts: apart, orderedOnly: !*full, budget: budget{merges: 1}, calls: []call{{kind: scan, span: xy, window: xy}, addXY}},
+	"view and range":     {starts: together, orderedOnly: !*full, budget: budget{splits: 1}, calls: []call{viewXY, update(y), putX}},
 	"expiring page":      {stored: values{y: 5}, starts: apart, calls: []call{pagesXY, putX, next(expireY)}},
 	"range skew":         {starts: apart, calls: []call{update(x), update(y)}},
 	"moving range skew": {starts: together, budget: budget{splits: 1, merges: 1}, calls: []call{
@@ -67,7 +71,7 @@ func TestRG3_RunsWithRangesAreStrictlySerializable(t *testing.T) {
 	searchAll(t, rangeScenarios, []string{
 		"passes on a lagging replica of", "is refused by the former owner of", "loses the history of", "stops waiting for",
 		"asks for its next page", "begins its second check", "finds a later put of",
-		"gives up after its check", "is granted its hold",
+		"gives up after its check", "is granted its hold", "reads its next page from the kept views", "finds a change in its window",
 	})
 }
 
@@ -100,6 +104,11 @@ func TestRG1_MutantsOfRangesBreakAGuarantee(t *testing.T) {
 		{"the check of one shard does not wait for the view's version", viewNotAwaited, "one shard", notSerializable},
 		{"a later page is checked against its own token", pageUsesOwnToken, "pages", notSerializable},
 		{"the check of a later page waits only for the first token", pageAwaitsFirstToken, "pages of one shard", notSerializable},
+		{"a page is read from a newer view without a check", lostViewUnnoticed, "pages", notSerializable},
+		{"kept views serve keys that no check has covered", windowUnchecked, "view", notSerializable},
+		{"a window ends before the noted locks", windowIgnoresLocks, "view and range", notSerializable},
+		{"a window ends before the last view is open", windowPrecedesLastView, "view", notSerializable},
+		{"a window ends after a merge", rangeCheckIgnoresMove, "merged view", notSerializable},
 		{"a scan hides a key that is due", dueKeysHidden, "expiring page", notSerializable},
 		{"Empty overlooks a key that is due", dueKeysHidden, "expiring Empty", notSerializable},
 		{"a check begins before the last lock", checkPrecedesLastLock, "late lock", notSerializable},
