@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/internal/sentinel"
 )
 
 var (
@@ -19,8 +20,9 @@ var (
 	// ErrStopped means that the mirror will never change again. The error also matches its cause,
 	// which is [context.Canceled] after Close.
 	ErrStopped = errors.New("mirror stopped")
-	// ErrTooLarge means that the keys and values exceed the limit of [WithMaxBytes].
-	ErrTooLarge = errors.New("the keys and values are too large")
+	// ErrTooLarge means that the keys and values exceed the limit of [WithMaxBytes]. It also matches
+	// [client.ErrTooLarge].
+	ErrTooLarge = sentinel.Like(client.ErrTooLarge, "the keys and values are too large")
 )
 
 // DefaultMaxBytes is the default for [WithMaxBytes].

@@ -20,8 +20,8 @@ type Config[V any] struct {
 	// TTLOf, if set, chooses the TTL of each loaded value. Zero means TTL, and a value with a negative
 	// result is not cached.
 	TTLOf func(key string, value V) time.Duration
-	// Jitter shortens each TTL by a random share of up to this, such as 0.1, so that keys that were loaded
-	// together do not expire together. It is less than 1.
+	// Jitter shortens each TTL by a random share of up to this, such as 0.1, so that separate loads do not
+	// expire together. The keys of one call of LoadMany get the same share.
 	Jitter float64
 
 	// Load reads a key, without the prefix, from the origin. It returns [ErrNotFound] if the origin has
@@ -30,7 +30,7 @@ type Config[V any] struct {
 	// others, and must pass its context to them.
 	Load func(ctx context.Context, key string) (V, error)
 	// LoadMany is like Load for several keys. It leaves out those that the origin does not have, and an
-	// error fails them all. If both are set, Load gets the single keys.
+	// error fails them all, unless it is a [KeyErrors]. If both are set, Load gets the single keys.
 	LoadMany func(ctx context.Context, keys []string) (map[string]V, error)
 	// MaxBatch limits the keys in one call of LoadMany. The default is 100.
 	MaxBatch int

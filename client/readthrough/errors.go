@@ -1,10 +1,17 @@
 package readthrough
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/internal/sentinel"
+)
 
 var (
 	// ErrNotFound means that the origin has no such key. A loader returns it, and so does Get.
-	ErrNotFound = errors.New("not found in the origin")
+	// It also matches [client.ErrNotFound].
+	ErrNotFound = sentinel.Like(client.ErrNotFound, "not found in the origin")
 	// ErrLoadTimeout means that the loader has not returned within [Config.LoadTimeout].
 	ErrLoadTimeout = errors.New("the loader has not returned within LoadTimeout")
 	// ErrTooManyLoads means that keys are missed faster than [Config.MaxLoads] allows them to be loaded.
@@ -15,6 +22,12 @@ var (
 	ErrLoadPanic = errors.New("the loader has panicked")
 	// ErrBadEntry means that the cluster holds something under the prefix that this cache cannot decode.
 	ErrBadEntry = errors.New("the stored entry cannot be decoded; invalidate the key, or use another prefix")
-	// ErrClosed means that the cache was closed.
-	ErrClosed = errors.New("the cache is closed")
+	// ErrClosed means that the cache was closed. It also matches [client.ErrClosed].
+	ErrClosed = sentinel.Like(client.ErrClosed, "the cache is closed")
 )
+
+// KeyErrors is the error with which [Config.LoadMany] fails only some of its keys. The others get the values
+// that it returns with this error, or are not found.
+type KeyErrors map[string]error
+
+func (e KeyErrors) Error() string { return fmt.Sprintf("%d keys could not be loaded", len(e)) }

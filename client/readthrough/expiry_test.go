@@ -2,6 +2,7 @@ package readthrough_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -94,17 +95,38 @@ func TestEachValueHasItsOwnTTL(t *testing.T) {
 	})
 }
 
-func TestJitterSpreadsTheExpirationsOfABatch(t *testing.T) {
+func TestALoaderCanFailOneKeyOfABatch(t *testing.T) {
+	inWorld(t, func(w *world) {
+		bad := errors.New("bad row")
+		w.cfg.Load = nil
+		w.cfg.LoadMany = func(context.Context, []string) (map[string]string, error) {
+			return map[string]string{"good": "v"}, readthrough.KeyErrors{"bad": bad}
+		}
+		p := w.start()
+		if values, err := p.GetMany(w.Context(), []string{"good", "bad", "missing"}); !errors.Is(err, bad) || len(values) != 1 || values["good"] != "v" {
+			w.Errorf("got %v, %v", values, err)
+		}
+		if _, err := p.Get(w.Context(), "missing"); !errors.Is(err, readthrough.ErrNotFound) || !errors.Is(err, client.ErrNotFound) {
+			w.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestJitterSpreadsBatchesButKeepsEachTogether(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.useBatches()
 		w.cfg.Jitter = 0.5
 		p := w.start()
-		p.expectMany(nil, numbers(100)...)
-		w.callers.Wait()
 		var left []time.Duration
-		for _, key := range numbers(100) {
-			ttl, _ := p.client.TTL(w.Context(), prefix+key)
-			left = append(left, ttl.Left.Round(time.Second))
+		for batch := range slices.Chunk(numbers(100), 2) {
+			p.expectMany(nil, batch...)
+			w.callers.Wait()
+			first, _ := p.client.TTL(w.Context(), prefix+batch[0])
+			second, _ := p.client.TTL(w.Context(), prefix+batch[1])
+			if (first.Left - second.Left).Abs() > 10*time.Millisecond {
+				w.Errorf("one batch has the TTLs %v and %v", first.Left, second.Left)
+			}
+			left = append(left, first.Left.Round(time.Second))
 		}
 		if least, most := slices.Min(left), slices.Max(left); least < w.cfg.TTL/2 || most > w.cfg.TTL || most-least < w.cfg.TTL/3 {
 			w.Errorf("the TTLs are from %v to %v", least, most)

@@ -24,8 +24,10 @@ func (c *Cache[V]) loadAndFinish(ctx context.Context, batch []*flight, p *permit
 		defer func() { c.permits.observe(time.Since(began) + time.Duration(c.claimTime.Load())) }()
 		results = c.load(ctx, batch, p)
 	}
+	jitter := c.jitterOf(batch[0])
 	inParallel(len(batch), func(i int) {
 		f, r, asOf := batch[i], results[i], c.flights.now()
+		r.ttl -= time.Duration(jitter * float64(r.ttl))
 		if f.claim != nil && c.endClaim(ctx, f, r) {
 			r.asOf = asOf // so the result is also good for the callers that came during the load
 		}
@@ -104,20 +106,27 @@ func (c *Cache[V]) callLoader(ctx context.Context, this *call) (results []result
 		return []result{c.loadOne(ctx, this)}, nil
 	}
 	values, err := c.cfg.LoadMany(ctx, slices.Clone(this.keys))
-	if errors.Is(err, ErrNotFound) {
-		return nil, fmt.Errorf("load: %v (LoadMany reports a missing key by leaving it out)", err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("load: %w", err)
+	failed, partial := err.(KeyErrors) // a wrapped one may come without the values
+	if err != nil && !partial {
+		return nil, loadManyError(err)
 	}
 	for _, key := range this.keys {
 		r := notFound(c.cfg.NotFoundTTL)
-		if value, found := values[key]; found {
+		if err := failed[key]; err != nil {
+			r = result{err: loadManyError(err)}
+		} else if value, found := values[key]; found {
 			r = c.encode(key, value)
 		}
 		results = append(results, r)
 	}
 	return results, nil
+}
+
+func loadManyError(err error) error {
+	if errors.Is(err, ErrNotFound) {
+		return fmt.Errorf("load: %v (LoadMany reports a missing key by leaving it out)", err)
+	}
+	return fmt.Errorf("load: %w", err)
 }
 
 func (c *Cache[V]) loadOne(ctx context.Context, this *call) result {

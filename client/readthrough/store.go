@@ -47,11 +47,18 @@ func (c *Cache[V]) endClaim(ctx context.Context, f *flight, r result) (current b
 	return held && !f.reloads
 }
 
+// jitterOf returns the share by which the TTLs of a batch are shortened, given its first flight. It is
+// the same for all keys, so that they are loaded together again.
+func (c *Cache[V]) jitterOf(f *flight) float64 {
+	if f.claim == nil {
+		return 0
+	}
+	return c.cfg.Jitter * rand.New(rand.NewPCG(f.claim.version, uint64(crc32.ChecksumIEEE([]byte(c.cfg.Prefix+f.key))))).Float64()
+}
+
 // writeOf returns the operation that stores the result of a load.
 func (c *Cache[V]) writeOf(f *flight, r result) client.Op {
 	stored, e, ttl := c.cfg.Prefix+f.key, r.entry, r.ttl
-	random := rand.New(rand.NewPCG(f.claim.version, uint64(crc32.ChecksumIEEE([]byte(stored)))))
-	ttl -= time.Duration(c.cfg.Jitter * random.Float64() * float64(ttl))
 	switch {
 	case e.kind == kindNotFound && ttl == 0:
 		e, ttl = entry{kind: kindFoundNothing, data: claimData(f.claim.id, nil)}, minClaimTTL

@@ -1,0 +1,2 @@
+// Package sentinel makes the errors of the libraries that build on the client.
+package sentinel
