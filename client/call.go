@@ -319,10 +319,10 @@ var verbs = [...]struct {
 	verbCount:       {"count", 0, optReads &^ optKeysOnly},
 	verbDeleteRange: {"delete range", 0, 0},
 	verbWatch:       {"watch", 0, optKeysOnly | optReplica | optAnyType},
-	verbUpdate:      {"update", 0, optIdentity | optSession | optCrossSlot},
+	verbUpdate:      {"update", 0, optIdentity | optSession | optCrossSlot | optExplain},
 	verbGetAtomic:   {"get atomic", 0, optReads&^optKeysOnly | optWithoutCache},
 	verbCommand:     {"command", kvv1.OperationKind_OPERATION_KIND_COLLECTION, 0},
-	verbView:        {"view", 0, optSession},
+	verbView:        {"view", 0, optSession | optExplain},
 }
 
 func (v verb) String() string { return verbs[v].name }

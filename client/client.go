@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/readcache"
+	"github.com/ringfort/ringfort/client/internal/scanpool"
 	"github.com/ringfort/ringfort/client/internal/turns"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/endpoints"
@@ -32,7 +33,8 @@ type Client struct {
 	leases    *leaseState      // nil: none
 	keeper    keeper
 	turns     turns.Table // of Update
-	drivers   sync.Pool   // of *driver, for calls with one key; channels and timers stay within one synctest bubble
+	firstPage scanpool.FirstPage
+	drivers   sync.Pool // of *driver, for calls with one key; channels and timers stay within one synctest bubble
 
 	watchMemory *clientmem.Pool // bounds what watches buffer
 

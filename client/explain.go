@@ -29,6 +29,11 @@ type Explanation struct {
 	// Hold is the part of Stages.Queue in which a write waited for readers that held its range. Check is
 	// the part of Stages.Quorum in which the ranges of a transaction were checked.
 	Hold, Check time.Duration
+
+	// Runs is how often Update or View has run its function, and Conflict is the key or the start of the
+	// range that has caused the last repetition. Except for Total, the other fields describe the last commit.
+	Runs     int
+	Conflict string
 }
 
 // Stages divides the time that an operation spent on a node into consecutive parts. If the

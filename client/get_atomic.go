@@ -49,11 +49,12 @@ func (c *Client) GetAtomic(ctx context.Context, keys []string, opts ...ReadOptio
 // rounds sends the requests of GetAtomic and Update, which take several round trips within one
 // traced call. In its items, version 0 means that the key does not exist.
 type rounds struct {
-	client   *Client
-	verb     verb
-	trace    *trace
-	session  *Session
-	replicas replicas
+	client      *Client
+	verb        verb
+	trace       *trace
+	session     *Session
+	replicas    replicas
+	explanation *Explanation // of the commits; it may be nil
 }
 
 // rereads is how often a snapshot is checked without locks.
@@ -197,6 +198,9 @@ func (r *rounds) readLocked(ctx context.Context, keys []string) ([]Item, error) 
 func (r *rounds) commit(ctx context.Context, t *Txn, id identity) (*call, error) {
 	calls := []call{{verb: verbTxn, params: &params{used: optCrossSlot, session: r.session, identity: id}}}
 	one := &calls[0]
+	if r.explanation != nil {
+		Explain(r.explanation).write(one.params)
+	}
 	if !slices.ContainsFunc(t.then, func(op Op) bool { return op.verb.isWrite() }) {
 		one.readOnly, one.identity = true, identityNone
 	}

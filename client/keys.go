@@ -120,8 +120,14 @@ func (k Keys) InSlots(arc shardmap.Arc) Keys {
 }
 
 // Bounds returns the half-open interval [from, to) that contains the selected keys. An
-// empty to means that there is no upper bound.
-func (k Keys) Bounds() (from, to string) { return k.from, k.to }
+// empty to means that there is no upper bound. For an empty selection, both bounds are the same non-empty key.
+func (k Keys) Bounds() (from, to string) {
+	if !k.nothing {
+		return k.from, k.to
+	}
+	from = cmp.Or(k.from, "\x00")
+	return from, from
+}
 
 func (k Keys) contains(key string) bool {
 	return !k.nothing && key >= k.from && (k.to == "" || key < k.to) && k.arc().Contains(slotOf(key))

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestPrefixEnd(t *testing.T) {
@@ -58,4 +60,13 @@ func TestKeysAfter(t *testing.T) {
 			checkError(t, err, ErrInvalid, false)
 		}
 	})
+}
+
+func TestTheBoundsOfAnEmptySelectionAreEmpty(t *testing.T) {
+	low, high := shardmap.Arc{To: 1}, shardmap.Arc{From: 1, To: 2}
+	for _, k := range []Keys{Prefix("log/").Within("m", "n"), Prefix("log/").After("z"), All().InSlots(low).InSlots(high)} {
+		if again := Range(k.Bounds()); !again.nothing || again.check() != "" {
+			t.Errorf("the bounds of %+v select %+v", k, again)
+		}
+	}
 }

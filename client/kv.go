@@ -9,8 +9,10 @@ import (
 
 // Item is a key with its value and metadata.
 type Item struct {
-	Key   string
-	Value []byte // owned by the caller, which may keep and modify it
+	Key string
+	// Value is owned by the caller, which may keep and modify it. An empty value can be nil, so use
+	// [ErrNotFound] to tell whether a key exists.
+	Value []byte
 	// Version is the version of the write that produced the value. The versions of a key
 	// increase with every write and are less than 2^53.
 	Version uint64

@@ -7,6 +7,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client/internal/health"
+	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -20,6 +21,8 @@ const (
 
 	// failuresBeforeHold is how many checks fail before a call makes the writers wait.
 	failuresBeforeHold = 2
+	// maxHold is how long the nodes keep a hold.
+	maxHold = time.Second
 	// maxHoldWait is how long a scan waits for its hold before it tries once more without.
 	maxHoldWait = time.Second
 )
@@ -37,6 +40,8 @@ func (k Keys) proto(since Token) *kvv1.KeyRange {
 	}
 	return pb
 }
+
+func (k Keys) asRange() keyrange.Range { return keyrange.Range{From: k.from, To: k.to, Slots: k.arc()} }
 
 // checkPosition returns why a token cannot show whether the keys have changed, or nil.
 func (k Keys) checkPosition(v verb, t Token) *Error {
@@ -57,8 +62,13 @@ func routingSlot(r *kvv1.KeyRange) shardmap.Slot {
 	return shardmap.Slot(r.Slots.From + uint32(shardmap.SlotOf(r.From))%(r.Slots.To-r.Slots.From))
 }
 
-// checkRanges retries until the ranges are known to be unchanged, changed or compacted.
 func (c *Client) checkRanges(ctx context.Context, v verb, ranges ...*kvv1.KeyRange) (*kvv1.CheckResponse, error) {
+	return c.check(ctx, v, &kvv1.CheckRequest{Ranges: ranges})
+}
+
+// check retries until the ranges are known to be unchanged, changed or compacted.
+func (c *Client) check(ctx context.Context, v verb, req *kvv1.CheckRequest) (*kvv1.CheckResponse, error) {
+	ranges := req.Ranges
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
 	retry := newStreamRetry(c, v, routingSlot(ranges[0]), replicaLeader)
@@ -73,7 +83,7 @@ func (c *Client) checkRanges(ctx context.Context, v verb, ranges ...*kvv1.KeyRan
 		}
 		attempt, cancel := context.WithTimeout(ctx, scanIdleTimeout)
 		stay := retry.leaveIfTroubled(func(error) { cancel() })
-		response, err := kvv1.NewChecksClient(service.channel).Check(attempt, &kvv1.CheckRequest{Ranges: ranges})
+		response, err := kvv1.NewChecksClient(service.channel).Check(attempt, req)
 		err = stay(err)
 		cancel()
 		switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -30,6 +31,9 @@ type scanConfig struct {
 	consistent bool
 	at         Token
 	onBehalfOf string
+	keep       kvv1.Keep
+	// onNewView is called if a scan in a transaction reads from a view that has had no check. The scan continues.
+	onNewView func()
 }
 
 type scanOption func(c *scanConfig)
@@ -129,9 +133,7 @@ func (c *Client) Scan(ctx context.Context, keys Keys, opts ...ScanOption) iter.S
 func (c *Client) scanInto(ctx context.Context, v verb, keys Keys, opts []ScanOption, yield func(Item, error) bool) {
 	s, err := c.newScan(ctx, v, keys, opts)
 	defer s.end(&err)
-	if err == nil && s.consistent {
-		err = s.runConsistent(func(trial *scan) error { return trial.merge(yield) })
-	} else if err == nil {
+	if err == nil {
 		err = s.run(yield)
 	}
 	if err == errStop {

@@ -24,8 +24,12 @@ func Consistent() ScanOption {
 }
 
 // At is like [Consistent], but shows the moment of an earlier consistent scan, whose [ScanReport.Token]
-// is t. Use it with [StartAfter] for later pages. No old versions are kept, so the scan fails with
-// [ErrChanged] if any key that is still to come has changed. The zero Token starts a new listing.
+// is t. Use it with [StartAfter] for later pages. The zero Token starts a new listing.
+//
+// From cluster version 7 (release 0.7.0), the nodes keep the snapshots of a scan that ends at its [Limit]
+// or is left early. They last for a minute after each page, and five minutes in all. If they are gone, or
+// were kept for other keys, the scan fails with [ErrChanged] if any key that is still to come has changed.
+// With any other position, such as that of an ordinary scan, the keys of earlier pages must be unchanged too.
 func At(t Token) ScanOption {
 	return scanOption(func(c *scanConfig) { c.consistent, c.forCheck, c.at = true, true, t.flat() })
 }
@@ -42,6 +46,8 @@ type snapshot struct {
 	unchecked shardmap.Arc        // includes the slots of all views that were opened since the last check
 	nodeCheck *kvv1.CheckResponse // that came with a view of all slots
 	hold      *rangeHold          // until the first check
+	confirmed bool                // that has passed
+	kept      []keptSnapshot      // that this scan has opened
 }
 
 // admitChecked refuses a scan that cannot be checked.
@@ -49,7 +55,7 @@ func (s *scan) admitChecked() *Error {
 	if s.bySlot || s.missing != nil || s.level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE {
 		return invalid(s.verb.String(), "", "BySlot, SkipUnavailable and weaker consistency levels cannot be used in a consistent scan or a transaction")
 	}
-	if s.at.IsZero() {
+	if s.at.IsZero() || !s.consistent {
 		return nil
 	}
 	if err := s.client.checkCluster(s.ctx, &params{token: &s.at}); err != nil {
@@ -70,6 +76,9 @@ func (c *Client) requireRangeChecks(v verb) *Error {
 
 // runConsistent calls read with new views until they pass their first check.
 func (s *scan) runConsistent(read func(*scan) error) error {
+	if err := s.checkEarlierPages(); err != nil {
+		return err
+	}
 	var hold *rangeHold
 	defer func() { hold.release() }()
 	_, hasDeadline := s.ctx.Deadline()
@@ -83,6 +92,10 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 			return err
 		}
 		s.given, s.report.Items, s.report.position = 0, 0, Token{}
+		if s.onNewView != nil { // the loop may end before the busy keys, so it must not hold them
+			s.consistent = false
+			return s.try(read, nil)
+		}
 		if s.report.Restarts++; s.report.Restarts == 1 {
 			began = s.client.now()
 		}
@@ -101,6 +114,19 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 	}
 }
 
+// checkEarlierPages makes up for the check that the scan of an ordinary token has not had.
+func (s *scan) checkEarlierPages() error {
+	if s.at.IsZero() || s.at.consistent || s.keys.nothing || !s.client.keepsSnapshots() {
+		return nil
+	}
+	result, err := s.client.checkRanges(s.ctx, s.verb, s.keys.proto(s.at))
+	if err != nil {
+		return err
+	}
+	s.report.position.consistent = result.Verdict == verdictUnchanged
+	return s.verdictError(result, "the token is not from a consistent scan, so read the first page as one")
+}
+
 func (s *scan) tooBusy(last error) error {
 	return &Error{Op: s.verb.String(), Kind: ErrTimeout, Err: fmt.Errorf(
 		"the range changed during %d of the tries to start; allow more time, and look for slow nodes with kvctl cluster status; the last try: %w",
@@ -116,6 +142,14 @@ func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
 		err = read(trial)
 	}
 	s.given = trial.given
+	switch {
+	case err == errStop: // a page can follow
+	case s.at.IsZero():
+		s.client.releaseSnapshots(s.ctx, trial.kept)
+		s.report.position.kept, s.report.position.plain = nil, true
+	case err == nil && !s.count:
+		s.client.spareSnapshots(s.ctx, s.at.kept)
+	}
 	return err
 }
 
@@ -182,18 +216,27 @@ func (s *scan) confirm() (err error) {
 	}
 	s.report.Checks++
 	s.report.HistoryBytes += result.GetHistoryBytes()
-	advice := "start again from the first key, and read a busy range in fewer pages"
-	if s.report.Resumed > 0 {
-		advice = "a failure or a long pause has interrupted the scan, so start it again"
-	}
 	switch {
 	case result.GetVerdict() == verdictUnchanged:
 		s.hold.release()
+		if s.confirmed = true; s.at.IsZero() {
+			s.report.position.consistent, s.report.position.kept = s.client.keepsSnapshots(), s.kept
+		}
 		return nil
 	case s.at.IsZero() && len(s.last) == 0:
 		return errStartAgain
-	case result.GetVerdict() == verdictCompacted:
+	case s.report.Resumed > 0:
+		return s.verdictError(result, "a failure or a long pause has interrupted the scan, so start it again")
+	}
+	return s.verdictError(result, "the nodes have no snapshot of it, so start again from the first key")
+}
+
+func (s *scan) verdictError(result *kvv1.CheckResponse, advice string) error {
+	switch result.Verdict {
+	case verdictUnchanged:
+		return nil
+	case verdictCompacted:
 		return &Error{Op: s.verb.String(), Kind: ErrCompacted, Err: errors.New("the history does not reach back to the start of the listing; " + advice)}
 	}
-	return &Error{Op: s.verb.String(), Kind: ErrChanged, Err: errors.New("the rest of the range has had a write since the listing began; " + advice)}
+	return &Error{Op: s.verb.String(), Kind: ErrChanged, Err: errors.New("the range has had a write since the listing began; " + advice)}
 }

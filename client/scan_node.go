@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"errors"
 	"io"
 	"math"
 	"slices"
@@ -17,6 +18,9 @@ import (
 
 // This file reads many shards at once through the Ranges service of a node.
 
+// errStaleStream says nothing about the node, so the scan simply takes another stream.
+var errStaleStream = errors.New("the reused stream had ended")
+
 // nodeStream is the state of one stream of the Ranges service.
 type nodeStream struct {
 	viaRanges  bool
@@ -24,6 +28,7 @@ type nodeStream struct {
 	versions   []versionRange // of the slots that the node serves; nil before the first page
 	pauseAfter uint64         // the node waits after this many items until it is asked; 0: never
 	received   uint64
+	pacer      *scanpool.Pacer // takes the place of pauseAfter if the node supports it
 }
 
 // assign makes the source read a share.
@@ -64,13 +69,17 @@ func (src *scanSource) chooseNodes() (others []*scanSource) {
 // leaveNode makes the next attempt choose again. An overloaded node may be asked again, because
 // asking each shard instead would add load, unless the shards must be told apart to skip them.
 func (src *scanSource) leaveNode(kind kverr.Kind) {
+	again := kind == kverr.Overloaded || src.retry.probe.attempts == 0 && src.node.healthy(src.scan.client.now())
+	if src.snapshot != 0 && again { // no other node has it
+		return
+	}
 	if rules[kind].next != stepGiveUp && src.scan.ctx.Err() == nil {
 		src.node.health.Refused(src.scan.client.now())
 	}
 	if kind != kverr.Overloaded || src.scan.missing != nil {
 		src.tried = append(src.tried, src.node)
 	}
-	src.node = nil
+	src.node, src.snapshot = nil, 0
 }
 
 // beginAtNode begins a stream at the node that was chosen.
@@ -109,13 +118,17 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		Limit: src.limitStream(s.remaining()), KeysOnly: s.keysOnly || src.withoutValues, CountOnly: s.count,
 		Separator: []byte(s.tree.separator), PrefixLength: uint32(s.tree.prefixLen),
 		Level: s.wireLevel(&s.client.topology), MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
-		ForCheck: s.forCheck, CheckNow: src.wantsNodeCheck(),
+		ForCheck: s.forCheck, CheckNow: src.wantsNodeCheck(), Slots: arcsToProto(src.slots), Snapshot: src.snapshot,
 	}
-	for _, arc := range src.slots {
-		req.Slots = append(req.Slots, &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)})
+	if !src.started && s.client.keepsSnapshots() {
+		req.Keep, req.OnBehalfOf = s.keep, s.onBehalfOf
 	}
 	if !src.oneBatch && !s.count {
 		req.PauseAfter = likelyItems(req.Limit, float64(slotCount(src.slots))/float64(s.keys.arc().Len()))
+		req.FirstPageItems = uint32(min(cmp.Or(req.PauseAfter, scanpool.PageItems), scanpool.PageItems))
+		if req.Limit == 0 && !src.started {
+			req.FirstPageItems, req.FirstPageBytes = s.client.firstPage.Size()
+		}
 	}
 	floor := s.floor().ranges
 	if src.keepsPosition() {
@@ -128,6 +141,13 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		req.MinVersions = append(req.MinVersions, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(m.from), To: uint32(m.to)}, Version: m.version})
 	}
 	return req
+}
+
+func arcsToProto(slots []shardmap.Arc) (pb []*kvv1.Arc) {
+	for _, arc := range slots {
+		pb = append(pb, &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)})
+	}
+	return pb
 }
 
 // likelyItems returns how many of the first limit items a source with the given fraction of the
@@ -147,14 +167,27 @@ func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error)
 		src.pauseAfter = 0
 		_ = src.stream.SendMsg(new(kvv1.NodeScanRequest)) // asks for the rest; RecvMsg reports any failure
 	}
+	src.pacer.Want()
 	p := new(kvv1.NodeScanPage)
 	if err := src.stream.RecvMsg(p); err != nil {
+		if src.borrowed.Unconfirmed && src.idle.ctx.Err() == nil {
+			return 0, errStaleStream
+		}
 		return 0, streamError(err)
 	}
+	src.borrowed.Unconfirmed = false
 	if src.versions == nil {
 		if err := src.acceptSlots(p, also); err != nil {
 			return 0, err
 		}
+	}
+	switch {
+	case p.GetDone():
+		src.pacer.End()
+	case p.GetPaced():
+		src.pacer, src.pauseAfter = src.borrowed.Pace(len(p.Items)), 0
+	case src.pacer != nil:
+		src.pacer.Received(len(p.Items))
 	}
 	if p.GetDone() && p.GetKeptOpen() {
 		src.borrowed.Release()
@@ -194,7 +227,14 @@ func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource
 		s.extendPosition(versions)
 	}
 	s.sawVersions(versions)
-	s.noteView(served, p.GetCheck())
+	if known := src.noteSnapshot(p.GetSnapshot()); known {
+		return nil
+	}
+	if s.onNewView != nil && (!s.consistent || s.confirmed) {
+		s.onNewView()
+	} else {
+		s.noteView(served, p.GetCheck())
+	}
 	return nil
 }
 

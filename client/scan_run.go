@@ -28,6 +28,7 @@ type scan struct {
 	lastProgress *instant      // when any source last got something
 	given        uint64        // items given out, counted or deleted
 	pending      []*scanSource // in the order of the scan
+	trial        *scan         // the current try of a consistent scan
 	merger                     // of a scan by key
 	snapshot                   // of a consistent scan
 }
@@ -69,8 +70,11 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 	}
 	if s.report == nil {
 		s.report = new(ScanReport)
+	} else if s.consistent && s.at.IsZero() && s.onNewView == nil && v != verbCount { // later pages need the token
+		s.keep = kvv1.Keep_KEEP_RANGE
 	}
 	*s.report = ScanReport{position: s.at}
+	s.report.position.plain = false
 	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount && !s.consistent || v == verbDeleteRange
 	if s.consistent {
 		return s, nil // each of its tries has its own sources
@@ -95,7 +99,7 @@ func (s *scan) extendPosition(versions []versionRange) {
 			s.position.ranges = joined(s.position.ranges, m)
 		}
 	}
-	if s.at.IsZero() {
+	if s.at.IsZero() || !s.consistent {
 		s.report.position = s.position
 	}
 }
@@ -103,6 +107,12 @@ func (s *scan) extendPosition(versions []versionRange) {
 // run gives out all items in the order of the scan. The error is errStop if the loop or the limit
 // has ended it early.
 func (s *scan) run(yield func(Item, error) bool) error {
+	if s.consistent {
+		return s.runConsistent(func(trial *scan) error {
+			s.trial = trial
+			return trial.merge(yield)
+		})
+	}
 	if !s.bySlot {
 		return s.merge(yield)
 	}
@@ -237,7 +247,15 @@ type sizes struct{ item, key int }
 const itemOverhead = 128
 
 // merge gives out the items of all sources by key.
-func (s *scan) merge(yield func(Item, error) bool) error {
+func (s *scan) merge(yield func(Item, error) bool) (err error) {
+	defer func() {
+		for _, src := range s.open {
+			src.pacer.Leave()
+		}
+		if s.limit == 0 {
+			s.client.firstPage.Note(s.given, err == errStop)
+		}
+	}()
 	if s.streams == 0 {
 		s.streams, s.budget = maxMergeStreams, mergeMemory
 	}

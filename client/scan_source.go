@@ -31,10 +31,11 @@ type scanSource struct {
 	lastKey []byte // the last key received
 	retry   streamRetry
 
-	routed bool
-	arc    shardmap.Arc // of a routed source
-	share               // of any other; its node is nil until one is chosen
-	tried  []*conn      // nodes that have failed to serve the share since the last page
+	routed   bool
+	arc      shardmap.Arc // of a routed source
+	share                 // of any other; its node is nil until one is chosen
+	tried    []*conn      // nodes that have failed to serve the share since the last page
+	snapshot uint64       // the kept one on the share's node, or 0
 
 	stream     grpc.ClientStream
 	nodeStream // if the stream is of the Ranges service
@@ -109,10 +110,7 @@ func (src *scanSource) take() Item {
 	src.items[0] = nil
 	src.items = src.items[1:]
 	src.completeItems = max(0, src.completeItems-1)
-	item := Item{
-		Key: string(i.GetKey()), Value: i.GetValue(), Version: i.GetVersion(), Expires: shardInstant(i.GetExpiresUs()),
-		Ephemeral: i.GetEphemeral(), Served: src.served,
-	}
+	item := itemOf(i, src.served)
 	if item.describe(i.GetCollection()); src.scan.elements {
 		item.Value = i.GetValue()
 	}
@@ -120,6 +118,13 @@ func (src *scanSource) take() Item {
 		item.Served.ShardVersion = m.version
 	}
 	return item
+}
+
+func itemOf(i *kvv1.ScanItem, served Served) Item {
+	return Item{
+		Key: string(i.GetKey()), Value: i.GetValue(), Version: i.GetVersion(), Expires: shardInstant(i.GetExpiresUs()),
+		Ephemeral: i.GetEphemeral(), Served: served,
+	}
 }
 
 // receive gets the next page, from whichever node has it, and returns how many keys it
@@ -145,7 +150,9 @@ func (src *scanSource) receive(also func([]*scanSource)) (counted uint64, err er
 			src.retry.probe.timeouts++
 			err = idleError(scanIdleTimeout)
 		}
-		src.close()
+		if src.close(); err == errStaleStream {
+			continue
+		}
 		if err := src.afterFailure(err, also); err != nil {
 			return 0, err
 		}
@@ -231,6 +238,7 @@ var errNoStream = kverr.New(kverr.Unavailable,
 
 func (src *scanSource) close() {
 	src.idle.cancel(nil)
+	src.pacer.End()
 	src.stream = nil
 	src.scan.streamClosed(src)
 }

@@ -72,6 +72,10 @@ func (s *scan) chooseService(first *scanSource) error {
 		}
 	}
 	s.ranges = feature.KeyIndex.EnabledAt(t.level()) || s.forCheck
+	if len(s.at.kept) > 0 {
+		s.pending = s.keptSources([]shardmap.Arc{arc})
+		return nil
+	}
 	// Within one shard the route is best: it leads to the leader, which answers soonest.
 	if s.ranges && t.lookup(arc.From) != t.lookup(arc.To-1) {
 		first.routed = false

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
@@ -28,10 +29,19 @@ type Token struct {
 	// raises are still to be applied to ranges. Only a watch leaves any; see position. Call flat
 	// before reading the ranges of a token that comes from the application.
 	raises []versionRange
+
+	consistent bool // it is from a consistent scan, at cluster version 7 or later
+	plain      bool // no page follows, so its text is that of a position, which every release can parse
+	kept       []keptSnapshot
 }
 
 func init() {
 	clienthooks.IsPosition = func(token any) bool { return token.(Token).exact }
+	clienthooks.PlainPosition = func(token any) string {
+		t := token.(Token)
+		t.plain = true
+		return t.String()
+	}
 	clienthooks.ClusterOf = func(token any) string { return token.(Token).cluster }
 	clienthooks.Position = func(cluster string, versions map[shardmap.Arc]uint64) any {
 		t := Token{cluster: cluster, exact: true}
@@ -171,11 +181,15 @@ func bounded(ranges []versionRange, most int) []versionRange {
 //	| format | kind | cluster | id     | count | count x (slots passed over, | CRC-32C |
 //	| u8 = 1 | u8   | u8      |        | uvar  |   slots, version), uvar     | u32 BE  |
 //	+--------+------+---------+--------+-------+-----------------------------+---------+
+//
+// The kind tokenConsistent has its snapshots before the checksum. Each is the length and the beginning of
+// a node's ID, the snapshot's ID, a count, and count x (slots passed over, slots). All numbers are uvars.
 const (
-	tokenFormat   = 1
-	tokenSession  = 0
-	tokenPosition = 1
-	tokenSum      = 4
+	tokenFormat     = 1
+	tokenSession    = 0
+	tokenPosition   = 1
+	tokenConsistent = 2
+	tokenSum        = 4
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -191,6 +205,9 @@ func (t Token) String() string {
 	if t.exact {
 		kind = tokenPosition
 	}
+	if t.consistent && !t.plain {
+		kind = tokenConsistent
+	}
 	b := append([]byte{tokenFormat, kind, byte(len(t.cluster))}, t.cluster...)
 	b = binary.AppendUvarint(b, uint64(len(t.ranges)))
 	var at shardmap.Slot
@@ -200,8 +217,22 @@ func (t Token) String() string {
 		b = binary.AppendUvarint(b, m.version)
 		at = m.to
 	}
+	for i := 0; kind == tokenConsistent && i < len(t.kept); i++ {
+		b = t.kept[i].appendTo(b)
+	}
 	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	return base64.RawURLEncoding.EncodeToString(b)
+}
+
+func (k keptSnapshot) appendTo(b []byte) []byte {
+	b = append(append(b, byte(len(k.node))), k.node...)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, k.id), uint64(len(k.slots)))
+	var at shardmap.Slot
+	for _, arc := range k.slots {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(arc.From-at)), uint64(arc.Len()))
+		at = arc.To
+	}
+	return b
 }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -241,45 +272,73 @@ func decodeToken(b []byte) (t Token, why string) {
 	if crc32.Checksum(body, castagnoli) != sum {
 		return Token{}, "its checksum is wrong"
 	}
-	if body[0] != tokenFormat || body[1] > tokenPosition {
+	if body[0] != tokenFormat || body[1] > tokenConsistent {
 		return Token{}, fmt.Sprintf("this client does not support its format %d.%d", body[0], body[1])
 	}
-	t.exact = body[1] == tokenPosition
-	length, rest := int(body[2]), body[3:]
-	if length > len(rest) {
-		return Token{}, "it is truncated"
-	}
-	t.cluster, rest = string(rest[:length]), rest[length:]
-	number := func() uint64 {
-		n, size := binary.Uvarint(rest)
-		if size <= 0 {
-			why = "it is truncated"
-			return 0
+	t.exact, t.consistent = body[1] >= tokenPosition, body[1] == tokenConsistent
+	r := tokenReader{rest: body[2:]}
+	t.cluster = r.text()
+	for arc := range r.arcs {
+		version := r.number()
+		if version >= 1<<53 {
+			r.fail("it has an invalid version")
 		}
-		rest = rest[size:]
-		return n
+		t.ranges = append(t.ranges, versionRange{arc.From, arc.To, version})
 	}
-	count := number()
-	if why == "" && (count == 0 || count > shardmap.Slots) {
-		return Token{}, "its number of slot ranges is invalid"
+	for t.consistent && len(r.rest) > 0 {
+		t.kept = append(t.kept, keptSnapshot{node: r.text(), id: r.number(), slots: slices.Collect(r.arcs)})
 	}
-	var at uint64
-	for range count {
-		gap, width, version := number(), number(), number()
-		if why != "" {
-			return Token{}, why
+	if len(r.rest) > 0 {
+		r.fail("it has trailing bytes")
+	}
+	if r.problem != "" {
+		return Token{}, r.problem
+	}
+	return t, ""
+}
+
+// tokenReader returns zero values after its first problem.
+type tokenReader struct {
+	rest    []byte
+	problem string
+}
+
+func (r *tokenReader) fail(problem string) { r.rest, r.problem = nil, cmp.Or(r.problem, problem) }
+
+func (r *tokenReader) number() uint64 {
+	n, size := binary.Uvarint(r.rest)
+	if size <= 0 {
+		r.fail("it is truncated")
+		return 0
+	}
+	r.rest = r.rest[size:]
+	return n
+}
+
+func (r *tokenReader) text() (s string) {
+	if len(r.rest) == 0 || int(r.rest[0]) >= len(r.rest) {
+		r.fail("it is truncated")
+		return ""
+	}
+	end := 1 + int(r.rest[0])
+	s, r.rest = string(r.rest[1:end]), r.rest[end:]
+	return s
+}
+
+func (r *tokenReader) arcs(yield func(shardmap.Arc) bool) {
+	count := r.number()
+	if count == 0 || count > shardmap.Slots {
+		r.fail("its number of slot ranges is invalid")
+	}
+	for at := uint64(0); count > 0; count-- {
+		gap, width := r.number(), r.number()
+		if at += gap + width; gap > shardmap.Slots || width == 0 || width > shardmap.Slots || at > shardmap.Slots {
+			r.fail(fmt.Sprintf("it has slots beyond %d", shardmap.Slots-1))
 		}
-		if gap > shardmap.Slots || width == 0 || width > shardmap.Slots || at+gap+width > shardmap.Slots || version >= 1<<53 {
-			return Token{}, fmt.Sprintf("it has slots beyond %d", shardmap.Slots-1)
+		if r.problem != "" || !yield(shardmap.Arc{From: shardmap.Slot(at - width), To: shardmap.Slot(at)}) {
+			return
 		}
-		from := at + gap
-		at = from + width
-		t.ranges = append(t.ranges, versionRange{shardmap.Slot(from), shardmap.Slot(at), version})
 	}
-	if len(rest) > 0 {
-		return Token{}, "it has trailing bytes"
-	}
-	return t, why
 }
 
 func badToken(op, format string, args ...any) *Error {

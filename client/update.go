@@ -42,7 +42,7 @@ const (
 // message names the conflicts. On a contended key, Update sends no commit that is unlikely to finish in time.
 //
 // The keys read and the keys written count toward the limits of [Txn.Commit]. Keys in several slots
-// require cluster version 3. Update accepts [WithGuard], [WithSession] and [WithoutRequestID].
+// require cluster version 3. Update accepts [WithGuard], [WithSession], [Explain] and [WithoutRequestID].
 func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...WriteOption) error {
 	return c.transact(ctx, verbUpdate, fn, opts)
 }
@@ -65,29 +65,30 @@ func (c *Client) transact(ctx context.Context, v verb, fn func(tx *Tx) error, op
 	if problem := asked.check(v); problem != "" {
 		return invalid(v.String(), "", "%s", problem)
 	}
-	ctx, cancel := c.withTimeout(ctx)
+	u := update{rounds: rounds{client: c, verb: v, trace: &t, session: asked.session, explanation: asked.explanation}, identity: asked.identity, guards: guards}
+	bounded, cancel := c.withTimeout(ctx)
 	defer cancel()
-	u := update{rounds: rounds{client: c, verb: v, trace: &t, session: asked.session}, identity: asked.identity, guards: guards}
-	deadline, _ := ctx.Deadline()
+	u.caller, u.ctx = ctx, bounded
+	defer u.end(c.now())
+	deadline, _ := bounded.Deadline()
 	u.ticket, u.timeout = c.turns.NewTicket(), time.Until(deadline)
-	defer u.ticket.Leave()
-	defer u.releaseHold()
 	u.reserveFrom = time.Now().Add(u.timeBeforeReserving())
 	for {
-		changed, fnErr, err := u.try(ctx, fn)
+		changed, fnErr, err := u.try(u.ctx, fn)
+		u.releaseMoment(ctx)
 		if u.held {
 			u.releaseHold()
 		}
 		switch {
 		case errors.Is(err, errQueued):
-			err = u.awaitTurn(ctx)
+			err = u.awaitTurn(u.ctx)
 		case err != nil:
 		case changed == "":
 			return fnErr
 		default:
 			u.conflicts++
 			u.lastChanged, u.lastRun = changed, c.now()-u.runBegan
-			err = u.pause(ctx)
+			err = u.pause(u.ctx)
 		}
 		if err != nil {
 			return u.explain(err)
@@ -98,6 +99,11 @@ func (c *Client) transact(ctx context.Context, v verb, fn func(tx *Tx) error, op
 // update is the state of one call of Update that outlives a run of its function.
 type update struct {
 	rounds
+	viewState
+	caller, ctx context.Context // the latter has a deadline; see runFunction
+	cancels     []context.CancelFunc
+	runs        int
+	slowRuns    int // in a row, whose function took longer than a hold
 	identity    identity
 	guards      []Compare
 	conflicts   int
@@ -109,9 +115,9 @@ type update struct {
 	reservation uint64 // that the last commit has asked for, or 0
 	reserveFrom time.Time
 
-	scanned *Tx        // the last run, if it has scanned
-	hold    *rangeHold // which takes the place of a reservation for such runs
-	held    bool       // the current run began under it
+	last *Tx        // the last run
+	hold *rangeHold // which takes the place of a reservation if that has scanned
+	held bool       // the current run began under it
 	// fastestCommit estimates a commit that waits for no hold.
 	fastestCommit time.Duration
 
@@ -119,6 +125,20 @@ type update struct {
 	timeout    time.Duration // of the whole call
 	runBegan   instant
 	crowdedOut bool // its turn has not come in time
+}
+
+func (u *update) scanned() bool { return len(u.last.scans) > 0 }
+
+func (u *update) end(began instant) {
+	u.releaseHold()
+	u.ticket.Leave()
+	u.releaseMoment(u.caller)
+	for _, cancel := range u.cancels {
+		cancel()
+	}
+	if e := u.explanation; e != nil {
+		e.Total, e.Runs, e.Conflict = u.client.now()-began, u.runs, u.lastChanged
+	}
 }
 
 // try runs the function once. It returns the key of a conflict, the function's verdict on
@@ -133,11 +153,16 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 		return "", nil, err
 	}
 	tx := newTx(ctx, &u.rounds, snapshot)
-	fnErr = tx.run(fn)
+	tx.moment, tx.checksFirstScan = u.moment, u.verb == verbView && u.runs == 0
+	u.runs++
+	ctx, fnErr = u.runFunction(ctx, tx, fn)
+	if u.slowRuns++; u.client.now()-u.runBegan < maxHold {
+		u.slowRuns = 0
+	}
 	u.trace.info.Keys = len(tx.reads) + len(tx.writes)
-	u.prefetch, u.scanned = nil, nil
-	if len(tx.scans) > 0 {
-		u.scanned, tx.latest = tx, nil // all its keys must outlast its scans
+	u.prefetch, u.last = nil, tx
+	if u.scanned() {
+		tx.latest = nil // all its keys must outlast its scans
 	} else {
 		u.releaseHold()
 	}
@@ -158,7 +183,7 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 		}
 		return changed, nil, err
 	}
-	if changed, err = u.validate(ctx, tx); changed != "" && u.scanned == nil {
+	if changed, err = u.validate(ctx, tx); changed != "" && !u.scanned() {
 		u.prefetch = slices.Sorted(maps.Keys(tx.reads))
 	}
 	if changed == "" && fnErr == nil && err == nil {
@@ -192,7 +217,7 @@ func (u *update) commitIfUnchanged(ctx context.Context, tx *Tx, writes []Op) (ch
 		t.If(VersionIs(r.key, tx.reads[r.key].Version))
 	}
 	t.If(tx.rangeConditions()...)
-	t.optimistic = u.scanned != nil
+	t.optimistic = u.scanned()
 	if u.hold != nil {
 		t.hold = u.hold.id
 	}
@@ -216,7 +241,7 @@ func (u *update) reserveOrRedeem(t *Txn) {
 		if starved {
 			u.ticket.NoteStarved()
 		}
-	case u.scanned != nil:
+	case u.scanned(), u.tooSlow():
 	case len(t.then) > 0 && (starved || u.ticket.StarvedWithin(maxTimeBeforeReserving)):
 		run := cmp.Or(u.lastRun, u.ticket.Usual().Run)
 		u.reservation = 1 + u.client.random.below(math.MaxUint64)
@@ -227,6 +252,12 @@ func (u *update) reserveOrRedeem(t *Txn) {
 // validate checks that the reads of a run with nothing to commit held at one moment, and otherwise
 // returns a key that has changed. It locks only if reading again cannot tell.
 func (u *update) validate(ctx context.Context, tx *Tx) (changed string, err error) {
+	switch {
+	case tx.moment != nil:
+		return u.validateMoment(ctx, tx)
+	case tx.checksFirstScan && len(tx.scans) == 1 && len(tx.reads) == 0:
+		return "", nil
+	}
 	if changed, err := u.validateRanges(ctx, tx); changed != "" || err != nil {
 		return changed, err
 	}
@@ -261,6 +292,14 @@ func (u *update) explain(err error) error {
 	explained.Err = fmt.Errorf("%d of the function's runs read keys that then changed, most recently %s", u.conflicts, quoteKey(u.lastChanged))
 	if u.conflicts == 0 {
 		explained.Err = fmt.Errorf("other calls of this client were updating %s until it was too late to commit; start fewer at once, or allow more time", quoteKey(u.lastChanged))
+	}
+	switch {
+	case u.slowRuns == 0:
+	case u.verb == verbView && u.client.keepsSnapshots() && !u.notKept:
+		explained.Err = fmt.Errorf("%w; a run takes %v, so allow time for several", explained.Err, u.lastRun.Round(time.Millisecond))
+	default:
+		explained.Err = fmt.Errorf("%w; the function is too slow for busy keys, because writers wait for at most %v: move slow work out of it, or read less",
+			explained.Err, maxHold)
 	}
 	if !e.InDoubt { // ErrConflict promises that nothing was written
 		explained.Key, explained.Err = "", fmt.Errorf("%w: %w", ErrConflict, explained.Err)

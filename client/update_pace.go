@@ -57,8 +57,16 @@ func (u *update) pause(ctx context.Context) error {
 	if u.hasReservation() {
 		return nil
 	}
-	if u.scanned != nil && u.conflicts >= failuresBeforeHold {
-		return u.awaitRanges(ctx)
+	if u.wantsMoment() {
+		if err := u.openMoment(ctx); err != nil || u.moment != nil {
+			return err
+		}
+	}
+	if u.tooSlow() {
+		u.releaseHold()
+	} else if u.scanned() && u.conflicts >= failuresBeforeHold {
+		u.awaitHold(ctx, u.last.selections())
+		return u.checkAlive(ctx)
 	}
 	run, runs, backlog := u.lastRun, maxPauseRuns, u.ticket.Backlog()
 	if backlog > 0 {
@@ -71,7 +79,7 @@ func (u *update) pause(ctx context.Context) error {
 	}
 	paused, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
-	if backlog > 0 && u.scanned == nil {
+	if backlog > 0 && !u.scanned() {
 		u.awaitQuiet(paused, max(run, minPauseBound))
 		cancel()
 	}

@@ -14,22 +14,12 @@ import (
 
 // This file validates the ranges that a run has scanned, and holds them after repeated conflicts.
 
-// View is like [Client.Update] for a function that only reads. When it returns the function's result,
-// all keys and ranges that the last run has read were as it saw them at one moment during the call.
-// A write fails with [ErrInvalid]. View accepts [WithSession].
-func (c *Client) View(ctx context.Context, fn func(tx *Tx) error, opts ...ReadOption) error {
-	asRead := writeOption(func(p *params) {
-		for _, opt := range opts {
-			opt.read(p)
-		}
-	})
-	return c.transact(ctx, verbView, fn, []WriteOption{asRead})
-}
-
-// rangeConditions leaves out the scans that failed before they had returned anything.
+// rangeConditions leaves out repeated scans, and those that failed before they had returned anything.
 func (tx *Tx) rangeConditions() (conditions []Compare) {
+	seen := make(map[Keys]bool)
 	for _, s := range tx.scans {
-		if !s.since.IsZero() {
+		if !s.since.IsZero() && !seen[s.keys] { // the first has the oldest position
+			seen[s.keys] = true
 			c := Unchanged(s.keys, s.since)
 			c.key = s.name()
 			conditions = append(conditions, c)
@@ -49,7 +39,7 @@ func (tx *Tx) appendWrittenRanges(names []string) []string {
 		if s.selected.slots.Valid() { // workers that divide a range by slots cannot conflict
 			name += " in slots " + s.selected.slots.String()
 		}
-		if written && !slices.Contains(names, name) {
+		if written && len(names) < maxTurnKeys+keyrange.FewRanges && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -58,25 +48,48 @@ func (tx *Tx) appendWrittenRanges(names []string) []string {
 
 // validateRanges returns the start of a range that is not known to be unchanged.
 func (u *update) validateRanges(ctx context.Context, tx *Tx) (changed string, err error) {
-	conditions := tx.rangeConditions()
-	if len(conditions) == 0 {
+	req := new(kvv1.CheckRequest)
+	for _, c := range tx.rangeConditions() {
+		req.Ranges = append(req.Ranges, c.of.keys.proto(c.of.since))
+	}
+	return u.findChanged(ctx, req)
+}
+
+func (u *update) findChanged(ctx context.Context, req *kvv1.CheckRequest) (changed string, err error) {
+	if len(req.Ranges) == 0 {
 		return "", nil
 	}
-	ranges := make([]*kvv1.KeyRange, len(conditions))
-	for i, c := range conditions {
-		ranges[i] = c.of.keys.proto(c.of.since)
-	}
-	result, err := u.client.checkRanges(ctx, u.verb, ranges...)
+	result, err := u.client.check(ctx, u.verb, req)
 	if err != nil || result.GetVerdict() == verdictUnchanged {
 		return "", err
 	}
-	return conditions[result.GetRange()].key, nil
+	return cmp.Or(string(req.Ranges[result.GetRange()].From), "\x00"), nil
 }
 
-// awaitRanges takes the place of the pause before a run whose predecessor has scanned.
-func (u *update) awaitRanges(ctx context.Context) error {
+// selections returns all that the run has read, with the whole range of each scan, since the next run may read further.
+func (tx *Tx) selections() (all []Keys) {
+	seen := make(map[Keys]bool)
+	for _, s := range tx.scans {
+		if !s.since.IsZero() && !seen[s.selected] {
+			all, seen[s.selected] = append(all, s.selected), true
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(tx.reads)) {
+		all = append(all, Key(key))
+	}
+	return all
+}
+
+// awaitHold takes the place of a pause. It sets u.held if the next try is the one that uses the hold.
+func (u *update) awaitHold(ctx context.Context, reads []Keys) {
 	if u.hold == nil {
-		req := &kvv1.HoldRequest{Ranges: u.rangesToHold()}
+		req := new(kvv1.HoldRequest)
+		for _, k := range reads {
+			req.Ranges = append(req.Ranges, k.proto(Token{}))
+		}
+		if last := keyrange.FewRanges - 1; len(reads) > keyrange.FewRanges && !u.client.keepsSnapshots() {
+			req.Ranges = append(req.Ranges[:last], req.Ranges[max(last, slices.Index(reads, Key(u.lastChanged)))])
+		}
 		if u.verb == verbUpdate {
 			req.Id = 1 + u.client.random.below(math.MaxUint64)
 		}
@@ -84,23 +97,11 @@ func (u *update) awaitRanges(ctx context.Context) error {
 	}
 	deadline, _ := ctx.Deadline() // a run without the hold would mostly disturb those whose turn it is
 	u.held = u.client.awaitHold(ctx, u.hold, min(max(time.Until(deadline)/2, maxHoldWait), 5*maxHoldWait))
-	return u.checkAlive(ctx)
 }
 
-// rangesToHold returns the whole selections, since the next run may read further, and as many keys as fit.
-func (u *update) rangesToHold() (ranges []*kvv1.KeyRange) {
-	for _, s := range u.scanned.scans {
-		ranges = append(ranges, s.selected.proto(Token{}))
-	}
-	keys := slices.Sorted(maps.Keys(u.scanned.reads))
-	if i := slices.Index(keys, u.lastChanged); i > 0 {
-		keys[0], keys[i] = keys[i], keys[0]
-	}
-	for _, key := range keys[:min(len(keys), keyrange.MaxRanges-len(ranges))] {
-		ranges = append(ranges, Key(key).proto(Token{}))
-	}
-	return ranges
-}
+// tooSlow reports whether a hold or a reservation would end before the function does. It goes by two
+// runs, because one may have met an election.
+func (u *update) tooSlow() bool { return u.slowRuns >= 2 }
 
 func (u *update) releaseHold() {
 	u.hold.release()

@@ -1,11 +1,15 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"iter"
 	"slices"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/keyrange"
+	"github.com/ringfort/ringfort/internal/txnsize"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // txScan is one scan of a run. Its keys are the part of selected that the function has seen.
@@ -20,7 +24,11 @@ type txScan struct {
 //
 // Scan includes the writes that the run has made before the loop starts, without versions. It sees an
 // expired key until that is removed. It accepts [Limit], [Reverse], [StartAfter], [KeysOnly] and
-// [AnyType]. A run can have 64 scans, which require cluster version 6.
+// [AnyType]. Scans count toward the size of the transaction. They require cluster version 6 (release
+// 0.6.0), and more than 64 in a run require version 7.
+//
+// After two conflicts, the writers of all that the function has read wait for its next run, but at most
+// a second. A slower function can fail on busy keys in [Client.Update], but not in [Client.View].
 func (tx *Tx) Scan(keys Keys, opts ...ScanOption) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		tx.checkRunning()
@@ -39,8 +47,8 @@ func (tx *Tx) Scan(keys Keys, opts ...ScanOption) iter.Seq2[Item, error] {
 }
 
 func (tx *Tx) scan(keys Keys, opts []ScanOption, yield func(Item, error) bool) error {
-	if len(tx.scans) == keyrange.MaxRanges {
-		return tooLarge(tx.rounds.verb, "", "a transaction can scan at most %d ranges; scan a common prefix instead", keyrange.MaxRanges)
+	if len(tx.scans) == keyrange.FewRanges && !tx.rounds.client.keepsSnapshots() {
+		return tooLarge(tx.rounds.verb, "", "%s", feature.KeptSnapshots.Requirement())
 	}
 	inTx := scanOption(func(c *scanConfig) {
 		if c.consistent {
@@ -49,15 +57,27 @@ func (tx *Tx) scan(keys Keys, opts []ScanOption, yield func(Item, error) bool) e
 		if tx.rounds.session != nil {
 			c.setSession(tx.rounds.session)
 		}
-		c.forCheck = true
+		// A check at the start would cover the keys beyond a limit too.
+		tx.checksFirstScan = tx.checksFirstScan && len(tx.scans)+len(tx.reads) == 0 && c.limit == 0
+		c.forCheck, c.consistent = true, tx.checksFirstScan
+		c.onNewView = func() { tx.moment, tx.checksFirstScan = nil, false }
+		if tx.moment != nil {
+			c.at = tx.moment.token
+		}
 	})
 	s, err := tx.rounds.client.newScan(tx.ctx, verbScan, keys, append(slices.Clip(opts), inTx))
 	defer s.end(&err)
+	if s.consistent && s.startAfter != "" { // only its tries would do this
+		s.keys = s.tree.following(s.keys, s.startAfter, s.reverse)
+	}
 	if err != nil || s.keys.nothing {
 		return err
 	}
 	o := overlay{scan: s, yield: yield, left: s.limit, read: &txScan{selected: s.keys}}
 	if o.own, err = tx.writesIn(s); err != nil {
+		return err
+	}
+	if err = tx.measure(s.keys); err != nil {
 		return err
 	}
 	if s.limit > 0 {
@@ -68,6 +88,28 @@ func (tx *Tx) scan(keys Keys, opts []ScanOption, yield func(Item, error) bool) e
 		err = nil
 	}
 	return err
+}
+
+// measure counts a range once, and once more for the version of each of its shards.
+func (tx *Tx) measure(keys Keys) error {
+	if tx.measured[keys] {
+		return nil
+	}
+	if tx.measured == nil {
+		tx.measured = make(map[Keys]bool)
+	}
+	tx.measured[keys] = true
+	tx.scanParts += 1 + len(tx.rounds.client.topology.currentLayout().within([]shardmap.Arc{keys.arc()}))
+	tx.scanBytes += len(keys.from) + len(keys.to)
+	return tx.checkSize(len(tx.reads))
+}
+
+func (tx *Tx) checkSize(keys int) error {
+	if tx.scanParts == 0 || txnsize.Of(tx.scanParts+keys, tx.scanBytes) <= txnsize.MaxBytes {
+		return nil
+	}
+	return tooLarge(tx.rounds.verb, "", "%d scans and %d keys exceed the size of a transaction, in which a scan counts once for each of its shards; "+
+		"read less at a time, or use hash tags", len(tx.measured), keys)
 }
 
 // writesIn returns what the run has written in the range of a scan, in its order.
@@ -118,7 +160,7 @@ func (o *overlay) run() error {
 			return errStop
 		}
 	}
-	o.read.rangeRead = rangeRead{o.read.selected, o.scan.position}
+	o.read.rangeRead = rangeRead{o.read.selected, cmp.Or(o.scan.trial, o.scan).position}
 	return nil
 }
 
@@ -129,7 +171,7 @@ func (o *overlay) emitOwn() bool {
 }
 
 func (o *overlay) emit(item Item) bool {
-	o.read.rangeRead = rangeRead{o.read.selected, o.scan.position}
+	o.read.rangeRead = rangeRead{o.read.selected, cmp.Or(o.scan.trial, o.scan).position}
 	if o.scan.reverse {
 		o.read.keys.from = item.Key
 	} else {

@@ -148,6 +148,9 @@ func TestRG2_ALaterPageShowsTheFirstMomentOrFails(t *testing.T) {
 	c := kvtest.NewServer(t, kvtest.WithShards(3), kvtest.WithWatchHistory(2)).Client()
 	putOnes(t, c, "d/1", "d/2", "d/3", "d/4")
 	var report client.ScanReport
+	if _, err := c.Count(t.Context(), client.Prefix("d/"), client.Consistent(), client.WithReport(&report)); err != nil { // it keeps no snapshot
+		t.Fatal(err)
+	}
 	page := func(after string) ([]string, error) {
 		return pairsOf(c.Scan(t.Context(), client.Prefix("d/"), client.At(report.Token()), client.StartAfter(after), client.Limit(1), client.WithReport(&report)))
 	}
@@ -225,8 +228,8 @@ func TestMisusedRangesAreRefused(t *testing.T) {
 		{update(func(tx *client.Tx) { tx.Put("k", []byte("01")); tx.Add("k", 1) }), client.ErrNotANumber},
 		{update(func(tx *client.Tx) { tx.Add("k", math.MaxInt64); tx.Add("k", 1) }), client.ErrOverflow},
 		{update(func(tx *client.Tx) {
-			for range 65 {
-				_, _ = pairsOf(tx.Scan(dir))
+			for i := range 5000 {
+				_, _ = pairsOf(tx.Scan(client.Prefix(fmt.Sprintf("%01000d", i))))
 			}
 		}), client.ErrTooLarge},
 	} {

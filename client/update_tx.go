@@ -24,6 +24,13 @@ type Tx struct {
 	// consistent if the others have not changed since.
 	latest map[string]Item
 	scans  []*txScan
+	// scanParts and scanBytes are what the distinct ones add to the size of the transaction.
+	scanParts, scanBytes int
+	measured             map[Keys]bool
+	// moment has served all reads so far, or is nil.
+	moment *moment
+	// checksFirstScan says that the first scan, if there was one, has shown one moment by itself.
+	checksFirstScan bool
 
 	writes  []Op           // the last one of each key
 	written map[string]int // index into writes
@@ -53,7 +60,8 @@ func (tx *Tx) run(fn func(tx *Tx) error) error {
 
 // Get reads a key, or returns [ErrNotFound]. The first read of a key is linearizable and bypasses
 // the cache; later reads in the same run return the same item. After [Tx.Put] or [Tx.Delete], Get
-// returns what was written, without a version or an expiration time.
+// returns what was written, without a version or an expiration time. A repeated run of [Client.View]
+// reads from its snapshots instead.
 func (tx *Tx) Get(key string) (Item, error) {
 	results, err := tx.GetMany(key)
 	if err != nil {
@@ -106,17 +114,20 @@ func (tx *Tx) fetch(keys []string) error {
 		return err
 	}
 	if len(missing) > 0 {
-		fetched, err := tx.rounds.read(tx.ctx, unread(missing))
+		fetched, err := tx.read(missing)
 		if err != nil {
 			return err
 		}
 		items, tx.latest = append(items, fetched...), nil
-		if len(fetched) == 1 {
+		if len(fetched) == 1 && tx.moment == nil {
 			tx.latest = byKey(fetched)
 		}
 	}
 	tx.readBytes += valueBytes(items)
 	if err := tx.rounds.checkLimits(count, tx.readBytes); err != nil {
+		return err
+	}
+	if err := tx.checkSize(count); err != nil {
 		return err
 	}
 	for _, it := range items {

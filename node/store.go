@@ -125,6 +125,7 @@ func (n *Node) kvOptions() kvserver.Options {
 		CurrentReplicas: n.local.DataShards().Current, Connect: n.pool.Ready, ActingUser: n.guard.ActingUser,
 		Authorize: n.guard.AuthorizeKey, AuthorizeRange: n.guard.AuthorizeRange, PermissionsVersion: n.guard.Version,
 		MayRead:           func(ctx context.Context, key []byte) bool { return n.gate.MayRead(access.From(ctx), key) },
+		OnlyReads:         func(ctx context.Context) bool { return !n.gate.MayWriteAny(access.From(ctx)) },
 		ReadsAllDatabases: func(ctx context.Context) bool { return n.gate.MayReadAll(access.From(ctx)) },
 		Usage:             func(ctx context.Context) *userlimit.User { return access.From(ctx).Usage },
 		LeasesEnabled:     func() bool { return feature.CacheLeases.EnabledAt(n.maps.Map().Level()) },

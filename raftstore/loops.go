@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/group/applied"
 )
 
 // SweepEvery is how late a passed deadline may be noticed.
@@ -93,6 +95,9 @@ func (s *Store) sweepOnce(now time.Time) {
 }
 
 func (s *Store) cleanUp(time.Time) {
+	if s.engine.Space().Level() != diskspace.OK {
+		s.views.End("disk space is low", applied.Kept)
+	}
 	for _, g := range s.Groups() {
 		g.Cleanup().Tick(&s.loops)
 		if leases := g.Leases(); leases != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/ringfort/ringfort/raftstore/group/applied"
 	"github.com/ringfort/ringfort/raftstore/logs"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 )
@@ -44,7 +45,8 @@ func (s *Store) newFlusher(given *Options) *logs.Flusher {
 // limitPinnedMemTables keeps slow scans from holding more memory in flushed memtables than they could
 // if each had one of the default size. Their clients resume in new views.
 func (s *Store) limitPinnedMemTables(bytes uint64) {
-	if s.engine.MemTableBytes() > defaultMemTableBytes && bytes > uint64(s.opts.MaxViews)*defaultMemTableBytes {
-		s.views.EndAll("the node's read views hold too much memory; continue with a new one")
+	mayPinMore := s.engine.MemTableBytes() > defaultMemTableBytes || s.views.Count() > s.opts.MaxViews
+	if mayPinMore && bytes > uint64(s.opts.MaxViews)*defaultMemTableBytes {
+		s.views.End("the node's read views hold too much memory; continue with a new one", applied.Limited, applied.Unlimited)
 	}
 }

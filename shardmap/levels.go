@@ -99,6 +99,8 @@ const (
 	ArbitrationLevel = 7
 	// DataVersionLevel is needed to tell a new TTL from a write of a key's data.
 	DataVersionLevel = 7
+	// KeptSnapshotLevel is needed for readers to use kept snapshots, and more than 64 ranges.
+	KeptSnapshotLevel = 7
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 7
 )

@@ -479,7 +479,7 @@ func TestScanThatStandsStill(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got = append(got, item.Key); len(got) == 1 {
-				time.Sleep(stallTimeout + time.Second)
+				time.Sleep(2 * stallTimeout) // the client first reads ahead
 				must[client.DeleteResult](t)(c.Delete(ctx, "{s}39"))
 			}
 		}

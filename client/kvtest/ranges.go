@@ -87,7 +87,16 @@ func (s *Server) nodeView(ctx context.Context, spec *replica.NodeReadSpec) (kvse
 			v.add(one, shardmap.Arc{From: max(arc.From, sh.record.Arc.From), To: min(arc.To, sh.record.Arc.To)})
 		}
 	}
+	if spec.Keep {
+		v.info.Snapshot = v
+	}
 	return v, nil
+}
+
+// View implements replica.Snapshot. The stores of a view never change.
+func (v *nodeView) View(spec *replica.NodeReadSpec) (replica.NodeView, error) {
+	info, err := v.info.Within(spec.Slots)
+	return &nodeView{info: info, at: joinedCursor{parts: v.at.parts}}, err
 }
 
 func (v *nodeView) add(one *view, slots shardmap.Arc) {

@@ -179,6 +179,7 @@ func (s *Server) start() (err error) {
 	)...)
 	kvv1.RegisterKVServer(s.grpc, s)
 	kvv1.RegisterRangesServer(s.grpc, rangesService{server: s})
+	kvv1.RegisterSnapshotsServer(s.grpc, s.node.Snapshots())
 	kvv1.RegisterChecksServer(s.grpc, s.node.Checks())
 	kvv1.RegisterWatchesServer(s.grpc, watchesService{server: s})
 	s.serveEphemeral()

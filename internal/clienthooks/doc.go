@@ -14,6 +14,8 @@ var (
 	Position func(cluster string, versions map[shardmap.Arc]uint64) any
 	// IsPosition reports whether a client.Token comes from a scan or a watch, and not from a session.
 	IsPosition func(token any) bool
+	// PlainPosition returns the text of a client.Token without its snapshots, which every release can parse.
+	PlainPosition func(token any) string
 	// ClusterOf returns the ID of the cluster that a client.Token belongs to.
 	ClusterOf func(token any) string
 	// LooksLate reports whether a version is some seconds old by the clocks that a *client.Client knows.

@@ -81,6 +81,7 @@ var (
 
 // The features of cluster version 7.
 var (
-	Arbitration  = row(shardmap.ArbitrationLevel, "lossless promotions and reloading a standby", "operate/disaster-recovery.md")
-	DataVersions = row(shardmap.DataVersionLevel, "delete jobs that count or delete changed keys", "operate/delete.md")
+	Arbitration   = row(shardmap.ArbitrationLevel, "lossless promotions and reloading a standby", "operate/disaster-recovery.md")
+	KeptSnapshots = row(shardmap.KeptSnapshotLevel, "kept snapshots and transactions with more than 64 scans", "develop/ranges.md")
+	DataVersions  = row(shardmap.DataVersionLevel, "delete jobs that count or delete changed keys", "operate/delete.md")
 )

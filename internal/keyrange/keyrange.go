@@ -1,14 +1,17 @@
 package keyrange
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// MaxRanges bounds the ranges of one transaction, check or hold.
-const MaxRanges = 64
+// FewRanges bounds the Empty comparisons of a transaction. Below cluster version 7, it bounds all ranges
+// of a transaction, check or hold.
+const FewRanges = 64
 
 // Range is the keys of a database that are in [From, To) and in some slots. An empty To has no bound.
 type Range struct {
@@ -46,4 +49,24 @@ func (r Range) InSlots(slots shardmap.Arc) (Range, bool) {
 // Stored returns the bounds of the range's stored keys.
 func (r Range) Stored() []database.Range {
 	return r.Database.StoreRange(database.Range{From: r.From, To: r.To})
+}
+
+// Covers reports whether the range has all keys of another one.
+func (r Range) Covers(other Range) bool {
+	return r.Database == other.Database && r.From <= other.From && LaterEnd(r.To, other.To) == r.To &&
+		r.Slots.From <= other.Slots.From && other.Slots.To <= r.Slots.To
+}
+
+// Union sorts slot ranges in place, and joins those that overlap or touch.
+func Union(slots []shardmap.Arc) []shardmap.Arc {
+	slices.SortFunc(slots, func(a, b shardmap.Arc) int { return cmp.Compare(a.From, b.From) })
+	joined := slots[:0]
+	for _, arc := range slots {
+		if last := len(joined) - 1; last >= 0 && arc.From <= joined[last].To {
+			joined[last].To = max(joined[last].To, arc.To)
+		} else {
+			joined = append(joined, arc)
+		}
+	}
+	return joined
 }

@@ -25,7 +25,7 @@ var directions = map[string][]string{
 	"cluster/views":       {"shardmap", "api", "internal"},
 	"cluster/verify":      {"api", "api/wire", "internal"},
 	"cluster/local":       {"cluster/health", "shardmap", "api", "api/wire", "internal"},
-	"node":                {"node/leadersearch", "node/rangecheck", "raftstore/holds", "node/peers", "node/blocking", "node/userlimit", "node/backupjob", "cluster/backup", "node/keepalive", "raftstore/lease", "raftstore/locks", "raftstore/txn", "node/kvserver", "node/watchhub", "node/executor", "node/resp", "node/httpapi", "node/console", "raftstore", "raftstore/replica", "raftstore/state", "raftstore/kvop", "cluster", "cluster/verify", "cluster/views", "shardmap", "api", "api/wire", "internal"},
+	"node":                {"node/readsnapshots", "node/leadersearch", "node/rangecheck", "raftstore/holds", "node/peers", "node/blocking", "node/userlimit", "node/backupjob", "cluster/backup", "node/keepalive", "raftstore/lease", "raftstore/locks", "raftstore/txn", "node/kvserver", "node/watchhub", "node/executor", "node/resp", "node/httpapi", "node/console", "raftstore", "raftstore/replica", "raftstore/state", "raftstore/kvop", "cluster", "cluster/verify", "cluster/views", "shardmap", "api", "api/wire", "internal"},
 	"client":              {"api", "api/wire", "shardmap", "internal"},
 	"raftstore/kvop":      {"raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"client/examples":     {"client", "client/readthrough"},
@@ -43,7 +43,7 @@ var directions = map[string][]string{
 	"tests/sim":           {"tests/sites", "node/backupjob", "cluster/backup", "cluster/collectionclient", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
 
 	"cluster/collectionclient": {"client", "internal"},
-	"tests/gate": {
+	"tests/gate": {"node/readsnapshots",
 		"tests", "tests/sites", "client", "client/readthrough", "shardmap", "api", "api/wire", "internal",
 		"node", "node/backupjob", "node/console", "node/executor", "node/httpapi", "node/kvserver", "node/resp", "node/userlimit",
 		"raftstore", "raftstore/changes", "raftstore/kvop", "raftstore/lease", "raftstore/locks", "raftstore/replica", "raftstore/state",
@@ -58,7 +58,8 @@ var directions = map[string][]string{
 	"raftstore/holds":      {"raftstore/state", "shardmap", "internal"},
 	"node/leadersearch":    {"shardmap", "internal"},
 	"node/peers":           {"shardmap", "api", "api/wire", "internal"},
-	"node/kvserver":        {"node/rangecheck", "raftstore/holds", "node/leadersearch", "node/userlimit", "node/watchhub", "raftstore/lease", "raftstore/locks", "raftstore/txn", "raftstore/replica", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
+	"node/readsnapshots":   {"raftstore/replica", "internal"},
+	"node/kvserver":        {"node/readsnapshots", "node/rangecheck", "raftstore/holds", "node/leadersearch", "node/userlimit", "node/watchhub", "raftstore/lease", "raftstore/locks", "raftstore/txn", "raftstore/replica", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/executor":        {"node/leadersearch", "node/userlimit", "node", "node/kvserver", "client", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/resp":            {"node/leadersearch", "node/peers", "node/blocking", "node/userlimit", "node", "node/kvserver", "node/executor", "client", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/console":         {"node/userlimit", "node", "node/executor", "client", "cluster/events", "cluster/health", "shardmap", "api", "api/wire", "internal"},

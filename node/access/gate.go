@@ -156,6 +156,20 @@ func (g *Gate) MayReadAll(c *Caller) bool {
 	return true
 }
 
+// MayWriteAny reports whether there is a key that the caller may write.
+func (g *Gate) MayWriteAny(c *Caller) bool {
+	t, free := g.free(c)
+	if free || t == nil || c.by(t).grants == nil {
+		return free
+	}
+	for _, granted := range c.by(t).grants.write {
+		if len(granted) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // Grants reports whether a caller could use a key without a refusal being made or reported.
 func (g *Gate) Grants(c *Caller, right Right, key []byte) bool {
 	_, allowed := g.allows(c, right, key)

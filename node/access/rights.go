@@ -69,6 +69,7 @@ var ofService = map[string]Right{
 	adminv1.Seeds_ServiceDesc.ServiceName:        RootOnly,
 	kvv1.KV_ServiceDesc.ServiceName:              Keys,
 	kvv1.Ranges_ServiceDesc.ServiceName:          Keys,
+	kvv1.Snapshots_ServiceDesc.ServiceName:       Keys,
 	kvv1.Checks_ServiceDesc.ServiceName:          Keys,
 	kvv1.Watches_ServiceDesc.ServiceName:         Keys,
 	kvv1.Ephemeral_ServiceDesc.ServiceName:       Keys,

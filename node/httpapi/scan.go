@@ -10,6 +10,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kvjson"
 	"github.com/ringfort/ringfort/node/executor"
@@ -71,7 +72,7 @@ func (x *exchange) scan() error {
 	}
 	next := cursor{p.last, request.cursor.first, request.consistent}
 	if request.cursor.after == "" {
-		p.Position = position.String()
+		p.Position = clienthooks.PlainPosition(position)
 		if request.consistent || request.mayBeStale() && feature.ScanCursors.EnabledAt(x.executor.Map().Level()) {
 			next.first = position
 		}

@@ -51,6 +51,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	s.register(to, kvv1.KV_ServiceDesc, kvv1.File_kv_v1_kv_proto, s)
 	s.register(to, kvv1.Ranges_ServiceDesc, kvv1.File_kv_v1_ranges_proto, s.Ranges())
 	s.register(to, kvv1.Checks_ServiceDesc, kvv1.File_kv_v1_checks_proto, s.Checks())
+	s.register(to, kvv1.Snapshots_ServiceDesc, kvv1.File_kv_v1_snapshots_proto, s.Snapshots())
 	s.register(to, kvv1.Watches_ServiceDesc, kvv1.File_kv_v1_watches_proto, s.Watches())
 }
 

@@ -23,6 +23,9 @@ func (n *nodeScan) awaitNext() (*kvv1.NodeScanRequest, error) {
 	call := n.call
 	call.becomeIdle()
 	r, err := n.receive()
+	for err == nil && (r.GetMorePages() > 0 || r.GetStop()) { // it was meant for the last scan
+		r, err = n.receive()
+	}
 	if err != nil || r == nil {
 		return nil, err
 	}
@@ -34,11 +37,13 @@ func (n *nodeScan) awaitNext() (*kvv1.NodeScanRequest, error) {
 
 func (call *serverStream) becomeIdle() {
 	_ = call.setMemory(0) // less is never refused
+	was := call.countedAs()
+	call.paced = false
 	call.idle.Store(true)
 	s := call.server
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.serverStreams[scanStream]--
+	s.mu.serverStreams[was]--
 	s.mu.serverStreams[idleScanStream]++
 }
 
@@ -56,6 +61,9 @@ func (call *serverStream) becomeActive() error {
 func (call *serverStream) countedAs() streamKind {
 	if call.idle.Load() {
 		return idleScanStream
+	}
+	if call.paced {
+		return pacedScanStream
 	}
 	return call.kind
 }

@@ -173,6 +173,8 @@ type Options struct {
 	LeasesEnabled func() bool
 	// User names the caller, who owns the request ids that it sends. It may be nil.
 	User func(context.Context) string
+	// OnlyReads reports whether the caller may write no key. It may be nil.
+	OnlyReads func(context.Context) bool
 	// ActingUser is User for a call that a node may make on behalf of a user. It may be nil.
 	ActingUser func(ctx context.Context, onBehalfOf string) (string, error)
 	// Usage returns what the caller's user uses of this node. The server admits the contents of streams

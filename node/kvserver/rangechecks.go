@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/rangecheck"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore/kvop"
@@ -71,8 +72,8 @@ func (s *Server) admitCall(ctx context.Context, ranges []*kvv1.KeyRange, withVer
 	if err := s.requireRangeChecks(); err != nil {
 		return 0, kverr.New(kverr.Unavailable, "%w", err) // clients know the cluster version, so this node lags
 	}
-	if len(ranges) == 0 || len(ranges) > keyrange.MaxRanges {
-		return 0, kverr.New(kverr.Invalid, "the call needs 1 to %d ranges, not %d", keyrange.MaxRanges, len(ranges))
+	if len(ranges) == 0 || len(ranges) > txnsize.MaxParts {
+		return 0, kverr.New(kverr.Invalid, "the call needs 1 to %d ranges, not %d", txnsize.MaxParts, len(ranges))
 	}
 	for _, r := range ranges {
 		r.Database = uint32(database.From(ctx))
@@ -85,7 +86,7 @@ func (s *Server) admitCall(ctx context.Context, ranges []*kvv1.KeyRange, withVer
 		parts, bytes := kvop.MeasureRange(r)
 		memory += 2 * (parts*arcOverhead + bytes) // the message and its conversion
 	}
-	s.usage(ctx).Charge(userlimit.Cost{Requests: len(ranges) - 1})
+	s.usage(ctx).Charge(userlimit.Cost{Requests: min(len(ranges), keyrange.FewRanges+len(ranges)/keyrange.FewRanges) - 1})
 	return memory, nil
 }
 
@@ -124,6 +125,12 @@ func (s *Server) serveCheck(ctx context.Context, req *kvv1.CheckRequest) (*kvv1.
 	for _, r := range req.Ranges {
 		check.Conditions = append(check.Conditions, rangecheck.ConditionOf(&kvv1.Compare{Range: r}))
 	}
+	if check.WindowSlots, check.Until, err = slotsAndVersions(req.WindowSlots, req.Window); err != nil {
+		return nil, err
+	}
+	if !feature.KeptSnapshots.EnabledAt(s.opts.Shards.Map().Level()) { // older nodes would not wait for the locks
+		check.WindowSlots = nil
+	}
 	res, err := s.checker.Check(ctx, check)
 	s.usage(ctx).Charge(userlimit.Cost{Bytes: res.HistoryBytes})
 	return res.Proto(), err
@@ -141,6 +148,9 @@ func (r checksService) Hold(req *kvv1.HoldRequest, rpc kvv1.Checks_HoldServer) e
 			if req.OnBehalfOf, err = s.opts.ActingUser(call.ctx, req.OnBehalfOf); err != nil {
 				return err
 			}
+		}
+		if s.opts.OnlyReads != nil && s.opts.OnlyReads(call.ctx) {
+			req.Id = 0 // so it shares the budget of all readers
 		}
 		if err := call.setMemory(holdOverhead + bytes); err != nil {
 			return err

@@ -60,9 +60,11 @@ type nodeScan struct {
 	rpc  kvv1.Ranges_ScanServer
 
 	// Of the current scan.
-	spec     scan.Spec
-	read     replica.NodeReadSpec
-	keepOpen bool
+	spec        scan.Spec
+	read        replica.NodeReadSpec
+	keepOpen    bool
+	snapshot    uint64 // the kept one that it shows
+	unannounced uint64 // the same, if it is new and no page has named it yet
 }
 
 // serve runs the scans of the stream in turn.
@@ -89,11 +91,18 @@ func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
 	if err := n.admit(r); err != nil {
 		return err
 	}
-	view, err := n.call.server.opts.NodeView(n.call.ctx, &n.read)
+	paced := r.FirstPageItems > 0 && !r.CountOnly
+	n.read.Unlimited = paced
+	view, err := n.openView(r)
 	if err != nil {
 		return err
 	}
-	defer view.Close()
+	defer func() {
+		view.Close()
+		if n.unannounced != 0 {
+			n.call.server.snapshots.Release(n.unannounced)
+		}
+	}()
 	check, err := n.checkNow(r, view.Info())
 	if err != nil {
 		return err
@@ -104,7 +113,7 @@ func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
 			return n.rpc.Send(&kvv1.NodeScanPage{Served: servedSlots(view.Info()), Check: check, Done: true})
 		})
 	}
-	pages, err := n.pager(view, r.GetForCheck(), check)
+	pages, err := n.pager(view, r.GetForCheck(), &kvv1.NodeScanPage{Check: check, Snapshot: n.snapshot, Paced: paced})
 	if err != nil {
 		return err
 	}
@@ -112,6 +121,9 @@ func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
 	defer loan.Return()
 	pages.scan.BorrowFrom(loan)
 	pages.anyType = r.GetAnyType() || r.GetKeysOnly()
+	if paced {
+		return n.sendPaced(pages, r)
+	}
 	if err := pages.sendItems(r.GetPauseAfter()); err != nil || pages.done {
 		return err
 	}
@@ -155,9 +167,10 @@ func (s *Server) authorizeNodeScan(ctx context.Context, r *kvv1.NodeScanRequest)
 	return s.authorizeRange(ctx, VerbDeleteRange, r.GetFrom(), r.GetTo())
 }
 
-func (n *nodeScan) pager(view NodeView, forCheck bool, check *kvv1.CheckResponse) (*pager, error) {
+// pager completes page as the first one.
+func (n *nodeScan) pager(view NodeView, forCheck bool, page *kvv1.NodeScanPage) (*pager, error) {
 	info := view.Info()
-	page := &kvv1.NodeScanPage{Served: servedSlots(info), Refused: n.call.server.refusedSlots(info.Refused), Check: check}
+	page.Served, page.Refused = servedSlots(info), n.call.server.refusedSlots(info.Refused)
 	p := &pager{call: n.call, from: n.spec.From, to: n.spec.To}
 	p.held = arcOverhead * (len(n.read.Slots) + len(n.read.MinVersions) + len(info.Parts) + len(page.Refused))
 	p.inView = func(fn func() error) error { return view.Use(func(scan.NodeCursors) error { return fn() }) }
@@ -174,6 +187,8 @@ func (n *nodeScan) pager(view NodeView, forCheck bool, check *kvv1.CheckResponse
 		} else {
 			page = new(kvv1.NodeScanPage)
 		}
+		n.unannounced = 0
+		n.call.server.snapshots.Touch(n.snapshot)
 		return n.rpc.Send(message)
 	}
 	n.spec.Locked = info.Locked
@@ -201,24 +216,34 @@ func nodeReadSpec(r *kvv1.NodeScanRequest) (read replica.NodeReadSpec, err error
 		return read, kverr.New(kverr.Invalid, "a scan needs 1 to %d slot ranges and at most as many minimum versions, not %d and %d",
 			MaxScanArcs, n, len(r.GetMinVersions()))
 	}
-	read.Slots = make([]shardmap.Arc, len(r.Slots))
-	var arc shardmap.Arc
-	for i, next := range r.Slots {
-		if arc, err = slotsAfter(arc, next); err != nil {
-			return read, err
-		}
-		read.Slots[i] = arc
+	if read.Slots, read.MinVersions, err = slotsAndVersions(r.Slots, r.MinVersions); err != nil {
+		return read, err
 	}
-	arc, highest := shardmap.Arc{}, uint64(0)
-	for _, least := range r.MinVersions {
-		if arc, err = slotsAfter(arc, least.GetArc()); err != nil {
-			return read, err
-		}
-		read.MinVersions = append(read.MinVersions, replica.ArcVersion{Arc: arc, Version: least.GetVersion()})
-		highest = max(highest, least.GetVersion())
+	var highest uint64
+	for _, least := range read.MinVersions {
+		highest = max(highest, least.Version)
 	}
 	read.ReadSpec = readSpec(r.GetLevel(), 0, r.GetMaxAgeUs(), false)
 	return read, checkLevel(r.GetLevel(), r.GetMaxAgeUs(), highest)
+}
+
+// slotsAndVersions converts two lists, each of which must be in ascending order.
+func slotsAndVersions(arcs []*kvv1.Arc, arcVersions []*kvv1.ArcVersion) (slots []shardmap.Arc, versions []replica.ArcVersion, err error) {
+	var arc shardmap.Arc
+	for _, next := range arcs {
+		if arc, err = slotsAfter(arc, next); err != nil {
+			return nil, nil, err
+		}
+		slots = append(slots, arc)
+	}
+	arc = shardmap.Arc{}
+	for _, next := range arcVersions {
+		if arc, err = slotsAfter(arc, next.GetArc()); err != nil {
+			return nil, nil, err
+		}
+		versions = append(versions, replica.ArcVersion{Arc: arc, Version: next.GetVersion()})
+	}
+	return slots, versions, nil
 }
 
 // slotsAfter is slotsOf for a range that must follow another.

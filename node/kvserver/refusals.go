@@ -32,7 +32,7 @@ func (s *Server) noteRefusal(kind streamKind, err error) error {
 		return err
 	}
 	last := &s.refusedWatch
-	if kind == scanStream || kind == holdStream {
+	if kind == scanStream || kind == pacedScanStream || kind == holdStream {
 		last = &s.refusedScan
 	}
 	last.Store(&limitRefusal{err.Error(), time.Now()})

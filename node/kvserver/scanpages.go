@@ -31,6 +31,7 @@ type pager struct {
 	held     int  // bytes that the call holds beside the scan and its page
 	anyType  bool // the client will not take a collection for an empty string
 	done     bool
+	turns    chan struct{} // a semaphore for making pages, once the scan has given up its place
 }
 
 // sendItems sends pages until the scan is done or, unless most is 0, until they hold so many items.
@@ -40,26 +41,39 @@ func (p *pager) sendItems(most uint64) error {
 		if most > 0 {
 			items = min(items, most-sent)
 		}
-		page, err := p.next(int(items))
-		if err == nil {
-			err = p.deliver(&page)
-		}
+		n, err := p.sendPage(scan.Bounds{Items: int(items), Bytes: pageBytes})
 		if err != nil {
 			return err
 		}
-		sent += uint64(len(page.Items))
+		sent += uint64(n)
 	}
 	return nil
 }
 
+func (p *pager) sendPage(size scan.Bounds) (items int, _ error) {
+	size.Steps = pageSteps
+	page, err := p.next(size)
+	if err != nil {
+		return 0, err
+	}
+	return len(page.Items), p.deliver(&page)
+}
+
 // next returns a page that has found something, ends the scan, or has taken long.
-func (p *pager) next(items int) (page scan.Page, err error) {
+func (p *pager) next(size scan.Bounds) (page scan.Page, err error) {
+	if p.turns != nil {
+		select {
+		case p.turns <- struct{}{}:
+			defer func() { <-p.turns }()
+		case <-p.call.ctx.Done():
+		}
+	}
 	for began := time.Now(); ; {
 		if err := p.call.ctx.Err(); err != nil {
 			return page, kverr.New(kverr.Deadline, "the scan was canceled or timed out: %w", err)
 		}
 		err = p.inView(func() (err error) {
-			page, err = p.scan.Page(scan.Bounds{Items: items, Bytes: pageBytes, Steps: pageSteps})
+			page, err = p.scan.Page(size)
 			return err
 		})
 		if err != nil || page.Done || page.Count > 0 || len(page.Items) > 0 || time.Since(began) >= pageEvery {
@@ -93,10 +107,14 @@ func (p *pager) deliver(page *scan.Page) error {
 	s.counters.scanItems.Add(uint64(len(page.Items)))
 	s.counters.scanBytes.Add(uint64(page.Bytes))
 	if p.done = page.Done; p.done {
-		s.counters.scanSeeks.Add(p.scan.Cost().Seeks)
-		s.counters.scanExamined.Add(p.scan.Cost().Examined)
+		p.countCost()
 	}
 	return p.call.setMemory(held)
+}
+
+func (p *pager) countCost() {
+	p.call.server.counters.scanSeeks.Add(p.scan.Cost().Seeks)
+	p.call.server.counters.scanExamined.Add(p.scan.Cost().Examined)
 }
 
 func scanItems(from []scan.Item) []*kvv1.ScanItem {

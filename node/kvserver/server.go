@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/workers"
 	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/rangecheck"
+	"github.com/ringfort/ringfort/node/readsnapshots"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/lease"
@@ -46,6 +47,8 @@ type Server struct {
 	lockMonitor      *locks.Monitor
 	coordinator      *txn.Coordinator
 	checker          *rangecheck.Checker
+	snapshots        readsnapshots.Table
+	pacedTurns       chan struct{} // a semaphore
 	transactions     workers.Group
 	valueDropped     *kvv1.Error // shared by all answers whose value was dropped
 
@@ -103,6 +106,7 @@ func New(opts Options) (*Server, error) {
 		Message: "the values exceed this stream's limit for unread responses; read fewer keys at a time"})
 	s.memory = clientmem.NewPool(s.limits.MaxClientMemory, s.refuseForMemory)
 	s.hub, s.checker = s.newHub(), s.newChecker()
+	s.pacedTurns = make(chan struct{}, s.limits.MaxScans)
 	s.mu.streams = make(map[*stream]struct{})
 	return s, nil
 }

@@ -25,11 +25,12 @@ const (
 	sharedWatchStream
 	idleScanStream
 	holdStream
+	pacedScanStream
 	numStreamKinds
 )
 
 func (k streamKind) String() string {
-	return [...]string{"scan", "watch", "Watches.Stream", "idle scan", "hold"}[k]
+	return [...]string{"scan", "watch", "Watches.Stream", "idle scan", "hold", "long scan"}[k]
 }
 
 // serverStream is one such call. What it sends comes from one goroutine, which the
@@ -43,6 +44,7 @@ type serverStream struct {
 	stall  *time.Timer
 	charge int         // bytes of memory it is charged with; the sending goroutine's
 	idle   atomic.Bool // it is between two scans
+	paced  bool        // it has given up its place; the sending goroutine's
 	// readers receive from the client. They too are freed only when the handler returns.
 	readers sync.WaitGroup
 }

@@ -147,7 +147,7 @@ type InFlight struct {
 // InFlight adds up all streams. They are asked one by one.
 func (s *Server) InFlight() InFlight {
 	s.mu.Lock()
-	f := InFlight{Streams: len(s.mu.streams), Unary: s.mu.unary, Scans: s.mu.serverStreams[scanStream], Watches: s.hub.Stats().Pieces, MemoryInUse: s.MemoryInUse()}
+	f := InFlight{Streams: len(s.mu.streams), Unary: s.mu.unary, Scans: s.mu.serverStreams[scanStream] + s.mu.serverStreams[pacedScanStream], Watches: s.hub.Stats().Pieces, MemoryInUse: s.MemoryInUse()}
 	streams := slices.Collect(maps.Keys(s.mu.streams))
 	s.mu.Unlock()
 	for _, st := range streams {

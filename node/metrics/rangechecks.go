@@ -3,6 +3,7 @@ package metrics
 import (
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/rangecheck"
+	"github.com/ringfort/ringfort/node/readsnapshots"
 )
 
 func addRangeChecks(b *catalog, from Sources) {
@@ -19,6 +20,15 @@ func addRangeChecks(b *catalog, from Sources) {
 	holds.counter("ringfort_range_held_write_seconds_total", "Total time that writes on this node have waited for holds.",
 		"Its rate is the average number of waiting writes.",
 		func(seconds float64) float64 { return seconds })
+
+	kept := section(b, "Kept snapshots", "A node keeps a snapshot for a slow View, or for the later pages of a consistent listing.",
+		one(from.KV, (*kvserver.Server).KeptSnapshots))
+	kept.gauge("ringfort_kept_snapshots", "Snapshots that readers have opened on this node, and that have not expired.",
+		"An abandoned one counts for a minute.", func(s readsnapshots.Stats) float64 { return float64(s.Kept) })
+	kept.counter("ringfort_kept_snapshots_refused_total", "Snapshots that were not kept, because the node or the user had too many.",
+		"If it rises, later pages of busy ranges can fail; abandon fewer consistent listings.", func(s readsnapshots.Stats) float64 { return float64(s.Refused) })
+	kept.counter("ringfort_kept_snapshot_misses_total", "Reads whose snapshot was gone.",
+		"The causes are slow readers, restarts, moves, purges and low disk space.", func(s readsnapshots.Stats) float64 { return float64(s.Missed) })
 }
 
 func checkResults(kv *kvserver.Server) []row[uint64] {

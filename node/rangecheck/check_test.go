@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -84,7 +85,12 @@ func TestTheWorkOfACheckIsBounded(t *testing.T) {
 	for _, arc := range shardmap.Arcs(shardmap.Slots) {
 		cond.Since = append(cond.Since, replica.ArcVersion{Arc: arc, Version: readAt})
 	}
-	run(t, cond, []scenario{{"a version for each slot", Compacted, func(f *fake) { f.put("x") }}})
+	run(t, cond, []scenario{{"a version for each slot", Compacted, func(f *fake) {
+		for range maxWork / shardmap.Slots {
+			f.put("{d}/a") // each is compared with all of them
+		}
+		cond.Since[shardmap.SlotOf([]byte(dir.From))].Version = f.version
+	}}})
 }
 
 func TestRG1_Empty(t *testing.T) {
@@ -116,5 +122,31 @@ func TestRG2_AViewOfSeveralShardsNeedsAQuorumAgain(t *testing.T) {
 	view := &replica.NodeViewInfo{Parts: []scan.Part{{Slots: halves[0]}, {Slots: halves[1]}}, Versions: []uint64{readAt, readAt}}
 	if res, err := f.checker.CheckView(t.Context(), dir, view); res.Verdict != Changed {
 		t.Errorf("got %v, %v", res.Verdict, err)
+	}
+}
+
+func TestRG6_AWindowEndsAfterTheLocksOfItsStart(t *testing.T) {
+	since := []replica.ArcVersion{{Arc: allSlots, Version: readAt}}
+	for _, s := range []scenario{
+		{"no lock", Unchanged, func(*fake) {}},
+		{"a commit", Changed, func(f *fake) { commit, _ := f.lock(lower); time.AfterFunc(time.Millisecond, commit) }},
+		{"an abort", Unchanged, func(f *fake) { _, abort := f.lock(lower); time.AfterFunc(time.Millisecond, abort) }},
+		{"a lasting lock", Changed, func(f *fake) { f.lock(lower) }},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake(t)
+			s.prepare(f)
+			other := Condition{Range: keyrange.Range{From: "x", To: "y", Slots: allSlots}, Since: since}
+			first, err := f.checker.Check(t.Context(), Request{Conditions: []Condition{other}, WindowSlots: []shardmap.Arc{allSlots}})
+			if first.Verdict != Unchanged {
+				t.Fatalf("%s: got %v, %v", s.name, first.Verdict, err)
+			}
+			time.Sleep(time.Second)
+			f.put("{d}/a") // neither counts if there is a window
+			f.lock(higher)
+			if res, err := f.checker.Check(t.Context(), Request{Conditions: []Condition{{Range: dir, Since: since}}, Until: first.Window}); res.Verdict != s.want {
+				t.Errorf("%s: got %v, %v", s.name, res.Verdict, err)
+			}
+		})
 	}
 }

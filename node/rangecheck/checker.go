@@ -45,6 +45,10 @@ type Request struct {
 	Attempt state.AttemptID
 	// LockWait is how long it may wait for the locks of transactions with higher IDs.
 	LockWait time.Duration
+	// WindowSlots asks for Result.Window, which has at least these slots.
+	WindowSlots []shardmap.Arc
+	// Until is the Window of an earlier check. In its slots, locks and later changes do not count.
+	Until []replica.ArcVersion
 
 	oneView bool // see CheckView
 }
@@ -52,8 +56,9 @@ type Request struct {
 // Result is the highest verdict of a check.
 type Result struct {
 	Verdict      Verdict
-	Condition    int // the index of one with that verdict
-	HistoryBytes int // read from files
+	Condition    int                  // the index of one with that verdict
+	HistoryBytes int                  // read from files
+	Window       []replica.ArcVersion // sorted
 
 	checked []replica.ArcVersion // the slots that it is about, and their versions at the time
 }
@@ -112,6 +117,9 @@ func (c *Checker) Check(ctx context.Context, req Request) (Result, error) {
 	}
 	if err != nil {
 		res.Verdict = kvv1.CheckVerdict_CHECK_VERDICT_UNSPECIFIED
+	}
+	if len(req.WindowSlots) > 0 {
+		res.Window = res.window()
 	}
 	c.verdicts[res.Verdict].Add(1)
 	return res, err

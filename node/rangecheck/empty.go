@@ -64,12 +64,8 @@ func (c *Checker) openView(ctx context.Context, keys keyrange.Range, version uin
 
 // lockedKeys returns the keys of a range that the writers may change, as a scan names them.
 func lockedKeys(keys keyrange.Range, writers []*locks.Lock) map[string]bool {
-	locked, seen := make(map[string]bool), make(map[*locks.Lock]bool)
+	locked := make(map[string]bool)
 	for _, lock := range writers {
-		if seen[lock] { // it is listed once for each of its keys
-			continue
-		}
-		seen[lock] = true
 		for stored, writes := range lock.Claims() {
 			if key, _ := keys.Database.Load(stored); writes && keys.Contains(stored) {
 				locked[string(key)] = true

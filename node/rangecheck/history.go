@@ -2,6 +2,7 @@ package rangecheck
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -22,92 +23,141 @@ const (
 
 // search selects the changes that make a condition false.
 type search struct {
-	keys     keyrange.Range
-	after    uint64
-	onlyPuts bool // deletes leave an empty range empty
+	condition   int
+	keys        keyrange.Range
+	after, upTo uint64
+	onlyPuts    bool // deletes leave an empty range empty
 }
 
-func (s search) finds(changes []state.Change) bool {
-	for i := range changes {
-		c := &changes[i]
-		ignored := s.onlyPuts && (c.Kind == state.ChangeDelete || c.Kind == state.ChangeExpire)
-		if !ignored && s.keys.Contains(c.Key) {
-			return true
+func (s *search) selects(c *state.Change) bool {
+	ignored := s.onlyPuts && (c.Kind == state.ChangeDelete || c.Kind == state.ChangeExpire)
+	return !ignored && s.after < c.Version && c.Version <= s.upTo && s.keys.Contains(c.Key)
+}
+
+// findChange reads the history once for all searches, if it has what that needs.
+func (l *localCheck) findChange(ctx context.Context, tail watchhub.Reader, searches []search) (Result, error) {
+	for _, s := range searches {
+		if s.after > s.upTo {
+			return Result{}, kverr.New(kverr.Invalid, "shard %d has not reached version %d: the token is from another cluster "+
+				"or from writes that the shard has lost; read the keys again", tail.Record().Shard, s.after)
 		}
 	}
-	return false
+	searches = slices.DeleteFunc(searches, func(s search) bool { return s.after == s.upTo })
+	if len(searches) == 0 {
+		return Result{Verdict: Unchanged}, nil
+	}
+	res, err := l.newPass(searches).run(ctx, tail)
+	if err != nil || res.Verdict != Compacted || len(searches) == 1 {
+		return res, err
+	}
+	// After a merge, the oldest version of some slots can precede the history of the others.
+	res = Result{}
+	for i := 0; i < len(searches) && res.Verdict != Changed; i++ {
+		one, err := l.newPass(searches[i:i+1]).run(ctx, tail)
+		if err != nil {
+			return Result{}, err
+		}
+		res.add(one)
+	}
+	return res, nil
 }
 
-// findChange searches at least up to the position of tail.
-func (l *localCheck) findChange(ctx context.Context, tail watchhub.Reader, s search) (Verdict, error) {
-	upTo := tail.UpTo()
-	if s.after > upTo {
-		return 0, kverr.New(kverr.Invalid, "shard %d has not reached version %d: the token is from another cluster "+
-			"or from writes that the shard has lost; read the keys again", tail.Record().Shard, s.after)
+// pass is one read of the history for some searches.
+type pass struct {
+	*localCheck
+	searches  []search
+	set       keyrange.Set
+	query     watchhub.Query
+	condition int // that the verdict is about
+}
+
+func (l *localCheck) newPass(searches []search) *pass {
+	first, ranges := &searches[0], make([]keyrange.Range, len(searches))
+	q := watchhub.Query{Slots: first.keys.Slots, After: first.after}
+	for i, s := range searches {
+		ranges[i] = s.keys
+		q.Slots.From, q.Slots.To = min(q.Slots.From, s.keys.Slots.From), max(q.Slots.To, s.keys.Slots.To)
+		q.After, q.UpTo = min(q.After, s.after), max(q.UpTo, s.upTo)
 	}
-	if s.after == upTo {
-		return Unchanged, nil
+	return &pass{localCheck: l, searches: searches, set: keyrange.NewSet(ranges), query: q, condition: first.condition}
+}
+
+func (p *pass) run(ctx context.Context, tail watchhub.Reader) (Result, error) {
+	if p.work += searchWork; p.work > maxWork {
+		return Result{Verdict: Compacted, Condition: p.condition}, nil
 	}
-	if l.work += searchWork; l.work > maxWork {
-		return Compacted, nil
-	}
-	verdict, err := l.searchBuffer(tail, s)
-	if kverr.KindOf(err) == kverr.Compacted && l.checker.opts.History != nil {
-		verdict, err = l.searchFiles(ctx, s, upTo)
+	verdict, err := p.searchBuffer(tail)
+	if kverr.KindOf(err) == kverr.Compacted && p.checker.opts.History != nil {
+		verdict, err = p.searchFiles(ctx)
 	}
 	if kverr.KindOf(err) == kverr.Compacted {
-		return Compacted, nil
+		verdict, err = Compacted, nil
 	}
-	return verdict, err
+	return Result{Verdict: verdict, Condition: p.condition}, err
 }
 
-func (l *localCheck) searchBuffer(tail watchhub.Reader, s search) (Verdict, error) {
-	reader, err := tail.Fork(s.after)
+func (p *pass) compare(changes []state.Change) Verdict {
+	for i := range changes {
+		for at := range p.set.Spanning(changes[i].Key) {
+			if p.work++; p.searches[at].selects(&changes[i]) {
+				p.condition = p.searches[at].condition
+				return Changed
+			}
+		}
+		if p.work++; p.work > maxWork {
+			return Compacted
+		}
+	}
+	return Unchanged
+}
+
+func (p *pass) searchBuffer(tail watchhub.Reader) (Verdict, error) {
+	reader, err := tail.Fork(p.query.After)
 	if err != nil {
 		return 0, err
 	}
-	for reader.UpTo() < tail.UpTo() {
+	for reader.UpTo() < p.query.UpTo {
 		entries, err := reader.Take(takeBytes)
 		if err != nil {
 			return 0, err
 		}
 		for _, changes := range entries {
-			l.work += len(changes)
-			if s.finds(changes) {
-				return Changed, nil
+			if verdict := p.compare(changes); verdict != Unchanged {
+				return verdict, nil
 			}
 		}
 	}
 	return Unchanged, nil
 }
 
-func (l *localCheck) searchFiles(ctx context.Context, s search, upTo uint64) (Verdict, error) {
-	files := l.checker.opts.History
-	if !files.Recording() || s.after < files.Floor(s.keys.Slots, upTo) {
+func (p *pass) searchFiles(ctx context.Context) (Verdict, error) {
+	files, q := p.checker.opts.History, p.query
+	if !files.Recording() || q.After < files.Floor(q.Slots, q.UpTo) {
 		return Compacted, nil
 	}
-	q := watchhub.Query{Slots: s.keys.Slots, After: s.after, UpTo: upTo}
-	for _, bounds := range s.keys.Stored() {
-		q.Ranges = append(q.Ranges, watchhub.Range(bounds))
+	for _, s := range p.searches {
+		for _, bounds := range s.keys.Stored() {
+			q.Ranges = append(q.Ranges, watchhub.Range(bounds))
+		}
 	}
-	for q.After < upTo {
-		if l.fileBytes >= maxFileBytes {
+	for q.After < q.UpTo {
+		if p.fileBytes >= maxFileBytes {
 			return Compacted, nil
 		}
 		select {
-		case l.checker.fileReads <- struct{}{}:
+		case p.checker.fileReads <- struct{}{}:
 		case <-ctx.Done():
 			return 0, kverr.New(kverr.Deadline, "reading the change history took too long: %w", ctx.Err())
 		}
 		page, err := files.Read(ctx, q)
-		found := s.finds(page.Changes)
-		<-l.checker.fileReads
-		l.fileBytes += page.Read
+		verdict := p.compare(page.Changes)
+		<-p.checker.fileReads
+		p.fileBytes += page.Read
 		if err != nil {
 			return 0, err
 		}
-		if found {
-			return Changed, nil
+		if verdict != Unchanged {
+			return verdict, nil
 		}
 		q.After = page.UpTo
 	}

@@ -43,6 +43,7 @@ func (c *Checker) checkOnPeer(ctx context.Context, req *Request, s share) (Resul
 		return Result{}, err
 	}
 	pb := &peerv1.CheckReplicasRequest{ClusterId: c.opts.ClusterID(), Attempt: req.Attempt[:], LockWaitUs: uint64(req.LockWait.Microseconds())}
+	pb.WantsWindow, pb.Window = len(req.WindowSlots) > 0, versionsToProto(req.Until)
 	for _, arc := range s.slots {
 		pb.Slots = append(pb.Slots, slotsToProto(arc))
 	}
@@ -54,7 +55,7 @@ func (c *Checker) checkOnPeer(ctx context.Context, req *Request, s share) (Resul
 		return Result{}, wire.ErrorFromStatus(err, wire.Unsent)
 	}
 	r := response.GetResult()
-	return Result{r.GetVerdict(), int(r.GetRange()), int(r.GetHistoryBytes()), versionsFromProto(response.Checked)}, nil
+	return Result{Verdict: r.GetVerdict(), Condition: int(r.GetRange()), HistoryBytes: int(r.GetHistoryBytes()), checked: versionsFromProto(response.Checked)}, nil
 }
 
 // CheckReplicas implements peerv1.RangeChecksServer.
@@ -62,7 +63,7 @@ func (p peerService) CheckReplicas(ctx context.Context, pb *peerv1.CheckReplicas
 	if pb.ClusterId != p.checker.opts.ClusterID() {
 		return nil, kverr.New(kverr.WrongCluster, "this node does not belong to cluster %s", pb.ClusterId)
 	}
-	req := &Request{LockWait: time.Duration(pb.LockWaitUs) * time.Microsecond}
+	req := &Request{LockWait: time.Duration(pb.LockWaitUs) * time.Microsecond, Until: versionsFromProto(pb.Window)}
 	copy(req.Attempt[:], pb.Attempt)
 	for _, c := range pb.Compares {
 		req.Conditions = append(req.Conditions, ConditionOf(c))
@@ -77,6 +78,9 @@ func (p peerService) CheckReplicas(ctx context.Context, pb *peerv1.CheckReplicas
 	}
 	if len(slots) == 0 {
 		return nil, kverr.New(kverr.Invalid, "the check has no slots")
+	}
+	if pb.WantsWindow {
+		req.WindowSlots = slots
 	}
 	res, err := p.checker.checkReplicas(ctx, req, slots)
 	if err != nil && (len(res.checked) == 0 || kverr.KindOf(err) == kverr.Invalid) {
@@ -124,7 +128,7 @@ func (c Condition) proto() *kvv1.Compare {
 
 // Proto returns the result as a message.
 func (r *Result) Proto() *kvv1.CheckResponse {
-	return &kvv1.CheckResponse{Verdict: r.Verdict, Range: uint32(r.Condition), HistoryBytes: uint64(r.HistoryBytes)}
+	return &kvv1.CheckResponse{Verdict: r.Verdict, Range: uint32(r.Condition), HistoryBytes: uint64(r.HistoryBytes), Window: versionsToProto(r.Window)}
 }
 
 func slotsToProto(arc shardmap.Arc) *kvv1.Arc {

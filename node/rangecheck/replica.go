@@ -56,7 +56,12 @@ func (c *Checker) checkReplicas(ctx context.Context, req *Request, slots []shard
 	}
 	l := localCheck{Request: req, checker: c, waitUntil: time.Now().Add(req.LockWait)}
 	defer func() { res.HistoryBytes = l.fileBytes }()
-	for _, r := range replicas {
+	// The locks of all replicas are noted first, so that the waits for them overlap.
+	inWindow, windowDeadline := make([][]*locks.Lock, len(replicas)), time.Now().Add(maxWindowWait)
+	for i := 0; i < len(replicas) && len(req.WindowSlots) > 0; i++ {
+		inWindow[i] = replicas[i].Locks().WritersIn(nil, nil)
+	}
+	for i, r := range replicas {
 		for _, arc := range slots {
 			if !arc.Overlaps(r.Slots) {
 				continue
@@ -64,6 +69,9 @@ func (c *Checker) checkReplicas(ctx context.Context, req *Request, slots []shard
 			part := r
 			part.Slots = shardmap.Arc{From: max(arc.From, r.Slots.From), To: min(arc.To, r.Slots.To)}
 			one, err := l.checkReplica(ctx, part)
+			if one.Verdict == Unchanged && len(req.WindowSlots) > 0 {
+				one.checked[0].Version = windowEnd(part, inWindow[i], windowDeadline)
+			}
 			res.add(one)
 			if one.Verdict == Changed || kverr.KindOf(err) == kverr.Invalid {
 				return res, err
@@ -83,9 +91,7 @@ func (l *localCheck) checkReplica(ctx context.Context, r Current) (Result, error
 		return res, err
 	}
 	if l.outranks(writers) {
-		released := make(chan error, 1)
-		r.Locks().Await(writers, l.waitUntil, func(err error) { released <- err })
-		switch err := <-released; {
+		switch err := awaitLocks(r, writers, l.waitUntil); {
 		case err == nil:
 			return l.evaluate(ctx, r, nil)
 		case errors.Is(err, locks.ErrMoved):
@@ -96,18 +102,34 @@ func (l *localCheck) checkReplica(ctx context.Context, r Current) (Result, error
 	return res, nil
 }
 
+func awaitLocks(r Current, writers []*locks.Lock, deadline time.Time) error {
+	released := make(chan error, 1)
+	r.Locks().Await(writers, deadline, func(err error) { released <- err })
+	return <-released
+}
+
 // writersIn returns the locks of other transactions that may write in the ranges, and one such range.
 func (l *localCheck) writersIn(r Current) (writers []*locks.Lock, condition int) {
+	if !r.Locks().Busy() {
+		return nil, 0
+	}
+	var ranges []keyrange.Range
+	var conditions []int
 	for i, cond := range l.Conditions {
-		keys, ok := cond.InSlots(r.Slots)
-		if !ok || !r.Locks().Busy() {
+		if keys, ok := cond.InSlots(r.Slots); ok && l.untilIn(keys.Slots) == unbounded {
+			ranges, conditions = append(ranges, keys), append(conditions, i)
+		}
+	}
+	set, seen := keyrange.NewSet(ranges), make(map[*locks.Lock]bool)
+	for _, lock := range r.Locks().WritersIn(nil, nil) {
+		if seen[lock] || lock.Attempt == l.Attempt {
 			continue
 		}
-		for _, bounds := range keys.Stored() {
-			for _, lock := range r.Locks().WritersIn([]byte(bounds.From), []byte(bounds.To)) {
-				if lock.Attempt != l.Attempt && keys.Slots.Contains(lock.Slot) {
-					writers, condition = append(writers, lock), i
-				}
+		seen[lock] = true
+		for key, writes := range lock.Claims() {
+			if i, found := set.Find(key); writes && found {
+				writers, condition = append(writers, lock), conditions[i]
+				break
 			}
 		}
 	}
@@ -119,48 +141,50 @@ func (l *localCheck) outranks(writers []*locks.Lock) bool {
 	return !slices.ContainsFunc(writers, func(lock *locks.Lock) bool { return bytes.Compare(lock.Attempt[:], l.Attempt[:]) < 0 })
 }
 
+// tailOf fails if the replica's locks and buffer may belong to other slots by now.
+func tailOf(r Current) (watchhub.Reader, error) {
+	tail, err := r.Tail()
+	if err != nil {
+		return nil, err
+	}
+	buffered := tail.Record().Arc
+	if r.Record().ArcEpoch != r.Epoch || r.Slots.From < buffered.From || r.Slots.To > buffered.To {
+		return nil, errResized
+	}
+	return tail, nil
+}
+
 // evaluate looks for a change, or for a key that none of the writers may delete.
 func (l *localCheck) evaluate(ctx context.Context, r Current, writers []*locks.Lock) (Result, error) {
-	tail, err := r.Tail()
+	tail, err := tailOf(r)
 	if err != nil {
 		return Result{}, err
 	}
-	// The locks and the buffer may belong to other slots by now.
-	buffered := tail.Record().Arc
-	if r.Record().ArcEpoch != r.Epoch || r.Slots.From < buffered.From || r.Slots.To > buffered.To {
-		return Result{}, errResized
-	}
 	res := Result{Verdict: Unchanged, checked: []replica.ArcVersion{{Arc: r.Slots, Version: tail.UpTo()}}}
+	var searches []search
 	for i, cond := range l.Conditions {
 		keys, ok := cond.InSlots(r.Slots)
 		if !ok || res.Verdict == Changed {
 			continue
 		}
-		verdict, err := l.evaluateRange(ctx, tail, cond, keys, writers)
-		if err != nil {
-			return Result{}, err
+		if cond.Empty && len(cond.Since) == 0 {
+			verdict, err := l.checker.findKey(ctx, keys, tail.UpTo(), writers)
+			if err != nil {
+				return Result{}, err
+			}
+			res.add(Result{Verdict: verdict, Condition: i})
 		}
-		res.add(Result{Verdict: verdict, Condition: i})
+		for _, since := range cond.Since { // several apply after a merge
+			if part, ok := keys.InSlots(since.Arc); ok {
+				upTo := min(tail.UpTo(), l.untilIn(part.Slots))
+				searches = append(searches, search{condition: i, keys: part, after: since.Version, upTo: upTo, onlyPuts: cond.Empty})
+			}
+		}
 	}
+	found, err := l.findChange(ctx, tail, searches)
+	if err != nil {
+		return Result{}, err
+	}
+	res.add(found)
 	return res, nil
-}
-
-// evaluateRange evaluates a condition for its keys in one replica.
-func (l *localCheck) evaluateRange(ctx context.Context, tail watchhub.Reader, cond Condition, keys keyrange.Range, writers []*locks.Lock) (Verdict, error) {
-	if cond.Empty && len(cond.Since) == 0 {
-		return l.checker.findKey(ctx, keys, tail.UpTo(), writers)
-	}
-	highest := Unchanged
-	for _, since := range cond.Since { // several apply after a merge
-		part, ok := keys.InSlots(since.Arc)
-		if !ok {
-			continue
-		}
-		verdict, err := l.findChange(ctx, tail, search{keys: part, after: since.Version, onlyPuts: cond.Empty})
-		if err != nil {
-			return 0, err
-		}
-		highest = max(highest, verdict)
-	}
-	return highest, nil
 }

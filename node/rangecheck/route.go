@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -29,12 +30,15 @@ func (c *Checker) round(ctx context.Context, req *Request) (Result, error) {
 	if req.oneView { // the replica that has the view needs no quorum
 		return c.checkShare(ctx, req, share{c.opts.Self, []shardmap.Arc{req.Conditions[0].Slots}}, nil)
 	}
-	var slots []shardmap.Arc
+	slots := slices.Clone(req.WindowSlots)
 	for _, cond := range req.Conditions {
-		slots = append(without(slots, cond.Slots), cond.Slots)
+		slots = append(slots, cond.Slots)
+		// Each range of slots costs a pass over the history, so many are checked as whole shards.
+		if rec, known := c.opts.Map().Lookup(cond.Slots.From); known && len(req.Conditions) > keyrange.FewRanges {
+			slots = append(slots, rec.Arc)
+		}
 	}
-	slices.SortFunc(slots, func(a, b shardmap.Arc) int { return cmp.Compare(a.From, b.From) })
-	return c.checkSlots(ctx, req, slots, nil, errNoReplica)
+	return c.checkSlots(ctx, req, keyrange.Union(slots), nil, errNoReplica)
 }
 
 // checkSlots asks the nodes that have not been tried. cause is why the last one has failed.

@@ -8,7 +8,7 @@ const allowedDebt = 50 * time.Millisecond
 // Recovery returns how long a user's budget needs to recover from a delay of writes.
 func Recovery(delay time.Duration) time.Duration { return 3 * delay }
 
-// budget is what the holds of one user take from a node (RG4).
+// budget is what the holds of one user, or of all readers, take from a node (RG4).
 type budget struct {
 	ranges   int // of its holds
 	delaying int // how many of them have made a write wait

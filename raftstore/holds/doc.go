@@ -3,7 +3,7 @@
 // advisory: no result depends on them.
 //
 //   - RG4: a hold lasts at most [MaxHold], and no write waits for longer. The holds of one user delay a
-//     node's writes for at most a quarter of the time.
+//     node's writes for at most a quarter of the time, and so do all holds that only read.
 //
 // The package starts no goroutines except for timers. Its mutexes are leaves.
 package holds

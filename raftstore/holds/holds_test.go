@@ -92,8 +92,8 @@ func TestRG4_AGreedyReaderTakesAQuarterOfTheTime(t *testing.T) {
 			if waited < total/8 || waited > total/4+MaxHold {
 				t.Errorf("holds of %v delayed the writer for %v of %v", length, waited, total)
 			}
-			if _, err := table.Place("other", 0, only("a")); err != nil {
-				t.Errorf("another user is refused: %v", err)
+			if _, err := table.Place("other", 1, only("a")); err != nil {
+				t.Errorf("a writer of another user is refused: %v", err)
 			}
 		})
 	}
@@ -116,7 +116,10 @@ func TestRG4_HeldRangesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var table Table
 		for user := range maxNodeRanges/maxUserRanges + 1 {
-			_, first := table.Place(fmt.Sprint(user), 0, slices.Repeat(only("a"), maxUserRanges))
+			var first error
+			for range maxUserRanges / keyrange.FewRanges {
+				_, first = table.Place(fmt.Sprint(user), 0, slices.Repeat(only("a"), 1000))
+			}
 			_, second := table.Place(fmt.Sprint(user), 0, only("b"))
 			if fits := user < maxNodeRanges/maxUserRanges; (first == nil) != fits || !errors.Is(second, kverr.Overloaded) {
 				t.Errorf("user %d: %v, then %v", user, first, second)

@@ -10,12 +10,13 @@ import (
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
 	// MaxHold is the longest life of a hold, and the longest wait of a write.
 	MaxHold = time.Second
-	// Every write is compared with all held ranges, so there are few.
+	// Every write is compared with all holds, so there are few. One counts as at most keyrange.FewRanges.
 	maxUserRanges = 256
 	maxNodeRanges = 1024
 	retryAfter    = 20 * time.Millisecond
@@ -30,6 +31,7 @@ type Table struct {
 	holds   []*Hold
 	ranges  int
 	budgets map[string]*budget // by user
+	readers budget             // of all holds without an ID
 	writes  *Write             // a linked list, so that entering allocates nothing
 }
 
@@ -38,30 +40,41 @@ type Hold struct {
 	table          *Table
 	id             uint64
 	owner          state.Owner
-	ranges         []keyrange.Range
+	ranges         keyrange.Set
+	weight         int
 	drained, ended chan struct{}
 
 	// The table's mutex guards the rest.
-	budget   *budget
-	earlier  int // writes in flight that began before it
+	budgets  []*budget // its user's comes first
+	earlier  int       // writes in flight that began before it
 	delaying bool
 	expiry   *time.Timer
 }
 
 // Place starts a hold, or returns an Overloaded error that says when to try again. id may be 0.
 func (t *Table) Place(user string, id uint64, ranges []keyrange.Range) (*Hold, error) {
+	weight := min(len(ranges), keyrange.FewRanges)
+	if len(ranges) > weight { // a lookup could otherwise visit them all
+		ranges = slices.Clone(ranges)
+		for i := range ranges {
+			ranges[i].Slots = shardmap.Arc{To: shardmap.Slots}
+		}
+	}
+	h := &Hold{table: t, id: id, owner: state.OwnerOf(user), ranges: keyrange.NewSet(ranges), weight: weight, drained: make(chan struct{}), ended: make(chan struct{})}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
 	b := t.budgetOf(user, now)
 	wait := b.wait(now)
-	if b.ranges+len(ranges) > maxUserRanges || t.ranges+len(ranges) > maxNodeRanges {
+	if h.budgets = []*budget{b}; id == 0 {
+		h.budgets, wait = append(h.budgets, &t.readers), max(wait, t.readers.wait(now))
+	}
+	if b.ranges+weight > maxUserRanges || t.ranges+weight > maxNodeRanges {
 		wait = max(wait, retryAfter)
 	}
 	if wait > 0 {
-		return nil, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: wait, Message: "the user's holds have reached their limit on this node; retry"}
+		return nil, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: wait, Message: "holds have reached their limit on this node; retry"}
 	}
-	h := &Hold{table: t, id: id, owner: state.OwnerOf(user), ranges: ranges, budget: b, drained: make(chan struct{}), ended: make(chan struct{})}
 	for w := t.writes; w != nil; w = w.next {
 		if h.covers(w.ops) {
 			w.awaitedBy = append(slices.DeleteFunc(w.awaitedBy, (*Hold).hasEnded), h)
@@ -73,8 +86,8 @@ func (t *Table) Place(user string, id uint64, ranges []keyrange.Range) (*Hold, e
 	}
 	h.expiry = time.AfterFunc(MaxHold, h.Release)
 	t.holds = append(t.holds, h)
-	t.ranges += len(ranges)
-	b.ranges += len(ranges)
+	t.ranges += weight
+	b.ranges += weight
 	t.active.Store(true)
 	return h, nil
 }
@@ -125,10 +138,12 @@ func (h *Hold) Release() {
 	h.expiry.Stop()
 	h.expiry = nil
 	if h.delaying {
-		h.budget.endDelay(time.Now())
+		for _, b := range h.budgets {
+			b.endDelay(time.Now())
+		}
 	}
-	h.budget.ranges -= len(h.ranges)
-	t.ranges -= len(h.ranges)
+	h.budgets[0].ranges -= h.weight
+	t.ranges -= h.weight
 	t.holds = slices.DeleteFunc(t.holds, func(other *Hold) bool { return other == h })
 	t.active.Store(len(t.holds) > 0)
 	close(h.ended)
@@ -137,7 +152,7 @@ func (h *Hold) Release() {
 func (h *Hold) covers(ops []state.Op) bool {
 	for i := range ops {
 		for key, writes := range ops[i].Claims() {
-			if writes && slices.ContainsFunc(h.ranges, func(r keyrange.Range) bool { return r.Contains(key) }) {
+			if _, found := h.ranges.Find(key); writes && found {
 				return true
 			}
 		}

@@ -58,7 +58,9 @@ func (t *Table) enterOrDelay(w *Write, ops []state.Op) *Hold {
 		t.link(w, ops)
 	} else if takesTurns := w.Optimistic && h.id != 0 && h.owner == w.Owner; !h.delaying && !takesTurns {
 		h.delaying = true
-		h.budget.beginDelay(time.Now())
+		for _, b := range h.budgets {
+			b.beginDelay(time.Now())
+		}
 	}
 	return h
 }

@@ -37,8 +37,14 @@ func CountRanges(t *kvv1.Txn) (n int) {
 
 // CheckRanges validates the ranges of a transaction that has some.
 func CheckRanges(t *kvv1.Txn) error {
-	if n := CountRanges(t); n > keyrange.MaxRanges {
-		return kverr.New(kverr.TooLarge, "the transaction compares %d ranges; at most %d are allowed", n, keyrange.MaxRanges)
+	empties := 0 // each opens a view of every shard
+	for _, c := range t.Compares {
+		if c.GetKind() == kindEmpty {
+			empties++
+		}
+	}
+	if empties > keyrange.FewRanges {
+		return kverr.New(kverr.TooLarge, "the transaction requires %d ranges to be empty; at most %d are allowed", empties, keyrange.FewRanges)
 	}
 	home := homeKey(t)
 	if len(home) == 0 {

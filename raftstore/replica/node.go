@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -16,6 +17,10 @@ type NodeReadSpec struct {
 	// MinVersions, for a Session or BoundedStale read, are sorted and disjoint. A shard must have reached all that
 	// overlap its slots.
 	MinVersions []ArcVersion
+	// Keep asks for NodeViewInfo.Snapshot.
+	Keep bool
+	// Unlimited exempts the view from the node's limit, because the caller has its own.
+	Unlimited bool
 }
 
 // ArcVersion is a shard version that holds for a range of slots.
@@ -32,6 +37,36 @@ type NodeViewInfo struct {
 	// Served is the weakest way in which a part was served.
 	Served ServedBy
 	Locked map[string]bool // keys that transactions hold, which do not expire meanwhile
+	// Snapshot outlasts the view, and the caller closes it. It is nil unless it was asked for and can be kept.
+	Snapshot Snapshot
+}
+
+// Snapshot is the moment of a NodeView. It is safe for concurrent use.
+type Snapshot interface {
+	// View shows the slots and the range of a spec, with every key that had not been removed. The caller
+	// bounds the number of views.
+	View(*NodeReadSpec) (NodeView, error)
+	Close()
+}
+
+// Within describes a view of the same snapshot for fewer slots, which are sorted and disjoint.
+func (v *NodeViewInfo) Within(slots []shardmap.Arc) (NodeViewInfo, error) {
+	some, i := NodeViewInfo{Served: v.Served}, 0
+	for _, rest := range slots {
+		for rest.From < rest.To {
+			for i < len(v.Parts) && v.Parts[i].Slots.To <= rest.From {
+				i++
+			}
+			if i == len(v.Parts) || !v.Parts[i].Slots.Contains(rest.From) {
+				return some, kverr.New(kverr.Invalid, "the snapshot does not have slot %d", rest.From)
+			}
+			part := scan.Part{Slots: shardmap.Arc{From: rest.From, To: min(rest.To, v.Parts[i].Slots.To)}, Indexed: v.Parts[i].Indexed}
+			part.Indexed = part.Indexed && (len(slots) > 1 || slots[0].Len() > 1) // one slot is in key order already
+			some.Parts, some.Versions = append(some.Parts, part), append(some.Versions, v.Versions[i])
+			rest.From = part.Slots.To
+		}
+	}
+	return some, nil
 }
 
 // UnexpiredParts returns the parts for a scan that shows every key until it is removed (RG2).

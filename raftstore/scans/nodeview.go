@@ -3,6 +3,7 @@ package scans
 import (
 	"context"
 	"maps"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -46,10 +47,34 @@ func (s *Service) NodeView(ctx context.Context, spec *replica.NodeReadSpec, usab
 			replicas = append(replicas, shares[i].group.Applied())
 		}
 	}
+	if spec.Unlimited {
+		v.pin.Class = applied.Unlimited
+	}
+	var k *kept
+	newIter := func() (*pebble.Iterator, error) {
+		if spec.Keep {
+			k = s.keep(replicas)
+		}
+		if k != nil {
+			if it, err := k.newIter(); err == nil {
+				return it, nil
+			}
+			k = nil
+		}
+		return s.engine.State().NewIter(nil)
+	}
 	err := s.opts.Views.Open(&v.pin, 0, replicas, func(iterators *applied.Iterators) error {
 		v.iterators = iterators
-		return v.openLocked(spec, shares)
+		return v.openLocked(spec, shares, newIter)
 	})
+	switch {
+	case k == nil:
+	case err != nil || len(v.info.Parts) == 0:
+		k.Close()
+	default:
+		k.info = replica.NodeViewInfo{Parts: v.info.UnexpiredParts(), Versions: v.info.Versions, Served: v.info.Served}
+		k.rows, v.info.Snapshot = v.rows, k
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +92,7 @@ func (v *NodeView) Use(fn func(scan.NodeCursors) error) error {
 // Close gives up what the view pins. It may be called again.
 func (v *NodeView) Close() { v.pin.Close() }
 
-func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share) error {
+func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share, newIter func() (*pebble.Iterator, error)) error {
 	if v.engine.Failed() {
 		return v.pin.Errorf(kverr.Unavailable, "the node has failed")
 	}
@@ -79,14 +104,15 @@ func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share) error 
 		}
 	}
 	mark := v.engine.Index().Mark()
-	it, err := v.engine.State().NewIter(nil)
+	it, err := newIter()
 	if err == nil {
 		v.iterators.Data = it
 		err = v.describeLocked(shares)
 	}
 	if err == nil {
 		v.divide(spec.Slots, shares)
-		err = v.openCursorsLocked(spec.Range, mark)
+		v.markIndexedLocked(mark)
+		err = v.openCursorsLocked(spec.Range)
 	}
 	if err != nil {
 		v.engine.ReadFailed(err)
@@ -177,16 +203,15 @@ func (sh *share) addTo(info *replica.NodeViewInfo, slots shardmap.Arc) {
 	info.Served = max(info.Served, sh.served)
 }
 
-// openCursorsLocked marks the parts that the index covers in this view, and bounds the iterators, so
-// that they do not step through deleted keys outside of what is read.
-func (v *NodeView) openCursorsLocked(keys *replica.KeyRange, mark keyindex.Mark) (err error) {
+// openCursorsLocked bounds the iterators, so that they do not step through deleted keys outside of what is read.
+func (v *NodeView) openCursorsLocked(keys *replica.KeyRange) (err error) {
 	parts := v.info.Parts
 	v.cursors.Data, v.cursors.Rows = dataCursor{v.iterators.Data}, &v.rows
 	if len(parts) == 0 {
 		return nil
 	}
 	slots := shardmap.Arc{From: parts[0].Slots.From, To: parts[len(parts)-1].Slots.To}
-	if slots.Len() > 1 && v.markIndexedLocked(mark) {
+	if slices.ContainsFunc(parts, func(p scan.Part) bool { return p.Indexed }) {
 		lower, upper := keyindex.Span(keys.From, keys.To)
 		v.iterators.Index, err = v.iterators.Data.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: lower, UpperBound: upper}})
 		v.cursors.Index = &indexCursor{Iterator: v.iterators.Index}
@@ -198,17 +223,18 @@ func (v *NodeView) openCursorsLocked(keys *replica.KeyRange, mark keyindex.Mark)
 	return err
 }
 
-// markIndexedLocked reports whether any part is indexed. If the index cannot be read, none is.
-func (v *NodeView) markIndexedLocked(mark keyindex.Mark) (some bool) {
+// markIndexedLocked marks the parts that the index covers, unless it cannot be read or there is only one slot.
+func (v *NodeView) markIndexedLocked(mark keyindex.Mark) {
+	if parts := v.info.Parts; len(parts) == 0 || len(parts) == 1 && parts[0].Slots.Len() == 1 {
+		return
+	}
 	covered, err := v.engine.Index().CoveredSince(mark, statedb.ReadIter(v.iterators.Data))
 	if err != nil {
 		v.engine.ReadFailed(v.iterators.Data.Error())
-		return false
+		return
 	}
 	for i := range v.info.Parts {
 		p := &v.info.Parts[i]
 		p.Indexed = covered.HasAll(p.Slots)
-		some = some || p.Indexed
 	}
-	return some
 }

@@ -88,6 +88,7 @@ type DB struct {
 	tableBytes atomic.Int64
 	boundaries atomic.Pointer[[][]byte] // see SeparateShards; sorted
 	excising   chan struct{}            // holds one while tables are cut
+	excises    atomic.Uint64            // counts their starts and ends
 
 	closing sync.RWMutex // guards closed
 	closed  bool

@@ -29,8 +29,16 @@ func (db *DB) excise(run func() error) error {
 	if isClosed(db.opts.Failed) {
 		return kverr.New(kverr.Internal, "raftstore: the store has failed; cannot excise data from the state database")
 	}
+	db.excises.Add(1)
+	defer db.excises.Add(1)
 	if err := run(); err != nil {
 		return fmt.Errorf("raftstore: state database: %w", err)
 	}
 	return nil
 }
+
+// ExciseMark returns the argument for ExcisedSince.
+func (db *DB) ExciseMark() uint64 { return db.excises.Load() &^ 1 }
+
+// ExcisedSince reports whether an excise was running at the mark, or has begun since.
+func (db *DB) ExcisedSince(mark uint64) bool { return db.excises.Load() != mark }

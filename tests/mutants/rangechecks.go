@@ -5,7 +5,7 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "check-finds-no-change",
 		Bug:   "Listings mix moments, and transactions commit despite phantoms (RG2, RG3).",
-		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "if s.after == upTo {", New: "if true {"}},
+		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "if len(searches) == 0 {", New: "if true {"}},
 		Suite: []string{"range-sim"},
 	},
 	{
@@ -29,13 +29,13 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "check-ignores-locks",
 		Bug:   "A transaction that is about to write in the range is overlooked (RG1).",
-		Edits: []Edit{{File: "node/rangecheck/replica.go", Old: "if lock.Attempt != l.Attempt && keys.Slots.Contains(lock.Slot) {", New: "if false {"}},
+		Edits: []Edit{{File: "node/rangecheck/replica.go", Old: "if seen[lock] || lock.Attempt == l.Attempt {", New: "if true {"}},
 		Suite: []string{"range-checks"},
 	},
 	{
 		Name:  "check-counts-its-own-locks",
 		Bug:   "A transaction that writes in its range never commits (RG5).",
-		Edits: []Edit{{File: "node/rangecheck/replica.go", Old: "lock.Attempt != l.Attempt && ", New: ""}},
+		Edits: []Edit{{File: "node/rangecheck/replica.go", Old: " || lock.Attempt == l.Attempt", New: ""}},
 		Suite: []string{"range-checks"},
 	},
 	{
@@ -83,31 +83,31 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "check-passes-a-lost-buffer",
 		Bug:   "Changes that are no longer known count as none (RG1).",
-		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "kverr.Compacted {\n\t\treturn Compacted, nil", New: "kverr.Compacted {\n\t\treturn Unchanged, nil"}},
+		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "verdict, err = Compacted, nil", New: "verdict, err = Unchanged, nil"}},
 		Suite: []string{"range-checks"},
 	},
 	{
 		Name:  "check-passes-a-gap",
 		Bug:   "History files from before a gap are trusted (RG1).",
-		Edits: []Edit{{File: "node/rangecheck/history.go", Old: " || s.after < files.Floor(s.keys.Slots, upTo)", New: ""}},
+		Edits: []Edit{{File: "node/rangecheck/history.go", Old: " || q.After < files.Floor(q.Slots, q.UpTo)", New: ""}},
 		Suite: []string{"range-checks"},
 	},
 	{
 		Name:  "check-passes-a-damaged-file",
 		Bug:   "A file that cannot be read counts as empty (RG1).",
-		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "l.fileBytes += page.Read", New: "l.fileBytes, err = l.fileBytes+page.Read, nil"}},
+		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "p.fileBytes += page.Read", New: "p.fileBytes, err = p.fileBytes+page.Read, nil"}},
 		Suite: []string{"range-checks"},
 	},
 	{
 		Name:  "check-reads-all-history",
 		Bug:   "One check can read any amount of history.",
-		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "if l.fileBytes >= maxFileBytes {", New: "if false {"}},
+		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "if p.fileBytes >= maxFileBytes {", New: "if false {"}},
 		Suite: []string{"range-checks"},
 	},
 	{
 		Name:  "check-passes-a-future-token",
 		Bug:   "A token from lost writes hides all changes up to it (RG1).",
-		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "if s.after > upTo {", New: "if false {"}},
+		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "if s.after > s.upTo {", New: "if false {"}},
 		Suite: []string{"range-checks"},
 	},
 	{
@@ -161,13 +161,13 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "view-forgets-its-ranges",
 		Bug:   "A run without writes reports what it concluded from a changed range (RG3).",
-		Edits: []Edit{{File: "client/update_ranges.go", Old: "if len(conditions) == 0 {", New: "if true {"}},
+		Edits: []Edit{{File: "client/update_ranges.go", Old: "if len(req.Ranges) == 0 {", New: "if true {"}},
 		Suite: []string{"range-client"},
 	},
 	{
 		Name:  "view-trusts-its-last-key",
 		Bug:   "A key that was read before a scan is not checked again (RG3).",
-		Edits: []Edit{{File: "client/update.go", Old: "u.scanned, tx.latest = tx, nil", New: "u.scanned = tx"}},
+		Edits: []Edit{{File: "client/update.go", Old: "tx.latest = nil //", New: "//"}},
 		Suite: []string{"range-client"},
 	},
 	{
@@ -179,7 +179,7 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "page-checks-its-own-token",
 		Bug:   "A later page shows its own moment (RG2).",
-		Edits: []Edit{{File: "client/scan_run.go", Old: "if s.at.IsZero() {", New: "if true {"}},
+		Edits: []Edit{{File: "client/scan_run.go", Old: "if s.at.IsZero() || !s.consistent {", New: "if true {"}},
 		Suite: []string{"range-client"},
 	},
 	{
@@ -264,6 +264,96 @@ var rangeChecks = []Mutant{
 		Name:  "expirations-ignore-holds",
 		Bug:   "Steady expirations starve a reader (RG5).",
 		Edits: []Edit{{File: "raftstore/group/cleanup/expiry.go", Old: "Await(&write, ops, maxSweepDelay)", New: "Await(&write, ops, 0)"}},
+		Suite: []string{"range-progress"},
+	},
+	{
+		Name:  "kept-outlasts-a-purge",
+		Bug:   "A later page has purged values (RG6).",
+		Edits: []Edit{{File: "raftstore/group/applied/views.go", Old: "vs.End(reason, everyClass...)", New: "vs.End(reason, Limited, Unlimited)"}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
+		Name:  "kept-outlasts-an-excise",
+		Bug:   "A later page silently lacks the keys of a replaced replica (RG6).",
+		Edits: []Edit{{File: "raftstore/scans/kept.go", Old: " && k.service.engine.State().ExcisedSince(k.excises)", New: " && false"}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
+		Name:  "kept-fills-a-low-disk",
+		Bug:   "Snapshots keep a full disk from being freed.",
+		Edits: []Edit{{File: "raftstore/loops.go", Old: "s.views.End(\"disk space is low\", applied.Kept)", New: "_ = applied.Kept"}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
+		Name:  "kept-serves-other-keys",
+		Bug:   "A token reads keys that no check has covered (RG6).",
+		Edits: []Edit{{File: "node/readsnapshots/table.go", Old: " && e.keys.Covers(keys)", New: ""}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
+		Name:  "kept-without-a-user-limit",
+		Bug:   "One user takes all snapshots of a node.",
+		Edits: []Edit{{File: "node/readsnapshots/table.go", Old: " || t.unitsByUser[e.user]+e.units > MaxPerUser", New: ""}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
+		Name:  "kept-needs-no-permission",
+		Bug:   "Any key can be read from a snapshot.",
+		Edits: []Edit{{File: "node/kvserver/snapshots.go", Old: "if s.opts.Authorize != nil {", New: "if false {"}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
+		Name:  "kept-loss-is-unnoticed",
+		Bug:   "A page from the current data passes for one of the snapshot (RG6).",
+		Edits: []Edit{{File: "client/scan_kept.go", Old: "known = id != 0 && id == src.snapshot", New: "known = src.snapshot != 0"}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
+		Name:  "kept-get-mixes-moments",
+		Bug:   "A View trusts its snapshots after a get has missed them (RG6).",
+		Edits: []Edit{{File: "client/view_read.go", Old: "tx.moment = nil", New: ""}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
+		Name:  "kept-window-is-unchecked",
+		Bug:   "A View trusts reads that its first check has not covered (RG6).",
+		Edits: []Edit{{File: "client/view.go", Old: "if !m.checked.Covers(k.asRange()) {", New: "if false {"}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
+		Name:  "kept-window-ignores-locks",
+		Bug:   "A View sees a part of a transaction (RG6).",
+		Edits: []Edit{{File: "node/rangecheck/window.go", Old: "if awaitLocks(r, writers, deadline) != nil {", New: "if false {"}},
+		Suite: []string{"range-checks"},
+	},
+	{
+		Name:  "kept-token-is-assumed",
+		Bug:   "At trusts the first page of an ordinary scan (RG2).",
+		Edits: []Edit{{File: "client/scan_consistent.go", Old: "|| s.at.consistent ||", New: "|| true ||"}},
+		Suite: []string{"range-scans"},
+	},
+	{
+		Name:  "readers-have-own-budgets",
+		Bug:   "Users who may only read add up their delays (RG4).",
+		Edits: []Edit{{File: "node/kvserver/rangechecks.go", Old: "req.Id = 0 //", New: "//"}},
+		Suite: []string{"range-access"},
+	},
+	{
+		Name:  "slow-update-keeps-holding",
+		Bug:   "A function that outlasts its holds stops the writers in vain.",
+		Edits: []Edit{{File: "client/update_ranges.go", Old: "return u.slowRuns >= 2", New: "return false"}},
+		Suite: []string{"range-progress"},
+	},
+	{
+		Name:  "hold-drops-keys",
+		Bug:   "A transaction on many busy keys starves (RG5).",
+		Edits: []Edit{{File: "client/update_ranges.go", Old: " && !u.client.keepsSnapshots()", New: ""}},
+		Suite: []string{"range-progress"},
+	},
+	{
+		Name:  "paced-scan-keeps-its-place",
+		Bug:   "Nested scans deadlock (RG5).",
+		Edits: []Edit{{File: "node/kvserver/pacedscans.go", Old: "if err := n.call.becomePaced(); err != nil {", New: "if err := n.call.ctx.Err(); err != nil {"}},
 		Suite: []string{"range-progress"},
 	},
 }

@@ -166,6 +166,7 @@ var stages = []Stage{
 	{Name: "range-client", Package: "./client", Args: []string{"-run=^TestRG"}, Limit: 5 * time.Minute},
 	{Name: "range-scans", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG2"}, Limit: 5 * time.Minute},
 	{Name: "range-access", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG[134]"}, Limit: 5 * time.Minute},
+	{Name: "range-snapshots", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG6"}, Limit: 5 * time.Minute},
 	{Name: "range-progress", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG5"}, Limit: 5 * time.Minute},
 	{Name: "later-locks", Package: "./node/resp/engine", Args: []string{"-run=LockedDuring|TakenWhile"}, Limit: time.Minute,
 		Also: []string{"./tests/gate/groups"}},

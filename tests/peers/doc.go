@@ -90,6 +90,7 @@
 //   - transfers: Client.Update beside etcd's STM. Both read two accounts in one call and then commit
 //     if neither has changed. The total of all accounts must be the same afterwards.
 //   - contention: the same on ten accounts. It fails if one of Ringfort's callers commits nothing.
+//   - one-key: updates of a single key by one caller, and by 64 client objects.
 //
 // # Prefixes
 //

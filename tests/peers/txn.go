@@ -14,7 +14,7 @@ import (
 
 // txnParts are in the order in which they run. The builds are compared first, while their
 // clusters have the same history.
-var txnParts = []string{"single", "commit", "transfers", "contention"}
+var txnParts = []string{"single", "commit", "transfers", "contention", "one-key"}
 
 // txnBench measures cross-shard transactions, and what they cost operations that do not use them.
 type txnBench struct {
@@ -37,8 +37,8 @@ func runTxn(ctx context.Context, args []string) error {
 	f.IntVar(&b.Keys, "keys", 100_000, "number of keys, which are also the accounts")
 	f.IntVar(&b.firstPort, "first-port", 0, "`port` where the search for free ports starts; gossip starts 100 below")
 	listFlag(f, &b.shapes, "shapes", "256/64,256/1", "callers/client-objects of the part transfers; the part single uses the first", parseShape)
-	listFlag(f, &b.Parts, "parts", "single,commit,transfers,contention", "what to measure", func(text string) (string, error) {
-		return text, require(slices.Contains(txnParts, text), fmt.Sprintf("%q is not single, commit, transfers or contention", text))
+	listFlag(f, &b.Parts, "parts", "single,commit,transfers,contention,one-key", "what to measure", func(text string) (string, error) {
+		return text, require(slices.Contains(txnParts, text), fmt.Sprintf("%q is not single, commit, transfers, contention or one-key", text))
 	})
 	parse(f, args, func() error {
 		return errors.Join(b.check(), require(b.Keys >= 100, "-keys must be at least 100"),
@@ -90,6 +90,7 @@ func (b *txnBench) run(ctx context.Context, fleet []*contender) error {
 	b.printConditions(fleet)
 	tables := map[string]func(context.Context) error{
 		"single": b.singleTable, "commit": b.commitTable, "transfers": b.transfersTable, "contention": b.contentionTable,
+		"one-key": b.oneKeyTable,
 	}
 	for _, part := range txnParts {
 		if slices.Contains(b.Parts, part) {

@@ -54,6 +54,32 @@ func (b *txnBench) contentionTable(ctx context.Context) error {
 	return nil
 }
 
+func (b *txnBench) oneKeyTable(ctx context.Context) error {
+	fleet, updates := []*contender{b.subject(), b.etcd}, []updater{updateInRingfort, updateInEtcd(concurrency.Serializable)}
+	fmt.Print("\nUpdates of one key:\n\n")
+	printHeader("callers/clients", "system", "commits/s", "p50", "p99", "share of one caller's rate")
+	var alone []row
+	for _, s := range []shape{{1, 1}, {64, 64}, {256, 64}} {
+		rows, err := b.inTurns(ctx, fleet, ownKeys("one-key"), func(i int) job {
+			return job{shape: s, operation: func(ctx context.Context, c caller) error {
+				return updates[i](ctx, c.store, key(0), key(0), func(x, _ []byte) ([]byte, []byte) { return x, credited(x, 1) })
+			}}
+		})
+		if err != nil {
+			return err
+		}
+		if alone == nil {
+			alone = rows
+		}
+		for i, r := range rows {
+			r.printAs([]string{r.Shape, r.System}, fmt.Sprintf("%.0f", r.median(perSecond)), b.latency(r, p50), b.latency(r, p99),
+				spread(perRound(r, alone[i], perSecond, quotient)))
+		}
+		b.rows = append(b.rows, rows...)
+	}
+	return nil
+}
+
 func attempts(r result) float64 { return r.Counts[attemptsPerCommit] }
 
 // commitsPerCaller returns the extremes over all rounds. A caller's last commit does not count:

@@ -127,6 +127,13 @@ func rangeDemands(kv *client.Client, prefix string) map[string]func(context.Cont
 			return err
 		},
 		"a View": func(ctx context.Context) error { return kv.View(ctx, scan) },
+		"a slow View": func(ctx context.Context) error {
+			return kv.View(ctx, func(tx *client.Tx) error {
+				first := scan(tx)
+				time.Sleep(1100 * time.Millisecond) // longer than a hold
+				return errors.Join(first, scan(tx))
+			})
+		},
 		"an Update": func(ctx context.Context) error {
 			return kv.Update(ctx, func(tx *client.Tx) error {
 				defer tx.Add(prefix+"updates", 1)

@@ -24,6 +24,7 @@ const (
 	formPages     = "later page"
 	formUpdate    = "Update"
 	formView      = "View"
+	formSlowView  = "repeated slow View"
 	formEmpty     = "Empty"
 	formUnchanged = "Unchanged"
 	formElse      = " (else)" // a suffix
@@ -53,7 +54,7 @@ func (d *directories) Work(w *World, stop <-chan struct{}) {
 	actions := []func(directory){
 		directory.write, directory.write, directory.write, directory.get, directory.writeTwo,
 		directory.scan, directory.list, directory.count, directory.pages,
-		directory.update, directory.update, directory.view, directory.ifEmpty, directory.ifUnchanged,
+		directory.update, directory.update, directory.view, directory.slowView, directory.ifEmpty, directory.ifUnchanged,
 	}
 	w.work(d.workers, stop, func(k *worker) {
 		names := []*Rotation{d.tagged, d.untagged}[k.rng.IntN(2)]
@@ -209,6 +210,31 @@ func (d directory) view() {
 	})
 }
 
+// slowView pauses between its reads, and often reads other keys when it runs again.
+func (d directory) slowView() {
+	var leaves []history.Leaf
+	d.do(d.op(formView), func(ctx context.Context, op *history.Op) error {
+		return d.client.View(ctx, func(tx *client.Tx) error {
+			if leaves != nil {
+				op.Form = formSlowView
+			}
+			if leaves == nil || d.rng.IntN(2) == 0 {
+				leaves = d.shuffled(append(readsOf(d.someKeys(2)...).Leaves, scanLeaf(d.part(2))))
+			}
+			op.Leaves = leaves
+			for i := range leaves {
+				if err := runLeaf(tx, &leaves[i]); err != nil {
+					return err
+				}
+				if i == 0 {
+					d.linger()
+				}
+			}
+			return nil
+		})
+	})
+}
+
 // runLeaves returns the function of a transaction. The operation gets the answers of its last run.
 func runLeaves(op *history.Op, leaves ...history.Leaf) func(*client.Tx) error {
 	op.Leaves = leaves
@@ -329,7 +355,7 @@ func RangeActivityOf(ops []history.Op, until time.Duration) RangeActivity {
 
 // Reads returns the number of consistent scans and views.
 func (a RangeActivity) Reads() int {
-	return a[formScan] + a[formList] + a[formCount] + a[formPages] + a[formView]
+	return a[formScan] + a[formList] + a[formCount] + a[formPages] + a[formView] + a[formSlowView]
 }
 
 // Commits returns the number of transactions that wrote after their ranges had passed the check.
@@ -338,7 +364,7 @@ func (a RangeActivity) Commits() int { return a[formUpdate] + a[formEmpty] + a[f
 // Enough returns an error unless each form has succeeded at least n times.
 func (a RangeActivity) Enough(n int) (err error) {
 	for _, form := range []string{
-		formScan, formList, formCount, formPages, formUpdate, formView,
+		formScan, formList, formCount, formPages, formUpdate, formView, formSlowView,
 		formEmpty, formEmpty + formElse, formUnchanged, formUnchanged + formElse,
 	} {
 		if a[form] < n {

@@ -83,8 +83,12 @@ func (CheckVerdict) EnumDescriptor() ([]byte, []int) {
 
 type CheckRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// From 1 to 64 ranges, each with versions.
-	Ranges        []*KeyRange `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// Ranges with versions: as many as a transaction can have, but 64 below cluster version 7.
+	Ranges []*KeyRange `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// Asks for the window of these slots, whose snapshots must all be open. It requires cluster version 7.
+	WindowSlots []*Arc `protobuf:"bytes,2,rep,name=window_slots,json=windowSlots,proto3" json:"window_slots,omitempty"`
+	// The window of an earlier response. Later changes in its slots do not count.
+	Window        []*ArcVersion `protobuf:"bytes,3,rep,name=window,proto3" json:"window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -126,13 +130,30 @@ func (x *CheckRequest) GetRanges() []*KeyRange {
 	return nil
 }
 
+func (x *CheckRequest) GetWindowSlots() []*Arc {
+	if x != nil {
+		return x.WindowSlots
+	}
+	return nil
+}
+
+func (x *CheckRequest) GetWindow() []*ArcVersion {
+	if x != nil {
+		return x.Window
+	}
+	return nil
+}
+
 type CheckResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Verdict CheckVerdict           `protobuf:"varint,1,opt,name=verdict,proto3,enum=kv.v1.CheckVerdict" json:"verdict,omitempty"`
 	// The index of a range with that verdict, counted from 0.
 	Range uint32 `protobuf:"varint,2,opt,name=range,proto3" json:"range,omitempty"`
 	// How much of the history files was read. It counts toward the user's bandwidth.
-	HistoryBytes  uint64 `protobuf:"varint,3,opt,name=history_bytes,json=historyBytes,proto3" json:"history_bytes,omitempty"`
+	HistoryBytes uint64 `protobuf:"varint,3,opt,name=history_bytes,json=historyBytes,proto3" json:"history_bytes,omitempty"`
+	// With window_slots: any range that is unchanged up to these versions shows the same moment as those
+	// of this check. It is empty if they have changed, or if a transaction has kept its locks for too long.
+	Window        []*ArcVersion `protobuf:"bytes,4,rep,name=window,proto3" json:"window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -188,9 +209,16 @@ func (x *CheckResponse) GetHistoryBytes() uint64 {
 	return 0
 }
 
+func (x *CheckResponse) GetWindow() []*ArcVersion {
+	if x != nil {
+		return x.Window
+	}
+	return nil
+}
+
 type HoldRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// From 1 to 64 ranges, without versions.
+	// As in CheckRequest, but without versions. If there are more than 64, their slots are ignored.
 	Ranges []*KeyRange `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
 	// A random number for Txn.hold, or 0 if the caller only reads. A hold with an ID takes turns with the
 	// user's other holds at this node if their first ranges overlap.
@@ -292,13 +320,17 @@ var File_kv_v1_checks_proto protoreflect.FileDescriptor
 
 const file_kv_v1_checks_proto_rawDesc = "" +
 	"\n" +
-	"\x12kv/v1/checks.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"7\n" +
+	"\x12kv/v1/checks.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"\x91\x01\n" +
 	"\fCheckRequest\x12'\n" +
-	"\x06ranges\x18\x01 \x03(\v2\x0f.kv.v1.KeyRangeR\x06ranges\"y\n" +
+	"\x06ranges\x18\x01 \x03(\v2\x0f.kv.v1.KeyRangeR\x06ranges\x12-\n" +
+	"\fwindow_slots\x18\x02 \x03(\v2\n" +
+	".kv.v1.ArcR\vwindowSlots\x12)\n" +
+	"\x06window\x18\x03 \x03(\v2\x11.kv.v1.ArcVersionR\x06window\"\xa4\x01\n" +
 	"\rCheckResponse\x12-\n" +
 	"\averdict\x18\x01 \x01(\x0e2\x13.kv.v1.CheckVerdictR\averdict\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\rR\x05range\x12#\n" +
-	"\rhistory_bytes\x18\x03 \x01(\x04R\fhistoryBytes\"h\n" +
+	"\rhistory_bytes\x18\x03 \x01(\x04R\fhistoryBytes\x12)\n" +
+	"\x06window\x18\x04 \x03(\v2\x11.kv.v1.ArcVersionR\x06window\"h\n" +
 	"\vHoldRequest\x12'\n" +
 	"\x06ranges\x18\x01 \x03(\v2\x0f.kv.v1.KeyRangeR\x06ranges\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x06R\x02id\x12 \n" +
@@ -336,20 +368,25 @@ var file_kv_v1_checks_proto_goTypes = []any{
 	(*HoldRequest)(nil),   // 3: kv.v1.HoldRequest
 	(*HoldResponse)(nil),  // 4: kv.v1.HoldResponse
 	(*KeyRange)(nil),      // 5: kv.v1.KeyRange
+	(*Arc)(nil),           // 6: kv.v1.Arc
+	(*ArcVersion)(nil),    // 7: kv.v1.ArcVersion
 }
 var file_kv_v1_checks_proto_depIdxs = []int32{
 	5, // 0: kv.v1.CheckRequest.ranges:type_name -> kv.v1.KeyRange
-	0, // 1: kv.v1.CheckResponse.verdict:type_name -> kv.v1.CheckVerdict
-	5, // 2: kv.v1.HoldRequest.ranges:type_name -> kv.v1.KeyRange
-	1, // 3: kv.v1.Checks.Check:input_type -> kv.v1.CheckRequest
-	3, // 4: kv.v1.Checks.Hold:input_type -> kv.v1.HoldRequest
-	2, // 5: kv.v1.Checks.Check:output_type -> kv.v1.CheckResponse
-	4, // 6: kv.v1.Checks.Hold:output_type -> kv.v1.HoldResponse
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	6, // 1: kv.v1.CheckRequest.window_slots:type_name -> kv.v1.Arc
+	7, // 2: kv.v1.CheckRequest.window:type_name -> kv.v1.ArcVersion
+	0, // 3: kv.v1.CheckResponse.verdict:type_name -> kv.v1.CheckVerdict
+	7, // 4: kv.v1.CheckResponse.window:type_name -> kv.v1.ArcVersion
+	5, // 5: kv.v1.HoldRequest.ranges:type_name -> kv.v1.KeyRange
+	1, // 6: kv.v1.Checks.Check:input_type -> kv.v1.CheckRequest
+	3, // 7: kv.v1.Checks.Hold:input_type -> kv.v1.HoldRequest
+	2, // 8: kv.v1.Checks.Check:output_type -> kv.v1.CheckResponse
+	4, // 9: kv.v1.Checks.Hold:output_type -> kv.v1.HoldResponse
+	8, // [8:10] is the sub-list for method output_type
+	6, // [6:8] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_checks_proto_init() }

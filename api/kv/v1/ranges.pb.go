@@ -26,6 +26,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Keep says which keys a kept snapshot will serve. Snapshots of several shards show one moment only for
+// the ranges that have passed Checks.Check.
+type Keep int32
+
+const (
+	Keep_KEEP_UNSPECIFIED Keep = 0
+	// The range of the request. The snapshot also ends when it has not been read for a minute.
+	Keep_KEEP_RANGE Keep = 1
+	// All keys of the database, in the slots that are served.
+	Keep_KEEP_ALL_KEYS Keep = 2
+)
+
+// Enum value maps for Keep.
+var (
+	Keep_name = map[int32]string{
+		0: "KEEP_UNSPECIFIED",
+		1: "KEEP_RANGE",
+		2: "KEEP_ALL_KEYS",
+	}
+	Keep_value = map[string]int32{
+		"KEEP_UNSPECIFIED": 0,
+		"KEEP_RANGE":       1,
+		"KEEP_ALL_KEYS":    2,
+	}
+)
+
+func (x Keep) Enum() *Keep {
+	p := new(Keep)
+	*p = x
+	return p
+}
+
+func (x Keep) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Keep) Descriptor() protoreflect.EnumDescriptor {
+	return file_kv_v1_ranges_proto_enumTypes[0].Descriptor()
+}
+
+func (Keep) Type() protoreflect.EnumType {
+	return &file_kv_v1_ranges_proto_enumTypes[0]
+}
+
+func (x Keep) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Keep.Descriptor instead.
+func (Keep) EnumDescriptor() ([]byte, []int) {
+	return file_kv_v1_ranges_proto_rawDescGZIP(), []int{0}
+}
+
 type NodeScanRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The slots to read: at least one range, in ascending order and without overlaps. The ranges need
@@ -67,6 +120,25 @@ type NodeScanRequest struct {
 	// With for_check, at the linearizable level: if the node serves all the slots, it checks the range
 	// before the first page. Unless that is unchanged, this page is empty and ends the stream.
 	CheckNow bool `protobuf:"varint,18,opt,name=check_now,json=checkNow,proto3" json:"check_now,omitempty"`
+	// With for_check, at the linearizable level: the node keeps the snapshot if it can, for up to five
+	// minutes. The first page has its ID.
+	Keep Keep `protobuf:"varint,19,opt,name=keep,proto3,enum=kv.v1.Keep" json:"keep,omitempty"`
+	// With for_check: reads from that snapshot of this node. If it is gone, or lacks some of the keys or
+	// slots, the node reads its current data instead, and the first page has no ID.
+	Snapshot uint64 `protobuf:"fixed64,20,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Between nodes only: the user for whom the snapshot is kept.
+	OnBehalfOf string `protobuf:"bytes,21,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
+	// If not 0, the node ignores pause_after, and sends one page of at most so many items. It sends further
+	// pages, which grow, when the client asks with more_pages or closes its side of the stream. The first
+	// page says whether the node has understood this.
+	FirstPageItems uint32 `protobuf:"varint,22,opt,name=first_page_items,json=firstPageItems,proto3" json:"first_page_items,omitempty"`
+	// With first_page_items, about how many bytes that page may have; 0 for the usual size.
+	FirstPageBytes uint32 `protobuf:"varint,23,opt,name=first_page_bytes,json=firstPageBytes,proto3" json:"first_page_bytes,omitempty"`
+	// Alone in a later message: asks for so many more pages. It is ignored once the scan is done.
+	MorePages uint32 `protobuf:"varint,24,opt,name=more_pages,json=morePages,proto3" json:"more_pages,omitempty"`
+	// Alone in a later message, once all requested pages have arrived: ends the scan without a response.
+	// With keep_open, the stream then waits for another request if the node has room for it.
+	Stop bool `protobuf:"varint,25,opt,name=stop,proto3" json:"stop,omitempty"`
 	// As in ScanRequest.
 	AnyType       bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -229,6 +301,55 @@ func (x *NodeScanRequest) GetCheckNow() bool {
 	return false
 }
 
+func (x *NodeScanRequest) GetKeep() Keep {
+	if x != nil {
+		return x.Keep
+	}
+	return Keep_KEEP_UNSPECIFIED
+}
+
+func (x *NodeScanRequest) GetSnapshot() uint64 {
+	if x != nil {
+		return x.Snapshot
+	}
+	return 0
+}
+
+func (x *NodeScanRequest) GetOnBehalfOf() string {
+	if x != nil {
+		return x.OnBehalfOf
+	}
+	return ""
+}
+
+func (x *NodeScanRequest) GetFirstPageItems() uint32 {
+	if x != nil {
+		return x.FirstPageItems
+	}
+	return 0
+}
+
+func (x *NodeScanRequest) GetFirstPageBytes() uint32 {
+	if x != nil {
+		return x.FirstPageBytes
+	}
+	return 0
+}
+
+func (x *NodeScanRequest) GetMorePages() uint32 {
+	if x != nil {
+		return x.MorePages
+	}
+	return 0
+}
+
+func (x *NodeScanRequest) GetStop() bool {
+	if x != nil {
+		return x.Stop
+	}
+	return false
+}
+
 func (x *NodeScanRequest) GetAnyType() bool {
 	if x != nil {
 		return x.AnyType
@@ -254,7 +375,11 @@ type NodeScanPage struct {
 	// With done: the node waits up to 30 seconds for another request, which begins an independent scan.
 	KeptOpen bool `protobuf:"varint,9,opt,name=kept_open,json=keptOpen,proto3" json:"kept_open,omitempty"`
 	// In the first page: the result of check_now.
-	Check         *CheckResponse `protobuf:"bytes,10,opt,name=check,proto3" json:"check,omitempty"`
+	Check *CheckResponse `protobuf:"bytes,10,opt,name=check,proto3" json:"check,omitempty"`
+	// In the first page: the kept snapshot that the stream shows, or 0.
+	Snapshot uint64 `protobuf:"fixed64,11,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// In the first page: the node follows first_page_items.
+	Paced         bool `protobuf:"varint,12,opt,name=paced,proto3" json:"paced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,6 +482,20 @@ func (x *NodeScanPage) GetCheck() *CheckResponse {
 		return x.Check
 	}
 	return nil
+}
+
+func (x *NodeScanPage) GetSnapshot() uint64 {
+	if x != nil {
+		return x.Snapshot
+	}
+	return 0
+}
+
+func (x *NodeScanPage) GetPaced() bool {
+	if x != nil {
+		return x.Paced
+	}
+	return false
 }
 
 // ServedSlots lists slot ranges in ascending order, each within one shard. The three lists have the
@@ -507,7 +646,7 @@ var File_kv_v1_ranges_proto protoreflect.FileDescriptor
 
 const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\n" +
-	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\xca\x04\n" +
+	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\xb0\x06\n" +
 	"\x0fNodeScanRequest\x12 \n" +
 	"\x05slots\x18\x01 \x03(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\x12\n" +
@@ -532,8 +671,17 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"for_delete\x18\x0f \x01(\bR\tforDelete\x12\x1b\n" +
 	"\tkeep_open\x18\x10 \x01(\bR\bkeepOpen\x12\x1b\n" +
 	"\tfor_check\x18\x11 \x01(\bR\bforCheck\x12\x1b\n" +
-	"\tcheck_now\x18\x12 \x01(\bR\bcheckNow\x12\x19\n" +
-	"\bany_type\x18K \x01(\bR\aanyType\"\xc9\x02\n" +
+	"\tcheck_now\x18\x12 \x01(\bR\bcheckNow\x12\x1f\n" +
+	"\x04keep\x18\x13 \x01(\x0e2\v.kv.v1.KeepR\x04keep\x12\x1a\n" +
+	"\bsnapshot\x18\x14 \x01(\x06R\bsnapshot\x12 \n" +
+	"\fon_behalf_of\x18\x15 \x01(\tR\n" +
+	"onBehalfOf\x12(\n" +
+	"\x10first_page_items\x18\x16 \x01(\rR\x0efirstPageItems\x12(\n" +
+	"\x10first_page_bytes\x18\x17 \x01(\rR\x0efirstPageBytes\x12\x1d\n" +
+	"\n" +
+	"more_pages\x18\x18 \x01(\rR\tmorePages\x12\x12\n" +
+	"\x04stop\x18\x19 \x01(\bR\x04stop\x12\x19\n" +
+	"\bany_type\x18K \x01(\bR\aanyType\"\xfb\x02\n" +
 	"\fNodeScanPage\x12*\n" +
 	"\x06served\x18\x01 \x01(\v2\x12.kv.v1.ServedSlotsR\x06served\x12-\n" +
 	"\arefused\x18\x02 \x03(\v2\x13.kv.v1.RefusedSlotsR\arefused\x12%\n" +
@@ -545,7 +693,9 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\bexamined\x18\b \x01(\x04R\bexamined\x12\x1b\n" +
 	"\tkept_open\x18\t \x01(\bR\bkeptOpen\x12*\n" +
 	"\x05check\x18\n" +
-	" \x01(\v2\x14.kv.v1.CheckResponseR\x05check\"{\n" +
+	" \x01(\v2\x14.kv.v1.CheckResponseR\x05check\x12\x1a\n" +
+	"\bsnapshot\x18\v \x01(\x06R\bsnapshot\x12\x14\n" +
+	"\x05paced\x18\f \x01(\bR\x05paced\"{\n" +
 	"\vServedSlots\x12\x12\n" +
 	"\x04from\x18\x01 \x03(\rR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x03(\rR\x02to\x12\x1a\n" +
@@ -556,7 +706,12 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	".kv.v1.ArcR\x05slots\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12*\n" +
 	"\x06record\x18\x03 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12)\n" +
-	"\x06leader\x18\x04 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader2A\n" +
+	"\x06leader\x18\x04 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader*?\n" +
+	"\x04Keep\x12\x14\n" +
+	"\x10KEEP_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"KEEP_RANGE\x10\x01\x12\x11\n" +
+	"\rKEEP_ALL_KEYS\x10\x022A\n" +
 	"\x06Ranges\x127\n" +
 	"\x04Scan\x12\x16.kv.v1.NodeScanRequest\x1a\x13.kv.v1.NodeScanPage(\x010\x01B-Z+github.com/ringfort/ringfort/api/kv/v1;kvv1b\x06proto3"
 
@@ -572,42 +727,45 @@ func file_kv_v1_ranges_proto_rawDescGZIP() []byte {
 	return file_kv_v1_ranges_proto_rawDescData
 }
 
+var file_kv_v1_ranges_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_kv_v1_ranges_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_kv_v1_ranges_proto_goTypes = []any{
-	(*NodeScanRequest)(nil), // 0: kv.v1.NodeScanRequest
-	(*NodeScanPage)(nil),    // 1: kv.v1.NodeScanPage
-	(*ServedSlots)(nil),     // 2: kv.v1.ServedSlots
-	(*RefusedSlots)(nil),    // 3: kv.v1.RefusedSlots
-	(*Arc)(nil),             // 4: kv.v1.Arc
-	(ReadLevel)(0),          // 5: kv.v1.ReadLevel
-	(*ArcVersion)(nil),      // 6: kv.v1.ArcVersion
-	(*ScanItem)(nil),        // 7: kv.v1.ScanItem
-	(*CheckResponse)(nil),   // 8: kv.v1.CheckResponse
-	(ServedBy)(0),           // 9: kv.v1.ServedBy
-	(*Error)(nil),           // 10: kv.v1.Error
-	(*ShardRecord)(nil),     // 11: kv.v1.ShardRecord
-	(*LeaderHint)(nil),      // 12: kv.v1.LeaderHint
+	(Keep)(0),               // 0: kv.v1.Keep
+	(*NodeScanRequest)(nil), // 1: kv.v1.NodeScanRequest
+	(*NodeScanPage)(nil),    // 2: kv.v1.NodeScanPage
+	(*ServedSlots)(nil),     // 3: kv.v1.ServedSlots
+	(*RefusedSlots)(nil),    // 4: kv.v1.RefusedSlots
+	(*Arc)(nil),             // 5: kv.v1.Arc
+	(ReadLevel)(0),          // 6: kv.v1.ReadLevel
+	(*ArcVersion)(nil),      // 7: kv.v1.ArcVersion
+	(*ScanItem)(nil),        // 8: kv.v1.ScanItem
+	(*CheckResponse)(nil),   // 9: kv.v1.CheckResponse
+	(ServedBy)(0),           // 10: kv.v1.ServedBy
+	(*Error)(nil),           // 11: kv.v1.Error
+	(*ShardRecord)(nil),     // 12: kv.v1.ShardRecord
+	(*LeaderHint)(nil),      // 13: kv.v1.LeaderHint
 }
 var file_kv_v1_ranges_proto_depIdxs = []int32{
-	4,  // 0: kv.v1.NodeScanRequest.slots:type_name -> kv.v1.Arc
-	5,  // 1: kv.v1.NodeScanRequest.level:type_name -> kv.v1.ReadLevel
-	6,  // 2: kv.v1.NodeScanRequest.min_versions:type_name -> kv.v1.ArcVersion
-	2,  // 3: kv.v1.NodeScanPage.served:type_name -> kv.v1.ServedSlots
-	3,  // 4: kv.v1.NodeScanPage.refused:type_name -> kv.v1.RefusedSlots
-	7,  // 5: kv.v1.NodeScanPage.items:type_name -> kv.v1.ScanItem
-	8,  // 6: kv.v1.NodeScanPage.check:type_name -> kv.v1.CheckResponse
-	9,  // 7: kv.v1.ServedSlots.served_by:type_name -> kv.v1.ServedBy
-	4,  // 8: kv.v1.RefusedSlots.slots:type_name -> kv.v1.Arc
-	10, // 9: kv.v1.RefusedSlots.error:type_name -> kv.v1.Error
-	11, // 10: kv.v1.RefusedSlots.record:type_name -> kv.v1.ShardRecord
-	12, // 11: kv.v1.RefusedSlots.leader:type_name -> kv.v1.LeaderHint
-	0,  // 12: kv.v1.Ranges.Scan:input_type -> kv.v1.NodeScanRequest
-	1,  // 13: kv.v1.Ranges.Scan:output_type -> kv.v1.NodeScanPage
-	13, // [13:14] is the sub-list for method output_type
-	12, // [12:13] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	5,  // 0: kv.v1.NodeScanRequest.slots:type_name -> kv.v1.Arc
+	6,  // 1: kv.v1.NodeScanRequest.level:type_name -> kv.v1.ReadLevel
+	7,  // 2: kv.v1.NodeScanRequest.min_versions:type_name -> kv.v1.ArcVersion
+	0,  // 3: kv.v1.NodeScanRequest.keep:type_name -> kv.v1.Keep
+	3,  // 4: kv.v1.NodeScanPage.served:type_name -> kv.v1.ServedSlots
+	4,  // 5: kv.v1.NodeScanPage.refused:type_name -> kv.v1.RefusedSlots
+	8,  // 6: kv.v1.NodeScanPage.items:type_name -> kv.v1.ScanItem
+	9,  // 7: kv.v1.NodeScanPage.check:type_name -> kv.v1.CheckResponse
+	10, // 8: kv.v1.ServedSlots.served_by:type_name -> kv.v1.ServedBy
+	5,  // 9: kv.v1.RefusedSlots.slots:type_name -> kv.v1.Arc
+	11, // 10: kv.v1.RefusedSlots.error:type_name -> kv.v1.Error
+	12, // 11: kv.v1.RefusedSlots.record:type_name -> kv.v1.ShardRecord
+	13, // 12: kv.v1.RefusedSlots.leader:type_name -> kv.v1.LeaderHint
+	1,  // 13: kv.v1.Ranges.Scan:input_type -> kv.v1.NodeScanRequest
+	2,  // 14: kv.v1.Ranges.Scan:output_type -> kv.v1.NodeScanPage
+	14, // [14:15] is the sub-list for method output_type
+	13, // [13:14] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_ranges_proto_init() }
@@ -622,13 +780,14 @@ func file_kv_v1_ranges_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_ranges_proto_rawDesc), len(file_kv_v1_ranges_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_kv_v1_ranges_proto_goTypes,
 		DependencyIndexes: file_kv_v1_ranges_proto_depIdxs,
+		EnumInfos:         file_kv_v1_ranges_proto_enumTypes,
 		MessageInfos:      file_kv_v1_ranges_proto_msgTypes,
 	}.Build()
 	File_kv_v1_ranges_proto = out.File

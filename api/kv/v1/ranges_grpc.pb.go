@@ -33,8 +33,8 @@ const (
 type RangesClient interface {
 	// Scan streams keys in key order from one snapshot of the node. The node answers from its own
 	// replicas, whether they lead or follow, and refuses the slots that it cannot serve. The client
-	// sends one request and closes its side of the stream, at once unless it has set pause_after or
-	// keep_open.
+	// sends one request and closes its side of the stream, at once unless it has set pause_after,
+	// first_page_items or keep_open.
 	Scan(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[NodeScanRequest, NodeScanPage], error)
 }
 
@@ -65,8 +65,8 @@ type Ranges_ScanClient = grpc.BidiStreamingClient[NodeScanRequest, NodeScanPage]
 type RangesServer interface {
 	// Scan streams keys in key order from one snapshot of the node. The node answers from its own
 	// replicas, whether they lead or follow, and refuses the slots that it cannot serve. The client
-	// sends one request and closes its side of the stream, at once unless it has set pause_after or
-	// keep_open.
+	// sends one request and closes its side of the stream, at once unless it has set pause_after,
+	// first_page_items or keep_open.
 	Scan(grpc.BidiStreamingServer[NodeScanRequest, NodeScanPage]) error
 	mustEmbedUnimplementedRangesServer()
 }

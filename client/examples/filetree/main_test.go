@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/examples/filetree/tree"
 	"github.com/ringfort/ringfort/client/kvtest"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
@@ -103,8 +102,7 @@ func TestPagesShowOneMoment(t *testing.T) {
 			t.Error("the last page has a cursor")
 		}
 		expect(t, files.Rename(ctx, "a/z", "a/w"), nil)
-		_, _, err := files.List(ctx, "a/", 2, next)
-		expect(t, err, client.ErrChanged)
+		expectPage(t, files, "a/", next, "[{z 2}]")
 	})
 }
 

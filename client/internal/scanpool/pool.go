@@ -34,10 +34,13 @@ func New(service kvv1.RangesClient) *Pool { return &Pool{service: service} }
 // Stream is a stream that one scan has borrowed.
 type Stream struct {
 	kvv1.Ranges_ScanClient
-	pool   *Pool // nil if the stream is not reusable
-	cancel context.CancelFunc
-	detach func() bool // from the context of the scan
-	expiry *time.Timer
+	pool     *Pool // nil if the stream is not reusable
+	cancel   context.CancelFunc
+	detach   func() bool // from the context of the scan
+	expiry   *time.Timer
+	borrowed time.Time
+	// Unconfirmed says that the last scan was stopped, so the node may have ended the stream instead of keeping it.
+	Unconfirmed bool
 }
 
 // Get returns an idle stream or opens one. The stream ends with ctx unless it is released first.
@@ -47,11 +50,11 @@ func (p *Pool) Get(ctx context.Context) (s *Stream, err error) {
 		return &Stream{Ranges_ScanClient: own}, err
 	}
 	if s = p.pop(); s != nil {
-		s.detach = context.AfterFunc(ctx, s.cancel)
+		s.detach, s.borrowed = context.AfterFunc(ctx, s.cancel), time.Now()
 		return s, nil
 	}
 	life, cancel := context.WithCancel(context.Background())
-	s = &Stream{pool: p, cancel: cancel, detach: context.AfterFunc(ctx, cancel)}
+	s = &Stream{pool: p, cancel: cancel, detach: context.AfterFunc(ctx, cancel), borrowed: time.Now()}
 	s.Ranges_ScanClient, err = p.service.Scan(life)
 	return s, err
 }
@@ -82,7 +85,8 @@ func (s *Stream) Reusable() bool { return s.pool != nil }
 
 // Release returns a stream that the node has kept open, after its last page was received.
 func (s *Stream) Release() {
-	if !s.Reusable() || !s.detach() {
+	// The node may have sent the last page of a slow loop long ago, and have closed the stream since.
+	if !s.Reusable() || time.Since(s.borrowed) > slowAfter || !s.detach() {
 		return
 	}
 	p := s.pool

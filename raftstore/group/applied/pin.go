@@ -20,8 +20,21 @@ const (
 	viewsFullRetry = 100 * time.Millisecond
 )
 
+// Class says how a view is bounded.
+type Class uint8
+
+// The classes of views.
+const (
+	Limited   Class = iota // by the maximum of Views
+	Unlimited              // its opener bounds the number
+	Kept                   // it has only a snapshot, and its opener also bounds the age
+	classes
+)
+
 // Pin holds the iterators of a long-lived view, so that they are counted and closed in time.
 type Pin struct {
+	Class Class // set before it is opened
+
 	views    *Views
 	replicas []*Replica       // the view ends when one of them stops
 	shard    shardmap.ShardID // for errors; 0 for a view of the node
@@ -37,8 +50,9 @@ type Pin struct {
 
 // Iterators are what a Pin closes. They may be used only within Views.Open and Pin.Use.
 type Iterators struct {
-	Data  *pebble.Iterator
-	Index *pebble.Iterator // a clone of Data, or nil
+	Data     *pebble.Iterator
+	Index    *pebble.Iterator // a clone of Data, or nil
+	Snapshot *pebble.Snapshot // of a Kept view
 }
 
 // Errorf returns an error that names the view's shard, if it has one.
@@ -74,6 +88,16 @@ func (v *Pin) Use(fn func() error) error {
 	return err
 }
 
+// Hold calls fn while the snapshot cannot be closed.
+func (v *Pin) Hold(fn func() error) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.mu.why != nil {
+		return v.mu.why
+	}
+	return fn()
+}
+
 var errViewClosed = kverr.New(kverr.Closed, "the view is closed")
 
 // Close gives up what the view pins. It may be called again.
@@ -98,7 +122,12 @@ func (v *Pin) endLocked(why error) {
 			v.views.logger.Warn("could not close a read view", "shard", v.shard, "err", err)
 		}
 	}
-	v.mu.Data, v.mu.Index = nil, nil
+	if v.mu.Snapshot != nil {
+		if err := v.mu.Snapshot.Close(); err != nil {
+			v.views.logger.Warn("could not close a kept snapshot", "err", err)
+		}
+	}
+	v.mu.Iterators = Iterators{}
 	v.views.leave(v)
 }
 

@@ -2,7 +2,9 @@ package applied
 
 import (
 	"fmt"
+	"iter"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,7 +27,7 @@ type Views struct {
 
 	mu struct { // after Pin.mu
 		sync.Mutex
-		open   map[*Pin]struct{}
+		open   [classes]map[*Pin]struct{}
 		closed bool
 	}
 }
@@ -33,7 +35,9 @@ type Views struct {
 // NewViews returns a set of at most so many views. It wakes begun for each, so that its owner calls Sweep.
 func NewViews(engine *storage.Engine, logger *slog.Logger, most int, begun chan<- struct{}) *Views {
 	v := &Views{engine: engine, logger: logger, max: most, begun: begun}
-	v.mu.open = make(map[*Pin]struct{})
+	for class := range classes {
+		v.mu.open[class] = make(map[*Pin]struct{})
+	}
 	return v
 }
 
@@ -65,28 +69,36 @@ func (vs *Views) Uses() uint64 { return vs.uses.Load() }
 
 // Sweep closes views that were unused or open for too long.
 func (vs *Views) Sweep(now time.Time) {
-	for _, v := range vs.all(func(*Pin) bool { return true }) {
+	for v := range vs.all(Limited, Unlimited) {
 		v.closeIfOld(now)
 	}
 }
 
-// Count returns the number of open views.
+// Count returns the number of open views that have iterators.
 func (vs *Views) Count() int {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	return len(vs.mu.open)
+	return len(vs.mu.open[Limited]) + len(vs.mu.open[Unlimited])
 }
+
+// everyClass begins with Kept, because further views can be opened from those until they have ended (RG6).
+var everyClass = []Class{Kept, Limited, Unlimited}
 
 // EndOf closes the views of a replica that stops.
 func (vs *Views) EndOf(a *Replica, why error) {
-	for _, v := range vs.all(func(v *Pin) bool { return slices.Contains(v.replicas, a) }) {
-		v.end(why)
+	for v := range vs.all(everyClass...) {
+		if slices.Contains(v.replicas, a) {
+			v.end(why)
+		}
 	}
 }
 
 // EndAll closes all open views. Their users get Unavailable with the reason.
-func (vs *Views) EndAll(reason string) {
-	for _, v := range vs.all(func(*Pin) bool { return true }) {
+func (vs *Views) EndAll(reason string) { vs.End(reason, everyClass...) }
+
+// End is EndAll for some classes.
+func (vs *Views) End(reason string, of ...Class) {
+	for v := range vs.all(of...) {
 		v.end(v.Errorf(kverr.Unavailable, "%s", reason))
 	}
 }
@@ -97,11 +109,11 @@ func (vs *Views) admit(v *Pin) error {
 	switch {
 	case vs.mu.closed:
 		return kverr.New(kverr.Closed, "raftstore: the store is stopped")
-	case len(vs.mu.open) >= vs.max:
+	case v.Class == Limited && len(vs.mu.open[Limited]) >= vs.max:
 		return &kverr.Error{Kind: kverr.Overloaded, RetryAfter: viewsFullRetry,
-			Message: fmt.Sprintf("this node has reached its limit of %d open read views; try again shortly", len(vs.mu.open))}
+			Message: fmt.Sprintf("this node has reached its limit of %d open read views; try again shortly", vs.max)}
 	}
-	vs.mu.open[v] = struct{}{}
+	vs.mu.open[v.Class][v] = struct{}{}
 	wake.Up(vs.begun)
 	return nil
 }
@@ -109,19 +121,23 @@ func (vs *Views) admit(v *Pin) error {
 func (vs *Views) leave(v *Pin) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	delete(vs.mu.open, v)
+	delete(vs.mu.open[v.Class], v)
 }
 
-func (vs *Views) all(which func(*Pin) bool) []*Pin {
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	var some []*Pin
-	for v := range vs.mu.open {
-		if which(v) {
-			some = append(some, v)
+// all lists each class only when the loop has passed the one before.
+func (vs *Views) all(of ...Class) iter.Seq[*Pin] {
+	return func(yield func(*Pin) bool) {
+		for _, class := range of {
+			vs.mu.Lock()
+			open := slices.Collect(maps.Keys(vs.mu.open[class]))
+			vs.mu.Unlock()
+			for _, v := range open {
+				if !yield(v) {
+					return
+				}
+			}
 		}
 	}
-	return some
 }
 
 // Close closes all views: iterators must be gone before their database.
@@ -129,7 +145,7 @@ func (vs *Views) Close() {
 	vs.mu.Lock()
 	vs.mu.closed = true
 	vs.mu.Unlock()
-	for _, v := range vs.all(func(*Pin) bool { return true }) {
+	for v := range vs.all(everyClass...) {
 		v.end(kverr.New(kverr.Closed, "raftstore: the store is stopped"))
 	}
 }

@@ -121,7 +121,7 @@ func TestRG5_ExpirationsWaitForAHold(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		err := app.View(ctx, func(tx *client.Tx) error {
+		err := app.Update(ctx, func(tx *client.Tx) error {
 			countIn(tx)
 			time.Sleep(400 * time.Millisecond)
 			return nil
@@ -166,7 +166,7 @@ func TestRG2_AnInterruptedScanContinuesOnlyIfTheRestIsUnchanged(t *testing.T) {
 			for _, got = range app.Scan(ctx, busyDir, client.Consistent(), client.WithReport(&report)) {
 				if report.Items == 1 && got == nil {
 					app.put(written, "new")
-					time.Sleep(40 * time.Second)
+					time.Sleep(2 * time.Minute) // the kept snapshot expires too
 				}
 			}
 			if !errors.Is(got, want) || report.Resumed == 0 || (report.Items == files) != (want == nil) {

@@ -1,14 +1,22 @@
 package httpport
 
 import (
+	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/node/readsnapshots"
 )
 
 func (r response) wantAdvice(status int, code, advice string) {
@@ -40,7 +48,12 @@ func TestRG2_PagesShowOneMomentOrFail(t *testing.T) {
 			first := a.page(query + "&consistent=true")
 			a.put(tc.harmless, "new")
 			second := b.page(query + "&cursor=" + first.Cursor) // without the parameter, and on another node
-			a.put(tc.remaining, "new")
+			third := a.page(query + "&cursor=" + second.Cursor)
+			a.put(tc.remaining, "newer")
+			if again := b.page(query + "&cursor=" + second.Cursor); len(third.Items) != 1 || !reflect.DeepEqual(again.Items, third.Items) {
+				t.Errorf("the last page was %+v, and is now %+v", third, again)
+			}
+			time.Sleep(readsnapshots.MaxIdle + time.Second)
 			a.do("GET", "/v1/kv?"+query+"&cursor="+second.Cursor, "").wantAdvice(409, "changed", "without the cursor")
 		}
 	})
@@ -80,5 +93,50 @@ func TestUL1_TheHistoryThatAPageReadsCountsAsBandwidth(t *testing.T) {
 		}
 		reader.do("GET", "/v1/kv?prefix=a/&cursor="+cursor, "").wantProblem(409, "changed")
 		reader.get("a/1").wantAdvice(429, "overloaded", "--max-bandwidth")
+	})
+}
+
+func TestRG6_ABusyRangeIsListedThroughAllNodes(t *testing.T) {
+	accounts := testtier.Pick(t, 5000, 5000, 100_000)
+	withCluster(t, nodetest.Options{Nodes: 5, Shards: 6, Latency: 2 * time.Millisecond, WrapDisk: nodetest.BenchmarkDisk}, func(t *testing.T, c *nodetest.Cluster) {
+		kv, err := client.Open(t.Context(), c.Servers[0].Address(), client.WithDialer(c.Dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer kv.Close()
+		all := make([]client.KV, accounts)
+		for i := range all {
+			all[i] = client.KV{Key: fmt.Sprint("p/", i), Value: []byte("0")}
+		}
+		if _, err := kv.PutMany(t.Context(), all); err != nil {
+			t.Fatal(err)
+		}
+		var writers sync.WaitGroup
+		var stop atomic.Bool
+		defer writers.Wait()
+		defer stop.Store(true)
+		for w := range uint64(16) {
+			writers.Go(func() {
+				for rng := nodetest.Rand(w); !stop.Load() && !t.Failed(); {
+					from, to, amount := all[rng.IntN(accounts)].Key, all[rng.IntN(accounts)].Key, rng.Int64N(1000)
+					if _, err := kv.Txn().Then(client.OpAdd(from, -amount), client.OpAdd(to, amount)).Commit(t.Context(), client.CrossSlot()); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		listed, sum, changed := 0, 0, false
+		for i, cursor := 0, ""; i == 0 || cursor != ""; i++ {
+			time.Sleep(50 * time.Millisecond)
+			p := newCaller(t, c, i%len(c.Servers), nil).page("prefix=p/&limit=1000&consistent&cursor=" + cursor)
+			for _, item := range p.Items {
+				n, _ := strconv.Atoi(*item.Value)
+				listed, sum, changed = listed+1, sum+n, changed || n != 0
+			}
+			cursor = p.Cursor
+		}
+		if listed != accounts || sum != 0 || !changed {
+			t.Errorf("%d accounts have the sum %d; any transfers: %t", listed, sum, changed)
+		}
 	})
 }

@@ -49,6 +49,12 @@ func TestRangeRates(t *testing.T) {
 	both("create", rangeBench.creates)
 	both("busy-puts", func(b rangeBench) { b.busyRange(b.put) })
 	spread("busy-txns", func(b rangeBench) { b.busyRange(b.putPair) })
+	both("break", rangeBench.earlyExits)
+	for _, keys := range []int{100, 10_000} {
+		spread(fmt.Sprint("full-", keys), func(b rangeBench) { b.fullScans(keys) })
+	}
+	spread("slow-puts", func(b rangeBench) { b.slowReaders(b.put) })
+	spread("slow-txns", func(b rangeBench) { b.slowReaders(b.putPair) })
 	both("quota", rangeBench.quota)
 }
 
@@ -167,6 +173,53 @@ func (b rangeBench) busyRange(write func(prefix string, n int) error) {
 		beside("one scan per second", 1, time.Second, scan),
 		beside("four scanners, back to back", 4, 0, scan),
 		beside("one Update per second", 1, time.Second, update))
+}
+
+// slowReaders measures what writers keep of their rate beside views that compute between two scans.
+func (b rangeBench) slowReaders(write func(prefix string, n int) error) {
+	beside := func(name string, readers int, compute time.Duration) variant {
+		return variant{name, func(prefix string) (_, _ callers) {
+			b.fill(prefix, busyKeys)
+			view := func(tx *client.Tx) error {
+				first := drain(tx.Scan(client.Prefix(prefix)), busyKeys)
+				harness.Pause(b.Context(), compute)
+				return cmp.Or(first, drain(tx.Scan(client.Prefix(prefix), client.Limit(listedKeys)), listedKeys))
+			}
+			return callers{count: busyWriters, call: func(n int) error { return write(prefix, n) }},
+				callers{count: readers, call: func(n int) error {
+					harness.Pause(b.Context(), time.Duration(n%readers)*compute/time.Duration(readers)) // or they would share their holds
+					return b.rival.View(b.Context(), view)
+				}}
+		}}
+	}
+	compare(b.T, b.tag, 6**benchDuration, beside("writers alone", 0, 0), beside("twenty slow views", 20, 2**benchDuration))
+}
+
+// scanning returns a variant whose one caller reads some of so many keys.
+func (b rangeBench) scanning(name string, stored, read int, opts ...client.ScanOption) variant {
+	return variant{name, func(prefix string) (_, _ callers) {
+		for i := 0; i < stored; i += busyKeys {
+			b.fill(fmt.Sprint(prefix, i, "/"), min(stored, busyKeys))
+		}
+		return callers{count: 1, call: func(int) error {
+			seen := 0
+			for _, err := range b.client.Scan(b.Context(), client.Prefix(prefix), opts...) {
+				if seen++; err != nil || seen == read && read < stored {
+					return err
+				}
+			}
+			return nil
+		}}, callers{}
+	}}
+}
+
+func (b rangeBench) earlyExits() {
+	compare(b.T, b.tag, *benchDuration, b.scanning("Limit(5)", 10_000, 5, client.Limit(5)), b.scanning("break after five", 10_000, 5))
+}
+
+// fullScans compares with a limit that is never reached, which makes the first page a full one.
+func (b rangeBench) fullScans(keys int) {
+	compare(b.T, b.tag, *benchDuration, b.scanning("full pages", keys, keys, client.Limit(keys+1)), b.scanning("no limit", keys, keys))
 }
 
 func (b rangeBench) put(prefix string, n int) error {

@@ -12,8 +12,9 @@ import (
 
 const consistentHelp = `--consistent reads all shards as of one moment. It requires cluster version 6 and the default level,
 and may briefly delay the writers of a busy range. --position continues at the moment of an earlier
-command with --consistent --report, as a later page must. If the remaining keys have changed
-since then, or during an interruption, the exit code is 4; if the history no longer tells, it is 14.
+command with --consistent --report, as a later page must. The nodes keep that moment for a minute
+after each page. Once it is gone, the exit code is 4 if the remaining keys have changed, and 14 if the
+history no longer tells.
 
 `
 

@@ -1,0 +1,85 @@
+package scans
+
+import (
+	"errors"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/group/applied"
+	"github.com/ringfort/ringfort/raftstore/replica"
+)
+
+// This file keeps the moment of a node view, so that further views can show it (RG6).
+
+// kept is a Pebble snapshot with the description of its replicas.
+type kept struct {
+	service  *Service
+	pin      applied.Pin
+	snapshot *pebble.Snapshot // guarded by pin
+	excises  uint64           // that had ended before it was taken
+	replicas []*applied.Replica
+	info     replica.NodeViewInfo
+	rows     viewRows
+}
+
+// keep returns nil if the node cannot keep a snapshot now.
+func (s *Service) keep(replicas []*applied.Replica) *kept {
+	if s.engine.Space().Level() != diskspace.OK {
+		return nil
+	}
+	k := &kept{service: s, replicas: replicas}
+	k.pin.Class = applied.Kept
+	err := s.opts.Views.Open(&k.pin, 0, replicas, func(held *applied.Iterators) error {
+		k.excises = s.engine.State().ExciseMark()
+		k.snapshot = s.engine.State().NewSnapshot()
+		held.Snapshot = k.snapshot
+		return nil
+	})
+	if err != nil {
+		return nil
+	}
+	return k
+}
+
+// newIter looks for an excise afterward, because that removes data from snapshots but not from iterators.
+func (k *kept) newIter() (it *pebble.Iterator, err error) {
+	err = k.pin.Hold(func() error {
+		if it, err = k.snapshot.NewIter(nil); err == nil && k.service.engine.State().ExcisedSince(k.excises) {
+			return errors.Join(errExcised, it.Close())
+		}
+		return err
+	})
+	if err != nil {
+		k.Close()
+		return nil, err
+	}
+	return it, nil
+}
+
+var errExcised = kverr.New(kverr.Unavailable, "the node has received or dropped a replica")
+
+// View implements replica.Snapshot.
+func (k *kept) View(spec *replica.NodeReadSpec) (replica.NodeView, error) {
+	info, err := k.info.Within(spec.Slots)
+	if err != nil {
+		return nil, err
+	}
+	v := &NodeView{engine: k.service.engine, info: info, rows: k.rows}
+	v.pin.Class = applied.Unlimited
+	err = k.service.opts.Views.Open(&v.pin, 0, k.replicas, func(iterators *applied.Iterators) (err error) {
+		v.iterators = iterators
+		if iterators.Data, err = k.newIter(); err != nil {
+			return err
+		}
+		return v.openCursorsLocked(spec.Range)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// Close implements replica.Snapshot.
+func (k *kept) Close() { k.pin.Close() }
