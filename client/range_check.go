@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/internal/keyrange"
@@ -21,6 +23,7 @@ const (
 
 	// failuresBeforeHold is how many checks fail before a call makes the writers wait.
 	failuresBeforeHold = 2
+	maxCheckedRanges   = 8192
 	// maxHold is how long the nodes keep a hold.
 	maxHold = time.Second
 	// maxHoldWait is how long a scan waits for its hold before it tries once more without.
@@ -66,8 +69,27 @@ func (c *Client) checkRanges(ctx context.Context, v verb, ranges ...*kvv1.KeyRan
 	return c.check(ctx, v, &kvv1.CheckRequest{Ranges: ranges})
 }
 
-// check retries until the ranges are known to be unchanged, changed or compacted.
+// check divides a request that is too large for a node. All views are open by now, so the parts agree on the moment.
 func (c *Client) check(ctx context.Context, v verb, req *kvv1.CheckRequest) (*kvv1.CheckResponse, error) {
+	half := len(req.Ranges) / 2
+	if half == 0 || len(req.Ranges) <= maxCheckedRanges && c.fitsFrame(req) {
+		return c.sendCheck(ctx, v, req)
+	}
+	result, err := c.check(ctx, v, &kvv1.CheckRequest{Ranges: req.Ranges[:half], Window: req.Window})
+	if result.GetVerdict() != verdictUnchanged {
+		return result, err
+	}
+	result, err = c.check(ctx, v, &kvv1.CheckRequest{Ranges: req.Ranges[half:], Window: req.Window, WindowSlots: req.WindowSlots})
+	if err == nil {
+		result.Range += uint32(half)
+	}
+	return result, err
+}
+
+func (c *Client) fitsFrame(m proto.Message) bool { return proto.Size(m) <= int(c.limits.frame.Load()) }
+
+// sendCheck retries until the ranges are known to be unchanged, changed or compacted.
+func (c *Client) sendCheck(ctx context.Context, v verb, req *kvv1.CheckRequest) (*kvv1.CheckResponse, error) {
 	ranges := req.Ranges
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()

@@ -226,9 +226,10 @@ func (s *scan) confirm() (err error) {
 	case s.at.IsZero() && len(s.last) == 0:
 		return errStartAgain
 	case s.report.Resumed > 0:
-		return s.verdictError(result, "a failure or a long pause has interrupted the scan, so start it again")
+		return s.verdictError(result, "a failure, a purge or a long pause has interrupted the scan, so start it again")
 	}
-	return s.verdictError(result, "the nodes have no snapshot of it, so start again from the first key")
+	return s.verdictError(result, "its snapshots last for a minute after each page and five minutes in all, "+
+		"unless a failure, a move or a purge ends them; start again from the first key")
 }
 
 func (s *scan) verdictError(result *kvv1.CheckResponse, advice string) error {

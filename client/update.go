@@ -285,6 +285,11 @@ func (u *update) validate(ctx context.Context, tx *Tx) (changed string, err erro
 // explain adds the conflicts to the error of a call whose time has ended, or that is in doubt.
 func (u *update) explain(err error) error {
 	e, ok := errors.AsType[*Error](err)
+	if ok && e.Kind == ErrTimeout && e.Err == nil && u.conflicts == 0 && !u.crowdedOut && u.last != nil && u.scanned() {
+		explained := *e
+		explained.Op, explained.Err = u.verb.String(), fmt.Errorf("the time for the whole call ended after %d scans; pass a later deadline", len(u.last.scans))
+		return &explained
+	}
 	if !ok || u.conflicts == 0 && !u.crowdedOut || !e.InDoubt && e.Kind != ErrTimeout && e.Kind != ErrCanceled {
 		return err
 	}

@@ -90,6 +90,9 @@ func (u *update) awaitHold(ctx context.Context, reads []Keys) {
 		if last := keyrange.FewRanges - 1; len(reads) > keyrange.FewRanges && !u.client.keepsSnapshots() {
 			req.Ranges = append(req.Ranges[:last], req.Ranges[max(last, slices.Index(reads, Key(u.lastChanged)))])
 		}
+		for len(req.Ranges) > 1 && !u.client.fitsFrame(req) {
+			req.Ranges = req.Ranges[:len(req.Ranges)*7/8]
+		}
 		if u.verb == verbUpdate {
 			req.Id = 1 + u.client.random.below(math.MaxUint64)
 		}
