@@ -239,3 +239,25 @@ func TestRG6_AViewOfOneScanIsCheckedAtItsStart(t *testing.T) {
 		}
 	})
 }
+
+// The first keys are quiet, so that a hold on only those stops no writer.
+func TestRG5_AHoldCoversEveryKeyThatWasRead(t *testing.T) {
+	const accounts = 300
+	synctest.Test(t, func(t *testing.T) {
+		app := openApplication(t, nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 3, WrapDisk: nodetest.BenchmarkDisk}))
+		app.fill(100, func(i int) string { return fmt.Sprint("a/", i) }, "")
+		defer app.transfer(4, accounts)()
+		var e client.Explanation
+		err := app.Update(t.Context(), func(tx *client.Tx) error {
+			for item := range tx.Scan(client.Prefix("a/")) {
+				_, _ = tx.Get(item.Key) // Update reports an error
+			}
+			tx.Put("total", fmt.Append(nil, sumOfAccounts(tx, 0, accounts)))
+			time.Sleep(20 * time.Millisecond)
+			return nil
+		}, client.Explain(&e))
+		if err != nil || e.Runs != 3 {
+			t.Errorf("after %d runs: %v", e.Runs, err)
+		}
+	})
+}
