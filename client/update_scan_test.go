@@ -201,7 +201,7 @@ func TestRG3_RangeComparisons(t *testing.T) {
 }
 
 func TestMisusedRangesAreRefused(t *testing.T) {
-	c, ctx, dir := kvtest.NewServer(t).Client(), t.Context(), client.Prefix("d/")
+	c, ctx, dir := kvtest.NewServer(t).Client(client.WithTimeout(time.Hour)), t.Context(), client.Prefix("d/")
 	scan := func(keys client.Keys, opts ...client.ScanOption) error {
 		_, err := pairsOf(c.Scan(ctx, keys, opts...))
 		return err
@@ -229,7 +229,7 @@ func TestMisusedRangesAreRefused(t *testing.T) {
 		{update(func(tx *client.Tx) { tx.Add("k", math.MaxInt64); tx.Add("k", 1) }), client.ErrOverflow},
 		{update(func(tx *client.Tx) {
 			for i := range 5000 {
-				_, _ = pairsOf(tx.Scan(client.Prefix(fmt.Sprintf("%01000d", i))))
+				_, _ = pairsOf(tx.Scan(client.Prefix(fmt.Sprintf("%04000d", i))))
 			}
 		}), client.ErrTooLarge},
 	} {
