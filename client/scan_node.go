@@ -187,7 +187,7 @@ func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error)
 	case p.GetPaced():
 		src.pacer, src.pauseAfter = src.borrowed.Pace(len(p.Items)), 0
 	case src.pacer != nil:
-		src.pacer.Received(len(p.Items))
+		src.pacer.Received()
 	}
 	if p.GetDone() && p.GetKeptOpen() {
 		src.borrowed.Release()

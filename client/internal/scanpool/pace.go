@@ -47,7 +47,7 @@ func (f *FirstPage) Note(consumed uint64, leftEarly bool) {
 // Pacer grants the pages of one scan after the first. A nil one does nothing.
 type Pacer struct {
 	stream *Stream
-	items  int // received
+	small  bool // it has had only one page, with few items
 	slow   *time.Timer
 
 	mu      sync.Mutex // also keeps the timer from sending at the same time
@@ -57,7 +57,7 @@ type Pacer struct {
 
 // Pace takes over a stream whose first page has had so many items.
 func (s *Stream) Pace(items int) *Pacer {
-	p := &Pacer{stream: s, items: items}
+	p := &Pacer{stream: s, small: items < defaultFirstPage}
 	p.slow = time.AfterFunc(slowAfter, func() { p.grant(slowPagesAhead) })
 	return p
 }
@@ -66,7 +66,7 @@ func (s *Stream) Pace(items int) *Pacer {
 func (p *Pacer) Want() {
 	switch {
 	case p == nil:
-	case p.items < defaultFirstPage:
+	case p.small:
 		p.grant(1)
 	default:
 		p.grant(pagesAhead)
@@ -83,8 +83,8 @@ func (p *Pacer) grant(ahead uint32) {
 }
 
 // Received follows each further page.
-func (p *Pacer) Received(items int) {
-	p.items += items
+func (p *Pacer) Received() {
+	p.small = false
 	p.slow.Reset(slowAfter)
 	p.mu.Lock()
 	defer p.mu.Unlock()
