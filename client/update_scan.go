@@ -104,8 +104,9 @@ func (tx *Tx) measure(keys Keys) error {
 	return tx.checkSize(len(tx.reads))
 }
 
+// checkSize always allows the scans that release 0.6.0 allowed, however many shards they have.
 func (tx *Tx) checkSize(keys int) error {
-	if tx.scanParts == 0 || txnsize.Of(tx.scanParts+keys, tx.scanBytes) <= txnsize.MaxBytes {
+	if len(tx.measured) <= keyrange.FewRanges || txnsize.Of(tx.scanParts+keys, tx.scanBytes) <= txnsize.MaxBytes {
 		return nil
 	}
 	return tooLarge(tx.rounds.verb, "", "%d scans and %d keys exceed the size of a transaction, in which a scan counts once for each of its shards; "+
