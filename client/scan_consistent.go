@@ -124,7 +124,7 @@ func (s *scan) checkEarlierPages() error {
 		return err
 	}
 	s.report.position.consistent = result.Verdict == verdictUnchanged
-	return s.verdictError(result, "the token is not from a consistent scan, so read the first page as one")
+	return s.verdictError(result, "the token is not from a page of a consistent scan; start again with a consistent scan that has a limit")
 }
 
 func (s *scan) tooBusy(last error) error {
@@ -227,6 +227,8 @@ func (s *scan) confirm() (err error) {
 		return errStartAgain
 	case s.report.Resumed > 0:
 		return s.verdictError(result, "a failure, a purge or a long pause has interrupted the scan, so start it again")
+	case !s.client.keepsSnapshots():
+		return s.verdictError(result, "start again from the first key, and read a busy range in fewer pages")
 	}
 	return s.verdictError(result, "its snapshots last for a minute after each page and five minutes in all, "+
 		"unless a failure, a move or a purge ends them; start again from the first key")
