@@ -102,6 +102,9 @@ var errTimeOver = kverr.New(kverr.Deadline, "the deadline expired before the ope
 // deadline is when work for op must not begin any more, in absolute time.
 func (in *requestBatch) deadline(op *kvv1.Operation) time.Time {
 	left := DefaultTimeLeft
+	if in.ordered { // Its sender has chosen the deadline, which is longer than the default on slow disks.
+		left = MaxTimeLeft
+	}
 	if op.TimeLeftUs > 0 {
 		left = time.Duration(min(op.TimeLeftUs, uint64(MaxTimeLeft/time.Microsecond))) * time.Microsecond
 	}
