@@ -60,7 +60,7 @@ HELP_RUN     := build cluster cluster-down clean
 HELP_CHECK   := test test-gate test-all lint race verify soak
 HELP_FAULTS  := sim fault fuzz mutants upgrade
 HELP_SUITES  := test-redis redis-clients redis-apps redis-backlogs test-console kubernetes
-HELP_MEASURE := bench bench-peers bench-large bench-stalls bench-bullmq growth
+HELP_MEASURE := bench bench-peers bench-scale bench-large bench-stalls bench-bullmq growth
 HELP_RELEASE := generate manifest cross dist dist-check
 HELP_MAIN    := $(HELP_RUN) $(HELP_CHECK) $(HELP_FAULTS) $(HELP_SUITES) $(HELP_MEASURE) $(HELP_RELEASE)
 TARGETS       = $(shell sed -n 's/^.PHONY: //p' Makefile)
@@ -282,8 +282,8 @@ scale-move: ## move a large shard while its receiver, its leader and its sender 
 	$(SCALETEST) -run TestInterruptedMove
 
 .PHONY: growth
-growth: ## count the work of operations, growth, repairs and moves with up to 96 nodes on the virtual clock; needs 8 GiB of memory (ONLY=pattern NODES=3,12,30,48,96 RATE=10000 SEED=1)
-	$(GO) test -count=1 -v -cpu 1 -timeout 120m -run '$(ONLY)' ./tests/gate/growth -growth.costs $(or $(NODES),3$(comma)12$(comma)30$(comma)48$(comma)96) \
+growth: ## count the work of operations, growth, repairs and moves with up to 96 nodes on the virtual clock; needs 8 GiB of memory (ONLY=pattern NODES=3,6,9,12,48,96 RATE=10000 SEED=1)
+	$(GO) test -count=1 -v -cpu 1 -timeout 120m -run '$(ONLY)' ./tests/gate/growth -growth.costs $(or $(NODES),3$(comma)6$(comma)9$(comma)12$(comma)48$(comma)96) \
 		-growth.rate $(or $(RATE),10000) -growth.ops 1000 -growth.grow 48 -growth.repair 30 -growth.bulk 65536 -growth.idle 12 -growth.idle-shards 256 -growth.seed $(or $(SEED),1)
 
 .PHONY: drill
@@ -407,6 +407,11 @@ bench-peers: linux-only build peers-tool bin/etcd ## benchmark Ringfort beside e
 bench-large: linux-only build peers-tool bin/etcd ## benchmark restores, deletes, scans and requests on millions of keys; needs 30 GB of disk and hours (KEYS=1000000,4000000 ROWS=load,list-tag|all SYSTEMS=etcd,ringfort ROUNDS=3 BEFORE=path/to/kvnode JSON=large.json ARGS=-h)
 	bin/peers large $(strip $(KEYS:%=-keys %) $(ROWS:%=-rows %) $(SYSTEMS:%=-systems %) $(ROUNDS:%=-rounds %) \
 		$(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(JSON:%=-json %)) $(ARGS)
+
+.PHONY: bench-scale
+bench-scale: linux-only build peers-tool bin/etcd ## measure throughput by cluster size, with an equal CPU quota for each node; needs root (NODES=3,6,9 LOADS=get,list SYSTEMS=new,grown,etcd ROUNDS=5 BEFORE=path/to/kvnode CHART=scaling.svg JSON=scaling.json ARGS=-h)
+	bin/peers scale $(strip $(NODES:%=-nodes %) $(LOADS:%=-loads %) $(SYSTEMS:%=-systems %) $(ROUNDS:%=-rounds %) \
+		$(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(CHART:%=-chart %) $(JSON:%=-json %)) $(ARGS)
 
 .PHONY: bench-stalls
 bench-stalls: linux-only build peers-tool bin/etcd ## measure what a killed, paused or slow leader costs clients, beside etcd (FAULTS=kill,pause,restart,cut,slow-cpu,slow-disk PAUSES=50 SYSTEMS=etcd,ringfort ARGS=-h)

@@ -6,6 +6,7 @@ import (
 	"html"
 	"os"
 	"slices"
+	"strings"
 )
 
 // The chart has no background. These colors are readable on white and on dark pages.
@@ -28,14 +29,14 @@ func drawChart(path, title string, panels [][]row, columns int, format string, o
 		fmt.Fprintf(&svg, `<text x="%d" y="%d"%s>%s</text>`+"\n", x, y, attributes, html.EscapeString(content))
 	}
 	fmt.Fprintf(&svg, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" font-family="sans-serif" font-size="12" fill="%s">`+"\n",
-		max(columns, 2)*panelWidth, len(panels)/columns*panelHeight+2*line, textColor)
+		max(columns, 2)*panelWidth, (len(panels)+columns-1)/columns*panelHeight+2*line, textColor)
 	text(0, line, ` font-size="14" font-weight="bold"`, title)
 	for i, rows := range panels {
 		if len(rows) == 0 {
 			continue
 		}
 		x, y := i%columns*panelWidth, i/columns*panelHeight+3*line
-		text(x, y, ` font-weight="bold"`, fmt.Sprintf("%s, %s, %s", rows[0].Load, rows[0].Distribution, rows[0].Shape))
+		text(x, y, ` font-weight="bold"`, strings.TrimRight(fmt.Sprintf("%s, %s, %s", rows[0].Load, rows[0].Distribution, rows[0].Shape), ", "))
 		var longest float64
 		for _, r := range rows {
 			longest = max(longest, r.median(of))

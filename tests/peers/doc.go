@@ -9,6 +9,7 @@
 //	peers prefixes [flags]     listings and watches beside etcd
 //	peers large [flags]        bulk operations and requests on millions of keys
 //	peers ephemeral [flags]    ephemeral keys of many clients through faults
+//	peers scale [flags]        throughput by cluster size, with an equal CPU quota for each server
 //	peers idle [flags]         the CPU time of an idle node, with all variants running at once
 //	peers stalls [flags]       what a killed, paused or slow leader costs clients, beside etcd
 //	peers stability [flags]    elections and failed calls without a fault, beside the last release
@@ -114,6 +115,12 @@
 // during a fault, or if a key of a killed client outlives its TTL by more than a second. The
 // clients run in two child processes. These are killed once the leaders have been rebalanced, because
 // a new leader restarts the timers.
+//
+// # Scale
+//
+// The scale command runs one size at a time, beside a control of independent three-node clusters with
+// about as many nodes in all. The control is under load all at once, and counts as its number of
+// clusters. The quotas begin when rebalancing has ended. docs/reference/scaling.md describes the loads.
 //
 // # Stalls
 //

@@ -18,13 +18,13 @@ type etcd struct {
 
 // startEtcd starts three members with their defaults, but with room for the keys and their history.
 func startEtcd(_ context.Context, s setup) (system, error) {
-	return startEtcdMembers(s, func(string) []string {
+	return startEtcdMembers(s, 3, func(string) []string {
 		return []string{"--log-level", "error", "--quota-backend-bytes", fmt.Sprint(8<<30 + 4*s.keys*(s.valueSize+100))}
 	})
 }
 
-func startEtcdMembers(s setup, flagsOf func(member string) []string) (*etcd, error) {
-	addresses, err := freeAddresses(6)
+func startEtcdMembers(s setup, members int, flagsOf func(member string) []string) (*etcd, error) {
+	addresses, err := freeAddresses(2 * members)
 	if err != nil {
 		return nil, err
 	}
@@ -36,12 +36,12 @@ func startEtcdMembers(s setup, flagsOf func(member string) []string) (*etcd, err
 		}
 	}
 	var cluster []string
-	for i, a := range addresses[:3] {
+	for i, a := range addresses[:members] {
 		cluster = append(cluster, fmt.Sprintf("m%d=%s", i, scheme+a))
 	}
-	e := &etcd{endpoints: addresses[3:], tls: s.tls}
-	for i, peer := range addresses[:3] {
-		name, client := fmt.Sprintf("m%d", i), addresses[3+i]
+	e := &etcd{endpoints: addresses[members:], tls: s.tls}
+	for i, peer := range addresses[:members] {
+		name, client := fmt.Sprintf("m%d", i), addresses[members+i]
 		if err := e.start(s.binary, append(slices.Concat(flags, flagsOf(name)), "--name", name, "--data-dir", filepath.Join(s.dir, name),
 			"--listen-peer-urls", scheme+peer, "--initial-advertise-peer-urls", scheme+peer,
 			"--listen-client-urls", scheme+client, "--advertise-client-urls", scheme+client,

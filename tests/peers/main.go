@@ -21,6 +21,7 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"prefixes":    runPrefixes,
 	"large":       runLarge,
 	"ephemeral":   runEphemeral,
+	"scale":       runScale,
 	"idle":        runIdle,
 	"stalls":      runStalls,
 	"stability":   runStability,
@@ -35,7 +36,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, large, ephemeral, idle, stalls, stability", name)
+		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, large, ephemeral, scale, idle, stalls, stability", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.

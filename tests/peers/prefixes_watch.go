@@ -116,13 +116,15 @@ type delivery struct {
 	done     chan struct{}
 }
 
-// change writes the key and waits until every watcher has the new value.
-func (f *fanout) change(ctx context.Context, c caller) error {
+func (f *fanout) change(ctx context.Context, c caller) error { return f.changeKey(ctx, c, fanoutKey) }
+
+// changeKey writes a key and waits until every watcher has the new value.
+func (f *fanout) changeKey(ctx context.Context, c caller, key string) error {
 	id, d := f.lastID.Add(1), &delivery{done: make(chan struct{})}
 	f.pending.Store(id, d)
 	defer f.pending.Delete(id)
 	binary.BigEndian.PutUint64(c.values.Fill(c.value), id)
-	if err := c.store.put(ctx, fanoutKey, c.value); err != nil {
+	if err := c.store.put(ctx, key, c.value); err != nil {
 		return err
 	}
 	select {

@@ -61,7 +61,7 @@ func (r *ringfort) up(ctx context.Context, cfg local.Config) (err error) {
 	if r.security, err = r.cluster.Credentials(); err != nil {
 		return err
 	}
-	for _, n := range r.nodes {
+	for _, n := range r.nodes[len(r.admins):] {
 		conn, err := grpc.NewClient("passthrough:///"+n.Address, grpc.WithTransportCredentials(r.security), grpc.WithNoProxy())
 		if err != nil {
 			return err

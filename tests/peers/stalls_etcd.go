@@ -25,7 +25,7 @@ type etcdTarget struct {
 
 func startEtcdTarget(s setup, deadline time.Duration) (_ target, err error) {
 	t := &etcdTarget{logs: map[string]string{}, deadline: deadline}
-	t.etcd, err = startEtcdMembers(s, func(name string) []string {
+	t.etcd, err = startEtcdMembers(s, 3, func(name string) []string {
 		t.logs[name] = filepath.Join(s.dir, name+".log")
 		return []string{"--log-outputs", t.logs[name]}
 	})
