@@ -13,7 +13,7 @@ import (
 
 const (
 	// maxCovers bounds how many equivalent choices of nodes a client keeps and uses in turn.
-	maxCovers = 8
+	maxCovers = 9
 	// maxParallel bounds the nodes of a parallel scan. All their streams must be able to stay open.
 	maxParallel = 16
 )
@@ -34,7 +34,7 @@ type routeSpan struct {
 // layout is an immutable view of all routes. It is dropped when any route changes.
 type layout struct {
 	spans []routeSpan
-	// covers returns the smallest known ways to read all slots if every node is healthy.
+	// covers returns the best known ways to read all slots if every node is healthy.
 	covers func() [][]share
 }
 
@@ -54,7 +54,7 @@ func (t *topology) currentLayout() *layout {
 		}
 		l.spans[len(l.spans)-1].arc.To = slot + 1
 	}
-	l.covers = sync.OnceValue(func() [][]share { return smallestCovers(l.spans, t.client.random) })
+	l.covers = sync.OnceValue(func() [][]share { return balancedCovers(l.spans, t.client.random) })
 	t.layout.Store(l)
 	return l
 }
@@ -75,37 +75,36 @@ func (l *layout) within(slots []shardmap.Arc) (parts []routeSpan) {
 	return parts
 }
 
-// smallestCovers begins a cover with each of several nodes and keeps those with the fewest shares.
-func smallestCovers(spans []routeSpan, r *random) (best [][]share) {
-	var firsts []*conn
+// balancedCovers returns small covers that together load the nodes evenly. A node becomes more expensive
+// with each cover that has it, because the busiest node limits the rate of scans.
+func balancedCovers(spans []routeSpan, r *random) (covers [][]share) {
+	costs := make(map[*conn]float64)
 	for _, span := range spans {
 		for _, n := range span.route.replicas() {
-			if !slices.Contains(firsts, n) { // in random order, so that clients spread
-				firsts = slices.Insert(firsts, int(r.below(uint64(len(firsts)+1))), n)
+			if costs[n] == 0 { // slightly random, so that clients spread
+				costs[n] = 1 + float64(r.below(1000))/1e4
 			}
 		}
 	}
-	for _, first := range firsts[:min(len(firsts), maxCovers)] {
-		shares := cover(spans, first, func(*route, *conn) bool { return true })
-		switch {
-		case len(best) == 0 || len(shares) < len(best[0]):
-			best = [][]share{shares}
-		case len(shares) == len(best[0]):
-			best = append(best, shares)
+	fewest := len(spans)
+	for range min(len(costs), maxCovers) {
+		shares := cover(spans, costs, func(*route, *conn) bool { return true })
+		for _, sh := range shares {
+			costs[sh.node] *= 2
 		}
+		covers, fewest = append(covers, shares), min(fewest, len(shares))
 	}
-	return best
+	return slices.DeleteFunc(covers, func(shares []share) bool { return len(shares) > fewest+fewest/3 })
 }
 
-// cover divides the spans among few nodes: after first, which may be nil, it always takes the node
-// that is eligible for most of the remaining slots. Shares without a node come last.
-func cover(spans []routeSpan, first *conn, eligible func(*route, *conn) bool) (shares []share) {
+// cover divides the spans among few nodes: it always takes the node that is eligible for most of the
+// remaining slots, relative to its cost if there are costs. Shares without a node come last.
+func cover(spans []routeSpan, costs map[*conn]float64, eligible func(*route, *conn) bool) (shares []share) {
 	rest := slices.Clone(spans)
-	for n := first; len(rest) > 0; n = nil {
+	for len(rest) > 0 {
+		n := widest(rest, costs, eligible)
 		if n == nil {
-			if n = widest(rest, eligible); n == nil {
-				break
-			}
+			break
 		}
 		sh := share{node: n}
 		rest = slices.DeleteFunc(rest, func(span routeSpan) bool {
@@ -115,9 +114,7 @@ func cover(spans []routeSpan, first *conn, eligible func(*route, *conn) bool) (s
 			}
 			return held
 		})
-		if len(sh.slots) > 0 {
-			shares = append(shares, sh)
-		}
+		shares = append(shares, sh)
 	}
 	for _, span := range rest {
 		shares = append(shares, share{slots: []shardmap.Arc{span.arc}})
@@ -127,14 +124,14 @@ func cover(spans []routeSpan, first *conn, eligible func(*route, *conn) bool) (s
 
 // widest returns the node that is eligible for the most slots, or nil. Among equals it prefers one
 // that is connected.
-func widest(spans []routeSpan, eligible func(*route, *conn) bool) (best *conn) {
-	held := make(map[*conn]int)
+func widest(spans []routeSpan, costs map[*conn]float64, eligible func(*route, *conn) bool) (best *conn) {
+	held := make(map[*conn]float64)
 	for _, span := range spans {
 		for _, n := range span.route.replicas() {
 			if !eligible(span.route, n) {
 				continue
 			}
-			held[n] += span.arc.Len()
+			held[n] += float64(span.arc.Len()) / max(1, costs[n])
 			if held[n] > held[best] || held[n] == held[best] && n.inPhase(phaseReady) {
 				best = n
 			}

@@ -122,7 +122,7 @@ func (n *Node) kvOptions() kvserver.Options {
 		Random: n.deps.Random, Failpoints: n.deps.Failpoints,
 		AskLeaders: n.forwarder.Leaderships, ElectionTimeout: func() time.Duration { return n.settings.Current().ElectionTimeout },
 		NodeView: n.local.DataShards().NodeView, History: n.local.WatchFiles(),
-		CurrentReplicas: n.local.DataShards().Current, Connect: n.pool.Ready, ActingUser: n.guard.ActingUser,
+		CurrentReplicas: n.local.DataShards().Current, Connect: n.pool.Ready, SlowNode: n.IsSlow, ActingUser: n.guard.ActingUser,
 		Authorize: n.guard.AuthorizeKey, AuthorizeRange: n.guard.AuthorizeRange, PermissionsVersion: n.guard.Version,
 		MayRead:           func(ctx context.Context, key []byte) bool { return n.gate.MayRead(access.From(ctx), key) },
 		OnlyReads:         func(ctx context.Context) bool { return !n.gate.MayWriteAny(access.From(ctx)) },

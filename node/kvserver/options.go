@@ -134,6 +134,8 @@ type Options struct {
 	// CurrentReplicas and Connect are those of rangecheck.Options. Without the former, no range can be checked.
 	CurrentReplicas func(context.Context, *replica.NodeReadSpec) ([]rangecheck.Current, error)
 	Connect         func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
+	// SlowNode reports whether a node is marked as slow. It may be nil.
+	SlowNode func(shardmap.NodeID) bool
 	// History may be nil: then watches have only the change buffers of the replicas.
 	History watchhub.History
 	// Peers may be nil: then nothing is forwarded.

@@ -38,7 +38,7 @@ func (s *Server) newChecker() *rangecheck.Checker {
 	o := &s.opts
 	return rangecheck.New(rangecheck.Options{
 		Self: o.Self, ClusterID: o.ClusterID, Map: o.Shards.Map, Leaders: s.leaders, CurrentReplicas: o.CurrentReplicas,
-		NodeView: o.NodeView, History: o.History, Holds: s.holds(), Connect: o.Connect,
+		NodeView: o.NodeView, History: o.History, Holds: s.holds(), Connect: o.Connect, SlowNode: o.SlowNode,
 	})
 }
 

@@ -71,7 +71,7 @@ func (r *Result) add(other Result) {
 	r.checked = append(r.checked, other.checked...)
 }
 
-// Options configure a Checker. All but History and Connect are required.
+// Options configure a Checker. All but History, Connect and SlowNode are required.
 type Options struct {
 	Self      shardmap.NodeID
 	ClusterID func() string
@@ -82,6 +82,8 @@ type Options struct {
 	NodeView        func(context.Context, *replica.NodeReadSpec) (replica.NodeView, error)
 	History         watchhub.History
 	Holds           *holds.Table
+	// SlowNode reports whether a node is marked as slow.
+	SlowNode func(shardmap.NodeID) bool
 	// Connect returns the connection to another node.
 	Connect func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
 }
@@ -92,6 +94,7 @@ type Checker struct {
 	queue     holds.Queue
 	fileReads chan struct{}              // a semaphore
 	verdicts  [Changed + 1]atomic.Uint64 // errors have no verdict
+	turns     atomic.Uint64              // spreads checks over the replicas
 	failed    suspects                   // they are the last choice for a check
 }
 

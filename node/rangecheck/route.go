@@ -44,10 +44,16 @@ func (c *Checker) round(ctx context.Context, req *Request) (Result, error) {
 // checkSlots asks the nodes that have not been tried. cause is why the last one has failed.
 func (c *Checker) checkSlots(ctx context.Context, req *Request, slots []shardmap.Arc, tried []shardmap.NodeID, cause error) (res Result, _ error) {
 	var shares []share
+	turn := c.turns.Add(1)
 	for _, rest := range slots {
 		for rest.From < rest.To {
 			rec, known := c.opts.Map().Lookup(rest.From)
-			node := c.choose(rec, tried)
+			spansShards := slots[0].From < rec.Arc.From || slots[len(slots)-1].To > rec.Arc.To
+			var preferred []shardmap.NodeID
+			if spansShards {
+				preferred = c.fewestNodes(rec, shares, turn)
+			}
+			node := c.choose(rec, preferred, tried)
 			if !known || node == "" || ctx.Err() != nil {
 				e := kverr.New(kverr.Unavailable, "could not check the range in shard %d: %v; see kvctl cluster status", rec.Shard, cause)
 				e.Shard = uint64(rec.Shard)
@@ -99,13 +105,33 @@ func (c *Checker) checkShare(ctx context.Context, req *Request, s share, tried [
 	return res, err
 }
 
+// fewestNodes returns the voters of a shard that are asked anyway, and then the one whose turn it is.
+// Asking each shard's leader instead would involve every node in every check.
+func (c *Checker) fewestNodes(rec shardmap.Record, shares []share, turn uint64) (nodes []shardmap.NodeID) {
+	var voters []shardmap.NodeID
+	for _, r := range rec.Replicas {
+		if r.Role == shardmap.Voter && (c.opts.SlowNode == nil || !c.opts.SlowNode(r.Node)) {
+			voters = append(voters, r.Node)
+		}
+	}
+	for _, s := range shares {
+		if slices.Contains(voters, s.node) {
+			nodes = append(nodes, s.node)
+		}
+	}
+	if len(voters) > 0 {
+		nodes = append(nodes, voters[turn%uint64(len(voters))])
+	}
+	return nodes
+}
+
 // choose returns the best untried node with a replica of the shard, or "".
-func (c *Checker) choose(rec shardmap.Record, tried []shardmap.NodeID) (fallback shardmap.NodeID) {
+func (c *Checker) choose(rec shardmap.Record, preferred, tried []shardmap.NodeID) (fallback shardmap.NodeID) {
 	self := c.opts.Self
 	if _, here := rec.On(self); here && !slices.Contains(tried, self) && !c.failed.has(self) {
 		return self
 	}
-	candidates := []shardmap.NodeID{c.opts.Leaders.Leader(rec.Shard).Node}
+	candidates := append(preferred, c.opts.Leaders.Leader(rec.Shard).Node)
 	for _, r := range rec.Replicas {
 		candidates = append(candidates, r.Node)
 	}
