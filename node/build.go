@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/node/portmux"
 	"github.com/ringfort/ringfort/node/ports"
 	"github.com/ringfort/ringfort/node/purge"
@@ -56,6 +57,7 @@ func (n *Node) buildMembership(s *services, seeds *membership.Seeds) {
 		Self: n.self, NewestLevel: n.deps.NewestLevel, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
 		Replicas: n.local, Registrar: registrar, Seeds: seeds, Gossip: n.gossip, Pool: n.pool, Addresses: n.addresses, Network: n.network,
 		Random: n.deps.Random, Logger: n.log, Catalog: n.replicas.Catalog, Changed: n.changed, Fail: n.fail,
+		Copysets: n.cfg.Copysets != placement.NoCopysets,
 	})
 	n.closers.reserve("formation").close = func(grace context.Context) error {
 		n.agent.Close(grace) // before the store, since peers may still ask it to create a replica
@@ -98,6 +100,7 @@ func (n *Node) buildControlPlane(s *services) {
 	live := func() controller.Settings {
 		c := n.settings.Current()
 		return controller.Settings{
+			Copysets:    c.Copysets,
 			RepairAfter: c.RepairAfter, Balance: c.Balance, AvoidSlowNodes: c.AvoidSlowNodes, SplitBytes: c.SplitBytes, SplitLoad: c.SplitLoad,
 		}
 	}

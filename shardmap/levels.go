@@ -101,6 +101,8 @@ const (
 	DataVersionLevel = 7
 	// KeptSnapshotLevel is needed for readers to use kept snapshots, and more than 64 ranges.
 	KeptSnapshotLevel = 7
+	// CopysetLevel is needed to place shards on copysets.
+	CopysetLevel = 7
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 7
 )

@@ -83,5 +83,6 @@ var (
 var (
 	Arbitration   = row(shardmap.ArbitrationLevel, "lossless promotions and reloading a standby", "operate/disaster-recovery.md")
 	KeptSnapshots = row(shardmap.KeptSnapshotLevel, "kept snapshots and transactions with more than 64 scans", "develop/ranges.md")
+	Copysets      = row(shardmap.CopysetLevel, "copysets", "operate/nodes.md")
 	DataVersions  = row(shardmap.DataVersionLevel, "delete jobs that count or delete changed keys", "operate/delete.md")
 )

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/gossip"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
@@ -129,6 +130,8 @@ type Config struct {
 	// the node that leads the system shard.
 	RepairAfter time.Duration
 	Balance     bool
+	// Copysets applies on the node that forms the cluster, and on the leader of the system shard.
+	Copysets placement.CopysetMode
 	// AvoidSlowNodes moves leaders off a node that is much slower than the others. The value on the
 	// leader of the system shard applies.
 	AvoidSlowNodes bool

@@ -48,7 +48,7 @@ var topics = []struct{ title, intro, names string }{
 	{
 		"Splitting, repair and rebalancing",
 		"The cluster uses the values of the node that leads the system shard. See [Nodes and shards](../operate/nodes.md).",
-		"split-bytes split-load repair-after balance avoid-slow-nodes",
+		"split-bytes split-load repair-after balance copysets avoid-slow-nodes",
 	},
 	{"Verification and stale data", "", "verify-interval verify-rate allow-stale-data"},
 	{"Testing", "", "fault-injection"},

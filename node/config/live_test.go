@@ -19,6 +19,8 @@ func TestNormalize(t *testing.T) {
 		{"split-bytes", "2048MiB", "2GiB", ""},
 		{"split-bytes", "0", "0", ""},
 		{"max-value-bytes", "4MiB", "4194304", ""},
+		{"copysets", "on", "on", ""},
+		{"copysets", "yes", "", "not auto, on or off"},
 		{"balance", "off", "off", ""},
 		{"balance", "", "", "neither on nor off"},
 		{"max-value-bytes", "9MiB", "", "between 1 and 8388608"},
@@ -33,7 +35,7 @@ func TestNormalize(t *testing.T) {
 		{"repair-afer", "1h", "", "did you mean repair-after?"},
 		{"log-level", "debug", "", "kvctl node log-level"},
 		{"data-dir", "x", "", "restart each node with --data-dir"},
-		{"nothing like it", "1", "", "are avoid-slow-nodes, balance, election-timeout"},
+		{"nothing like it", "1", "", "are avoid-slow-nodes, balance, copysets, election-timeout"},
 	} {
 		got, err := Normalize(tc.name, tc.value)
 		if got != tc.want || (err == nil) != (tc.problem == "") || !strings.Contains(fmt.Sprint(err), tc.problem) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/node/placement"
 )
 
 // setting is one flag and its environment variable.
@@ -259,6 +260,11 @@ var settings = []setting{
 		help: "Rebalance replicas and leaders across the nodes automatically.",
 		set:  onOff(func(c *Config) *bool { return &c.Balance }),
 		live: func(c *Config) any { return c.Balance }, shared: true},
+	{name: "copysets", value: "auto|on|off", def: "auto",
+		help: "Keep the replicas of each shard within one fixed set of nodes. Requests and scans then cost less, but fewer nodes " +
+			"share the repair of a lost one. auto is on for new clusters, and off for those that were formed without copysets.",
+		set:  parsed(func(c *Config) *placement.CopysetMode { return &c.Copysets }, placement.ParseCopysetMode, "not auto, on or off"),
+		live: func(c *Config) any { return c.Copysets }, shared: true},
 	{name: "avoid-slow-nodes", value: "on|off", def: "on",
 		help: "Move leaders away from a node whose processor or disk is much slower than those of the others, until it has recovered.",
 		set:  onOff(func(c *Config) *bool { return &c.AvoidSlowNodes }),

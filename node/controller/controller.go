@@ -31,6 +31,8 @@ type Settings struct {
 	RepairAfter time.Duration
 	// Balance enables the rebalancing of replicas and leaders.
 	Balance bool
+	// Copysets says whether shards are kept on fixed sets of nodes.
+	Copysets placement.CopysetMode
 	// AvoidSlowNodes enables the marking of slow nodes.
 	AvoidSlowNodes bool
 	// SplitBytes and SplitLoad, in keys per second, are the limits above which a shard is split. Zero

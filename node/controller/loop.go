@@ -125,6 +125,10 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	if view.Recorded, err = recordedMoves(system); err != nil {
 		return err
 	}
+	if view.Copysets, err = c.regroup(ctx, system, m, view); err != nil { // Repairs go on without them.
+		c.log.Warn("could not update the copysets, so replicas are not rebalanced", "error", err)
+		view.Even = false
+	}
 	plan := placement.Make(view)
 	if c.awaitsPredecessor(m, time.Now()) {
 		c.show(view, plan, "the previous leader of the system shard may still be finishing a move")

@@ -39,6 +39,8 @@ type Request struct {
 	// Backup names the backup from which the data shards will be seeded, and BackupBytes is its size.
 	Backup      string
 	BackupBytes uint64
+	// Copysets places the shards on copysets, if all nodes support that.
+	Copysets bool
 }
 
 func (r Request) withDefaults() Request {
@@ -75,6 +77,7 @@ func newPlan(clusterID string, r Request, live []shardmap.Node, level int) *peer
 		Shards:            uint32(r.Shards),
 		System:            wire.RecordToProto(system),
 		NextReplica:       uint64(len(system.Replicas) + 1),
+		Copysets:          r.Copysets && feature.Copysets.EnabledAt(level),
 		SeedBackup:        r.Backup,
 		EnforceAccess:     r.EnforceAccess && level > shardmap.FirstLevel,
 	}

@@ -40,6 +40,7 @@ type Options struct {
 	Self        shardmap.Node
 	NewestLevel int  // the highest cluster version that this node supports
 	Identifies  bool // every client needs a certificate or a token
+	Copysets    bool // a cluster that this node forms uses them
 	Dir         *identity.Dir
 	Maps        *maps.Holder
 	Syncer      *maps.Syncer

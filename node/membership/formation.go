@@ -30,7 +30,7 @@ func (a *Agent) InitSeeded(ctx context.Context, req *adminv1.InitSeededRequest) 
 	defer cancel()
 	return a.form(ctx, formation.Request{
 		Shards: int(req.GetInit().GetShards()), ReplicationFactor: int(req.GetInit().GetReplicationFactor()), EnforceAccess: a.o.Identifies,
-		Backup: req.GetBackup(), BackupBytes: req.GetBytes(),
+		Backup: req.GetBackup(), BackupBytes: req.GetBytes(), Copysets: a.o.Copysets,
 	})
 }
 

@@ -2,6 +2,8 @@ package nodetest
 
 import (
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -113,4 +115,19 @@ func EachLink(these, those []*Server, change func(a, b int)) {
 			change(a.Index, b.Index)
 		}
 	}
+}
+
+// ReplicaSets returns the distinct sets of nodes that hold data shards in the first node's map.
+func (c *Cluster) ReplicaSets() (sets []string) {
+	for _, rec := range c.Servers[0].Node().Map().Records() {
+		var nodes []string
+		for _, r := range rec.Replicas {
+			nodes = append(nodes, r.Node.Short())
+		}
+		if slices.Sort(nodes); rec.Shard != shardmap.SystemShard {
+			sets = append(sets, strings.Join(nodes, "+"))
+		}
+	}
+	slices.Sort(sets)
+	return slices.Compact(sets)
 }

@@ -158,13 +158,14 @@ func (p *planner) worst(s *shard) (worst member) {
 
 // place returns the target of a move, or nil if there is none: the node that holds least, in the zone
 // with the fewest other replicas. A repair does not wait for that node if its zone has a free one.
+// Copysets decide only among the nodes that remain (PM10).
 func (p *planner) place(m move) (best *node) {
 	lowest := 0
 	for _, n := range p.nodes {
 		if n.Condition != Open || best != nil && lowest == 0 && emptier(n, best) >= 0 || !n.canTake(m.shard) {
 			continue
 		}
-		rank := 2*m.shard.inZone(n.zone, m.from) + bit(m.repair && n.receives >= repairsPerNode)
+		rank := 4*m.shard.inZone(n.zone, m.from) + 2*bit(m.repair && n.receives >= repairsPerNode) + bit(!m.shard.belongsOn(n))
 		if best == nil || rank < lowest || rank == lowest && emptier(n, best) < 0 {
 			best, lowest = n, rank
 		}

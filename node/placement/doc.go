@@ -4,7 +4,8 @@
 //
 // It holds only pure functions. There is no stored plan: [Make] is asked again whenever something
 // has changed, so that whoever leads the system shard goes on where its
-// predecessor stopped. What a move consists of is the node's business.
+// predecessor stopped. What a move consists of is the node's business. Only the [Copysets] are
+// stored, because a shard takes several moves to get from one set to another.
 //
 // # Invariants
 //
@@ -21,4 +22,6 @@
 //   - PM8: with uniform keys, splits, moves and leader transfers come to rest at two to four
 //     shards per node, and no node then leads or holds more than 1.25 times the mean.
 //   - PM9: a restart, a drain or the replacement of a node never causes a split and then a merge.
+//   - PM10: copysets never cost a zone, and a repair does not wait for a node of the right set. At
+//     rest, each replica of a data shard is in its shard's set or on a node that is in no set.
 package placement

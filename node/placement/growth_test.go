@@ -13,13 +13,15 @@ import (
 // model is a cluster with uniform keys in which every decision takes effect at once. It takes the
 // decisions in the same order as the controller.
 type model struct {
-	t       testing.TB
-	random  *rand.Rand
-	nodes   []Node
-	zones   int
-	records []shardmap.Record // in slot order, the system shard last
-	leaders map[shardmap.ShardID]shardmap.NodeID
-	lastID  int
+	t        testing.TB
+	random   *rand.Rand
+	nodes    []Node
+	zones    int
+	records  []shardmap.Record // in slot order, the system shard last
+	leaders  map[shardmap.ShardID]shardmap.NodeID
+	lastID   int
+	grouped  bool // it uses copysets
+	copysets Copysets
 	tally
 }
 
@@ -141,6 +143,10 @@ func (m *model) view(even bool) View {
 	v := View{Factor: 3, Records: m.records, Nodes: m.nodes, Even: even, Weight: make(map[shardmap.ShardID]float64)}
 	for _, rec := range m.records {
 		v.Weight[rec.Shard] = share(rec)
+	}
+	if v.Copysets = m.copysets; m.grouped {
+		m.copysets = Regroup(v)
+		v.Copysets = m.copysets
 	}
 	return v
 }

@@ -51,6 +51,8 @@ type View struct {
 	Weight map[shardmap.ShardID]float64
 	// Bytes is the size of one replica of each shard, where it is known.
 	Bytes map[shardmap.ShardID]uint64
+	// Copysets says where the replicas belong. Make needs those that [Regroup] has returned for this view.
+	Copysets Copysets
 }
 
 // Reason says what a step is good for.
@@ -68,7 +70,7 @@ const (
 	Lost                        // the replica does not run any more
 	Leave                       // its node is drained, or lost
 	Spread                      // two replicas share a zone, and need not
-	Even                        // its node holds more than others
+	Even                        // its node holds more than others, or is in another copyset
 	Requested                   // an operator or a merge has asked for it; no plan has this reason
 )
 
@@ -108,6 +110,7 @@ func Make(v View) Plan {
 	p.restoreCopies()
 	if v.Even && len(p.Stuck) == 0 {
 		p.spreadOverZones()
+		p.gather()
 		p.rebalance()
 	}
 	return p.Plan

@@ -58,6 +58,9 @@ func after(v View, steps ...Step) View {
 func follow(t *rapid.T, v View) (done View, steps []Step) {
 	v.Running = map[shardmap.ShardID]Step{}
 	for {
+		if len(v.Copysets.Sets) > 0 {
+			v.Copysets = Regroup(v)
+		}
 		plan := Make(v)
 		for _, step := range plan.Start {
 			if _, twice := v.Running[step.Shard]; twice {
@@ -115,6 +118,9 @@ func TestPM1_PM2_AnythingComesToRest(t *testing.T) {
 		}
 		v := formed(t, rapid.IntRange(1, 24).Draw(t, "shards"), rapid.IntRange(3, len(zones)).Draw(t, "formed on"), zones)
 		v.Weight = drawWeights(t, v.Records)
+		if rapid.Bool().Draw(t, "copysets") {
+			v.Copysets = Regroup(v)
+		}
 		v.Lost = map[shardmap.ReplicaID]bool{}
 		staying, closed := 0, 0
 		for i := range v.Nodes {

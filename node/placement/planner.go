@@ -26,12 +26,14 @@ type planner struct {
 	nodes  []*node // the members of the cluster, by id
 	byID   map[shardmap.NodeID]*node
 	shards []*shard
+	sets   []*copyset
 	behind bool // a step that restores a copy waits, so no rebalancing starts
 }
 
 type node struct {
 	Node
 	zone            int
+	set             *copyset // nil if it is in none
 	shards          []*shard
 	weight          float64
 	sends, receives int
@@ -42,6 +44,7 @@ type shard struct {
 	id      shardmap.ShardID
 	weight  float64
 	bytes   uint64
+	home    *copyset // nil if it may be anywhere
 	members []member
 	senders []*node
 	later   bool // see View.Later
@@ -76,6 +79,7 @@ func newPlanner(v View) *planner {
 	for _, rec := range v.Records {
 		p.shards = append(p.shards, p.newShard(rec))
 	}
+	p.loadCopysets()
 	return p
 }
 

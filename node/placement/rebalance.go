@@ -83,20 +83,21 @@ func relieveOne(from *node, targets []*node, apart, relieve func(from, to *node)
 }
 
 // give moves one replica to a node that has fewer, and reports whether there was one to move. It
-// prefers a move that can start now, and then the one that evens out the weights best.
+// prefers cohesion, then a move that can start now, and then the one that evens out the weights best.
 func (p *planner) give(from, to *node) bool {
 	var best move
-	most, starts := math.Inf(-1), false
+	most, starts, closest := math.Inf(-1), false, math.MinInt
 	free := to.Condition == Open && to.receives < transfersPerNode && !to.expects
 	for _, s := range from.shards {
 		gain := s.weight * (from.weight - to.weight - s.weight)
 		better := gain > most || gain == most && best.shard.id == shardmap.SystemShard
-		if !better && (starts || !free) {
+		m := move{shard: s, from: from, to: to, reason: Even}
+		cohesion := m.cohesion()
+		if cohesion < closest || cohesion == closest && !better && (starts || !free) {
 			continue
 		}
-		m := move{shard: s, from: from, to: to, reason: Even}
-		if now := p.mayRebalance(m); (now && !starts || now == starts && better) && p.movable(m) {
-			best, most, starts = m, gain, now
+		if now := p.mayRebalance(m); (cohesion > closest || now && !starts || now == starts && better) && p.movable(m) {
+			best, most, starts, closest = m, gain, now, cohesion
 		}
 	}
 	if best.shard != nil {
@@ -160,7 +161,7 @@ func (p *planner) mayRebalance(m move) bool {
 }
 
 func (p *planner) movable(m move) bool {
-	return m.to.canTake(m.shard) && m.shard.sparesZones(m.from, m.to) && p.sound(m.shard)
+	return m.shard.belongsOn(m.to) && m.to.canTake(m.shard) && m.shard.sparesZones(m.from, m.to) && p.sound(m.shard)
 }
 
 // sparesZones reports whether a shard is spread as well over zones after a replica has moved.

@@ -7,6 +7,7 @@
 //	shard/<id>     a shard's record, as last indexed
 //	recovery/<id>  from which replica a shard was recovered: its record then
 //	fence/<id>     a lost shard that was recreated
+//	copysets       the sets of nodes, and the data shards that belong on each
 //	setting/<name> a cluster setting, in the syntax of its flag
 //	level          what the cluster speaks, as a number; without it the first level
 //

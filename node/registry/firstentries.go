@@ -9,6 +9,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/seedmark"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -21,27 +22,26 @@ const FirstDataShard = shardmap.SystemShard + 1
 // the plan must be valid.
 func FirstEntries(plan *peerv1.Plan) ([]Entry, error) {
 	var entries []Entry
-	var weighted []shardmap.Weighted
+	var nodes []shardmap.Node
 	for _, info := range plan.GetNodes() {
 		node, err := wire.NodeFromProto(info)
 		if err != nil {
 			return nil, err
 		}
 		entries = append(entries, NodeEntry(node))
-		weighted = append(weighted, shardmap.Weighted{Node: node, Weight: 1})
+		nodes = append(nodes, node)
 	}
 	system, err := wire.RecordFromProto(plan.GetSystem())
 	if err != nil {
 		return nil, err
 	}
 	entries = append(entries, ShardEntry(system))
-	placements, err := shardmap.Place(shardmap.PlaceSpec{
-		Shards:            int(plan.GetShards()),
-		ReplicationFactor: int(plan.GetReplicationFactor()),
-		Nodes:             weighted,
-	})
+	placements, copysets, err := placeShards(plan, nodes)
 	if err != nil {
 		return nil, fmt.Errorf("place %d shards: %w", plan.GetShards(), err)
+	}
+	if len(copysets.Sets) > 0 {
+		entries = append(entries, CopysetsEntry(copysets))
 	}
 	next := shardmap.ReplicaID(plan.GetNextReplica())
 	for i, p := range placements {
@@ -67,4 +67,18 @@ func FirstEntries(plan *peerv1.Plan) ([]Entry, error) {
 	formed := proto.CloneOf(plan)
 	formed.NextReplica = uint64(next)
 	return append(entries, clusterEntry(formed)), nil
+}
+
+func placeShards(plan *peerv1.Plan, nodes []shardmap.Node) ([]shardmap.Placement, placement.Copysets, error) {
+	spec := shardmap.PlaceSpec{Shards: int(plan.GetShards()), ReplicationFactor: int(plan.GetReplicationFactor())}
+	if plan.GetCopysets() {
+		if placements, copysets := placement.Form(nodes, spec.ReplicationFactor, spec.Shards, FirstDataShard); placements != nil {
+			return placements, copysets, nil
+		}
+	}
+	for _, node := range nodes {
+		spec.Nodes = append(spec.Nodes, shardmap.Weighted{Node: node, Weight: 1})
+	}
+	placements, err := shardmap.Place(spec)
+	return placements, placement.Copysets{}, err
 }

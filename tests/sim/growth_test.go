@@ -19,13 +19,13 @@ import (
 	"github.com/ringfort/ringfort/tests/workload"
 )
 
-// TestPM8_PM9_GrowthUnderFaults grows a cluster from three to eight nodes and shrinks it again, while
-// nodes crash or are cut off in the middle of automatic splits and merges.
+// TestPM8_PM9_GrowthUnderFaults grows a cluster from three to eight or nine nodes and shrinks it again,
+// while nodes crash or are cut off in the middle of automatic splits, moves and merges.
 func TestPM8_PM9_GrowthUnderFaults(t *testing.T) {
-	eachSeed(t, func(t *testing.T, seed uint64) { newGrowth(t, seed).run() })
+	eachSeed(t, func(t *testing.T, seed uint64) { newGrowth(t, seed).run(8 + int(seed%2)) })
 }
 
-// strikesPerPhase is how many splits, and later merges, a fault interrupts.
+// strikesPerPhase is how many splits, moves, and later merges, a fault interrupts.
 const strikesPerPhase = 3
 
 type growth struct {
@@ -60,7 +60,7 @@ func (g *growth) must(err error) {
 	}
 }
 
-func (g *growth) run() {
+func (g *growth) run(nodes int) {
 	quit := make(chan struct{})
 	var workers sync.WaitGroup
 	workers.Go(func() { g.work.Work(g.work.World, quit) })
@@ -68,13 +68,16 @@ func (g *growth) run() {
 	defer stopWork()
 
 	var added []*nodetest.Server
-	for range 5 { // without waiting for them, since the splits begin with the first
+	for range nodes - 3 { // without waiting for them, since the splits begin with the first
 		s := g.cluster.Add()
 		s.Configure(func(c *config.Config) { c.Join = []string{g.cluster.Servers[0].Address()} })
 		g.must(s.Start())
 		added = append(added, s)
 	}
-	g.await("two shards per node, and a leader on each", func() bool { return g.shards() >= 16 && g.leading() == 8 })
+	g.await("two shards per node, and a leader on each", func() bool { return g.shards() >= 2*nodes && g.leading() == nodes })
+	if nodes == 9 {
+		g.await("three copysets", func() bool { return len(g.cluster.ReplicaSets()) == 3 })
+	}
 	grown := g.events("split")
 	if merges := g.events("merged"); merges > 0 {
 		g.t.Errorf("%d merges while the cluster grew", merges)
@@ -114,7 +117,7 @@ func (g *growth) run() {
 	}
 }
 
-// await waits for a condition, and meanwhile strikes when the plan shows a running split or merge.
+// await waits for a condition, and meanwhile strikes when the plan shows a running split, move or merge.
 func (g *growth) await(what string, holds func() bool) {
 	g.t.Helper()
 	for end := time.Now().Add(40 * time.Minute); !holds(); time.Sleep(between(g.rng, 0, 300*time.Millisecond)) {
@@ -129,6 +132,9 @@ func (g *growth) await(what string, holds func() bool) {
 		if changes := plan.GetShardChanges(); len(changes) > 0 && changes[0].GetRunning() && g.strikes[changes[0].GetKind()] < strikesPerPhase {
 			g.strikes[changes[0].GetKind()]++
 			g.strike(shardmap.ShardID(changes[0].GetShard()))
+		} else if move := plan.GetRunning(); move != nil && g.strikes["move"] < strikesPerPhase && g.rng.IntN(4) == 0 {
+			g.strikes["move"]++
+			g.strike(shardmap.ShardID(move.GetShard()))
 		}
 	}
 }

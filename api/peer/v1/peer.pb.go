@@ -5345,7 +5345,9 @@ type Plan struct {
 	// cluster version 4.
 	DefaultShards bool `protobuf:"varint,9,opt,name=default_shards,json=defaultShards,proto3" json:"default_shards,omitempty"`
 	// The backup from which the data shards will be seeded. Set only from cluster version 6.
-	SeedBackup    string `protobuf:"bytes,10,opt,name=seed_backup,json=seedBackup,proto3" json:"seed_backup,omitempty"`
+	SeedBackup string `protobuf:"bytes,10,opt,name=seed_backup,json=seedBackup,proto3" json:"seed_backup,omitempty"`
+	// Shards are placed on copysets. Set only from cluster version 7.
+	Copysets      bool `protobuf:"varint,11,opt,name=copysets,proto3" json:"copysets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5450,6 +5452,111 @@ func (x *Plan) GetSeedBackup() string {
 	return ""
 }
 
+func (x *Plan) GetCopysets() bool {
+	if x != nil {
+		return x.Copysets
+	}
+	return false
+}
+
+// Copysets is stored in the system shard from cluster version 7.
+type Copysets struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sets          []*Copyset             `protobuf:"bytes,1,rep,name=sets,proto3" json:"sets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Copysets) Reset() {
+	*x = Copysets{}
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Copysets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Copysets) ProtoMessage() {}
+
+func (x *Copysets) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Copysets.ProtoReflect.Descriptor instead.
+func (*Copysets) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
+}
+
+func (x *Copysets) GetSets() []*Copyset {
+	if x != nil {
+		return x.Sets
+	}
+	return nil
+}
+
+// Copyset is a set of nodes, with the data shards that belong on it.
+type Copyset struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Nodes         []string               `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Shards        []uint64               `protobuf:"varint,2,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Copyset) Reset() {
+	*x = Copyset{}
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Copyset) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Copyset) ProtoMessage() {}
+
+func (x *Copyset) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Copyset.ProtoReflect.Descriptor instead.
+func (*Copyset) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
+}
+
+func (x *Copyset) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *Copyset) GetShards() []uint64 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
 type AcceptPlanRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Plan          *Plan                  `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
@@ -5459,7 +5566,7 @@ type AcceptPlanRequest struct {
 
 func (x *AcceptPlanRequest) Reset() {
 	*x = AcceptPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5471,7 +5578,7 @@ func (x *AcceptPlanRequest) String() string {
 func (*AcceptPlanRequest) ProtoMessage() {}
 
 func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5484,7 +5591,7 @@ func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanRequest.ProtoReflect.Descriptor instead.
 func (*AcceptPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *AcceptPlanRequest) GetPlan() *Plan {
@@ -5504,7 +5611,7 @@ type AcceptPlanResponse struct {
 
 func (x *AcceptPlanResponse) Reset() {
 	*x = AcceptPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5516,7 +5623,7 @@ func (x *AcceptPlanResponse) String() string {
 func (*AcceptPlanResponse) ProtoMessage() {}
 
 func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5529,7 +5636,7 @@ func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanResponse.ProtoReflect.Descriptor instead.
 func (*AcceptPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AcceptPlanResponse) GetHeld() *Plan {
@@ -5547,7 +5654,7 @@ type StoredPlanRequest struct {
 
 func (x *StoredPlanRequest) Reset() {
 	*x = StoredPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5559,7 +5666,7 @@ func (x *StoredPlanRequest) String() string {
 func (*StoredPlanRequest) ProtoMessage() {}
 
 func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5572,7 +5679,7 @@ func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanRequest.ProtoReflect.Descriptor instead.
 func (*StoredPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
 }
 
 type StoredPlanResponse struct {
@@ -5590,7 +5697,7 @@ type StoredPlanResponse struct {
 
 func (x *StoredPlanResponse) Reset() {
 	*x = StoredPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5602,7 +5709,7 @@ func (x *StoredPlanResponse) String() string {
 func (*StoredPlanResponse) ProtoMessage() {}
 
 func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5615,7 +5722,7 @@ func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanResponse.ProtoReflect.Descriptor instead.
 func (*StoredPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *StoredPlanResponse) GetPlan() *Plan {
@@ -5662,7 +5769,7 @@ type StartPlanRequest struct {
 
 func (x *StartPlanRequest) Reset() {
 	*x = StartPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[79]
+	mi := &file_peer_v1_peer_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5674,7 +5781,7 @@ func (x *StartPlanRequest) String() string {
 func (*StartPlanRequest) ProtoMessage() {}
 
 func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[79]
+	mi := &file_peer_v1_peer_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5687,7 +5794,7 @@ func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanRequest.ProtoReflect.Descriptor instead.
 func (*StartPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *StartPlanRequest) GetClusterId() string {
@@ -5705,7 +5812,7 @@ type StartPlanResponse struct {
 
 func (x *StartPlanResponse) Reset() {
 	*x = StartPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[80]
+	mi := &file_peer_v1_peer_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5717,7 +5824,7 @@ func (x *StartPlanResponse) String() string {
 func (*StartPlanResponse) ProtoMessage() {}
 
 func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[80]
+	mi := &file_peer_v1_peer_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5730,7 +5837,7 @@ func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanResponse.ProtoReflect.Descriptor instead.
 func (*StartPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{82}
 }
 
 type JoinRequest struct {
@@ -5747,7 +5854,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[81]
+	mi := &file_peer_v1_peer_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5759,7 +5866,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[81]
+	mi := &file_peer_v1_peer_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5772,7 +5879,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{81}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *JoinRequest) GetFormat() uint32 {
@@ -5813,7 +5920,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[82]
+	mi := &file_peer_v1_peer_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5825,7 +5932,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[82]
+	mi := &file_peer_v1_peer_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5838,7 +5945,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{82}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -5867,7 +5974,7 @@ type FetchMapRequest struct {
 
 func (x *FetchMapRequest) Reset() {
 	*x = FetchMapRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[83]
+	mi := &file_peer_v1_peer_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5879,7 +5986,7 @@ func (x *FetchMapRequest) String() string {
 func (*FetchMapRequest) ProtoMessage() {}
 
 func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[83]
+	mi := &file_peer_v1_peer_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5892,7 +5999,7 @@ func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapRequest.ProtoReflect.Descriptor instead.
 func (*FetchMapRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{83}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *FetchMapRequest) GetClusterId() string {
@@ -5928,7 +6035,7 @@ type FetchMapResponse struct {
 
 func (x *FetchMapResponse) Reset() {
 	*x = FetchMapResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[84]
+	mi := &file_peer_v1_peer_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5940,7 +6047,7 @@ func (x *FetchMapResponse) String() string {
 func (*FetchMapResponse) ProtoMessage() {}
 
 func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[84]
+	mi := &file_peer_v1_peer_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5953,7 +6060,7 @@ func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapResponse.ProtoReflect.Descriptor instead.
 func (*FetchMapResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{84}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *FetchMapResponse) GetMap() *v1.ShardMap {
@@ -5982,7 +6089,7 @@ type VersionedAccess struct {
 
 func (x *VersionedAccess) Reset() {
 	*x = VersionedAccess{}
-	mi := &file_peer_v1_peer_proto_msgTypes[85]
+	mi := &file_peer_v1_peer_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5994,7 +6101,7 @@ func (x *VersionedAccess) String() string {
 func (*VersionedAccess) ProtoMessage() {}
 
 func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[85]
+	mi := &file_peer_v1_peer_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6007,7 +6114,7 @@ func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedAccess.ProtoReflect.Descriptor instead.
 func (*VersionedAccess) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{85}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *VersionedAccess) GetTable() *v11.AccessTable {
@@ -6034,7 +6141,7 @@ type OfferAccessRequest struct {
 
 func (x *OfferAccessRequest) Reset() {
 	*x = OfferAccessRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[86]
+	mi := &file_peer_v1_peer_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6046,7 +6153,7 @@ func (x *OfferAccessRequest) String() string {
 func (*OfferAccessRequest) ProtoMessage() {}
 
 func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[86]
+	mi := &file_peer_v1_peer_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6059,7 +6166,7 @@ func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessRequest.ProtoReflect.Descriptor instead.
 func (*OfferAccessRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{86}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *OfferAccessRequest) GetClusterId() string {
@@ -6084,7 +6191,7 @@ type OfferAccessResponse struct {
 
 func (x *OfferAccessResponse) Reset() {
 	*x = OfferAccessResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[87]
+	mi := &file_peer_v1_peer_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6096,7 +6203,7 @@ func (x *OfferAccessResponse) String() string {
 func (*OfferAccessResponse) ProtoMessage() {}
 
 func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[87]
+	mi := &file_peer_v1_peer_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6109,7 +6216,7 @@ func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessResponse.ProtoReflect.Descriptor instead.
 func (*OfferAccessResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{87}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{89}
 }
 
 var File_peer_v1_peer_proto protoreflect.FileDescriptor
@@ -6533,7 +6640,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"Leadership\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"\xe9\x02\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\x85\x03\n" +
 	"\x04Plan\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -6547,7 +6654,13 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x0edefault_shards\x18\t \x01(\bR\rdefaultShards\x12\x1f\n" +
 	"\vseed_backup\x18\n" +
 	" \x01(\tR\n" +
-	"seedBackup\"6\n" +
+	"seedBackup\x12\x1a\n" +
+	"\bcopysets\x18\v \x01(\bR\bcopysets\"0\n" +
+	"\bCopysets\x12$\n" +
+	"\x04sets\x18\x01 \x03(\v2\x10.peer.v1.CopysetR\x04sets\"7\n" +
+	"\aCopyset\x12\x14\n" +
+	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x16\n" +
+	"\x06shards\x18\x02 \x03(\x04R\x06shards\"6\n" +
 	"\x11AcceptPlanRequest\x12!\n" +
 	"\x04plan\x18\x01 \x01(\v2\r.peer.v1.PlanR\x04plan\"7\n" +
 	"\x12AcceptPlanResponse\x12!\n" +
@@ -6661,7 +6774,7 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(MergeStep)(0),                      // 0: peer.v1.MergeStep
 	(Lane)(0),                           // 1: peer.v1.Lane
@@ -6741,63 +6854,65 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*SentinelMaster)(nil),              // 75: peer.v1.SentinelMaster
 	(*Leadership)(nil),                  // 76: peer.v1.Leadership
 	(*Plan)(nil),                        // 77: peer.v1.Plan
-	(*AcceptPlanRequest)(nil),           // 78: peer.v1.AcceptPlanRequest
-	(*AcceptPlanResponse)(nil),          // 79: peer.v1.AcceptPlanResponse
-	(*StoredPlanRequest)(nil),           // 80: peer.v1.StoredPlanRequest
-	(*StoredPlanResponse)(nil),          // 81: peer.v1.StoredPlanResponse
-	(*StartPlanRequest)(nil),            // 82: peer.v1.StartPlanRequest
-	(*StartPlanResponse)(nil),           // 83: peer.v1.StartPlanResponse
-	(*JoinRequest)(nil),                 // 84: peer.v1.JoinRequest
-	(*JoinResponse)(nil),                // 85: peer.v1.JoinResponse
-	(*FetchMapRequest)(nil),             // 86: peer.v1.FetchMapRequest
-	(*FetchMapResponse)(nil),            // 87: peer.v1.FetchMapResponse
-	(*VersionedAccess)(nil),             // 88: peer.v1.VersionedAccess
-	(*OfferAccessRequest)(nil),          // 89: peer.v1.OfferAccessRequest
-	(*OfferAccessResponse)(nil),         // 90: peer.v1.OfferAccessResponse
-	nil,                                 // 91: peer.v1.ConfirmCutResponse.SettingsEntry
-	nil,                                 // 92: peer.v1.GenerationFile.PeersEntry
-	(*v1.Error)(nil),                    // 93: kv.v1.Error
-	(*v1.ShardRecord)(nil),              // 94: kv.v1.ShardRecord
-	(*v1.LeaderHint)(nil),               // 95: kv.v1.LeaderHint
-	(*v11.AccessTable)(nil),             // 96: admin.v1.AccessTable
-	(*v1.NodeInfo)(nil),                 // 97: kv.v1.NodeInfo
-	(*v1.ShardMap)(nil),                 // 98: kv.v1.ShardMap
-	(*BackupJob)(nil),                   // 99: peer.v1.BackupJob
-	(*v1.Replica)(nil),                  // 100: kv.v1.Replica
-	(*v1.Operation)(nil),                // 101: kv.v1.Operation
-	(*v1.Answer)(nil),                   // 102: kv.v1.Answer
+	(*Copysets)(nil),                    // 78: peer.v1.Copysets
+	(*Copyset)(nil),                     // 79: peer.v1.Copyset
+	(*AcceptPlanRequest)(nil),           // 80: peer.v1.AcceptPlanRequest
+	(*AcceptPlanResponse)(nil),          // 81: peer.v1.AcceptPlanResponse
+	(*StoredPlanRequest)(nil),           // 82: peer.v1.StoredPlanRequest
+	(*StoredPlanResponse)(nil),          // 83: peer.v1.StoredPlanResponse
+	(*StartPlanRequest)(nil),            // 84: peer.v1.StartPlanRequest
+	(*StartPlanResponse)(nil),           // 85: peer.v1.StartPlanResponse
+	(*JoinRequest)(nil),                 // 86: peer.v1.JoinRequest
+	(*JoinResponse)(nil),                // 87: peer.v1.JoinResponse
+	(*FetchMapRequest)(nil),             // 88: peer.v1.FetchMapRequest
+	(*FetchMapResponse)(nil),            // 89: peer.v1.FetchMapResponse
+	(*VersionedAccess)(nil),             // 90: peer.v1.VersionedAccess
+	(*OfferAccessRequest)(nil),          // 91: peer.v1.OfferAccessRequest
+	(*OfferAccessResponse)(nil),         // 92: peer.v1.OfferAccessResponse
+	nil,                                 // 93: peer.v1.ConfirmCutResponse.SettingsEntry
+	nil,                                 // 94: peer.v1.GenerationFile.PeersEntry
+	(*v1.Error)(nil),                    // 95: kv.v1.Error
+	(*v1.ShardRecord)(nil),              // 96: kv.v1.ShardRecord
+	(*v1.LeaderHint)(nil),               // 97: kv.v1.LeaderHint
+	(*v11.AccessTable)(nil),             // 98: admin.v1.AccessTable
+	(*v1.NodeInfo)(nil),                 // 99: kv.v1.NodeInfo
+	(*v1.ShardMap)(nil),                 // 100: kv.v1.ShardMap
+	(*BackupJob)(nil),                   // 101: peer.v1.BackupJob
+	(*v1.Replica)(nil),                  // 102: kv.v1.Replica
+	(*v1.Operation)(nil),                // 103: kv.v1.Operation
+	(*v1.Answer)(nil),                   // 104: kv.v1.Answer
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	5,   // 0: peer.v1.ApplyStepsRequest.requests:type_name -> peer.v1.StepRequest
 	6,   // 1: peer.v1.ApplyStepsResponse.responses:type_name -> peer.v1.StepResponse
-	93,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
-	94,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
-	95,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
+	95,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
+	96,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
+	97,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
 	11,  // 5: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
-	96,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
-	91,  // 7: peer.v1.ConfirmCutResponse.settings:type_name -> peer.v1.ConfirmCutResponse.SettingsEntry
+	98,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
+	93,  // 7: peer.v1.ConfirmCutResponse.settings:type_name -> peer.v1.ConfirmCutResponse.SettingsEntry
 	0,   // 8: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
-	94,  // 9: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
-	94,  // 10: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
-	94,  // 11: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	94,  // 12: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	97,  // 13: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
-	98,  // 14: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
-	88,  // 15: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
+	96,  // 9: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
+	96,  // 10: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
+	96,  // 11: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	96,  // 12: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	99,  // 13: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
+	100, // 14: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
+	90,  // 15: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
 	22,  // 16: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
-	99,  // 17: peer.v1.InventoryResponse.backup_job:type_name -> peer.v1.BackupJob
-	94,  // 18: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
-	94,  // 19: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
+	101, // 17: peer.v1.InventoryResponse.backup_job:type_name -> peer.v1.BackupJob
+	96,  // 18: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
+	96,  // 19: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
 	16,  // 20: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
-	98,  // 21: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
-	94,  // 22: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	94,  // 23: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	94,  // 24: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	94,  // 25: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	94,  // 26: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	100, // 27: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	94,  // 28: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	94,  // 29: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	100, // 21: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
+	96,  // 22: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	96,  // 23: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	96,  // 24: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	96,  // 25: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	96,  // 26: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	102, // 27: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	96,  // 28: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	96,  // 29: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
 	37,  // 30: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
 	43,  // 31: peer.v1.Envelope.messages:type_name -> peer.v1.Message
 	1,   // 32: peer.v1.Hello.lane:type_name -> peer.v1.Lane
@@ -6805,7 +6920,7 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	38,  // 34: peer.v1.Generations.own:type_name -> peer.v1.Generation
 	38,  // 35: peer.v1.Generations.seen:type_name -> peer.v1.Generation
 	38,  // 36: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
-	92,  // 37: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
+	94,  // 37: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
 	39,  // 38: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
 	39,  // 39: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
 	2,   // 40: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
@@ -6835,84 +6950,85 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	37,  // 64: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
 	2,   // 65: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
 	67,  // 66: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	101, // 67: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	102, // 68: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	101, // 69: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
-	102, // 70: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
-	95,  // 71: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
+	103, // 67: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	104, // 68: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	103, // 69: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
+	104, // 70: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
+	97,  // 71: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
 	75,  // 72: peer.v1.LeadershipsRequest.sentinel_masters:type_name -> peer.v1.SentinelMaster
 	76,  // 73: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
 	74,  // 74: peer.v1.LeadershipsResponse.sentinel:type_name -> peer.v1.SentinelState
 	75,  // 75: peer.v1.SentinelState.masters:type_name -> peer.v1.SentinelMaster
-	94,  // 76: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	97,  // 77: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	77,  // 78: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	77,  // 79: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	77,  // 80: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	97,  // 81: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	98,  // 82: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	98,  // 83: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	88,  // 84: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	96,  // 85: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	88,  // 86: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	38,  // 87: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
-	36,  // 88: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	62,  // 89: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	68,  // 90: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	70,  // 91: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
-	3,   // 92: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
-	72,  // 93: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
-	78,  // 94: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	80,  // 95: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	82,  // 96: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	84,  // 97: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	86,  // 98: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	89,  // 99: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	41,  // 100: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
-	31,  // 101: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	34,  // 102: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
-	18,  // 103: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
-	20,  // 104: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
-	23,  // 105: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
-	25,  // 106: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
-	27,  // 107: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
-	29,  // 108: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
-	16,  // 109: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
-	7,   // 110: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
-	9,   // 111: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
-	12,  // 112: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
-	14,  // 113: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	36,  // 114: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	66,  // 115: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	69,  // 116: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	71,  // 117: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
-	4,   // 118: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
-	73,  // 119: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
-	79,  // 120: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	81,  // 121: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	83,  // 122: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	85,  // 123: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	87,  // 124: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	90,  // 125: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	42,  // 126: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
-	33,  // 127: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	35,  // 128: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
-	19,  // 129: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
-	21,  // 130: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
-	24,  // 131: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
-	26,  // 132: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
-	28,  // 133: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
-	30,  // 134: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
-	17,  // 135: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
-	8,   // 136: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
-	10,  // 137: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
-	13,  // 138: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
-	15,  // 139: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
-	114, // [114:140] is the sub-list for method output_type
-	88,  // [88:114] is the sub-list for method input_type
-	88,  // [88:88] is the sub-list for extension type_name
-	88,  // [88:88] is the sub-list for extension extendee
-	0,   // [0:88] is the sub-list for field type_name
+	96,  // 76: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	99,  // 77: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	79,  // 78: peer.v1.Copysets.sets:type_name -> peer.v1.Copyset
+	77,  // 79: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	77,  // 80: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	77,  // 81: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	99,  // 82: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	100, // 83: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	100, // 84: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	90,  // 85: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	98,  // 86: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	90,  // 87: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	38,  // 88: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
+	36,  // 89: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	62,  // 90: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	68,  // 91: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	70,  // 92: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
+	3,   // 93: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
+	72,  // 94: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
+	80,  // 95: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	82,  // 96: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	84,  // 97: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	86,  // 98: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	88,  // 99: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	91,  // 100: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	41,  // 101: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
+	31,  // 102: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
+	34,  // 103: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	18,  // 104: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
+	20,  // 105: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
+	23,  // 106: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
+	25,  // 107: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
+	27,  // 108: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
+	29,  // 109: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
+	16,  // 110: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
+	7,   // 111: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
+	9,   // 112: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
+	12,  // 113: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
+	14,  // 114: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
+	36,  // 115: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	66,  // 116: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	69,  // 117: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	71,  // 118: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
+	4,   // 119: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
+	73,  // 120: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
+	81,  // 121: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	83,  // 122: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	85,  // 123: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	87,  // 124: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	89,  // 125: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	92,  // 126: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	42,  // 127: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
+	33,  // 128: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	35,  // 129: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	19,  // 130: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
+	21,  // 131: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
+	24,  // 132: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
+	26,  // 133: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
+	28,  // 134: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
+	30,  // 135: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
+	17,  // 136: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
+	8,   // 137: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
+	10,  // 138: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
+	13,  // 139: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
+	15,  // 140: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
+	115, // [115:141] is the sub-list for method output_type
+	89,  // [89:115] is the sub-list for method input_type
+	89,  // [89:89] is the sub-list for extension type_name
+	89,  // [89:89] is the sub-list for extension extendee
+	0,   // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -6927,7 +7043,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   90,
+			NumMessages:   92,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

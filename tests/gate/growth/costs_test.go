@@ -22,9 +22,8 @@ var (
 )
 
 const (
-	// Larger clusters are compared with one of baseNodes. In smaller ones most shards have the same
-	// peers and share messages, which makes them cheaper.
-	baseNodes = 12
+	// Larger clusters are compared with one of baseNodes, if they consist of whole copysets.
+	baseNodes = 3
 	maxGrowth = 1.15
 	// idlePeriod is a multiple of the intervals of the nodes' frequent background tasks.
 	idlePeriod = 20 * time.Second
@@ -46,12 +45,12 @@ func TestCostPerOperationDoesNotGrowWithTheCluster(t *testing.T) {
 			t.Fatalf("-growth.costs: %v", err)
 		}
 		sizes = append(sizes, nodes)
-		withCluster(t, nodes, nodes**shardsPerNode, nil, func(c *cluster) { costs[nodes] = c.measureCosts() })
+		withCluster(t, nodes, nodes**shardsPerNode, openRedisPorts, func(c *cluster) { costs[nodes] = c.measureCosts() })
 	}
 	t.Logf("mean (busiest node); rates are per node, and values have %d bytes\n%s", valueBytes, table(sizes, costs))
 	for _, nodes := range sizes {
 		for i, base := range costs[baseNodes] {
-			if got := costs[nodes][i]; nodes > baseNodes && got.bounded && got.mean > maxGrowth*base.mean {
+			if got := costs[nodes][i]; nodes%baseNodes == 0 && got.bounded && got.mean > maxGrowth*base.mean {
 				t.Errorf("%s: %d nodes need %.2f times as many as %d, want at most %.2f", got.name, nodes, got.mean/base.mean, baseNodes, maxGrowth)
 			}
 		}
@@ -72,7 +71,7 @@ func (c *cluster) measureCosts() []cost {
 		{"peers per node", spreadOf(c.Servers, peersOf), false},
 		{"idle: syncs per second", spreadOf(idle, syncs).per(idlePeriod.Seconds()), false},
 		{"idle: peer bytes per second", spreadOf(idle, peerBytes).per(idlePeriod.Seconds()), false},
-	}, c.measureLoad(l, *ratePerNode, *opsPerNode), c.measureLoad(l, *ratePerNode/10, *opsPerNode/5))
+	}, c.measureLoad(l, *ratePerNode, *opsPerNode), c.measureLoad(l, *ratePerNode/10, *opsPerNode/5), c.measureRequests())
 }
 
 // measureLoad counts the work of puts, and then of gets of the same keys. The rate and the operations

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -19,6 +20,8 @@ const (
 	// With two shards per node, a node has no more replicas than that.
 	nodesPerRepair = 5
 	wantedRepairs  = 6
+	// In a copyset, the two other nodes send two replicas each.
+	copysetRepairs = 4
 	// The data and the snapshot rate are both scaled down, so that a transfer still takes seconds.
 	repairShardBytes = 512 << 10
 	repairRate       = 64 << 10
@@ -28,8 +31,15 @@ func TestRepairsRunConcurrently(t *testing.T) {
 	if *repairNodes == 0 {
 		t.Skip("needs -growth.repair")
 	}
+	t.Run("without copysets", func(t *testing.T) { loseNode(t, placement.NoCopysets, wantedRepairs) })
+	t.Run("with copysets", func(t *testing.T) { loseNode(t, placement.UseCopysets, copysetRepairs) })
+}
+
+func loseNode(t *testing.T, mode placement.CopysetMode, atOnce int) {
 	const repairAfter = 10 * time.Second
-	configure := func(cfg *config.Config) { cfg.RepairAfter, cfg.SnapshotRate = repairAfter, repairRate }
+	configure := func(cfg *config.Config) {
+		cfg.RepairAfter, cfg.SnapshotRate, cfg.Copysets = repairAfter, repairRate, mode
+	}
 	withCluster(t, *repairNodes, *repairNodes**shardsPerNode, configure, func(c *cluster) {
 		c.settle(idlePeriod)
 		kv, size := c.client(), repairShardBytes*c.shards()/shardmap.Slots
@@ -46,7 +56,7 @@ func TestRepairsRunConcurrently(t *testing.T) {
 			most = max(most, c.transfersDuring(time.Second))
 		}
 		c.t.Logf("%d replicas were repaired in %s, up to %d at once", replicas, time.Since(began)-repairAfter, most)
-		if want := min(wantedRepairs, *repairNodes/nodesPerRepair); most < want {
+		if want := min(atOnce, *repairNodes/nodesPerRepair); most < want {
 			c.t.Errorf("at most %d repairs ran at once, want %d", most, want)
 		}
 		c.verify(kv, slotKeys(), size)

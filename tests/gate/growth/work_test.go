@@ -19,12 +19,15 @@ type work struct {
 	syncs         uint64 // of any file or directory
 	confirmations uint64 // messages that ask a peer to confirm leadership for reads
 	peerBytes     uint64 // sent to other nodes, for any purpose
+	polls         uint64 // messages that ask a peer for read indexes
+	clientBytes   uint64 // in both directions
 }
 
 func (w work) minus(earlier work) work {
 	return work{
 		w.served - earlier.served, w.entries - earlier.entries, w.syncs - earlier.syncs,
 		w.confirmations - earlier.confirmations, w.peerBytes - earlier.peerBytes,
+		w.polls - earlier.polls, w.clientBytes - earlier.clientBytes,
 	}
 }
 
@@ -32,7 +35,8 @@ func (c *cluster) workOf(s *nodetest.Server) work {
 	counters, meter := s.Node().Store().Counters(), &c.meters[s.Index]
 	w := work{
 		served: counters.WritesProposed + counters.ReadsByLeader, entries: counters.EntriesProposed,
-		syncs: meter.syncs.Load(), confirmations: meter.confirmations.Load(),
+		syncs: meter.syncs.Load(), confirmations: meter.confirmations.Load(), polls: meter.polls.Load(),
+		clientBytes: c.Network.Carried(s.Index, nodetest.Outside) + c.Network.Carried(nodetest.Outside, s.Index),
 	}
 	if w.syncs < counters.LogSyncs {
 		c.t.Fatalf("%d syncs were counted on the disk of %s, but its log alone made %d", w.syncs, s.Name, counters.LogSyncs)
@@ -60,7 +64,7 @@ func (c *cluster) count(f func()) []work {
 }
 
 // meters count what the nodes' own counters do not. There is one for each node index.
-type meters [maxNodes]struct{ syncs, confirmations atomic.Uint64 }
+type meters [maxNodes]struct{ syncs, confirmations, polls atomic.Uint64 }
 
 func (m *meters) wrapDisk(node int, disk vfs.FS) vfs.FS { return countingDisk{disk, &m[node].syncs} }
 
@@ -68,6 +72,9 @@ func (m *meters) intercept(node int) transport.Intercept {
 	return func(_ shardmap.NodeID, message *peerv1.Message, send func(*peerv1.Message)) {
 		if len(message.GetConfirm().GetQuestions()) > 0 { // one without any only compares clocks
 			m[node].confirmations.Add(1)
+		}
+		if message.GetPoll() != nil {
+			m[node].polls.Add(1)
 		}
 		send(message)
 	}

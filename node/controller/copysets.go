@@ -1,0 +1,48 @@
+package controller
+
+import (
+	"context"
+
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// regroup returns the copysets for a view, or none if the cluster does not use them. They are stored
+// before any move relies on them, so that the next controller does not move the replicas back.
+func (c *Controller) regroup(ctx context.Context, system catalog.Catalog, m *shardmap.Map, view placement.View) (next placement.Copysets, err error) {
+	if !feature.Copysets.EnabledAt(m.Level()) || len(view.Nodes) < 2*view.Factor {
+		return next, nil
+	}
+	if used, err := c.usesCopysets(ctx, system); !used {
+		return next, err
+	}
+	err = system.Change(ctx, registry.CopysetsKey(), func(stored replica.Value) (_ []byte, err error) {
+		if stored.Found {
+			if view.Copysets, err = registry.CopysetsOf(stored.Data); err != nil {
+				return nil, err
+			}
+		}
+		if next = placement.Regroup(view); next.Equal(view.Copysets) {
+			return nil, nil
+		}
+		return registry.CopysetsEntry(next).Value, nil
+	})
+	return next, err
+}
+
+// usesCopysets leaves an upgraded cluster as it is until an operator asks.
+func (c *Controller) usesCopysets(ctx context.Context, system catalog.Catalog) (bool, error) {
+	if c.settings.Copysets != placement.AsFormed {
+		return c.settings.Copysets == placement.UseCopysets, nil
+	}
+	cluster, err := system.Get(ctx, registry.ClusterKey())
+	if err != nil {
+		return false, err
+	}
+	plan, err := registry.PlanOf(cluster.Data)
+	return plan.GetCopysets(), err
+}

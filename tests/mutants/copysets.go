@@ -1,0 +1,35 @@
+package mutants
+
+// copysets has the bugs of placing shards on sets of nodes, and of reading ranges from those (ADR 0105).
+var copysets = []Mutant{
+	{
+		Name:  "copyset-ignores-zones",
+		Bug:   "A copyset has two nodes of one zone although another zone is available.",
+		Edits: []Edit{{File: "node/placement/copysets.go", Old: "+2 <= most &&", New: "+9 <= most &&"}},
+		Suite: []string{"copyset-plans"},
+	},
+	{
+		Name:  "copyset-dissolved-by-restart",
+		Bug:   "An unreachable node loses its copyset at once.",
+		Edits: []Edit{{File: "node/placement/copysets.go", Old: "if n.Condition == Leaving {", New: "if n.Condition != Open {"}},
+		Suite: []string{"copyset-plans"},
+	},
+	{
+		Name:  "copysets-after-upgrade",
+		Bug:   "An upgrade moves the data of an existing cluster.",
+		Edits: []Edit{{File: "node/controller/copysets.go", Old: "return plan.GetCopysets(), err", New: "return plan != nil, err"}},
+		Suite: []string{"copysets"},
+	},
+	{
+		Name:  "covers-share-a-node",
+		Bug:   "All scans of a client go to the same nodes.",
+		Edits: []Edit{{File: "client/scan_cover.go", Old: "costs[sh.node] *= 2", New: "costs[sh.node] *= 1"}},
+		Suite: []string{"covers"},
+	},
+	{
+		Name:  "check-asks-every-leader",
+		Bug:   "The check of a range involves every node.",
+		Edits: []Edit{{File: "node/rangecheck/route.go", Old: "if spansShards {", New: "if spansShards && false {"}},
+		Suite: []string{"covers"},
+	},
+}
