@@ -19,10 +19,15 @@ const imageUser = 65532
 // image makes a container image of the programs and root certificates, for docker load, podman load
 // or skopeo copy.
 func (r *release) image(p platform, files []file) (string, error) {
+	pause, err := r.pause(p)
+	if err != nil {
+		return "", err
+	}
 	inside := []file{
 		{name: "tmp/", mode: 0o1777}, {name: "data/", mode: 0o700, owner: imageUser},
 		{name: "etc/", mode: 0o755}, {name: "etc/ssl/", mode: 0o755}, {name: "etc/ssl/certs/", mode: 0o755},
 		{name: rootsFile, mode: 0o644, data: rootCertificates()},
+		{name: "bin/pause", mode: 0o755, data: pause},
 	}
 	for _, f := range files {
 		switch f.name {

@@ -95,6 +95,7 @@ func (r *release) build(p platform) ([]file, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.pinImage(extras)
 	third, err := r.thirdParty(p)
 	if err != nil {
 		return nil, fmt.Errorf("licences: %w", err)

@@ -15,7 +15,10 @@ type platform struct {
 }
 
 func parsePlatform(pair string) (platform, error) {
-	p := platform{programs: []string{"kvnode", "kvctl"}, extras: []string{"LICENSE", "deploy/kvnode.yaml", "deploy/alerts.yaml", "deploy/grafana.json"}}
+	p := platform{
+		programs: []string{"kvnode", "kvctl"},
+		extras:   []string{"LICENSE", "deploy/kvnode.yaml", "deploy/alerts.yaml", "deploy/grafana.json", "deploy/compose.yaml"},
+	}
 	switch p.os, p.arch, _ = strings.Cut(pair, "/"); {
 	case p.arch == "":
 		return platform{}, fmt.Errorf("platform %q is not of the form OS/ARCH", pair)
@@ -34,8 +37,13 @@ func (p platform) goCommand(root string, args ...string) *exec.Cmd {
 	for _, program := range p.programs {
 		args = append(args, "./cmd/"+strings.TrimSuffix(program, ".exe"))
 	}
+	return p.goIn(root, args...)
+}
+
+// goIn is a go command that runs in dir and compiles for the platform.
+func (p platform) goIn(dir string, args ...string) *exec.Cmd {
 	cmd := exec.Command("go", args...)
-	cmd.Dir, cmd.Stderr = root, os.Stderr
+	cmd.Dir, cmd.Stderr = dir, os.Stderr
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch)
 	return cmd
 }
