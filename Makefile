@@ -442,8 +442,8 @@ dist: ## make what people install, in dist/: archives, Debian packages, containe
 	cd deploy/dist && $(GO) run . -out $(CURDIR)/dist -platforms '$(PLATFORMS)' -version $(VERSION) -date $(DATE) -ldflags '$(LDFLAGS)'
 
 .PHONY: dist-check
-dist-check: linux-only ## make a release and try it: unit, package, image, Kubernetes manifests (needs dpkg-deb and systemd-analyze)
-	cd deploy/dist && $(GO) test -count=1 -v .
+dist-check: linux-only ## make a release and try it: unit, package, image, Compose file, arm64, Kubernetes manifests; needs root and the programs in docs/operate/install.md (ONLY=pattern)
+	cd deploy/dist && $(GO) test -count=1 -v -timeout 30m -run '$(ONLY)' .
 
 .PHONY: manifest
 manifest: ## generate deploy/kubernetes.yaml from the Helm chart (needs helm)

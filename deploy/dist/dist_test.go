@@ -80,6 +80,14 @@ func unpacked(t *testing.T) string {
 	return dir
 }
 
+// unpackedArchive is a directory with the files of a platform's archive.
+func unpackedArchive(t *testing.T, r release, p platform) string {
+	t.Helper()
+	dir := t.TempDir()
+	run(t, nil, "tar", "-xzf", filepath.Join(r.out, r.name(p)+".tar.gz"), "-C", dir)
+	return filepath.Join(dir, r.name(p))
+}
+
 func TestTheSameSourceGivesTheSameBytes(t *testing.T) {
 	again := made
 	again.out = t.TempDir()
@@ -114,10 +122,9 @@ func TestTheDebianPackageIsWhole(t *testing.T) {
 }
 
 func TestTheArchiveIsWhole(t *testing.T) {
-	dir, name := t.TempDir(), made.name(host)
-	run(t, nil, "tar", "-xzf", filepath.Join(made.out, name+".tar.gz"), "-C", dir)
+	dir := unpackedArchive(t, made, host)
 	for _, program := range []string{"kvnode", "kvctl"} {
-		if out := run(t, nil, filepath.Join(dir, name, program), "--version"); !strings.Contains(out, version) {
+		if out := run(t, nil, filepath.Join(dir, program), "--version"); !strings.Contains(out, version) {
 			t.Errorf("%s says %q, not %s", program, out, version)
 		}
 	}
