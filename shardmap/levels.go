@@ -103,6 +103,8 @@ const (
 	KeptSnapshotLevel = 7
 	// CopysetLevel is needed to place shards on copysets.
 	CopysetLevel = 7
+	// TableSplitLevel is needed to split shards whose replicated tables fill.
+	TableSplitLevel = 7
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 7
 )

@@ -85,4 +85,5 @@ var (
 	KeptSnapshots = row(shardmap.KeptSnapshotLevel, "kept snapshots and transactions with more than 64 scans", "develop/ranges.md")
 	Copysets      = row(shardmap.CopysetLevel, "copysets", "operate/nodes.md")
 	DataVersions  = row(shardmap.DataVersionLevel, "delete jobs that count or delete changed keys", "operate/delete.md")
+	TableSplits   = row(shardmap.TableSplitLevel, "splitting shards whose tables fill", "operate/nodes.md")
 )

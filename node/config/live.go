@@ -53,6 +53,13 @@ func (c *Config) MaxVerifyRate() int64 {
 	return raised
 }
 
+// HasDefaultSplitLoad reports whether nobody has set SplitLoad, not even to its default value.
+func (c *Config) HasDefaultSplitLoad() bool {
+	const byDefault = 10000
+	_, set := c.LiveSources["split-load"]
+	return !set && c.SplitLoad == byDefault
+}
+
 // Shared returns the settings that should be equal on all nodes, by flag name. If they differ,
 // the behavior of the cluster depends on which node leads.
 func (c *Config) Shared() map[string]string {

@@ -98,3 +98,14 @@ func TestEveryDurationSettingTakesDays(t *testing.T) {
 		t.Errorf("found only %d durations", found)
 	}
 }
+
+func TestSplitLoadIsExplicitEvenAtItsDefaultValue(t *testing.T) {
+	own, _, err := Explain(nil, Sources{Hostname: "n1", Env: func(string) (string, bool) { return "", false }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	set, err := own.Override(map[string]string{"split-load": fmt.Sprint(own.SplitLoad)})
+	if err != nil || !own.HasDefaultSplitLoad() || set.HasDefaultSplitLoad() {
+		t.Errorf("it is the default before it is set: %t, and after: %t (%v)", own.HasDefaultSplitLoad(), set.HasDefaultSplitLoad(), err)
+	}
+}

@@ -214,12 +214,13 @@ var settings = []setting{
 		set: setPreviousValues, live: previousValuesText, shared: true},
 	{name: "split-bytes", value: "SIZE", def: "64GiB",
 		help: "Split a shard that holds more data than this. It bounds how long one replica takes to copy. 0 disables splitting by " +
-			"size, splitting for new nodes, and merging.",
+			"size, splitting for new nodes or full tables, and merging.",
 		set:  size(func(c *Config) *int64 { return &c.SplitBytes }),
 		live: func(c *Config) any { return c.SplitBytes }, shared: true},
 	{name: "split-load", value: "N", def: "10000",
 		help: "Split a shard whose sustained load exceeds both this many keys per second and 1.25 times one node's share of the " +
-			"cluster's load. 0 disables splitting by load.",
+			"cluster's load. Unless this is set, reads of a cluster's only shard count only while its leader uses over 70% of its " +
+			"CPU. 0 disables splitting by load.",
 		set:  number(func(c *Config) *int { return &c.SplitLoad }),
 		live: func(c *Config) any { return c.SplitLoad }, shared: true},
 	{name: "snapshot-rate", value: "SIZE", def: "64MiB",

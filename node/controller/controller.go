@@ -36,9 +36,11 @@ type Settings struct {
 	// AvoidSlowNodes enables the marking of slow nodes.
 	AvoidSlowNodes bool
 	// SplitBytes and SplitLoad, in keys per second, are the limits above which a shard is split. Zero
-	// disables a limit, and a zero SplitBytes also the splits for new nodes and all merges.
+	// disables a limit, and a zero SplitBytes also the splits for new nodes and for tables, and all merges.
 	SplitBytes int64
 	SplitLoad  int
+	// DefaultSplitLoad is set if no operator chose SplitLoad. See loads.dueForLoad.
+	DefaultSplitLoad bool
 }
 
 // Controller is the control plane on one node. Its methods are safe for concurrent use.

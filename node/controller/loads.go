@@ -24,6 +24,8 @@ const (
 	// Below it, moving leaders balances the load, and more shards would only batch fewer writes into
 	// each Raft entry.
 	unfair = 1.25
+	// busyCPU is the share of its CPU above which a leader has no room for more reads.
+	busyCPU = 0.7
 )
 
 // loads tracks the size of each shard, and its load from samples taken sizeInterval apart. It weighs
@@ -34,6 +36,7 @@ type loads struct {
 	sized  map[shardmap.ShardID]uint64 // the arc epoch that bytes was measured for
 	seen   map[shardmap.ShardID]totals // at the last sample
 	recent map[shardmap.ShardID]recentWork
+	tables tables
 	// partial is set if the recent load of some shard is unknown. No shard counts as busy then,
 	// because its share would seem too large. None counts as calm either, because each merge would
 	// leave the next sample incomplete as well.
@@ -83,11 +86,14 @@ func (b *bySlot) share(arc shardmap.Arc, little float64) float64 {
 type recentWork struct {
 	arcEpoch uint64
 	rates    []float64 // at most lasting values, the newest last
+	// pressing is like rates, but without the reads that the leader of the only shard had room for.
+	pressing []float64
 }
 
 // totals counts the entries that every replica of a shard has applied and the keys that it has served.
 type totals struct {
 	entries, keys float64
+	reads         float64 // among the keys; older nodes report none
 	// A replica that leaves or does not respond takes its count with it.
 	memberEpoch uint64
 	replicas    int
@@ -127,6 +133,11 @@ func (l *loads) look(now time.Time, status *adminv1.ClusterStatusResponse) {
 		lately := recentWork{arcEpoch: rec.GetArcEpoch()}
 		if r, known := recent[shard]; known && r.arcEpoch == lately.arcEpoch && entryRate >= 0 && keyRate >= 0 { // no replica was restarted
 			lately.rates = append(r.rates[max(0, len(r.rates)+1-lasting):], keyRate)
+			pressing := keyRate
+			if arc.Len() == shardmap.Slots && hasSpareCPU(status, s.GetLeaderNode()) {
+				pressing -= max(0, is.reads-was.reads) / passed
+			}
+			lately.pressing = append(r.pressing[max(0, len(r.pressing)+1-lasting):], pressing)
 		}
 		l.seen[shard], l.recent[shard] = is, lately
 		l.partial = l.partial || len(lately.rates) == 0
@@ -151,8 +162,23 @@ func totalsOf(s *adminv1.ShardSummary) totals {
 	t := totals{entries: float64(s.GetApplied()), memberEpoch: s.GetRecord().GetMemberEpoch(), replicas: len(s.GetReplicas())}
 	for _, r := range s.GetReplicas() {
 		t.keys += float64(r.GetServed())
+		if r.Written != nil {
+			t.reads += float64(r.GetServed()) - float64(r.GetWritten())
+		}
 	}
 	return t
+}
+
+// hasSpareCPU reports whether a node is known to use less than busyCPU of what it may.
+func hasSpareCPU(status *adminv1.ClusterStatusResponse, node string) bool {
+	return slices.ContainsFunc(status.GetNodes(), func(n *adminv1.NodeSummary) bool {
+		usage := n.GetUsage()
+		cores := float64(usage.GetCpuLimit())
+		if quota := usage.GetCpuQuota(); quota > 0 {
+			cores = min(cores, quota)
+		}
+		return n.GetNode().GetId() == node && usage.GetCpuCores() < busyCPU*cores
+	})
 }
 
 func (l *loads) average(arc shardmap.Arc, entries, keys float64) {
@@ -202,6 +228,18 @@ func (l *loads) tooBusy(limit, nodes int) map[shardmap.ShardID]float64 {
 		}
 		if rate := slices.Min(r.rates); rate > max(float64(limit), unfair*all/float64(nodes)) {
 			busy[shard] = rate
+		}
+	}
+	return busy
+}
+
+// dueForLoad returns the shards to split for their load, with their rates. The first split makes most
+// transactions cross shards, so by default reads do not cause it while the leader has room (ADR 0106).
+func (l *loads) dueForLoad(cfg Settings, nodes int) map[shardmap.ShardID]float64 {
+	busy := l.tooBusy(cfg.SplitLoad, nodes)
+	for shard := range busy {
+		if cfg.DefaultSplitLoad && slices.Min(l.recent[shard].pressing) <= float64(cfg.SplitLoad) {
+			delete(busy, shard)
 		}
 	}
 	return busy

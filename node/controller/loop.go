@@ -79,7 +79,7 @@ func (c *Controller) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(controlInterval - passPause):
+		case <-time.After(c.timers.passInterval(time.Now()) - passPause):
 		case <-mapChanged:
 		case <-changed:
 		case <-c.ended:

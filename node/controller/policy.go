@@ -77,9 +77,19 @@ func newPolicy(cfg Settings, l *loads, intent catalog.ShardIntent, m *shardmap.M
 	}
 	// An older controller would undo what this one does for the number of nodes.
 	current := feature.ShardCount.EnabledAt(p.level)
-	p.follows = current && cfg.Balance && cfg.SplitBytes > 0 && p.open > intent.HeldUpTo
+	p.follows = current && cfg.Balance && cfg.SplitBytes > 0 && p.open > p.heldUpTo()
 	p.few = !current || intent.Few && !p.follows
 	return p
+}
+
+// heldUpTo returns the number of nodes up to which no shard is split for their sake. A cluster that is
+// meant to have one shard may have one more, because a node joins before the one it replaces leaves.
+func (p *policy) heldUpTo() int {
+	single := len(p.shards) == 1 || p.intent.Few && p.intent.Formed == 1
+	if single && p.intent.HeldUpTo > 0 {
+		return p.intent.HeldUpTo + 1
+	}
+	return p.intent.HeldUpTo
 }
 
 // changeable reports whether a shard can be split or merged now.
@@ -115,7 +125,7 @@ func (p *policy) halve(shards []placement.Sized, why string) (splits []change) {
 
 // splitsForLimits returns the splits of shards that are too large or too busy, the largest first.
 func (p *policy) splitsForLimits(points splitPoints) (splits []change) {
-	busy := p.loads.tooBusy(p.cfg.SplitLoad, p.members)
+	busy := p.loads.dueForLoad(p.cfg, p.members)
 	for _, s := range p.shards {
 		switch point := points[s.Shard]; {
 		case tooLarge(s.Record, point, uint64(p.cfg.SplitBytes)):
@@ -167,7 +177,8 @@ func (p *policy) mergeBack(apart map[shardmap.ShardID]time.Time) []change {
 // nextMerge returns at most one merge, and none of a shard in apart with its right neighbor.
 func (p *policy) nextMerge(apart map[shardmap.ShardID]time.Time, fits func(left, right placement.Sized) bool, why string) []change {
 	left, right, found := placement.NextMerge(p.shards, func(left, right placement.Sized) bool {
-		return apart[left.Shard].IsZero() && p.mergeable(left.Record) && p.mergeable(right.Record) && fits(left, right)
+		return apart[left.Shard].IsZero() && p.mergeable(left.Record) && p.mergeable(right.Record) &&
+			p.loads.tables.fitTogether(left.Shard, right.Shard) && fits(left, right)
 	})
 	if !found {
 		return nil

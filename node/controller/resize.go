@@ -28,6 +28,10 @@ const (
 	// apartFor is how long a shard is excluded from automatic merges after a merge with its neighbor
 	// was refused.
 	apartFor = time.Hour
+	// fillingInterval replaces controlInterval for fillingFor after a split for a table. The halves may
+	// be full within a second, and a client that waited for two regular passes would time out.
+	fillingInterval = time.Second
+	fillingFor      = 30 * time.Second
 )
 
 // resizeTimers belongs to the passes of the control loop.
@@ -36,6 +40,15 @@ type resizeTimers struct {
 	restEpoch uint64    // of the map at that time
 	excess    time.Time // since when the cluster has had too many shards, or zero
 	merged    time.Time // when the last merge was started
+	filling   time.Time // when a split for a table was last due
+}
+
+// passInterval returns the longest time until the next pass.
+func (t *resizeTimers) passInterval(now time.Time) time.Duration {
+	if now.Sub(t.filling) < fillingFor {
+		return fillingInterval
+	}
+	return controlInterval
 }
 
 // since returns for how long a condition has held, and keeps the time at which it began in began.
@@ -68,7 +81,11 @@ func (c *Controller) resize(ctx context.Context, system catalog.Catalog, m *shar
 	if slices.ContainsFunc(due, func(ch change) bool { return p.whole[ch.left.Shard] && !c.postponed(ch.left.Shard) }) {
 		plan.Start = slices.DeleteFunc(slices.Clone(plan.Start), func(s placement.Step) bool { return s.Reason >= placement.Spread })
 	}
-	due = append(due, p.splitsForLimits(points)...)
+	forTables := p.splitsForTables(c.askLeaders(ctx, p.filling(status)))
+	if len(forTables) > 0 {
+		c.timers.filling = time.Now()
+	}
+	due = slices.Concat(due, forTables, p.splitsForLimits(points))
 	if led, rests := c.atRest(m, status, view, *plan); rests && len(due) == 0 {
 		due = p.splitsForBalance(led)
 	}

@@ -92,6 +92,8 @@ func (o *observed) controller(t *testing.T) (*Controller, *shardmap.Map) {
 	return c, m
 }
 
+func formedWithOne(o *observed) { o.intent = catalog.ShardIntent{Formed: 1, HeldUpTo: 3, Few: true} }
+
 func TestPM9_SettingsAndOperatorsBoundThePolicy(t *testing.T) {
 	for name, tc := range map[string]struct {
 		nodes, shards int
@@ -109,6 +111,11 @@ func TestPM9_SettingsAndOperatorsBoundThePolicy(t *testing.T) {
 		"replaced, drained": {4, 6, 0, func(o *observed) { o.view.Nodes[3].Condition = placement.Leaving }, ""},
 		"replaced, dead":    {4, 6, 0, func(o *observed) { o.view.Nodes[3].Condition = placement.Closed }, ""},
 		"a replica is down": {5, 6, 0, func(o *observed) { o.status.Shards[2].Replicas = o.status.Shards[2].Replicas[1:] }, "split split split"},
+
+		"one, and a spare node":     {4, 1, 0, formedWithOne, ""},
+		"one, and two more nodes":   {5, 1, 0, formedWithOne, "split"},
+		"back to one, spare node":   {4, 2, 0, formedWithOne, "merge"},
+		"merged to one, spare node": {4, 1, 0, func(o *observed) { o.intent.HeldUpTo = 3 }, ""},
 
 		"four per node":            {3, 12, 0, nil, ""},
 		"more":                     {3, 13, 0, nil, "merge"},

@@ -17,11 +17,12 @@ const askAtOnce = 16
 // splitPoints holds the leaders' answers about the shards that may be too large or too busy.
 type splitPoints map[shardmap.ShardID]*peerv1.PrepareSplitResponse
 
-// measure takes the sizes of the shards from the status. Once per sizeInterval it also samples their
-// load, and only then is the result not nil.
+// measure takes the sizes of the shards and their tables from the status. Once per sizeInterval it also
+// samples their load, and only then is the result not nil.
 func (c *Controller) measure(ctx context.Context, m *shardmap.Map, status *adminv1.ClusterStatusResponse) splitPoints {
 	earlier := c.loads
 	c.loads.forgetSizes()
+	c.loads.tables = c.loads.tables.updated(time.Now(), m, status)
 	var unreported, large []*adminv1.ShardSummary
 	for _, s := range status.GetShards() {
 		rec, exists := m.Shard(shardmap.ShardID(s.GetRecord().GetShard()))
@@ -43,7 +44,7 @@ func (c *Controller) measure(ctx context.Context, m *shardmap.Map, status *admin
 		return nil
 	}
 	c.loads.look(time.Now(), status)
-	ask, busy := append(unreported, large...), c.loads.tooBusy(c.settings.SplitLoad, len(m.Nodes()))
+	ask, busy := append(unreported, large...), c.loads.dueForLoad(c.settings, len(m.Nodes()))
 	for _, s := range status.GetShards() {
 		if busy[shardmap.ShardID(s.GetRecord().GetShard())] > 0 {
 			ask = append(ask, s)
@@ -68,6 +69,16 @@ func reportedSize(s *adminv1.ShardSummary, rec shardmap.Record) (bytes uint64, k
 		}
 	}
 	return bytes, known
+}
+
+// leaderReplica returns the status of a shard's leader, or nil if none serves.
+func leaderReplica(s *adminv1.ShardSummary) *adminv1.ReplicaStatus {
+	for _, r := range s.GetReplicas() {
+		if s.GetReady() && r.GetNodeId() == s.GetLeaderNode() {
+			return r
+		}
+	}
+	return nil
 }
 
 // askLeaders leaves out the shards whose leader does not respond. The next sample asks again.

@@ -42,6 +42,9 @@ type Options struct {
 	Production bool
 	// OpenFiles is each node's limit of open files, which bounds its connections; 0 is none.
 	OpenFiles uint64
+	// CPUQuota is the cores that each node may use, and Usage what it has used; by default it is unknown.
+	CPUQuota float64
+	Usage    func() (cpu time.Duration, memory uint64)
 	// Latency is how long bytes take in each direction of a connection.
 	Latency time.Duration
 	// Certs is a directory made by testcert.Dir for the hosts n1.test, n2.test and so on. With it the

@@ -141,8 +141,8 @@ func (s *Server) deps(l *life) node.Deps {
 		logger = logger.With("node", s.Name)
 	}
 	return node.Deps{
-		OpenFiles: s.cluster.options.OpenFiles,
-		FS:        s.openDisk(), Clock: s.clock, Random: s.random, Logger: logger, Intercept: intercept, Version: "test", Failpoints: points,
+		OpenFiles: s.cluster.options.OpenFiles, CPUQuota: c.options.CPUQuota, Usage: c.options.Usage,
+		FS: s.openDisk(), Clock: s.clock, Random: s.random, Logger: logger, Intercept: intercept, Version: "test", Failpoints: points,
 		LogLevel:    c.options.LogLevel,
 		NewestLevel: level, Audit: audit, Backups: c.options.Backups(s.Index),
 		Listen:      func(address string) (net.Listener, error) { return c.Network.listen(s.Index, address), nil },

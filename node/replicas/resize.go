@@ -59,7 +59,10 @@ func (s *Service) PrepareSplit(ctx context.Context, req *peerv1.PrepareSplitRequ
 	if err != nil {
 		return nil, err
 	}
-	return &peerv1.PrepareSplitResponse{Record: wire.RecordToProto(rec), Bytes: bytes, Middle: uint32(middle), Before: before, LoadMiddle: uint32(g.LoadMiddle())}, nil
+	return &peerv1.PrepareSplitResponse{
+		Record: wire.RecordToProto(rec), Bytes: bytes, Middle: uint32(middle), Before: before,
+		LoadMiddle: uint32(g.LoadMiddle()), WriteMiddle: uint32(g.WriteMiddle()), EphemeralMiddle: uint32(g.EphemeralMiddle()),
+	}, nil
 }
 
 // MergeShard implements peerv1.PeerServer.

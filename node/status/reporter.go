@@ -53,6 +53,7 @@ type Sources struct {
 	StartedAt    time.Duration // by Clock.Mono
 	Restarted    bool          // the node was a member of a cluster when it started
 	Memory       uint64        // what the process may use, or 0
+	CPUQuota     float64       // in cores, or 0
 
 	Dir           *identity.Dir
 	Settings      *settings.Live
@@ -217,6 +218,7 @@ func (rep *Reporter) replicaStatus(st group.Status, rec shardmap.Record, held lo
 		RequestRecords: uint64(st.Requests.Records), RequestClients: uint64(st.Requests.Clients), Problem: st.Problem,
 		ArcEpoch: rec.ArcEpoch, MemberEpoch: rec.MemberEpoch, Served: st.Served, Locks: lockStatus(held),
 		CaughtUp: proto.Bool(st.CaughtUp), ReceivingSnapshot: st.Receiving,
+		Written: proto.Uint64(st.Written), EphemeralPercent: uint32(st.EphemeralPercent), RequestsPercent: uint32(st.RequestsPercent),
 	}
 	if st.LogBytes >= 0 {
 		r.LogBytes = proto.Uint64(uint64(st.LogBytes))

@@ -43,6 +43,7 @@ type Group struct {
 	admission *admission.Replica
 	health    *diskhealth.Replica
 	served    load.Sampler
+	written   load.Sampler // the writes among served
 
 	machine     *state.Machine // the apply loop's alone
 	batches     *applybatch.Collector
@@ -114,6 +115,18 @@ func (g *Group) Applying() bool { return g.applying.Load() }
 // LoadMiddle is the slot from which on about half of the keys lie that were served here lately. It
 // is 0 where a split would not share the work: nearly all are of one slot, or there were too few.
 func (g *Group) LoadMiddle() shardmap.Slot { return g.served.Middle(g.Record().Arc) }
+
+// WriteMiddle is like LoadMiddle, but counts only writes. It is 0 if they have become too rare to
+// fill the request table.
+func (g *Group) WriteMiddle() shardmap.Slot {
+	if g.applied.Current().RequestFill.Overdue(g.role.ShardNow()) {
+		return 0
+	}
+	return g.written.Middle(g.Record().Arc)
+}
+
+// EphemeralMiddle is like LoadMiddle, but counts the shard's ephemeral keys.
+func (g *Group) EphemeralMiddle() shardmap.Slot { return g.ephemeral.Middle() }
 
 // SampledSlots returns the slots of a sample of the keys that were served here most recently.
 func (g *Group) SampledSlots() []shardmap.Slot { return g.served.Sampled(g.Record().Arc) }

@@ -114,7 +114,7 @@ func assemble(env *Env, o *Options, machine *state.Machine) (*Group, *raftLog) {
 		Applied: g.applied, Role: g.role, Account: &g.admission.Reads, Batches: g.batches, Cleanup: g.cleanup, Served: &g.served,
 	})
 	g.writes = writes.New(env.Writes, writes.Parts{
-		Applied: g.applied, Role: g.role, Reads: g.reads, Log: g.log, Admission: g.admission, Served: &g.served,
+		Applied: g.applied, Role: g.role, Reads: g.reads, Log: g.log, Admission: g.admission, Served: &g.served, Written: &g.written,
 	})
 	log.batches, log.proposals, log.synced = g.batches, g.writes.Proposals(), g.writes.Proposals().NoteSynced
 	return g, log

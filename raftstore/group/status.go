@@ -55,6 +55,10 @@ type Status struct {
 	Problem string
 	// Served is the keys written here as the leader, and those read, since the replica started.
 	Served uint64
+	// Written is the part of Served that was written.
+	Written uint64
+	// EphemeralPercent and RequestsPercent are how full these two tables are.
+	EphemeralPercent, RequestsPercent int
 }
 
 // Status describes the local replica now.
@@ -78,7 +82,8 @@ func (g *Group) Status() Status {
 	st.Indexed = g.engine.Index().Covers(g.Record().Arc)
 	st.Restarts, st.LastRestart = g.restarts, g.lastRestart
 	st.Problem = g.problem()
-	st.Served = g.served.Count()
+	st.Served, st.Written = g.served.Count(), g.written.Count()
+	st.EphemeralPercent, st.RequestsPercent = g.ephemeral.Percent(), v.RequestFill.Percent
 	return st
 }
 

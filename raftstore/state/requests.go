@@ -153,15 +153,20 @@ func (t *table) full(r *RequestID, own *client, detailed bool) bool {
 		own == nil && isFull(t.clients.count, share.clients, l.clients):
 		return true
 	case r.Client.ForIdempotency():
-		var records, detail int
-		for c := range t.clients.withID(r.Client) {
-			records, detail = records+c.answers.count, detail+c.answers.detail
-		}
+		records, detail := t.heldBy(r.Client)
 		return isFull(records, held.count, l.recordsPerClient) || detailed && isFull(detail, held.detail, l.detailPerClient)
 	case own == nil:
 		return false
 	}
 	return held.count >= l.recordsPerClient || detailed && held.detail >= l.detailPerClient
+}
+
+// heldBy returns the open answers of all owners of a client ID, and the bytes of their details.
+func (t *table) heldBy(id ClientID) (records, detail int) {
+	for c := range t.clients.withID(id) {
+		records, detail = records+c.answers.count, detail+c.answers.detail
+	}
+	return records, detail
 }
 
 // count adds an answer to the sizes of the table and of its owner's share, or with -1 subtracts it.

@@ -3177,9 +3177,14 @@ type ReplicaStatus struct {
 	DataBytes *uint64 `protobuf:"varint,27,opt,name=data_bytes,json=dataBytes,proto3,oneof" json:"data_bytes,omitempty"`
 	// How far back the node has all changes of the shard, at most history-keep. Unset for the system
 	// shard, and if the history is turned off.
-	HistoryUs     *uint64 `protobuf:"varint,28,opt,name=history_us,json=historyUs,proto3,oneof" json:"history_us,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HistoryUs *uint64 `protobuf:"varint,28,opt,name=history_us,json=historyUs,proto3,oneof" json:"history_us,omitempty"`
+	// The part of served that was written. Unset by older nodes.
+	Written *uint64 `protobuf:"varint,29,opt,name=written,proto3,oneof" json:"written,omitempty"`
+	// How full the table of ephemeral keys and the request table are, in percent of the nearest limit.
+	EphemeralPercent uint32 `protobuf:"varint,30,opt,name=ephemeral_percent,json=ephemeralPercent,proto3" json:"ephemeral_percent,omitempty"`
+	RequestsPercent  uint32 `protobuf:"varint,31,opt,name=requests_percent,json=requestsPercent,proto3" json:"requests_percent,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ReplicaStatus) Reset() {
@@ -3404,6 +3409,27 @@ func (x *ReplicaStatus) GetDataBytes() uint64 {
 func (x *ReplicaStatus) GetHistoryUs() uint64 {
 	if x != nil && x.HistoryUs != nil {
 		return *x.HistoryUs
+	}
+	return 0
+}
+
+func (x *ReplicaStatus) GetWritten() uint64 {
+	if x != nil && x.Written != nil {
+		return *x.Written
+	}
+	return 0
+}
+
+func (x *ReplicaStatus) GetEphemeralPercent() uint32 {
+	if x != nil {
+		return x.EphemeralPercent
+	}
+	return 0
+}
+
+func (x *ReplicaStatus) GetRequestsPercent() uint32 {
+	if x != nil {
+		return x.RequestsPercent
 	}
 	return 0
 }
@@ -4173,7 +4199,9 @@ type NodeUsage struct {
 	// Client connections on the gRPC, HTTP and Redis ports.
 	Connections uint32 `protobuf:"varint,5,opt,name=connections,proto3" json:"connections,omitempty"`
 	// Watches of the node's replicas. Each counts once per shard.
-	Watches       uint32 `protobuf:"varint,6,opt,name=watches,proto3" json:"watches,omitempty"`
+	Watches uint32 `protobuf:"varint,6,opt,name=watches,proto3" json:"watches,omitempty"`
+	// The cores that the container's quota allows, which may be less than cpu_limit; 0 without a quota.
+	CpuQuota      float64 `protobuf:"fixed64,7,opt,name=cpu_quota,json=cpuQuota,proto3" json:"cpu_quota,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4246,6 +4274,13 @@ func (x *NodeUsage) GetConnections() uint32 {
 func (x *NodeUsage) GetWatches() uint32 {
 	if x != nil {
 		return x.Watches
+	}
+	return 0
+}
+
+func (x *NodeUsage) GetCpuQuota() float64 {
+	if x != nil {
+		return x.CpuQuota
 	}
 	return 0
 }
@@ -6225,7 +6260,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\breplicas\x18\a \x03(\v2\x17.admin.v1.ReplicaStatusR\breplicas\x126\n" +
 	"\n" +
 	"divergence\x18\b \x01(\v2\x16.admin.v1.VerificationR\n" +
-	"divergence\"\xb2\a\n" +
+	"divergence\"\xb5\b\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x17\n" +
@@ -6261,13 +6296,18 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"data_bytes\x18\x1b \x01(\x04H\x02R\tdataBytes\x88\x01\x01\x12\"\n" +
 	"\n" +
-	"history_us\x18\x1c \x01(\x04H\x03R\thistoryUs\x88\x01\x01B\f\n" +
+	"history_us\x18\x1c \x01(\x04H\x03R\thistoryUs\x88\x01\x01\x12\x1d\n" +
+	"\awritten\x18\x1d \x01(\x04H\x04R\awritten\x88\x01\x01\x12+\n" +
+	"\x11ephemeral_percent\x18\x1e \x01(\rR\x10ephemeralPercent\x12)\n" +
+	"\x10requests_percent\x18\x1f \x01(\rR\x0frequestsPercentB\f\n" +
 	"\n" +
 	"_log_bytesB\f\n" +
 	"\n" +
 	"_caught_upB\r\n" +
 	"\v_data_bytesB\r\n" +
-	"\v_history_us\"\x88\x01\n" +
+	"\v_history_usB\n" +
+	"\n" +
+	"\b_written\"\x88\x01\n" +
 	"\n" +
 	"LockStatus\x12\x1f\n" +
 	"\vlocked_keys\x18\x01 \x01(\x04R\n" +
@@ -6344,14 +6384,15 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"limited_by\x18\x04 \x01(\tR\tlimitedBy\x12\x18\n" +
 	"\aproblem\x18\x05 \x01(\tR\aproblem\x12\x1a\n" +
-	"\bfetching\x18\x06 \x01(\rR\bfetching\"\xd2\x01\n" +
+	"\bfetching\x18\x06 \x01(\rR\bfetching\"\xef\x01\n" +
 	"\tNodeUsage\x12\x1b\n" +
 	"\tcpu_cores\x18\x01 \x01(\x01R\bcpuCores\x12\x1b\n" +
 	"\tcpu_limit\x18\x02 \x01(\rR\bcpuLimit\x12!\n" +
 	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\x12,\n" +
 	"\x12memory_limit_bytes\x18\x04 \x01(\x04R\x10memoryLimitBytes\x12 \n" +
 	"\vconnections\x18\x05 \x01(\rR\vconnections\x12\x18\n" +
-	"\awatches\x18\x06 \x01(\rR\awatches\"x\n" +
+	"\awatches\x18\x06 \x01(\rR\awatches\x12\x1b\n" +
+	"\tcpu_quota\x18\a \x01(\x01R\bcpuQuota\"x\n" +
 	"\n" +
 	"FlowStatus\x12\x1b\n" +
 	"\tslowed_by\x18\x01 \x03(\tR\bslowedBy\x12\x16\n" +

@@ -1782,9 +1782,12 @@ type PrepareSplitResponse struct {
 	Before uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
 	// The slot from which on about half of the keys lie that were served here lately; 0 if a split
 	// would not share them.
-	LoadMiddle    uint32 `protobuf:"varint,5,opt,name=load_middle,json=loadMiddle,proto3" json:"load_middle,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LoadMiddle uint32 `protobuf:"varint,5,opt,name=load_middle,json=loadMiddle,proto3" json:"load_middle,omitempty"`
+	// The same for the keys that were written here lately, and for the ephemeral keys.
+	WriteMiddle     uint32 `protobuf:"varint,6,opt,name=write_middle,json=writeMiddle,proto3" json:"write_middle,omitempty"`
+	EphemeralMiddle uint32 `protobuf:"varint,7,opt,name=ephemeral_middle,json=ephemeralMiddle,proto3" json:"ephemeral_middle,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PrepareSplitResponse) Reset() {
@@ -1848,6 +1851,20 @@ func (x *PrepareSplitResponse) GetBefore() uint64 {
 func (x *PrepareSplitResponse) GetLoadMiddle() uint32 {
 	if x != nil {
 		return x.LoadMiddle
+	}
+	return 0
+}
+
+func (x *PrepareSplitResponse) GetWriteMiddle() uint32 {
+	if x != nil {
+		return x.WriteMiddle
+	}
+	return 0
+}
+
+func (x *PrepareSplitResponse) GetEphemeralMiddle() uint32 {
+	if x != nil {
+		return x.EphemeralMiddle
 	}
 	return 0
 }
@@ -6344,14 +6361,16 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
-	"\x05flush\x18\x03 \x01(\bR\x05flush\"\xa9\x01\n" +
+	"\x05flush\x18\x03 \x01(\bR\x05flush\"\xf7\x01\n" +
 	"\x14PrepareSplitResponse\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x16\n" +
 	"\x06middle\x18\x03 \x01(\rR\x06middle\x12\x16\n" +
 	"\x06before\x18\x04 \x01(\x04R\x06before\x12\x1f\n" +
 	"\vload_middle\x18\x05 \x01(\rR\n" +
-	"loadMiddle\"\x9e\x01\n" +
+	"loadMiddle\x12!\n" +
+	"\fwrite_middle\x18\x06 \x01(\rR\vwriteMiddle\x12)\n" +
+	"\x10ephemeral_middle\x18\a \x01(\rR\x0fephemeralMiddle\"\x9e\x01\n" +
 	"\x11SplitShardRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +

@@ -23,6 +23,7 @@ type State struct {
 	LeaderLeases  bool
 	SiteMode      state.SiteMode
 	SiteEpoch     uint64
+	RequestFill   state.RequestFill
 }
 
 // Current returns the state that was published last. It is shared and read-only.
@@ -42,7 +43,7 @@ func (a *Replica) Publish(m *state.Machine) {
 	a.current.Store(&State{
 		Index: index, Version: m.LastVersion(), ShardTime: m.ShardTime(), Record: m.Record(), Lineage: m.Lineage(),
 		Requests: m.Requests(), Configuration: configuration, LeasePrefixes: m.LeasePrefixes(), LeaderLeases: m.LeaderLeases(),
-		SiteMode: mode, SiteEpoch: epoch,
+		SiteMode: mode, SiteEpoch: epoch, RequestFill: m.RequestFill(),
 	})
 	a.unpublished.Store(false)
 }

@@ -196,7 +196,9 @@ func (w *Writer) propose(t *role.Leadership, calls []*writeCall, bytes int, tick
 	w.proposals.add(p)
 	w.shared.counters.entriesProposed.Add(1)
 	w.shared.counters.writesProposed.Add(uint64(n))
-	w.served.Add(w.shard, n, func(i int) []byte { return entry.Ops[i].Key })
+	key := func(i int) []byte { return entry.Ops[i].Key }
+	w.served.Add(w.shard, n, key)
+	w.written.Add(w.shard, n, key)
 
 	// The future is not waited for: it may never resolve. The apply loop and the table of
 	// proposals tell the outcome. No timeout: this blocks only while Raft's main loop is

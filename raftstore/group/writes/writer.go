@@ -21,6 +21,7 @@ type Parts struct {
 	Log       *logstore.Group
 	Admission *admission.Replica
 	Served    *load.Sampler
+	Written   *load.Sampler
 }
 
 // Writer takes the writes of one replica. It is safe for concurrent use, but only one goroutine, the
@@ -35,6 +36,7 @@ type Writer struct {
 	log       *logstore.Group
 	admission *admission.Replica
 	served    *load.Sampler
+	written   *load.Sampler
 	closing   <-chan struct{}
 
 	queue     *writeQueue
@@ -46,7 +48,7 @@ type Writer struct {
 func New(s *Shared, p Parts) *Writer {
 	w := &Writer{
 		shard: p.Applied.Shard(), shared: s, engine: s.Engine, applied: p.Applied, role: p.Role, reads: p.Reads,
-		log: p.Log, admission: p.Admission, served: p.Served, closing: p.Applied.Closing(),
+		log: p.Log, admission: p.Admission, served: p.Served, written: p.Written, closing: p.Applied.Closing(),
 		queue: newWriteQueue(&p.Admission.Writes), holds: make(chan *Hold),
 	}
 	w.proposals = newProposalTable(w.releaseProposal)

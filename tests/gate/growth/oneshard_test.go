@@ -1,0 +1,180 @@
+package growth
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/node/nodetest"
+)
+
+// This file tests when a cluster that was formed with one shard gets more (ADR 0106).
+
+func formatKeys(format string, n int) []string {
+	keys := make([]string, n)
+	for i := range keys {
+		keys[i] = fmt.Sprintf(format, i)
+	}
+	return keys
+}
+
+// forEachKey makes concurrent calls, all of which must succeed.
+func (c *cluster) forEachKey(keys []string, call func(key string) error) {
+	c.t.Helper()
+	var failure atomic.Pointer[error]
+	fanout.Each(512, keys, func(_ int, key string) {
+		if failure.Load() != nil { // each remaining call would retry until its timeout
+			return
+		}
+		if err := call(key); err != nil {
+			failure.Store(&err)
+		}
+	})
+	if err := failure.Load(); err != nil {
+		c.t.Fatal(*err)
+	}
+}
+
+func (c *cluster) register(kv *client.Client, keys []string) {
+	c.t.Helper()
+	c.forEachKey(keys, func(key string) error {
+		_, err := kv.Register(c.t.Context(), key, nil, time.Minute, client.WithoutRestore())
+		return err
+	})
+}
+
+func (c *cluster) wantShards(want int, when string) {
+	c.t.Helper()
+	if got := c.shards(); got != want {
+		c.t.Fatalf("%d shards %s, want %d", got, when, want)
+	}
+}
+
+func TestOneShardAccepts100000EphemeralKeys(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
+	withCluster(t, 3, 1, nil, func(c *cluster) {
+		c.settle(11 * time.Second) // just after a pass of the controller, so the table fills before the next
+		kv, keys, began := c.client(), formatKeys("service/%d", 100_000), time.Now()
+		c.register(kv, keys)
+		c.t.Logf("registered in %v", time.Since(began))
+		c.settle(90 * time.Second) // longer than the TTL
+		c.t.Logf("%d shards", c.shards())
+		c.forEachKey(keys, func(key string) error {
+			_, err := kv.Get(c.t.Context(), key)
+			return err
+		})
+	})
+}
+
+// About 1,000 keys of this length fill a table.
+const longKeyFormat = "%04000d"
+
+func TestEphemeralKeysSplitOneShardPromptly(t *testing.T) {
+	withCluster(t, 1, 1, nil, func(c *cluster) {
+		kv, keys := c.client(), formatKeys(longKeyFormat, 1400)
+		c.register(kv, keys[:600])
+		nodetest.Await(c.t, "the first split", func() bool { return c.shards() == 2 })
+		time.Sleep(time.Second)
+		c.register(kv, keys[600:])
+		time.Sleep(2 * time.Second)
+		c.wantShards(4, "soon after both halves filled")
+	})
+}
+
+func TestOneShardReturnsWhenTheEphemeralKeysAreGone(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
+	withCluster(t, 1, 1, nil, func(c *cluster) {
+		kv := c.client()
+		c.register(kv, formatKeys(longKeyFormat, 600))
+		nodetest.Await(c.t, "the split", func() bool { return c.shards() == 2 })
+		epoch := c.shardMap().Epoch()
+		if time.Sleep(5 * time.Minute); c.shardMap().Epoch() != epoch {
+			c.t.Fatal("the shards have changed although the keys have not")
+		}
+		c.must(kv.Close())
+		time.Sleep(2 * time.Minute)
+		c.wantShards(1, "without the keys")
+	})
+}
+
+func TestOneHashTagDoesNotSplitOneShard(t *testing.T) {
+	withCluster(t, 1, 1, nil, func(c *cluster) {
+		c.register(c.client(), append(formatKeys("{tag}"+longKeyFormat, 600), formatKeys(longKeyFormat, 30)...))
+		time.Sleep(30 * time.Second)
+		c.wantShards(1, "with most keys in one slot")
+	})
+}
+
+func TestRequestResultsSplitOneShardOnce(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
+	withCluster(t, 1, 1, nil, func(c *cluster) {
+		kv := c.client()
+		c.forEachKey(formatKeys("k%d", 36_000), func(key string) error {
+			_, err := kv.Put(c.t.Context(), key, nil, client.WithRequestID(kv.NewRequestID()))
+			return err
+		})
+		time.Sleep(time.Minute)
+		c.wantShards(2, "with the results")
+		time.Sleep(15 * time.Minute)
+		c.wantShards(2, "with expired results that no write has removed")
+		for _, key := range formatKeys("k%d", 900) {
+			_, err := kv.Put(c.t.Context(), key, nil)
+			c.must(err)
+			time.Sleep(time.Second / 2)
+		}
+		c.wantShards(1, "after the results are gone")
+	})
+}
+
+func TestGetsSplitOneShardOnlyIfItsLeaderIsBusy(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
+	var used atomic.Int64
+	halfACore := func(o *nodetest.Options) {
+		o.CPUQuota, o.Usage = 0.5, func() (time.Duration, uint64) { return time.Duration(used.Load()), 0 }
+	}
+	withOptions(t, 3, 1, halfACore, func(c *cluster) {
+		kv, keys := c.client(), formatKeys("k%d", 1100)
+		read := func(cpuPerSecond time.Duration) {
+			tick := time.Tick(time.Second / 10)
+			for end := time.Now().Add(270 * time.Second); time.Now().Before(end) && c.shards() == 1; <-tick {
+				_, err := kv.GetMany(c.t.Context(), keys)
+				c.must(err)
+				used.Add(int64(cpuPerSecond / 10))
+			}
+		}
+		read(300 * time.Millisecond)
+		c.wantShards(1, "at 60% of the quota")
+		read(400 * time.Millisecond)
+		c.wantShards(2, "at 80% of the quota")
+	})
+}
+
+func TestPM9_ReplacingANodeKeepsOneShard(t *testing.T) {
+	withCluster(t, 3, 1, nil, func(c *cluster) {
+		kv, old := c.client(), c.Servers[2]
+		write := func(when string) {
+			for _, key := range formatKeys("k%d", 15) {
+				_, err := kv.Put(c.t.Context(), key, nil)
+				c.must(err)
+				time.Sleep(time.Second)
+			}
+			c.wantShards(1, when)
+		}
+		c.JoinNode(c.t, c.Servers[0])
+		write("with the new node")
+		_, err := nodetest.AskController(c.t, c.Cluster, func(ctx context.Context, admin adminv1.AdminClient) (*adminv1.DrainNodeResponse, error) {
+			return admin.DrainNode(ctx, &adminv1.DrainNodeRequest{Node: string(old.Node().Self().ID)})
+		})
+		c.must(err)
+		c.awaitNoReplicas(c.within(5*time.Minute), old)
+		write("after the drain")
+		c.must(c.RemoveNode(c.t, old))
+		write("without the old node")
+	})
+}
