@@ -57,11 +57,11 @@ func runScale(ctx context.Context, args []string) error {
 func (b *scaleBench) parse(args []string) {
 	shared, f := new(flag.FlagSet), flag.NewFlagSet("peers scale", flag.ExitOnError)
 	b.register(shared, "put")
-	b.Rounds, b.Duration = 5, 2*time.Second
+	b.Rounds, b.Duration, b.Warmup = 5, 2*time.Second, time.Second
 	for _, name := range []string{"bin", "json", "ringfort", "seed", "rounds", "duration", "warmup"} {
 		f.Var(shared.Lookup(name).Value, name, shared.Lookup(name).Usage)
 	}
-	f.IntVar(&b.Keys, "keys", 10_000, "number of keys without a hash tag, and with one; a multiple of 10")
+	f.IntVar(&b.Keys, "keys", 3000, "keys per node without a hash tag, and as many with one; a multiple of 10")
 	f.Float64Var(&b.Cores, "cores", 0.15, "CPU quota of each server")
 	f.DurationVar(&b.Period, "period", 20*time.Millisecond, "period of the quota")
 	f.IntVar(&b.Clients, "clients", 8, "client objects per node")

@@ -74,7 +74,7 @@ func (b *scaleBench) fleetOf(nodes int) ([]*contender, error) {
 			if len(b.Variants) > 1 {
 				kind = v.Name + " " + kind
 			}
-			return &contender{name: fmt.Sprint(copies*grown, " ", kind), version: version, binary: binary, keys: b.Keys,
+			return &contender{name: fmt.Sprint(copies*grown, " ", kind), version: version, binary: binary, keys: b.Keys * grown,
 				start: b.starter(v.starter(formed), copies, grown)}
 		}
 		fleet[0] = of(controlName, (nodes+1)/controlNodes, controlNodes, controlNodes)
@@ -95,7 +95,7 @@ func (b *scaleBench) fleetOf(nodes int) ([]*contender, error) {
 		})
 	}
 	return append(fleet, &contender{name: fmt.Sprint(nodes, " etcd"), version: versionNumber.FindString(version), binary: binary,
-		keys: b.Keys, start: b.starter(start, 1, nodes)}), err
+		keys: b.Keys * nodes, start: b.starter(start, 1, nodes)}), err
 }
 
 // starter returns the function that starts copies of a cluster, loads them and grows them to a size.
@@ -120,7 +120,7 @@ func (b *scaleBench) starter(start func(context.Context, setup) (system, error),
 
 func (b *scaleBench) loadAndGrow(ctx context.Context, s system, nodes int) error {
 	for _, name := range []func(int) string{key, taggedKey} {
-		if err := b.preload(ctx, &contender{system: s, keys: b.Keys}, name); err != nil {
+		if err := b.preload(ctx, &contender{system: s, keys: b.Keys * nodes}, name); err != nil {
 			return err
 		}
 	}
