@@ -158,7 +158,7 @@ func (p *proposal) describeMove(r *request, s survey, shard health.Shard, from, 
 	p.Title += " to " + to.Label()
 	p.Confirm = "Move to " + to.Label()
 	p.Summary = "The new replica receives the data and becomes a voter, and then the old one is deleted. The shard keeps serving. " +
-		"If balancing is enabled, the cluster may move replicas afterwards to even out the nodes."
+		"If balancing is enabled, the cluster may move replicas afterwards to even out the nodes, and it undoes a move into another copyset."
 	p.Command = fmt.Sprintf("kvctl shard move %d --from %s --to %s", shard.ID, s.argument(from), s.argument(to))
 	p.Basis = fmt.Sprint(shard.ArcEpoch, shard.MemberEpoch, to.ID)
 	p.Transfers = []transferRow{{shard.ID, from.Label(), to.Label(), s.sizes[shard.ID]}}

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -127,7 +128,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	}
 	if view.Copysets, err = c.regroup(ctx, system, m, view); err != nil { // Repairs go on without them.
 		c.log.Warn("could not update the copysets, so replicas are not rebalanced", "error", err)
-		view.Even = false
+		view.Even, waits = false, strings.TrimPrefix(waits+"; the copysets could not be updated, so replicas are not rebalanced", "; ")
 	}
 	plan := placement.Make(view)
 	if c.awaitsPredecessor(m, time.Now()) {

@@ -142,13 +142,13 @@ func (p *planner) source(s *shard) *node {
 }
 
 // worst returns the voter that a shard misses least: one that is lost or dead, then one that has to
-// go, then a surplus one on an unhealthy node, then one that shares its zone, then one on the fullest
-// node.
+// go, then a surplus one on an unhealthy node, then one that shares its zone, then one in another
+// copyset, then one on the fullest node.
 func (p *planner) worst(s *shard) (worst member) {
-	var highest [6]int
+	var highest [7]int
 	for _, m := range s.members {
 		unwell := len(s.members) > p.Factor && m.Condition != Open
-		order := [...]int{bit(m.lost), bit(m.broken()), bit(m.leaves()), bit(unwell), s.inZone(m.zone, m.node), m.count()}
+		order := [...]int{bit(m.lost), bit(m.broken()), bit(m.leaves()), bit(unwell), s.inZone(m.zone, m.node), bit(!s.belongsOn(m.node)), m.count()}
 		if !m.learner && (worst.node == nil || slices.Compare(order[:], highest[:]) > 0) {
 			worst, highest = m, order
 		}

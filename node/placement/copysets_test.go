@@ -128,3 +128,40 @@ func TestPM8_CopysetsStayBalanced(t *testing.T) {
 		}
 	}
 }
+
+func TestPM10_ShardsThatHaveNotReportedAreNotExchanged(t *testing.T) {
+	v := formedOnCopysets(make([]string, 6))
+	v.Bytes, v.Weight = map[shardmap.ShardID]uint64{}, map[shardmap.ShardID]float64{}
+	for shard, home := range v.Copysets.Homes {
+		if home == 0 {
+			v.Bytes[shard], v.Weight[shard] = 1, 1.0/6
+		}
+	}
+	if !Regroup(v).Equal(v.Copysets) {
+		t.Error("shards of unknown size were taken for empty")
+	}
+	for shard := range v.Copysets.Homes {
+		v.Bytes[shard] = 1
+	}
+	if Regroup(v).Equal(v.Copysets) {
+		t.Error("one set keeps all the weight")
+	}
+}
+
+func TestPM10_ANodeThatKeepsItsStraysReceivesLittle(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		v := formed(t, rapid.IntRange(12, 48).Draw(t, "shards"), 6, make([]string, 6))
+		v.Copysets = Regroup(v)
+		for i, n := range v.Nodes {
+			if slices.Contains(v.Copysets.Sets[1], n.ID) {
+				v.Nodes[i].Condition = Closed
+			}
+		}
+		done, _ := follow(t, v)
+		for _, n := range newPlanner(done).nodes {
+			if most := len(v.Records)/2 + 3; n.count() > most {
+				t.Fatalf("a node has %d replicas, want at most %d", n.count(), most)
+			}
+		}
+	})
+}

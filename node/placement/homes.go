@@ -18,8 +18,19 @@ func (p *planner) assignHomes() {
 			s.moveHome(slices.MinFunc(p.sets, func(a, b *copyset) int { return cmp.Or(s.replicasIn(b)-s.replicasIn(a), emptierSet(a, b)) }))
 		}
 	}
-	for p.fillEmptiestSet() || p.exchangeHomes() {
+	weighed := p.knowsWeights()
+	for more := p.Even; more; {
+		more = p.fillEmptiestSet() || weighed && p.exchangeHomes()
 	}
+}
+
+// knowsWeights reports whether every shard has been measured. After a restart, a set that has not
+// reported yet would seem empty, and its return would not undo the exchanges (PM5).
+func (p *planner) knowsWeights() bool {
+	return !slices.ContainsFunc(p.shards, func(s *shard) bool {
+		_, measured := p.Bytes[s.id]
+		return s.home != nil && (s.paused || !measured && p.Bytes != nil)
+	})
 }
 
 func emptierSet(a, b *copyset) int {
@@ -117,6 +128,12 @@ func (m move) cohesion() int {
 
 // gather moves the replicas that are in another set than their shard's.
 func (p *planner) gather() {
+	// A node that cannot pass on its strays must not fill its disk. The allowance is for one stray and
+	// the system shard, so that nodes never wait for each other.
+	crowded := make(map[*node]bool)
+	for _, n := range p.nodes {
+		crowded[n] = n.set != nil && n.count() >= len(n.set.shards)+2
+	}
 	for _, s := range p.shards {
 		for _, stray := range slices.Clone(s.members) {
 			if s.belongsOn(stray.node) || len(p.Steps) >= maxSteps {
@@ -125,7 +142,7 @@ func (p *planner) gather() {
 			var best move
 			for _, to := range s.home.nodes {
 				m := move{shard: s, from: stray.node, to: to, reason: Even}
-				if (to.Condition == Open || to.Away) && p.movable(m) && (best.to == nil || emptier(to, best.to) < 0) {
+				if (to.Condition == Open || to.Away) && !crowded[to] && p.movable(m) && (best.to == nil || emptier(to, best.to) < 0) {
 					best = m
 				}
 			}

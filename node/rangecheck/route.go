@@ -110,7 +110,8 @@ func (c *Checker) checkShare(ctx context.Context, req *Request, s share, tried [
 func (c *Checker) fewestNodes(rec shardmap.Record, shares []share, turn uint64) (nodes []shardmap.NodeID) {
 	var voters []shardmap.NodeID
 	for _, r := range rec.Replicas {
-		if r.Role == shardmap.Voter && (c.opts.SlowNode == nil || !c.opts.SlowNode(r.Node)) {
+		slow := c.opts.SlowNode != nil && c.opts.SlowNode(r.Node)
+		if r.Role == shardmap.Voter && !slow && !c.opts.Map().Cordoned(r.Node) {
 			voters = append(voters, r.Node)
 		}
 	}

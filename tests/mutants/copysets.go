@@ -32,4 +32,16 @@ var copysets = []Mutant{
 		Edits: []Edit{{File: "node/rangecheck/route.go", Old: "if spansShards {", New: "if spansShards && false {"}},
 		Suite: []string{"covers"},
 	},
+	{
+		Name:  "copysets-weigh-unknown-shards",
+		Bug:   "A restart exchanges shards between copysets.",
+		Edits: []Edit{{File: "node/placement/homes.go", Old: "weighed := p.knowsWeights()", New: "weighed := true"}},
+		Suite: []string{"copyset-plans"},
+	},
+	{
+		Name:  "copysets-fill-a-node",
+		Bug:   "A node receives its shards although it cannot give the others away.",
+		Edits: []Edit{{File: "node/placement/homes.go", Old: " && !crowded[to]", New: ""}},
+		Suite: []string{"copyset-plans"},
+	},
 }
