@@ -56,14 +56,28 @@ func key(i int) string { return fmt.Sprintf("bench/%08d", i) }
 
 // measure connects, warms up and measures.
 func (o *options) measure(ctx context.Context, c *contender, j job) (result, error) {
+	stores, err := c.connectAll(ctx, j.shape.clients)
+	defer closeAll(stores)
+	if err != nil {
+		return result{}, err
+	}
+	return o.measureWith(ctx, c.system, stores, j)
+}
+
+func closeAll(stores []store) {
+	for _, s := range stores {
+		s.close()
+	}
+}
+
+// connectAll opens client objects, which the caller closes even after an error.
+func (c *contender) connectAll(ctx context.Context, clients int) (stores []store, _ error) {
 	s := c.system
-	var stores []store
-	for range j.shape.clients {
+	for range clients {
 		client, err := s.connect(ctx)
 		if err != nil {
-			return result{}, fmt.Errorf("connect: %w", err)
+			return stores, fmt.Errorf("connect: %w", err)
 		}
-		defer client.close()
 		stores = append(stores, client)
 	}
 	// Clients connect to a server when they first need it. Reading a few keys per
@@ -76,8 +90,13 @@ func (o *options) measure(ctx context.Context, c *contender, j job) (result, err
 		}
 		return err
 	}); err != nil {
-		return result{}, fmt.Errorf("connect: %w", err)
+		return stores, fmt.Errorf("connect: %w", err)
 	}
+	return stores, nil
+}
+
+// measureWith is measure for clients that are connected.
+func (o *options) measureWith(ctx context.Context, s system, stores []store, j job) (result, error) {
 	callers := make([]caller, j.shape.callers)
 	for i := range callers {
 		callers[i] = caller{

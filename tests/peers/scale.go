@@ -127,13 +127,21 @@ const timesThreeNodes = "times_three_nodes"
 // measureRequest prints the rows of one request. The first of the fleet is the control.
 func (b *scaleBench) measureRequest(ctx context.Context, fleet []*contender, request scaleRequest) error {
 	fleet = slices.DeleteFunc(slices.Clone(fleet), func(c *contender) bool { return request.redis && len(c.system.(*clusters).ringforts()) == 0 })
+	// Clients last through all rounds. A slow node would otherwise spend much of each on new connections.
+	var jobs []job
 	for _, c := range fleet {
 		c.system.(*clusters).dial = request.dial
+		stores, err := c.connectAll(ctx, b.Clients*len(c.system.pids()))
+		defer closeAll(stores)
+		if err != nil {
+			return fmt.Errorf("%s, %s: %w", c.name, request.name, err)
+		}
+		jobs = append(jobs, job{shape: shape{len(stores) * b.Callers, len(stores)}, operation: request.operation,
+			measure: func(ctx context.Context, c *contender, j job) (result, error) {
+				return b.measureWith(ctx, c.system, stores, j)
+			}})
 	}
-	rows, err := b.inTurns(ctx, fleet, request.load, func(i int) job {
-		clients := b.Clients * len(fleet[i].system.pids())
-		return job{shape: shape{clients * b.Callers, clients}, operation: request.operation}
-	})
+	rows, err := b.inTurns(ctx, fleet, request.load, func(i int) job { return jobs[i] })
 	controls := float64(len(fleet[0].system.pids()) / controlNodes)
 	for i, r := range rows {
 		times := perRound(r, rows[0], perSecond, func(own, control float64) float64 { return own / control * controls })
