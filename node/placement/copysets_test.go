@@ -49,7 +49,7 @@ func checkGathered(t interface{ Fatalf(string, ...any) }, v View) {
 	}
 }
 
-func TestPM10_ANewClusterIsBalancedAndAtRest(t *testing.T) {
+func TestPM10_AFormedClusterIsBalancedAndAtRest(t *testing.T) {
 	for nodes := 6; nodes <= 40; nodes++ {
 		for _, zones := range []int{1, 2, 3, 4} {
 			var names []string
