@@ -27,6 +27,7 @@ import (
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
@@ -152,6 +153,7 @@ func (c *Cluster) settings(name string) config.Config {
 		return config.Config{
 			Name: name, DataDir: "/data", ElectionTimeout: time.Second, MaxKeyBytes: 4096, MaxValueBytes: 1 << 20,
 			StopTimeout: 10 * time.Second, CacheSize: 1 << 20, HistoryKeep: 24 * time.Hour,
+			Copysets: placement.NoCopysets, // like rebalancing; tests of lost quorums rely on the layout of their seed
 		}
 	}
 	noEnv := func(string) (string, bool) { return "", false }

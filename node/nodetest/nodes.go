@@ -10,6 +10,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -17,7 +18,9 @@ import (
 func WithAdmin(_ int, c *config.Config) { c.AdminListen = c.Name + ".test:7481" }
 
 // WithPlacement is a configuration with which replicas follow the nodes.
-func WithPlacement(_ int, c *config.Config) { c.RepairAfter, c.Balance = time.Minute, true }
+func WithPlacement(_ int, c *config.Config) {
+	c.RepairAfter, c.Balance, c.Copysets = time.Minute, true, placement.AsFormed
+}
 
 // WithSeeds configures a node to join through the given ones.
 func WithSeeds(s ...*Server) func(*config.Config) {

@@ -40,7 +40,10 @@ func newGrowth(t *testing.T, seed uint64) *growth {
 	g := &growth{t: t, rng: rand.New(rand.NewPCG(seed, 0x6407)), strikes: make(map[string]int)}
 	g.cluster = nodetest.Start(t, nodetest.Options{
 		Nodes: 3, Shards: 6, Seed: seed, Latency: 10 * time.Millisecond,
-		Configure: func(_ int, c *config.Config) { c.Balance, c.SplitBytes, c.RepairAfter = true, 64<<30, time.Minute },
+		Configure: func(i int, c *config.Config) {
+			nodetest.WithPlacement(i, c)
+			c.SplitBytes = 64 << 30
+		},
 	})
 	// Only the keys of one slot are sure to share a shard throughout.
 	g.work = newRegisters(Plan{Seed: seed, Clients: 1}, func(key string) shardmap.ShardID { return 2 + shardmap.ShardID(shardmap.SlotOf([]byte(key))) })

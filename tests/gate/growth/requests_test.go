@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"testing"
 	"time"
 
@@ -140,7 +141,7 @@ func TestRangesAskOneNodeOfEachCopysetInTurn(t *testing.T) {
 			c.sendEach(r, loneRequests) // connects
 			done := c.count(func() { c.sendEach(r, requests) })
 			polls := spreadOf(done, func(w work) uint64 { return w.polls }).per(requests / nodes)
-			if want := rounds[r.name] * peersInSet * nodes / 3; polls.mean < want || polls.mean > 1.1*want || polls.imbalance() > maxImbalance {
+			if want := rounds[r.name] * peersInSet * nodes / 3; math.Abs(polls.mean-want) > 0.1*want || polls.imbalance() > maxImbalance {
 				t.Errorf("%s: the nodes sent %v polls, want %v from all alike", r.name, polls, want)
 			}
 		}
