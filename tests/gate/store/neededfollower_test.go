@@ -9,6 +9,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/raftstore/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/storetest"
@@ -85,14 +86,17 @@ func TestFC4_ANeededFollowerStoresItsBacklogAndAppliesItLater(t *testing.T) {
 func TestFC4_ALeaderStaysWhileItsQuorumCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 3)
+		for _, n := range c.Nodes { // As in a real node, heartbeats are paced by the store's election timeout.
+			n.Network.SetTiming(electiontimer.Timing{Wait: 500 * time.Millisecond, Pace: 500 * time.Millisecond})
+		}
 		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
 		g := c.Leader(2)
 		behind := c.OtherFollower(g, nil)
 		c.Isolate(behind.ID, true)
-		for range 40 * 64 { // forty appends
+		for range 80 * 64 { // eighty appends
 			storetest.MustPut(t, g, "a", "1")
 		}
-		c.SlowDown(200 * time.Millisecond)
+		c.SlowDown(100 * time.Millisecond) // A round trip and the pause between heartbeats must fit in the election timeout.
 		c.Isolate(behind.ID, false)
 		time.Sleep(3 * time.Second)
 		c.OtherFollower(g, behind).Stop()
