@@ -68,8 +68,12 @@ func (l *Limiter) wait(ctx context.Context, n int) error {
 	return l.take(ctx, n)
 }
 
-// yieldFor is the pause before a full piece of another transfer while a snapshot is being sent.
-const yieldFor = 250 * time.Millisecond
+const (
+	// yieldFor is the pause before a full piece of another transfer while a snapshot is being sent.
+	yieldFor = 250 * time.Millisecond
+	// spareShare is the most that such a transfer gets of the rate, however low that is.
+	spareShare = 1.0 / 64
+)
 
 // TakeSpare waits until a less urgent transfer may send a piece of at most n bytes, and returns its
 // size. Such a transfer slows down beside a snapshot, which may be a repair.
@@ -80,6 +84,10 @@ func (l *Limiter) TakeSpare(ctx context.Context, n int) (int, error) {
 	piece := l.pieceBytes()
 	n = min(n, piece)
 	if last := l.lastPiece.Load(); last != nil && time.Since(*last) < yieldFor {
+		if tokens := l.bucket(); tokens != nil {
+			piece = max(1, min(piece, int(spareShare*float64(tokens.Limit())*yieldFor.Seconds())))
+			n = min(n, piece)
+		}
 		if err := clock.Sleep(ctx, yieldFor*time.Duration(n)/time.Duration(piece)); err != nil {
 			return 0, err
 		}

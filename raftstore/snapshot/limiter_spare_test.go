@@ -8,8 +8,14 @@ import (
 )
 
 func TestOtherTransfersYieldToASnapshot(t *testing.T) {
+	for _, rate := range []int64{64 << 10, 4 << 20, 32 << 20, DefaultRate} {
+		yieldToSnapshot(t, rate)
+	}
+}
+
+func yieldToSnapshot(t *testing.T, rate int64) {
 	synctest.Test(t, func(t *testing.T) {
-		const rate, seconds = 32 << 20, 10
+		const seconds = 10
 		l := NewLimiter(rate)
 		ctx, cancel := context.WithTimeout(t.Context(), seconds*time.Second)
 		defer cancel()
@@ -22,8 +28,8 @@ func TestOtherTransfersYieldToASnapshot(t *testing.T) {
 			sent += n
 		}
 		time.Sleep(time.Second)
-		if share := float64(sent) / (rate * seconds); share < 0.01 || share > 0.05 {
-			t.Errorf("the other transfer got %.1f %% of the rate", 100*share)
+		if share := float64(sent) / float64(rate*seconds); share < 0.01 || share > 0.05 {
+			t.Errorf("the other transfer got %.1f %% of %d bytes per second", 100*share, rate)
 		}
 	})
 }
