@@ -50,7 +50,9 @@ type Request struct {
 	// Until is the Window of an earlier check. In its slots, locks and later changes do not count.
 	Until []replica.ArcVersion
 
-	oneView bool // see CheckView
+	oneView    bool   // see CheckView
+	turn       uint64 // selects one of the voters of other nodes' shards
+	askLeaders bool   // rather than the fewest nodes
 }
 
 // Result is the highest verdict of a check.

@@ -23,13 +23,16 @@ var errNoReplica = kverr.New(kverr.Unavailable, "no replica could confirm that i
 type share struct {
 	node  shardmap.NodeID
 	slots []shardmap.Arc
+	// standsIn is set if it is asked instead of a leader only so that fewer nodes take part.
+	standsIn bool
 }
 
 // round has each slot of the conditions checked once.
 func (c *Checker) round(ctx context.Context, req *Request) (Result, error) {
 	if req.oneView { // the replica that has the view needs no quorum
-		return c.checkShare(ctx, req, share{c.opts.Self, []shardmap.Arc{req.Conditions[0].Slots}}, nil)
+		return c.checkShare(ctx, req, share{node: c.opts.Self, slots: []shardmap.Arc{req.Conditions[0].Slots}}, nil)
 	}
+	req.turn = c.turns.Add(1)
 	slots := slices.Clone(req.WindowSlots)
 	for _, cond := range req.Conditions {
 		slots = append(slots, cond.Slots)
@@ -44,14 +47,13 @@ func (c *Checker) round(ctx context.Context, req *Request) (Result, error) {
 // checkSlots asks the nodes that have not been tried. cause is why the last one has failed.
 func (c *Checker) checkSlots(ctx context.Context, req *Request, slots []shardmap.Arc, tried []shardmap.NodeID, cause error) (res Result, _ error) {
 	var shares []share
-	turn := c.turns.Add(1)
 	for _, rest := range slots {
 		for rest.From < rest.To {
 			rec, known := c.opts.Map().Lookup(rest.From)
 			spansShards := slots[0].From < rec.Arc.From || slots[len(slots)-1].To > rec.Arc.To
 			var preferred []shardmap.NodeID
-			if spansShards {
-				preferred = c.fewestNodes(rec, shares, turn)
+			if spansShards && !req.askLeaders {
+				preferred = c.fewestNodes(rec, shares, req.turn)
 			}
 			node := c.choose(rec, preferred, tried)
 			if !known || node == "" || ctx.Err() != nil {
@@ -64,6 +66,9 @@ func (c *Checker) checkSlots(ctx context.Context, req *Request, slots []shardmap
 				i, shares = len(shares), append(shares, share{node: node})
 			}
 			shares[i].slots = append(shares[i].slots, shardmap.Arc{From: rest.From, To: min(rest.To, rec.Arc.To)})
+			if node != c.opts.Self && slices.Contains(preferred, node) && node != c.opts.Leaders.Leader(rec.Shard).Node {
+				shares[i].standsIn = true
+			}
 			rest.From = rec.Arc.To
 		}
 	}
@@ -89,6 +94,13 @@ func (c *Checker) checkShare(ctx context.Context, req *Request, s share, tried [
 	}
 	if res.Verdict == Changed || kverr.KindOf(err) == kverr.Invalid {
 		return res, err
+	}
+	if res.Verdict == Compacted && s.standsIn { // A follower that has just caught up has less history.
+		again := *req
+		again.askLeaders = true
+		other, err := c.checkSlots(ctx, &again, s.slots, tried, errNoReplica)
+		other.HistoryBytes += res.HistoryBytes
+		return other, err
 	}
 	rest := s.slots
 	for _, done := range res.checked {

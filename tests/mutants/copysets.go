@@ -29,7 +29,7 @@ var copysets = []Mutant{
 	{
 		Name:  "check-asks-every-leader",
 		Bug:   "The check of a range involves every node.",
-		Edits: []Edit{{File: "node/rangecheck/route.go", Old: "if spansShards {", New: "if spansShards && false {"}},
+		Edits: []Edit{{File: "node/rangecheck/route.go", Old: "if spansShards && !req.askLeaders {", New: "if spansShards && false {"}},
 		Suite: []string{"covers"},
 	},
 	{

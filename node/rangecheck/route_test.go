@@ -1,0 +1,118 @@
+package rangecheck
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// remoteSet is the nodes a, b and c, which have both shards of a cluster. a and b each lead one.
+type remoteSet struct {
+	cordoned, slow, lagging shardmap.NodeID
+	compacted               []shardmap.NodeID
+
+	mu    sync.Mutex
+	asked map[shardmap.NodeID]int
+}
+
+// checker returns that of a node outside of the set.
+func (s *remoteSet) checker(t *testing.T) *Checker {
+	ids := []shardmap.NodeID{"a", "b", "c"}
+	spec, conns := shardmap.MapSpec{ClusterID: "c", Epoch: 1}, make(map[shardmap.NodeID]*grpc.ClientConn)
+	for i, arc := range shardmap.Arcs(2) {
+		rec := shardmap.Record{Shard: shardmap.ShardID(2 + i), Arc: arc, ArcEpoch: 1, MemberEpoch: 1}
+		for j, id := range ids {
+			rec.Replicas = append(rec.Replicas, shardmap.Replica{ID: shardmap.ReplicaID(1 + len(ids)*i + j), Node: id, Role: shardmap.Voter})
+		}
+		spec.Records = append(spec.Records, rec)
+	}
+	for _, id := range ids {
+		node := shardmap.Node{ID: id, Name: string(id), Address: string(id) + ":1"}
+		if id == s.cordoned {
+			node.CordonedUntil = 1
+		}
+		spec.Nodes, conns[id] = append(spec.Nodes, node), s.connect(t, id)
+	}
+	m, err := shardmap.NewMap(spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	leaders := leadersearch.NewTracker(leadersearch.Options{Local: func(shard shardmap.ShardID) (shardmap.LeaderHint, bool) {
+		return shardmap.LeaderHint{Shard: shard, Node: ids[shard-2], Term: 1}, true
+	}})
+	t.Cleanup(leaders.Close)
+	s.asked = make(map[shardmap.NodeID]int)
+	return New(Options{
+		Self: "outside", ClusterID: m.ClusterID, Map: func() *shardmap.Map { return m }, Leaders: leaders,
+		SlowNode: func(id shardmap.NodeID) bool { return id == s.slow },
+		Connect:  func(_ context.Context, id shardmap.NodeID) (*grpc.ClientConn, error) { return conns[id], nil },
+	})
+}
+
+// connect returns a connection that answers for a node without dialing.
+func (s *remoteSet) connect(t *testing.T, id shardmap.NodeID) *grpc.ClientConn {
+	answer := func(_ context.Context, _ string, req, reply any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.asked[id]++; id == s.lagging {
+			return nil
+		}
+		response := reply.(*peerv1.CheckReplicasResponse)
+		response.Result = &kvv1.CheckResponse{Verdict: Unchanged}
+		if slices.Contains(s.compacted, id) {
+			response.Result.Verdict = Compacted
+		}
+		for _, arc := range req.(*peerv1.CheckReplicasRequest).Slots {
+			response.Checked = append(response.Checked, &kvv1.ArcVersion{Arc: arc, Version: readAt})
+		}
+		return nil
+	}
+	conn, err := grpc.NewClient("passthrough:///unused", grpc.WithUnaryInterceptor(answer), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+func TestChecksAskOneFitNodeOfAnotherSet(t *testing.T) {
+	const checks = 6
+	type counts = map[shardmap.NodeID]int
+	for name, tc := range map[string]struct {
+		set     *remoteSet
+		verdict Verdict
+		asked   counts
+	}{
+		"all in turn":                {&remoteSet{}, Unchanged, counts{"a": 2, "b": 2, "c": 2}},
+		"a slow node":                {&remoteSet{slow: "c"}, Unchanged, counts{"a": 3, "b": 3}},
+		"a cordoned node":            {&remoteSet{cordoned: "c"}, Unchanged, counts{"a": 3, "b": 3}},
+		"a lagging follower":         {&remoteSet{lagging: "c"}, Unchanged, counts{"a": 4, "b": 2, "c": 1}},
+		"a follower without history": {&remoteSet{compacted: []shardmap.NodeID{"c"}}, Unchanged, counts{"a": 4, "b": 4, "c": 2}},
+		"no node with history":       {&remoteSet{compacted: []shardmap.NodeID{"a", "b", "c"}}, Compacted, counts{"a": 8, "b": 8, "c": 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := tc.set.checker(t)
+				for range checks {
+					if res, err := c.Check(t.Context(), Request{Conditions: []Condition{{Range: dir}}}); err != nil || res.Verdict != tc.verdict {
+						t.Fatalf("got %v and %v, want %v", res.Verdict, err, tc.verdict)
+					}
+				}
+				if !maps.Equal(tc.set.asked, tc.asked) {
+					t.Errorf("the nodes were asked %v times, want %v", tc.set.asked, tc.asked)
+				}
+			})
+		})
+	}
+}
