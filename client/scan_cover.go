@@ -54,9 +54,24 @@ func (t *topology) currentLayout() *layout {
 		}
 		l.spans[len(l.spans)-1].arc.To = slot + 1
 	}
-	l.covers = sync.OnceValue(func() [][]share { return balancedCovers(l.spans, t.client.random) })
+	costs := t.drawCostsLocked()
+	l.covers = sync.OnceValue(func() [][]share { return balancedCovers(l.spans, costs) })
 	t.layout.Store(l)
 	return l
+}
+
+// drawCostsLocked returns costs that differ slightly, so that clients spread. They differ least within a
+// zone, so that a cover stays in one zone if it can, and Nearest finds one that is near.
+func (t *topology) drawCostsLocked() map[*conn]float64 {
+	draw := func() float64 { return float64(t.client.random.below(1<<20)) / (1 << 20) }
+	costs, ofZone := make(map[*conn]float64), make(map[string]float64)
+	for _, node := range t.current.Nodes() {
+		if node.Zone == "" || ofZone[node.Zone] == 0 {
+			ofZone[node.Zone] = 1 + draw()/10
+		}
+		costs[t.nodes[node.ID]] = ofZone[node.Zone] + draw()/1e9
+	}
+	return costs
 }
 
 // within returns the parts of the spans that lie in the slots.
@@ -77,15 +92,7 @@ func (l *layout) within(slots []shardmap.Arc) (parts []routeSpan) {
 
 // balancedCovers returns small covers that together load the nodes evenly. A node becomes more expensive
 // with each cover that has it, because the busiest node limits the rate of scans.
-func balancedCovers(spans []routeSpan, r *random) (covers [][]share) {
-	costs := make(map[*conn]float64)
-	for _, span := range spans {
-		for _, n := range span.route.replicas() {
-			if costs[n] == 0 { // slightly random, so that clients spread
-				costs[n] = 1 + float64(r.below(1000))/1e4
-			}
-		}
-	}
+func balancedCovers(spans []routeSpan, costs map[*conn]float64) (covers [][]share) {
 	fewest := len(spans)
 	for range min(len(costs), maxCovers) {
 		shares := cover(spans, costs, func(*route, *conn) bool { return true })
