@@ -88,7 +88,7 @@ func newConn(c *Client, expect shardmap.NodeID, address string) *conn {
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &conn{
 		client: c, seed: expect == "", endpoint: address, expect: expect, node: expect, addresses: []string{address},
-		kick: make(chan struct{}, 1), ctx: ctx, cancel: cancel, health: health.NewRecord(),
+		kick: make(chan struct{}, 1), ctx: ctx, cancel: cancel, health: health.NewRecord(&c.topology.responses),
 		pending: make(map[uint64]*call), maxFrame: defaultMaxFrame, changed: make(chan struct{}),
 	}
 	n.queue.init()

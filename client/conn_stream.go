@@ -393,6 +393,7 @@ func (n *conn) handleAnswers(answers []*kvv1.Answer) {
 	now := n.client.now()
 	n.lastHeard = now
 	reads, largest := false, 0
+	var took time.Duration
 	for _, a := range answers {
 		version = max(version, a.GetShardVersion(), a.GetVersion())
 		c, ok := n.answeredLocked(a)
@@ -400,8 +401,8 @@ func (n *conn) handleAnswers(answers []*kvv1.Answer) {
 			continue
 		}
 		n.removePendingLocked(c)
-		if !c.isWrite() {
-			pace = now - c.try.at
+		if took = now - c.try.at; !c.isWrite() {
+			pace = took
 		}
 		c.try.answer, c.try.lease = a, nil
 		if c.leasePrefix != nil && a.GetError() == nil && a.GetLeaseResult() == kvv1.LeaseResult_LEASE_RESULT_GRANTED {
@@ -419,6 +420,9 @@ func (n *conn) handleAnswers(answers []*kvv1.Answer) {
 		n.wakeWriterLocked()
 	}
 	n.mu.Unlock()
+	if len(out) > 0 {
+		n.health.Responded(now, took)
+	}
 	if pace > 0 {
 		n.health.ReadTook(pace)
 	}

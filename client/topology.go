@@ -8,6 +8,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -27,6 +28,7 @@ type topology struct {
 	led      atomic.Pointer[chan struct{}] // closed and replaced when a leader is heard of
 	lost     chan struct{}                 // capacity 1: a connection has ended or failed
 
+	responses   health.ResponseTimes
 	announced   atomic.Uint64 // the highest layout epoch that a node has announced
 	nextRefresh atomic.Int64  // instant; until then, refreshMap does nothing
 

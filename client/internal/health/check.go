@@ -10,8 +10,6 @@ const (
 	// A node gets a ping after it has been quiet for pingAfter, or for idlePingAfter if it only serves watches.
 	pingAfter     = 100 * time.Millisecond
 	idlePingAfter = 400 * time.Millisecond
-	// verifyEvery is how often trouble with other nodes may cause a ping.
-	verifyEvery = time.Second
 	// These count from the ping, and grow by a round trip.
 	suspectAfter = 200 * time.Millisecond
 	silentAfter  = 450 * time.Millisecond
@@ -33,11 +31,12 @@ type checks struct {
 	dialed, dialWait time.Duration
 	roundTrip        time.Duration // the shortest on this connection; 0 before it has responded
 
-	pingedFor  int64 // the value of dueSince
-	pinged     time.Duration
-	sending    time.Duration // how long the ping may wait behind requests
-	nextVerify time.Duration
-	nextCheck  time.Duration // 0 if it may be late
+	pingedFor int64 // the value of dueSince
+	pinged    time.Duration
+	sending   time.Duration // how long the ping may wait behind requests
+	nextCheck time.Duration // 0 if it may be late
+
+	verifications verifications
 }
 
 // Dialing notes that a new connection is being opened. usual is how long that takes with other nodes, or 0.
@@ -104,8 +103,7 @@ func (r *Record) Report(now time.Duration, degraded bool, idlePing time.Duration
 func (r *Record) Verify(now time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.answersPings && now >= r.nextVerify {
-		r.nextVerify = now + max(verifyEvery, r.idlePing)
+	if r.answersPings && r.verifications.allow(now, r.idlePing) {
 		r.Expect(now)
 	}
 }
@@ -155,8 +153,10 @@ func (r *Record) Check(now time.Duration, load Load) (v Verdict) {
 	return v
 }
 
-// pingAfterLocked is longer at a node with thousands of clients, whose pings would add to an overload.
-func (r *Record) pingAfterLocked() time.Duration { return max(pingAfter, r.idlePing/10) }
+// pingAfterLocked is longer while responses are slow, and at a node with thousands of clients.
+func (r *Record) pingAfterLocked(now time.Duration) time.Duration {
+	return max(pingAfter, r.idlePing/10, r.ofNode.lateAfter(now), r.ofCluster.lateAfter(now))
+}
 
 // dueLocked returns dueSince, or else the time until the next check.
 func (r *Record) dueLocked(now time.Duration, load Load) (due int64, wait time.Duration) {
@@ -164,7 +164,7 @@ func (r *Record) dueLocked(now time.Duration, load Load) (due int64, wait time.D
 	if due = r.dueSince.Load(); due != 0 {
 		return due, 0
 	}
-	quietFor := r.pingAfterLocked()
+	quietFor := r.pingAfterLocked(now)
 	switch {
 	case now-heard < quietFor: // a busy connection need not wake the checks for each request
 		r.resting.Store(false)
@@ -188,7 +188,7 @@ func (r *Record) gradeLocked(now time.Duration, due int64, load Load) (v Verdict
 		}
 		return Verdict{Reached: r.lowerLocked(Silent, due), Proven: true}
 	}
-	if pingAt := since + r.pingAfterLocked(); now < pingAt {
+	if pingAt := since + r.pingAfterLocked(now); now < pingAt {
 		return Verdict{Next: pingAt - now}
 	}
 	if r.pingedFor != due {

@@ -29,7 +29,7 @@ const (
 	timedOutFor = time.Second
 )
 
-// Record is the health of one node. It is safe for concurrent use, and its mutex is a leaf.
+// Record is the health of one node. It is safe for concurrent use, and calls no other package under its mutex.
 type Record struct {
 	wake    chan struct{} // capacity 1
 	resting atomic.Bool   // the next check is too far away for a new request
@@ -45,6 +45,9 @@ type Record struct {
 	timedOutUntil atomic.Int64
 	readLatency   atomic.Int64
 
+	ofNode    ResponseTimes
+	ofCluster *ResponseTimes // In a large cluster, one node gets too few requests for an estimate.
+
 	mu        sync.Mutex
 	listeners map[*listener]struct{}
 	waiters   int // the listeners that expect a response
@@ -53,9 +56,9 @@ type Record struct {
 
 type listener struct{ troubled func() }
 
-// NewRecord returns the record of a node that counts as good.
-func NewRecord() *Record {
-	return &Record{wake: make(chan struct{}, 1), listeners: make(map[*listener]struct{})}
+// NewRecord returns the record of a node that counts as good. All records of a client share ofCluster.
+func NewRecord(ofCluster *ResponseTimes) *Record {
+	return &Record{ofCluster: ofCluster, wake: make(chan struct{}, 1), listeners: make(map[*listener]struct{})}
 }
 
 // Grade returns the worst grade that applies.

@@ -19,7 +19,7 @@ type node struct {
 }
 
 func connect(knowsPings bool) *node {
-	n := &node{Record: NewRecord()}
+	n := &node{Record: NewRecord(new(ResponseTimes))}
 	n.Dialing(0, 0)
 	if n.Heard(0); knowsPings {
 		n.Report(0, false, 0)
@@ -118,10 +118,72 @@ func TestIdleWatchesPingAsOftenAsTheNodeAllows(t *testing.T) {
 
 func TestADistantNodeGetsLongerToConnect(t *testing.T) {
 	for usual, grade := range map[time.Duration]Grade{ms: Silent, 100 * ms: Good} {
-		n := &node{Record: NewRecord()}
+		n := &node{Record: NewRecord(new(ResponseTimes))}
 		n.Dialing(0, usual)
 		want(t, "after 200 ms", n.pass(200*ms), grade)
 		n.Heard(n.now)
 		want(t, "once it is connected", n.pass(ms), Good)
+	}
+}
+
+// serve answers some requests, one after the other.
+func (n *node) serve(requests int, each time.Duration) {
+	n.answers, n.load.Calls = true, 1
+	for range requests {
+		n.Expect(n.now)
+		n.pass(each)
+		n.Heard(n.now)
+		n.Responded(n.now, each)
+	}
+	n.answers, n.load.Calls = false, 0
+}
+
+func TestHN3_ABusyNodeGetsFewPings(t *testing.T) {
+	n := connect(true)
+	if n.serve(100, 350*ms); n.pings > 10 {
+		t.Errorf("100 requests caused %d pings", n.pings)
+	}
+	n.Expect(n.now)
+	want(t, "960 ms after it hangs", n.pass(960*ms), Silent)
+}
+
+func TestHN3_PastSlownessDoesNotDelayAPing(t *testing.T) {
+	for name, before := range map[string]func(*node){
+		"one slow response":    func(n *node) { n.serve(5, ms); n.serve(1, 5*time.Second) },
+		"fast responses again": func(n *node) { n.serve(20, time.Second); n.serve(20, 25*ms) },
+		"a rest":               func(n *node) { n.serve(20, time.Second); n.pass(usualFor + ms) },
+	} {
+		n := connect(true)
+		before(n)
+		n.Expect(n.now)
+		want(t, "560 ms after "+name, n.pass(560*ms), Silent)
+	}
+}
+
+func TestHN3_LastingTroubleElsewhereCausesFewPings(t *testing.T) {
+	n := connect(true)
+	n.answers = true
+	for range 600 {
+		n.Verify(n.now)
+		n.pass(100 * ms)
+	}
+	if n.pings != 6 {
+		t.Errorf("%d pings in a minute, want 6", n.pings)
+	}
+	n.pass(time.Minute)
+	n.Verify(n.now)
+	n.pass(minVerifyPause)
+	n.answers = false
+	n.Verify(n.now)
+	want(t, "after a calm minute", n.pass(560*ms), Silent)
+}
+
+func TestHN3_AnUnusedNodeOfABusyClusterGetsNoPing(t *testing.T) {
+	used, unused := connect(true), connect(true)
+	unused.ofCluster = used.ofCluster
+	used.serve(10, 350*ms)
+	unused.pass(used.now - unused.now)
+	if unused.serve(1, 350*ms); unused.pings > 0 {
+		t.Errorf("%d pings", unused.pings)
 	}
 }

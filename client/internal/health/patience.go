@@ -1,0 +1,68 @@
+package health
+
+import (
+	"sync"
+	"time"
+)
+
+// This file keeps pings rare while responses are slow. They would otherwise add to an overload, and more
+// so with each node that a client is connected to.
+
+const (
+	// A response is late after lateFactor times the usual time, and always after maxPingAfter.
+	lateFactor   = 3
+	maxPingAfter = 500 * time.Millisecond
+	// usualFor is how long response times are remembered.
+	usualFor = 10 * time.Second
+	// These bound how often trouble with other nodes may cause a ping.
+	minVerifyPause = time.Second
+	maxVerifyPause = 30 * time.Second
+)
+
+// ResponseTimes estimates how long responses usually take. The zero value is ready for concurrent use.
+type ResponseTimes struct {
+	mu                  sync.Mutex
+	usual, last, lastAt time.Duration
+}
+
+// add ignores a single slow response, such as one that has waited for an election.
+func (t *ResponseTimes) add(now, took time.Duration) {
+	const weight = 4
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if now-t.lastAt > usualFor {
+		t.usual, t.last = 0, 0
+	}
+	t.usual += (min(took, t.last, maxPingAfter) - t.usual) / weight
+	t.last, t.lastAt = took, now
+}
+
+func (t *ResponseTimes) lateAfter(now time.Duration) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if now-t.lastAt > usualFor {
+		return 0
+	}
+	return min(lateFactor*t.usual, maxPingAfter)
+}
+
+// verifications backs off for as long as the trouble continues.
+type verifications struct{ next, pause time.Duration }
+
+func (v *verifications) allow(now, leastPause time.Duration) bool {
+	if now < v.next {
+		return false
+	}
+	if now >= v.next+v.pause {
+		v.pause = 0
+	}
+	v.pause = max(minVerifyPause, leastPause, min(2*v.pause, maxVerifyPause))
+	v.next = now + v.pause
+	return true
+}
+
+// Responded notes how long a request has taken.
+func (r *Record) Responded(now, took time.Duration) {
+	r.ofNode.add(now, took)
+	r.ofCluster.add(now, took)
+}
