@@ -47,8 +47,13 @@ func runScale(ctx context.Context, args []string) error {
 		return err
 	}
 	for _, nodes := range b.Sizes {
-		if err := errors.Join(b.measureSize(ctx, nodes), writeJSON(b.JSON, b, b.rows)); err != nil {
-			return err
+		for _, kind := range b.Systems {
+			if kind == "grown" && nodes == controlNodes {
+				continue
+			}
+			if err := errors.Join(b.measureSystem(ctx, kind, nodes), writeJSON(b.JSON, b, b.rows)); err != nil {
+				return err
+			}
 		}
 	}
 	return errors.Join(b.drawChart(), failures(b.rows))
@@ -66,7 +71,7 @@ func (b *scaleBench) parse(args []string) {
 	f.DurationVar(&b.Period, "period", 20*time.Millisecond, "period of the quota")
 	f.IntVar(&b.Clients, "clients", 8, "client objects per node")
 	f.IntVar(&b.Callers, "callers", 4, "callers per client object")
-	f.DurationVar(&b.Rest, "rest", 70*time.Second, "how long shards and leaders must have stayed in place before the first round")
+	f.DurationVar(&b.Rest, "rest", 70*time.Second, "how long the shards and leaders of a grown cluster must have stayed in place")
 	f.StringVar(&b.cgroup, "cgroup", "", "`directory` of a cgroup whose children get the cpu controller (default: that of this process)")
 	f.StringVar(&b.chart, "chart", "", "`file` for an SVG chart")
 	listFlag(f, &b.Sizes, "nodes", "3,6,9", "cluster sizes", parseCount)
@@ -83,9 +88,13 @@ func (b *scaleBench) parse(args []string) {
 	})
 }
 
-// measureSize runs all systems of one size, and their control.
-func (b *scaleBench) measureSize(ctx context.Context, nodes int) (err error) {
-	fleet, err := b.fleetOf(nodes)
+// measureSystem runs one system beside its control. More idle clusters would saturate a small host.
+func (b *scaleBench) measureSystem(ctx context.Context, kind string, nodes int) (err error) {
+	rest := min(b.Rest, formedRest)
+	if kind == "grown" {
+		rest = b.Rest
+	}
+	fleet, err := b.fleetOf(kind, nodes)
 	if err != nil {
 		return err
 	}
@@ -96,7 +105,7 @@ func (b *scaleBench) measureSize(ctx context.Context, nodes int) (err error) {
 		}
 	}()
 	return b.withFleet(ctx, fleet, func() error {
-		if err := each(ctx, len(fleet), func(ctx context.Context, i int) error { return b.awaitRest(ctx, fleet[i]) }); err != nil {
+		if err := each(ctx, len(fleet), func(ctx context.Context, i int) error { return b.awaitRest(ctx, fleet[i], rest) }); err != nil {
 			return err
 		}
 		for _, c := range fleet {
@@ -113,6 +122,9 @@ func (b *scaleBench) measureSize(ctx context.Context, nodes int) (err error) {
 		fmt.Println()
 		printHeader("request", "system", "per second", "times three nodes", "servers' CPU", "client CPU", "quota used")
 		for _, request := range b.requests {
+			if request.redis && kind == "etcd" {
+				continue
+			}
 			if err := b.measureRequest(ctx, fleet, request); err != nil {
 				return err
 			}
@@ -126,7 +138,6 @@ const timesThreeNodes = "times_three_nodes"
 
 // measureRequest prints the rows of one request. The first of the fleet is the control.
 func (b *scaleBench) measureRequest(ctx context.Context, fleet []*contender, request scaleRequest) error {
-	fleet = slices.DeleteFunc(slices.Clone(fleet), func(c *contender) bool { return request.redis && len(c.system.(*clusters).ringforts()) == 0 })
 	// Clients last through all rounds. A slow node would otherwise spend much of each on new connections.
 	var jobs []job
 	for _, c := range fleet {

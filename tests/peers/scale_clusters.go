@@ -18,6 +18,8 @@ const (
 	// throttledElectionTimeout keeps the pauses of a small quota from causing elections.
 	throttledElectionTimeout = 2 * time.Second
 	restTimeout              = 15 * time.Minute
+	// formedRest is short, because a new cluster is balanced from the start.
+	formedRest = 4 * time.Second
 )
 
 // clusters are independent clusters that are measured as one system. Clients go to them in turn.
@@ -61,8 +63,8 @@ func (c *clusters) ringforts() (all []*ringfort) {
 	return all
 }
 
-// fleetOf returns the control, which is of the last variant, and then the systems of one size.
-func (b *scaleBench) fleetOf(nodes int) ([]*contender, error) {
+// fleetOf returns the control, which is of the last variant, and then the variants of one system.
+func (b *scaleBench) fleetOf(systemKind string, nodes int) ([]*contender, error) {
 	fleet := []*contender{nil}
 	for _, v := range b.variants() {
 		v.Flags = append([]string{"--election-timeout=" + throttledElectionTimeout.String()}, v.Flags...)
@@ -78,14 +80,14 @@ func (b *scaleBench) fleetOf(nodes int) ([]*contender, error) {
 				start: b.starter(v.starter(formed), copies, grown)}
 		}
 		fleet[0] = of(controlName, (nodes+1)/controlNodes, controlNodes, controlNodes)
-		if slices.Contains(b.Systems, "new") {
-			fleet = append(fleet, of("new", 1, nodes, nodes))
-		}
-		if slices.Contains(b.Systems, "grown") && nodes > controlNodes {
-			fleet = append(fleet, of("grown", 1, controlNodes, nodes))
+		switch systemKind {
+		case "new":
+			fleet = append(fleet, of(systemKind, 1, nodes, nodes))
+		case "grown":
+			fleet = append(fleet, of(systemKind, 1, controlNodes, nodes))
 		}
 	}
-	if !slices.Contains(b.Systems, "etcd") {
+	if systemKind != "etcd" {
 		return fleet, nil
 	}
 	binary, version, err := find(b.Bin, "etcd")
@@ -131,7 +133,7 @@ func (b *scaleBench) loadAndGrow(ctx context.Context, s system, nodes int) error
 }
 
 // awaitRest waits until no shard or leader has moved for a while, and adds the layout to the version.
-func (b *scaleBench) awaitRest(ctx context.Context, c *contender) error {
+func (b *scaleBench) awaitRest(ctx context.Context, c *contender, rest time.Duration) error {
 	if c.err != nil {
 		return fmt.Errorf("%s: %w", c.name, c.err)
 	}
@@ -152,7 +154,7 @@ func (b *scaleBench) awaitRest(ctx context.Context, c *contender) error {
 			return nil
 		case !slices.Equal(now, last):
 			last, changed = now, time.Now()
-		case time.Since(changed) >= b.Rest:
+		case time.Since(changed) >= rest:
 			c.version += ", " + now[0].summary
 			return nil
 		}
