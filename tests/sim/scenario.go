@@ -23,6 +23,7 @@ import (
 	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/checker"
@@ -114,6 +115,9 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 			}
 			if p.Nodes > factor { // replicas leave nodes that are down, and come back
 				c.RepairAfter, c.Balance, c.AvoidSlowNodes = 2*time.Second, true, true
+				if p.Seed%2 == 1 { // Upgraded clusters have none.
+					c.Copysets = placement.UseCopysets
+				}
 			}
 		},
 		Tune: func(i int, o *raftstore.Options) {
