@@ -58,6 +58,7 @@ func (t tables) updated(now time.Time, m *shardmap.Map, status *adminv1.ClusterS
 			if f.arcEpoch != rec.ArcEpoch {
 				f.inherited, f.arcEpoch, f.firstSeen = f.requests, rec.ArcEpoch, now
 			}
+			f.inherited = min(f.inherited, f.requests)
 			if rec.ArcEpoch == 1 || now.Sub(f.firstSeen) >= inheritedFor {
 				f.inherited = 0
 			}

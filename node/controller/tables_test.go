@@ -79,6 +79,9 @@ func TestInheritedResultsCauseNoSplit(t *testing.T) {
 		{time.Second, 3, 100, false},
 		{time.Minute, 3, 150, false}, // of several users
 		{inheritedFor, 3, 60, true},
+		{time.Second, 4, 100, false},
+		{time.Minute, 4, 10, false},
+		{time.Second, 4, 60, true},
 	} {
 		now = now.Add(step.after)
 		o.spec.Records[1].ArcEpoch, o.status.Shards[1].Replicas[0].ArcEpoch = step.arcEpoch, step.arcEpoch
