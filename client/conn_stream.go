@@ -357,7 +357,7 @@ func recallMoved(moved []leaderMove) {
 	for _, m := range moved {
 		m.from.recall(m.shard)
 		if m.from.inPhase(phaseReady) { // it may hang, which a later read should not have to find out
-			m.from.health.Verify(m.from.client.now())
+			m.from.health.Deposed(m.from.client.now())
 		}
 	}
 }

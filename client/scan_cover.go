@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -205,10 +206,10 @@ func (t *topology) nextCover(covers [][]share, prefer replicas, now instant) (be
 	return best
 }
 
-// slowest returns the highest read latency among the nodes.
+// slowest returns the highest read latency among the nodes. Only reads of keys measure that.
 func slowest(shares []share) (latency time.Duration) {
 	for _, sh := range shares {
-		latency = max(latency, sh.node.health.ReadLatency())
+		latency = max(latency, cmp.Or(sh.node.health.ReadLatency(), sh.node.health.RoundTrip()))
 	}
 	return latency
 }

@@ -136,6 +136,7 @@ func (src *scanSource) receive(also func([]*scanSource)) (counted uint64, err er
 			return 0, err
 		}
 		disarm := src.idle.arm(scanIdleTimeout << min(src.retry.probe.timeouts, 4))
+		node, began := src.retry.probe.try.conn, src.scan.client.now()
 		stay := src.retry.leaveIfTroubled(src.idle.cancel)
 		if src.viaRanges {
 			counted, err = src.receiveFromNode(also)
@@ -144,6 +145,8 @@ func (src *scanSource) receive(also func([]*scanSource)) (counted uint64, err er
 		}
 		err = stay(err)
 		if disarm(); err == nil {
+			now := src.scan.client.now()
+			node.health.Responded(now, now-began)
 			return counted, nil
 		}
 		if src.idle.fired() {

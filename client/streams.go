@@ -113,10 +113,7 @@ func (k *streamRetry) leaveIfTroubled(cancel context.CancelCauseFunc) (stop func
 		leave() // it has become so since it was chosen
 	}
 	return func(err error) error {
-		if stopWaiting(err == nil); err == nil {
-			answered := k.client.now()
-			n.health.Responded(answered, answered-now)
-		}
+		stopWaiting(err == nil)
 		if left := settled.Swap(true); !left || err == nil {
 			return err
 		}

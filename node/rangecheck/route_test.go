@@ -86,7 +86,7 @@ func (s *remoteSet) connect(t *testing.T, id shardmap.NodeID) *grpc.ClientConn {
 	return conn
 }
 
-func TestChecksAskOneFitNodeOfAnotherSet(t *testing.T) {
+func TestRG1_ChecksAskOneFitNodeOfAnotherSet(t *testing.T) {
 	const checks = 6
 	type counts = map[shardmap.NodeID]int
 	for name, tc := range map[string]struct {

@@ -44,4 +44,10 @@ var copysets = []Mutant{
 		Edits: []Edit{{File: "node/placement/homes.go", Old: " && !crowded[to]", New: ""}},
 		Suite: []string{"copyset-plans"},
 	},
+	{
+		Name:  "check-believes-a-new-follower",
+		Bug:   "A check fails because a follower lacks history that the leaders have.",
+		Edits: []Edit{{File: "node/rangecheck/route.go", Old: "shares[i].standsIn = true", New: "shares[i].standsIn = false"}},
+		Suite: []string{"range-checks"},
+	},
 }

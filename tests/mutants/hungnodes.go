@@ -56,4 +56,22 @@ var hungNodes = []Mutant{
 		Edits: []Edit{{File: "client/internal/fence/window.go", Old: "max(w.limit-1, minWindow)", New: "max(w.limit, minWindow)"}},
 		Suite: []string{"fence"},
 	},
+	{
+		Name:  "pings-add-to-an-overload",
+		Bug:   "Every slow request causes pings (HN3).",
+		Edits: []Edit{{File: "client/internal/health/patience.go", Old: "return min(lateFactor*t.usual, maxPingAfter)", New: "return 0"}},
+		Suite: []string{"node-health"},
+	},
+	{
+		Name:  "verifications-never-back-off",
+		Bug:   "One slow node makes every client ping all others each second (HN3).",
+		Edits: []Edit{{File: "client/internal/health/patience.go", Old: "min(2*v.pause, maxVerifyPause)", New: "0"}},
+		Suite: []string{"node-health"},
+	},
+	{
+		Name:  "an-election-delays-pings",
+		Bug:   "One slow response makes the client slow to notice a silent node (HN3).",
+		Edits: []Edit{{File: "client/internal/health/patience.go", Old: "min(took, t.last, maxPingAfter)", New: "min(took, maxPingAfter)"}},
+		Suite: []string{"node-health"},
+	},
 }

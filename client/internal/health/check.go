@@ -36,7 +36,7 @@ type checks struct {
 	sending   time.Duration // how long the ping may wait behind requests
 	nextCheck time.Duration // 0 if it may be late
 
-	verifications verifications
+	verifications, depositions verifications
 }
 
 // Dialing notes that a new connection is being opened. usual is how long that takes with other nodes, or 0.
@@ -104,6 +104,15 @@ func (r *Record) Verify(now time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.answersPings && r.verifications.allow(now, r.idlePing) {
+		r.Expect(now)
+	}
+}
+
+// Deposed is Verify for a node that has lost a leadership, which late requests do not delay.
+func (r *Record) Deposed(now time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.answersPings && r.depositions.allow(now, r.idlePing) {
 		r.Expect(now)
 	}
 }

@@ -12,8 +12,9 @@ const (
 	// A response is late after lateFactor times the usual time, and always after maxPingAfter.
 	lateFactor   = 3
 	maxPingAfter = 500 * time.Millisecond
-	// usualFor is how long response times are remembered.
-	usualFor = 10 * time.Second
+	// Response times are averaged over averageOver, and forgotten after usualFor without a response.
+	averageOver = time.Second
+	usualFor    = 10 * time.Second
 	// These bound how often trouble with other nodes may cause a ping.
 	minVerifyPause = time.Second
 	maxVerifyPause = 30 * time.Second
@@ -25,15 +26,16 @@ type ResponseTimes struct {
 	usual, last, lastAt time.Duration
 }
 
-// add ignores a single slow response, such as one that has waited for an election.
+// add weighs by time, and needs two slow responses in a row. So those that have waited for one election
+// do not count, however many they are.
 func (t *ResponseTimes) add(now, took time.Duration) {
-	const weight = 4
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now-t.lastAt > usualFor {
 		t.usual, t.last = 0, 0
 	}
-	t.usual += (min(took, t.last, maxPingAfter) - t.usual) / weight
+	weight := min(1, max(0, now-t.lastAt).Seconds()/averageOver.Seconds())
+	t.usual += time.Duration(weight * float64(min(took, t.last, maxPingAfter)-t.usual))
 	t.last, t.lastAt = took, now
 }
 

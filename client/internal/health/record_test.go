@@ -150,8 +150,15 @@ func TestHN3_ABusyNodeGetsFewPings(t *testing.T) {
 func TestHN3_PastSlownessDoesNotDelayAPing(t *testing.T) {
 	for name, before := range map[string]func(*node){
 		"one slow response":    func(n *node) { n.serve(5, ms); n.serve(1, 5*time.Second) },
-		"fast responses again": func(n *node) { n.serve(20, time.Second); n.serve(20, 25*ms) },
-		"a rest":               func(n *node) { n.serve(20, time.Second); n.pass(usualFor + ms) },
+		"fast responses again": func(n *node) { n.serve(20, time.Second); n.serve(4000, ms) },
+		"an election": func(n *node) {
+			n.serve(5, ms)
+			n.pass(600 * ms)
+			for range 64 {
+				n.Responded(n.now, 600*ms)
+			}
+		},
+		"a rest": func(n *node) { n.serve(20, time.Second); n.pass(usualFor + ms) },
 	} {
 		n := connect(true)
 		before(n)
@@ -170,7 +177,10 @@ func TestHN3_LastingTroubleElsewhereCausesFewPings(t *testing.T) {
 	if n.pings != 6 {
 		t.Errorf("%d pings in a minute, want 6", n.pings)
 	}
-	n.pass(time.Minute)
+	n.Deposed(n.now)
+	if n.pass(time.Minute); n.pings != 7 {
+		t.Error("a deposed leader got no ping")
+	}
 	n.Verify(n.now)
 	n.pass(minVerifyPause)
 	n.answers = false
