@@ -59,19 +59,19 @@ var hungNodes = []Mutant{
 	{
 		Name:  "pings-add-to-an-overload",
 		Bug:   "Every slow request causes pings (HN3).",
-		Edits: []Edit{{File: "client/internal/health/patience.go", Old: "return min(lateFactor*t.usual, maxPingAfter)", New: "return 0"}},
+		Edits: []Edit{{File: "client/internal/health/backoff.go", Old: "return min(lateFactor*t.usual, maxPingAfter)", New: "return 0"}},
 		Suite: []string{"node-health"},
 	},
 	{
 		Name:  "verifications-never-back-off",
 		Bug:   "One slow node makes every client ping all others each second (HN3).",
-		Edits: []Edit{{File: "client/internal/health/patience.go", Old: "min(2*v.pause, maxVerifyPause)", New: "0"}},
+		Edits: []Edit{{File: "client/internal/health/backoff.go", Old: "min(2*v.pause, maxVerifyPause)", New: "0"}},
 		Suite: []string{"node-health"},
 	},
 	{
 		Name:  "an-election-delays-pings",
 		Bug:   "One slow response makes the client slow to notice a silent node (HN3).",
-		Edits: []Edit{{File: "client/internal/health/patience.go", Old: "min(took, t.last, maxPingAfter)", New: "min(took, maxPingAfter)"}},
+		Edits: []Edit{{File: "client/internal/health/backoff.go", Old: "min(took, t.last, maxPingAfter)", New: "min(took, maxPingAfter)"}},
 		Suite: []string{"node-health"},
 	},
 }
