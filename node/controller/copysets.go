@@ -2,7 +2,10 @@ package controller
 
 import (
 	"context"
+	"maps"
+	"slices"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
@@ -26,7 +29,8 @@ func (c *Controller) regroup(ctx context.Context, system catalog.Catalog, m *sha
 				return nil, err
 			}
 		}
-		if next = placement.Regroup(view); next.Equal(view.Copysets) {
+		// While too few nodes remain, the stored sets are kept, so that the same ones form again.
+		if next = placement.Regroup(view); len(next.Sets) == 0 || next.Equal(view.Copysets) {
 			return nil, nil
 		}
 		return registry.CopysetsEntry(next).Value, nil
@@ -45,4 +49,20 @@ func (c *Controller) usesCopysets(ctx context.Context, system catalog.Catalog) (
 	}
 	plan, err := registry.PlanOf(cluster.Data)
 	return plan.GetCopysets(), err
+}
+
+func (c *Controller) copysetsToProto(copysets placement.Copysets) (sets []*adminv1.Copyset) {
+	for _, nodes := range copysets.Sets {
+		set := new(adminv1.Copyset)
+		for _, id := range nodes {
+			set.Nodes = append(set.Nodes, c.NameOf(id))
+		}
+		slices.Sort(set.Nodes)
+		sets = append(sets, set)
+	}
+	for _, shard := range slices.Sorted(maps.Keys(copysets.Homes)) {
+		set := sets[copysets.Homes[shard]]
+		set.Shards = append(set.Shards, uint64(shard))
+	}
+	return sets
 }

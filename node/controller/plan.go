@@ -27,7 +27,7 @@ func (c *Controller) Plan(ctx context.Context) (*adminv1.PlacementPlanResponse, 
 	}
 	c.mu.Lock()
 	running, next := c.pending()
-	stuck, waits, looked := c.stuck, c.waits, c.looked
+	stuck, waits, looked, copysets := c.stuck, c.waits, c.looked, c.view.Copysets
 	c.mu.Unlock()
 	if !looked {
 		return nil, kverr.New(kverr.NotLeader, "node %s has just become the leader of the system shard and has no plan yet", c.cfg.Self.Name)
@@ -38,7 +38,7 @@ func (c *Controller) Plan(ctx context.Context) (*adminv1.PlacementPlanResponse, 
 		}
 	}
 	resp := &adminv1.PlacementPlanResponse{Next: stepsToProto(next), Stuck: stepsToProto(stuck), Waits: waits, Moving: c.progress(ctx, running)}
-	resp.ShardChanges = c.plannedChanges()
+	resp.ShardChanges, resp.Copysets = c.plannedChanges(), c.copysetsToProto(copysets)
 	if len(resp.Moving) > 0 {
 		resp.Running = resp.Moving[0]
 	}

@@ -50,4 +50,10 @@ var copysets = []Mutant{
 		Edits: []Edit{{File: "node/rangecheck/route.go", Old: "shares[i].standsIn = true", New: "shares[i].standsIn = false"}},
 		Suite: []string{"range-checks"},
 	},
+	{
+		Name:  "copysets-forgotten-in-a-drain",
+		Bug:   "Draining one of six nodes reshuffles both sets.",
+		Edits: []Edit{{File: "node/controller/copysets.go", Old: "len(next.Sets) == 0 || ", New: ""}},
+		Suite: []string{"copysets"},
+	},
 }

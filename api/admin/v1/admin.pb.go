@@ -1449,7 +1449,9 @@ type PlacementPlanResponse struct {
 	// All steps under way, the one in running first.
 	Moving []*PlacementStep `protobuf:"bytes,5,rep,name=moving,proto3" json:"moving,omitempty"`
 	// The automatic splits and merges that are running or come next.
-	ShardChanges  []*ShardChange `protobuf:"bytes,6,rep,name=shard_changes,json=shardChanges,proto3" json:"shard_changes,omitempty"`
+	ShardChanges []*ShardChange `protobuf:"bytes,6,rep,name=shard_changes,json=shardChanges,proto3" json:"shard_changes,omitempty"`
+	// Empty if the cluster does not use copysets, or is too small for two.
+	Copysets      []*Copyset `protobuf:"bytes,7,rep,name=copysets,proto3" json:"copysets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1526,6 +1528,68 @@ func (x *PlacementPlanResponse) GetShardChanges() []*ShardChange {
 	return nil
 }
 
+func (x *PlacementPlanResponse) GetCopysets() []*Copyset {
+	if x != nil {
+		return x.Copysets
+	}
+	return nil
+}
+
+// Copyset is a set of nodes that hold the same data shards.
+type Copyset struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The names of the nodes, sorted.
+	Nodes []string `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// The shards that belong there, sorted. Some may still have to move.
+	Shards        []uint64 `protobuf:"varint,2,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Copyset) Reset() {
+	*x = Copyset{}
+	mi := &file_admin_v1_admin_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Copyset) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Copyset) ProtoMessage() {}
+
+func (x *Copyset) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Copyset.ProtoReflect.Descriptor instead.
+func (*Copyset) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Copyset) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *Copyset) GetShards() []uint64 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
 // ShardChange is an automatic split or merge.
 type ShardChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1543,7 +1607,7 @@ type ShardChange struct {
 
 func (x *ShardChange) Reset() {
 	*x = ShardChange{}
-	mi := &file_admin_v1_admin_proto_msgTypes[21]
+	mi := &file_admin_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1619,7 @@ func (x *ShardChange) String() string {
 func (*ShardChange) ProtoMessage() {}
 
 func (x *ShardChange) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[21]
+	mi := &file_admin_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1632,7 @@ func (x *ShardChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardChange.ProtoReflect.Descriptor instead.
 func (*ShardChange) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ShardChange) GetShard() uint64 {
@@ -1626,7 +1690,7 @@ type PlacementStep struct {
 
 func (x *PlacementStep) Reset() {
 	*x = PlacementStep{}
-	mi := &file_admin_v1_admin_proto_msgTypes[22]
+	mi := &file_admin_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1702,7 @@ func (x *PlacementStep) String() string {
 func (*PlacementStep) ProtoMessage() {}
 
 func (x *PlacementStep) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[22]
+	mi := &file_admin_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1715,7 @@ func (x *PlacementStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementStep.ProtoReflect.Descriptor instead.
 func (*PlacementStep) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PlacementStep) GetShard() uint64 {
@@ -1715,7 +1779,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[23]
+	mi := &file_admin_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1791,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[23]
+	mi := &file_admin_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1804,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -1767,7 +1831,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[24]
+	mi := &file_admin_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1843,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[24]
+	mi := &file_admin_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1856,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *EventsResponse) GetEvents() []*Event {
@@ -1827,7 +1891,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_admin_v1_admin_proto_msgTypes[25]
+	mi := &file_admin_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1903,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[25]
+	mi := &file_admin_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1916,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -1937,7 +2001,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[26]
+	mi := &file_admin_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1949,7 +2013,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[26]
+	mi := &file_admin_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1962,7 +2026,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -1987,7 +2051,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[27]
+	mi := &file_admin_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1999,7 +2063,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[27]
+	mi := &file_admin_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2076,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 type MoveReplicaRequest struct {
@@ -2026,7 +2090,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[28]
+	mi := &file_admin_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2102,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[28]
+	mi := &file_admin_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2115,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MoveReplicaRequest) GetShard() uint64 {
@@ -2086,7 +2150,7 @@ type MoveReplicaResponse struct {
 
 func (x *MoveReplicaResponse) Reset() {
 	*x = MoveReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[29]
+	mi := &file_admin_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2098,7 +2162,7 @@ func (x *MoveReplicaResponse) String() string {
 func (*MoveReplicaResponse) ProtoMessage() {}
 
 func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[29]
+	mi := &file_admin_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2111,7 +2175,7 @@ func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*MoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MoveReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -2142,7 +2206,7 @@ type SplitShardRequest struct {
 
 func (x *SplitShardRequest) Reset() {
 	*x = SplitShardRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[30]
+	mi := &file_admin_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2218,7 @@ func (x *SplitShardRequest) String() string {
 func (*SplitShardRequest) ProtoMessage() {}
 
 func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[30]
+	mi := &file_admin_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2231,7 @@ func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardRequest.ProtoReflect.Descriptor instead.
 func (*SplitShardRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SplitShardRequest) GetShard() uint64 {
@@ -2201,7 +2265,7 @@ type SplitShardResponse struct {
 
 func (x *SplitShardResponse) Reset() {
 	*x = SplitShardResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[31]
+	mi := &file_admin_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2277,7 @@ func (x *SplitShardResponse) String() string {
 func (*SplitShardResponse) ProtoMessage() {}
 
 func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[31]
+	mi := &file_admin_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2290,7 @@ func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardResponse.ProtoReflect.Descriptor instead.
 func (*SplitShardResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SplitShardResponse) GetRecord() *v1.ShardRecord {
@@ -2257,7 +2321,7 @@ type MergeShardRequest struct {
 
 func (x *MergeShardRequest) Reset() {
 	*x = MergeShardRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[32]
+	mi := &file_admin_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2333,7 @@ func (x *MergeShardRequest) String() string {
 func (*MergeShardRequest) ProtoMessage() {}
 
 func (x *MergeShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[32]
+	mi := &file_admin_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2346,7 @@ func (x *MergeShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeShardRequest.ProtoReflect.Descriptor instead.
 func (*MergeShardRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MergeShardRequest) GetShard() uint64 {
@@ -2316,7 +2380,7 @@ type MergeShardResponse struct {
 
 func (x *MergeShardResponse) Reset() {
 	*x = MergeShardResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[33]
+	mi := &file_admin_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2392,7 @@ func (x *MergeShardResponse) String() string {
 func (*MergeShardResponse) ProtoMessage() {}
 
 func (x *MergeShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[33]
+	mi := &file_admin_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2405,7 @@ func (x *MergeShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeShardResponse.ProtoReflect.Descriptor instead.
 func (*MergeShardResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MergeShardResponse) GetRecord() *v1.ShardRecord {
@@ -2362,7 +2426,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[34]
+	mi := &file_admin_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +2438,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[34]
+	mi := &file_admin_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +2451,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *InitRequest) GetShards() uint32 {
@@ -2418,7 +2482,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[35]
+	mi := &file_admin_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2494,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[35]
+	mi := &file_admin_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2507,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -2489,7 +2553,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[36]
+	mi := &file_admin_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2565,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[36]
+	mi := &file_admin_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2578,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 type ClusterStatusResponse struct {
@@ -2539,7 +2603,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[37]
+	mi := &file_admin_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2615,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[37]
+	mi := &file_admin_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2628,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -2691,7 +2755,7 @@ type NodeSummary struct {
 
 func (x *NodeSummary) Reset() {
 	*x = NodeSummary{}
-	mi := &file_admin_v1_admin_proto_msgTypes[38]
+	mi := &file_admin_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2767,7 @@ func (x *NodeSummary) String() string {
 func (*NodeSummary) ProtoMessage() {}
 
 func (x *NodeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[38]
+	mi := &file_admin_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2780,7 @@ func (x *NodeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSummary.ProtoReflect.Descriptor instead.
 func (*NodeSummary) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *NodeSummary) GetNode() *v1.NodeInfo {
@@ -2955,7 +3019,7 @@ type PeerLink struct {
 
 func (x *PeerLink) Reset() {
 	*x = PeerLink{}
-	mi := &file_admin_v1_admin_proto_msgTypes[39]
+	mi := &file_admin_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2967,7 +3031,7 @@ func (x *PeerLink) String() string {
 func (*PeerLink) ProtoMessage() {}
 
 func (x *PeerLink) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[39]
+	mi := &file_admin_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2980,7 +3044,7 @@ func (x *PeerLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerLink.ProtoReflect.Descriptor instead.
 func (*PeerLink) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PeerLink) GetNodeId() string {
@@ -3045,7 +3109,7 @@ type ShardSummary struct {
 
 func (x *ShardSummary) Reset() {
 	*x = ShardSummary{}
-	mi := &file_admin_v1_admin_proto_msgTypes[40]
+	mi := &file_admin_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3057,7 +3121,7 @@ func (x *ShardSummary) String() string {
 func (*ShardSummary) ProtoMessage() {}
 
 func (x *ShardSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[40]
+	mi := &file_admin_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3070,7 +3134,7 @@ func (x *ShardSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSummary.ProtoReflect.Descriptor instead.
 func (*ShardSummary) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ShardSummary) GetRecord() *v1.ShardRecord {
@@ -3189,7 +3253,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[41]
+	mi := &file_admin_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3201,7 +3265,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[41]
+	mi := &file_admin_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3214,7 +3278,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReplicaStatus) GetShard() uint64 {
@@ -3448,7 +3512,7 @@ type LockStatus struct {
 
 func (x *LockStatus) Reset() {
 	*x = LockStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[42]
+	mi := &file_admin_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3460,7 +3524,7 @@ func (x *LockStatus) String() string {
 func (*LockStatus) ProtoMessage() {}
 
 func (x *LockStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[42]
+	mi := &file_admin_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3473,7 +3537,7 @@ func (x *LockStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockStatus.ProtoReflect.Descriptor instead.
 func (*LockStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LockStatus) GetLockedKeys() uint64 {
@@ -3511,7 +3575,7 @@ type OldestLock struct {
 
 func (x *OldestLock) Reset() {
 	*x = OldestLock{}
-	mi := &file_admin_v1_admin_proto_msgTypes[43]
+	mi := &file_admin_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3523,7 +3587,7 @@ func (x *OldestLock) String() string {
 func (*OldestLock) ProtoMessage() {}
 
 func (x *OldestLock) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[43]
+	mi := &file_admin_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3536,7 +3600,7 @@ func (x *OldestLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldestLock.ProtoReflect.Descriptor instead.
 func (*OldestLock) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *OldestLock) GetAgeUs() uint64 {
@@ -3570,7 +3634,7 @@ type ShardLoadsRequest struct {
 
 func (x *ShardLoadsRequest) Reset() {
 	*x = ShardLoadsRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[44]
+	mi := &file_admin_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3646,7 @@ func (x *ShardLoadsRequest) String() string {
 func (*ShardLoadsRequest) ProtoMessage() {}
 
 func (x *ShardLoadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[44]
+	mi := &file_admin_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3659,7 @@ func (x *ShardLoadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoadsRequest.ProtoReflect.Descriptor instead.
 func (*ShardLoadsRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ShardLoadsRequest) GetLocal() bool {
@@ -3614,7 +3678,7 @@ type ShardLoadsResponse struct {
 
 func (x *ShardLoadsResponse) Reset() {
 	*x = ShardLoadsResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[45]
+	mi := &file_admin_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3690,7 @@ func (x *ShardLoadsResponse) String() string {
 func (*ShardLoadsResponse) ProtoMessage() {}
 
 func (x *ShardLoadsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[45]
+	mi := &file_admin_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3703,7 @@ func (x *ShardLoadsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoadsResponse.ProtoReflect.Descriptor instead.
 func (*ShardLoadsResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ShardLoadsResponse) GetShards() []*ShardLoad {
@@ -3668,7 +3732,7 @@ type ShardLoad struct {
 
 func (x *ShardLoad) Reset() {
 	*x = ShardLoad{}
-	mi := &file_admin_v1_admin_proto_msgTypes[46]
+	mi := &file_admin_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3680,7 +3744,7 @@ func (x *ShardLoad) String() string {
 func (*ShardLoad) ProtoMessage() {}
 
 func (x *ShardLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[46]
+	mi := &file_admin_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3693,7 +3757,7 @@ func (x *ShardLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoad.ProtoReflect.Descriptor instead.
 func (*ShardLoad) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ShardLoad) GetShard() uint64 {
@@ -3748,7 +3812,7 @@ type NodeStatusRequest struct {
 
 func (x *NodeStatusRequest) Reset() {
 	*x = NodeStatusRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[47]
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3760,7 +3824,7 @@ func (x *NodeStatusRequest) String() string {
 func (*NodeStatusRequest) ProtoMessage() {}
 
 func (x *NodeStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[47]
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3773,7 +3837,7 @@ func (x *NodeStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatusRequest.ProtoReflect.Descriptor instead.
 func (*NodeStatusRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NodeStatusRequest) GetBrief() bool {
@@ -3845,7 +3909,7 @@ type NodeStatusResponse struct {
 
 func (x *NodeStatusResponse) Reset() {
 	*x = NodeStatusResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3857,7 +3921,7 @@ func (x *NodeStatusResponse) String() string {
 func (*NodeStatusResponse) ProtoMessage() {}
 
 func (x *NodeStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3870,7 +3934,7 @@ func (x *NodeStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatusResponse.ProtoReflect.Descriptor instead.
 func (*NodeStatusResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NodeStatusResponse) GetNode() *v1.NodeInfo {
@@ -4117,7 +4181,7 @@ type HistoryStatus struct {
 
 func (x *HistoryStatus) Reset() {
 	*x = HistoryStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4129,7 +4193,7 @@ func (x *HistoryStatus) String() string {
 func (*HistoryStatus) ProtoMessage() {}
 
 func (x *HistoryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4142,7 +4206,7 @@ func (x *HistoryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryStatus.ProtoReflect.Descriptor instead.
 func (*HistoryStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *HistoryStatus) GetKeepUs() uint64 {
@@ -4208,7 +4272,7 @@ type NodeUsage struct {
 
 func (x *NodeUsage) Reset() {
 	*x = NodeUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4220,7 +4284,7 @@ func (x *NodeUsage) String() string {
 func (*NodeUsage) ProtoMessage() {}
 
 func (x *NodeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4233,7 +4297,7 @@ func (x *NodeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUsage.ProtoReflect.Descriptor instead.
 func (*NodeUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NodeUsage) GetCpuCores() float64 {
@@ -4301,7 +4365,7 @@ type FlowStatus struct {
 
 func (x *FlowStatus) Reset() {
 	*x = FlowStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4313,7 +4377,7 @@ func (x *FlowStatus) String() string {
 func (*FlowStatus) ProtoMessage() {}
 
 func (x *FlowStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4326,7 +4390,7 @@ func (x *FlowStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatus.ProtoReflect.Descriptor instead.
 func (*FlowStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FlowStatus) GetSlowedBy() []string {
@@ -4364,7 +4428,7 @@ type FollowerBacklog struct {
 
 func (x *FollowerBacklog) Reset() {
 	*x = FollowerBacklog{}
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4376,7 +4440,7 @@ func (x *FollowerBacklog) String() string {
 func (*FollowerBacklog) ProtoMessage() {}
 
 func (x *FollowerBacklog) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4389,7 +4453,7 @@ func (x *FollowerBacklog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowerBacklog.ProtoReflect.Descriptor instead.
 func (*FollowerBacklog) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FollowerBacklog) GetNodeId() string {
@@ -4437,7 +4501,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4449,7 +4513,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4462,7 +4526,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Certificate) GetHolder() string {
@@ -4557,7 +4621,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4569,7 +4633,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4582,7 +4646,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DiskUsage) GetLogBytes() uint64 {
@@ -4702,7 +4766,7 @@ type GossipMember struct {
 
 func (x *GossipMember) Reset() {
 	*x = GossipMember{}
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4714,7 +4778,7 @@ func (x *GossipMember) String() string {
 func (*GossipMember) ProtoMessage() {}
 
 func (x *GossipMember) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4727,7 +4791,7 @@ func (x *GossipMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMember.ProtoReflect.Descriptor instead.
 func (*GossipMember) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GossipMember) GetNodeId() string {
@@ -4766,7 +4830,7 @@ type CountersRequest struct {
 
 func (x *CountersRequest) Reset() {
 	*x = CountersRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4778,7 +4842,7 @@ func (x *CountersRequest) String() string {
 func (*CountersRequest) ProtoMessage() {}
 
 func (x *CountersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4791,7 +4855,7 @@ func (x *CountersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersRequest.ProtoReflect.Descriptor instead.
 func (*CountersRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 type CountersResponse struct {
@@ -4823,7 +4887,7 @@ type CountersResponse struct {
 
 func (x *CountersResponse) Reset() {
 	*x = CountersResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4835,7 +4899,7 @@ func (x *CountersResponse) String() string {
 func (*CountersResponse) ProtoMessage() {}
 
 func (x *CountersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4848,7 +4912,7 @@ func (x *CountersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersResponse.ProtoReflect.Descriptor instead.
 func (*CountersResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CountersResponse) GetFramesIn() uint64 {
@@ -4973,7 +5037,7 @@ type LogLevelRequest struct {
 
 func (x *LogLevelRequest) Reset() {
 	*x = LogLevelRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4985,7 +5049,7 @@ func (x *LogLevelRequest) String() string {
 func (*LogLevelRequest) ProtoMessage() {}
 
 func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4998,7 +5062,7 @@ func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LogLevelRequest) GetLevel() string {
@@ -5019,7 +5083,7 @@ type LogLevelResponse struct {
 
 func (x *LogLevelResponse) Reset() {
 	*x = LogLevelResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5031,7 +5095,7 @@ func (x *LogLevelResponse) String() string {
 func (*LogLevelResponse) ProtoMessage() {}
 
 func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5044,7 +5108,7 @@ func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LogLevelResponse) GetLevel() string {
@@ -5074,7 +5138,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5086,7 +5150,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5099,7 +5163,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *TransferLeaderRequest) GetShard() uint64 {
@@ -5131,7 +5195,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5143,7 +5207,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5156,7 +5220,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 type VerifyReplicaRequest struct {
@@ -5176,7 +5240,7 @@ type VerifyReplicaRequest struct {
 
 func (x *VerifyReplicaRequest) Reset() {
 	*x = VerifyReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5188,7 +5252,7 @@ func (x *VerifyReplicaRequest) String() string {
 func (*VerifyReplicaRequest) ProtoMessage() {}
 
 func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5201,7 +5265,7 @@ func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaRequest.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *VerifyReplicaRequest) GetShard() uint64 {
@@ -5261,7 +5325,7 @@ type VerifyReplicaResponse struct {
 
 func (x *VerifyReplicaResponse) Reset() {
 	*x = VerifyReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5273,7 +5337,7 @@ func (x *VerifyReplicaResponse) String() string {
 func (*VerifyReplicaResponse) ProtoMessage() {}
 
 func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5286,7 +5350,7 @@ func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaResponse.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *VerifyReplicaResponse) GetStage() VerifyStage {
@@ -5369,7 +5433,7 @@ type ProposeVerifyRequest struct {
 
 func (x *ProposeVerifyRequest) Reset() {
 	*x = ProposeVerifyRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5381,7 +5445,7 @@ func (x *ProposeVerifyRequest) String() string {
 func (*ProposeVerifyRequest) ProtoMessage() {}
 
 func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5394,7 +5458,7 @@ func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ProposeVerifyRequest) GetShard() uint64 {
@@ -5419,7 +5483,7 @@ type ProposeVerifyResponse struct {
 
 func (x *ProposeVerifyResponse) Reset() {
 	*x = ProposeVerifyResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5431,7 +5495,7 @@ func (x *ProposeVerifyResponse) String() string {
 func (*ProposeVerifyResponse) ProtoMessage() {}
 
 func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5444,7 +5508,7 @@ func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyResponse.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 // Verification is the result of comparing the replicas of a shard at one log index.
@@ -5467,7 +5531,7 @@ type Verification struct {
 
 func (x *Verification) Reset() {
 	*x = Verification{}
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5479,7 +5543,7 @@ func (x *Verification) String() string {
 func (*Verification) ProtoMessage() {}
 
 func (x *Verification) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5492,7 +5556,7 @@ func (x *Verification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verification.ProtoReflect.Descriptor instead.
 func (*Verification) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Verification) GetShard() uint64 {
@@ -5558,7 +5622,7 @@ type VerificationPass struct {
 
 func (x *VerificationPass) Reset() {
 	*x = VerificationPass{}
-	mi := &file_admin_v1_admin_proto_msgTypes[67]
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5570,7 +5634,7 @@ func (x *VerificationPass) String() string {
 func (*VerificationPass) ProtoMessage() {}
 
 func (x *VerificationPass) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[67]
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5583,7 +5647,7 @@ func (x *VerificationPass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass.ProtoReflect.Descriptor instead.
 func (*VerificationPass) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *VerificationPass) GetShard() uint64 {
@@ -5623,7 +5687,7 @@ type RecordVerificationRequest struct {
 
 func (x *RecordVerificationRequest) Reset() {
 	*x = RecordVerificationRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	mi := &file_admin_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5635,7 +5699,7 @@ func (x *RecordVerificationRequest) String() string {
 func (*RecordVerificationRequest) ProtoMessage() {}
 
 func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	mi := &file_admin_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5648,7 +5712,7 @@ func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationRequest.ProtoReflect.Descriptor instead.
 func (*RecordVerificationRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RecordVerificationRequest) GetVerifications() []*Verification {
@@ -5666,7 +5730,7 @@ type RecordVerificationResponse struct {
 
 func (x *RecordVerificationResponse) Reset() {
 	*x = RecordVerificationResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[69]
+	mi := &file_admin_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5678,7 +5742,7 @@ func (x *RecordVerificationResponse) String() string {
 func (*RecordVerificationResponse) ProtoMessage() {}
 
 func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[69]
+	mi := &file_admin_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5691,7 +5755,7 @@ func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationResponse.ProtoReflect.Descriptor instead.
 func (*RecordVerificationResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 type RebuildReplicaRequest struct {
@@ -5706,7 +5770,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[70]
+	mi := &file_admin_v1_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5718,7 +5782,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[70]
+	mi := &file_admin_v1_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5731,7 +5795,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{70}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RebuildReplicaRequest) GetShard() uint64 {
@@ -5764,7 +5828,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[71]
+	mi := &file_admin_v1_admin_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5840,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[71]
+	mi := &file_admin_v1_admin_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5853,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{71}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -5816,7 +5880,7 @@ type NodePace struct {
 
 func (x *NodePace) Reset() {
 	*x = NodePace{}
-	mi := &file_admin_v1_admin_proto_msgTypes[72]
+	mi := &file_admin_v1_admin_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5828,7 +5892,7 @@ func (x *NodePace) String() string {
 func (*NodePace) ProtoMessage() {}
 
 func (x *NodePace) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[72]
+	mi := &file_admin_v1_admin_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5841,7 +5905,7 @@ func (x *NodePace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodePace.ProtoReflect.Descriptor instead.
 func (*NodePace) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{72}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *NodePace) GetLatenessUs() uint64 {
@@ -5892,7 +5956,7 @@ type SlowMark struct {
 
 func (x *SlowMark) Reset() {
 	*x = SlowMark{}
-	mi := &file_admin_v1_admin_proto_msgTypes[73]
+	mi := &file_admin_v1_admin_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5904,7 +5968,7 @@ func (x *SlowMark) String() string {
 func (*SlowMark) ProtoMessage() {}
 
 func (x *SlowMark) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[73]
+	mi := &file_admin_v1_admin_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5917,7 +5981,7 @@ func (x *SlowMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowMark.ProtoReflect.Descriptor instead.
 func (*SlowMark) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{73}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SlowMark) GetSequence() uint64 {
@@ -5975,7 +6039,7 @@ type VerificationPass_Replica struct {
 
 func (x *VerificationPass_Replica) Reset() {
 	*x = VerificationPass_Replica{}
-	mi := &file_admin_v1_admin_proto_msgTypes[76]
+	mi := &file_admin_v1_admin_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5987,7 +6051,7 @@ func (x *VerificationPass_Replica) String() string {
 func (*VerificationPass_Replica) ProtoMessage() {}
 
 func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[76]
+	mi := &file_admin_v1_admin_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6000,7 +6064,7 @@ func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass_Replica.ProtoReflect.Descriptor instead.
 func (*VerificationPass_Replica) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67, 0}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{68, 0}
 }
 
 func (x *VerificationPass_Replica) GetId() uint64 {
@@ -6113,14 +6177,18 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06cancel\x18\x02 \x01(\bR\x06cancel\"\x13\n" +
 	"\x11DrainNodeResponse\"\x16\n" +
-	"\x14PlacementPlanRequest\"\xa9\x02\n" +
+	"\x14PlacementPlanRequest\"\xd8\x02\n" +
 	"\x15PlacementPlanResponse\x121\n" +
 	"\arunning\x18\x01 \x01(\v2\x17.admin.v1.PlacementStepR\arunning\x12+\n" +
 	"\x04next\x18\x02 \x03(\v2\x17.admin.v1.PlacementStepR\x04next\x12-\n" +
 	"\x05stuck\x18\x03 \x03(\v2\x17.admin.v1.PlacementStepR\x05stuck\x12\x14\n" +
 	"\x05waits\x18\x04 \x01(\tR\x05waits\x12/\n" +
 	"\x06moving\x18\x05 \x03(\v2\x17.admin.v1.PlacementStepR\x06moving\x12:\n" +
-	"\rshard_changes\x18\x06 \x03(\v2\x15.admin.v1.ShardChangeR\fshardChanges\"\x7f\n" +
+	"\rshard_changes\x18\x06 \x03(\v2\x15.admin.v1.ShardChangeR\fshardChanges\x12-\n" +
+	"\bcopysets\x18\a \x03(\v2\x11.admin.v1.CopysetR\bcopysets\"7\n" +
+	"\aCopyset\x12\x14\n" +
+	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x16\n" +
+	"\x06shards\x18\x02 \x03(\x04R\x06shards\"\x7f\n" +
 	"\vShardChange\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
@@ -6624,7 +6692,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                      // 0: admin.v1.AccessMode
 	(AccessRight)(0),                     // 1: admin.v1.AccessRight
@@ -6651,96 +6719,97 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*DrainNodeResponse)(nil),            // 22: admin.v1.DrainNodeResponse
 	(*PlacementPlanRequest)(nil),         // 23: admin.v1.PlacementPlanRequest
 	(*PlacementPlanResponse)(nil),        // 24: admin.v1.PlacementPlanResponse
-	(*ShardChange)(nil),                  // 25: admin.v1.ShardChange
-	(*PlacementStep)(nil),                // 26: admin.v1.PlacementStep
-	(*EventsRequest)(nil),                // 27: admin.v1.EventsRequest
-	(*EventsResponse)(nil),               // 28: admin.v1.EventsResponse
-	(*Event)(nil),                        // 29: admin.v1.Event
-	(*RemoveNodeRequest)(nil),            // 30: admin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),           // 31: admin.v1.RemoveNodeResponse
-	(*MoveReplicaRequest)(nil),           // 32: admin.v1.MoveReplicaRequest
-	(*MoveReplicaResponse)(nil),          // 33: admin.v1.MoveReplicaResponse
-	(*SplitShardRequest)(nil),            // 34: admin.v1.SplitShardRequest
-	(*SplitShardResponse)(nil),           // 35: admin.v1.SplitShardResponse
-	(*MergeShardRequest)(nil),            // 36: admin.v1.MergeShardRequest
-	(*MergeShardResponse)(nil),           // 37: admin.v1.MergeShardResponse
-	(*InitRequest)(nil),                  // 38: admin.v1.InitRequest
-	(*InitResponse)(nil),                 // 39: admin.v1.InitResponse
-	(*ClusterStatusRequest)(nil),         // 40: admin.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),        // 41: admin.v1.ClusterStatusResponse
-	(*NodeSummary)(nil),                  // 42: admin.v1.NodeSummary
-	(*PeerLink)(nil),                     // 43: admin.v1.PeerLink
-	(*ShardSummary)(nil),                 // 44: admin.v1.ShardSummary
-	(*ReplicaStatus)(nil),                // 45: admin.v1.ReplicaStatus
-	(*LockStatus)(nil),                   // 46: admin.v1.LockStatus
-	(*OldestLock)(nil),                   // 47: admin.v1.OldestLock
-	(*ShardLoadsRequest)(nil),            // 48: admin.v1.ShardLoadsRequest
-	(*ShardLoadsResponse)(nil),           // 49: admin.v1.ShardLoadsResponse
-	(*ShardLoad)(nil),                    // 50: admin.v1.ShardLoad
-	(*NodeStatusRequest)(nil),            // 51: admin.v1.NodeStatusRequest
-	(*NodeStatusResponse)(nil),           // 52: admin.v1.NodeStatusResponse
-	(*HistoryStatus)(nil),                // 53: admin.v1.HistoryStatus
-	(*NodeUsage)(nil),                    // 54: admin.v1.NodeUsage
-	(*FlowStatus)(nil),                   // 55: admin.v1.FlowStatus
-	(*FollowerBacklog)(nil),              // 56: admin.v1.FollowerBacklog
-	(*Certificate)(nil),                  // 57: admin.v1.Certificate
-	(*DiskUsage)(nil),                    // 58: admin.v1.DiskUsage
-	(*GossipMember)(nil),                 // 59: admin.v1.GossipMember
-	(*CountersRequest)(nil),              // 60: admin.v1.CountersRequest
-	(*CountersResponse)(nil),             // 61: admin.v1.CountersResponse
-	(*LogLevelRequest)(nil),              // 62: admin.v1.LogLevelRequest
-	(*LogLevelResponse)(nil),             // 63: admin.v1.LogLevelResponse
-	(*TransferLeaderRequest)(nil),        // 64: admin.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),       // 65: admin.v1.TransferLeaderResponse
-	(*VerifyReplicaRequest)(nil),         // 66: admin.v1.VerifyReplicaRequest
-	(*VerifyReplicaResponse)(nil),        // 67: admin.v1.VerifyReplicaResponse
-	(*ProposeVerifyRequest)(nil),         // 68: admin.v1.ProposeVerifyRequest
-	(*ProposeVerifyResponse)(nil),        // 69: admin.v1.ProposeVerifyResponse
-	(*Verification)(nil),                 // 70: admin.v1.Verification
-	(*VerificationPass)(nil),             // 71: admin.v1.VerificationPass
-	(*RecordVerificationRequest)(nil),    // 72: admin.v1.RecordVerificationRequest
-	(*RecordVerificationResponse)(nil),   // 73: admin.v1.RecordVerificationResponse
-	(*RebuildReplicaRequest)(nil),        // 74: admin.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),       // 75: admin.v1.RebuildReplicaResponse
-	(*NodePace)(nil),                     // 76: admin.v1.NodePace
-	(*SlowMark)(nil),                     // 77: admin.v1.SlowMark
-	nil,                                  // 78: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                                  // 79: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*VerificationPass_Replica)(nil),     // 80: admin.v1.VerificationPass.Replica
-	(*UserLimits)(nil),                   // 81: admin.v1.UserLimits
-	(*v1.ShardRecord)(nil),               // 82: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 83: kv.v1.NodeInfo
-	(*BackupStatus)(nil),                 // 84: admin.v1.BackupStatus
-	(*DeleteJob)(nil),                    // 85: admin.v1.DeleteJob
-	(*StandbyStatus)(nil),                // 86: admin.v1.StandbyStatus
-	(*SetAsideReplica)(nil),              // 87: admin.v1.SetAsideReplica
-	(*TrafficRequest)(nil),               // 88: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 89: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 90: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 91: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 92: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 93: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 94: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 95: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 96: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 97: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 98: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 99: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 100: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 101: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 102: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 103: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 104: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 105: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 106: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 107: admin.v1.MarkRestoreResponse
+	(*Copyset)(nil),                      // 25: admin.v1.Copyset
+	(*ShardChange)(nil),                  // 26: admin.v1.ShardChange
+	(*PlacementStep)(nil),                // 27: admin.v1.PlacementStep
+	(*EventsRequest)(nil),                // 28: admin.v1.EventsRequest
+	(*EventsResponse)(nil),               // 29: admin.v1.EventsResponse
+	(*Event)(nil),                        // 30: admin.v1.Event
+	(*RemoveNodeRequest)(nil),            // 31: admin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 32: admin.v1.RemoveNodeResponse
+	(*MoveReplicaRequest)(nil),           // 33: admin.v1.MoveReplicaRequest
+	(*MoveReplicaResponse)(nil),          // 34: admin.v1.MoveReplicaResponse
+	(*SplitShardRequest)(nil),            // 35: admin.v1.SplitShardRequest
+	(*SplitShardResponse)(nil),           // 36: admin.v1.SplitShardResponse
+	(*MergeShardRequest)(nil),            // 37: admin.v1.MergeShardRequest
+	(*MergeShardResponse)(nil),           // 38: admin.v1.MergeShardResponse
+	(*InitRequest)(nil),                  // 39: admin.v1.InitRequest
+	(*InitResponse)(nil),                 // 40: admin.v1.InitResponse
+	(*ClusterStatusRequest)(nil),         // 41: admin.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),        // 42: admin.v1.ClusterStatusResponse
+	(*NodeSummary)(nil),                  // 43: admin.v1.NodeSummary
+	(*PeerLink)(nil),                     // 44: admin.v1.PeerLink
+	(*ShardSummary)(nil),                 // 45: admin.v1.ShardSummary
+	(*ReplicaStatus)(nil),                // 46: admin.v1.ReplicaStatus
+	(*LockStatus)(nil),                   // 47: admin.v1.LockStatus
+	(*OldestLock)(nil),                   // 48: admin.v1.OldestLock
+	(*ShardLoadsRequest)(nil),            // 49: admin.v1.ShardLoadsRequest
+	(*ShardLoadsResponse)(nil),           // 50: admin.v1.ShardLoadsResponse
+	(*ShardLoad)(nil),                    // 51: admin.v1.ShardLoad
+	(*NodeStatusRequest)(nil),            // 52: admin.v1.NodeStatusRequest
+	(*NodeStatusResponse)(nil),           // 53: admin.v1.NodeStatusResponse
+	(*HistoryStatus)(nil),                // 54: admin.v1.HistoryStatus
+	(*NodeUsage)(nil),                    // 55: admin.v1.NodeUsage
+	(*FlowStatus)(nil),                   // 56: admin.v1.FlowStatus
+	(*FollowerBacklog)(nil),              // 57: admin.v1.FollowerBacklog
+	(*Certificate)(nil),                  // 58: admin.v1.Certificate
+	(*DiskUsage)(nil),                    // 59: admin.v1.DiskUsage
+	(*GossipMember)(nil),                 // 60: admin.v1.GossipMember
+	(*CountersRequest)(nil),              // 61: admin.v1.CountersRequest
+	(*CountersResponse)(nil),             // 62: admin.v1.CountersResponse
+	(*LogLevelRequest)(nil),              // 63: admin.v1.LogLevelRequest
+	(*LogLevelResponse)(nil),             // 64: admin.v1.LogLevelResponse
+	(*TransferLeaderRequest)(nil),        // 65: admin.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),       // 66: admin.v1.TransferLeaderResponse
+	(*VerifyReplicaRequest)(nil),         // 67: admin.v1.VerifyReplicaRequest
+	(*VerifyReplicaResponse)(nil),        // 68: admin.v1.VerifyReplicaResponse
+	(*ProposeVerifyRequest)(nil),         // 69: admin.v1.ProposeVerifyRequest
+	(*ProposeVerifyResponse)(nil),        // 70: admin.v1.ProposeVerifyResponse
+	(*Verification)(nil),                 // 71: admin.v1.Verification
+	(*VerificationPass)(nil),             // 72: admin.v1.VerificationPass
+	(*RecordVerificationRequest)(nil),    // 73: admin.v1.RecordVerificationRequest
+	(*RecordVerificationResponse)(nil),   // 74: admin.v1.RecordVerificationResponse
+	(*RebuildReplicaRequest)(nil),        // 75: admin.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),       // 76: admin.v1.RebuildReplicaResponse
+	(*NodePace)(nil),                     // 77: admin.v1.NodePace
+	(*SlowMark)(nil),                     // 78: admin.v1.SlowMark
+	nil,                                  // 79: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 80: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*VerificationPass_Replica)(nil),     // 81: admin.v1.VerificationPass.Replica
+	(*UserLimits)(nil),                   // 82: admin.v1.UserLimits
+	(*v1.ShardRecord)(nil),               // 83: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 84: kv.v1.NodeInfo
+	(*BackupStatus)(nil),                 // 85: admin.v1.BackupStatus
+	(*DeleteJob)(nil),                    // 86: admin.v1.DeleteJob
+	(*StandbyStatus)(nil),                // 87: admin.v1.StandbyStatus
+	(*SetAsideReplica)(nil),              // 88: admin.v1.SetAsideReplica
+	(*TrafficRequest)(nil),               // 89: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 90: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 91: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 92: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 93: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 94: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 95: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 96: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 97: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 98: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 99: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 100: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 101: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 102: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 103: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 104: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 105: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 106: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 107: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 108: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
 	5,   // 1: admin.v1.AccessTable.users:type_name -> admin.v1.AccessUser
 	7,   // 2: admin.v1.AccessTable.roles:type_name -> admin.v1.AccessRole
 	6,   // 3: admin.v1.AccessUser.tokens:type_name -> admin.v1.AccessToken
-	81,  // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
+	82,  // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
 	9,   // 5: admin.v1.AccessRole.rules:type_name -> admin.v1.AccessRule
 	1,   // 6: admin.v1.AccessRole.rights:type_name -> admin.v1.AccessRight
 	8,   // 7: admin.v1.AccessRole.databases:type_name -> admin.v1.DatabaseRules
@@ -6750,132 +6819,133 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	4,   // 11: admin.v1.SetAccessRequest.table:type_name -> admin.v1.AccessTable
 	15,  // 12: admin.v1.SetAccessResponse.behind:type_name -> admin.v1.AccessBehind
 	18,  // 13: admin.v1.RecoverShardResponse.replicas:type_name -> admin.v1.SurvivingReplica
-	26,  // 14: admin.v1.PlacementPlanResponse.running:type_name -> admin.v1.PlacementStep
-	26,  // 15: admin.v1.PlacementPlanResponse.next:type_name -> admin.v1.PlacementStep
-	26,  // 16: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
-	26,  // 17: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
-	25,  // 18: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
-	29,  // 19: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	82,  // 20: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	82,  // 21: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	82,  // 22: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	82,  // 23: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	83,  // 24: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
-	42,  // 25: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
-	44,  // 26: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	84,  // 27: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	85,  // 28: admin.v1.ClusterStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	86,  // 29: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	83,  // 30: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	58,  // 31: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,   // 32: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	43,  // 33: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	57,  // 34: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	78,  // 35: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	55,  // 36: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	54,  // 37: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	87,  // 38: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
-	53,  // 39: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
-	76,  // 40: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
-	2,   // 41: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	82,  // 42: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	45,  // 43: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	70,  // 44: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	46,  // 45: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	47,  // 46: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	50,  // 47: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	83,  // 48: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	45,  // 49: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	59,  // 50: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	58,  // 51: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	43,  // 52: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	57,  // 53: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	12,  // 54: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	70,  // 55: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	79,  // 56: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	55,  // 57: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	84,  // 58: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	85,  // 59: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	86,  // 60: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	54,  // 61: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	87,  // 62: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
-	53,  // 63: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
-	76,  // 64: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
-	56,  // 65: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 66: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	80,  // 67: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	70,  // 68: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	82,  // 69: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	77,  // 70: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
-	38,  // 71: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	40,  // 72: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	51,  // 73: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	48,  // 74: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	88,  // 75: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	89,  // 76: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	90,  // 77: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	91,  // 78: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	60,  // 79: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	62,  // 80: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	64,  // 81: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	66,  // 82: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	68,  // 83: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	72,  // 84: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	74,  // 85: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	32,  // 86: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	34,  // 87: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	36,  // 88: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	30,  // 89: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	19,  // 90: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	21,  // 91: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	23,  // 92: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	27,  // 93: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	16,  // 94: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	92,  // 95: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	93,  // 96: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	10,  // 97: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	13,  // 98: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	94,  // 99: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	95,  // 100: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	96,  // 101: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	97,  // 102: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	39,  // 103: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	41,  // 104: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	52,  // 105: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	49,  // 106: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	98,  // 107: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	99,  // 108: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	100, // 109: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	101, // 110: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	61,  // 111: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	63,  // 112: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	65,  // 113: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	67,  // 114: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	69,  // 115: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	73,  // 116: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	75,  // 117: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	33,  // 118: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	35,  // 119: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	37,  // 120: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	31,  // 121: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	20,  // 122: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	22,  // 123: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	24,  // 124: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	28,  // 125: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	17,  // 126: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	102, // 127: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	103, // 128: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	11,  // 129: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	14,  // 130: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	104, // 131: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	105, // 132: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	106, // 133: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	107, // 134: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	103, // [103:135] is the sub-list for method output_type
-	71,  // [71:103] is the sub-list for method input_type
-	71,  // [71:71] is the sub-list for extension type_name
-	71,  // [71:71] is the sub-list for extension extendee
-	0,   // [0:71] is the sub-list for field type_name
+	27,  // 14: admin.v1.PlacementPlanResponse.running:type_name -> admin.v1.PlacementStep
+	27,  // 15: admin.v1.PlacementPlanResponse.next:type_name -> admin.v1.PlacementStep
+	27,  // 16: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
+	27,  // 17: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
+	26,  // 18: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
+	25,  // 19: admin.v1.PlacementPlanResponse.copysets:type_name -> admin.v1.Copyset
+	30,  // 20: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
+	83,  // 21: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	83,  // 22: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	83,  // 23: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	83,  // 24: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	84,  // 25: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	43,  // 26: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
+	45,  // 27: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
+	85,  // 28: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	86,  // 29: admin.v1.ClusterStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	87,  // 30: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	84,  // 31: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	59,  // 32: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,   // 33: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	44,  // 34: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	58,  // 35: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	79,  // 36: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	56,  // 37: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	55,  // 38: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	88,  // 39: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	54,  // 40: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
+	77,  // 41: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
+	2,   // 42: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	83,  // 43: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	46,  // 44: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	71,  // 45: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	47,  // 46: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	48,  // 47: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	51,  // 48: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	84,  // 49: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	46,  // 50: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	60,  // 51: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	59,  // 52: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	44,  // 53: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	58,  // 54: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	12,  // 55: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	71,  // 56: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	80,  // 57: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	56,  // 58: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	85,  // 59: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	86,  // 60: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	87,  // 61: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	55,  // 62: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	88,  // 63: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	54,  // 64: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
+	77,  // 65: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
+	57,  // 66: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 67: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	81,  // 68: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	71,  // 69: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	83,  // 70: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	78,  // 71: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
+	39,  // 72: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	41,  // 73: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	52,  // 74: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	49,  // 75: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	89,  // 76: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	90,  // 77: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	91,  // 78: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	92,  // 79: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	61,  // 80: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	63,  // 81: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	65,  // 82: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	67,  // 83: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	69,  // 84: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	73,  // 85: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	75,  // 86: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	33,  // 87: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	35,  // 88: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	37,  // 89: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	31,  // 90: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 91: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 92: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 93: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	28,  // 94: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 95: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	93,  // 96: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	94,  // 97: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 98: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 99: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	95,  // 100: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	96,  // 101: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	97,  // 102: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	98,  // 103: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	40,  // 104: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	42,  // 105: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	53,  // 106: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	50,  // 107: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	99,  // 108: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	100, // 109: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	101, // 110: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	102, // 111: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	62,  // 112: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	64,  // 113: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	66,  // 114: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	68,  // 115: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	70,  // 116: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	74,  // 117: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	76,  // 118: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	34,  // 119: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	36,  // 120: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	38,  // 121: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	32,  // 122: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 123: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 124: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 125: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	29,  // 126: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 127: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	103, // 128: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	104, // 129: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 130: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 131: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	105, // 132: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	106, // 133: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	107, // 134: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	108, // 135: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	104, // [104:136] is the sub-list for method output_type
+	72,  // [72:104] is the sub-list for method input_type
+	72,  // [72:72] is the sub-list for extension type_name
+	72,  // [72:72] is the sub-list for extension extendee
+	0,   // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -6892,15 +6962,15 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_setaside_proto_init()
 	file_admin_v1_standby_proto_init()
 	file_admin_v1_traffic_proto_init()
-	file_admin_v1_admin_proto_msgTypes[41].OneofWrappers = []any{}
-	file_admin_v1_admin_proto_msgTypes[54].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[42].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[55].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   77,
+			NumMessages:   78,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

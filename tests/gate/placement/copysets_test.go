@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -52,6 +53,42 @@ func TestPM10_CopysetsReturnAfterANodeIsReplaced(t *testing.T) {
 			t.Fatalf("the repairs have not used the other set: %v", c.ReplicaSets())
 		}
 		c.JoinNode(t, c.Servers[0])
+		awaitTwoCopysets(t, c)
+	})
+}
+
+func TestPM10_ACanceledDrainRestoresTheSameCopysets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Nodes: 6, Shards: 12, Logger: nodetest.Logger(), Configure: nodetest.WithPlacement})
+		setsAfterDrain := func(s *nodetest.Server, cancel bool) (sets []*adminv1.Copyset) {
+			if err := c.SystemAdmin(t, func(a adminv1.AdminClient) error {
+				_, err := a.DrainNode(t.Context(), &adminv1.DrainNodeRequest{Node: string(s.Node().Self().ID), Cancel: cancel})
+				return err
+			}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(15 * time.Second)
+			if err := c.SystemAdmin(t, func(a adminv1.AdminClient) error {
+				plan, err := a.PlacementPlan(t.Context(), new(adminv1.PlacementPlanRequest))
+				sets = plan.GetCopysets()
+				return err
+			}); err != nil {
+				t.Fatal(err)
+			}
+			return sets
+		}
+		before := setsAfterDrain(c.Servers[0], true)
+		if len(before) != 2 || len(before[0].Nodes) != 3 || len(before[0].Shards) != 6 {
+			t.Fatalf("the plan of a new cluster has the sets %v", before)
+		}
+		for _, s := range c.Servers[:3] {
+			if during := setsAfterDrain(s, false); len(during) > 0 {
+				t.Errorf("five nodes have the sets %v", during)
+			}
+			if after := setsAfterDrain(s, true); fmt.Sprint(after) != fmt.Sprint(before) {
+				t.Errorf("the sets have changed from %v to %v", before, after)
+			}
+		}
 		awaitTwoCopysets(t, c)
 	})
 }

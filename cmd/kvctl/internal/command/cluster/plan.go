@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
@@ -48,6 +50,20 @@ func (c shardChange) String() string {
 	return fmt.Sprintf("%s of shard %d (%s): %s", c.Kind, c.Shard, c.State, c.Detail)
 }
 
+// copyset is a set of nodes in what kvctl cluster plan prints.
+type copyset struct {
+	Nodes  []string `json:"nodes"`
+	Shards []uint64 `json:"shards"`
+}
+
+func copysets(plan *adminv1.PlacementPlanResponse) []copyset {
+	sets := []copyset{}
+	for _, set := range plan.GetCopysets() {
+		sets = append(sets, copyset{set.GetNodes(), append([]uint64{}, set.GetShards()...)})
+	}
+	return sets
+}
+
 func clusterPlanCommand(env *cmdenv.Env) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
@@ -60,16 +76,18 @@ shard without a quorum is also listed as stuck, because its replicas cannot move
 stored; it is computed from the current nodes and replicas. For a running move, the command shows
 the data sent so far, the transfer rate and the estimated time remaining. If no move is left and
 nodes are short of disk space, it warns and says how much space or how many nodes are needed. Automatic
-splits and merges are listed on standard error, with their reasons.
+splits and merges are listed on standard error, with their reasons. So are the copysets, if the
+cluster has any, except with --watch.
 
 -o json prints steps, waits, space_needed and shard_changes. Each step has shard, from, to, reason
 (finish, missing, lost, leave, spread, even, no_quorum, no_replicas) and state (running, next, stuck).
 A running step may also have sent_bytes, total_bytes, bytes_per_second and seconds_left. The field
 waits explains why the replicas of an unreachable node are not being replaced yet. Each shard change
 has shard, kind (split, merge), state (running, next) and detail, and a merge also has right. With
---watch or -o ndjson, each plan is one line.`,
-		Example: "  kvctl cluster plan --watch",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return clusterPlan(cmd.Context(), env, watch) },
+--watch or -o ndjson, each plan is one line. The field copysets lists the nodes and shards of each set.`,
+		Annotations: map[string]string{cmdline.Outputs: "table json ndjson"},
+		Example:     "  kvctl cluster plan --watch",
+		RunE:        func(cmd *cobra.Command, _ []string) error { return clusterPlan(cmd.Context(), env, watch) },
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, "print the plan every second until no moves remain")
 	return cmd
@@ -80,7 +98,7 @@ func clusterPlan(ctx context.Context, env *cmdenv.Env, watch bool) error {
 		env.Out.Format = "ndjson"
 	}
 	for {
-		steps, err := showPlan(ctx, env)
+		steps, err := showPlan(ctx, env, watch)
 		if err != nil || !watch || steps == 0 {
 			return err
 		}
@@ -91,7 +109,7 @@ func clusterPlan(ctx context.Context, env *cmdenv.Env, watch bool) error {
 }
 
 // showPlan prints the plan once, and returns how many steps and splits it has.
-func showPlan(ctx context.Context, env *cmdenv.Env) (int, error) {
+func showPlan(ctx context.Context, env *cmdenv.Env, watch bool) (int, error) {
 	steps, plan, err := clusterops.AskPlan(ctx, env)
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kverr.Deadline) {
 		err = cmp.Or(clusterops.NeedSystemQuorum(ctx, env.Cluster), err)
@@ -112,7 +130,14 @@ func showPlan(ctx context.Context, env *cmdenv.Env) (int, error) {
 		spaceNeeded = status.SpaceNeeded()
 	}
 	if env.Out.WantsJSON() {
-		return len(steps) + splits, env.Out.JSON(output.Object{{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}, {"shard_changes", changes}})
+		return len(steps) + splits, env.Out.JSON(output.Object{
+			{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}, {"shard_changes", changes}, {"copysets", copysets(plan)},
+		})
+	}
+	if !watch {
+		for _, set := range copysets(plan) {
+			env.Out.Note("copyset %s: shards %v", strings.Join(set.Nodes, ", "), set.Shards)
+		}
 	}
 	if spaceNeeded != "" {
 		env.Out.Note("warning: %s", spaceNeeded)

@@ -21,6 +21,7 @@ type balancedCluster struct {
 	address string
 	disk    *adminv1.DiskUsage
 	spare   uint64 // data on the fourth node
+	sets    []*adminv1.Copyset
 }
 
 func (c *balancedCluster) ClusterStatus(context.Context, *adminv1.ClusterStatusRequest) (*adminv1.ClusterStatusResponse, error) {
@@ -37,8 +38,8 @@ func (c *balancedCluster) ClusterStatus(context.Context, *adminv1.ClusterStatusR
 	return status, nil
 }
 
-func (*balancedCluster) PlacementPlan(context.Context, *adminv1.PlacementPlanRequest) (*adminv1.PlacementPlanResponse, error) {
-	return &adminv1.PlacementPlanResponse{}, nil
+func (c *balancedCluster) PlacementPlan(context.Context, *adminv1.PlacementPlanRequest) (*adminv1.PlacementPlanResponse, error) {
+	return &adminv1.PlacementPlanResponse{Copysets: c.sets}, nil
 }
 
 func TestThePlanOfAFullClusterSaysWhatIsNeeded(t *testing.T) {
@@ -60,6 +61,19 @@ func TestThePlanOfAFullClusterSaysWhatIsNeeded(t *testing.T) {
 		code, out := kvctl.RunAgainst(t, c.address, "cluster", "plan")
 		if code != exit.OK || !strings.Contains(out, tc.want) || !strings.Contains(out, "nothing has to move") || strings.Contains(out, "short of") != (tc.want != "") {
 			t.Errorf("%+v: exit code %d: %s", tc, code, out)
+		}
+	}
+}
+
+func TestThePlanListsTheCopysets(t *testing.T) {
+	c := &balancedCluster{Member: cmdtest.Member{Cluster: "c"}, sets: []*adminv1.Copyset{{Nodes: []string{"n1", "n2"}, Shards: []uint64{2, 3}}}}
+	c.address = cmdtest.ServeAdmin(t, c)
+	for command, want := range map[string]string{
+		"cluster plan":           "copyset n1, n2: shards [2 3]",
+		"cluster plan -o ndjson": `"copysets":[{"nodes":["n1","n2"],"shards":[2,3]}]`,
+	} {
+		if code, out := kvctl.RunAgainst(t, c.address, strings.Fields(command)...); code != exit.OK || !strings.Contains(out, want) {
+			t.Errorf("%s: exit code %d: %s", command, code, out)
 		}
 	}
 }
