@@ -73,17 +73,6 @@ func TestBeforeInit(t *testing.T) {
 	}
 }
 
-// freeAddress is one that nobody listened at a moment ago.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
 // What kvnode refuses to do, and says so by exit code.
 func TestNodeRefusals(t *testing.T) {
 	testtier.Require(t, testtier.Gate)
