@@ -1,6 +1,7 @@
 package rangecheck
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -36,7 +37,7 @@ func (c *Checker) checkOnPeer(ctx context.Context, req *Request, s share) (Resul
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	first, _ := c.opts.Map().Lookup(s.slots[0].From)
-	ctx, done := c.opts.Leaders.Attempt(ctx, leadersearch.Target{Node: s.node, Shard: first.Shard, Repeatable: true})
+	ctx, done := c.opts.Leaders.Attempt(ctx, leadersearch.Target{Node: s.node, Shard: cmp.Or(s.leads, first.Shard), Repeatable: true})
 	defer done()
 	peer, err := c.peer(ctx, s.node)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/fanout"
@@ -25,6 +26,8 @@ type share struct {
 	slots []shardmap.Arc
 	// standsIn is set if it is asked instead of a leader only so that fewer nodes take part.
 	standsIn bool
+	// leads is a shard of such a node. Its next election shows soonest that the node hangs.
+	leads shardmap.ShardID
 }
 
 // round has each slot of the conditions checked once.
@@ -47,13 +50,14 @@ func (c *Checker) round(ctx context.Context, req *Request) (Result, error) {
 // checkSlots asks the nodes that have not been tried. cause is why the last one has failed.
 func (c *Checker) checkSlots(ctx context.Context, req *Request, slots []shardmap.Arc, tried []shardmap.NodeID, cause error) (res Result, _ error) {
 	var shares []share
+	leading := sync.OnceValue(c.leadingNodes)
 	for _, rest := range slots {
 		for rest.From < rest.To {
 			rec, known := c.opts.Map().Lookup(rest.From)
 			spansShards := slots[0].From < rec.Arc.From || slots[len(slots)-1].To > rec.Arc.To
 			var preferred []shardmap.NodeID
 			if spansShards && !req.askLeaders {
-				preferred = c.fewestNodes(rec, shares, req.turn)
+				preferred = c.fewestNodes(rec, shares, leading(), req.turn)
 			}
 			node := c.choose(rec, preferred, tried)
 			if !known || node == "" || ctx.Err() != nil {
@@ -68,6 +72,7 @@ func (c *Checker) checkSlots(ctx context.Context, req *Request, slots []shardmap
 			shares[i].slots = append(shares[i].slots, shardmap.Arc{From: rest.From, To: min(rest.To, rec.Arc.To)})
 			if node != c.opts.Self && slices.Contains(preferred, node) && node != c.opts.Leaders.Leader(rec.Shard).Node {
 				shares[i].standsIn = true
+				shares[i].leads = leading()[node]
 			}
 			rest.From = rec.Arc.To
 		}
@@ -117,9 +122,21 @@ func (c *Checker) checkShare(ctx context.Context, req *Request, s share, tried [
 	return res, err
 }
 
+// leadingNodes returns one data shard of each node that leads any. Another node may have been deposed because
+// it hangs, which a check should not have to find out again.
+func (c *Checker) leadingNodes() map[shardmap.NodeID]shardmap.ShardID {
+	leading := make(map[shardmap.NodeID]shardmap.ShardID)
+	for _, rec := range c.opts.Map().Records() {
+		if rec.Shard != shardmap.SystemShard {
+			leading[c.opts.Leaders.Leader(rec.Shard).Node] = rec.Shard
+		}
+	}
+	return leading
+}
+
 // fewestNodes returns the voters of a shard that are asked anyway, and then the one whose turn it is.
 // Asking each shard's leader instead would involve every node in every check.
-func (c *Checker) fewestNodes(rec shardmap.Record, shares []share, turn uint64) (nodes []shardmap.NodeID) {
+func (c *Checker) fewestNodes(rec shardmap.Record, shares []share, leading map[shardmap.NodeID]shardmap.ShardID, turn uint64) (nodes []shardmap.NodeID) {
 	var voters []shardmap.NodeID
 	for _, r := range rec.Replicas {
 		slow := c.opts.SlowNode != nil && c.opts.SlowNode(r.Node)
@@ -131,6 +148,9 @@ func (c *Checker) fewestNodes(rec shardmap.Record, shares []share, turn uint64) 
 		if slices.Contains(voters, s.node) {
 			nodes = append(nodes, s.node)
 		}
+	}
+	if c.opts.Leaders.Leader(rec.Shard).Node != "" { // A node learns of remote leaders only as it needs them.
+		voters = slices.DeleteFunc(voters, func(node shardmap.NodeID) bool { return leading[node] == 0 })
 	}
 	if len(voters) > 0 {
 		nodes = append(nodes, voters[turn%uint64(len(voters))])

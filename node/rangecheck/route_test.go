@@ -3,7 +3,6 @@ package rangecheck
 import (
 	"context"
 	"maps"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -17,10 +16,11 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// remoteSet is the nodes a, b and c, which have both shards of a cluster. a and b each lead one.
+// remoteSet is the nodes a, b and c, which have all three shards of a cluster, and each lead one.
 type remoteSet struct {
-	cordoned, slow, lagging shardmap.NodeID
-	compacted               []shardmap.NodeID
+	cordoned, slow, lagging, deposed shardmap.NodeID
+	caughtUp                         shardmap.NodeID // has only the history of the shard that it leads
+	allCompacted                     bool
 
 	mu    sync.Mutex
 	asked map[shardmap.NodeID]int
@@ -30,7 +30,7 @@ type remoteSet struct {
 func (s *remoteSet) checker(t *testing.T) *Checker {
 	ids := []shardmap.NodeID{"a", "b", "c"}
 	spec, conns := shardmap.MapSpec{ClusterID: "c", Epoch: 1}, make(map[shardmap.NodeID]*grpc.ClientConn)
-	for i, arc := range shardmap.Arcs(2) {
+	for i, arc := range shardmap.Arcs(len(ids)) {
 		rec := shardmap.Record{Shard: shardmap.ShardID(2 + i), Arc: arc, ArcEpoch: 1, MemberEpoch: 1}
 		for j, id := range ids {
 			rec.Replicas = append(rec.Replicas, shardmap.Replica{ID: shardmap.ReplicaID(1 + len(ids)*i + j), Node: id, Role: shardmap.Voter})
@@ -49,7 +49,11 @@ func (s *remoteSet) checker(t *testing.T) *Checker {
 		t.Fatal(err)
 	}
 	leaders := leadersearch.NewTracker(leadersearch.Options{Local: func(shard shardmap.ShardID) (shardmap.LeaderHint, bool) {
-		return shardmap.LeaderHint{Shard: shard, Node: ids[shard-2], Term: 1}, true
+		leader := ids[shard-2]
+		if leader == s.deposed {
+			leader = ids[0]
+		}
+		return shardmap.LeaderHint{Shard: shard, Node: leader, Term: 1}, true
 	}})
 	t.Cleanup(leaders.Close)
 	s.asked = make(map[shardmap.NodeID]int)
@@ -70,10 +74,11 @@ func (s *remoteSet) connect(t *testing.T, id shardmap.NodeID) *grpc.ClientConn {
 		}
 		response := reply.(*peerv1.CheckReplicasResponse)
 		response.Result = &kvv1.CheckResponse{Verdict: Unchanged}
-		if slices.Contains(s.compacted, id) {
+		slots := req.(*peerv1.CheckReplicasRequest).Slots
+		if follows := len(slots) > 1; s.allCompacted || follows && id == s.caughtUp {
 			response.Result.Verdict = Compacted
 		}
-		for _, arc := range req.(*peerv1.CheckReplicasRequest).Slots {
+		for _, arc := range slots {
 			response.Checked = append(response.Checked, &kvv1.ArcVersion{Arc: arc, Version: readAt})
 		}
 		return nil
@@ -98,8 +103,9 @@ func TestRG1_ChecksAskOneFitNodeOfAnotherSet(t *testing.T) {
 		"a slow node":                {&remoteSet{slow: "c"}, Unchanged, counts{"a": 3, "b": 3}},
 		"a cordoned node":            {&remoteSet{cordoned: "c"}, Unchanged, counts{"a": 3, "b": 3}},
 		"a lagging follower":         {&remoteSet{lagging: "c"}, Unchanged, counts{"a": 4, "b": 2, "c": 1}},
-		"a follower without history": {&remoteSet{compacted: []shardmap.NodeID{"c"}}, Unchanged, counts{"a": 4, "b": 4, "c": 2}},
-		"no node with history":       {&remoteSet{compacted: []shardmap.NodeID{"a", "b", "c"}}, Compacted, counts{"a": 8, "b": 8, "c": 2}},
+		"a deposed leader":           {&remoteSet{deposed: "c"}, Unchanged, counts{"a": 3, "b": 3}},
+		"a follower without history": {&remoteSet{caughtUp: "c"}, Unchanged, counts{"a": 4, "b": 4, "c": 4}},
+		"no node with history":       {&remoteSet{allCompacted: true}, Compacted, counts{"a": 8, "b": 8, "c": 8}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
