@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
 	"github.com/ringfort/ringfort/internal/clock"
@@ -25,11 +24,10 @@ func clusterEventsCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `Show the cluster's recent events, oldest first: replica moves, failed moves, and nodes that were
 unreachable, restarted, drained, declared dead or removed. The cluster retains about 500 events.
 
--o json prints a list with number, time, kind, shard, node, to, detail and bytes. With --watch or
--o ndjson, each event is one line.`,
-		Annotations: map[string]string{cmdline.Outputs: "table json ndjson"},
-		Example:     "  kvctl cluster events --watch",
-		RunE:        func(cmd *cobra.Command, _ []string) error { return clusterEvents(cmd.Context(), env, watch) },
+-o json prints a list with number, time, kind, shard, node, to, detail and bytes. With --watch,
+each event is one line.`,
+		Example: "  kvctl cluster events --watch",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return clusterEvents(cmd.Context(), env, watch) },
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, "keep printing new events")
 	return cmd

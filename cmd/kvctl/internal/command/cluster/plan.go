@@ -14,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
@@ -84,10 +83,9 @@ cluster has any, except with --watch.
 A running step may also have sent_bytes, total_bytes, bytes_per_second and seconds_left. The field
 waits explains why the replicas of an unreachable node are not being replaced yet. Each shard change
 has shard, kind (split, merge), state (running, next) and detail, and a merge also has right. With
---watch or -o ndjson, each plan is one line. The field copysets lists the nodes and shards of each set.`,
-		Annotations: map[string]string{cmdline.Outputs: "table json ndjson"},
-		Example:     "  kvctl cluster plan --watch",
-		RunE:        func(cmd *cobra.Command, _ []string) error { return clusterPlan(cmd.Context(), env, watch) },
+--watch, each plan is one line. The field copysets lists the nodes and shards of each set.`,
+		Example: "  kvctl cluster plan --watch",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return clusterPlan(cmd.Context(), env, watch) },
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, "print the plan every second until no moves remain")
 	return cmd

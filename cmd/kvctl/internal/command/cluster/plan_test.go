@@ -69,8 +69,8 @@ func TestThePlanListsTheCopysets(t *testing.T) {
 	c := &balancedCluster{Member: cmdtest.Member{Cluster: "c"}, sets: []*adminv1.Copyset{{Nodes: []string{"n1", "n2"}, Shards: []uint64{2, 3}}}}
 	c.address = cmdtest.ServeAdmin(t, c)
 	for command, want := range map[string]string{
-		"cluster plan":           "copyset n1, n2: shards [2 3]",
-		"cluster plan -o ndjson": `"copysets":[{"nodes":["n1","n2"],"shards":[2,3]}]`,
+		"cluster plan":                 "copyset n1, n2: shards [2 3]",
+		"cluster plan --watch -o json": `"copysets":[{"nodes":["n1","n2"],"shards":[2,3]}]`,
 	} {
 		if code, out := kvctl.RunAgainst(t, c.address, strings.Fields(command)...); code != exit.OK || !strings.Contains(out, want) {
 			t.Errorf("%s: exit code %d: %s", command, code, out)

@@ -27,7 +27,8 @@ func moveReplicaCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `Move the replicas of the given shards from the node --from to the node --to, one at a time. The
 cluster keeps serving: the new replica receives the data and becomes a voter, and then the old
 replica is removed and its data deleted. The duration depends on the shard's size and on kvnode's
---snapshot-rate. To move all replicas off a node, use kvctl node drain.
+--snapshot-rate. To move all replicas off a node, use kvctl node drain. While balancing is on, the
+controller undoes a move that leaves the shard outside its copyset.
 
 --from may be a permanently lost node; identify it by id if another node now has its name. If that
 node returns, it deletes its copies of the moved shards. Run the command again to resume an
