@@ -140,6 +140,7 @@ func (c *Controller) carryOut(ctx context.Context, system catalog.Catalog, move 
 		return done, nil
 	}
 	if _, err := c.shards.Place(ctx, move.From, done.record, 0); err != nil {
+		c.log.Warn("the source of a move did not confirm the deletion of its copy", "shard", move.Shard, "node", move.From.Short(), "error", err)
 		done.left = fmt.Sprintf("node %s still has the old replica's data and will delete it when it is back (%v)", move.From.Short(), err)
 	}
 	return done, nil
