@@ -100,19 +100,15 @@ func (r *Record) Report(now time.Duration, degraded bool, idlePing time.Duration
 }
 
 // Verify finds out whether a node that has no request still responds.
-func (r *Record) Verify(now time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.answersPings && r.verifications.allow(now, r.idlePing) {
-		r.Expect(now)
-	}
-}
+func (r *Record) Verify(now time.Duration) { r.verify(now, &r.verifications) }
 
 // Deposed is Verify for a node that has lost a leadership, which late requests do not delay.
-func (r *Record) Deposed(now time.Duration) {
+func (r *Record) Deposed(now time.Duration) { r.verify(now, &r.depositions) }
+
+func (r *Record) verify(now time.Duration, backoff *verifications) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.answersPings && r.depositions.allow(now, r.idlePing) {
+	if r.answersPings && backoff.allow(now, r.idlePing) {
 		r.Expect(now)
 	}
 }

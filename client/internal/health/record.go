@@ -29,7 +29,7 @@ const (
 	timedOutFor = time.Second
 )
 
-// Record is the health of one node. It is safe for concurrent use, and calls no other package under its mutex.
+// Record is the health of one node. It is safe for concurrent use, and calls no listener under its mutex.
 type Record struct {
 	wake    chan struct{} // capacity 1
 	resting atomic.Bool   // the next check is too far away for a new request
