@@ -240,7 +240,9 @@ func (c *Controller) noteMoved(ctx context.Context, system catalog.Catalog, from
 		return
 	}
 	event := adminv1.Event{Kind: catalog.EventMoved, Shard: uint64(done.record.Shard), Node: string(from), ToNode: string(to), Bytes: done.bytes}
-	if done.left != "" {
+	if done.left != "" && !slices.Contains(c.cluster.Alive(), from) {
+		event.Detail = "the source node is down and will delete its copy when it is back"
+	} else if done.left != "" {
 		event.Detail = "the source node did not confirm the deletion of its copy; if it is down, it deletes that when it is back"
 	} else if lacking := done.history.lacking; len(lacking) > 0 {
 		event.Detail = "the move stopped waiting for the change history to be copied to " + strings.Join(lacking, " and ")
