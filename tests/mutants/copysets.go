@@ -56,4 +56,28 @@ var copysets = []Mutant{
 		Edits: []Edit{{File: "node/controller/copysets.go", Old: "len(next.Sets) == 0 || ", New: ""}},
 		Suite: []string{"copysets"},
 	},
+	{
+		Name:  "covers-ignore-zones",
+		Bug:   "No set of nodes for a scan lies in one zone.",
+		Edits: []Edit{{File: "client/scan_cover.go", Old: "if node.Zone == \"\" || ofZone[node.Zone] == 0 {", New: "if true {"}},
+		Suite: []string{"client"},
+	},
+	{
+		Name:  "history-slows-a-repair",
+		Bug:   "History transfers take the bandwidth of a snapshot.",
+		Edits: []Edit{{File: "raftstore/snapshot/limiter.go", Old: "spareShare = 1.0 / 64", New: "spareShare = 1.0"}},
+		Suite: []string{"snapshot"},
+	},
+	{
+		Name:  "inherited-results-split-again",
+		Bug:   "The request results that a split has copied cause another split.",
+		Edits: []Edit{{File: "node/controller/tables.go", Old: "= f.requests, rec.ArcEpoch, now", New: "= 0, rec.ArcEpoch, now"}},
+		Suite: []string{"operations"},
+	},
+	{
+		Name:  "check-asks-a-deposed-node",
+		Bug:   "The check of a range keeps asking a node that has lost all leaderships.",
+		Edits: []Edit{{File: "node/rangecheck/route.go", Old: "return leading[node] == 0", New: "return false"}},
+		Suite: []string{"range-checks"},
+	},
 }

@@ -74,4 +74,10 @@ var hungNodes = []Mutant{
 		Edits: []Edit{{File: "client/internal/health/backoff.go", Old: "min(took, t.last, maxPingAfter)", New: "min(took, maxPingAfter)"}},
 		Suite: []string{"node-health"},
 	},
+	{
+		Name:  "response-times-not-recorded",
+		Bug:   "The client pings for every request on a slow cluster (HN3).",
+		Edits: []Edit{{File: "client/conn_stream.go", Old: "n.health.Responded(now, took)", New: "_ = took"}},
+		Suite: []string{"client"},
+	},
 }

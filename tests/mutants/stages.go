@@ -63,7 +63,7 @@ var stages = []Stage{
 	{Name: "standby-faults", Package: "./tests/sim", Args: []string{"-sim.kind=standby", "-sim.n=12"}, Limit: 5 * time.Minute},
 	{Name: "sizes", Package: "./tests/gate/placement", Args: []string{"-run=LargeShards|BusyShards|SmallShards"}, Limit: 3 * time.Minute},
 	{Name: "moves", Package: "./tests/gate/placement", Args: []string{"-run=WhereOneIs|GivenUp|NewController"}, Limit: 3 * time.Minute},
-	{Name: "operations", Package: "./node/controller", Args: []string{"-run=TestPM|TestMT|TestSL|TestARemoval"}, Limit: time.Minute},
+	{Name: "operations", Package: "./node/controller", Args: []string{"-run=TestPM|TestMT|TestSL|TestARemoval|TestInherited"}, Limit: time.Minute},
 	{Name: "silent-leaders", Package: "./cmd/kvctl/tests/gate/stalls", Args: []string{"-run=^TestHN1_"}, Limit: 2 * time.Minute},
 	{Name: "leader-tracker", Package: "./node/leadersearch", Limit: time.Minute},
 	{Name: "relays", Package: "./node/kvserver", Args: []string{"-run=^TestHN"}, Limit: time.Minute},
