@@ -72,13 +72,19 @@ type rangedCluster struct {
 	entries   atomic.Int64
 	disturbAt int64
 	disturb   func()
+	// restarting is a mutex that lets virtual time pass.
+	restarting chan struct{}
 }
 
 func newRangedCluster(t *testing.T, seed uint64, valueBytes int, configure func(int, *config.Config)) *rangedCluster {
-	c := &rangedCluster{t: t, rng: rand.New(rand.NewPCG(seed, 0))}
+	c := &rangedCluster{t: t, rng: rand.New(rand.NewPCG(seed, 0)), restarting: make(chan struct{}, 1)}
 	c.Cluster = nodetest.Start(t, nodetest.Options{Seed: seed, Configure: configure})
+	var ids []string // A node that is restarting does not know its id yet.
+	for _, s := range c.Servers {
+		ids = append(ids, string(s.Node().Self().ID))
+	}
 	c.Remote = verify.Remote{RangeBytes: 200, Dial: func(_ context.Context, node string) (adminv1.AdminClient, func(), error) {
-		conn := c.Conn(slices.IndexFunc(c.Servers, func(s *nodetest.Server) bool { return string(s.Node().Self().ID) == node }))
+		conn := c.Conn(slices.Index(ids, node))
 		return adminv1.NewAdminClient(conn), func() { _ = conn.Close() }, nil
 	}}
 	for _, s := range c.Servers {
@@ -126,6 +132,8 @@ func (c *rangedCluster) await(what string, done func() bool) {
 }
 
 func (c *rangedCluster) changeLeader() {
+	c.restarting <- struct{}{}
+	defer func() { <-c.restarting }()
 	c.restart(c.Leader(2), func(*pebble.DB) error { return nil })
 }
 
@@ -170,6 +178,14 @@ func (c *rangedCluster) NewID() [16]byte {
 		c.disturb()
 	}
 	return c.Remote.NewID()
+}
+
+// Watch implements verify.Cluster. A restart may interrupt the range of another shard, but none begins
+// meanwhile, because a node that is down rightly makes the result incomplete.
+func (c *rangedCluster) Watch(ctx context.Context, shard verify.Shard, from uint32, r verify.Replica, id [16]byte) (verify.Watch, error) {
+	c.restarting <- struct{}{}
+	defer func() { <-c.restarting }()
+	return c.Remote.Watch(ctx, shard, from, r, id)
 }
 
 // recorded reads the verifications from one node's replica of the system shard.
