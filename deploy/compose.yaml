@@ -28,6 +28,7 @@ services:
     <<: *image
     entrypoint: [/bin/pause]
     healthcheck: {test: [NONE]}
+    tmpfs: [/data] # Otherwise, each of these containers leaves an anonymous volume behind.
     restart: on-failure
     ports: # Both sides must have the port that the node advertises.
       - 127.0.0.1:7401:7401

@@ -58,6 +58,9 @@ func TestTheComposeFileFormsACluster(t *testing.T) {
 
 	// Without the volumes, the same steps lead to a new, empty cluster.
 	compose.run("down", "-v")
+	if left := podman.run("volume", "ls", "-q"); left != "" {
+		t.Errorf("these volumes remain: %s", left)
+	}
 	compose.run("up", "-d")
 	kvctl.run("cluster", "init", "--wait")
 	kvctl.run("put", "greeting", "hello", "--if-absent")
