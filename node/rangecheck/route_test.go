@@ -2,6 +2,7 @@ package rangecheck
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"sync"
 	"testing"
@@ -21,6 +22,8 @@ type remoteSet struct {
 	cordoned, slow, lagging, deposed shardmap.NodeID
 	caughtUp                         shardmap.NodeID // has only the history of the shard that it leads
 	allCompacted                     bool
+	// arrived, if set, sees each request first, and can fail it.
+	arrived func(context.Context, shardmap.NodeID) error
 
 	mu    sync.Mutex
 	asked map[shardmap.NodeID]int
@@ -66,7 +69,12 @@ func (s *remoteSet) checker(t *testing.T) *Checker {
 
 // connect returns a connection that answers for a node without dialing.
 func (s *remoteSet) connect(t *testing.T, id shardmap.NodeID) *grpc.ClientConn {
-	answer := func(_ context.Context, _ string, req, reply any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
+	answer := func(ctx context.Context, _ string, req, reply any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
+		if s.arrived != nil {
+			if err := s.arrived(ctx, id); err != nil {
+				return err
+			}
+		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.asked[id]++; id == s.lagging {
@@ -121,4 +129,34 @@ func TestRG1_ChecksAskOneFitNodeOfAnotherSet(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Node c is asked about all shards, but only the last one has an election when it hangs.
+func TestRG1_ACheckLeavesAHungNodeOnceItIsDeposed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var set remoteSet
+		c := set.checker(t)
+		leaders := c.opts.Leaders
+		for _, rec := range c.opts.Map().Records() {
+			leaders.Learn(leaders.Leader(rec.Shard))
+		}
+		var ended error
+		set.arrived = func(ctx context.Context, node shardmap.NodeID) error {
+			if node != "c" {
+				return nil
+			}
+			leaders.Learn(shardmap.LeaderHint{Shard: 4, Node: "a", Term: 2})
+			<-ctx.Done()
+			ended = ctx.Err()
+			return ended
+		}
+		for range 3 {
+			if res, err := c.Check(t.Context(), Request{Conditions: []Condition{{Range: dir}}}); err != nil || res.Verdict != Unchanged {
+				t.Fatalf("got %v and %v, want %v", res.Verdict, err, Unchanged)
+			}
+		}
+		if !errors.Is(ended, context.Canceled) {
+			t.Errorf("the request to the hung node ended with %v, want it canceled before its timeout", ended)
+		}
+	})
 }

@@ -80,4 +80,10 @@ var copysets = []Mutant{
 		Edits: []Edit{{File: "node/rangecheck/route.go", Old: "return leading[node] == 0", New: "return false"}},
 		Suite: []string{"range-checks"},
 	},
+	{
+		Name:  "check-awaits-the-wrong-election",
+		Bug:   "The check of a range waits for a hung node, because it watches a shard that the node only follows.",
+		Edits: []Edit{{File: "node/rangecheck/peers.go", Old: "cmp.Or(s.leads, first.Shard)", New: "cmp.Or(first.Shard, s.leads)"}},
+		Suite: []string{"range-checks"},
+	},
 }
