@@ -206,14 +206,18 @@ func unpackedImage(t *testing.T) (string, v1.Config) {
 	return root, config.Config
 }
 
-func freeAddress(t *testing.T) string {
+// freeAddresses keeps each listener open until it has all, so that no port is returned twice.
+func freeAddresses(t *testing.T, n int) (addresses []string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		addresses = append(addresses, l.Addr().String())
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return addresses
 }
 
 // A node that is started as the image says forms a cluster, serves and passes the health check.
@@ -221,8 +225,9 @@ func TestTheImageServes(t *testing.T) {
 	for name, secure := range map[string]bool{"with certificates": true, "without an admin listener": false} {
 		t.Run(name, func(t *testing.T) {
 			root, config := unpackedImage(t)
-			kvctl, address := filepath.Join(root, "bin/kvctl"), freeAddress(t)
-			env := []string{"RINGFORT_ENDPOINTS=" + address, "RINGFORT_NODE_ADMIN_LISTEN=" + freeAddress(t)}
+			free := freeAddresses(t, 2)
+			kvctl, address := filepath.Join(root, "bin/kvctl"), free[0]
+			env := []string{"RINGFORT_ENDPOINTS=" + address, "RINGFORT_NODE_ADMIN_LISTEN=" + free[1]}
 			for _, pair := range config.Env { // the image's root is not this machine's
 				env = append(env, strings.ReplaceAll(pair, "=/", "="+root+"/"))
 			}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"net"
+	"os"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -19,8 +20,9 @@ var portsTried atomic.Int32
 // freeAddress returns the next address of the range at which nothing listens.
 func freeAddress(t *testing.T) string {
 	t.Helper()
+	start := os.Getpid() * 97 // Runs of the suite that overlap begin at different ports.
 	for range freePorts {
-		address := "127.0.0.1:" + strconv.Itoa(firstFreePort+int(portsTried.Add(1))%freePorts)
+		address := "127.0.0.1:" + strconv.Itoa(firstFreePort+(start+int(portsTried.Add(1)))%freePorts)
 		if l, err := net.Listen("tcp", address); err == nil {
 			l.Close()
 			return address
