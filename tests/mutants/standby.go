@@ -24,7 +24,7 @@ var standby = []Mutant{
 		Name:  "standby-divides-a-transaction",
 		Bug:   "A promoted standby has half of a transfer (SB2).",
 		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "slot + 1, limits[slot]}", New: "slot + 1, past.ceiling.at(slot)}"}},
-		Suite: []string{"standby"},
+		Suite: []string{"standby-segments"},
 	},
 	{
 		Name:  "standby-expires-keys",
