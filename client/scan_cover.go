@@ -122,7 +122,9 @@ func cover(spans []routeSpan, costs map[*conn]float64, eligible func(*route, *co
 			}
 			return held
 		})
-		shares = append(shares, sh)
+		if len(sh.slots) > 0 { // The node may have failed or lost its leadership since it was chosen.
+			shares = append(shares, sh)
+		}
 	}
 	for _, span := range rest {
 		shares = append(shares, share{slots: []shardmap.Arc{span.arc}})

@@ -3,6 +3,7 @@ package client
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/ringfort/ringfort/shardmap"
@@ -40,5 +41,34 @@ func TestEachZoneHasACoverOfCopysets(t *testing.T) {
 	}
 	if len(covered) != zones {
 		t.Errorf("only the zones %v have a cover", covered)
+	}
+}
+
+// Other goroutines change the health of nodes and the leaders of shards while a scan chooses its nodes.
+func TestACoverOmitsANodeThatFailsWhileItIsChosen(t *testing.T) {
+	failing, healthy := new(conn), new(conn)
+	all := shardmap.Arc{To: shardmap.Slots}
+	for _, tc := range []struct {
+		name     string
+		replicas []*conn
+		want     *conn
+	}{
+		{"another replica takes its slots", []*conn{failing, healthy}, healthy},
+		{"its slots follow their route", []*conn{failing}, nil},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			failed := false
+			eligible := func(_ *route, n *conn) bool {
+				if n == failing && !failed {
+					failed = true
+					return true
+				}
+				return n == healthy
+			}
+			shares := cover([]routeSpan{{all, &route{conns: tc.replicas}}}, nil, eligible)
+			if len(shares) != 1 || shares[0].node != tc.want || !slices.Equal(shares[0].slots, []shardmap.Arc{all}) {
+				t.Errorf("the shares are %v, want all slots on %p", shares, tc.want)
+			}
+		})
 	}
 }

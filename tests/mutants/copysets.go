@@ -63,6 +63,12 @@ var copysets = []Mutant{
 		Suite: []string{"client"},
 	},
 	{
+		Name:  "cover-keeps-an-empty-share",
+		Bug:   "A scan panics if its node fails while it is being chosen.",
+		Edits: []Edit{{File: "client/scan_cover.go", Old: "if len(sh.slots) > 0 {", New: "if len(sh.slots) >= 0 {"}},
+		Suite: []string{"client"},
+	},
+	{
 		Name:  "history-slows-a-repair",
 		Bug:   "History transfers take the bandwidth of a snapshot.",
 		Edits: []Edit{{File: "raftstore/snapshot/limiter.go", Old: "spareShare = 1.0 / 64", New: "spareShare = 1.0"}},
