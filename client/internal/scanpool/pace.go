@@ -52,6 +52,7 @@ type Pacer struct {
 
 	mu      sync.Mutex // also keeps the timer from sending at the same time
 	pending uint32     // pages that were granted and not received
+	ahead   uint32     // It never falls, or the node would hear nothing until the surplus is consumed.
 	ended   bool
 }
 
@@ -76,9 +77,10 @@ func (p *Pacer) Want() {
 func (p *Pacer) grant(ahead uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.ended && p.pending < ahead {
-		_ = p.stream.Send(&kvv1.NodeScanRequest{MorePages: ahead - p.pending}) // Recv reports any failure
-		p.pending = ahead
+	p.ahead = max(p.ahead, ahead)
+	if !p.ended && p.pending < p.ahead {
+		_ = p.stream.Send(&kvv1.NodeScanRequest{MorePages: p.ahead - p.pending}) // Recv reports any failure
+		p.pending = p.ahead
 	}
 }
 
