@@ -37,6 +37,8 @@ const (
 	freeViewRuns = 4
 	// missesBeforeWidening is how many runs on snapshots may fail before the keys between their reads are checked too.
 	missesBeforeWidening = 2
+	// maxUnreadWait bounds the wait for shards that the last run has not read, which may have no quorum.
+	maxUnreadWait = 2 * time.Second
 )
 
 // moment is the snapshots of one run.
@@ -53,17 +55,19 @@ type viewState struct {
 	misses     int
 	mayNotSpan bool // the user may not read the keys between the reads
 	notKept    bool // a node could not keep its snapshot
+	gaveUp     bool // snapshots have failed for shards that the function may not need
 }
 
 // wantsMoment leaves a first conflict on single keys to the prefetch, which needs no hold.
 func (u *update) wantsMoment() bool {
-	return u.verb == verbView && u.client.keepsSnapshots() && (u.scanned() || u.conflicts > 1)
+	return u.verb == verbView && u.client.keepsSnapshots() && !u.gaveUp && (u.scanned() || u.conflicts > 1)
 }
 
 // openMoment opens snapshots until the reads of the last run pass a check on them.
 func (u *update) openMoment(ctx context.Context) error {
 	defer u.releaseHold()
 	reads := u.last.selections()
+	slotsRead := slotCount(u.client.shardsOf(reads))
 	spans := u.misses >= missesBeforeWidening && !u.mayNotSpan
 	if spans {
 		reads = []Keys{spanOf(reads)}
@@ -74,18 +78,26 @@ func (u *update) openMoment(ctx context.Context) error {
 	} else if len(beyond) > 0 { // its keys depend on the data
 		u.slots = []shardmap.Arc{{To: shardmap.Slots}}
 	}
+	try, includesUnread := u.tryMoment, slotCount(u.slots) > slotsRead
+	if includesUnread {
+		try = u.tryMomentBriefly
+	}
 	u.notKept = false
 	for failures := 0; u.moment == nil && !u.notKept; failures++ {
 		if failures >= failuresBeforeHold {
 			u.awaitHold(ctx, reads)
 		}
-		err := u.tryMoment(ctx, reads)
+		err := try(ctx, reads)
 		if u.held {
 			u.releaseHold()
 		}
 		if spans && errors.Is(err, ErrDenied) {
 			u.mayNotSpan = true
 			return u.openMoment(ctx)
+		}
+		if includesUnread && err != nil && ctx.Err() == nil { // The next run reports a lasting error.
+			u.notKept, u.gaveUp = true, true
+			return nil
 		}
 		if err != nil {
 			return err
@@ -104,6 +116,12 @@ func spanOf(all []Keys) Keys {
 		return Range(from, to).InSlots(all[0].arc())
 	}
 	return Range(from, to)
+}
+
+func (u *update) tryMomentBriefly(ctx context.Context, reads []Keys) error {
+	ctx, cancel := context.WithTimeout(ctx, min(u.timeout/4, maxUnreadWait))
+	defer cancel()
+	return u.tryMoment(ctx, reads)
 }
 
 func (u *update) tryMoment(ctx context.Context, reads []Keys) error {

@@ -321,6 +321,12 @@ var rangeChecks = []Mutant{
 		Suite: []string{"range-snapshots"},
 	},
 	{
+		Name:  "view-waits-for-unread-shards",
+		Bug:   "A View times out because of a shard that it does not read.",
+		Edits: []Edit{{File: "client/view.go", Old: "slotCount(u.slots) > slotsRead", New: "slotsRead < 0"}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
 		Name:  "kept-window-ignores-locks",
 		Bug:   "A View sees a part of a transaction (RG6).",
 		Edits: []Edit{{File: "node/rangecheck/window.go", Old: "if awaitLocks(r, writers, deadline) != nil {", New: "if false {"}},

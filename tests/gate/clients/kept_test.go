@@ -200,6 +200,27 @@ func TestRG6_LaterReadsAreCheckedAgainstTheWindow(t *testing.T) {
 	}
 }
 
+// Each run reads a key of another shard, so the View asks for the snapshots of all.
+func TestRG6_AViewNeedsOnlyTheShardsThatItReads(t *testing.T) {
+	const conflicts, lost = 4, shardmap.ShardID(8)
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 7})
+		app, pointer, runs := openApplication(t, c), c.KeyOf(2), 0
+		c.LoseReplicas(lost)
+		err := app.View(t.Context(), func(tx *client.Tx) error {
+			_, _ = tx.Get(pointer) // View reports any error but ErrNotFound
+			if runs++; runs <= conflicts {
+				app.put(pointer, fmt.Sprint(runs))
+			}
+			_, _ = tx.Get(c.KeyOf(shardmap.ShardID(2 + min(runs, conflicts))))
+			return nil
+		})
+		if err != nil || runs != conflicts+1 {
+			t.Errorf("after %d runs: %v", runs, err)
+		}
+	})
+}
+
 func readerRole(name string) *adminv1.AccessRole {
 	return &adminv1.AccessRole{Name: name, Rules: []*adminv1.AccessRule{{Prefix: []byte("d/"), Read: true}}}
 }
