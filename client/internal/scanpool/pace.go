@@ -21,6 +21,8 @@ const (
 	// A node ends a scan after 30 s of silence. A loop that is about so slow gets 4 MiB, which is often the rest.
 	slowAfter      = 15 * time.Second
 	slowPagesAhead = 16
+	// While the loop consumes those pages, it asks for one more after this time, so that the node keeps waiting.
+	remindAfter = 10 * time.Second
 )
 
 // FirstPage sizes the first page of a scan without a limit by what earlier loops have consumed. The zero
@@ -52,7 +54,7 @@ type Pacer struct {
 
 	mu      sync.Mutex // also keeps the timer from sending at the same time
 	pending uint32     // pages that were granted and not received
-	ahead   uint32     // It never falls, or the node would hear nothing until the surplus is consumed.
+	granted time.Time
 	ended   bool
 }
 
@@ -77,10 +79,12 @@ func (p *Pacer) Want() {
 func (p *Pacer) grant(ahead uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.ahead = max(p.ahead, ahead)
-	if !p.ended && p.pending < p.ahead {
-		_ = p.stream.Send(&kvv1.NodeScanRequest{MorePages: p.ahead - p.pending}) // Recv reports any failure
-		p.pending = p.ahead
+	if time.Since(p.granted) >= remindAfter {
+		ahead = max(ahead, min(p.pending+1, slowPagesAhead))
+	}
+	if !p.ended && p.pending < ahead {
+		_ = p.stream.Send(&kvv1.NodeScanRequest{MorePages: ahead - p.pending}) // Recv reports any failure
+		p.pending, p.granted = ahead, time.Now()
 	}
 }
 

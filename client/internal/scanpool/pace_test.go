@@ -21,13 +21,13 @@ func (g *grants) Send(r *kvv1.NodeScanRequest) error {
 }
 
 func TestASlowPageDoesNotSilenceTheRestOfAScan(t *testing.T) {
-	const nodePatience = 30 * time.Second
+	const nodePatience, pages = 30 * time.Second, 3 * slowPagesAhead
 	synctest.Test(t, func(t *testing.T) {
 		node := &grants{last: time.Now()}
 		p := (&Stream{Ranges_ScanClient: node}).Pace(PageItems)
 		defer p.End()
 		time.Sleep(slowAfter + time.Second)
-		for received := range uint32(3 * slowPagesAhead) {
+		for received := range uint32(pages) {
 			p.Want()
 			if ahead := node.pages - received; ahead == 0 || ahead > slowPagesAhead {
 				t.Fatalf("%d pages are granted before page %d", ahead, received)
@@ -37,6 +37,9 @@ func TestASlowPageDoesNotSilenceTheRestOfAScan(t *testing.T) {
 			if silence := time.Since(node.last); silence >= nodePatience {
 				t.Fatalf("the node has heard nothing for %v after page %d", silence, received)
 			}
+		}
+		if ahead := node.pages - pages; ahead > pagesAhead {
+			t.Errorf("the scan still reads %d pages ahead", ahead)
 		}
 	})
 }
