@@ -299,6 +299,8 @@ func (u *update) explain(err error) error {
 		explained.Err = fmt.Errorf("other calls of this client were updating %s until it was too late to commit; start fewer at once, or allow more time", quoteKey(u.lastChanged))
 	}
 	switch {
+	case u.unreadErr != nil:
+		explained.Err = fmt.Errorf("%w; its keys vary, and snapshots of further shards could not be opened: %v", explained.Err, u.unreadErr)
 	case u.slowRuns == 0:
 	case u.verb == verbView && u.client.keepsSnapshots() && !u.notKept:
 		explained.Err = fmt.Errorf("%w; a run takes %v, so allow time for several", explained.Err, u.lastRun.Round(time.Millisecond))

@@ -39,6 +39,8 @@ const (
 	missesBeforeWidening = 2
 	// maxUnreadWait bounds the wait for shards that the last run has not read, which may have no quorum.
 	maxUnreadWait = 2 * time.Second
+	// After a failed wait, the runs do without snapshots for unreadPauseFactor times as long.
+	unreadPauseFactor = 4
 )
 
 // moment is the snapshots of one run.
@@ -55,12 +57,14 @@ type viewState struct {
 	misses     int
 	mayNotSpan bool // the user may not read the keys between the reads
 	notKept    bool // a node could not keep its snapshot
-	gaveUp     bool // snapshots have failed for shards that the function may not need
+
+	unreadErr error   // why the last snapshots that included unread shards have failed
+	retryAt   instant // when snapshots are tried again after that
 }
 
 // wantsMoment leaves a first conflict on single keys to the prefetch, which needs no hold.
 func (u *update) wantsMoment() bool {
-	return u.verb == verbView && u.client.keepsSnapshots() && !u.gaveUp && (u.scanned() || u.conflicts > 1)
+	return u.verb == verbView && u.client.keepsSnapshots() && (u.scanned() || u.conflicts > 1) && u.client.now() >= u.retryAt
 }
 
 // openMoment opens snapshots until the reads of the last run pass a check on them.
@@ -82,7 +86,7 @@ func (u *update) openMoment(ctx context.Context) error {
 	if includesUnread {
 		try = u.tryMomentBriefly
 	}
-	u.notKept = false
+	u.notKept, u.unreadErr = false, nil
 	for failures := 0; u.moment == nil && !u.notKept; failures++ {
 		if failures >= failuresBeforeHold {
 			u.awaitHold(ctx, reads)
@@ -95,8 +99,8 @@ func (u *update) openMoment(ctx context.Context) error {
 			u.mayNotSpan = true
 			return u.openMoment(ctx)
 		}
-		if includesUnread && err != nil && ctx.Err() == nil { // The next run reports a lasting error.
-			u.notKept, u.gaveUp = true, true
+		if includesUnread && err != nil && ctx.Err() == nil {
+			u.unreadErr, u.retryAt = err, u.client.now()+unreadPauseFactor*u.unreadWait()
 			return nil
 		}
 		if err != nil {
@@ -118,8 +122,10 @@ func spanOf(all []Keys) Keys {
 	return Range(from, to)
 }
 
+func (u *update) unreadWait() time.Duration { return min(u.timeout/4, maxUnreadWait) }
+
 func (u *update) tryMomentBriefly(ctx context.Context, reads []Keys) error {
-	ctx, cancel := context.WithTimeout(ctx, min(u.timeout/4, maxUnreadWait))
+	ctx, cancel := context.WithTimeout(ctx, u.unreadWait())
 	defer cancel()
 	return u.tryMoment(ctx, reads)
 }

@@ -327,6 +327,12 @@ var rangeChecks = []Mutant{
 		Suite: []string{"range-snapshots"},
 	},
 	{
+		Name:  "view-gives-up-snapshots",
+		Bug:   "A slow View starves after one failure to open snapshots.",
+		Edits: []Edit{{File: "client/view.go", Old: "u.client.now() >= u.retryAt", New: "u.retryAt == 0"}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
 		Name:  "kept-window-ignores-locks",
 		Bug:   "A View sees a part of a transaction (RG6).",
 		Edits: []Edit{{File: "node/rangecheck/window.go", Old: "if awaitLocks(r, writers, deadline) != nil {", New: "if false {"}},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -219,6 +220,38 @@ func TestRG6_AViewNeedsOnlyTheShardsThatItReads(t *testing.T) {
 			t.Errorf("after %d runs: %v", runs, err)
 		}
 	})
+}
+
+// The function always changes a key that it has read, so it can finish only on snapshots.
+func TestRG6_AViewOpensSnapshotsAgainAfterAFailure(t *testing.T) {
+	for _, failures := range []int{1, math.MaxInt} {
+		synctest.Test(t, func(t *testing.T) {
+			c := nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 7})
+			runs, failed := 0, 0
+			app := openApplication(t, c, client.WithDialOptions(grpc.WithChainUnaryInterceptor(
+				func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+					if check, _ := req.(*kvv1.CheckRequest); check.GetWindowSlots() != nil && runs >= 3 && failed < failures {
+						failed++
+						<-ctx.Done()
+					}
+					return call(ctx, method, req, reply, cc, opts...)
+				})))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			err := app.View(ctx, func(tx *client.Tx) error {
+				runs++
+				_, _ = tx.Get(c.KeyOf(2)) // View reports any error but ErrNotFound
+				app.put(c.KeyOf(2), fmt.Sprint(runs))
+				time.Sleep(2 * time.Second)
+				_, _ = tx.Get(c.KeyOf(shardmap.ShardID(3 + runs%5)))
+				return nil
+			})
+			explained := errors.Is(err, client.ErrConflict) && strings.Contains(err.Error(), "could not be opened")
+			if failed == 0 || failures == 1 && err != nil || failures > 1 && !explained {
+				t.Errorf("after %d runs and %d failures: %v", runs, failed, err)
+			}
+		})
+	}
 }
 
 func readerRole(name string) *adminv1.AccessRole {
