@@ -21,7 +21,7 @@ func (g *grants) Send(r *kvv1.NodeScanRequest) error {
 }
 
 func TestASlowPageDoesNotSilenceTheRestOfAScan(t *testing.T) {
-	const nodePatience, pages = 30 * time.Second, 3 * slowPagesAhead
+	const nodeTimeout, pages = 30 * time.Second, 3 * slowPagesAhead
 	synctest.Test(t, func(t *testing.T) {
 		node := &grants{last: time.Now()}
 		p := (&Stream{Ranges_ScanClient: node}).Pace(PageItems)
@@ -34,7 +34,7 @@ func TestASlowPageDoesNotSilenceTheRestOfAScan(t *testing.T) {
 			}
 			p.Received()
 			time.Sleep(slowAfter / 3)
-			if silence := time.Since(node.last); silence >= nodePatience {
+			if silence := time.Since(node.last); silence >= nodeTimeout {
 				t.Fatalf("the node has heard nothing for %v after page %d", silence, received)
 			}
 		}
