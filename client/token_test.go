@@ -22,7 +22,7 @@ func drawArc(t *rapid.T) shardmap.Arc {
 func TestSessionAgainstAPlainArray(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var plain [shardmap.Slots]uint64
-		s := NewSession()
+		s, exact := NewSession(), true
 		for range rapid.IntRange(1, 100).Draw(t, "steps") {
 			arc := drawArc(t)
 			if rapid.Bool().Draw(t, "one slot") {
@@ -30,6 +30,8 @@ func TestSessionAgainstAPlainArray(t *testing.T) {
 			}
 			v := rapid.Uint64Range(1, 1<<52).Draw(t, "version")
 			s.saw("c", arc, v)
+			// Ranges that were merged at the limit stay so, even if a later version lowers their number.
+			exact = exact && len(s.ranges) < maxSessionRanges
 			for slot := arc.From; slot < arc.To; slot++ {
 				plain[slot] = max(plain[slot], v)
 			}
@@ -42,7 +44,7 @@ func TestSessionAgainstAPlainArray(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(back, token) {
 			t.Fatalf("%v came back as %v, %v", token, back, err)
 		}
-		exact, last := len(token.ranges) < maxSessionRanges, shardmap.Slot(0)
+		last := shardmap.Slot(0)
 		for arc, version := range token.Versions() {
 			if arc.From < last || arc.To <= arc.From || version != back.at(arc.From) {
 				t.Fatalf("marks out of order: %v", token.ranges)
