@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -14,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file asks a node to check or hold ranges (ADR 0093).
+// This file asks a node to check ranges (ADR 0093).
 
 const (
 	verdictUnchanged = kvv1.CheckVerdict_CHECK_VERDICT_UNCHANGED
@@ -24,10 +23,6 @@ const (
 	// failuresBeforeHold is how many checks fail before a call makes the writers wait.
 	failuresBeforeHold = 2
 	maxCheckedRanges   = 8192
-	// maxHold is how long the nodes keep a hold.
-	maxHold = time.Second
-	// maxHoldWait is how long a scan waits for its hold before it tries once more without.
-	maxHoldWait = time.Second
 )
 
 var errRangeLocked = kverr.New(kverr.Overloaded, "a transaction keeps a key in the range locked; if this persists, see kvctl cluster status")
@@ -121,56 +116,5 @@ func (c *Client) sendCheck(ctx context.Context, v verb, req *kvv1.CheckRequest) 
 		if err := retry.afterFailure(ctx, err); err != nil {
 			return nil, err
 		}
-	}
-}
-
-// rangeHold is a hold that has been requested. A nil one is neither requested nor granted.
-type rangeHold struct {
-	id       uint64
-	answered chan struct{} // closed when it has been granted, or has failed
-	cancel   context.CancelFunc
-}
-
-// requestHold does not wait. A hold only helps checks to pass, so their errors are the ones to report.
-func (c *Client) requestHold(ctx context.Context, v verb, req *kvv1.HoldRequest) *rangeHold {
-	ctx, cancel := context.WithCancel(ctx)
-	h := &rangeHold{id: req.Id, answered: make(chan struct{}), cancel: cancel}
-	c.spawn(func() {
-		defer close(h.answered)
-		retry := newStreamRetry(c, v, routingSlot(req.Ranges[0]), replicaLeader)
-		for {
-			service, _, err := retry.connect(ctx)
-			if err != nil {
-				return
-			}
-			attempt, leave := context.WithCancelCause(ctx) // a granted hold lasts until ctx ends
-			stay := retry.leaveIfTroubled(leave)
-			stream, err := kvv1.NewChecksClient(service.channel).Hold(attempt, req)
-			if err == nil {
-				_, err = stream.Recv()
-			}
-			if err = stay(err); err == nil || retry.afterFailure(ctx, streamError(err)) != nil {
-				return
-			}
-		}
-	})
-	return h
-}
-
-// awaitHold reports whether the next try is the one that uses the hold. Otherwise the request keeps its place.
-func (c *Client) awaitHold(ctx context.Context, h *rangeHold, limit time.Duration) bool {
-	select {
-	case <-h.answered:
-		return true
-	case <-time.After(limit):
-	case <-ctx.Done():
-	case <-c.closing:
-	}
-	return false
-}
-
-func (h *rangeHold) release() {
-	if h != nil {
-		h.cancel()
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -83,20 +82,7 @@ func (tx *Tx) selections() (all []Keys) {
 // awaitHold takes the place of a pause. It sets u.held if the next try is the one that uses the hold.
 func (u *update) awaitHold(ctx context.Context, reads []Keys) {
 	if u.hold == nil {
-		req := new(kvv1.HoldRequest)
-		for _, k := range reads {
-			req.Ranges = append(req.Ranges, k.proto(Token{}))
-		}
-		if last := keyrange.FewRanges - 1; len(reads) > keyrange.FewRanges && !u.client.keepsSnapshots() {
-			req.Ranges = append(req.Ranges[:last], req.Ranges[max(last, slices.Index(reads, Key(u.lastChanged)))])
-		}
-		for len(req.Ranges) > 1 && !u.client.fitsFrame(req) {
-			req.Ranges = req.Ranges[:len(req.Ranges)*7/8]
-		}
-		if u.verb == verbUpdate {
-			req.Id = 1 + u.client.random.below(math.MaxUint64)
-		}
-		u.hold = u.client.requestHold(ctx, u.verb, req)
+		u.hold = u.client.requestHold(ctx, u.verb, u.client.holdRequest(u.verb, reads, u.last.writes, u.lastChanged))
 	}
 	deadline, _ := ctx.Deadline() // a run without the hold would mostly disturb those whose turn it is
 	u.held = u.client.awaitHold(ctx, u.hold, min(max(time.Until(deadline)/2, maxHoldWait), 5*maxHoldWait))

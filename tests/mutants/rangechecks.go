@@ -359,7 +359,7 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "hold-drops-keys",
 		Bug:   "A transaction on many busy keys starves (RG5).",
-		Edits: []Edit{{File: "client/update_ranges.go", Old: " && !u.client.keepsSnapshots()", New: ""}},
+		Edits: []Edit{{File: "client/range_hold.go", Old: " && !c.keepsSnapshots()", New: ""}},
 		Suite: []string{"range-progress"},
 	},
 	{
