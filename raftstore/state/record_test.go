@@ -76,6 +76,9 @@ func randomLogs(t *testing.T) string {
 			if seed%8 < 5 && l.configuration == nil {
 				useVersion6(random, &l)
 			}
+			if seed%8 < 4 && l.configuration == nil {
+				useVersion7(random, rec.m, &l)
+			}
 			known := len(seen)
 			for j, r := range rec.record(&l) {
 				op := &l.entry.Ops[j]
@@ -92,6 +95,20 @@ func randomLogs(t *testing.T) string {
 		out.WriteString(rec.lines.String()[:news])
 	}
 	return out.String()
+}
+
+// useVersion7 rewrites an entry to contain what cluster version 7 added: its rules, under which a new TTL
+// keeps the version of the data, and deletes that compare that version. Only a script clears a standby.
+func useVersion7(r *rand.Rand, m *Machine, l *logEntry) {
+	l.entry.Rules = Rules7
+	for i := range l.entry.Ops {
+		op := &l.entry.Ops[i]
+		if op.Kind == OpDelete && op.KeyOwner == nil && r.IntN(2) == 0 {
+			op.Condition = IfWrittenBy
+			op.IfVersion = 1 + r.Uint64N(m.position.LastVersion+1)
+		}
+	}
+	l.data = l.entry.AppendTo(nil)
 }
 
 // useVersion6 rewrites an entry to contain what cluster version 6 added: its rules, removals from the
