@@ -8,7 +8,7 @@
 name: ringfort
 
 x-image: &image
-  image: ringfort:0.7.0
+  image: ringfort:0.8.0
   pull_policy: never # The image is in no registry.
 
 x-node: &node
