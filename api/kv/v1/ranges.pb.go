@@ -379,9 +379,13 @@ type NodeScanPage struct {
 	// In the first page: the kept snapshot that the stream shows, or 0.
 	Snapshot uint64 `protobuf:"fixed64,11,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// In the first page: the node follows first_page_items.
-	Paced         bool `protobuf:"varint,12,opt,name=paced,proto3" json:"paced,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Paced bool `protobuf:"varint,12,opt,name=paced,proto3" json:"paced,omitempty"`
+	// In the first page, if snapshot is 0: why the node has not kept the snapshot that the request asked
+	// for, or no longer has the one that it named. It is a clause for an error message, such as "the
+	// snapshot was not read for a minute". Nodes before release 0.8.0 leave it empty.
+	SnapshotProblem string `protobuf:"bytes,13,opt,name=snapshot_problem,json=snapshotProblem,proto3" json:"snapshot_problem,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *NodeScanPage) Reset() {
@@ -496,6 +500,13 @@ func (x *NodeScanPage) GetPaced() bool {
 		return x.Paced
 	}
 	return false
+}
+
+func (x *NodeScanPage) GetSnapshotProblem() string {
+	if x != nil {
+		return x.SnapshotProblem
+	}
+	return ""
 }
 
 // ServedSlots lists slot ranges in ascending order, each within one shard. The three lists have the
@@ -681,7 +692,7 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\n" +
 	"more_pages\x18\x18 \x01(\rR\tmorePages\x12\x12\n" +
 	"\x04stop\x18\x19 \x01(\bR\x04stop\x12\x19\n" +
-	"\bany_type\x18K \x01(\bR\aanyType\"\xfb\x02\n" +
+	"\bany_type\x18K \x01(\bR\aanyType\"\xa6\x03\n" +
 	"\fNodeScanPage\x12*\n" +
 	"\x06served\x18\x01 \x01(\v2\x12.kv.v1.ServedSlotsR\x06served\x12-\n" +
 	"\arefused\x18\x02 \x03(\v2\x13.kv.v1.RefusedSlotsR\arefused\x12%\n" +
@@ -695,7 +706,8 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\x05check\x18\n" +
 	" \x01(\v2\x14.kv.v1.CheckResponseR\x05check\x12\x1a\n" +
 	"\bsnapshot\x18\v \x01(\x06R\bsnapshot\x12\x14\n" +
-	"\x05paced\x18\f \x01(\bR\x05paced\"{\n" +
+	"\x05paced\x18\f \x01(\bR\x05paced\x12)\n" +
+	"\x10snapshot_problem\x18\r \x01(\tR\x0fsnapshotProblem\"{\n" +
 	"\vServedSlots\x12\x12\n" +
 	"\x04from\x18\x01 \x03(\rR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x03(\rR\x02to\x12\x1a\n" +
