@@ -72,6 +72,12 @@ func TestDataOpensWhole(t *testing.T) {
 			if filepath.Base(name) == "purged" {
 				checkPurge(t, c, name)
 			}
+			if filepath.Base(name) == "copysets" {
+				checkCopysets(t, c, name)
+			}
+			if filepath.Base(name) == "restored" {
+				checkFormerLocation(t, c)
+			}
 			if secure {
 				checkAccess(t, c, name)
 			}

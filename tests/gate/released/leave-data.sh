@@ -13,7 +13,10 @@
 #   seeded    one node that was formed from those backups, and then killed
 #   deleting  one node that was killed during a delete job
 #   purged    one node that was killed after a purge of the change history
-#   sites     a standby that was killed while it followed, and its primary, which was demoted later
+#   copysets  six nodes that were killed after they had formed two copysets
+#   restored  one node that was killed after a restore and the removal of its backup schedule
+#   sites     a reloaded standby that was killed while it followed, and its primary, which was demoted
+#             later; also that primary with the location as the standby's promotion left it
 set -euo pipefail
 bin=$(cd "$1" && pwd) out=$(cd "$(dirname "$0")" && pwd)/testdata/$2
 work=$(mktemp -d)
@@ -81,9 +84,9 @@ now() { date -u +%Y-%m-%dT%H:%M:%S.%6NZ; }
 
 archive() { tar --owner 0 --group 0 --numeric-owner --anchored --no-wildcards-match-slash "$@" -cz .; }
 
-left() { # Logs name this machine, and the tests issue their own certificates.
+left() { # CLUSTER [ARCHIVE]. Logs name this machine, and the tests issue their own certificates.
   kvctl local down --dir "$work/$1"
-  archive -C "$work/$1" --exclude './n?/log' --exclude './n?/data/store/ballast' --exclude ./cluster.certs >"$out/$1.tar.gz"
+  archive -C "$work/$1" --exclude './n?/log' --exclude './n?/data/store/ballast' --exclude ./cluster.certs >"$out/${2:-$1}.tar.gz"
 }
 
 cluster=one
@@ -219,6 +222,8 @@ fill 0
 numbered logs/old/ 135
 kvctl delete-range logs/ --yes --detach --rate 10
 numbered logs/new/ 40 # The job must spare these.
+mapfile -t renewals < <(seq -f 'EXPIRE logs/old/%g 2880000000' 135) # A new TTL must not spare a key.
+redis "${renewals[@]}"
 contents "$out/deleting"
 sed -i '\|"key":"logs/old/|d' "$out"/deleting.{ndjson,export}
 # The job saves its position after ten seconds, and the tests wait for the rest at the same rate.
@@ -239,24 +244,48 @@ contents "$out/purged"
 kvctl local kill --dir "$work/purged" --all
 left purged
 
-# Both sites store the absolute path of the location. This one leads into the directory of the node
-# that opens it, wherever a test unpacks that.
-cluster=demoted out=$out/sites location=/proc/self/cwd/location
+cluster=copysets
+kvctl local up --dir "$work/copysets" --nodes 6 --shards 2
+fill 0
+until "$bin/kvctl" cluster plan -o json >"$out/copysets.plan.json" &&
+  grep -q '"nodes"' "$out/copysets.plan.json"; do sleep 0.2; done
+kvctl cluster plan --watch
+contents "$out/copysets"
+kvctl local kill --dir "$work/copysets" --all
+left copysets
+
+# The remaining clusters store the absolute path of their location. This one leads into the directory
+# of the node that opens it, wherever a test unpacks that.
+location=/proc/self/cwd/location
+await_time() { # FIELD COMMAND... waits until a time that kvctl prints has passed the present
+  local present
+  present=$(now)
+  until [[ $("$bin/kvctl" "${@:2}" -o json | grep "\"$1\"" | cut -d'"' -f4) > $present ]]; do sleep 0.2; done
+}
+
+cluster=restored
+kvctl local up --dir "$work/restored" --nodes 1 --shards 2
+kvctl backup schedule set --to $location --every 6h --keep 12h --continuous --changes-every 1s
+await_time changes_until backup schedule show
+kvctl backup restore --from "$work/backups/plain" --at latest
+await_time changes_until backup schedule show
+kvctl backup schedule remove
+contents "$out/restored"
+kvctl local kill --dir "$work/restored" --all
+left restored
+
+cluster=demoted out=$out/sites
 mkdir -p "$out"
 kvctl local up --dir "$work/standby" --nodes 1 --shards 3 --first-port 18401
 kvctl cluster context standby
 ln -s "$work/demoted/n1/location" "$work/standby/n1/location"
 kvctl local up --dir "$work/demoted" --nodes 1 --shards 2
 fill 0
-await_time() { # FIELD COMMAND... waits until a time that kvctl prints has passed the present
-  local present
-  present=$(now)
-  until [[ $("$bin/kvctl" "${@:2}" -o json | grep "\"$1\"" | cut -d'"' -f4) > $present ]]; do sleep 0.2; done
-}
 kvctl settings set max-value-bytes 2MiB
 kvctl backup schedule set --to $location --every 6h --keep 12h --continuous --changes-every 1s
 await_time changes_until backup schedule show
 kvctl standby follow --context standby --from $location --wait
+kvctl standby reload --context standby --yes --wait
 across 'before the standby was killed'
 redis 'RPUSH list before' 'HSET hash d 4' 'DEL user/04'
 await_time complete_until standby status --context standby
@@ -272,3 +301,9 @@ left demoted
 rm "$work/standby/n1/location"
 cp -r "$work/demoted/n1/location" "$work/standby/n1"
 left standby
+
+kvctl local up --dir "$work/standby"
+kvctl standby promote --lossless
+kvctl local down --dir "$work/standby"
+cp -r "$work/standby/n1/location" "$work/demoted/n1"
+left demoted replaced

@@ -104,13 +104,14 @@ func eachSite(t *testing.T, site string, check func(t *testing.T, c *harness.Clu
 	if runtime.GOOS != "linux" {
 		t.Skip("the recorded clusters find their backup location through /proc/self/cwd")
 	}
-	dirs, err := filepath.Glob(filepath.Join("testdata", "*", "sites"))
-	if err != nil || len(dirs) == 0 {
+	archives, err := filepath.Glob(filepath.Join("testdata", "*", "sites", site+".tar.gz"))
+	if err != nil || len(archives) == 0 {
 		t.Fatalf("no sites: %v", err)
 	}
-	for _, dir := range dirs {
+	for _, archive := range archives {
+		dir := filepath.Dir(archive)
 		t.Run(filepath.Base(filepath.Dir(dir)), func(t *testing.T) {
-			c := harness.New(t, unpacked(t, filepath.Join(dir, site+".tar.gz")), local.Config{})
+			c := harness.New(t, unpacked(t, archive), local.Config{})
 			check(t, c, filepath.Join(dir, "latest"))
 		})
 	}
