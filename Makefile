@@ -202,10 +202,10 @@ test-redis: test-redis-go ## compare replies with redis-server and run the Go Re
 	$(REDISTEST) ./differential -redis.commands $(or $(COMMANDS),100000) -redis.seed $(or $(SEED),1)
 
 .PHONY: test-redis-go
-test-redis-go: ## run the Go Redis clients through faults, and the job queue asynq
+test-redis-go: ## run the Go Redis clients through faults, and a job queue that is driven by scripts
 	$(REDISTEST) ./clients -run '^TestGo'
 	$(REDISTEST) ./internal/ledger
-	$(REDISTEST) ./apps -run TestApplications/asynq/Ringfort
+	$(REDISTEST) ./apps -run TestApplications/GoQueue/Ringfort
 
 .PHONY: redis-clients
 redis-clients: lint-redis test-redis ## install what is missing, then run test-redis and the Python, JavaScript and command-line clients (PYTHON=/usr/bin/python3)

@@ -25,7 +25,7 @@ func onBothStores(t *testing.T, test func(t *testing.T, addresses []string)) {
 }
 
 func TestApplications(t *testing.T) {
-	t.Run("asynq", func(t *testing.T) { onBothStores(t, checkAsynq) })
+	t.Run("GoQueue", func(t *testing.T) { onBothStores(t, checkGoQueue) })
 	for _, app := range applications {
 		t.Run(app.name, func(t *testing.T) { onBothStores(t, app.check) })
 	}

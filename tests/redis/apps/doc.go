@@ -1,8 +1,8 @@
 // Package apps runs unmodified job queues and other Redis applications on the plain ports of real
 // Ringfort processes, and on redis-server as the control.
 //
-// asynq runs inside the test. Every other application has a program in the directory programs, which
-// connects to REDIS_URL and takes a role as its argument:
+// GoQueue is a job queue of our own, which runs inside the test and in the gate. Every other application
+// has a program in the directory programs, which connects to REDIS_URL and takes a role as its argument:
 //
 //   - work runs a worker. It prints "ran NAME" for each job that came from produce.
 //   - check enqueues, schedules, retries and inspects jobs, and fails on a wrong result. An application
