@@ -17,6 +17,7 @@ type Cache[V any] struct {
 	cfg       Config[V]
 	flights   *flights
 	permits   *permits
+	suspects  *suspects
 	refreshes refreshes
 	outage    outage
 
@@ -42,6 +43,7 @@ func New[V any](c *client.Client, cfg Config[V]) (*Cache[V], error) {
 	}
 	return &Cache[V]{
 		client: c, cfg: cfg, flights: newFlights(), permits: newPermits(cfg.MaxLoads, cfg.LoadTimeout),
+		suspects:  newSuspects(cfg.MaxBatch, cfg.MaxLoads),
 		usualRead: readWithin(cfg.ClusterTimeout), outageRead: readWithin(cfg.ClusterTimeout / outageDivisor),
 	}, nil
 }

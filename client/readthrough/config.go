@@ -29,8 +29,9 @@ type Config[V any] struct {
 	// or [Cache.Close], since other callers wait for the result too. It may read this cache or
 	// others, and must pass its context to them.
 	Load func(ctx context.Context, key string) (V, error)
-	// LoadMany is like Load for several keys. It leaves out those that the origin does not have, and an
-	// error fails them all, unless it is a [KeyErrors]. If both are set, Load gets the single keys.
+	// LoadMany is like Load for several keys. It leaves out those that the origin does not have, and fails
+	// single keys with [KeyErrors]. After ErrNotFound, each key is loaded alone to find the missing ones.
+	// Any other error fails all keys. If both loaders are set, Load gets the single keys.
 	LoadMany func(ctx context.Context, keys []string) (map[string]V, error)
 	// MaxBatch limits the keys in one call of LoadMany. The default is 100.
 	MaxBatch int
@@ -52,6 +53,7 @@ type Config[V any] struct {
 	MaxStale time.Duration
 
 	// LoadTimeout is how long a load may take before another caller takes over. The default is 10 seconds.
+	// LoadMany then has a quarter of that, and at most 250 ms, to return its values with [KeyErrors].
 	LoadTimeout time.Duration
 	// MaxLoads limits the concurrent calls of the loader, including those that ignore their timeout. One
 	// that waits in a nested read lends its place to nested loads. Further keys wait for up to LoadTimeout,

@@ -24,6 +24,8 @@
 //   - RT6: [Config.StaleIfError] never serves a value that was invalidated before its load failed, or
 //     before the read began.
 //   - RT7: under overload, the loader works for callers that can still use its results.
+//   - RT8: a value, an absence or an error means the same from Load and from LoadMany. A key that hangs
+//     or panics is separated from the other keys of its batch.
 //
 // # How it works
 //

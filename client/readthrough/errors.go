@@ -26,8 +26,10 @@ var (
 	ErrClosed = sentinel.Like(client.ErrClosed, "the cache is closed")
 )
 
-// KeyErrors is the error with which [Config.LoadMany] fails only some of its keys. The others get the values
-// that it returns with this error, or are not found.
+// KeyErrors is the error with which [Config.LoadMany] fails only some of its keys. The error of a key means
+// what it would mean from [Config.Load], so it may be [ErrNotFound]. The other keys get the values that
+// LoadMany returns with this error, or are not found. If the error is wrapped, or comes after LoadTimeout,
+// each key that has neither a value nor an error is loaded again alone.
 type KeyErrors map[string]error
 
 func (e KeyErrors) Error() string { return fmt.Sprintf("%d keys could not be loaded", len(e)) }

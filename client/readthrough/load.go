@@ -2,15 +2,16 @@ package readthrough
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"runtime/debug"
 	"slices"
 	"time"
 )
 
-// loadAndFinish finishes a batch with one call of the loader, and stores the results of claimed keys.
-// It acquires a permit if p is nil.
+// maxGrace limits the wait for a loader whose context has ended. It fits into the time that mayServe allows
+// for an attempt.
+const maxGrace = 250 * time.Millisecond
+
+// loadAndFinish finishes a batch with one call of the loader, and one more for each key that the call leaves
+// undecided. It stores the results of claimed keys, and acquires a permit if p is nil.
 func (c *Cache[V]) loadAndFinish(ctx context.Context, batch []*flight, p *permit) {
 	var err error
 	if p == nil {
@@ -27,6 +28,10 @@ func (c *Cache[V]) loadAndFinish(ctx context.Context, batch []*flight, p *permit
 	jitter := c.jitterOf(batch[0])
 	inParallel(len(batch), func(i int) {
 		f, r, asOf := batch[i], results[i], c.flights.now()
+		if r.err == errUndecided {
+			c.loadAndFinish(ctx, []*flight{f}, nil)
+			return
+		}
 		r.ttl -= time.Duration(jitter * float64(r.ttl))
 		if f.claim != nil && c.endClaim(ctx, f, r) {
 			r.asOf = asOf // so the result is also good for the callers that came during the load
@@ -45,40 +50,53 @@ func (c *Cache[V]) load(ctx context.Context, batch []*flight, p *permit) []resul
 	this := c.newCall(ctx, batch, p)
 	waits.begin(this, batch)
 	defer waits.end(this)
-	ctx, cancel := context.WithTimeoutCause(withCall(ctx, this), c.cfg.LoadTimeout, ErrLoadTimeout)
+	limited, cancel := context.WithTimeoutCause(withCall(ctx, this), c.cfg.LoadTimeout, ErrLoadTimeout)
 	defer cancel()
 	c.loads.Add(1)
 	asOf, done := c.flights.now(), make(chan []result, 1)
 	go func() {
 		defer p.release()
-		results, err := c.callLoader(ctx, this)
-		if err != nil {
-			results = slices.Repeat([]result{{err: err}}, len(batch))
-		}
-		done <- results
+		done <- c.callLoader(limited, this)
 	}()
-	results, failed := make([]result, len(batch)), false
+	var results []result
 	select {
 	case results = <-done:
-	case <-ctx.Done():
+	case <-limited.Done():
+		results = c.awaitLateResults(ctx, done, len(batch))
 	}
+	failed := false
 	for i, r := range results {
 		results[i].asOf = asOf
-		if r.isAnswer() {
+		if r.isAnswer() || r.err == errUndecided && ctx.Err() == nil {
 			continue
 		}
 		failed = true
-		if isOverdue(ctx) {
-			<-ctx.Done() // a nested read may notice the deadline first
+		if isOverdue(limited) {
+			<-limited.Done() // a nested read may notice the deadline first
 		}
-		if ctx.Err() != nil {
-			results[i] = c.flights.failure(context.Cause(ctx))
+		if limited.Err() != nil {
+			results[i] = c.flights.failure(context.Cause(limited))
 		}
 	}
 	if failed {
 		c.loadErrors.Add(1)
 	}
+	c.suspects.note(this.keys, results)
 	return results
+}
+
+// awaitLateResults gives the loader of a batch a moment to return the keys that it has loaded in time.
+// The results are empty if it does not.
+func (c *Cache[V]) awaitLateResults(ctx context.Context, done <-chan []result, keys int) []result {
+	if keys > 1 {
+		select {
+		case results := <-done:
+			return results
+		case <-time.After(min(c.cfg.LoadTimeout/4, maxGrace)):
+		case <-ctx.Done():
+		}
+	}
+	return make([]result, keys)
 }
 
 func (c *Cache[V]) newCall(ctx context.Context, batch []*flight, p *permit) *call {
@@ -93,63 +111,4 @@ func (c *Cache[V]) newCall(ctx context.Context, batch []*flight, p *permit) *cal
 		this.depth += this.parent.depth
 	}
 	return this
-}
-
-// callLoader recovers from a panic, because the callers cannot do that for another goroutine.
-func (c *Cache[V]) callLoader(ctx context.Context, this *call) (results []result, err error) {
-	defer func() {
-		if cause := recover(); cause != nil {
-			err = fmt.Errorf("%w: %v\n%s", ErrLoadPanic, cause, debug.Stack())
-		}
-	}()
-	if len(this.keys) == 1 && c.cfg.Load != nil {
-		return []result{c.loadOne(ctx, this)}, nil
-	}
-	values, err := c.cfg.LoadMany(ctx, slices.Clone(this.keys))
-	failed, partial := err.(KeyErrors) // a wrapped one may come without the values
-	if err != nil && !partial {
-		return nil, loadManyError(err)
-	}
-	for _, key := range this.keys {
-		r := notFound(c.cfg.NotFoundTTL)
-		if err := failed[key]; err != nil {
-			r = result{err: loadManyError(err)}
-		} else if value, found := values[key]; found {
-			r = c.encode(key, value)
-		}
-		results = append(results, r)
-	}
-	return results, nil
-}
-
-func loadManyError(err error) error {
-	if errors.Is(err, ErrNotFound) {
-		return fmt.Errorf("load: %v (LoadMany reports a missing key by leaving it out)", err)
-	}
-	return fmt.Errorf("load: %w", err)
-}
-
-func (c *Cache[V]) loadOne(ctx context.Context, this *call) result {
-	value, err := c.cfg.Load(ctx, this.keys[0])
-	switch {
-	case err == nil:
-		return c.encode(this.keys[0], value)
-	case !errors.Is(err, ErrNotFound):
-		return result{err: fmt.Errorf("load: %w", err)}
-	case !this.sawNotFound.Load():
-		return notFound(c.cfg.NotFoundTTL)
-	case err == ErrNotFound: // It may be about either key, so it is not cached.
-		return notFound(0)
-	}
-	return result{err: fmt.Errorf("load: %w", err)} // Only the message says which key is missing.
-}
-
-func notFound(ttl time.Duration) result { return result{entry: entry{kind: kindNotFound}, ttl: ttl} }
-
-func (c *Cache[V]) encode(key string, value V) result {
-	data, err := c.cfg.Encode(value)
-	if err != nil {
-		return result{err: fmt.Errorf("encode: %w", err)}
-	}
-	return result{entry: entry{kind: kindValue, data: data}, ttl: c.cfg.ttlOf(key, value)}
 }

@@ -127,7 +127,7 @@ func (c *Cache[V]) join(ctx context.Context, lookups []*lookup, w work, justRead
 		c.permits.addCaller(ctx, &j.flight.demand, outer != nil)
 		joined = append(joined, j)
 	}
-	for batch := range slices.Chunk(started, c.cfg.MaxBatch) {
+	for _, batch := range batchesOf(c.suspects, started, func(f *flight) string { return f.key }) {
 		c.flights.launch(ctx, batch, w)
 	}
 	if size := len(repeated); size > 0 {

@@ -3,7 +3,6 @@ package readthrough
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,7 +34,7 @@ type refreshes struct {
 
 // startRefresh skips the keys that have a refresh already. It leaves half of the permits to misses.
 func (c *Cache[V]) startRefresh(ctx context.Context, keys ...string) {
-	for keys := range slices.Chunk(keys, c.cfg.MaxBatch) {
+	for _, keys := range batchesOf(c.suspects, keys, func(key string) string { return key }) {
 		if 2*c.refreshes.batches.Load() >= int64(c.cfg.MaxLoads) || 2*c.refreshes.size.Load() >= int64(c.permits.maxKeys) {
 			return
 		}

@@ -2,6 +2,7 @@ package readthrough
 
 import (
 	"context"
+	"errors"
 	"hash/crc32"
 	"math/rand/v2"
 	"time"
@@ -27,6 +28,12 @@ func (c *Cache[V]) endClaim(ctx context.Context, f *flight, r result) (current b
 			return current
 		}
 		c.warn("a loaded value could not be stored", f.key, err)
+	case errors.Is(r.err, ErrNotFound) && f.seen.kind == kindRetained: // A later outage must not bring it back.
+		current, err := c.store(ctx, f, client.OpDelete(c.cfg.Prefix+f.key))
+		if err == nil {
+			return current
+		}
+		c.warn("the old value of a missing key could not be deleted", f.key, err)
 	case originFailed && f.seen.kind == kindRetained:
 		c.warn("a value could not be loaded again, so the old one is retained", f.key, r.err)
 		failed := f.seen.entry

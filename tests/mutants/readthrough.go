@@ -1,6 +1,6 @@
 package mutants
 
-// readThrough: the cache in front of an origin (RT1 to RT7), and the age of cached reads.
+// readThrough: the cache in front of an origin (RT1 to RT8), and the age of cached reads.
 var readThrough = []Mutant{
 	{
 		Name:  "load-stored-without-guard",
@@ -66,6 +66,90 @@ var readThrough = []Mutant{
 		Name:  "claims-crowd-out-stores",
 		Bug:   "Every claim on a busy cluster gives up its permit, so claims pile up (RT7).",
 		Edits: []Edit{{File: "client/readthrough/fill.go", Old: "max(c.missTime.Load(), c.claimTime.Load())", New: "0"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "missing-row-is-an-outage",
+		Bug:   "ErrNotFound in KeyErrors counts as an error of the origin (RT8).",
+		Edits: []Edit{{File: "client/readthrough/outcome.go", Old: "case errors.Is(keyErr, ErrNotFound):", New: "case false:"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "one-missing-row-empties-its-batch",
+		Bug:   "ErrNotFound from LoadMany makes all of its keys absent (RT8).",
+		Edits: []Edit{{File: "client/readthrough/outcome.go", Old: "case batched:", New: "case false:"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "dropped-values-are-absent",
+		Bug:   "The keys that a wrapped KeyErrors comes without are cached as absent (RT8).",
+		Edits: []Edit{{File: "client/readthrough/outcome.go", Old: "case r.err == nil && !r.late:", New: "case (r.err == nil || r.keyErrors != nil) && !r.late:"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "unreached-rows-are-absent",
+		Bug:   "The keys that a loader has not reached before its timeout are cached as absent (RT8).",
+		Edits: []Edit{{File: "client/readthrough/outcome.go", Old: "case r.err == nil && !r.late:", New: "case r.err == nil:"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "late-absence-is-trusted",
+		Bug:   "ErrNotFound for a row that has timed out is cached (RT8).",
+		Edits: []Edit{{File: "client/readthrough/outcome.go", Old: "(r.late || this.sawNotFound.Load())", New: "this.sawNotFound.Load()"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "nested-absence-affects-its-batch",
+		Bug:   "The nested read of one key changes what ErrNotFound means for another (RT8).",
+		Edits: []Edit{{File: "client/readthrough/outcome.go", Old: "(r.late || this.sawNotFound.Load())", New: "r.late"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "hidden-timeout-is-cached",
+		Bug:   "A late reply without KeyErrors is stored (RT8).",
+		Edits: []Edit{{File: "client/readthrough/outcome.go", Old: "case r.late && (!batched || r.keyErrors == nil):", New: "case r.late && !batched:"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "nested-key-errors-are-adopted",
+		Bug:   "The KeyErrors of a nested read pass for those of the outer load (RT8).",
+		Edits: []Edit{{File: "client/readthrough/outcome.go", Old: "(err); nested {", New: "(err); nested && false {"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "failed-row-matches-not-found",
+		Bug:   "A failed key gets the ErrNotFound of another key (RT8).",
+		Edits: []Edit{{File: "client/readthrough/outcome.go", Old: "r.err != nil && !errors.Is(r.err, ErrNotFound):", New: "r.err != nil:"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "outage-revives-a-missing-row",
+		Bug:   "An old value stays after its loader has passed on a nested ErrNotFound (RT8).",
+		Edits: []Edit{{File: "client/readthrough/store.go", Old: "case errors.Is(r.err, ErrNotFound) &&", New: "case false && errors.Is(r.err, ErrNotFound) &&"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "hanging-row-discards-its-batch",
+		Bug:   "The values that LoadMany returns at its timeout are lost (RT8).",
+		Edits: []Edit{{File: "client/readthrough/load.go", Old: "if keys > 1 {", New: "if false {"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "bad-row-stays-in-its-batch",
+		Bug:   "A batch that has timed out is never divided (RT8).",
+		Edits: []Edit{{File: "client/readthrough/suspects.go", Old: "min(suspectBatches, maxLoads)", New: "1"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "refresh-keeps-a-bad-batch",
+		Bug:   "A refresh loads a bad row together with healthy ones (RT8).",
+		Edits: []Edit{{File: "client/readthrough/refresh.go", Old: "func(key string) string { return key }", New: "func(string) string { return \"\" }"}},
+		Suite: []string{"read-through"},
+	},
+	{
+		Name:  "bad-rows-keep-their-neighbors",
+		Bug:   "Failed batches are always divided in the same way (RT8).",
+		Edits: []Edit{{File: "client/readthrough/suspects.go", Old: "Shuffle(len(suspected),", New: "Shuffle(0,"}},
 		Suite: []string{"read-through"},
 	},
 	{

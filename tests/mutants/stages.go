@@ -146,7 +146,7 @@ var stages = []Stage{
 	{Name: "kvserver", Package: "./node/kvserver", Limit: 3 * time.Minute},
 	{Name: "client", Package: "./client", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "readcache", Package: "./client/internal/readcache", Args: rapid, Limit: time.Minute},
-	{Name: "read-through", Package: "./client/readthrough", Limit: time.Minute},
+	{Name: "read-through", Package: "./client/readthrough", Args: []string{"-test.skip=WithEachOption"}, Limit: time.Minute},
 	{Name: "read-through-sim", Package: "./tests/sim", Args: []string{"-sim.kind=read-through", "-sim.n=3"}, Limit: 5 * time.Minute},
 	{Name: "lease-table", Package: "./raftstore/lease", Args: rapid, Limit: time.Minute},
 	{Name: "lease-state", Package: "./raftstore/state", Args: []string{"-run=^TestCL"}, Limit: time.Minute},

@@ -1,0 +1,139 @@
+package readthrough
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"time"
+)
+
+// errUndecided is the result of a key about which the reply to its batch is ambiguous. The key is then
+// loaded alone, so no caller gets this error.
+var errUndecided = errors.New("the reply to the batch does not say whether the origin has this key")
+
+// loadError is the error of a loader as callers get it.
+type loadError struct{ cause error }
+
+func (e *loadError) Error() string { return "load: " + e.cause.Error() }
+func (e *loadError) Unwrap() error { return e.cause }
+
+// reply is what a call of Load or LoadMany has returned, in one form.
+type reply[V any] struct {
+	values    map[string]V
+	keyErrors KeyErrors // nil unless it names a key of the call
+	err       error     // of the keys in neither map, which are absent if it is nil
+	late      bool      // the loader's context had ended
+}
+
+// callLoader returns a result for each key of a call.
+func (c *Cache[V]) callLoader(ctx context.Context, this *call) []result {
+	var r reply[V]
+	if err := catchPanic(func() { r = c.ask(ctx, this.keys) }); err != nil {
+		return slices.Repeat([]result{{err: err}}, len(this.keys))
+	}
+	r.late = ctx.Err() != nil || isOverdue(ctx)
+	results := make([]result, len(this.keys))
+	for i, key := range this.keys {
+		if err := catchPanic(func() { results[i] = c.classify(this, r, key) }); err != nil {
+			results[i] = result{err: err}
+		}
+	}
+	return results
+}
+
+// catchPanic recovers for the callers, who cannot do that for another goroutine.
+func catchPanic(run func()) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("%w: %v\n%s", ErrLoadPanic, cause, debug.Stack())
+		}
+	}()
+	run()
+	return nil
+}
+
+func (c *Cache[V]) ask(ctx context.Context, keys []string) reply[V] {
+	if len(keys) == 1 && c.cfg.Load != nil {
+		value, err := c.cfg.Load(ctx, keys[0])
+		if err != nil {
+			return reply[V]{keyErrors: keyErrorsIn(err, keys), err: err}
+		}
+		return reply[V]{values: map[string]V{keys[0]: value}}
+	}
+	values, err := c.cfg.LoadMany(ctx, slices.Clone(keys))
+	r := reply[V]{values: values, keyErrors: keyErrorsIn(err, keys)}
+	if _, complete := err.(KeyErrors); !complete { // Code that wraps an error often drops the values.
+		r.err = err
+	}
+	if r.err != nil && r.keyErrors == nil {
+		r.values = nil
+	}
+	return r
+}
+
+// keyErrorsIn returns the KeyErrors that err is or wraps, if that fails one of the keys.
+func keyErrorsIn(err error, keys []string) KeyErrors {
+	if _, nested := errors.AsType[*loadError](err); nested {
+		return nil // They would be about the keys of another load.
+	}
+	failed, _ := errors.AsType[KeyErrors](err)
+	if !slices.ContainsFunc(keys, func(key string) bool { return failed[key] != nil }) {
+		return nil
+	}
+	return failed
+}
+
+// classify decides what a reply means for one key (RT8). It never guesses that a key is absent, since
+// NotFoundTTL would cache an outage, or that it has failed, since StaleIfError would serve a deleted row.
+func (c *Cache[V]) classify(this *call, r reply[V], key string) result {
+	batched := len(this.keys) > 1
+	value, found := r.values[key]
+	keyErr := r.keyErrors[key]
+	switch {
+	case r.late && (!batched || r.keyErrors == nil): // Only KeyErrors says which keys the timeout has hit.
+		return result{err: ErrLoadTimeout}
+	case errors.Is(keyErr, ErrNotFound):
+		if batched && (r.late || this.sawNotFound.Load()) {
+			return result{err: errUndecided}
+		}
+		return c.absence(this, keyErr)
+	case keyErr != nil && r.err != nil && !errors.Is(r.err, ErrNotFound):
+		return result{err: &loadError{fmt.Errorf("%w: %w", r.err, keyErr)}}
+	case keyErr != nil:
+		return result{err: &loadError{keyErr}}
+	case found:
+		return c.encode(key, value)
+	case r.err == nil && !r.late:
+		return notFound(c.cfg.NotFoundTTL)
+	case r.keyErrors != nil: // The loader may not have reached the key, or its value was dropped.
+		return result{err: errUndecided}
+	case !errors.Is(r.err, ErrNotFound):
+		return result{err: &loadError{r.err}}
+	case batched: // The error does not say which key is missing.
+		return result{err: errUndecided}
+	}
+	return c.absence(this, r.err)
+}
+
+// absence is the result of a key whose error matches ErrNotFound.
+func (c *Cache[V]) absence(this *call, err error) result {
+	switch {
+	case !this.sawNotFound.Load():
+		return notFound(c.cfg.NotFoundTTL)
+	case err == ErrNotFound: // It may be about the key of a nested read, so it is not cached.
+		return notFound(0)
+	}
+	return result{err: &loadError{err}} // Only the message says which key is missing.
+}
+
+func notFound(ttl time.Duration) result { return result{entry: entry{kind: kindNotFound}, ttl: ttl} }
+
+func (c *Cache[V]) encode(key string, value V) result {
+	data, err := c.cfg.Encode(value)
+	if err != nil {
+		return result{err: fmt.Errorf("encode: %w", err)}
+	}
+	return result{entry: entry{kind: kindValue, data: data}, ttl: c.cfg.ttlOf(key, value)}
+}
