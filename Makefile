@@ -45,7 +45,7 @@ OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 # CI runs these packages under the race detector, without the slowest of their property tests.
 CONCURRENT := ./raftstore/statedb/gaps ./client ./client/readthrough ./node/kvserver ./raftstore/holds ./node/executor ./node/peers ./internal/clientmem/...
 RACESKIP   := ThroughTrouble|AmongWrites|RandomHistories|TellsOfStalls|AccountsForEveryKey
-RACESKIP   := $(RACESKIP)|TakesFewLogEntries|PlainCommandsStarve|ALargeBusyList
+RACESKIP   := $(RACESKIP)|TakesFewLogEntries|PlainCommandsStarve|ALargeBusyList|EveryOutcomeWith
 
 # Of the store and the Redis engine, it runs the tests of these invariants, which move little data.
 RACERULES  := D|R|S|V|CL|LL|TX|BL|GC|PS
