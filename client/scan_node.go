@@ -167,9 +167,8 @@ func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error)
 		src.pauseAfter = 0
 		_ = src.stream.SendMsg(new(kvv1.NodeScanRequest)) // asks for the rest; RecvMsg reports any failure
 	}
-	src.pacer.Want()
 	p := new(kvv1.NodeScanPage)
-	if err := src.stream.RecvMsg(p); err != nil {
+	if err := src.borrowed.Receive(src.scan.ctx, p); err != nil {
 		if src.borrowed.Unconfirmed && src.idle.ctx.Err() == nil {
 			return 0, errStaleStream
 		}
@@ -186,8 +185,6 @@ func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error)
 		src.pacer.End()
 	case p.GetPaced():
 		src.pacer, src.pauseAfter = src.borrowed.Pace(len(p.Items)), 0
-	case src.pacer != nil:
-		src.pacer.Received()
 	}
 	if p.GetDone() && p.GetKeptOpen() {
 		src.borrowed.Release()

@@ -479,7 +479,7 @@ func TestScanThatStandsStill(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got = append(got, item.Key); len(got) == 1 {
-				time.Sleep(2 * stallTimeout) // the client first reads ahead
+				time.Sleep(5*time.Minute + 2*stallTimeout) // the client first keeps the stream alive
 				must[client.DeleteResult](t)(c.Delete(ctx, "{s}39"))
 			}
 		}

@@ -363,6 +363,24 @@ var rangeChecks = []Mutant{
 		Suite: []string{"range-progress"},
 	},
 	{
+		Name:  "slow-loop-is-not-read-ahead",
+		Bug:   "A slow loop over a small range outlasts its snapshot (RG5).",
+		Edits: []Edit{{File: "client/internal/scanpool/readahead.go", Old: "bytesAhead = 5 << 20", New: "bytesAhead = 1"}},
+		Suite: []string{"range-progress"},
+	},
+	{
+		Name:  "waiting-node-is-not-reminded",
+		Bug:   "A pause in a large range ends the scan's stream (RG5).",
+		Edits: []Edit{{File: "client/internal/scanpool/readahead.go", Old: "reminders < maxReminders", New: "reminders < 0"}},
+		Suite: []string{"range-progress"},
+	},
+	{
+		Name:  "pages-outlast-a-canceled-scan",
+		Bug:   "A canceled scan yields all that it has read ahead.",
+		Edits: []Edit{{File: "client/internal/scanpool/readahead.go", Old: "for scan.Err() == nil {", New: "for scan != nil {"}},
+		Suite: []string{"range-progress"},
+	},
+	{
 		Name:  "paced-scan-keeps-its-place",
 		Bug:   "Nested scans deadlock (RG5).",
 		Edits: []Edit{{File: "node/kvserver/pacedscans.go", Old: "if err := n.call.becomePaced(); err != nil {", New: "if err := n.call.ctx.Err(); err != nil {"}},

@@ -1,7 +1,7 @@
 package scanpool
 
 import (
-	"sync"
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -18,11 +18,8 @@ const (
 	defaultFirstPage = 64
 	bytesPerItem     = 1 << 10
 	pagesAhead       = 4
-	// A node ends a scan after 30 s of silence. A loop that is about so slow gets 4 MiB, which is often the rest.
-	slowAfter      = 15 * time.Second
-	slowPagesAhead = 16
-	// While the loop consumes those pages, it asks for one more after this time, so that the node keeps waiting.
-	remindAfter = 10 * time.Second
+	// slowAfter ends the time in which a loop is likely to leave early, and so to waste what is read ahead.
+	slowAfter = 250 * time.Millisecond
 )
 
 // FirstPage sizes the first page of a scan without a limit by what earlier loops have consumed. The zero
@@ -46,67 +43,78 @@ func (f *FirstPage) Note(consumed uint64, leftEarly bool) {
 	}
 }
 
-// Pacer grants the pages of one scan after the first. A nil one does nothing.
+// Pacer grants the pages of one scan after the first. At first the loop asks for a few at a time. If the
+// scan lasts, a goroutine takes over the stream and reads ahead. A nil Pacer does nothing.
 type Pacer struct {
 	stream *Stream
 	small  bool // it has had only one page, with few items
 	slow   *time.Timer
+	ended  bool
 
-	mu      sync.Mutex // also keeps the timer from sending at the same time
-	pending uint32     // pages that were granted and not received
-	granted time.Time
-	ended   bool
+	turn    chan struct{} // holds a value while the loop or the goroutine uses the stream
+	pending uint32        // pages that were granted and not received; guarded by turn
+	ahead   chan struct{} // closed when the goroutine has taken the turn, which it keeps
+	backlog backlog
+	stop    chan struct{} // closed to end the goroutine
+	stopped chan struct{}
 }
 
-// Pace takes over a stream whose first page has had so many items.
+// Pace takes over a stream whose first page has had so many items. The caller must call End or Leave.
 func (s *Stream) Pace(items int) *Pacer {
-	p := &Pacer{stream: s, small: items < defaultFirstPage}
-	p.slow = time.AfterFunc(slowAfter, func() { p.grant(slowPagesAhead) })
+	p := &Pacer{
+		stream: s, small: items < defaultFirstPage, backlog: newBacklog(),
+		turn: make(chan struct{}, 1), ahead: make(chan struct{}), stop: make(chan struct{}), stopped: make(chan struct{}),
+	}
+	p.slow = time.AfterFunc(slowAfter, p.readAhead)
+	s.pacer = p
 	return p
 }
 
-// Want comes before the next page is received.
-func (p *Pacer) Want() {
-	switch {
-	case p == nil:
-	case p.small:
+// Receive gets the next page. Pages that were read ahead outlast the stream, but not the scan's context.
+func (s *Stream) Receive(scan context.Context, page *kvv1.NodeScanPage) error {
+	p := s.pacer
+	if p == nil {
+		return s.RecvMsg(page)
+	}
+	select {
+	case <-p.ahead:
+		return p.backlog.take(scan, page)
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	}
+	if p.small {
+		p.small = false
 		p.grant(1)
-	default:
+	} else {
 		p.grant(pagesAhead)
 	}
-}
-
-func (p *Pacer) grant(ahead uint32) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if time.Since(p.granted) >= remindAfter {
-		ahead = max(ahead, min(p.pending+1, slowPagesAhead))
-	}
-	if !p.ended && p.pending < ahead {
-		_ = p.stream.Send(&kvv1.NodeScanRequest{MorePages: ahead - p.pending}) // Recv reports any failure
-		p.pending, p.granted = ahead, time.Now()
-	}
-}
-
-// Received follows each further page.
-func (p *Pacer) Received() {
-	p.small = false
-	p.slow.Reset(slowAfter)
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.pending--
+	return s.RecvMsg(page)
 }
 
-// End stops granting pages. It reports whether the node has sent all that were granted, and now waits.
+// grant lets the node be so many pages ahead.
+func (p *Pacer) grant(ahead uint32) {
+	if p.pending < ahead {
+		_ = p.stream.Send(&kvv1.NodeScanRequest{MorePages: ahead - p.pending}) // Recv reports any failure
+		p.pending = ahead
+	}
+}
+
+// End stops granting pages, and ends a stream that is being read ahead. It reports whether the node has
+// sent all pages that were granted, and now waits.
 func (p *Pacer) End() (waits bool) {
-	if p == nil {
+	if p == nil || p.ended {
 		return false
 	}
-	p.slow.Stop()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	waits, p.ended = !p.ended && p.pending == 0, true
-	return waits
+	p.ended = true
+	if p.slow.Stop() {
+		p.stream.pacer = nil
+		return p.pending == 0
+	}
+	close(p.stop)
+	p.stream.discard()
+	<-p.stopped
+	return false
 }
 
 // Leave is End for a loop that wants no more. It saves the stream for another scan if it can.

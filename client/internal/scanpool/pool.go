@@ -16,6 +16,9 @@ const (
 	maxIdle = 64
 	// idleTimeout is well below the node's, so a scan does not get a stream that the node is closing.
 	idleTimeout = 5 * time.Second
+	// maxLoan is how long a scan may have a stream that is reused. Together with idleTimeout, it is below
+	// the 30 s after which a node closes an idle stream.
+	maxLoan = 15 * time.Second
 	// shortDeadline is above the half second by which a node may delay a refusal (ADR 0039).
 	shortDeadline = 750 * time.Millisecond
 )
@@ -39,6 +42,7 @@ type Stream struct {
 	detach   func() bool // from the context of the scan
 	expiry   *time.Timer
 	borrowed time.Time
+	pacer    *Pacer // of the current scan, if the node waits for grants
 	// Unconfirmed says that the last scan was stopped, so the node may have ended the stream instead of keeping it.
 	Unconfirmed bool
 }
@@ -46,8 +50,9 @@ type Stream struct {
 // Get returns an idle stream or opens one. The stream ends with ctx unless it is released first.
 func (p *Pool) Get(ctx context.Context) (s *Stream, err error) {
 	if needsOwnStream(ctx) {
-		own, err := p.service.Scan(ctx)
-		return &Stream{Ranges_ScanClient: own}, err
+		life, cancel := context.WithCancel(ctx)
+		own, err := p.service.Scan(life)
+		return &Stream{Ranges_ScanClient: own, cancel: cancel}, err
 	}
 	if s = p.pop(); s != nil {
 		s.detach, s.borrowed = context.AfterFunc(ctx, s.cancel), time.Now()
@@ -86,7 +91,7 @@ func (s *Stream) Reusable() bool { return s.pool != nil }
 // Release returns a stream that the node has kept open, after its last page was received.
 func (s *Stream) Release() {
 	// The node may have sent the last page of a slow loop long ago, and have closed the stream since.
-	if !s.Reusable() || time.Since(s.borrowed) > slowAfter || !s.detach() {
+	if !s.Reusable() || time.Since(s.borrowed) > maxLoan || !s.detach() {
 		return
 	}
 	p := s.pool
@@ -98,6 +103,12 @@ func (s *Stream) Release() {
 	}
 	s.detach, s.expiry = nil, time.AfterFunc(idleTimeout, s.expire)
 	p.idle = append(p.idle, s)
+}
+
+// discard ends a borrowed stream, so that Release does nothing.
+func (s *Stream) discard() {
+	s.pool = nil
+	s.cancel()
 }
 
 func (s *Stream) expire() {

@@ -166,7 +166,7 @@ func TestRG2_AnInterruptedScanContinuesOnlyIfTheRestIsUnchanged(t *testing.T) {
 			for _, got = range app.Scan(ctx, busyDir, client.Consistent(), client.WithReport(&report)) {
 				if report.Items == 1 && got == nil {
 					app.put(written, "new")
-					time.Sleep(2 * time.Minute) // the kept snapshot expires too
+					time.Sleep(6 * time.Minute) // the kept snapshot expires too
 				}
 			}
 			if !errors.Is(got, want) || report.Resumed == 0 || (report.Items == files) != (want == nil) {
