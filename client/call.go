@@ -296,6 +296,8 @@ const (
 	verbGetAtomic
 	verbCommand
 	verbView
+	verbSnapshot
+	verbBegin
 )
 
 // verbs has each verb's name in errors, its kind on the wire, and the options that it
@@ -319,10 +321,12 @@ var verbs = [...]struct {
 	verbCount:       {"count", 0, optReads &^ optKeysOnly},
 	verbDeleteRange: {"delete range", 0, 0},
 	verbWatch:       {"watch", 0, optKeysOnly | optReplica | optAnyType},
-	verbUpdate:      {"update", 0, optIdentity | optSession | optCrossSlot | optExplain},
+	verbUpdate:      {"update", 0, optIdentity | optSession | optCrossSlot | optExplain | optConsistentReads},
 	verbGetAtomic:   {"get atomic", 0, optReads&^optKeysOnly | optWithoutCache},
 	verbCommand:     {"command", kvv1.OperationKind_OPERATION_KIND_COLLECTION, 0},
-	verbView:        {"view", 0, optSession | optExplain},
+	verbView:        {"view", 0, optSession | optExplain | optConsistentReads},
+	verbSnapshot:    {"snapshot", 0, 0},
+	verbBegin:       {"transaction", 0, optIdentity | optSession | optCrossSlot | optExplain | optConsistentReads},
 }
 
 func (v verb) String() string { return verbs[v].name }

@@ -331,6 +331,7 @@ const (
 	optAnyType
 	optReadTimeout
 	optLeaseIfPresent
+	optConsistentReads
 )
 
 const (
@@ -342,7 +343,7 @@ const (
 var optionNames = [...]string{
 	"a request id option", "a condition", "a TTL option", "WithPrevious", "a session", "a consistency level",
 	"FromFollower or Nearest", "KeysOnly", "IfNotVersion", "WithoutCache", "Explain", "CrossSlot", "AnyType",
-	"ReadTimeout", "LeaseIfPresent",
+	"ReadTimeout", "LeaseIfPresent", "ConsistentReads",
 }
 
 // reject notes what is wrong with the options. The first problem is reported.
@@ -376,6 +377,9 @@ func (p *params) checkCombination(v verb) string {
 	case v == verbUpdate && p.identity == identityGiven:
 		return "WithRequestID cannot be used with update, which needs a new request id for each run: " +
 			"have the function check and write a key that marks the work as done"
+	case v == verbBegin && p.identity == identityGiven:
+		return "WithRequestID cannot be used with Begin, because a second transaction may read other values: " +
+			"check and write a key that marks the work as done"
 	case v == verbGetAtomic && p.level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE:
 		return "an atomic read is always linearizable: use GetMany for other consistency levels"
 	}

@@ -33,6 +33,7 @@ type Client struct {
 	leases    *leaseState      // nil: none
 	keeper    keeper
 	turns     turns.Table // of Update
+	openings  openings    // of Snapshot
 	firstPage scanpool.FirstPage
 	drivers   sync.Pool // of *driver, for calls with one key; channels and timers stay within one synctest bubble
 

@@ -60,6 +60,7 @@ type conn struct {
 	failed  atomic.Int32                    // tries in a row that came to nothing
 	known   atomic.Pointer[shardmap.NodeID] // node, once it has answered
 	streams atomic.Int32                    // scans and watches that are open
+	refused atomic.Int64                    // one more than the last time that nothing listened at its address
 
 	mu         sync.Mutex
 	node       shardmap.NodeID // who answered; empty before the first hello

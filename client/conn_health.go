@@ -13,6 +13,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/platform"
 )
 
 // This file feeds the health record of a node, and acts on it (ADR 0100).
@@ -62,6 +63,22 @@ func (c *call) explainTimeout(now instant) {
 		c.lastNode, c.lastErr = n, n.trouble()
 	}
 }
+
+type dialFunc = func(context.Context, string) (net.Conn, error)
+
+// noteRefusals wraps a dialer, because gRPC passes on only the text of its errors.
+func (n *conn) noteRefusals(dial dialFunc) dialFunc {
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		raw, err := dial(ctx, address)
+		if platform.IsRefused(err) {
+			n.refused.Store(int64(n.client.now()) + 1)
+		}
+		return raw, err
+	}
+}
+
+// refusedSince reports whether the node's process has been found stopped since then.
+func (n *conn) refusedSince(then instant) bool { return n.refused.Load() > int64(then) }
 
 // heardCredentials adds heardConn after the handshake, so that gRPC and the application's credentials get
 // the very connection that the dialer has returned.

@@ -293,7 +293,7 @@ func (n *conn) dial(address string) (*grpc.ClientConn, error) {
 			return rawconn.Dial(ctx, address, keepaliveTimeout)
 		}
 	}
-	opts = append(opts, grpc.WithContextDialer(dialer))
+	opts = append(opts, grpc.WithContextDialer(n.noteRefusals(dialer)))
 	cc, err := grpc.NewClient("passthrough:///"+address, append(opts, c.cfg.dialOptions...)...)
 	if err != nil {
 		return nil, kverr.New(kverr.Invalid, "dialing %s: %w", address, err)

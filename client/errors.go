@@ -9,8 +9,8 @@ import (
 )
 
 // These are the kinds of error, for use with [errors.Is]. Every call of a [Client] that
-// fails returns an [*Error] of one of these kinds. An error can match ErrInDoubt or
-// ErrConflict in addition to another kind.
+// fails returns an [*Error] of one of these kinds. An error can match ErrInDoubt,
+// ErrConflict or ErrChanged in addition to another kind.
 var (
 	// ErrNotFound means that the key does not exist.
 	ErrNotFound = errors.New("key not found")
@@ -35,9 +35,9 @@ var (
 	// ErrConditionFailed means that the condition of a write did not hold. Nothing was
 	// changed. Error.Exists and Error.Version describe the key's actual state.
 	ErrConditionFailed = errors.New("condition failed")
-	// ErrConflict means that Update ran out of time, or was canceled, after other writers
-	// had changed the keys that its function read. Nothing was changed. Error.Kind is
-	// ErrTimeout or ErrCanceled.
+	// ErrConflict means that other writers have changed keys that a transaction read. Nothing
+	// was changed. It is the Error.Kind of a Transaction that cannot continue. Update and View
+	// run their function again instead, so they match it only with ErrTimeout or ErrCanceled.
 	ErrConflict = errors.New("conflicts with other writers")
 	// ErrNotANumber means that Add found a value that is not a decimal 64-bit integer.
 	ErrNotANumber = errors.New("not a number")
@@ -50,8 +50,13 @@ var (
 	// change history cannot show whether a range is unchanged.
 	ErrCompacted = errors.New("change history compacted")
 	// ErrChanged means that a consistent scan cannot continue, because the rest of its range has
-	// changed. What it has returned is from one moment, but incomplete.
+	// changed and its snapshot is lost. What it has returned is from one moment, but incomplete. If
+	// Error.Kind is ErrUnavailable, the node with the snapshot has been silent for seconds, and a
+	// retry of the same page may still succeed.
 	ErrChanged = errors.New("range changed")
+	// ErrSnapshotGone means that a node no longer has its part of a Snapshot, and that the keys have
+	// changed since. A retry cannot succeed; open a new snapshot.
+	ErrSnapshotGone = errors.New("snapshot gone")
 	// ErrKeyLost means that a Registration has ended because its key no longer belongs to
 	// this client.
 	ErrKeyLost = errors.New("ephemeral key lost")

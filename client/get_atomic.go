@@ -55,6 +55,9 @@ type rounds struct {
 	session     *Session
 	replicas    replicas
 	explanation *Explanation // of the commits; it may be nil
+	// seen has the highest shard versions of its reads, if they are to be reconciled. Its slices never change.
+	seen       []versionRange
+	reconciles bool
 }
 
 // rereads is how often a snapshot is checked without locks.
@@ -72,6 +75,11 @@ func (r *rounds) snapshot(ctx context.Context, keys []string) ([]Item, error) {
 	if err != nil || len(items) <= 1 {
 		return items, err
 	}
+	return r.settle(ctx, keys, items)
+}
+
+// settle takes the keys as they were read one by one, and returns them as they were at one moment.
+func (r *rounds) settle(ctx context.Context, keys []string, items []Item) ([]Item, error) {
 	for i := 0; i < rereads && r.mayLock(items); i++ {
 		again, err := r.read(ctx, items)
 		if err != nil {
@@ -128,9 +136,13 @@ func (r *rounds) fitsTxn(items []Item) bool {
 	return txnsize.Of(len(items), data) <= txnsize.MaxBytes && frame <= int(r.client.limits.frame.Load())
 }
 
+// isUnlimited reports whether the reads need not fit into a transaction, because snapshots can take its place.
+func (r *rounds) isUnlimited() bool { return r.verb == verbView && r.client.keepsSnapshots() }
+
 // checkLimits applies the limits of a transaction to reads without one, for the same reason.
 func (r *rounds) checkLimits(keys, size int) error {
 	switch {
+	case r.isUnlimited():
 	case keys > txnsize.MaxParts:
 		return tooLarge(r.verb, "", "the call reads %d keys, the limit is %d", keys, txnsize.MaxParts)
 	case size > maxTxnRead:
@@ -160,6 +172,9 @@ func (r *rounds) read(ctx context.Context, known []Item) ([]Item, error) {
 		items[i], _ = calls[i].item(known[i].Key)
 		if items[i].NotModified {
 			items[i].Value, items[i].NotModified = known[i].Value, false
+		}
+		if r.reconciles {
+			r.saw(calls[i].arc(calls[i].answer), items[i].Served.ShardVersion)
 		}
 	}
 	return items, nil
@@ -221,10 +236,12 @@ func (r *rounds) run(ctx context.Context, calls []call) error {
 	return err
 }
 
-// result is an item as the application gets it, with a value of its own.
-func (r *rounds) result(it Item) GetResult {
+func (r *rounds) result(it Item) GetResult { return resultOf(r.verb, it) }
+
+// resultOf is an item as the application gets it, with a value of its own.
+func resultOf(v verb, it Item) GetResult {
 	if it.Version == 0 {
-		return GetResult{Item: it, Err: &Error{Op: r.verb.String(), Key: it.Key, Kind: ErrNotFound}}
+		return GetResult{Item: it, Err: &Error{Op: v.String(), Key: it.Key, Kind: ErrNotFound}}
 	}
 	it.Value = bytes.Clone(it.Value)
 	return GetResult{Item: it}

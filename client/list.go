@@ -31,13 +31,18 @@ type Entry struct {
 func (c *Client) List(ctx context.Context, prefix, separator string, opts ...ScanOption) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		tree := hierarchy{len(prefix), separator}
-		c.scanInto(ctx, verbList, Prefix(prefix), append(slices.Clip(opts), tree), func(item Item, err error) bool {
-			_, isPrefix := tree.child(item.Key)
-			if isPrefix {
-				item.Served.ShardVersion = 0 // its keys may be in any shard
-			}
-			return yield(Entry{item, isPrefix}, err)
-		})
+		c.scanInto(ctx, verbList, Prefix(prefix), append(slices.Clip(opts), tree), tree.asEntries(yield))
+	}
+}
+
+// asEntries adapts the loop of a listing to the items of a scan.
+func (h hierarchy) asEntries(yield func(Entry, error) bool) func(Item, error) bool {
+	return func(item Item, err error) bool {
+		_, isPrefix := h.child(item.Key)
+		if isPrefix {
+			item.Served.ShardVersion = 0 // its keys may be in any shard
+		}
+		return yield(Entry{item, isPrefix}, err)
 	}
 }
 

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"iter"
+	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/shardmap"
@@ -30,7 +31,8 @@ type scanConfig struct {
 	forCheck   bool // it is consistent, or part of a transaction
 	consistent bool
 	at         Token
-	onBehalfOf string
+	ofSnapshot bool          // at belongs to a Snapshot
+	maxSilence time.Duration // with a silent node, if it is not the usual; see pin
 	keep       kvv1.Keep
 	// onNewView is called if a scan in a transaction reads from a view that has had no check. The scan continues.
 	onNewView func()
@@ -114,7 +116,7 @@ func (r *ScanReport) Token() Token { return r.position }
 // that did not change are never repeated or skipped. Expired keys are not returned.
 // For one snapshot of all shards, pass [Consistent]. Inside [Client.Update], use [Tx.Scan].
 //
-// Canceling ctx ends the whole scan. If ctx has no deadline, the scan fails with
+// Canceling ctx ends the whole scan before its next item. If ctx has no deadline, the scan fails with
 // [ErrTimeout] when it receives nothing for the client's timeout.
 //
 // A scan in [ByKey] order sends one request to each of the fewest nodes that hold all the shards,
@@ -153,10 +155,16 @@ func (c *Client) Count(ctx context.Context, keys Keys, opts ...ScanOption) (uint
 	if err != nil {
 		return 0, err
 	}
-	if s.consistent {
-		err = s.runConsistent((*scan).countConsistent)
-	} else if err = s.countSmall(); err == nil {
-		err = s.countAll()
-	}
+	err = s.runCount()
 	return s.given, err
+}
+
+func (s *scan) runCount() error {
+	if s.consistent {
+		return s.runConsistent((*scan).countConsistent)
+	}
+	if err := s.countSmall(); err != nil {
+		return err
+	}
+	return s.countAll()
 }

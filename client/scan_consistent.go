@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,8 +16,9 @@ import (
 // It sees each transaction completely or not at all, and sees an expired key until that is removed.
 //
 // If the range keeps changing while the scan starts, its writers are made to wait briefly. They do not
-// wait while the results are read. A scan that is interrupted continues only if the rest of its range
-// is unchanged, and otherwise fails with [ErrChanged] or [ErrCompacted]. For further pages, use [At].
+// wait while the results are read. The scan waits up to eight seconds for a node that stalls. If it loses
+// a node's snapshot, it continues only if the rest of its range is unchanged, and otherwise fails with
+// [ErrChanged] or [ErrCompacted]. For further pages, use [At] or a [Snapshot].
 //
 // It requires cluster version 6, and excludes [BySlot], [SkipUnavailable] and the weaker consistency levels.
 func Consistent() ScanOption {
@@ -34,8 +36,10 @@ func At(t Token) ScanOption {
 	return scanOption(func(c *scanConfig) { c.consistent, c.forCheck, c.at = true, true, t.flat() })
 }
 
-func init() {
-	clienthooks.OnBehalfOf = func(user string) any { return scanOption(func(c *scanConfig) { c.onBehalfOf = user }) }
+// readFrom makes a scan read the snapshots of a moment, whose owner has checked the keys.
+func (c *scanConfig) readFrom(at Token) {
+	At(at).scan(c)
+	c.ofSnapshot = true
 }
 
 // errStartAgain ends a try that has returned nothing yet.
@@ -48,6 +52,11 @@ type snapshot struct {
 	hold      *rangeHold          // until the first check
 	confirmed bool                // that has passed
 	kept      []keptSnapshot      // that this scan has opened
+
+	checkAtNode bool          // it asks for nodeCheck although it is not consistent
+	notKept     *notKeptError // a node was asked to keep its snapshot, and has not
+	loss        *snapshotLoss // why it has last left a snapshot
+	substitutes []*moment     // that its pins have opened
 }
 
 // admitChecked refuses a scan that cannot be checked.
@@ -107,7 +116,7 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 		}
 		if hold == nil || held {
 			hold.release()
-			hold = s.client.requestHold(s.ctx, s.verb, &kvv1.HoldRequest{Ranges: []*kvv1.KeyRange{s.keys.proto(Token{})}, OnBehalfOf: s.onBehalfOf})
+			hold = s.client.requestHold(s.ctx, s.verb, &kvv1.HoldRequest{Ranges: []*kvv1.KeyRange{s.keys.proto(Token{})}, OnBehalfOf: clienthooks.ActingUser(s.ctx)})
 			s.report.Holds++
 		}
 		held = s.client.awaitHold(s.ctx, hold, maxHoldWait)
@@ -141,8 +150,11 @@ func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
 	if err == nil {
 		err = read(trial)
 	}
+	trial.releaseSubstitutes()
 	s.given = trial.given
 	switch {
+	case s.ofSnapshot:
+		s.report.position.kept = nil // At would read them beyond the keys that were checked
 	case err == errStop: // a page can follow
 	case s.at.IsZero():
 		s.client.releaseSnapshots(s.ctx, trial.kept)
@@ -182,7 +194,7 @@ func (s *scan) countConsistent() error {
 // wantsNodeCheck reports whether the source's next view is the whole snapshot.
 func (src *scanSource) wantsNodeCheck() bool {
 	s := src.scan
-	return s.consistent && s.at.IsZero() && !src.started && slotCount(src.slots) == s.keys.arc().Len()
+	return (s.consistent || s.checkAtNode) && s.at.IsZero() && !src.started && slotCount(src.slots) == s.keys.arc().Len()
 }
 
 // noteView takes the slots of a view that was just opened, and the node's check of it if there is one.
@@ -198,15 +210,20 @@ func (s *snapshot) noteView(slots []shardmap.Arc, check *kvv1.CheckResponse) {
 	}
 }
 
+// unread returns the keys that the scan has yet to return.
+func (s *scan) unread() Keys {
+	if len(s.last) == 0 {
+		return s.keys
+	}
+	return s.tree.following(s.keys, string(s.last), s.reverse)
+}
+
 // confirm comes before a consistent scan returns anything, or ends. All its sources must have a view.
 func (s *scan) confirm() (err error) {
 	if !s.consistent || s.nodeCheck == nil && !s.unchecked.Valid() {
 		return nil
 	}
-	result, rest := s.nodeCheck, s.keys
-	if len(s.last) > 0 {
-		rest = s.tree.following(rest, string(s.last), s.reverse)
-	}
+	result, rest := s.nodeCheck, s.unread()
 	if s.unchecked.Valid() && !rest.nothing {
 		result, err = s.client.checkRanges(s.ctx, s.verb, rest.InSlots(s.unchecked).proto(s.report.position))
 	}
@@ -225,13 +242,27 @@ func (s *scan) confirm() (err error) {
 		return nil
 	case s.at.IsZero() && len(s.last) == 0:
 		return errStartAgain
+	}
+	return s.lostError(result)
+}
+
+// lostError explains why the scan has had to read keys that have changed.
+func (s *scan) lostError(result *kvv1.CheckResponse) error {
+	switch {
+	case s.ofSnapshot:
+		return goneError(s.verb, cmp.Or(s.loss, neverKept))
+	case s.loss != nil && s.loss.silent:
+		return &Error{Op: s.verb.String(), Kind: ErrUnavailable, Err: fmt.Errorf(
+			"%s, and other nodes cannot continue: %w; retry the page later, or start again from the first key", s.loss.reason, ErrChanged)}
+	case s.loss != nil:
+		return s.verdictError(result, s.loss.reason+"; start again from the first key")
 	case s.report.Resumed > 0:
 		return s.verdictError(result, "a failure, a purge or a long pause has interrupted the scan, so start it again")
 	case !s.client.keepsSnapshots():
 		return s.verdictError(result, "start again from the first key, and read a busy range in fewer pages")
 	}
-	return s.verdictError(result, "its snapshots last for a minute after each page and five minutes in all, "+
-		"unless a failure, a move or a purge ends them; start again from the first key")
+	return s.verdictError(result, "the token names no snapshot of these keys, because its scan had ended or a node was "+
+		"at its limit or low on disk space; start again from the first key")
 }
 
 func (s *scan) verdictError(result *kvv1.CheckResponse, advice string) error {

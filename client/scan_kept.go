@@ -1,13 +1,17 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -28,6 +32,10 @@ type keptSnapshot struct {
 	slots []shardmap.Arc
 }
 
+func (k keptSnapshot) has(slot shardmap.Slot) bool {
+	return slices.ContainsFunc(k.slots, func(arc shardmap.Arc) bool { return arc.Contains(slot) })
+}
+
 func (c *Client) keepsSnapshots() bool { return feature.KeptSnapshots.EnabledAt(c.topology.level()) }
 
 // keeperOf returns nil if the node has left the cluster.
@@ -41,48 +49,71 @@ func (c *Client) keeperOf(k keptSnapshot) *conn {
 }
 
 func (c *Client) releaseSnapshots(ctx context.Context, kept []keptSnapshot) {
-	c.sendRelease(ctx, kept, false)
+	c.releaseBriefly(ctx, kept, false)
 }
 
 // spareSnapshots follows a last page, which its caller may still repeat.
 func (c *Client) spareSnapshots(ctx context.Context, kept []keptSnapshot) {
-	c.sendRelease(ctx, kept, true)
+	c.releaseBriefly(ctx, kept, true)
 }
 
-func (c *Client) sendRelease(ctx context.Context, kept []keptSnapshot, ifNeeded bool) {
+// releaseBriefly waits for no troubled node and ignores errors, because snapshots also expire.
+func (c *Client) releaseBriefly(ctx context.Context, kept []keptSnapshot, ifNeeded bool) {
+	kept = slices.DeleteFunc(slices.Clone(kept), func(k keptSnapshot) bool {
+		n := c.keeperOf(k)
+		return n == nil || !n.healthy(c.now())
+	})
 	if len(kept) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), snapshotReleaseTimeout)
 	defer cancel()
+	_ = c.sendRelease(ctx, kept, ifNeeded)
+}
+
+func (c *Client) sendRelease(ctx context.Context, kept []keptSnapshot, ifNeeded bool) error {
+	errs := make([]error, len(kept))
 	var calls sync.WaitGroup
-	defer calls.Wait()
-	for _, k := range kept {
-		if n := c.keeperOf(k); n != nil && n.healthy(c.now()) {
-			calls.Go(func() {
-				if service, err := n.awaitReady(ctx); err == nil {
-					_, _ = kvv1.NewSnapshotsClient(service.channel).Release(ctx, &kvv1.SnapshotReleaseRequest{Snapshot: k.id, IfNeeded: ifNeeded})
-				}
-			})
+	for i, k := range kept {
+		if n := c.keeperOf(k); n != nil {
+			calls.Go(func() { errs[i] = n.release(ctx, &kvv1.SnapshotReleaseRequest{Snapshot: k.id, IfNeeded: ifNeeded}) })
 		}
 	}
+	calls.Wait()
+	return errors.Join(errs...)
+}
+
+func (n *conn) release(ctx context.Context, req *kvv1.SnapshotReleaseRequest) error {
+	service, err := n.awaitReady(ctx)
+	for err != nil && n.inPhase(phaseConnecting) && clock.Sleep(ctx, backoffFirst) == nil { // no other node will do
+		service, err = n.awaitReady(ctx)
+	}
+	if err == nil {
+		_, err = kvv1.NewSnapshotsClient(service.channel).Release(ctx, req)
+	}
+	if err != nil {
+		return fmt.Errorf("node at %s: %w", n.endpoint, streamError(err))
+	}
+	return nil
 }
 
 // keptSources returns a source for each snapshot that has some of the slots, and one for the other slots.
-func (s *scan) keptSources(slots []shardmap.Arc) (sources []*scanSource) {
+func (s *scan) keptSources(kept []keptSnapshot, slots []shardmap.Arc, newSource func(shardmap.Arc) *scanSource) (sources []*scanSource) {
 	add := func(sh share, snapshot uint64) {
 		if len(sh.slots) > 0 {
-			src := s.newSource(sh.slots[0])
+			src := newSource(sh.slots[0])
 			src.assign(sh)
 			src.routed, src.snapshot = false, snapshot
 			sources = append(sources, src)
 		}
 	}
-	for _, k := range s.at.kept {
+	for _, k := range kept {
+		there, elsewhere := divideSlots(slots, k.slots)
 		if node := s.client.keeperOf(k); node != nil {
-			var there []shardmap.Arc
-			there, slots = divideSlots(slots, k.slots)
 			add(share{node, there}, k.id)
+			slots = elsewhere
+		} else if len(there) > 0 {
+			s.loss = lostWithNode
 		}
 	}
 	add(share{slots: slots}, 0)
@@ -111,11 +142,19 @@ func divideSlots(slots, among []shardmap.Arc) (inside, outside []shardmap.Arc) {
 
 // noteSnapshot takes the ID in a first page. It reports whether the stream shows a snapshot that was
 // opened before, and so needs no check of its own (RG6).
-func (src *scanSource) noteSnapshot(id uint64) (known bool) {
+func (src *scanSource) noteSnapshot(p *kvv1.NodeScanPage) (known bool) {
+	s, id := src.scan, p.GetSnapshot()
 	known = id != 0 && id == src.snapshot
-	if src.snapshot = id; id != 0 && !known {
+	switch {
+	case known:
+	case id != 0:
 		node := string(src.node.name())
-		src.scan.kept = append(src.scan.kept, keptSnapshot{node[:min(len(node), nodePrefixBytes)], id, slices.Clone(src.slots)})
+		s.kept = append(s.kept, keptSnapshot{node[:min(len(node), nodePrefixBytes)], id, slices.Clone(src.slots)})
+	case src.snapshot != 0:
+		s.loss = lossAt(src.node, p.GetSnapshotProblem())
+	case s.keep != kvv1.Keep_KEEP_UNSPECIFIED && !src.started:
+		s.notKept = &notKeptError{lossAt(src.node, cmp.Or(p.GetSnapshotProblem(), "it is at its limit or low on disk space")), src.node}
 	}
+	src.snapshot = id
 	return known
 }

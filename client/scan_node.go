@@ -12,6 +12,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client/internal/scanpool"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -120,8 +121,8 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		Level: s.wireLevel(&s.client.topology), MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
 		ForCheck: s.forCheck, CheckNow: src.wantsNodeCheck(), Slots: arcsToProto(src.slots), Snapshot: src.snapshot,
 	}
-	if !src.started && s.client.keepsSnapshots() {
-		req.Keep, req.OnBehalfOf = s.keep, s.onBehalfOf
+	if !src.started && s.keep != kvv1.Keep_KEEP_UNSPECIFIED && s.client.keepsSnapshots() {
+		req.Keep, req.OnBehalfOf = s.keep, clienthooks.ActingUser(s.ctx)
 	}
 	if !src.oneBatch && !s.count {
 		req.PauseAfter = likelyItems(req.Limit, float64(slotCount(src.slots))/float64(s.keys.arc().Len()))
@@ -209,6 +210,9 @@ func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource
 		src.retry.updateRoutes(r.GetRecord(), r.GetLeader())
 	}
 	if len(served) == 0 {
+		if src.snapshot != 0 {
+			s.loss, src.snapshot = lossAt(node, p.GetSnapshotProblem()), 0
+		}
 		return wire.ErrorFromProto(p.GetRefused()[0].GetError())
 	}
 	if len(refused) > 0 {
@@ -224,7 +228,7 @@ func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource
 		s.extendPosition(versions)
 	}
 	s.sawVersions(versions)
-	if known := src.noteSnapshot(p.GetSnapshot()); known {
+	if known := src.noteSnapshot(p); known {
 		return nil
 	}
 	if s.onNewView != nil && (!s.consistent || s.confirmed) {

@@ -74,8 +74,8 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 		s.keep = kvv1.Keep_KEEP_RANGE
 	}
 	*s.report = ScanReport{position: s.at}
-	s.report.position.plain = false
-	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount && !s.consistent || v == verbDeleteRange
+	s.report.position.plain = s.ofSnapshot
+	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount && !s.forCheck || v == verbDeleteRange
 	if s.consistent {
 		return s, nil // each of its tries has its own sources
 	}
@@ -84,6 +84,7 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 
 func (s *scan) end(err *error) {
 	s.cancel()
+	s.releaseSubstitutes()
 	s.trace.endStream(s.given, *err)
 }
 
@@ -189,6 +190,9 @@ func (s *scan) drain(src *scanSource, yield func(Item, error) bool) error {
 
 // emit hands one item to the loop. The error is errStop when the loop wants no more.
 func (s *scan) emit(item Item, yield func(Item, error) bool) error {
+	if s.ctx.Err() == context.Canceled { // after a deadline, the items that have arrived are still returned
+		return &Error{Op: s.verb.String(), Kind: ErrCanceled}
+	}
 	s.given++
 	s.report.Items++
 	if !yield(item, nil) || s.given == s.limit {

@@ -36,6 +36,7 @@ type scanSource struct {
 	share                 // of any other; its node is nil until one is chosen
 	tried    []*conn      // nodes that have failed to serve the share since the last page
 	snapshot uint64       // the kept one on the share's node, or 0
+	pin      *pin         // while it waits for a node that no other can simply replace
 
 	stream     grpc.ClientStream
 	nodeStream // if the stream is of the Ranges service
@@ -135,9 +136,9 @@ func (src *scanSource) receive(also func([]*scanSource)) (counted uint64, err er
 		if err := src.open(also); err != nil || src.done {
 			return 0, err
 		}
-		disarm := src.idle.arm(scanIdleTimeout << min(src.retry.probe.timeouts, 4))
 		node, began := src.retry.probe.try.conn, src.scan.client.now()
-		stay := src.retry.leaveIfTroubled(src.idle.cancel)
+		idleFor, stay := src.watchNode()
+		disarm := src.idle.arm(idleFor)
 		if src.viaRanges {
 			counted, err = src.receiveFromNode(also)
 		} else {
@@ -147,11 +148,12 @@ func (src *scanSource) receive(also func([]*scanSource)) (counted uint64, err er
 		if disarm(); err == nil {
 			now := src.scan.client.now()
 			node.health.Responded(now, now-began)
+			src.unpin()
 			return counted, nil
 		}
 		if src.idle.fired() {
 			src.retry.probe.timeouts++
-			err = idleError(scanIdleTimeout)
+			err = idleError(idleFor)
 		}
 		if src.close(); err == errStaleStream {
 			continue
@@ -160,6 +162,17 @@ func (src *scanSource) receive(also func([]*scanSource)) (counted uint64, err er
 			return 0, err
 		}
 	}
+}
+
+// watchNode ends the wait for a page if the source should leave its node. It also returns how long the
+// stream may be silent, which is longer if the stream may be all that keeps a snapshot open.
+func (src *scanSource) watchNode() (idleFor time.Duration, stop func(error) error) {
+	idleFor = scanIdleTimeout << min(src.retry.probe.timeouts, 4)
+	src.pinToNode()
+	if src.pin == nil {
+		return idleFor, src.retry.leaveIfTroubled(src.idle.cancel)
+	}
+	return 2 * idleFor, src.pin.watch(src.scan.ctx, src.retry.timeout, src.idle.cancel)
 }
 
 // open begins a stream at a node that has the source's slots, unless one is open.
@@ -185,6 +198,7 @@ func (src *scanSource) open(also func([]*scanSource)) error {
 			if final := src.retry.ended(src.scan.ctx); final != nil {
 				return final
 			}
+			src.pinToNode()
 			err = src.beginAtNode()
 		}
 		if err == nil {
@@ -259,7 +273,12 @@ func (src *scanSource) afterFailure(cause error, also func([]*scanSource)) error
 		}
 		src.overloaded = true
 	}
-	if !src.routed {
+	stays := src.staysPinned(kind)
+	if src.pin != nil && src.pin.substitute != nil {
+		src.moveToSubstitute(also)
+		return nil
+	}
+	if !src.routed && !stays {
 		if kind == kverr.Internal { // the damage may be this node's alone
 			kind, cause = kverr.Unavailable, kverr.New(kverr.Unavailable, "%w", cause)
 		}

@@ -73,7 +73,7 @@ func (s *scan) chooseService(first *scanSource) error {
 	}
 	s.ranges = feature.KeyIndex.EnabledAt(t.level()) || s.forCheck
 	if len(s.at.kept) > 0 {
-		s.pending = s.keptSources([]shardmap.Arc{arc})
+		s.pending = s.keptSources(s.at.kept, []shardmap.Arc{arc}, s.newSource)
 		return nil
 	}
 	// Within one shard the route is best: it leads to the leader, which answers soonest.

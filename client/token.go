@@ -184,12 +184,17 @@ func bounded(ranges []versionRange, most int) []versionRange {
 //
 // The kind tokenConsistent has its snapshots before the checksum. Each is the length and the beginning of
 // a node's ID, the snapshot's ID, a count, and count x (slots passed over, slots). All numbers are uvars.
+//
+// In a tokenPosition from a consistent scan, count has one more byte than it needs. Every release reads
+// that as the same number, whereas releases before 0.7.0 refuse any new kind or field (ADR 0107).
 const (
 	tokenFormat     = 1
 	tokenSession    = 0
 	tokenPosition   = 1
 	tokenConsistent = 2
 	tokenSum        = 4
+
+	uvarintContinues = 0x80
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -210,6 +215,10 @@ func (t Token) String() string {
 	}
 	b := append([]byte{tokenFormat, kind, byte(len(t.cluster))}, t.cluster...)
 	b = binary.AppendUvarint(b, uint64(len(t.ranges)))
+	if t.consistent && t.plain {
+		b[len(b)-1] |= uvarintContinues
+		b = append(b, 0)
+	}
 	var at shardmap.Slot
 	for _, m := range t.ranges {
 		b = binary.AppendUvarint(b, uint64(m.from-at))
@@ -278,6 +287,9 @@ func decodeToken(b []byte) (t Token, why string) {
 	t.exact, t.consistent = body[1] >= tokenPosition, body[1] == tokenConsistent
 	r := tokenReader{rest: body[2:]}
 	t.cluster = r.text()
+	if body[1] == tokenPosition && r.isPadded() {
+		t.consistent, t.plain = true, true
+	}
 	for arc := range r.arcs {
 		version := r.number()
 		if version >= 1<<53 {
@@ -285,7 +297,7 @@ func decodeToken(b []byte) (t Token, why string) {
 		}
 		t.ranges = append(t.ranges, versionRange{arc.From, arc.To, version})
 	}
-	for t.consistent && len(r.rest) > 0 {
+	for body[1] == tokenConsistent && len(r.rest) > 0 {
 		t.kept = append(t.kept, keptSnapshot{node: r.text(), id: r.number(), slots: slices.Collect(r.arcs)})
 	}
 	if len(r.rest) > 0 {
@@ -313,6 +325,12 @@ func (r *tokenReader) number() uint64 {
 	}
 	r.rest = r.rest[size:]
 	return n
+}
+
+// isPadded reports whether the next number has more bytes than it needs.
+func (r *tokenReader) isPadded() bool {
+	_, size := binary.Uvarint(r.rest)
+	return size > 1 && r.rest[size-1] == 0
 }
 
 func (r *tokenReader) text() (s string) {

@@ -20,6 +20,7 @@ type Tracer interface {
 
 // CallInfo describes a call to a [Tracer]. A Scan or Watch is a single call that lasts for
 // the whole iteration, and an Update is a single call that includes all runs of its function.
+// A Transaction is a single call from Begin to Commit or Rollback.
 type CallInfo struct {
 	// Op is the name of the operation, as in Error.Op. GetMany is a "get" with several
 	// keys, and Register is a "put".

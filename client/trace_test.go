@@ -92,6 +92,17 @@ func TestTracerSeesEveryCall(t *testing.T) {
 				return err
 			})
 		}, client.CallInfo{Op: "update", Keys: 2, Attempts: 1}},
+		{"Begin", func() error {
+			tx, err := c.Begin(ctx)
+			if err != nil {
+				return err
+			}
+			defer tx.Rollback()
+			tx.Put("{a}3", nil)
+			return tx.Commit()
+		}, client.CallInfo{Op: "transaction", Keys: 1, Attempts: 1}},
+		{"Snapshot", func() error { _, err := c.Snapshot(ctx, all); return err }, client.CallInfo{Op: "snapshot", Keys: 1}},
+		{"ResumeSnapshot", func() error { _, err := c.ResumeSnapshot(ctx, ""); return err }, client.CallInfo{Op: "snapshot", Err: client.ErrBadToken}},
 		{"Scan", func() error {
 			for _, err := range c.Scan(ctx, all) {
 				if err != nil {

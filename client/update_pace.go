@@ -31,7 +31,7 @@ func (u *update) admitCommit(ctx context.Context, tx *Tx) error {
 	if u.hasReservation() {
 		return nil
 	}
-	if u.hold != nil { // it must not wait for a turn while writers wait for it
+	if u.hold.rangeHold != nil { // it must not wait for a turn while writers wait for it
 		return u.requireTime(ctx, min(2*u.fastestCommit, u.timeout/4))
 	}
 	var keys []string
@@ -52,38 +52,39 @@ func (u *update) hasReservation() bool {
 	return u.reservation != 0 && feature.SharedLocks.EnabledAt(u.client.topology.level())
 }
 
-// pause waits before a run that follows a conflict.
-func (u *update) pause(ctx context.Context) error {
-	if u.hasReservation() {
+// applyRemedy comes before a run that follows a conflict.
+func (u *update) applyRemedy(ctx context.Context) error {
+	switch {
+	case u.hasReservation():
 		return nil
+	case u.remedy == remedyHold:
+		return u.awaitHold(ctx, u.last.selections())
 	}
-	if u.wantsMoment() {
-		if err := u.openMoment(ctx); err != nil || u.moment != nil {
-			return err
-		}
-	}
-	if u.tooSlow() {
-		u.releaseHold()
-	} else if u.scanned() && u.conflicts >= failuresBeforeHold {
-		u.awaitHold(ctx, u.last.selections())
-		return u.checkAlive(ctx)
-	}
+	u.hold.release()
+	return u.pause(ctx)
+}
+
+func (u *update) pause(ctx context.Context) error {
 	run, runs, backlog := u.lastRun, maxPauseRuns, u.ticket.Backlog()
 	if backlog > 0 {
 		run, runs = max(run, u.ticket.Usual().Run), min(runs+2*backlog, maxBacklogRuns)
 	}
-	bound := min(time.Duration(max(runs>>(u.conflicts-1), 1))*run, maxPauseBound, u.timeout/4)
-	pause := time.Duration(u.client.random.below(uint64(max(bound, minPauseBound))))
+	pause := u.drawPause(run, runs)
 	if u.ticket.Yield(pause) {
 		return u.awaitTurn(ctx)
 	}
 	paused, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
-	if backlog > 0 && !u.scanned() {
+	if backlog > 0 && !u.last.hasScanned() {
 		u.awaitQuiet(paused, max(run, minPauseBound))
 		cancel()
 	}
 	return u.await(ctx, paused.Done())
+}
+
+func (r *runner) drawPause(run time.Duration, runs int) time.Duration {
+	bound := min(time.Duration(max(runs>>(r.conflicts-1), 1))*run, maxPauseBound, r.timeout/4)
+	return time.Duration(r.client.random.below(uint64(max(bound, minPauseBound))))
 }
 
 // awaitQuiet returns when the key of the last conflict has stopped changing, so that a queue does not
@@ -124,26 +125,7 @@ func (u *update) requireTime(ctx context.Context, needed time.Duration) error {
 		return nil
 	}
 	u.ticket.Leave()
-	u.releaseHold()
+	u.hold.release()
 	u.crowdedOut = true
 	return u.await(ctx, nil)
-}
-
-func (u *update) await(ctx context.Context, done <-chan struct{}) error {
-	select {
-	case <-done:
-	case <-ctx.Done():
-	case <-u.client.closing:
-	}
-	return u.checkAlive(ctx)
-}
-
-func (u *update) checkAlive(ctx context.Context) error {
-	switch {
-	case u.client.isClosed():
-		return &Error{Op: u.verb.String(), Kind: ErrClosed}
-	case ctx.Err() != nil:
-		return &Error{Op: u.verb.String(), Kind: endKind(ctx.Err())}
-	}
-	return nil
 }

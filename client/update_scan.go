@@ -6,18 +6,35 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/keyrange"
+	"github.com/ringfort/ringfort/internal/txnsize"
 )
 
 // txScan is one scan of a run. Its keys are the part of selected that the function has seen.
 type txScan struct {
 	rangeRead
 	selected Keys
+	ahead    bool // it was fetched before the run
+}
+
+// passTo sets the part that has been seen, which ends with an entry of the scan.
+func (s *txScan) passTo(entry string, tree hierarchy, reverse bool) {
+	s.keys = s.selected
+	child, isPrefix := tree.child(entry)
+	switch {
+	case reverse:
+		s.keys.from = max(s.keys.from, entry)
+	case !isPrefix:
+		s.keys.to = entry + "\x00"
+	case database.PrefixEnd(child) != "":
+		s.keys = s.keys.before(database.PrefixEnd(child))
+	}
 }
 
 // Scan reads a range as part of the transaction. If any key is created, changed or deleted in the part
-// that the loop has passed, the function runs again. A [Limit] or a break thus lowers the chance of a
+// that the loop has passed, that is a conflict. A [Limit] or a break thus lowers the chance of a
 // conflict. A scan through the [Client] has no such protection.
 //
 // Scan includes the writes that the run has made before the loop starts, without versions. It sees an
@@ -28,136 +45,188 @@ type txScan struct {
 // After two conflicts, the writers of all that the function has read wait for its next run, but at most
 // a second. A slower function can fail on busy keys in [Client.Update], but not in [Client.View].
 func (tx *Tx) Scan(keys Keys, opts ...ScanOption) iter.Seq2[Item, error] {
-	return func(yield func(Item, error) bool) {
-		tx.checkRunning()
-		err := tx.err
-		if err == nil {
-			err = tx.scan(keys, opts, yield)
+	return func(yield func(Item, error) bool) { tx.scanInto(verbScan, keys, opts, yield) }
+}
+
+// List is [Client.List] as part of the transaction, with the rules of [Tx.Scan]. A write to any key below
+// an entry that the loop has passed is a conflict.
+func (tx *Tx) List(prefix, separator string, opts ...ScanOption) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		tree := hierarchy{len(prefix), separator}
+		tx.scanInto(verbList, Prefix(prefix), append(slices.Clip(opts), tree), tree.asEntries(yield))
+	}
+}
+
+// Count is [Client.Count] as part of the transaction, with the rules of [Tx.Scan]. It transfers the keys
+// only if the transaction has written one of them.
+func (tx *Tx) Count(keys Keys) (n uint64, err error) {
+	err = tx.unlessFailed(func() error {
+		if !slices.ContainsFunc(tx.writes, func(op Op) bool { return keys.contains(op.key) }) {
+			return tx.countStored(keys, &n)
 		}
-		if err == nil {
-			return
+		return tx.scan(verbScan, keys, []ScanOption{KeysOnly()}, func(Item, error) bool {
+			n++
+			return true
+		})
+	})
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
+}
+
+// DeleteRange deletes the selected keys when the transaction commits, and returns how many there are. It
+// reads them like [Tx.Scan], and each counts toward the size of the transaction. For more keys, use
+// [Client.DeleteRange], which is not atomic.
+//
+// Warning: Prefix(""), Range("", "") and the zero Keys select every key, like [All].
+func (tx *Tx) DeleteRange(keys Keys) (n uint64, err error) {
+	err = tx.unlessFailed(func() error {
+		if tx.rounds.verb == verbView {
+			return viewCannotWrite("")
 		}
-		if tx.err == nil {
-			tx.err = err
-		}
+		return tx.scan(verbScan, keys, []ScanOption{KeysOnly()}, func(item Item, _ error) bool {
+			n++
+			tx.Delete(item.Key)
+			if len(tx.writes) > txnsize.MaxParts {
+				tx.err = tooLarge(tx.rounds.verb, "", "the range has more than the %d keys that a transaction can write; "+
+					"delete a part of it, or use Client.DeleteRange, which is not atomic", txnsize.MaxParts)
+			}
+			return tx.err == nil
+		})
+	})
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
+}
+
+// unlessFailed runs a read unless the run has already failed, and returns the run's first error.
+func (tx *Tx) unlessFailed(read func() error) error {
+	tx.checkRunning()
+	if tx.err == nil {
+		err := read()
+		tx.err = cmp.Or(tx.err, err)
+	}
+	return tx.err
+}
+
+// scanInto runs a scan as the body of an iterator.
+func (tx *Tx) scanInto(v verb, keys Keys, opts []ScanOption, yield func(Item, error) bool) {
+	tx.checkRunning()
+	err := tx.err
+	if err == nil {
+		err = tx.scan(v, keys, opts, yield)
+	}
+	if err != nil {
+		tx.err = cmp.Or(tx.err, err)
 		yield(Item{}, err)
 	}
 }
 
-func (tx *Tx) scan(keys Keys, opts []ScanOption, yield func(Item, error) bool) error {
-	if len(tx.scans) == keyrange.FewRanges && !tx.rounds.client.keepsSnapshots() {
-		return tooLarge(tx.rounds.verb, "", "%s", feature.KeptSnapshots.Requirement())
+// errScanRest ends a part of a scan that another part must continue.
+var errScanRest = errors.New("the rest of the range must be scanned again")
+
+// scan has several parts if it outruns what was fetched ahead, or if the moment of the run moves.
+func (tx *Tx) scan(v verb, keys Keys, opts []ScanOption, yield func(Item, error) bool) error {
+	o := &overlay{tx: tx, yield: yield, step: -1}
+	err := o.runPart(v, keys, opts)
+	for err == errScanRest {
+		err = o.runPart(v, keys, append(slices.Clip(opts), StartAfter(o.last)))
 	}
-	inTx := scanOption(func(c *scanConfig) {
-		if c.consistent {
-			c.reject("Consistent and At cannot be used in a transaction, which checks its ranges itself")
-		}
-		if tx.rounds.session != nil {
-			c.setSession(tx.rounds.session)
-		}
-		// A check at the start would cover the keys beyond a limit too.
-		tx.checksFirstScan = tx.checksFirstScan && len(tx.scans)+len(tx.reads) == 0 && c.limit == 0
-		c.forCheck, c.consistent = true, tx.checksFirstScan
-		c.onNewView = func() { tx.moment, tx.checksFirstScan = nil, false }
-		if tx.moment != nil {
-			c.at = tx.moment.token
-		}
-	})
-	s, err := tx.rounds.client.newScan(tx.ctx, verbScan, keys, append(slices.Clip(opts), inTx))
-	defer s.end(&err)
-	if s.consistent && s.startAfter != "" { // only its tries would do this
-		s.keys = s.tree.following(s.keys, s.startAfter, s.reverse)
-	}
-	if err != nil || s.keys.nothing {
-		return err
-	}
-	o := overlay{scan: s, yield: yield, left: s.limit, read: &txScan{selected: s.keys}}
-	if o.own, err = tx.writesIn(s); err != nil {
-		return err
-	}
-	if err = tx.measure(s.keys); err != nil {
-		return err
-	}
-	if s.limit > 0 {
-		s.limit += uint64(len(o.own)) // each may hide a stored key
-	}
-	tx.scans = append(tx.scans, o.read)
-	if err = o.run(); err == errStop {
-		err = nil
+	if err == errStop {
+		return nil
 	}
 	return err
 }
 
-// writesIn returns what the run has written in the range of a scan, in its order.
-func (tx *Tx) writesIn(s *scan) ([]GetResult, error) {
-	var keys []string
-	for key := range tx.written {
-		if s.keys.contains(key) {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	if s.reverse {
-		slices.Reverse(keys)
-	}
-	own, err := tx.GetMany(keys...)
-	for i := 0; i < len(own) && s.keysOnly; i++ {
-		own[i].Item.Value = nil
-	}
-	return own, err
-}
-
-// overlay merges a run's own writes into a scan, and records how far the function has read.
-type overlay struct {
-	scan  *scan
-	own   []GetResult // that are still to come
-	left  uint64      // of the caller's limit; 0 for none
-	read  *txScan
-	yield func(Item, error) bool
-}
-
-func (o *overlay) run() error {
-	err := o.scan.run(func(stored Item, _ error) bool {
-		for len(o.own) > 0 && o.scan.before([]byte(o.own[0].Item.Key), []byte(stored.Key)) {
-			if !o.emitOwn() {
-				return false
-			}
-		}
-		if len(o.own) > 0 && o.own[0].Item.Key == stored.Key {
-			return o.emitOwn()
-		}
-		return o.emit(stored)
+// newScan begins a scan of the run, which its caller ends, even if there is an error. mayBeAhead is false
+// if the function wants a report of a scan of its own.
+func (tx *Tx) newScan(v verb, keys Keys, opts []ScanOption) (s *scan, mayBeAhead bool, err error) {
+	inTx := scanOption(func(c *scanConfig) {
+		mayBeAhead = c.report == nil
+		tx.configureScan(c)
 	})
+	s, err = tx.rounds.client.newScan(tx.ctx, v, keys, append(slices.Clip(opts), inTx))
+	if s.consistent && s.startAfter != "" { // only its tries would do this
+		s.keys = s.tree.following(s.keys, s.startAfter, s.reverse)
+	}
+	return s, mayBeAhead, err
+}
+
+func (tx *Tx) configureScan(c *scanConfig) {
+	if c.consistent {
+		c.reject("Consistent and At cannot be used in a transaction, which checks its ranges itself")
+	}
+	if tx.rounds.session != nil {
+		c.setSession(tx.rounds.session)
+	}
+	if tx.rounds.verb == verbView {
+		c.maxSilence = tx.silenceTimeout()
+	}
+	c.forCheck = true
+	switch {
+	case tx.rounds.reconciles && tx.moment != nil:
+		c.readFrom(tx.moment.token)
+	case tx.rounds.reconciles:
+		c.consistent = true
+	default:
+		// A check at the start would cover the keys beyond a limit too.
+		tx.checksFirstScan = tx.checksFirstScan && len(tx.scans)+len(tx.reads) == 0 && c.limit == 0
+		c.consistent = tx.checksFirstScan
+		c.onNewView = func() { tx.moment, tx.checksFirstScan = nil, false }
+		if tx.moment != nil {
+			c.at = tx.moment.token
+		}
+	}
+}
+
+// addScan makes a range part of the run's reads. It counts only once its position is set.
+func (tx *Tx) addScan(keys Keys) (*txScan, error) {
+	if len(tx.scans) == keyrange.FewRanges && !tx.rounds.client.keepsSnapshots() {
+		return nil, tooLarge(tx.rounds.verb, "", "%s", feature.KeptSnapshots.Requirement())
+	}
+	if !tx.rounds.isUnlimited() {
+		if err := tx.measure(keys); err != nil {
+			return nil, err
+		}
+	}
+	read := &txScan{selected: keys}
+	tx.scans = append(tx.scans, read)
+	if tx.rounds.reconciles && tx.moment != nil {
+		return read, tx.admitOnMoment(tx.ctx, []Keys{keys})
+	}
+	return read, nil
+}
+
+// countStored has the nodes count keys that the run has not written.
+func (tx *Tx) countStored(keys Keys, n *uint64) error {
+	s, _, err := tx.newScan(verbCount, keys, nil)
+	defer s.end(&err)
+	if err != nil || keys.nothing {
+		return err
+	}
+	read, err := tx.addScan(keys)
 	if err != nil {
 		return err
 	}
-	for len(o.own) > 0 {
-		if !o.emitOwn() {
-			return errStop
-		}
+	shape := s.shape()
+	if ahead := tx.ahead.takeScan(shape); ahead != nil {
+		*n = ahead.count
+		read.rangeRead, read.ahead = rangeRead{keys, ahead.position}, true
+		tx.steps = append(tx.steps, readStep{scan: &shape, took: ahead.took})
+		return nil
 	}
-	o.read.rangeRead = rangeRead{o.read.selected, cmp.Or(o.scan.trial, o.scan).position}
+	began := s.client.now()
+	err = tx.scanError(s.runCount(), read)
+	if err == nil {
+		err = tx.reconcileScan(keys, s.report.position)
+	}
+	if err != nil {
+		return err
+	}
+	*n = s.given
+	read.rangeRead = rangeRead{keys, s.report.position}
+	tx.steps = append(tx.steps, readStep{scan: &shape, took: s.client.now() - began})
 	return nil
-}
-
-func (o *overlay) emitOwn() bool {
-	next := o.own[0]
-	o.own = o.own[1:]
-	return errors.Is(next.Err, ErrNotFound) || o.emit(next.Item)
-}
-
-func (o *overlay) emit(item Item) bool {
-	o.read.rangeRead = rangeRead{o.read.selected, cmp.Or(o.scan.trial, o.scan).position}
-	if o.scan.reverse {
-		o.read.keys.from = item.Key
-	} else {
-		o.read.keys.to = item.Key + "\x00"
-	}
-	if !o.yield(item, nil) || o.left == 1 {
-		return false
-	}
-	if o.left > 0 {
-		o.left--
-	}
-	return true
 }

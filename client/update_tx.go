@@ -8,18 +8,19 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 )
 
-// Tx is one run of the function of [Client.Update] or [Client.View]. It remembers what the function reads and
-// buffers what it writes. After a read has failed with an error other than [ErrNotFound], or a
-// write was invalid, the run cannot commit, even if the function ignores the error.
+// Tx is one run of the function of [Client.Update] or [Client.View], or the reads and writes of a
+// [Transaction]. It remembers what it reads and buffers what it writes. After a read has failed with an
+// error other than [ErrNotFound], or a write was invalid, it cannot commit, even if the error is ignored.
 //
-// A Tx is not safe for concurrent use. Its methods panic after the function has returned.
+// A Tx is not safe for concurrent use. Its methods panic after the function has returned, or the
+// Transaction has ended.
 type Tx struct {
 	ctx    context.Context
 	rounds *rounds
+	terms  *txTerms
 
 	reads     map[string]Item
 	readBytes int
-	snapshot  map[string]Item // fetched before the run, and not read until the function asks
 	// latest has keys that were fetched at one moment, after all other reads. The reads are
 	// consistent if the others have not changed since.
 	latest map[string]Item
@@ -27,10 +28,14 @@ type Tx struct {
 	// scanParts and scanBytes are what the distinct ones add to the size of the transaction.
 	scanParts, scanBytes int
 	measured             map[Keys]bool
+
+	ahead *readAhead // fetched before the run, and not read until the function asks; it may be nil
+	steps []readStep // from which the next run learns what to fetch
 	// moment has served all reads so far, or is nil.
 	moment *moment
 	// checksFirstScan says that the first scan, if there was one, has shown one moment by itself.
 	checksFirstScan bool
+	reconciler      // if rounds.reconciles
 
 	writes  []Op           // the last one of each key
 	written map[string]int // index into writes
@@ -39,10 +44,8 @@ type Tx struct {
 	ended bool
 }
 
-func newTx(ctx context.Context, r *rounds, snapshot []Item) *Tx {
-	tx := &Tx{ctx: ctx, rounds: r, reads: make(map[string]Item), written: make(map[string]int), snapshot: byKey(snapshot)}
-	tx.latest = tx.snapshot
-	return tx
+func newTx(ctx context.Context, call *txCall) *Tx {
+	return &Tx{ctx: ctx, rounds: &call.rounds, terms: &call.txTerms, reads: make(map[string]Item), written: make(map[string]int)}
 }
 
 func byKey(items []Item) map[string]Item {
@@ -60,8 +63,8 @@ func (tx *Tx) run(fn func(tx *Tx) error) error {
 
 // Get reads a key, or returns [ErrNotFound]. The first read of a key is linearizable and bypasses
 // the cache; later reads in the same run return the same item. After [Tx.Put] or [Tx.Delete], Get
-// returns what was written, without a version or an expiration time. A repeated run of [Client.View]
-// reads from its snapshots instead.
+// returns what was written, without a version or an expiration time. A repeated run may
+// get the key as it was when the run began.
 func (tx *Tx) Get(key string) (Item, error) {
 	results, err := tx.GetMany(key)
 	if err != nil {
@@ -98,30 +101,40 @@ func (tx *Tx) GetMany(keys ...string) ([]GetResult, error) {
 func (tx *Tx) fetch(keys []string) error {
 	var items []Item
 	var missing []string
+	var step readStep
 	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
 		_, read := tx.reads[key]
 		if _, written := tx.written[key]; read || written && tx.adds(key) == nil {
 			continue
 		}
-		if it, ok := tx.snapshot[key]; ok {
-			items = append(items, it)
+		step.keys = append(step.keys, key)
+		if ahead, ok := tx.ahead.item(key); ok {
+			items, step.took = append(items, ahead.Item), ahead.took
 		} else {
 			missing = append(missing, key)
 		}
 	}
-	count := len(tx.reads) + len(items) + len(missing)
+	if len(missing) > 0 && tx.rounds.reconciles { // the other keys may not fit the moment of this read
+		items, missing = nil, step.keys
+	}
+	count := len(tx.reads) + len(step.keys)
 	if err := tx.rounds.checkLimits(count, 0); err != nil {
 		return err
 	}
 	if len(missing) > 0 {
+		began := tx.rounds.client.now()
 		fetched, err := tx.read(missing)
 		if err != nil {
 			return err
 		}
+		step.took = tx.rounds.client.now() - began
 		items, tx.latest = append(items, fetched...), nil
 		if len(fetched) == 1 && tx.moment == nil {
 			tx.latest = byKey(fetched)
 		}
+	}
+	if len(step.keys) > 0 {
+		tx.steps = append(tx.steps, step)
 	}
 	tx.readBytes += valueBytes(items)
 	if err := tx.rounds.checkLimits(count, tx.readBytes); err != nil {
@@ -141,6 +154,23 @@ func (tx *Tx) fetch(keys []string) error {
 		}
 	}
 	return nil
+}
+
+// read fetches keys from the run's snapshots if it has any. If that fails, the run continues on the current
+// data, whose read also reports any lasting error.
+func (tx *Tx) read(keys []string) ([]Item, error) {
+	ctx, cancel := tx.rounds.client.withTimeout(tx.ctx)
+	defer cancel()
+	if tx.rounds.reconciles {
+		return tx.readReconciled(ctx, keys)
+	}
+	if tx.moment != nil {
+		if items, err := tx.readMoment(ctx, keys); err == nil {
+			return items, nil
+		}
+		tx.moment = nil
+	}
+	return tx.rounds.read(ctx, unread(keys))
 }
 
 // Put writes a key when the transaction commits. It copies the value, and accepts [WithTTL] and
@@ -167,16 +197,16 @@ func (tx *Tx) write(op Op) {
 	if tx.err != nil {
 		return
 	}
-	if err := tx.rounds.client.limits.check(verbUpdate, op.verb, op.key, op.value); err != nil {
+	if err := tx.rounds.client.limits.check(tx.rounds.verb, op.verb, op.key, op.value); err != nil {
 		tx.err = err
 		return
 	}
 	if tx.rounds.verb == verbView {
-		tx.err = invalid(verbView.String(), op.key, "a view cannot write; use Update")
+		tx.err = viewCannotWrite(op.key)
 		return
 	}
 	if op.problem != "" {
-		tx.err = invalid(verbUpdate.String(), op.key, "%s", op.problem)
+		tx.err = invalid(tx.rounds.verb.String(), op.key, "%s", op.problem)
 		return
 	}
 	at, again := tx.written[op.key]
@@ -191,8 +221,12 @@ func (tx *Tx) write(op Op) {
 	tx.writes[at] = op
 }
 
+func viewCannotWrite(key string) error {
+	return invalid(verbView.String(), key, "a view cannot write; use Update")
+}
+
 func (tx *Tx) checkRunning() {
 	if tx.ended {
-		panic("client: a Tx was used after the function of Update had returned")
+		panic("client: a Tx was used after its function had returned, or after Commit or Rollback")
 	}
 }

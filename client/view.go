@@ -3,34 +3,56 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file runs the function of a View on kept snapshots after a conflict (ADR 0104).
+// This file runs the function of a View, on kept snapshots after a conflict (ADR 0104).
 
 // View is like [Client.Update] for a function that only reads. When it returns the function's result,
 // all keys and ranges that the last run has read were as it saw them at one moment during the call.
-// A write fails with [ErrInvalid]. View accepts [WithSession] and [Explain].
+// A write fails with [ErrInvalid]. View accepts [ConsistentReads], [WithSession] and [Explain].
 //
 // If the keys change during a run, the next one reads from snapshots. Writers may wait while those are
 // opened, but not while the function runs. It can then take up to five minutes.
-// Such a run sees an expired key that had not been removed yet. Snapshots require cluster version 7
-// (release 0.7.0).
+// Snapshots require cluster version 7 (release 0.7.0), from which on a View has no limit on its size.
+// If you know the keys beforehand, [Client.Snapshot] needs no function and never repeats anything.
 //
 // A deadline should allow for two runs. Without one, the client's timeout bounds each read and the waits
 // between the runs, and the first four runs do not count toward it.
-func (c *Client) View(ctx context.Context, fn func(tx *Tx) error, opts ...ReadOption) error {
+func (c *Client) View(ctx context.Context, fn func(tx *Tx) error, opts ...ReadOption) (err error) {
+	ctx, t := c.trace(ctx, verbView, 0)
+	defer t.end(nil, &err)
+	bounded, cancel := c.withTimeout(ctx)
+	v := view{caller: ctx, ctx: bounded, cancel: cancel}
+	defer func() { v.cancel() }()
 	asRead := writeOption(func(p *params) {
 		for _, opt := range opts {
 			opt.read(p)
 		}
 	})
-	return c.transact(ctx, verbView, fn, []WriteOption{asRead})
+	if err := v.init(bounded, c, verbView, &t, []WriteOption{asRead}); err != nil {
+		return err
+	}
+	defer v.end()
+	for {
+		changed, fnErr, err := v.try(fn)
+		if err == nil && changed == "" {
+			return fnErr
+		}
+		if err == nil {
+			facts := v.factsOf(v.last, fnErr)
+			v.noteConflict(changed)
+			err = v.applyRemedy(v.ctx, facts)
+		}
+		if err != nil {
+			return v.explain(err, v.advise())
+		}
+	}
 }
 
 const (
@@ -43,71 +65,124 @@ const (
 	unreadPauseFactor = 4
 )
 
-// moment is the snapshots of one run.
-type moment struct {
-	token   Token
-	checked keyrange.Set       // ranges that are known to show it
-	window  []*kvv1.ArcVersion // with which other ranges are checked
-}
+// view is the state of one call of View that outlives a run of its function.
+type view struct {
+	runner
+	caller, ctx context.Context // the latter has a deadline; see runFunction
+	cancel      context.CancelFunc
 
-// viewState is what the runs of a View know about its snapshots.
-type viewState struct {
 	moment     *moment        // of the next or the current run
 	slots      []shardmap.Arc // of the last one
 	misses     int
-	mayNotSpan bool // the user may not read the keys between the reads
-	notKept    bool // a node could not keep its snapshot
+	mayNotSpan bool  // the user may not read the keys between the reads
+	notKept    error // why a node could not keep its snapshot
 
 	unreadErr error   // why the last snapshots that included unread shards have failed
 	retryAt   instant // when snapshots are tried again after that
 }
 
-// wantsMoment leaves a first conflict on single keys to the prefetch, which needs no hold.
-func (u *update) wantsMoment() bool {
-	return u.verb == verbView && u.client.keepsSnapshots() && (u.scanned() || u.conflicts > 1) && u.client.now() >= u.retryAt
+// try runs the function once. Its results are those of update.try.
+func (v *view) try(fn func(tx *Tx) error) (changed string, fnErr, err error) {
+	defer v.releaseMoment()
+	defer v.hold.releaseIfGranted()
+	tx, err := v.beginRun(v.ctx, v.hold.granted)
+	if err != nil {
+		return "", nil, err
+	}
+	tx.moment, tx.checksFirstScan = v.moment, v.runs == 1
+	fnErr, err = v.endRun(tx, v.runFunction(tx, fn))
+	if err != nil {
+		return "", nil, err
+	}
+	changed, err = tx.finishReading(v.ctx, fnErr, nil)
+	return changed, fnErr, err
+}
+
+// applyRemedy comes before a run that follows a conflict.
+func (v *view) applyRemedy(ctx context.Context, facts runFacts) error {
+	facts.snapshots = v.client.keepsSnapshots() && v.client.now() >= v.retryAt
+	v.remedy = chooseRemedy(facts)
+	if v.remedy == remedySnapshots {
+		if err := v.openMoment(ctx); err != nil || v.moment != nil {
+			return err
+		}
+		facts.snapshots = false
+		v.remedy = chooseRemedy(facts)
+	}
+	if v.remedy == remedyHold {
+		return v.awaitHold(ctx, v.last.selections())
+	}
+	v.hold.release()
+	paused, cancel := context.WithTimeout(ctx, v.drawPause(v.lastRun, maxPauseRuns))
+	defer cancel()
+	return v.await(ctx, paused.Done())
+}
+
+// advise says why the runs have kept failing, or returns "".
+func (v *view) advise() string {
+	switch {
+	case v.unreadErr != nil:
+		return fmt.Sprintf("its keys vary, and snapshots of further shards could not be opened: %v", v.unreadErr)
+	case v.notKept != nil:
+		return fmt.Sprintf("it had to run without snapshots, because %v", v.notKept)
+	case v.slowRuns > 0 && v.client.keepsSnapshots():
+		return fmt.Sprintf("a run takes %v, so allow time for several", v.lastRun.Round(time.Millisecond))
+	}
+	return v.adviseIfSlow()
 }
 
 // openMoment opens snapshots until the reads of the last run pass a check on them.
-func (u *update) openMoment(ctx context.Context) error {
-	defer u.releaseHold()
-	reads := u.last.selections()
-	slotsRead := slotCount(u.client.shardsOf(reads))
-	spans := u.misses >= missesBeforeWidening && !u.mayNotSpan
+func (v *view) openMoment(ctx context.Context) error {
+	defer v.hold.release()
+	reads := v.last.selections()
+	slotsRead := slotCount(v.client.shardsOf(reads))
+	spans := v.misses >= missesBeforeWidening && !v.mayNotSpan
 	if spans {
 		reads = []Keys{spanOf(reads)}
 	}
-	needed := u.client.shardsOf(reads)
-	if _, beyond := divideSlots(needed, u.slots); u.misses == 0 {
-		u.slots = needed
+	needed := v.client.shardsOf(reads)
+	if _, beyond := divideSlots(needed, v.slots); v.misses == 0 {
+		v.slots = needed
 	} else if len(beyond) > 0 { // its keys depend on the data
-		u.slots = []shardmap.Arc{{To: shardmap.Slots}}
+		v.slots = []shardmap.Arc{{To: shardmap.Slots}}
 	}
-	try, includesUnread := u.tryMoment, slotCount(u.slots) > slotsRead
-	if includesUnread {
-		try = u.tryMomentBriefly
-	}
-	u.notKept, u.unreadErr = false, nil
-	for failures := 0; u.moment == nil && !u.notKept; failures++ {
+	o := opening{client: v.client, verb: v.verb, session: v.session, ranges: reads, slots: v.slots, window: true}
+	includesUnread := slotCount(v.slots) > slotsRead
+	v.notKept, v.unreadErr = nil, nil
+	for failures := 0; ; failures++ {
 		if failures >= failuresBeforeHold {
-			u.awaitHold(ctx, reads)
+			if err := v.awaitHold(ctx, reads); err != nil {
+				return err
+			}
 		}
-		err := try(ctx, reads)
-		if u.held {
-			u.releaseHold()
-		}
-		if spans && errors.Is(err, ErrDenied) {
-			u.mayNotSpan = true
-			return u.openMoment(ctx)
-		}
-		if includesUnread && err != nil && ctx.Err() == nil {
-			u.unreadErr, u.retryAt = err, u.client.now()+unreadPauseFactor*u.unreadWait()
+		err := v.tryMoment(ctx, &o, includesUnread)
+		v.hold.releaseIfGranted()
+		notKept, refused := errors.AsType[*notKeptError](err)
+		switch {
+		case errors.Is(err, errRangeChanged):
+		case refused:
+			v.notKept = notKept
 			return nil
-		}
-		if err != nil {
+		case spans && errors.Is(err, ErrDenied):
+			v.mayNotSpan = true
+			return v.openMoment(ctx)
+		case includesUnread && err != nil && ctx.Err() == nil:
+			v.unreadErr, v.retryAt = err, v.client.now()+unreadPauseFactor*v.unreadWait()
+			return nil
+		default:
 			return err
 		}
 	}
-	return nil
+}
+
+func (v *view) tryMoment(ctx context.Context, o *opening, briefly bool) (err error) {
+	if briefly {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, v.unreadWait())
+		defer cancel()
+	}
+	v.moment, err = o.try(ctx)
+	return err
 }
 
 // spanOf returns the smallest range that has all the keys.
@@ -122,101 +197,61 @@ func spanOf(all []Keys) Keys {
 	return Range(from, to)
 }
 
-func (u *update) unreadWait() time.Duration { return min(u.timeout/4, maxUnreadWait) }
+func (v *view) unreadWait() time.Duration { return min(v.timeout/4, maxUnreadWait) }
 
-func (u *update) tryMomentBriefly(ctx context.Context, reads []Keys) error {
-	ctx, cancel := context.WithTimeout(ctx, u.unreadWait())
-	defer cancel()
-	return u.tryMoment(ctx, reads)
+func (v *view) releaseMoment() {
+	if v.moment != nil {
+		v.moment.release(v.caller, v.client)
+		v.moment = nil
+		v.misses++
+	}
 }
 
-func (u *update) tryMoment(ctx context.Context, reads []Keys) error {
-	slots := u.slots
-	token, err := u.openSnapshots(ctx, reads[0], slots)
-	defer func() {
-		if u.moment == nil {
-			u.client.releaseSnapshots(ctx, token.kept)
-		}
-	}()
-	kept := 0
-	for _, k := range token.kept {
-		kept += slotCount(k.slots)
+// runFunction stops the clock of a call without a deadline during its first runs.
+func (v *view) runFunction(tx *Tx, fn func(*Tx) error) error {
+	if _, bounded := v.caller.Deadline(); bounded || v.conflicts >= freeViewRuns {
+		return tx.run(fn)
 	}
-	if u.notKept = err == nil && kept < slotCount(slots); err != nil || u.notKept {
-		return err
-	}
-	req, ranges := &kvv1.CheckRequest{WindowSlots: arcsToProto(slots)}, make([]keyrange.Range, len(reads))
-	for i, k := range reads {
-		req.Ranges, ranges[i] = append(req.Ranges, k.proto(token)), k.asRange()
-	}
-	result, err := u.client.check(ctx, u.verb, req)
-	if result.GetVerdict() == verdictUnchanged {
-		u.moment, u.prefetch = &moment{token: token, checked: keyrange.NewSet(ranges), window: result.Window}, nil
-	}
+	deadline, _ := v.ctx.Deadline()
+	left := time.Until(deadline)
+	tx.ctx = v.caller
+	err := tx.run(fn)
+	ctx, cancel := context.WithTimeout(v.caller, left)
+	cancelEarlier := v.cancel // a hold may still depend on it
+	v.ctx, v.cancel = ctx, func() { cancel(); cancelEarlier() }
 	return err
 }
 
-// shardsOf returns the slots of the shards that have the keys, so that a View needs no others.
-func (c *Client) shardsOf(all []Keys) (slots []shardmap.Arc) {
-	for _, k := range all {
-		slots = append(slots, k.arc())
-		if r := c.topology.lookup(k.arc().From); r != nil {
-			slots = append(slots, r.record.Arc)
-		}
+// errExpiredInSnapshot sends a get to the leader, which removes the key.
+var errExpiredInSnapshot = errors.New("a key had expired when the snapshot was opened")
+
+// readMoment reads keys from the run's snapshots.
+func (tx *Tx) readMoment(ctx context.Context, keys []string) ([]Item, error) {
+	items, err := keptReader{client: tx.rounds.client, verb: verbView, at: tx.moment.token, maxSilence: tx.silenceTimeout()}.read(ctx, keys)
+	opened := shardInstant(tx.moment.opened)
+	if slices.ContainsFunc(items, func(it Item) bool { return !it.Expires.IsZero() && !it.Expires.After(opened) }) {
+		return nil, errExpiredInSnapshot
 	}
-	return keyrange.Union(slots)
+	return items, err
 }
 
-// openSnapshots scans the first key of a range that the user may read. It returns a token even with an error.
-func (u *update) openSnapshots(ctx context.Context, permitted Keys, slots []shardmap.Arc) (Token, error) {
-	s := &scan{client: u.client, verb: u.verb, keys: Keys{from: permitted.from, to: permitted.to}, ranges: true, order: kvv1.ScanOrder_SCAN_ORDER_KEY}
-	s.ctx, s.cancel = context.WithCancel(ctx)
-	defer s.cancel()
-	s.report, s.forCheck, s.keysOnly, s.limit, s.keep = new(ScanReport), true, true, 1, kvv1.Keep_KEEP_ALL_KEYS
-	s.session, s.pending = u.session, s.keptSources(slots)
-	err := s.merge(func(Item, error) bool { return false })
-	if s.position.kept = s.kept; err == errStop {
-		err = nil
+// silenceTimeout leaves a View the time to run again on other nodes.
+func (tx *Tx) silenceTimeout() time.Duration {
+	left := tx.rounds.client.cfg.timeout
+	if deadline, ok := tx.ctx.Deadline(); ok {
+		left = time.Until(deadline)
 	}
-	return s.position, err
+	return max(min(left/4, viewSilenceTimeout), time.Nanosecond)
 }
 
-// validateMoment checks what a run on snapshots has read beyond the ranges that were checked before it.
-func (u *update) validateMoment(ctx context.Context, tx *Tx) (changed string, err error) {
+// checkOnMoment checks keys of a run on snapshots, unless that was done before the run.
+func (tx *Tx) checkOnMoment(ctx context.Context, selections []Keys) (changed string, err error) {
 	m := tx.moment
-	req := &kvv1.CheckRequest{Window: m.window}
-	add := func(k Keys) {
+	var unchecked []txScan
+	for _, k := range selections {
 		if !m.checked.Covers(k.asRange()) {
-			req.Ranges = append(req.Ranges, k.proto(m.token))
+			unchecked = append(unchecked, scanOf(k, m.token))
 		}
 	}
-	for _, c := range tx.rangeConditions() {
-		add(c.of.keys)
-	}
-	for key := range tx.reads {
-		add(Key(key))
-	}
-	return u.findChanged(ctx, req)
-}
-
-func (u *update) releaseMoment(ctx context.Context) {
-	if u.moment != nil {
-		u.client.releaseSnapshots(ctx, u.moment.token.kept)
-		u.moment = nil
-		u.misses++
-	}
-}
-
-// runFunction returns the context for the rest of the call, which may have a later deadline.
-func (u *update) runFunction(ctx context.Context, tx *Tx, fn func(*Tx) error) (context.Context, error) {
-	if _, bounded := u.caller.Deadline(); bounded || u.verb != verbView || u.conflicts >= freeViewRuns {
-		return ctx, tx.run(fn)
-	}
-	deadline, _ := ctx.Deadline()
-	left := time.Until(deadline)
-	tx.ctx = u.caller
-	err := tx.run(fn)
-	ctx, cancel := context.WithTimeout(u.caller, left)
-	u.ctx, u.cancels = ctx, append(u.cancels, cancel)
-	return ctx, err
+	return tx.rounds.findChangedRange(ctx, unchecked, m.window)
 }

@@ -30,10 +30,21 @@ var (
 	WithCommand func(command []byte) any
 	// WithElements returns a client.ScanOption that asks for the pages of collections.
 	WithElements func() any
-	// OnBehalfOf returns a client.ScanOption with which a node charges the holds of a scan to a user.
-	OnBehalfOf func(user string) any
 	// Fenced is client.ValueIs for the guard of a lock, whose transactions share a *fence.Window.
 	Fenced func(key string, value []byte, window any) any
 	// WithPatches returns a client.WatchOption that asks for the changed elements of collections.
 	WithPatches func() any
 )
+
+type actingUserKey struct{}
+
+// OnBehalfOf returns a context with which a node's own client charges holds and kept snapshots to a user.
+func OnBehalfOf(ctx context.Context, user string) context.Context {
+	return context.WithValue(ctx, actingUserKey{}, user)
+}
+
+// ActingUser returns the user that was passed to OnBehalfOf, or "".
+func ActingUser(ctx context.Context) string {
+	user, _ := ctx.Value(actingUserKey{}).(string)
+	return user
+}

@@ -28,20 +28,19 @@ const shardsPerScan = 6
 // Scan is client.Client.Scan with the caller's permissions. Few scans run at a time, so the loop must
 // not wait for a client.
 func (e *Executor) Scan(ctx context.Context, keys client.Keys, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
-	return stream(ctx, e, kvserver.VerbScan, keys, func(c *client.Client) iter.Seq2[client.Item, error] { return c.Scan(ctx, keys, opts...) })
+	return stream(ctx, e, kvserver.VerbScan, keys, func(c *client.Client) iter.Seq2[client.Item, error] { return c.Scan(asCaller(ctx), keys, opts...) })
 }
 
 // List is client.Client.List with the caller's permissions. It counts as a scan.
 func (e *Executor) List(ctx context.Context, prefix, separator string, opts ...client.ScanOption) iter.Seq2[client.Entry, error] {
 	return stream(ctx, e, kvserver.VerbScan, client.Prefix(prefix), func(c *client.Client) iter.Seq2[client.Entry, error] {
-		return c.List(ctx, prefix, separator, opts...)
+		return c.List(asCaller(ctx), prefix, separator, opts...)
 	})
 }
 
-// Consistent returns the options of a consistent scan. For a later page, first is the position of the
-// first one. The scan runs as this node, so the options name the caller, who pays for its holds (RG4).
-func Consistent(ctx context.Context, first client.Token) []client.ScanOption {
-	return []client.ScanOption{client.At(first), clienthooks.OnBehalfOf(access.From(ctx).Name()).(client.ScanOption)}
+// asCaller names the caller, who pays for holds and kept snapshots although the client runs as this node (RG4).
+func asCaller(ctx context.Context) context.Context {
+	return clienthooks.OnBehalfOf(ctx, access.From(ctx).Name())
 }
 
 // AuthorizeScan reports whether the caller may scan the keys.
@@ -56,7 +55,7 @@ func (e *Executor) Count(ctx context.Context, keys client.Keys, opts ...client.S
 		return 0, err
 	}
 	defer leave()
-	n, err := c.Count(ctx, keys, opts...)
+	n, err := c.Count(asCaller(ctx), keys, opts...)
 	return n, fromClient(err)
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -30,7 +29,7 @@ func (x *exchange) count() error {
 	var report client.ScanReport
 	opts := append(c.scanOptions(client.Token{}), client.WithReport(&report))
 	if consistent {
-		opts = append(opts, executor.Consistent(x.ctx, client.Token{})...)
+		opts = append(opts, client.Consistent())
 	}
 	n, err := x.executor.Count(x.ctx, keys, opts...)
 	x.chargeHistory(&report)

@@ -13,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kvjson"
-	"github.com/ringfort/ringfort/node/executor"
 )
 
 const (
@@ -160,7 +159,7 @@ func (c consistency) scanOptions(first client.Token) []client.ScanOption {
 func (x *exchange) entries(r scanRequest, report *client.ScanReport) iter.Seq2[client.Entry, error] {
 	opts := append(r.options(), client.WithReport(report))
 	if r.consistent {
-		opts = append(opts, executor.Consistent(x.ctx, r.cursor.first)...)
+		opts = append(opts, client.At(r.cursor.first))
 	}
 	if r.separator != "" {
 		return x.executor.List(x.ctx, r.prefix, r.separator, opts...)

@@ -36,8 +36,8 @@ var clients = []Mutant{
 		Name: "update-skips-validation",
 		Bug:  "An Update whose function fails or writes nothing returns what it concluded from reads that never held together.",
 		Edits: []Edit{{
-			File: "client/update.go",
-			Old:  "if _, ok := tx.latest[key]; !ok {",
+			File: "client/update_commit.go",
+			Old:  "if _, ok := tx.latest[item.Key]; !ok {",
 			New:  "if false {",
 		}},
 		Suite: []string{"client"},
@@ -96,9 +96,9 @@ var clients = []Mutant{
 		Name: "update-without-guard",
 		Bug:  "Update commits the writes of a holder that has lost its lock.",
 		Edits: []Edit{{
-			File: "client/update.go",
-			Old:  "u.commitGuarded(ctx, t, u.guards)",
-			New:  "u.commitGuarded(ctx, t, nil)",
+			File: "client/update_commit.go",
+			Old:  "tx.commitGuarded(ctx, t, tx.terms.guards)",
+			New:  "tx.commitGuarded(ctx, t, nil)",
 		}},
 		Suite: []string{"lock"},
 	},

@@ -155,25 +155,25 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "update-forgets-its-ranges",
 		Bug:   "An Update commits despite a phantom (RG3).",
-		Edits: []Edit{{File: "client/update.go", Old: "t.If(tx.rangeConditions()...)", New: ""}},
+		Edits: []Edit{{File: "client/update_commit.go", Old: "t.If(tx.rangeConditions()...)", New: ""}},
 		Suite: []string{"range-client"},
 	},
 	{
 		Name:  "view-forgets-its-ranges",
 		Bug:   "A run without writes reports what it concluded from a changed range (RG3).",
-		Edits: []Edit{{File: "client/update_ranges.go", Old: "if len(req.Ranges) == 0 {", New: "if true {"}},
+		Edits: []Edit{{File: "client/update_ranges.go", Old: "if len(scans) == 0 {", New: "if true {"}},
 		Suite: []string{"range-client"},
 	},
 	{
 		Name:  "view-trusts-its-last-key",
 		Bug:   "A key that was read before a scan is not checked again (RG3).",
-		Edits: []Edit{{File: "client/update.go", Old: "tx.latest = nil //", New: "//"}},
+		Edits: []Edit{{File: "client/update_commit.go", Old: "tx.latest = nil //", New: "//"}},
 		Suite: []string{"range-client"},
 	},
 	{
 		Name:  "tx-scan-omits-its-last-key",
 		Bug:   "The last key that a loop has seen can change unnoticed (RG3).",
-		Edits: []Edit{{File: "client/update_scan.go", Old: "item.Key + \"\\x00\"", New: "item.Key"}},
+		Edits: []Edit{{File: "client/update_scan.go", Old: "entry + \"\\x00\"", New: "entry"}},
 		Suite: []string{"range-client"},
 	},
 	{
@@ -311,7 +311,7 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "kept-get-mixes-moments",
 		Bug:   "A View trusts its snapshots after a get has missed them (RG6).",
-		Edits: []Edit{{File: "client/view_read.go", Old: "tx.moment = nil", New: ""}},
+		Edits: []Edit{{File: "client/update_tx.go", Old: "tx.moment = nil", New: ""}},
 		Suite: []string{"range-snapshots"},
 	},
 	{
@@ -323,13 +323,13 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "view-waits-for-unread-shards",
 		Bug:   "A View times out because of a shard that it does not read.",
-		Edits: []Edit{{File: "client/view.go", Old: "slotCount(u.slots) > slotsRead", New: "slotsRead < 0"}},
+		Edits: []Edit{{File: "client/view.go", Old: "slotCount(v.slots) > slotsRead", New: "slotsRead < 0"}},
 		Suite: []string{"range-snapshots"},
 	},
 	{
 		Name:  "view-gives-up-snapshots",
 		Bug:   "A slow View starves after one failure to open snapshots.",
-		Edits: []Edit{{File: "client/view.go", Old: "u.client.now() >= u.retryAt", New: "u.retryAt == 0"}},
+		Edits: []Edit{{File: "client/view.go", Old: "v.client.now() >= v.retryAt", New: "v.retryAt == 0"}},
 		Suite: []string{"range-snapshots"},
 	},
 	{
@@ -353,7 +353,7 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "slow-update-keeps-holding",
 		Bug:   "A function that outlasts its holds stops the writers in vain.",
-		Edits: []Edit{{File: "client/update_ranges.go", Old: "return u.slowRuns >= 2", New: "return false"}},
+		Edits: []Edit{{File: "client/remedy.go", Old: "run.slowRuns >= slowRunsBeforeGivingUp", New: "run.slowRuns < 0"}},
 		Suite: []string{"range-progress"},
 	},
 	{

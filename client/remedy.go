@@ -1,0 +1,92 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+)
+
+// This file is the one policy for contention: what Update and View do after a conflict (ADR 0107).
+
+// remedy is what precedes the next run of a function.
+type remedy uint8
+
+const (
+	// remedyPause waits for a random time, or for the call's turn within its client.
+	remedyPause remedy = iota
+	// remedyAtomicRead also pauses, and then reads the last run's keys at one moment.
+	remedyAtomicRead
+	// remedyReservation has the leaders keep other writers from the keys. The failing commit asks for it.
+	remedyReservation
+	// remedyHold has all nodes delay the writers of the keys and ranges.
+	remedyHold
+	// remedySnapshots lets the next run read from kept snapshots.
+	remedySnapshots
+)
+
+const (
+	// Reservations lower the rate of a busy key, so a call first tries without for a quarter of its time.
+	conflictsBeforeReserving = 3
+	maxTimeBeforeReserving   = time.Second
+	// slowRunsBeforeGivingUp is more than one, because a run may have met an election.
+	slowRunsBeforeGivingUp = 2
+)
+
+// runFacts describe a run that has had a conflict, or is about to risk one.
+type runFacts struct {
+	conflicts int // of the call, including this one
+	slowRuns  int // in a row, up to this one, that took longer than a hold
+	scanned   bool
+	commits   bool // the run has writes, and its function has succeeded
+	large     bool // its keys or values exceed the size of a transaction
+
+	snapshots bool // the call is a View, and can have snapshots now
+	starved   bool // the call, or one ahead of it in its client's queue, has long tried without a reservation
+	reserved  bool // the run has had a reservation, so other writers get their turn first
+}
+
+// chooseRemedy returns the cheapest remedy that is likely to let the next run succeed.
+func chooseRemedy(run runFacts) remedy {
+	tooSlow := run.slowRuns >= slowRunsBeforeGivingUp // writers would wait in vain
+	switch {
+	case run.snapshots && (run.scanned || run.large || run.conflicts > 1):
+		return remedySnapshots
+	case run.scanned && run.conflicts >= failuresBeforeHold && !tooSlow:
+		return remedyHold
+	case run.scanned, run.large:
+		return remedyPause
+	case !run.commits:
+		return remedyAtomicRead
+	case run.starved && !run.reserved && !tooSlow:
+		return remedyReservation
+	}
+	return remedyPause
+}
+
+// holding is the hold of a call that may need one for each of its tries.
+type holding struct {
+	*rangeHold      // nil if none is requested
+	granted    bool // the current try began under it
+}
+
+// await requests a hold unless an earlier request still has its place, and waits for it.
+func (h *holding) await(ctx context.Context, c *Client, v verb, request func() *kvv1.HoldRequest) {
+	if h.rangeHold == nil {
+		h.rangeHold = c.requestHold(ctx, v, request())
+	}
+	deadline, _ := ctx.Deadline() // a try without the hold would mostly disturb those whose turn it is
+	h.granted = c.awaitHold(ctx, h.rangeHold, min(max(time.Until(deadline)/2, maxHoldWait), 5*maxHoldWait))
+}
+
+// releaseIfGranted follows a try. A request that is still waiting keeps its place.
+func (h *holding) releaseIfGranted() {
+	if h.granted {
+		h.release()
+	}
+}
+
+func (h *holding) release() {
+	h.rangeHold.release()
+	*h = holding{}
+}

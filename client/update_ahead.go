@@ -1,0 +1,248 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// This file fetches the gets and scans of the last run at once, before a function runs again (ADR 0107).
+// That only saves time: the results are validated like any other reads.
+
+const (
+	// maxScansAhead is half of the scans that a node runs at once.
+	maxScansAhead = 32
+	// A scan with more than maxItemsAhead spends its time on them rather than on its round trip.
+	maxItemsAhead   = 256
+	spareItemsAhead = 8
+	// minAheadWait is the least time for fetching. The run does without whatever has not arrived.
+	minAheadWait = 100 * time.Millisecond
+)
+
+// readStep is one get of some keys, or one scan, of a run.
+type readStep struct {
+	keys  []string
+	scan  *scanShape
+	items int           // that the scan has passed
+	took  time.Duration // until its first result, when it was last read by itself
+}
+
+// scanShape is equal for scans that return the same items, up to their limits.
+type scanShape struct {
+	verb                       verb
+	keys                       Keys
+	tree                       hierarchy
+	reverse, keysOnly, anyType bool
+}
+
+func (s *scan) shape() scanShape {
+	return scanShape{verb: s.verb, keys: s.keys, tree: s.tree, reverse: s.reverse, keysOnly: s.keysOnly, anyType: s.anyType()}
+}
+
+// readAhead has what was fetched before a run. A nil one has nothing.
+type readAhead struct {
+	client  *Client
+	fetched instant
+	// lasts says that its results do not get worse with age, because they are of one moment or no writer can reach them.
+	lasts bool
+	items map[string]aheadItem
+	scans map[scanShape]*aheadScan
+}
+
+// aheadTimes decide whether a result is still worth using.
+type aheadTimes struct {
+	took  time.Duration // see readStep
+	saves time.Duration // what this and all later reads took
+}
+
+type aheadItem struct {
+	Item
+	aheadTimes
+}
+
+type aheadScan struct {
+	aheadTimes
+	shape    scanShape
+	limit    int
+	items    []Item
+	count    uint64
+	complete bool
+	position Token // zero if the scan has failed
+}
+
+// isFresh refuses a result that would leave other writers more time for a conflict than a new read would.
+// A function that works first and then reads a busy key would otherwise never commit.
+func (a *readAhead) isFresh(t aheadTimes) bool {
+	return a.lasts || a.client.now()-a.fetched <= t.saves
+}
+
+func (a *readAhead) item(key string) (aheadItem, bool) {
+	if a == nil {
+		return aheadItem{}, false
+	}
+	item, ok := a.items[key]
+	return item, ok && a.isFresh(item.aheadTimes)
+}
+
+// takeScan returns a result only once, because the function may change its values.
+func (a *readAhead) takeScan(shape scanShape) *aheadScan {
+	if a == nil {
+		return nil
+	}
+	s := a.scans[shape]
+	delete(a.scans, shape)
+	if s == nil || !a.isFresh(s.aheadTimes) {
+		return nil
+	}
+	return s
+}
+
+// readAheadAtomically fetches the keys of a run without scans as they are at one moment, so that a reader
+// of busy keys does not starve.
+func (tx *Tx) readAheadAtomically(ctx context.Context, last *Tx) error {
+	var keys []string
+	for _, selection := range last.selections() {
+		keys = append(keys, selection.from)
+	}
+	slices.Sort(keys)
+	tx.floor = tx.rounds.versionsSeen()
+	items, err := tx.rounds.snapshot(ctx, keys)
+	if err != nil {
+		return err
+	}
+	tx.latest = byKey(items)
+	tx.ahead = &readAhead{lasts: true, items: make(map[string]aheadItem, len(items))}
+	for _, item := range items {
+		tx.ahead.items[item.Key] = aheadItem{Item: item}
+	}
+	return nil
+}
+
+// readAhead fetches the steps of the last run. It ignores errors, because the function may not ask again.
+// A step with a key that has had a conflict is left to the function, which may even write that key itself.
+func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []string, protected bool) {
+	if len(steps) < 2 {
+		return
+	}
+	if tx.rounds.reconciles { // reading such a key would move the moment, and so discard all other results
+		contended = nil
+	}
+	a := &readAhead{client: tx.rounds.client, lasts: protected, items: make(map[string]aheadItem), scans: make(map[scanShape]*aheadScan)}
+	var keys []string
+	var scans []*aheadScan
+	var saves time.Duration
+	for _, step := range slices.Backward(steps) {
+		saves += step.took
+		times := aheadTimes{step.took, saves}
+		if slices.ContainsFunc(contended, step.reads) {
+			continue
+		}
+		for _, key := range step.keys {
+			keys, a.items[key] = append(keys, key), aheadItem{aheadTimes: times}
+		}
+		if step.scan != nil && step.items <= maxItemsAhead && a.client.keepsSnapshots() {
+			scans = append(scans, &aheadScan{aheadTimes: times, shape: *step.scan, limit: step.items + spareItemsAhead})
+		}
+	}
+	slices.Reverse(scans) // the first to be used has the longest to wait in any case
+	ctx, cancel := context.WithTimeout(ctx, max(2*saves, minAheadWait))
+	defer cancel()
+	items := a.fetch(ctx, tx.rounds, keys, scans)
+	if tx.rounds.reconciles && !tx.reconcileAhead(ctx, a, items) {
+		return
+	}
+	a.fetched, tx.ahead = a.client.now(), a
+}
+
+// reads reports whether the step has read the key or the range that a conflict has named.
+func (step readStep) reads(name string) bool {
+	if step.scan != nil {
+		return rangeName(step.scan.keys) == name
+	}
+	_, found := slices.BinarySearch(step.keys, name)
+	return found
+}
+
+// fetch keeps the results that have arrived, and returns those of the keys.
+func (a *readAhead) fetch(ctx context.Context, r *rounds, keys []string, scans []*aheadScan) []Item {
+	var next, size atomic.Int64
+	var workers sync.WaitGroup
+	for range min(len(scans), maxScansAhead) {
+		workers.Go(func() {
+			for i := next.Add(1) - 1; i < int64(len(scans)) && ctx.Err() == nil; i = next.Add(1) - 1 {
+				scans[i].fetch(ctx, r, &size)
+			}
+		})
+	}
+	items, err := r.read(ctx, unread(keys))
+	workers.Wait()
+	if err != nil {
+		clear(a.items)
+	}
+	for _, item := range items {
+		a.items[item.Key] = aheadItem{item, a.items[item.Key].aheadTimes}
+	}
+	for _, s := range slices.Backward(scans) { // of equal scans, the first remains
+		if !s.position.IsZero() {
+			a.scans[s.shape] = s
+		}
+	}
+	return items
+}
+
+// fetch runs the scan, unless the items of all scans already have the size of a transaction's reads.
+func (a *aheadScan) fetch(ctx context.Context, r *rounds, size *atomic.Int64) {
+	if size.Load() > maxTxnRead {
+		return
+	}
+	s, err := r.client.newScan(ctx, a.shape.verb, a.shape.keys, []ScanOption{scanOption(func(c *scanConfig) {
+		c.tree, c.reverse = a.shape.tree, a.shape.reverse
+		c.keysOnly, c.forCheck = a.shape.keysOnly, true
+		c.session = r.session
+		if a.shape.anyType {
+			c.used |= optAnyType
+		}
+		if a.shape.verb != verbCount {
+			c.limit = uint64(a.limit)
+		}
+	})})
+	defer s.end(&err)
+	switch {
+	case err != nil:
+	case s.count:
+		err = s.runCount()
+	default:
+		err = s.run(func(item Item, _ error) bool {
+			a.items = append(a.items, item)
+			return size.Add(int64(len(item.Key)+len(item.Value)+itemOverhead)) <= maxTxnRead
+		})
+	}
+	a.count, a.complete = s.given, err == nil
+	if err == errStop {
+		err = nil
+	}
+	if err == nil {
+		a.position = s.position
+	}
+}
+
+// reconcileAhead reports whether all results held at one moment, which then is that of the run.
+func (tx *Tx) reconcileAhead(ctx context.Context, a *readAhead, items []Item) bool {
+	var scans []txScan
+	for _, s := range a.scans {
+		read := scanOf(s.shape.keys, s.position)
+		if !s.complete {
+			read.passTo(s.items[len(s.items)-1].Key, s.shape.tree, s.shape.reverse)
+		}
+		scans = append(scans, read)
+		tx.rounds.sawPosition(s.position)
+	}
+	floor := tx.rounds.versionsSeen()
+	if changed, err := tx.rounds.findChanged(ctx, items, scans); changed != "" || err != nil {
+		return false
+	}
+	tx.floor = floor
+	return true
+}

@@ -1,0 +1,109 @@
+package client_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/kvtest"
+)
+
+const readDelay = 10 * time.Millisecond
+
+func slowReads(t *testing.T) *client.Client {
+	server := kvtest.NewServer(t, kvtest.WithShards(3))
+	for _, kind := range []kvtest.Kind{kvtest.Get, kvtest.Scan} {
+		server.Delay(kvtest.Match{Kind: kind, Times: kvtest.Forever}, readDelay)
+	}
+	return server.Client()
+}
+
+// The second run reads further than the first in one range, and finds more keys in another.
+func TestARepeatedRunFetchesItsReadsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := slowReads(t)
+		for i := range 30 {
+			putOnes(t, c, fmt.Sprintf("long/%02d", i))
+		}
+		runs, seen := 0, 0
+		var took time.Duration
+		err := c.Update(t.Context(), func(tx *client.Tx) error {
+			runs++
+			began := time.Now()
+			for i := range 20 {
+				seen = number(tx, fmt.Sprint("k", i))
+				n, _ := tx.Count(client.Prefix(fmt.Sprint("count/", i, "/"))) // Update reports any error
+				pairs, _ := pairsOf(tx.Scan(client.Prefix(fmt.Sprint("d/", i, "/"))))
+				seen += int(n) + len(pairs)
+			}
+			took = time.Since(began)
+			for range tx.Scan(client.Prefix("long/")) {
+				if runs == 1 {
+					break
+				}
+				seen++
+			}
+			if runs == 1 {
+				putOnes(t, c, "k19", "count/19/a", "d/19/a")
+			}
+			tx.Put("out", nil)
+			return nil
+		})
+		if err != nil || runs != 2 || seen != 33 || took > readDelay { // only the key of the conflict is read by itself
+			t.Errorf("run %d has seen %d keys, and waited for %v: %v", runs, seen, took, err)
+		}
+	})
+}
+
+func TestRG3_WhatWasFetchedAheadIsValidated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, written := range []string{"b", "d/1"} {
+			c, runs, seen := slowReads(t), 0, 0
+			err := c.Update(t.Context(), func(tx *client.Tx) error {
+				runs++
+				if runs == 2 {
+					putOnes(t, c, written)
+				}
+				keys, _ := pairsOf(tx.Scan(client.Prefix("d/"), client.KeysOnly(), client.WithReport(new(client.ScanReport)))) // Update reports any error
+				pairs, _ := pairsOf(tx.Scan(client.Prefix("d/")))
+				seen = number(tx, "b") + min(len(keys), len(pairs))
+				number(tx, "a")
+				if runs == 1 {
+					putOnes(t, c, "a")
+				}
+				tx.Put("out", nil)
+				return nil
+			})
+			if err != nil || runs != 3 || seen != 1 {
+				t.Errorf("after a write of %s, run %d has seen %d keys: %v", written, runs, seen, err)
+			}
+		}
+	})
+}
+
+// Each run writes a key before it reads it, so it commits only if it reads that key afresh.
+func TestFetchingAheadDoesNotStarveALateReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for work, wantRuns := range map[time.Duration]int{time.Second: 2, 0: 3} {
+			c, runs := slowReads(t), 0
+			err := c.Update(t.Context(), func(tx *client.Tx) error {
+				runs++
+				number(tx, "a")
+				time.Sleep(work)
+				putOnes(t, c, "own")
+				number(tx, "own")
+				number(tx, "z")
+				if runs == 1 {
+					putOnes(t, c, "z")
+				}
+				tx.Put("out", nil)
+				return nil
+			})
+			if err != nil || runs != wantRuns {
+				t.Errorf("with %v of work, after %d runs: %v", work, runs, err)
+			}
+		}
+	})
+}

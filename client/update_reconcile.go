@@ -1,0 +1,181 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file lets a transaction return only values that existed together (RG9, ADR 0107).
+//
+// All its reads so far held at one moment. A new read joins that moment if its keys have not been written
+// since before it. Otherwise the moment moves to that of the new read, if the earlier reads are unchanged.
+
+// TxOption is an option that [Client.Update] and [Client.View] both accept.
+type TxOption interface {
+	ReadOption
+	WriteOption
+}
+
+// ConsistentReads makes every run of [Client.Update] or [Client.View] see only values that existed
+// together, like a [Transaction]. A read that would break this returns [ErrConflict]. The function should
+// then return, and is run again. Use it if the function could panic, loop or act on inconsistent values.
+//
+// A read can cost up to three more round trips. It requires cluster version 7 (release 0.7.0).
+func ConsistentReads() TxOption {
+	return paramOption(func(p *params) { p.used |= optConsistentReads })
+}
+
+// reconciler is what a Tx knows about the moment of its reads.
+type reconciler struct {
+	floor Token // shard versions from before the moment
+	moves int   // of the moment
+
+	changed string // the key of the conflict that has ended the reads, or ""
+	refused []Keys // what the last read has asked for then
+}
+
+// saw notes the version of a shard.
+func (r *rounds) saw(slots shardmap.Arc, version uint64) {
+	known, _ := findRange(r.seen, slots.From)
+	if known.version < version || known.to < slots.To {
+		r.seen = raised(r.seen, slots, version)
+	}
+}
+
+func (r *rounds) sawPosition(position Token) {
+	for slots, version := range position.Versions() {
+		r.saw(slots, version)
+	}
+}
+
+func (r *rounds) versionsSeen() Token { return Token{exact: true, ranges: r.seen} }
+
+// readReconciled reads keys that the run has not read yet.
+func (tx *Tx) readReconciled(ctx context.Context, keys []string) ([]Item, error) {
+	selections := selectionsOf(unread(keys), nil)
+	if tx.moment != nil {
+		return tx.readMomentReconciled(ctx, keys, selections)
+	}
+	r := tx.rounds
+	items, err := r.read(ctx, unread(keys))
+	if err != nil {
+		return nil, err
+	}
+	floor := r.versionsSeen()
+	if quiet, err := tx.areQuiet(ctx, items); quiet || err != nil {
+		return items, err
+	}
+	var unsettled []Item // they have no moment of their own
+	switch {
+	case len(items) == 1:
+	case valueBytes(items) <= maxTxnRead && r.mayLock(items):
+		items, err = r.settle(ctx, keys, items)
+	default:
+		unsettled = items
+	}
+	if err == nil {
+		err = tx.moveMoment(ctx, floor, unsettled, selections)
+	}
+	return items, err
+}
+
+// readMomentReconciled cannot continue on the current data, as other runs on snapshots do.
+func (tx *Tx) readMomentReconciled(ctx context.Context, keys []string, selections []Keys) ([]Item, error) {
+	items, err := tx.readMoment(ctx, keys)
+	if err == nil {
+		return items, tx.admitOnMoment(ctx, selections)
+	}
+	// This removes an expired key, and reports any lasting error.
+	if _, err := tx.rounds.read(ctx, unread(keys)); err != nil {
+		return nil, err
+	}
+	return nil, tx.conflict(keys[0], selections)
+}
+
+// admitOnMoment returns a conflict unless the snapshots show the run's moment for the keys.
+func (tx *Tx) admitOnMoment(ctx context.Context, selections []Keys) error {
+	changed, err := tx.checkOnMoment(ctx, selections)
+	if changed != "" {
+		return tx.conflict(changed, selections)
+	}
+	return err
+}
+
+// reconcileScan follows the check of a consistent scan, before anything of it is returned.
+func (tx *Tx) reconcileScan(keys Keys, position Token) error {
+	if !tx.rounds.reconciles || tx.moment != nil {
+		return nil
+	}
+	if quiet, err := tx.areQuietRanges(tx.ctx, []Keys{keys}); quiet || err != nil {
+		return err
+	}
+	tx.rounds.sawPosition(position)
+	return tx.moveMoment(tx.ctx, tx.rounds.versionsSeen(), nil, []Keys{keys})
+}
+
+// scanError turns the loss of a scan's snapshot into a conflict, since its keys have changed too.
+func (tx *Tx) scanError(err error, read *txScan) error {
+	lost := errors.Is(err, ErrChanged) || errors.Is(err, ErrCompacted) || errors.Is(err, ErrSnapshotGone)
+	if lost && tx.rounds.reconciles {
+		return tx.conflict(read.name(), []Keys{read.selected})
+	}
+	return err
+}
+
+// areQuiet reports whether keys that were just read have not been written since before the moment.
+func (tx *Tx) areQuiet(ctx context.Context, items []Item) (bool, error) {
+	var absent []Keys
+	for _, item := range items {
+		floor := tx.floor.at(slotOf(item.Key))
+		switch {
+		case floor == 0, item.Version > floor:
+			return false, nil
+		case item.Version == 0 && item.Served.ShardVersion != floor: // it may have been deleted since
+			absent = append(absent, Key(item.Key))
+		}
+	}
+	return tx.areQuietRanges(ctx, absent)
+}
+
+func (tx *Tx) areQuietRanges(ctx context.Context, selections []Keys) (bool, error) {
+	var scans []txScan
+	for _, keys := range selections {
+		if keys.checkPosition(tx.rounds.verb, tx.floor) != nil {
+			return false, nil
+		}
+		scans = append(scans, scanOf(keys, tx.floor))
+	}
+	changed, err := tx.rounds.findChangedRange(ctx, scans, nil)
+	return changed == "" && err == nil, err
+}
+
+// moveMoment moves to the moment of the newest read, which floor precedes, or returns a conflict.
+func (tx *Tx) moveMoment(ctx context.Context, floor Token, unsettled []Item, newest []Keys) error {
+	changed, err := tx.rounds.findChanged(ctx, slices.Concat(tx.readItems(), unsettled), tx.scannedRanges())
+	if changed == "" && err == nil {
+		changed, err = tx.findLostLock(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if changed != "" {
+		return tx.conflict(changed, newest)
+	}
+	tx.floor, tx.ahead = floor, nil
+	tx.moves++
+	return nil
+}
+
+func (tx *Tx) conflict(changed string, refused []Keys) error {
+	tx.changed, tx.refused = changed, refused
+	return conflictError(tx.rounds.verb, changed)
+}
+
+func conflictError(v verb, changed string) *Error {
+	return &Error{Op: v.String(), Kind: ErrConflict, Err: fmt.Errorf(
+		"the key, or the range that begins at, %s has changed since it was read; nothing was written, so start the transaction again", quoteKey(changed))}
+}

@@ -1,0 +1,231 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+)
+
+// This file has what Update, View and Begin share around their runs.
+
+// txTerms are the options of a call that apply to its commits.
+type txTerms struct {
+	identity identity
+	guards   []Compare
+	locks    []Compare // the guards of locks, sorted by key
+}
+
+// txCall is one call of Update, View or Begin.
+type txCall struct {
+	rounds
+	txTerms
+	began instant
+}
+
+// init takes the options.
+func (call *txCall) init(ctx context.Context, c *Client, v verb, t *trace, opts []WriteOption) error {
+	var asked params
+	for _, opt := range opts {
+		if guard, ok := opt.(guardOption); ok {
+			call.guards = append(call.guards, guard...)
+		} else {
+			opt.write(&asked)
+		}
+	}
+	for _, guard := range call.guards {
+		if guard.of != nil {
+			asked.reject("a guard cannot be a range; read the range with Tx.Scan")
+		}
+		if guard.window != nil {
+			call.locks = append(call.locks, guard)
+		}
+	}
+	if problem := asked.check(v); problem != "" {
+		return invalid(v.String(), "", "%s", problem)
+	}
+	slices.SortFunc(call.locks, func(a, b Compare) int { return cmp.Compare(a.key, b.key) })
+	call.rounds = rounds{client: c, verb: v, trace: t, session: asked.session, explanation: asked.explanation}
+	call.identity, call.began = asked.identity, c.now()
+	call.reconciles = v == verbBegin || asked.used&optConsistentReads != 0
+	if call.reconciles {
+		return c.requireSnapshots(ctx, v)
+	}
+	return nil
+}
+
+func (call *txCall) report(runs int, conflict string) {
+	if e := call.explanation; e != nil {
+		e.Total = call.client.now() - call.began
+		e.Runs, e.Conflict = runs, conflict
+	}
+}
+
+// runner runs the function of an Update or a View, and remembers how its runs have ended.
+type runner struct {
+	txCall
+	timeout time.Duration // of the whole call
+
+	runs     int
+	runBegan instant
+	last     *Tx // the last run
+	slowRuns int // in a row, whose function took longer than a hold
+
+	conflicts   int
+	lastChanged string        // the key of the last conflict
+	lastRun     time.Duration // how long the run with that conflict took
+	contended   []string      // the keys of all conflicts
+	crowdedOut  bool          // its turn has not come in time
+
+	remedy remedy // for the next run
+	hold   holding
+}
+
+// init requires a context with a deadline.
+func (r *runner) init(ctx context.Context, c *Client, v verb, t *trace, opts []WriteOption) error {
+	deadline, _ := ctx.Deadline()
+	r.timeout = time.Until(deadline)
+	return r.txCall.init(ctx, c, v, t, opts)
+}
+
+func (r *runner) end() {
+	r.hold.release()
+	r.report(r.runs, r.lastChanged)
+}
+
+// beginRun returns the Tx of the next run. protected says that other writers are kept from the last run's keys.
+func (r *runner) beginRun(ctx context.Context, protected bool) (*Tx, error) {
+	if err := r.checkAlive(ctx); err != nil {
+		return nil, err
+	}
+	r.runBegan = r.client.now()
+	tx := newTx(ctx, &r.txCall)
+	switch {
+	case r.last == nil, r.remedy == remedySnapshots:
+	case r.remedy == remedyAtomicRead:
+		if err := tx.readAheadAtomically(ctx, r.last); err != nil {
+			return nil, err
+		}
+	default:
+		tx.readAhead(ctx, r.last.steps, r.contended, protected)
+	}
+	r.runs++
+	return tx, nil
+}
+
+// endRun takes the function's result. It returns that as it must be validated, or an error that ends the call.
+func (r *runner) endRun(tx *Tx, result error) (fnErr, err error) {
+	r.last = tx
+	r.trace.info.Keys = len(tx.reads) + len(tx.writes)
+	if r.client.now()-r.runBegan >= maxHold {
+		r.slowRuns++
+	} else {
+		r.slowRuns = 0
+	}
+	if !tx.hasScanned() {
+		r.hold.release()
+	}
+	switch {
+	case tx.err == nil:
+		return result, nil
+	case tx.changed == "" && !mayFollowFromReads(tx.err):
+		return nil, tx.err
+	case errors.Is(result, tx.err):
+		return result, nil
+	}
+	return tx.err, nil // it is validated like any verdict: a bad key may come from inconsistent reads
+}
+
+// mayFollowFromReads reports whether a run with consistent reads might not have had the error.
+func mayFollowFromReads(err error) bool {
+	return errors.Is(err, ErrInvalid) || errors.Is(err, ErrDenied) || errors.Is(err, ErrNotANumber) || errors.Is(err, ErrOverflow)
+}
+
+// factsOf describes a run whose conflict has not been counted yet.
+func (r *runner) factsOf(tx *Tx, fnErr error) runFacts {
+	return runFacts{
+		conflicts: r.conflicts + 1,
+		slowRuns:  r.slowRuns,
+		scanned:   tx.hasScanned(),
+		commits:   fnErr == nil && len(tx.writes) > 0,
+		large:     tx.exceedsCommit(),
+	}
+}
+
+func (r *runner) noteConflict(key string) {
+	r.conflicts++
+	r.lastChanged, r.lastRun = key, r.client.now()-r.runBegan
+	if !slices.Contains(r.contended, key) {
+		r.contended = append(r.contended, key)
+	}
+}
+
+// awaitHold takes the place of a pause.
+func (r *runner) awaitHold(ctx context.Context, reads []Keys) error {
+	r.hold.await(ctx, r.client, r.verb, func() *kvv1.HoldRequest {
+		return r.client.holdRequest(r.verb, reads, r.last.writes, r.lastChanged)
+	})
+	return r.checkAlive(ctx)
+}
+
+func (r *runner) await(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+	case <-ctx.Done():
+	case <-r.client.closing:
+	}
+	return r.checkAlive(ctx)
+}
+
+func (call *txCall) checkAlive(ctx context.Context) error {
+	switch {
+	case call.client.isClosed():
+		return &Error{Op: call.verb.String(), Kind: ErrClosed}
+	case ctx.Err() != nil:
+		return &Error{Op: call.verb.String(), Kind: endKind(ctx.Err())}
+	}
+	return nil
+}
+
+func (r *runner) adviseIfSlow() string {
+	if r.slowRuns == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the function is too slow for busy keys, because writers wait for at most %v: move slow work out of it, or read less", maxHold)
+}
+
+// explain adds the conflicts, and any advice, to the error of a call whose time has ended, or that is in doubt.
+func (r *runner) explain(err error, advice string) error {
+	e, ok := errors.AsType[*Error](err)
+	if !ok {
+		return err
+	}
+	explained := *e
+	undisturbed := r.conflicts == 0 && !r.crowdedOut
+	switch {
+	case undisturbed && e.Kind == ErrTimeout && e.Err == nil && r.last != nil && r.last.hasScanned():
+		explained.Op = r.verb.String()
+		explained.Err = fmt.Errorf("the time for the whole call ended after %d scans; pass a later deadline", len(r.last.scans))
+		return &explained
+	case undisturbed, !e.InDoubt && e.Kind != ErrTimeout && e.Kind != ErrCanceled:
+		return err
+	case r.conflicts == 0:
+		explained.Err = fmt.Errorf("other calls of this client were updating %s until it was too late to commit; start fewer at once, or allow more time", quoteKey(r.lastChanged))
+	default:
+		explained.Err = fmt.Errorf("%d of the function's runs read keys that then changed, most recently %s", r.conflicts, quoteKey(r.lastChanged))
+	}
+	if advice != "" {
+		explained.Err = fmt.Errorf("%w; %s", explained.Err, advice)
+	}
+	if !e.InDoubt { // ErrConflict promises that nothing was written
+		explained.Key, explained.Err = "", fmt.Errorf("%w: %w", ErrConflict, explained.Err)
+	}
+	if e.Err != nil {
+		explained.Err = fmt.Errorf("%w; the last request failed: %w", explained.Err, e.Err)
+	}
+	return &explained
+}
