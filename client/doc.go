@@ -32,7 +32,7 @@
 //     applied.
 //   - The condition of a conditional write held at the moment when the write was applied.
 //   - Txn, Batch and Update took effect on all their keys atomically, at one moment during
-//     the call, and GetAtomic read all its keys at one such moment.
+//     the call, and GetAtomic, View and Snapshot read all their keys at one such moment.
 //   - Scan and Count read one snapshot of each shard, at the requested consistency level.
 //     After an interruption they resume after the last key, from a newer snapshot. Keys
 //     that did not change are returned exactly once. With [Consistent], all shards are read
@@ -47,6 +47,9 @@
 // [Client.GetAtomic] reads any keys at one moment. [Client.Txn] and [Client.Batch] send
 // comparisons and operations in one request. Their keys must be in one slot, unless
 // [CrossSlot] is passed to [Txn.Commit]. For ranges, see [Tx.Scan], [Client.View] and [Empty].
+//
+// Update and View run their function again after a conflict. If your code cannot be repeated,
+// use [Client.Begin] for a transaction with Commit and Rollback, or [Client.Snapshot] to only read.
 //
 // Keys share a slot if they have the same hash tag, which is the text between the first {
 // and the next }. A transaction in one slot costs as much as one write. A transaction over

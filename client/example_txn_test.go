@@ -73,3 +73,51 @@ func ExampleCrossSlot() {
 	fmt.Println(r.Succeeded, r.Results[0].Number, r.Results[1].Number)
 	// Output: true -100 100
 }
+
+// A draft is published unless somebody changes it meanwhile.
+func ExampleClient_Begin() {
+	c, end := openExample()
+	defer end()
+	ctx := context.Background()
+	if _, err := c.Put(ctx, "draft/7", []byte("text")); err != nil {
+		log.Fatal(err)
+	}
+
+	publish := func() error {
+		tx, err := c.Begin(ctx)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		item, err := tx.Get("draft/7")
+		if err != nil {
+			return err
+		}
+		tx.Put("post/7", item.Value)
+		tx.Delete("draft/7")
+		return tx.Commit()
+	}
+	fmt.Println(publish())
+	fmt.Println(errors.Is(publish(), client.ErrNotFound))
+	// Output:
+	// <nil>
+	// true
+}
+
+// A snapshot does not show later writes.
+func ExampleClient_Snapshot() {
+	c, end := openExample()
+	defer end()
+	ctx := context.Background()
+
+	snap, err := c.Snapshot(ctx, client.Prefix("file/"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer snap.Close()
+	if _, err := c.Put(ctx, "file/new", nil); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(snap.Count(ctx, client.Prefix("file/")))
+	// Output: 0 <nil>
+}
