@@ -122,6 +122,17 @@ groups:
           description: Compare their latency with that of log syncs, then check the CPU and the network.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#writes-are-slow
 
+      - alert: RingfortReadersLoseSnapshots
+        expr: |
+          increase(ringfort_kept_snapshot_limit_misses_total[10m])
+          + increase(ringfort_kept_snapshots_refused_total[10m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Readers on {{ $labels.instance }} keep losing snapshots to the node's limit."
+          description: Close snapshots after use, and give an application that abandons many its own user.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/reference/limits.md#scans
+
       - alert: RingfortOverloaded
         expr: |
           rate(ringfort_kv_refused_overloaded_total[5m])

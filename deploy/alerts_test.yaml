@@ -245,6 +245,26 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortReadersLoseSnapshots fires when one read misses every minute
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_kept_snapshot_limit_misses_total{job="ringfort",instance="n1"}', values: '0+1x60'}
+      - {series: 'ringfort_kept_snapshots_refused_total{job="ringfort",instance="n1"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortReadersLoseSnapshots",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortReadersLoseSnapshots is quiet after one burst
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_kept_snapshot_limit_misses_total{job="ringfort",instance="n1"}', values: '0x20 50x40'}
+      - {series: 'ringfort_kept_snapshots_refused_total{job="ringfort",instance="n1"}', values: '0x20 5x40'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortReadersLoseSnapshots",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortOverloaded fires when 5% are rejected
     interval: 1m
     input_series:

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
-	"github.com/ringfort/ringfort/raftstore/group/applied"
+	"github.com/ringfort/ringfort/raftstore/replica"
 )
 
 // SweepEvery is how late a passed deadline may be noticed.
@@ -96,7 +96,7 @@ func (s *Store) sweepOnce(now time.Time) {
 
 func (s *Store) cleanUp(time.Time) {
 	if s.engine.Space().Level() != diskspace.OK {
-		s.views.End("disk space is low", applied.Kept)
+		s.views.EndKept(replica.ErrLowDiskSpace)
 	}
 	for _, g := range s.Groups() {
 		g.Cleanup().Tick(&s.loops)

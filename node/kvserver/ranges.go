@@ -65,6 +65,7 @@ type nodeScan struct {
 	keepOpen    bool
 	snapshot    uint64 // the kept one that it shows
 	unannounced uint64 // the same, if it is new and no page has named it yet
+	noSnapshot  replica.NoSnapshot
 }
 
 // serve runs the scans of the stream in turn.
@@ -113,7 +114,7 @@ func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
 			return n.rpc.Send(&kvv1.NodeScanPage{Served: servedSlots(view.Info()), Check: check, Done: true})
 		})
 	}
-	pages, err := n.pager(view, r.GetForCheck(), &kvv1.NodeScanPage{Check: check, Snapshot: n.snapshot, Paced: paced})
+	pages, err := n.pager(view, r.GetForCheck(), &kvv1.NodeScanPage{Check: check, Snapshot: n.snapshot, SnapshotProblem: string(n.noSnapshot), Paced: paced})
 	if err != nil {
 		return err
 	}
@@ -187,9 +188,11 @@ func (n *nodeScan) pager(view NodeView, forCheck bool, page *kvv1.NodeScanPage) 
 		} else {
 			page = new(kvv1.NodeScanPage)
 		}
+		if err := n.rpc.Send(message); err != nil {
+			return err
+		}
 		n.unannounced = 0
-		n.call.server.snapshots.Touch(n.snapshot)
-		return n.rpc.Send(message)
+		return nil
 	}
 	n.spec.Locked = info.Locked
 	parts := info.Parts

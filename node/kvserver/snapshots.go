@@ -3,6 +3,7 @@ package kvserver
 import (
 	"bytes"
 	"context"
+	"errors"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -24,7 +25,7 @@ import (
 // KeptSnapshots describes the snapshots that the node keeps for readers.
 func (s *Server) KeptSnapshots() readsnapshots.Stats { return s.snapshots.Stats() }
 
-// openView sets n.snapshot if the view is that of a kept one.
+// openView sets n.snapshot if the view is that of a kept one, and n.noSnapshot if it should have been.
 func (n *nodeScan) openView(r *kvv1.NodeScanRequest) (_ NodeView, err error) {
 	s, ctx := n.call.server, n.call.ctx
 	if r.Snapshot == 0 && r.Keep == kvv1.Keep_KEEP_UNSPECIFIED {
@@ -35,11 +36,7 @@ func (n *nodeScan) openView(r *kvv1.NodeScanRequest) (_ NodeView, err error) {
 	}
 	keys := keyrange.Range{Database: database.From(ctx), From: string(r.From), To: string(r.To)}
 	if r.Snapshot != 0 {
-		if view, err := s.snapshots.View(r.Snapshot, keys, &n.read); err == nil {
-			n.snapshot = r.Snapshot
-			return view, nil
-		}
-		return s.opts.NodeView(ctx, &n.read)
+		return n.reopen(r.Snapshot, keys)
 	}
 	user := ""
 	if s.opts.ActingUser != nil {
@@ -53,10 +50,28 @@ func (n *nodeScan) openView(r *kvv1.NodeScanRequest) (_ NodeView, err error) {
 	}
 	n.read.Keep = true
 	view, err := s.opts.NodeView(ctx, &n.read)
-	if err == nil && view.Info().Snapshot != nil {
-		n.snapshot = s.snapshots.Add(user, keys, idle, view.Info())
-		n.unannounced = n.snapshot
+	if err != nil {
+		return nil, err
 	}
+	if view.Info().Snapshot == nil {
+		n.noSnapshot = view.Info().NotKept
+		return view, nil
+	}
+	n.snapshot, view, n.noSnapshot = s.snapshots.Add(user, keys, idle, view)
+	n.unannounced = n.snapshot
+	return view, nil
+}
+
+// reopen shows the current data if the snapshot cannot serve the scan. After a temporary failure, that
+// would make the client give up a snapshot that still exists.
+func (n *nodeScan) reopen(id uint64, keys keyrange.Range) (NodeView, error) {
+	s := n.call.server
+	view, err := s.snapshots.View(id, keys, &n.read)
+	if cause, ok := errors.AsType[replica.NoSnapshot](err); ok {
+		n.noSnapshot = cause
+		return s.opts.NodeView(n.call.ctx, &n.read)
+	}
+	n.snapshot = id
 	return view, err
 }
 
@@ -115,6 +130,9 @@ func (s *Server) readSnapshot(ctx context.Context, req *kvv1.SnapshotReadRequest
 	defer memory.Adjust(-pageBytes)
 	spec := &replica.NodeReadSpec{ReadSpec: replica.ReadSpec{Range: new(replica.KeyRange)}, Slots: keyrange.Union(slots)}
 	view, err := s.snapshots.View(req.Snapshot, keyrange.Range{Database: db}, spec)
+	if cause, ok := errors.AsType[replica.NoSnapshot](err); ok {
+		return nil, kverr.New(kverr.Compacted, "%w; open a new snapshot", cause)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -3,5 +3,8 @@
 //   - RG6: a kept snapshot shows exactly the versions of the scan that has opened it, and only the keys
 //     that it was kept for. It ends before a purge reports success.
 //
+// At a limit, the least useful snapshot gives way. That is never one with an open view, nor an unfinished
+// one of another user who has no more than an equal share.
+//
 // Callers authorize each read. The package starts no goroutines except for timers, and its mutex is a leaf.
 package readsnapshots

@@ -3,7 +3,6 @@ package replica
 import (
 	"slices"
 
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -39,15 +38,31 @@ type NodeViewInfo struct {
 	Locked map[string]bool // keys that transactions hold, which do not expire meanwhile
 	// Snapshot outlasts the view, and the caller closes it. It is nil unless it was asked for and can be kept.
 	Snapshot Snapshot
+	// NotKept says why a Snapshot that was asked for is nil.
+	NotKept NoSnapshot
 }
 
 // Snapshot is the moment of a NodeView. It is safe for concurrent use.
 type Snapshot interface {
 	// View shows the slots and the range of a spec, with every key that had not been removed. The caller
-	// bounds the number of views.
+	// bounds the number of views. An error that is not a NoSnapshot is temporary.
 	View(*NodeReadSpec) (NodeView, error)
 	Close()
 }
+
+// NoSnapshot says why a node has no snapshot for a read. Clients put it into their errors as a clause.
+type NoSnapshot string
+
+func (n NoSnapshot) Error() string { return string(n) }
+
+// The causes that a store knows. After ErrOtherKeys, the snapshot still exists.
+const (
+	ErrOtherKeys       NoSnapshot = "the snapshot was kept for other keys"
+	ErrNoSlotsServed   NoSnapshot = "the node could serve none of the slots"
+	ErrReplicasChanged NoSnapshot = "a replica on the node was moved, merged or rebuilt, or the node is stopping"
+	ErrSnapshotPurged  NoSnapshot = "a purge of the change history has ended the snapshot"
+	ErrLowDiskSpace    NoSnapshot = "the node keeps no snapshots while its disk space is low"
+)
 
 // Within describes a view of the same snapshot for fewer slots, which are sorted and disjoint.
 func (v *NodeViewInfo) Within(slots []shardmap.Arc) (NodeViewInfo, error) {
@@ -58,7 +73,7 @@ func (v *NodeViewInfo) Within(slots []shardmap.Arc) (NodeViewInfo, error) {
 				i++
 			}
 			if i == len(v.Parts) || !v.Parts[i].Slots.Contains(rest.From) {
-				return some, kverr.New(kverr.Invalid, "the snapshot does not have slot %d", rest.From)
+				return some, ErrOtherKeys
 			}
 			part := scan.Part{Slots: shardmap.Arc{From: rest.From, To: min(rest.To, v.Parts[i].Slots.To)}, Indexed: v.Parts[i].Indexed}
 			part.Indexed = part.Indexed && (len(slots) > 1 || slots[0].Len() > 1) // one slot is in key order already

@@ -5,7 +5,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -24,10 +23,10 @@ type kept struct {
 	rows     viewRows
 }
 
-// keep returns nil if the node cannot keep a snapshot now.
-func (s *Service) keep(replicas []*applied.Replica) *kept {
+// keep returns a new snapshot and an iterator of it, or else why the node cannot keep one now.
+func (s *Service) keep(replicas []*applied.Replica) (*kept, *pebble.Iterator, replica.NoSnapshot) {
 	if s.engine.Space().Level() != diskspace.OK {
-		return nil
+		return nil, nil, replica.ErrLowDiskSpace
 	}
 	k := &kept{service: s, replicas: replicas}
 	k.pin.Class = applied.Kept
@@ -38,27 +37,37 @@ func (s *Service) keep(replicas []*applied.Replica) *kept {
 		return nil
 	})
 	if err != nil {
-		return nil
+		return nil, nil, causeOf(err)
 	}
-	return k
+	it, err := k.newIter()
+	if err != nil {
+		return nil, nil, causeOf(err)
+	}
+	return k, it, ""
+}
+
+// causeOf converts the error with which a snapshot has ended. A replica that stops gives its own reason.
+func causeOf(err error) replica.NoSnapshot {
+	if cause, ok := errors.AsType[replica.NoSnapshot](err); ok {
+		return cause
+	}
+	return replica.ErrReplicasChanged
 }
 
 // newIter looks for an excise afterward, because that removes data from snapshots but not from iterators.
 func (k *kept) newIter() (it *pebble.Iterator, err error) {
 	err = k.pin.Hold(func() error {
 		if it, err = k.snapshot.NewIter(nil); err == nil && k.service.engine.State().ExcisedSince(k.excises) {
-			return errors.Join(errExcised, it.Close())
+			return errors.Join(replica.ErrReplicasChanged, it.Close())
 		}
 		return err
 	})
 	if err != nil {
 		k.Close()
-		return nil, err
+		return nil, causeOf(err)
 	}
 	return it, nil
 }
-
-var errExcised = kverr.New(kverr.Unavailable, "the node has received or dropped a replica")
 
 // View implements replica.Snapshot.
 func (k *kept) View(spec *replica.NodeReadSpec) (replica.NodeView, error) {

@@ -51,15 +51,12 @@ func (s *Service) NodeView(ctx context.Context, spec *replica.NodeReadSpec, usab
 		v.pin.Class = applied.Unlimited
 	}
 	var k *kept
-	newIter := func() (*pebble.Iterator, error) {
+	newIter := func() (it *pebble.Iterator, _ error) {
 		if spec.Keep {
-			k = s.keep(replicas)
+			k, it, v.info.NotKept = s.keep(replicas)
 		}
 		if k != nil {
-			if it, err := k.newIter(); err == nil {
-				return it, nil
-			}
-			k = nil
+			return it, nil
 		}
 		return s.engine.State().NewIter(nil)
 	}
@@ -71,6 +68,7 @@ func (s *Service) NodeView(ctx context.Context, spec *replica.NodeReadSpec, usab
 	case k == nil:
 	case err != nil || len(v.info.Parts) == 0:
 		k.Close()
+		v.info.NotKept = replica.ErrNoSlotsServed
 	default:
 		k.info = replica.NodeViewInfo{Parts: v.info.UnexpiredParts(), Versions: v.info.Versions, Served: v.info.Served}
 		k.rows, v.info.Snapshot = v.rows, k

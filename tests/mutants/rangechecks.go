@@ -269,7 +269,7 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "kept-outlasts-a-purge",
 		Bug:   "A later page has purged values (RG6).",
-		Edits: []Edit{{File: "raftstore/group/applied/views.go", Old: "vs.End(reason, everyClass...)", New: "vs.End(reason, Limited, Unlimited)"}},
+		Edits: []Edit{{File: "raftstore/group/applied/views.go", Old: "vs.EndKept(replica.ErrSnapshotPurged)", New: ""}},
 		Suite: []string{"range-snapshots"},
 	},
 	{
@@ -281,20 +281,74 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "kept-fills-a-low-disk",
 		Bug:   "Snapshots keep a full disk from being freed.",
-		Edits: []Edit{{File: "raftstore/loops.go", Old: "s.views.End(\"disk space is low\", applied.Kept)", New: "_ = applied.Kept"}},
+		Edits: []Edit{{File: "raftstore/loops.go", Old: "s.views.EndKept(replica.ErrLowDiskSpace)", New: "_ = replica.ErrLowDiskSpace"}},
 		Suite: []string{"range-snapshots"},
 	},
 	{
 		Name:  "kept-serves-other-keys",
 		Bug:   "A token reads keys that no check has covered (RG6).",
-		Edits: []Edit{{File: "node/readsnapshots/table.go", Old: " && e.keys.Covers(keys)", New: ""}},
+		Edits: []Edit{{File: "node/readsnapshots/table.go", Old: "if !e.keys.Covers(keys) {", New: "if false {"}},
 		Suite: []string{"range-snapshots"},
 	},
 	{
 		Name:  "kept-without-a-user-limit",
 		Bug:   "One user takes all snapshots of a node.",
-		Edits: []Edit{{File: "node/readsnapshots/table.go", Old: " || t.unitsByUser[e.user]+e.units > MaxPerUser", New: ""}},
+		Edits: []Edit{{File: "node/readsnapshots/eviction.go", Old: "asker.units > MaxPerUser || ", New: ""}},
 		Suite: []string{"range-snapshots"},
+	},
+	{
+		Name:  "first-pages-displace-a-listing",
+		Bug:   "Abandoned first pages end a listing that is still being read (RG6).",
+		Edits: []Edit{{File: "node/readsnapshots/eviction.go", Old: "o.reread.units > o.units/2 && reread.lastUse", New: "reread != nil && reread.lastUse"}},
+		Suite: []string{"snapshot-limits"},
+	},
+	{
+		Name:  "abandoned-snapshots-displace-a-listing",
+		Bug:   "Abandoned snapshots that were read once leave no room for a new listing (RG6).",
+		Edits: []Edit{{File: "node/readsnapshots/eviction.go", Old: "o.reread.units > o.units/2 &&", New: "o.reread.units > o.units &&"}},
+		Suite: []string{"snapshot-limits"},
+	},
+	{
+		Name:  "finished-listing-stays",
+		Bug:   "A snapshot in use gives way before that of a finished listing.",
+		Edits: []Edit{{File: "node/readsnapshots/eviction.go", Old: "case e.finished:", New: "case false:"}},
+		Suite: []string{"snapshot-table"},
+	},
+	{
+		Name:  "open-snapshot-gives-way",
+		Bug:   "A snapshot ends while it is being read (RG6).",
+		Edits: []Edit{{File: "node/readsnapshots/eviction.go", Old: "case e.views > 0:", New: "case false:"}},
+		Suite: []string{"snapshot-table"},
+	},
+	{
+		Name:  "snapshots-have-no-share",
+		Bug:   "One user ends the few snapshots of another (RG6).",
+		Edits: []Edit{{File: "node/readsnapshots/eviction.go", Old: "o.units <= share", New: "o.units <= share*0"}},
+		Suite: []string{"snapshot-table"},
+	},
+	{
+		Name:  "snapshot-causes-are-unbounded",
+		Bug:   "The causes of ended snapshots fill the memory.",
+		Edits: []Edit{{File: "node/readsnapshots/causes.go", Old: "delete(r.byID, r.ring[r.next])", New: ""}},
+		Suite: []string{"snapshot-table"},
+	},
+	{
+		Name:  "other-slots-end-a-snapshot",
+		Bug:   "A read of slots that a snapshot lacks ends it.",
+		Edits: []Edit{{File: "node/readsnapshots/table.go", Old: " || cause == replica.ErrOtherKeys", New: ""}},
+		Suite: []string{"snapshot-limits"},
+	},
+	{
+		Name:  "overload-ends-a-snapshot",
+		Bug:   "A temporary failure is reported as the end of a snapshot.",
+		Edits: []Edit{{File: "node/readsnapshots/table.go", Old: "if !ok || cause", New: "if !ok && false || cause"}},
+		Suite: []string{"snapshot-server"},
+	},
+	{
+		Name:  "canceled-opening-leaves-a-snapshot",
+		Bug:   "A snapshot whose ID was never sent stays for five minutes.",
+		Edits: []Edit{{File: "node/kvserver/ranges.go", Old: "if err := n.rpc.Send(message); err != nil {\n", New: "if err := n.rpc.Send(message); err != nil {\nn.unannounced = 0\n"}},
+		Suite: []string{"snapshot-server"},
 	},
 	{
 		Name:  "kept-needs-no-permission",

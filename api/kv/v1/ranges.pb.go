@@ -121,10 +121,11 @@ type NodeScanRequest struct {
 	// before the first page. Unless that is unchanged, this page is empty and ends the stream.
 	CheckNow bool `protobuf:"varint,18,opt,name=check_now,json=checkNow,proto3" json:"check_now,omitempty"`
 	// With for_check, at the linearizable level: the node keeps the snapshot if it can, for up to five
-	// minutes. The first page has its ID.
+	// minutes. The first page has its ID. At a limit, the least useful snapshot ends to make room.
 	Keep Keep `protobuf:"varint,19,opt,name=keep,proto3,enum=kv.v1.Keep" json:"keep,omitempty"`
 	// With for_check: reads from that snapshot of this node. If it is gone, or lacks some of the keys or
-	// slots, the node reads its current data instead, and the first page has no ID.
+	// slots, the node reads its current data instead, and the first page has no ID. A scan that
+	// fails with an error has not ended the snapshot.
 	Snapshot uint64 `protobuf:"fixed64,20,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Between nodes only: the user for whom the snapshot is kept.
 	OnBehalfOf string `protobuf:"bytes,21,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -93,10 +94,20 @@ func (vs *Views) EndOf(a *Replica, why error) {
 	}
 }
 
-// EndAll closes all open views. Their users get Unavailable with the reason.
-func (vs *Views) EndAll(reason string) { vs.End(reason, everyClass...) }
+// EndForPurge closes all open views, in the order of everyClass.
+func (vs *Views) EndForPurge() {
+	vs.EndKept(replica.ErrSnapshotPurged)
+	vs.End("the read view may have purged values; continue with a new one", Limited, Unlimited)
+}
 
-// End is EndAll for some classes.
+// EndKept closes the snapshots that are kept for readers.
+func (vs *Views) EndKept(cause replica.NoSnapshot) {
+	for v := range vs.all(Kept) {
+		v.end(cause)
+	}
+}
+
+// End closes the open views of some classes. Their users get Unavailable with the reason.
 func (vs *Views) End(reason string, of ...Class) {
 	for v := range vs.all(of...) {
 		v.end(v.Errorf(kverr.Unavailable, "%s", reason))

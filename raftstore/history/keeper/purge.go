@@ -82,7 +82,7 @@ func (k *Keeper) purgeViews(floors shardmap.PurgeFloors) {
 	if done := k.viewsPurged.Load(); done != nil && slices.Equal(*done, floors) {
 		return
 	}
-	k.opts.Views.EndAll("the read view may have purged values; continue with a new one")
+	k.opts.Views.EndForPurge()
 	k.viewsPurged.Store(&floors)
 }
 

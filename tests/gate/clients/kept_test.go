@@ -138,15 +138,15 @@ func TestRG6_AbandonedListingsAreBounded(t *testing.T) {
 			runs++
 			return nil
 		}))
-		_, first, err := app.page(busyDir, client.Consistent(), client.Limit(1))
+		var last client.Token
 		for i := 0; i < 10_000 && err == nil; i++ {
-			_, _, err = app.page(busyDir, client.Consistent(), client.Limit(1))
+			_, last, err = app.page(busyDir, client.Consistent(), client.Limit(1))
 		}
 		want("after many listings", readsnapshots.MaxPerUser, err)
 		app.put(account(2), "n")
-		_, _, err = app.page(busyDir, client.At(first))
+		_, _, err = app.page(busyDir, client.At(last))
 		want("after a last page", readsnapshots.MaxPerUser, err)
-		_, next, _ := app.page(busyDir, client.Consistent(), client.Limit(1)) // it takes the place of the first
+		_, next, _ := app.page(busyDir, client.Consistent(), client.Limit(1)) // it takes the place of the last
 		app.put(account(2), "m")
 		_, _, err = app.page(busyDir, client.At(next))
 		time.Sleep(readsnapshots.MaxIdle)
