@@ -219,6 +219,9 @@ func (r *rounds) commit(ctx context.Context, t *Txn, id identity) (*call, error)
 	if !slices.ContainsFunc(t.then, func(op Op) bool { return op.verb.isWrite() }) {
 		one.readOnly, one.identity = true, identityNone
 	}
+	if err := t.alignRanges(ctx, r.verb); err != nil {
+		return one, err
+	}
 	t.fill(one)
 	return one, r.run(ctx, calls)
 }

@@ -22,7 +22,6 @@ const (
 
 	// failuresBeforeHold is how many checks fail before a call makes the writers wait.
 	failuresBeforeHold = 2
-	maxCheckedRanges   = 8192
 )
 
 var errRangeLocked = kverr.New(kverr.Overloaded, "a transaction keeps a key in the range locked; if this persists, see kvctl cluster status")
@@ -67,7 +66,7 @@ func (c *Client) checkRanges(ctx context.Context, v verb, ranges ...*kvv1.KeyRan
 // check divides a request that is too large for a node. All views are open by now, so the parts agree on the moment.
 func (c *Client) check(ctx context.Context, v verb, req *kvv1.CheckRequest) (*kvv1.CheckResponse, error) {
 	half := len(req.Ranges) / 2
-	if half == 0 || len(req.Ranges) <= maxCheckedRanges && c.fitsFrame(req) {
+	if half == 0 || c.fitsCheck(req) {
 		return c.sendCheck(ctx, v, req)
 	}
 	result, err := c.check(ctx, v, &kvv1.CheckRequest{Ranges: req.Ranges[:half], Window: req.Window})

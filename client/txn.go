@@ -28,6 +28,7 @@ type Txn struct {
 	hold           uint64
 	refuseOutdated bool
 	optimistic     bool
+	sharedVersions []versionRange
 }
 
 // Txn returns an empty transaction. Nothing is sent until [Txn.Commit] is called.

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -35,6 +36,7 @@ var errRangeSlots = errors.New("a compared range is not within the slot of the k
 // addRanges fills in the comparisons of ranges, after all keys have been taken.
 func (b *txnBuilder) addRanges(c *call, pb *kvv1.Txn) {
 	v, keys := b.txn.verb, b.parts
+	pb.SharedVersions = b.txn.versionsToShare()
 	for i, compare := range b.txn.compares {
 		r := compare.of
 		if r == nil {
@@ -61,7 +63,12 @@ func (b *txnBuilder) addRanges(c *call, pb *kvv1.Txn) {
 			c.token = &r.since // the driver compares its cluster with the client's
 		}
 		sent := pb.Compares[i].Range
-		b.parts += 1 + len(sent.Versions)
+		if pb.SharedVersions != nil && len(sent.Versions) > 1 {
+			sent.Versions = nil
+			b.parts += txnsize.RangeParts
+		} else {
+			b.parts += 1 + len(sent.Versions)
+		}
 		b.data += len(sent.From) + len(sent.To)
 		b.multiSlot = true
 	}

@@ -105,6 +105,8 @@ const (
 	CopysetLevel = 7
 	// TableSplitLevel is needed to split shards whose replicated tables fill.
 	TableSplitLevel = 7
+	// SharedVersionsLevel is needed for the ranges of a transaction to share one list of shard versions.
+	SharedVersionsLevel = 8
 	// NewestLevel is the highest that this build knows.
-	NewestLevel = 7
+	NewestLevel = 8
 )

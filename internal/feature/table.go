@@ -87,3 +87,8 @@ var (
 	DataVersions  = row(shardmap.DataVersionLevel, "delete jobs that count or delete changed keys", "operate/delete.md")
 	TableSplits   = row(shardmap.TableSplitLevel, "splitting shards whose tables fill", "operate/nodes.md")
 )
+
+// The features of cluster version 8.
+var (
+	SharedVersions = row(shardmap.SharedVersionsLevel, "transactions whose number of ranges does not depend on the shards", "reference/limits.md#transactions")
+)

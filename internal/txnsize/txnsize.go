@@ -11,6 +11,8 @@ const (
 	MaxParts = MaxBytes / (PartBytes + 1)
 	// SmallParts is the limit below cluster version 4, so every cluster accepts that many.
 	SmallParts = 1024
+	// RangeParts is what an unchanged range counts as if it has one shard version, or uses shared ones.
+	RangeParts = 2
 )
 
 // Of returns the size of a transaction whose parts have data bytes of keys and values in all.

@@ -392,7 +392,9 @@ func (s *Server) refuse(refused []refusal, in requestBatch) {
 // beside its bytes: the decoded message, the shard's form of it, its answer.
 const leafOverhead = txnsize.PartBytes
 
-func txnBytes(t *kvv1.Txn) int { return txnsize.Of(kvop.MeasureTxn(t)) }
+func txnBytes(t *kvv1.Txn) int {
+	return txnsize.Of(kvop.MeasureTxn(t)) + arcOverhead*len(t.GetSharedVersions().GetEnds())
+}
 
 // writesInOneProposal is how many of these writes go into one replica.Write: all,
 // unless they are too large, or too many may grow. A transaction over several slots is alone.

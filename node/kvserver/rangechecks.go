@@ -60,6 +60,9 @@ func (s *Server) admitRanges(t *kvv1.Txn) error {
 	if err := s.requireRangeChecks(); err != nil {
 		return err
 	}
+	if t.SharedVersions != nil && !feature.SharedVersions.EnabledAt(s.opts.Shards.Map().Level()) { // older nodes would pass such ranges
+		return feature.SharedVersions.Refusal(kverr.Unavailable) // clients know the cluster version, so this node lags
+	}
 	return kvop.CheckRanges(t)
 }
 
@@ -180,6 +183,7 @@ func (b *writeBatch) rangeCheck(t *kvv1.Txn) txn.RangeCheck {
 	}
 	return func(ctx context.Context, attempt state.AttemptID, lockWait time.Duration) (failed int, err error) {
 		req, began := rangecheck.Request{Attempt: attempt, LockWait: lockWait}, time.Now()
+		req.Shared = rangecheck.SharedVersionsOf(t)
 		var numbers []int
 		for i, c := range t.Compares {
 			if kvop.IsRange(c) {

@@ -34,13 +34,18 @@ const (
 type Condition struct {
 	keyrange.Range
 	Empty bool
-	// Since covers all slots of the range. With Empty, only the checker sets it.
+	// Since covers all slots of the range. With Empty, only the checker sets it. Otherwise
+	// Request.Shared applies if there are none.
 	Since []replica.ArcVersion
 }
+
+func (c *Condition) usesShared() bool { return !c.Empty && len(c.Since) == 0 }
 
 // Request is one check.
 type Request struct {
 	Conditions []Condition
+	// Shared is the Since of the conditions that lack one (ADR 0109). It is sorted, and covers their slots.
+	Shared []replica.ArcVersion
 	// Attempt is the transaction that checks, whose own locks do not count. It is zero for a reader.
 	Attempt state.AttemptID
 	// LockWait is how long it may wait for the locks of transactions with higher IDs.
@@ -114,7 +119,12 @@ func (c *Checker) Check(ctx context.Context, req Request) (Result, error) {
 		// The shards were empty at different times, between which a key could have moved.
 		req.Conditions = slices.Clone(req.Conditions)
 		for i := range req.Conditions {
-			req.Conditions[i].Since = res.checked
+			if !req.Conditions[i].usesShared() {
+				req.Conditions[i].Since = res.checked
+			}
+		}
+		if len(req.Shared) > 0 {
+			req.Shared = sortedBySlot(res.checked)
 		}
 		var second Result
 		second, err = c.round(ctx, &req)

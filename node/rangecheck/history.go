@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -60,6 +61,34 @@ func (l *localCheck) findChange(ctx context.Context, tail watchhub.Reader, searc
 		res.add(one)
 	}
 	return res, nil
+}
+
+// findChangeSinceShared is findChange for the conditions that use the shared versions. It takes those
+// one at a time, because a search for each pair of a condition and a version could exhaust the memory.
+func (l *localCheck) findChangeSinceShared(ctx context.Context, tail watchhub.Reader, slots shardmap.Arc) (Result, error) {
+	var searches []search
+	for _, since := range l.Shared {
+		if !since.Arc.Overlaps(slots) || since.Version == tail.UpTo() {
+			continue
+		}
+		arc := shardmap.Arc{From: max(slots.From, since.Arc.From), To: min(slots.To, since.Arc.To)}
+		searches = searches[:0]
+		for i := range l.Conditions {
+			if keys, ok := l.Conditions[i].InSlots(arc); ok && l.Conditions[i].usesShared() {
+				searches = append(searches, search{condition: i, keys: keys, after: since.Version, upTo: tail.UpTo()})
+			}
+		}
+		if arc.From > slots.From { // the first is free, or the work would grow with the number of shards
+			l.work += len(l.Conditions)
+		}
+		if l.work > maxWork {
+			return Result{Verdict: Compacted}, nil
+		}
+		if res, err := l.findChange(ctx, tail, searches); err != nil || res.Verdict != Unchanged {
+			return res, err
+		}
+	}
+	return Result{Verdict: Unchanged}, nil
 }
 
 // pass is one read of the history for some searches.

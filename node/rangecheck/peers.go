@@ -45,6 +45,7 @@ func (c *Checker) checkOnPeer(ctx context.Context, req *Request, s share) (Resul
 	}
 	pb := &peerv1.CheckReplicasRequest{ClusterId: c.opts.ClusterID(), Attempt: req.Attempt[:], LockWaitUs: uint64(req.LockWait.Microseconds())}
 	pb.WantsWindow, pb.Window = len(req.WindowSlots) > 0, versionsToProto(req.Until)
+	pb.SharedVersions = versionsToProto(req.Shared)
 	for _, arc := range s.slots {
 		pb.Slots = append(pb.Slots, slotsToProto(arc))
 	}
@@ -65,6 +66,7 @@ func (p peerService) CheckReplicas(ctx context.Context, pb *peerv1.CheckReplicas
 		return nil, kverr.New(kverr.WrongCluster, "this node does not belong to cluster %s", pb.ClusterId)
 	}
 	req := &Request{LockWait: time.Duration(pb.LockWaitUs) * time.Microsecond, Until: versionsFromProto(pb.Window)}
+	req.Shared = versionsFromProto(pb.SharedVersions)
 	copy(req.Attempt[:], pb.Attempt)
 	for _, c := range pb.Compares {
 		req.Conditions = append(req.Conditions, ConditionOf(c))
@@ -116,6 +118,16 @@ func (p peerService) PlaceHold(req *kvv1.HoldRequest, rpc peerv1.RangeChecks_Pla
 // ConditionOf converts a valid comparison of a range.
 func ConditionOf(c *kvv1.Compare) Condition {
 	return Condition{kvop.RangeOf(c.Range), c.Kind == kvv1.CompareKind_COMPARE_KIND_RANGE_EMPTY, versionsFromProto(c.Range.GetVersions())}
+}
+
+// SharedVersionsOf converts those of a valid transaction, which may have none.
+func SharedVersionsOf(t *kvv1.Txn) (versions []replica.ArcVersion) {
+	var arc shardmap.Arc
+	for i, end := range t.GetSharedVersions().GetEnds() {
+		arc = shardmap.Arc{From: arc.To, To: shardmap.Slot(end)}
+		versions = append(versions, replica.ArcVersion{Arc: arc, Version: t.SharedVersions.Versions[i]})
+	}
+	return versions
 }
 
 func (c Condition) proto() *kvv1.Compare {

@@ -186,5 +186,11 @@ func (l *localCheck) evaluate(ctx context.Context, r Current, writers []*locks.L
 		return Result{}, err
 	}
 	res.add(found)
+	if len(l.Shared) > 0 && res.Verdict == Unchanged {
+		if found, err = l.findChangeSinceShared(ctx, tail, r.Slots); err != nil {
+			return Result{}, err
+		}
+		res.add(found)
+	}
 	return res, nil
 }

@@ -35,7 +35,11 @@ func (r *Result) window() []replica.ArcVersion {
 	if r.Verdict != Unchanged || slices.ContainsFunc(r.checked, func(v replica.ArcVersion) bool { return v.Version == unbounded }) {
 		return nil
 	}
-	return slices.SortedFunc(slices.Values(r.checked), func(a, b replica.ArcVersion) int { return int(a.Arc.From) - int(b.Arc.From) })
+	return sortedBySlot(r.checked)
+}
+
+func sortedBySlot(versions []replica.ArcVersion) []replica.ArcVersion {
+	return slices.SortedFunc(slices.Values(versions), func(a, b replica.ArcVersion) int { return int(a.Arc.From) - int(b.Arc.From) })
 }
 
 // untilIn returns the highest version that Until has for some slots, or unbounded if it lacks one of them.

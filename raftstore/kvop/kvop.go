@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -276,6 +277,9 @@ func MeasureTxn(t *kvv1.Txn) (parts, data int) {
 	for _, c := range t.Compares {
 		if IsRange(c) {
 			n, bytes := MeasureRange(c.Range)
+			if usesSharedVersions(t, c) {
+				n = txnsize.RangeParts
+			}
 			parts, data = parts+n, data+bytes
 		}
 	}

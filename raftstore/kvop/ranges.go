@@ -50,6 +50,9 @@ func CheckRanges(t *kvv1.Txn) error {
 	if len(home) == 0 {
 		return kverr.New(kverr.Invalid, "a transaction with a range needs at least one key; to only read a range, use a consistent scan")
 	}
+	if t.SharedVersions != nil && !coversAllSlots(t.SharedVersions) {
+		return kverr.New(kverr.Invalid, "the shared versions need one version for each end, and ends in ascending order up to %d", shardmap.Slots)
+	}
 	slot, oneSlot := shardmap.SlotOf(home), true
 	for key := range partsOf(t) {
 		oneSlot = oneSlot && shardmap.SlotOf(key) == slot
@@ -61,7 +64,7 @@ func CheckRanges(t *kvv1.Txn) error {
 		if c.Kind != kindEmpty && c.Kind != kindUnchanged || c.Range == nil || len(c.Key)+len(c.Value) > 0 || c.Version != 0 {
 			return kverr.New(kverr.Invalid, "comparison %d must have either a range and a type for ranges, or neither", i+1)
 		}
-		if err := CheckRange(c.Range, c.Kind == kindUnchanged); err != nil {
+		if err := CheckRange(c.Range, c.Kind == kindUnchanged && !usesSharedVersions(t, c)); err != nil {
 			return kverr.New(kverr.Invalid, "comparison %d: %w", i+1, err)
 		}
 		oneSlot = oneSlot && RangeOf(c.Range).Slots == shardmap.Arc{From: slot, To: slot + 1}
@@ -102,6 +105,21 @@ func covers(versions []*kvv1.ArcVersion, slots shardmap.Arc) bool {
 		}
 	}
 	return len(versions) > 0 && versions[0].Arc.From <= uint32(slots.From) && versions[len(versions)-1].Arc.To >= uint32(slots.To)
+}
+
+func coversAllSlots(shared *kvv1.SlotVersions) bool {
+	var from uint32
+	for _, end := range shared.Ends {
+		if end <= from {
+			return false
+		}
+		from = end
+	}
+	return from == shardmap.Slots && len(shared.Versions) == len(shared.Ends)
+}
+
+func usesSharedVersions(t *kvv1.Txn, c *kvv1.Compare) bool {
+	return t.SharedVersions != nil && c.GetKind() == kindUnchanged && len(c.GetRange().GetVersions()) == 0
 }
 
 // RangeOf converts a valid message.

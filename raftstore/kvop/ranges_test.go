@@ -39,3 +39,27 @@ func TestRG1_MalformedRangesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestRG1_SharedVersionsMustCoverAllSlots(t *testing.T) {
+	txn := &kvv1.Txn{Compares: []*kvv1.Compare{{Kind: kindUnchanged, Range: new(kvv1.KeyRange)}}, Then: []*kvv1.Leaf{{Key: []byte("k")}}, CrossSlot: true}
+	for _, tc := range []struct {
+		ends     []uint32
+		versions int
+		want     kverr.Kind
+	}{
+		{[]uint32{5, shardmap.Slots}, 2, kverr.None},
+		{nil, 0, kverr.Invalid},
+		{[]uint32{5}, 1, kverr.Invalid},
+		{[]uint32{5, shardmap.Slots}, 1, kverr.Invalid},
+		{[]uint32{5, 5, shardmap.Slots}, 3, kverr.Invalid},
+		{[]uint32{shardmap.Slots + 1}, 1, kverr.Invalid},
+	} {
+		txn.SharedVersions = &kvv1.SlotVersions{Ends: tc.ends, Versions: make([]uint64, tc.versions)}
+		if err := CheckRanges(txn); kverr.KindOf(err) != tc.want {
+			t.Errorf("with the ends %v and %d versions, got %v", tc.ends, tc.versions, err)
+		}
+		if parts, _ := MeasureTxn(txn); parts != 3 {
+			t.Errorf("with the ends %v, the transaction has %d parts", tc.ends, parts)
+		}
+	}
+}

@@ -267,6 +267,48 @@ var rangeChecks = []Mutant{
 		Suite: []string{"range-progress"},
 	},
 	{
+		Name:  "shared-versions-are-not-earned",
+		Bug:   "A large transaction misses a write between its first and last scan (RG1).",
+		Edits: []Edit{{File: "client/update_size.go", Old: "if result.GetVerdict() != verdictUnchanged {", New: "if result == nil {"}},
+		Suite: []string{"many-scans"},
+	},
+	{
+		Name:  "shared-versions-are-the-oldest",
+		Bug:   "A large transaction conflicts with a write that it has seen.",
+		Edits: []Edit{{File: "client/update_size.go", Old: "t.sharedVersions = wide.newest", New: ""}},
+		Suite: []string{"many-scans"},
+	},
+	{
+		Name:  "shared-versions-skip-a-peer",
+		Bug:   "Other nodes pass the ranges of a large transaction unchecked (RG1).",
+		Edits: []Edit{{File: "node/rangecheck/peers.go", Old: "pb.SharedVersions = versionsToProto(req.Shared)", New: ""}},
+		Suite: []string{"many-scans"},
+	},
+	{
+		Name:  "shared-versions-before-the-upgrade",
+		Bug:   "Older nodes get ranges that they would pass unchecked (RG1).",
+		Edits: []Edit{{File: "node/kvserver/rangechecks.go", Old: "t.SharedVersions != nil && !feature", New: "false && !feature"}},
+		Suite: []string{"many-scans"},
+	},
+	{
+		Name:  "check-ignores-its-versions",
+		Bug:   "A node refuses the check of many scans of many shards.",
+		Edits: []Edit{{File: "client/update_size.go", Old: " && parts <= txnsize.MaxParts", New: " && parts > 0"}},
+		Suite: []string{"many-scans"},
+	},
+	{
+		Name:  "shared-versions-may-lack-slots",
+		Bug:   "The ranges of a transaction are not checked in some slots (RG1).",
+		Edits: []Edit{{File: "raftstore/kvop/ranges.go", Old: "from == shardmap.Slots && ", New: ""}},
+		Suite: []string{"range-validation"},
+	},
+	{
+		Name:  "shared-versions-take-any-work",
+		Bug:   "One check compares every range with the version of every slot.",
+		Edits: []Edit{{File: "node/rangecheck/history.go", Old: "l.work += len(l.Conditions)", New: ""}},
+		Suite: []string{"range-checks"},
+	},
+	{
 		Name:  "kept-outlasts-a-purge",
 		Bug:   "A later page has purged values (RG6).",
 		Edits: []Edit{{File: "raftstore/group/applied/views.go", Old: "vs.EndKept(replica.ErrSnapshotPurged)", New: ""}},

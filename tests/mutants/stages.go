@@ -173,6 +173,8 @@ var stages = []Stage{
 	{Name: "snapshot-limits", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG6_A(ListingFinishes|SnapshotOutlasts|NodeSays)"}, Limit: 5 * time.Minute},
 	{Name: "snapshot-table", Package: "./node/readsnapshots", Limit: time.Minute},
 	{Name: "snapshot-server", Package: "./node/kvserver", Args: []string{"-run=^TestRG6"}, Limit: time.Minute},
+	{Name: "many-scans", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG1_(Many|BeforeTheUpgrade)"}, Limit: 5 * time.Minute},
+	{Name: "range-validation", Package: "./raftstore/kvop", Args: []string{"-run=^TestRG"}, Limit: time.Minute},
 	{Name: "range-progress", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG5"}, Limit: 5 * time.Minute},
 	{Name: "later-locks", Package: "./node/resp/engine", Args: []string{"-run=LockedDuring|TakenWhile"}, Limit: time.Minute,
 		Also: []string{"./tests/gate/groups"}},

@@ -1991,9 +1991,12 @@ type Txn struct {
 	// A range comparison is false, instead of an error, if a lock or a gap in the history leaves it undecided.
 	Optimistic bool `protobuf:"varint,8,opt,name=optimistic,proto3" json:"optimistic,omitempty"`
 	// The ID of the caller's hold, or 0. While that lasts, a transaction with ranges waits for no hold.
-	Hold          uint64 `protobuf:"fixed64,9,opt,name=hold,proto3" json:"hold,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Hold uint64 `protobuf:"fixed64,9,opt,name=hold,proto3" json:"hold,omitempty"`
+	// The versions of each RANGE_UNCHANGED comparison whose range has none. They do not count toward the
+	// size of the transaction, and require cluster version 8.
+	SharedVersions *SlotVersions `protobuf:"bytes,10,opt,name=shared_versions,json=sharedVersions,proto3" json:"shared_versions,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Txn) Reset() {
@@ -2089,6 +2092,67 @@ func (x *Txn) GetHold() uint64 {
 	return 0
 }
 
+func (x *Txn) GetSharedVersions() *SlotVersions {
+	if x != nil {
+		return x.SharedVersions
+	}
+	return nil
+}
+
+// SlotVersions has a shard version for every slot. The lists have the same length: versions[i] holds
+// for the slots [ends[i-1], ends[i]). The ends are in ascending order, and the last one is 16384.
+type SlotVersions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ends          []uint32               `protobuf:"varint,1,rep,packed,name=ends,proto3" json:"ends,omitempty"`
+	Versions      []uint64               `protobuf:"fixed64,2,rep,packed,name=versions,proto3" json:"versions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlotVersions) Reset() {
+	*x = SlotVersions{}
+	mi := &file_kv_v1_kv_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlotVersions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlotVersions) ProtoMessage() {}
+
+func (x *SlotVersions) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlotVersions.ProtoReflect.Descriptor instead.
+func (*SlotVersions) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SlotVersions) GetEnds() []uint32 {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
+func (x *SlotVersions) GetVersions() []uint64 {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
 // ArcVersion is a shard version that holds for a range of slots.
 type ArcVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2100,7 +2164,7 @@ type ArcVersion struct {
 
 func (x *ArcVersion) Reset() {
 	*x = ArcVersion{}
-	mi := &file_kv_v1_kv_proto_msgTypes[11]
+	mi := &file_kv_v1_kv_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2176,7 @@ func (x *ArcVersion) String() string {
 func (*ArcVersion) ProtoMessage() {}
 
 func (x *ArcVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[11]
+	mi := &file_kv_v1_kv_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2189,7 @@ func (x *ArcVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArcVersion.ProtoReflect.Descriptor instead.
 func (*ArcVersion) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{11}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ArcVersion) GetArc() *Arc {
@@ -2155,7 +2219,7 @@ type Compare struct {
 
 func (x *Compare) Reset() {
 	*x = Compare{}
-	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	mi := &file_kv_v1_kv_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2167,7 +2231,7 @@ func (x *Compare) String() string {
 func (*Compare) ProtoMessage() {}
 
 func (x *Compare) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	mi := &file_kv_v1_kv_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2180,7 +2244,7 @@ func (x *Compare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compare.ProtoReflect.Descriptor instead.
 func (*Compare) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{12}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Compare) GetKind() CompareKind {
@@ -2225,7 +2289,8 @@ type KeyRange struct {
 	To    []byte                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	// Only the keys in these slots. The default is the slot of the range's hash tag, or else all slots.
 	Slots *Arc `protobuf:"bytes,3,opt,name=slots,proto3" json:"slots,omitempty"`
-	// The versions at which a scan has read the slots, in ascending order and without gaps.
+	// The versions at which a scan has read the slots, in ascending order and without gaps. See also
+	// Txn.shared_versions.
 	Versions []*ArcVersion `protobuf:"bytes,4,rep,name=versions,proto3" json:"versions,omitempty"`
 	// Between nodes only. The node that receives a request sets it to the database of the call.
 	Database      uint32 `protobuf:"varint,5,opt,name=database,proto3" json:"database,omitempty"`
@@ -2235,7 +2300,7 @@ type KeyRange struct {
 
 func (x *KeyRange) Reset() {
 	*x = KeyRange{}
-	mi := &file_kv_v1_kv_proto_msgTypes[13]
+	mi := &file_kv_v1_kv_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2312,7 @@ func (x *KeyRange) String() string {
 func (*KeyRange) ProtoMessage() {}
 
 func (x *KeyRange) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[13]
+	mi := &file_kv_v1_kv_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2325,7 @@ func (x *KeyRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRange.ProtoReflect.Descriptor instead.
 func (*KeyRange) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{13}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *KeyRange) GetFrom() []byte {
@@ -2325,7 +2390,7 @@ type Leaf struct {
 
 func (x *Leaf) Reset() {
 	*x = Leaf{}
-	mi := &file_kv_v1_kv_proto_msgTypes[14]
+	mi := &file_kv_v1_kv_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2402,7 @@ func (x *Leaf) String() string {
 func (*Leaf) ProtoMessage() {}
 
 func (x *Leaf) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[14]
+	mi := &file_kv_v1_kv_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2415,7 @@ func (x *Leaf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leaf.ProtoReflect.Descriptor instead.
 func (*Leaf) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Leaf) GetKind() OperationKind {
@@ -2450,7 +2515,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_kv_v1_kv_proto_msgTypes[15]
+	mi := &file_kv_v1_kv_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2527,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[15]
+	mi := &file_kv_v1_kv_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2540,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{15}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Error) GetKind() ErrorKind {
@@ -2633,7 +2698,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_kv_v1_kv_proto_msgTypes[16]
+	mi := &file_kv_v1_kv_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2645,7 +2710,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[16]
+	mi := &file_kv_v1_kv_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2658,7 +2723,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{16}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -2896,7 +2961,7 @@ type Timing struct {
 
 func (x *Timing) Reset() {
 	*x = Timing{}
-	mi := &file_kv_v1_kv_proto_msgTypes[17]
+	mi := &file_kv_v1_kv_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2908,7 +2973,7 @@ func (x *Timing) String() string {
 func (*Timing) ProtoMessage() {}
 
 func (x *Timing) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[17]
+	mi := &file_kv_v1_kv_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2921,7 +2986,7 @@ func (x *Timing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timing.ProtoReflect.Descriptor instead.
 func (*Timing) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{17}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Timing) GetTotalUs() uint64 {
@@ -2994,7 +3059,7 @@ type Previous struct {
 
 func (x *Previous) Reset() {
 	*x = Previous{}
-	mi := &file_kv_v1_kv_proto_msgTypes[18]
+	mi := &file_kv_v1_kv_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3006,7 +3071,7 @@ func (x *Previous) String() string {
 func (*Previous) ProtoMessage() {}
 
 func (x *Previous) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[18]
+	mi := &file_kv_v1_kv_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3019,7 +3084,7 @@ func (x *Previous) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Previous.ProtoReflect.Descriptor instead.
 func (*Previous) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{18}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Previous) GetFound() bool {
@@ -3074,7 +3139,7 @@ type LeafAnswer struct {
 
 func (x *LeafAnswer) Reset() {
 	*x = LeafAnswer{}
-	mi := &file_kv_v1_kv_proto_msgTypes[19]
+	mi := &file_kv_v1_kv_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3151,7 @@ func (x *LeafAnswer) String() string {
 func (*LeafAnswer) ProtoMessage() {}
 
 func (x *LeafAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[19]
+	mi := &file_kv_v1_kv_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3164,7 @@ func (x *LeafAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeafAnswer.ProtoReflect.Descriptor instead.
 func (*LeafAnswer) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{19}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LeafAnswer) GetFound() bool {
@@ -3173,7 +3238,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[20]
+	mi := &file_kv_v1_kv_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3185,7 +3250,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[20]
+	mi := &file_kv_v1_kv_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3198,7 +3263,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{20}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetRequest) GetKey() []byte {
@@ -3270,7 +3335,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[21]
+	mi := &file_kv_v1_kv_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3347,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[21]
+	mi := &file_kv_v1_kv_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3360,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{21}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetResponse) GetFound() bool {
@@ -3386,7 +3451,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[22]
+	mi := &file_kv_v1_kv_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3398,7 +3463,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[22]
+	mi := &file_kv_v1_kv_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3411,7 +3476,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{22}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PutRequest) GetKey() []byte {
@@ -3491,7 +3556,7 @@ type PutResponse struct {
 
 func (x *PutResponse) Reset() {
 	*x = PutResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[23]
+	mi := &file_kv_v1_kv_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3568,7 @@ func (x *PutResponse) String() string {
 func (*PutResponse) ProtoMessage() {}
 
 func (x *PutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[23]
+	mi := &file_kv_v1_kv_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3581,7 @@ func (x *PutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResponse.ProtoReflect.Descriptor instead.
 func (*PutResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{23}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PutResponse) GetVersion() uint64 {
@@ -3576,7 +3641,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[24]
+	mi := &file_kv_v1_kv_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3588,7 +3653,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[24]
+	mi := &file_kv_v1_kv_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3601,7 +3666,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{24}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteRequest) GetKey() []byte {
@@ -3660,7 +3725,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[25]
+	mi := &file_kv_v1_kv_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3672,7 +3737,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[25]
+	mi := &file_kv_v1_kv_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3685,7 +3750,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{25}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteResponse) GetVersion() uint64 {
@@ -3741,7 +3806,7 @@ type AddRequest struct {
 
 func (x *AddRequest) Reset() {
 	*x = AddRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[26]
+	mi := &file_kv_v1_kv_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3753,7 +3818,7 @@ func (x *AddRequest) String() string {
 func (*AddRequest) ProtoMessage() {}
 
 func (x *AddRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[26]
+	mi := &file_kv_v1_kv_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3766,7 +3831,7 @@ func (x *AddRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRequest.ProtoReflect.Descriptor instead.
 func (*AddRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{26}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AddRequest) GetKey() []byte {
@@ -3803,7 +3868,7 @@ type AddResponse struct {
 
 func (x *AddResponse) Reset() {
 	*x = AddResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[27]
+	mi := &file_kv_v1_kv_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3815,7 +3880,7 @@ func (x *AddResponse) String() string {
 func (*AddResponse) ProtoMessage() {}
 
 func (x *AddResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[27]
+	mi := &file_kv_v1_kv_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3828,7 +3893,7 @@ func (x *AddResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddResponse.ProtoReflect.Descriptor instead.
 func (*AddResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{27}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AddResponse) GetCounter() int64 {
@@ -3879,7 +3944,7 @@ type ExpireRequest struct {
 
 func (x *ExpireRequest) Reset() {
 	*x = ExpireRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[28]
+	mi := &file_kv_v1_kv_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +3956,7 @@ func (x *ExpireRequest) String() string {
 func (*ExpireRequest) ProtoMessage() {}
 
 func (x *ExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[28]
+	mi := &file_kv_v1_kv_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +3969,7 @@ func (x *ExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireRequest.ProtoReflect.Descriptor instead.
 func (*ExpireRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{28}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExpireRequest) GetKey() []byte {
@@ -3948,7 +4013,7 @@ type ExpireResponse struct {
 
 func (x *ExpireResponse) Reset() {
 	*x = ExpireResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[29]
+	mi := &file_kv_v1_kv_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3960,7 +4025,7 @@ func (x *ExpireResponse) String() string {
 func (*ExpireResponse) ProtoMessage() {}
 
 func (x *ExpireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[29]
+	mi := &file_kv_v1_kv_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3973,7 +4038,7 @@ func (x *ExpireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireResponse.ProtoReflect.Descriptor instead.
 func (*ExpireResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{29}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExpireResponse) GetFound() bool {
@@ -4021,7 +4086,7 @@ type TxnRequest struct {
 
 func (x *TxnRequest) Reset() {
 	*x = TxnRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[30]
+	mi := &file_kv_v1_kv_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4033,7 +4098,7 @@ func (x *TxnRequest) String() string {
 func (*TxnRequest) ProtoMessage() {}
 
 func (x *TxnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[30]
+	mi := &file_kv_v1_kv_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4046,7 +4111,7 @@ func (x *TxnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnRequest.ProtoReflect.Descriptor instead.
 func (*TxnRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{30}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TxnRequest) GetTxn() *Txn {
@@ -4083,7 +4148,7 @@ type TxnResponse struct {
 
 func (x *TxnResponse) Reset() {
 	*x = TxnResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[31]
+	mi := &file_kv_v1_kv_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4095,7 +4160,7 @@ func (x *TxnResponse) String() string {
 func (*TxnResponse) ProtoMessage() {}
 
 func (x *TxnResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[31]
+	mi := &file_kv_v1_kv_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4108,7 +4173,7 @@ func (x *TxnResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnResponse.ProtoReflect.Descriptor instead.
 func (*TxnResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{31}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TxnResponse) GetOtherwise() bool {
@@ -4218,7 +4283,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[32]
+	mi := &file_kv_v1_kv_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4230,7 +4295,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[32]
+	mi := &file_kv_v1_kv_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4243,7 +4308,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{32}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ScanRequest) GetShard() uint64 {
@@ -4389,7 +4454,7 @@ type ScanItem struct {
 
 func (x *ScanItem) Reset() {
 	*x = ScanItem{}
-	mi := &file_kv_v1_kv_proto_msgTypes[33]
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4401,7 +4466,7 @@ func (x *ScanItem) String() string {
 func (*ScanItem) ProtoMessage() {}
 
 func (x *ScanItem) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[33]
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4414,7 +4479,7 @@ func (x *ScanItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanItem.ProtoReflect.Descriptor instead.
 func (*ScanItem) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{33}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ScanItem) GetKey() []byte {
@@ -4494,7 +4559,7 @@ type ScanPage struct {
 
 func (x *ScanPage) Reset() {
 	*x = ScanPage{}
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4571,7 @@ func (x *ScanPage) String() string {
 func (*ScanPage) ProtoMessage() {}
 
 func (x *ScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4584,7 @@ func (x *ScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanPage.ProtoReflect.Descriptor instead.
 func (*ScanPage) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ScanPage) GetError() *Error {
@@ -4627,7 +4692,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4639,7 +4704,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4652,7 +4717,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WatchRequest) GetShard() uint64 {
@@ -4750,7 +4815,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4762,7 +4827,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4775,7 +4840,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Change) GetKind() ChangeKind {
@@ -4843,7 +4908,7 @@ type ChangeSet struct {
 
 func (x *ChangeSet) Reset() {
 	*x = ChangeSet{}
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +4920,7 @@ func (x *ChangeSet) String() string {
 func (*ChangeSet) ProtoMessage() {}
 
 func (x *ChangeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,7 +4933,7 @@ func (x *ChangeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSet.ProtoReflect.Descriptor instead.
 func (*ChangeSet) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ChangeSet) GetVersion() uint64 {
@@ -4915,7 +4980,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4927,7 +4992,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4940,7 +5005,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WatchFrame) GetError() *Error {
@@ -4991,7 +5056,7 @@ type RequestId struct {
 
 func (x *RequestId) Reset() {
 	*x = RequestId{}
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5003,7 +5068,7 @@ func (x *RequestId) String() string {
 func (*RequestId) ProtoMessage() {}
 
 func (x *RequestId) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5016,7 +5081,7 @@ func (x *RequestId) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestId.ProtoReflect.Descriptor instead.
 func (*RequestId) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RequestId) GetClientId() []byte {
@@ -5058,7 +5123,7 @@ type Arc struct {
 
 func (x *Arc) Reset() {
 	*x = Arc{}
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5070,7 +5135,7 @@ func (x *Arc) String() string {
 func (*Arc) ProtoMessage() {}
 
 func (x *Arc) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5083,7 +5148,7 @@ func (x *Arc) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arc.ProtoReflect.Descriptor instead.
 func (*Arc) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Arc) GetFrom() uint32 {
@@ -5111,7 +5176,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5123,7 +5188,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5136,7 +5201,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -5174,7 +5239,7 @@ type ShardRecord struct {
 
 func (x *ShardRecord) Reset() {
 	*x = ShardRecord{}
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5186,7 +5251,7 @@ func (x *ShardRecord) String() string {
 func (*ShardRecord) ProtoMessage() {}
 
 func (x *ShardRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5199,7 +5264,7 @@ func (x *ShardRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRecord.ProtoReflect.Descriptor instead.
 func (*ShardRecord) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ShardRecord) GetShard() uint64 {
@@ -5248,7 +5313,7 @@ type LeaderHint struct {
 
 func (x *LeaderHint) Reset() {
 	*x = LeaderHint{}
-	mi := &file_kv_v1_kv_proto_msgTypes[43]
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5260,7 +5325,7 @@ func (x *LeaderHint) String() string {
 func (*LeaderHint) ProtoMessage() {}
 
 func (x *LeaderHint) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[43]
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5273,7 +5338,7 @@ func (x *LeaderHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderHint.ProtoReflect.Descriptor instead.
 func (*LeaderHint) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LeaderHint) GetShard() uint64 {
@@ -5318,7 +5383,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5330,7 +5395,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5343,7 +5408,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -5435,7 +5500,7 @@ type ShardMap struct {
 
 func (x *ShardMap) Reset() {
 	*x = ShardMap{}
-	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	mi := &file_kv_v1_kv_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5447,7 +5512,7 @@ func (x *ShardMap) String() string {
 func (*ShardMap) ProtoMessage() {}
 
 func (x *ShardMap) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	mi := &file_kv_v1_kv_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5460,7 +5525,7 @@ func (x *ShardMap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardMap.ProtoReflect.Descriptor instead.
 func (*ShardMap) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ShardMap) GetEpoch() uint64 {
@@ -5557,7 +5622,7 @@ type Site struct {
 
 func (x *Site) Reset() {
 	*x = Site{}
-	mi := &file_kv_v1_kv_proto_msgTypes[46]
+	mi := &file_kv_v1_kv_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5569,7 +5634,7 @@ func (x *Site) String() string {
 func (*Site) ProtoMessage() {}
 
 func (x *Site) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[46]
+	mi := &file_kv_v1_kv_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5582,7 +5647,7 @@ func (x *Site) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Site.ProtoReflect.Descriptor instead.
 func (*Site) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{46}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Site) GetRole() string {
@@ -5624,7 +5689,7 @@ type PurgeFloor struct {
 
 func (x *PurgeFloor) Reset() {
 	*x = PurgeFloor{}
-	mi := &file_kv_v1_kv_proto_msgTypes[47]
+	mi := &file_kv_v1_kv_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5636,7 +5701,7 @@ func (x *PurgeFloor) String() string {
 func (*PurgeFloor) ProtoMessage() {}
 
 func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[47]
+	mi := &file_kv_v1_kv_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5649,7 +5714,7 @@ func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeFloor.ProtoReflect.Descriptor instead.
 func (*PurgeFloor) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{47}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PurgeFloor) GetArc() *Arc {
@@ -5679,7 +5744,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_kv_v1_kv_proto_msgTypes[48]
+	mi := &file_kv_v1_kv_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5691,7 +5756,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[48]
+	mi := &file_kv_v1_kv_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5704,7 +5769,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{48}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Fence) GetShard() uint64 {
@@ -5844,7 +5909,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05relay\x183 \x01(\bR\x05relay\x12\x18\n" +
 	"\aprepaid\x18+ \x01(\bR\aprepaid\x120\n" +
 	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12-\n" +
-	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservationJ\x04\b\x1d\x10)\"\xba\x02\n" +
+	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservationJ\x04\b\x1d\x10)\"\xf8\x02\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
@@ -5858,7 +5923,12 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"optimistic\x18\b \x01(\bR\n" +
 	"optimistic\x12\x12\n" +
-	"\x04hold\x18\t \x01(\x06R\x04hold\"D\n" +
+	"\x04hold\x18\t \x01(\x06R\x04hold\x12<\n" +
+	"\x0fshared_versions\x18\n" +
+	" \x01(\v2\x13.kv.v1.SlotVersionsR\x0esharedVersions\">\n" +
+	"\fSlotVersions\x12\x12\n" +
+	"\x04ends\x18\x01 \x03(\rR\x04ends\x12\x1a\n" +
+	"\bversions\x18\x02 \x03(\x06R\bversions\"D\n" +
 	"\n" +
 	"ArcVersion\x12\x1c\n" +
 	"\x03arc\x18\x01 \x01(\v2\n" +
@@ -6366,7 +6436,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(LeaseResult)(0),       // 0: kv.v1.LeaseResult
 	(OperationKind)(0),     // 1: kv.v1.OperationKind
@@ -6391,54 +6461,55 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*Collection)(nil),     // 20: kv.v1.Collection
 	(*Operation)(nil),      // 21: kv.v1.Operation
 	(*Txn)(nil),            // 22: kv.v1.Txn
-	(*ArcVersion)(nil),     // 23: kv.v1.ArcVersion
-	(*Compare)(nil),        // 24: kv.v1.Compare
-	(*KeyRange)(nil),       // 25: kv.v1.KeyRange
-	(*Leaf)(nil),           // 26: kv.v1.Leaf
-	(*Error)(nil),          // 27: kv.v1.Error
-	(*Answer)(nil),         // 28: kv.v1.Answer
-	(*Timing)(nil),         // 29: kv.v1.Timing
-	(*Previous)(nil),       // 30: kv.v1.Previous
-	(*LeafAnswer)(nil),     // 31: kv.v1.LeafAnswer
-	(*GetRequest)(nil),     // 32: kv.v1.GetRequest
-	(*GetResponse)(nil),    // 33: kv.v1.GetResponse
-	(*PutRequest)(nil),     // 34: kv.v1.PutRequest
-	(*PutResponse)(nil),    // 35: kv.v1.PutResponse
-	(*DeleteRequest)(nil),  // 36: kv.v1.DeleteRequest
-	(*DeleteResponse)(nil), // 37: kv.v1.DeleteResponse
-	(*AddRequest)(nil),     // 38: kv.v1.AddRequest
-	(*AddResponse)(nil),    // 39: kv.v1.AddResponse
-	(*ExpireRequest)(nil),  // 40: kv.v1.ExpireRequest
-	(*ExpireResponse)(nil), // 41: kv.v1.ExpireResponse
-	(*TxnRequest)(nil),     // 42: kv.v1.TxnRequest
-	(*TxnResponse)(nil),    // 43: kv.v1.TxnResponse
-	(*ScanRequest)(nil),    // 44: kv.v1.ScanRequest
-	(*ScanItem)(nil),       // 45: kv.v1.ScanItem
-	(*ScanPage)(nil),       // 46: kv.v1.ScanPage
-	(*WatchRequest)(nil),   // 47: kv.v1.WatchRequest
-	(*Change)(nil),         // 48: kv.v1.Change
-	(*ChangeSet)(nil),      // 49: kv.v1.ChangeSet
-	(*WatchFrame)(nil),     // 50: kv.v1.WatchFrame
-	(*RequestId)(nil),      // 51: kv.v1.RequestId
-	(*Arc)(nil),            // 52: kv.v1.Arc
-	(*Replica)(nil),        // 53: kv.v1.Replica
-	(*ShardRecord)(nil),    // 54: kv.v1.ShardRecord
-	(*LeaderHint)(nil),     // 55: kv.v1.LeaderHint
-	(*NodeInfo)(nil),       // 56: kv.v1.NodeInfo
-	(*ShardMap)(nil),       // 57: kv.v1.ShardMap
-	(*Site)(nil),           // 58: kv.v1.Site
-	(*PurgeFloor)(nil),     // 59: kv.v1.PurgeFloor
-	(*Fence)(nil),          // 60: kv.v1.Fence
-	nil,                    // 61: kv.v1.ShardMap.SettingsEntry
+	(*SlotVersions)(nil),   // 23: kv.v1.SlotVersions
+	(*ArcVersion)(nil),     // 24: kv.v1.ArcVersion
+	(*Compare)(nil),        // 25: kv.v1.Compare
+	(*KeyRange)(nil),       // 26: kv.v1.KeyRange
+	(*Leaf)(nil),           // 27: kv.v1.Leaf
+	(*Error)(nil),          // 28: kv.v1.Error
+	(*Answer)(nil),         // 29: kv.v1.Answer
+	(*Timing)(nil),         // 30: kv.v1.Timing
+	(*Previous)(nil),       // 31: kv.v1.Previous
+	(*LeafAnswer)(nil),     // 32: kv.v1.LeafAnswer
+	(*GetRequest)(nil),     // 33: kv.v1.GetRequest
+	(*GetResponse)(nil),    // 34: kv.v1.GetResponse
+	(*PutRequest)(nil),     // 35: kv.v1.PutRequest
+	(*PutResponse)(nil),    // 36: kv.v1.PutResponse
+	(*DeleteRequest)(nil),  // 37: kv.v1.DeleteRequest
+	(*DeleteResponse)(nil), // 38: kv.v1.DeleteResponse
+	(*AddRequest)(nil),     // 39: kv.v1.AddRequest
+	(*AddResponse)(nil),    // 40: kv.v1.AddResponse
+	(*ExpireRequest)(nil),  // 41: kv.v1.ExpireRequest
+	(*ExpireResponse)(nil), // 42: kv.v1.ExpireResponse
+	(*TxnRequest)(nil),     // 43: kv.v1.TxnRequest
+	(*TxnResponse)(nil),    // 44: kv.v1.TxnResponse
+	(*ScanRequest)(nil),    // 45: kv.v1.ScanRequest
+	(*ScanItem)(nil),       // 46: kv.v1.ScanItem
+	(*ScanPage)(nil),       // 47: kv.v1.ScanPage
+	(*WatchRequest)(nil),   // 48: kv.v1.WatchRequest
+	(*Change)(nil),         // 49: kv.v1.Change
+	(*ChangeSet)(nil),      // 50: kv.v1.ChangeSet
+	(*WatchFrame)(nil),     // 51: kv.v1.WatchFrame
+	(*RequestId)(nil),      // 52: kv.v1.RequestId
+	(*Arc)(nil),            // 53: kv.v1.Arc
+	(*Replica)(nil),        // 54: kv.v1.Replica
+	(*ShardRecord)(nil),    // 55: kv.v1.ShardRecord
+	(*LeaderHint)(nil),     // 56: kv.v1.LeaderHint
+	(*NodeInfo)(nil),       // 57: kv.v1.NodeInfo
+	(*ShardMap)(nil),       // 58: kv.v1.ShardMap
+	(*Site)(nil),           // 59: kv.v1.Site
+	(*PurgeFloor)(nil),     // 60: kv.v1.PurgeFloor
+	(*Fence)(nil),          // 61: kv.v1.Fence
+	nil,                    // 62: kv.v1.ShardMap.SettingsEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	15,  // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
 	21,  // 1: kv.v1.ClientFrame.operations:type_name -> kv.v1.Operation
 	13,  // 2: kv.v1.ClientFrame.leases:type_name -> kv.v1.LeaseUpdate
 	19,  // 3: kv.v1.ServerFrame.hello:type_name -> kv.v1.ServerHello
-	28,  // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
-	57,  // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
-	55,  // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
+	29,  // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
+	58,  // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
+	56,  // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
 	14,  // 7: kv.v1.ServerFrame.leases:type_name -> kv.v1.LeaseNotice
 	18,  // 8: kv.v1.ServerFrame.size_limits:type_name -> kv.v1.SizeLimits
 	17,  // 9: kv.v1.ServerFrame.health:type_name -> kv.v1.NodeHealth
@@ -6448,104 +6519,105 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	3,   // 13: kv.v1.Operation.condition:type_name -> kv.v1.Condition
 	4,   // 14: kv.v1.Operation.expiry:type_name -> kv.v1.Expiry
 	22,  // 15: kv.v1.Operation.txn:type_name -> kv.v1.Txn
-	24,  // 16: kv.v1.Txn.compares:type_name -> kv.v1.Compare
-	26,  // 17: kv.v1.Txn.then:type_name -> kv.v1.Leaf
-	26,  // 18: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
-	52,  // 19: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
-	6,   // 20: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
-	25,  // 21: kv.v1.Compare.range:type_name -> kv.v1.KeyRange
-	52,  // 22: kv.v1.KeyRange.slots:type_name -> kv.v1.Arc
-	23,  // 23: kv.v1.KeyRange.versions:type_name -> kv.v1.ArcVersion
-	1,   // 24: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
-	4,   // 25: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
-	7,   // 26: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
-	7,   // 27: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
-	27,  // 28: kv.v1.Answer.error:type_name -> kv.v1.Error
-	8,   // 29: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
-	54,  // 30: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
-	55,  // 31: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
-	30,  // 32: kv.v1.Answer.previous:type_name -> kv.v1.Previous
-	31,  // 33: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
-	0,   // 34: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
-	29,  // 35: kv.v1.Answer.timing:type_name -> kv.v1.Timing
-	23,  // 36: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
-	20,  // 37: kv.v1.Answer.collection:type_name -> kv.v1.Collection
-	30,  // 38: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
-	20,  // 39: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
-	5,   // 40: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
-	8,   // 41: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
-	20,  // 42: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
-	51,  // 43: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
-	3,   // 44: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
-	4,   // 45: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
-	8,   // 46: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
-	30,  // 47: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
-	51,  // 48: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
-	3,   // 49: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
-	8,   // 50: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
-	30,  // 51: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
-	51,  // 52: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
-	8,   // 53: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
-	4,   // 54: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
-	51,  // 55: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
-	8,   // 56: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
-	22,  // 57: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
-	51,  // 58: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
-	31,  // 59: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
-	8,   // 60: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
-	23,  // 61: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
-	52,  // 62: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
-	9,   // 63: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
-	5,   // 64: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
-	20,  // 65: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
-	27,  // 66: kv.v1.ScanPage.error:type_name -> kv.v1.Error
-	54,  // 67: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
-	55,  // 68: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
-	45,  // 69: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
-	8,   // 70: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
-	52,  // 71: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
-	10,  // 72: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
-	2,   // 73: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
-	30,  // 74: kv.v1.Change.previous:type_name -> kv.v1.Previous
-	48,  // 75: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	27,  // 76: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	54,  // 77: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	55,  // 78: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	49,  // 79: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	11,  // 80: kv.v1.Replica.role:type_name -> kv.v1.Role
-	52,  // 81: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	53,  // 82: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	54,  // 83: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	56,  // 84: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	60,  // 85: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	61,  // 86: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	59,  // 87: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
-	58,  // 88: kv.v1.ShardMap.site:type_name -> kv.v1.Site
-	52,  // 89: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
-	52,  // 90: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12,  // 91: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	32,  // 92: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	34,  // 93: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	36,  // 94: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	38,  // 95: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	40,  // 96: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	42,  // 97: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	44,  // 98: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	47,  // 99: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16,  // 100: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	33,  // 101: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	35,  // 102: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	37,  // 103: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	39,  // 104: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	41,  // 105: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	43,  // 106: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	46,  // 107: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	50,  // 108: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	100, // [100:109] is the sub-list for method output_type
-	91,  // [91:100] is the sub-list for method input_type
-	91,  // [91:91] is the sub-list for extension type_name
-	91,  // [91:91] is the sub-list for extension extendee
-	0,   // [0:91] is the sub-list for field type_name
+	25,  // 16: kv.v1.Txn.compares:type_name -> kv.v1.Compare
+	27,  // 17: kv.v1.Txn.then:type_name -> kv.v1.Leaf
+	27,  // 18: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
+	23,  // 19: kv.v1.Txn.shared_versions:type_name -> kv.v1.SlotVersions
+	53,  // 20: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
+	6,   // 21: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
+	26,  // 22: kv.v1.Compare.range:type_name -> kv.v1.KeyRange
+	53,  // 23: kv.v1.KeyRange.slots:type_name -> kv.v1.Arc
+	24,  // 24: kv.v1.KeyRange.versions:type_name -> kv.v1.ArcVersion
+	1,   // 25: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
+	4,   // 26: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
+	7,   // 27: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
+	7,   // 28: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
+	28,  // 29: kv.v1.Answer.error:type_name -> kv.v1.Error
+	8,   // 30: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
+	55,  // 31: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
+	56,  // 32: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
+	31,  // 33: kv.v1.Answer.previous:type_name -> kv.v1.Previous
+	32,  // 34: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
+	0,   // 35: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
+	30,  // 36: kv.v1.Answer.timing:type_name -> kv.v1.Timing
+	24,  // 37: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
+	20,  // 38: kv.v1.Answer.collection:type_name -> kv.v1.Collection
+	31,  // 39: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
+	20,  // 40: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
+	5,   // 41: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
+	8,   // 42: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
+	20,  // 43: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
+	52,  // 44: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
+	3,   // 45: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
+	4,   // 46: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
+	8,   // 47: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
+	31,  // 48: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
+	52,  // 49: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
+	3,   // 50: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
+	8,   // 51: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
+	31,  // 52: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
+	52,  // 53: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
+	8,   // 54: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
+	4,   // 55: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
+	52,  // 56: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
+	8,   // 57: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
+	22,  // 58: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
+	52,  // 59: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
+	32,  // 60: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
+	8,   // 61: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
+	24,  // 62: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
+	53,  // 63: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
+	9,   // 64: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
+	5,   // 65: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
+	20,  // 66: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
+	28,  // 67: kv.v1.ScanPage.error:type_name -> kv.v1.Error
+	55,  // 68: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
+	56,  // 69: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
+	46,  // 70: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
+	8,   // 71: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
+	53,  // 72: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
+	10,  // 73: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
+	2,   // 74: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
+	31,  // 75: kv.v1.Change.previous:type_name -> kv.v1.Previous
+	49,  // 76: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	28,  // 77: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	55,  // 78: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	56,  // 79: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	50,  // 80: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	11,  // 81: kv.v1.Replica.role:type_name -> kv.v1.Role
+	53,  // 82: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	54,  // 83: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	55,  // 84: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	57,  // 85: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	61,  // 86: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	62,  // 87: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	60,  // 88: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
+	59,  // 89: kv.v1.ShardMap.site:type_name -> kv.v1.Site
+	53,  // 90: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
+	53,  // 91: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12,  // 92: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	33,  // 93: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	35,  // 94: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	37,  // 95: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	39,  // 96: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	41,  // 97: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	43,  // 98: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	45,  // 99: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	48,  // 100: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16,  // 101: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	34,  // 102: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	36,  // 103: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	38,  // 104: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	40,  // 105: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	42,  // 106: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	44,  // 107: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	47,  // 108: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	51,  // 109: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	101, // [101:110] is the sub-list for method output_type
+	92,  // [92:101] is the sub-list for method input_type
+	92,  // [92:92] is the sub-list for extension type_name
+	92,  // [92:92] is the sub-list for extension extendee
+	0,   // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -6559,7 +6631,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,10 +35,12 @@ type CheckReplicasRequest struct {
 	Attempt    []byte `protobuf:"bytes,4,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	LockWaitUs uint64 `protobuf:"varint,5,opt,name=lock_wait_us,json=lockWaitUs,proto3" json:"lock_wait_us,omitempty"`
 	// The versions in the response end a window, or are 2^64 - 1. This and the next need cluster version 7.
-	WantsWindow   bool             `protobuf:"varint,6,opt,name=wants_window,json=wantsWindow,proto3" json:"wants_window,omitempty"`
-	Window        []*v1.ArcVersion `protobuf:"bytes,7,rep,name=window,proto3" json:"window,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WantsWindow bool             `protobuf:"varint,6,opt,name=wants_window,json=wantsWindow,proto3" json:"wants_window,omitempty"`
+	Window      []*v1.ArcVersion `protobuf:"bytes,7,rep,name=window,proto3" json:"window,omitempty"`
+	// The versions of each RANGE_UNCHANGED comparison that has none. They need cluster version 8.
+	SharedVersions []*v1.ArcVersion `protobuf:"bytes,8,rep,name=shared_versions,json=sharedVersions,proto3" json:"shared_versions,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CheckReplicasRequest) Reset() {
@@ -120,6 +122,13 @@ func (x *CheckReplicasRequest) GetWindow() []*v1.ArcVersion {
 	return nil
 }
 
+func (x *CheckReplicasRequest) GetSharedVersions() []*v1.ArcVersion {
+	if x != nil {
+		return x.SharedVersions
+	}
+	return nil
+}
+
 type CheckReplicasResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Result *v1.CheckResponse      `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
@@ -177,7 +186,7 @@ var File_peer_v1_rangechecks_proto protoreflect.FileDescriptor
 
 const file_peer_v1_rangechecks_proto_rawDesc = "" +
 	"\n" +
-	"\x19peer/v1/rangechecks.proto\x12\apeer.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\x8d\x02\n" +
+	"\x19peer/v1/rangechecks.proto\x12\apeer.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\xc9\x02\n" +
 	"\x14CheckReplicasRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12 \n" +
@@ -188,7 +197,8 @@ const file_peer_v1_rangechecks_proto_rawDesc = "" +
 	"\flock_wait_us\x18\x05 \x01(\x04R\n" +
 	"lockWaitUs\x12!\n" +
 	"\fwants_window\x18\x06 \x01(\bR\vwantsWindow\x12)\n" +
-	"\x06window\x18\a \x03(\v2\x11.kv.v1.ArcVersionR\x06window\"r\n" +
+	"\x06window\x18\a \x03(\v2\x11.kv.v1.ArcVersionR\x06window\x12:\n" +
+	"\x0fshared_versions\x18\b \x03(\v2\x11.kv.v1.ArcVersionR\x0esharedVersions\"r\n" +
 	"\x15CheckReplicasResponse\x12,\n" +
 	"\x06result\x18\x01 \x01(\v2\x14.kv.v1.CheckResponseR\x06result\x12+\n" +
 	"\achecked\x18\x02 \x03(\v2\x11.kv.v1.ArcVersionR\achecked2\x95\x01\n" +
@@ -223,17 +233,18 @@ var file_peer_v1_rangechecks_proto_depIdxs = []int32{
 	2, // 0: peer.v1.CheckReplicasRequest.slots:type_name -> kv.v1.Arc
 	3, // 1: peer.v1.CheckReplicasRequest.compares:type_name -> kv.v1.Compare
 	4, // 2: peer.v1.CheckReplicasRequest.window:type_name -> kv.v1.ArcVersion
-	5, // 3: peer.v1.CheckReplicasResponse.result:type_name -> kv.v1.CheckResponse
-	4, // 4: peer.v1.CheckReplicasResponse.checked:type_name -> kv.v1.ArcVersion
-	0, // 5: peer.v1.RangeChecks.CheckReplicas:input_type -> peer.v1.CheckReplicasRequest
-	6, // 6: peer.v1.RangeChecks.PlaceHold:input_type -> kv.v1.HoldRequest
-	1, // 7: peer.v1.RangeChecks.CheckReplicas:output_type -> peer.v1.CheckReplicasResponse
-	7, // 8: peer.v1.RangeChecks.PlaceHold:output_type -> kv.v1.HoldResponse
-	7, // [7:9] is the sub-list for method output_type
-	5, // [5:7] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	4, // 3: peer.v1.CheckReplicasRequest.shared_versions:type_name -> kv.v1.ArcVersion
+	5, // 4: peer.v1.CheckReplicasResponse.result:type_name -> kv.v1.CheckResponse
+	4, // 5: peer.v1.CheckReplicasResponse.checked:type_name -> kv.v1.ArcVersion
+	0, // 6: peer.v1.RangeChecks.CheckReplicas:input_type -> peer.v1.CheckReplicasRequest
+	6, // 7: peer.v1.RangeChecks.PlaceHold:input_type -> kv.v1.HoldRequest
+	1, // 8: peer.v1.RangeChecks.CheckReplicas:output_type -> peer.v1.CheckReplicasResponse
+	7, // 9: peer.v1.RangeChecks.PlaceHold:output_type -> kv.v1.HoldResponse
+	8, // [8:10] is the sub-list for method output_type
+	6, // [6:8] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_rangechecks_proto_init() }
