@@ -75,14 +75,14 @@ func (o *owner) leastUseful() *entry {
 }
 
 // makeRoomFor removes entries until the limits hold for a user who has just been charged for a new one.
-func (t *Table) makeRoomFor(asker *owner) (evicted []*entry, _ replica.NoSnapshot) {
-	for asker.units > MaxPerUser || t.units > MaxPerNode {
+func (t *Table) makeRoomFor(requester *owner) (evicted []*entry, _ replica.NoSnapshot) {
+	for requester.units > MaxPerUser || t.units > MaxPerNode {
 		var victim *entry
 		cause, refusal := errUserLimit, errUserBusy
-		if asker.units > MaxPerUser {
-			victim = asker.leastUseful()
+		if requester.units > MaxPerUser {
+			victim = requester.leastUseful()
 		} else {
-			victim = t.leastUseful(asker)
+			victim = t.leastUseful(requester)
 			cause, refusal = errNodeLimit, errNodeBusy
 		}
 		if victim == nil {
@@ -99,11 +99,11 @@ func (t *Table) makeRoomFor(asker *owner) (evicted []*entry, _ replica.NoSnapsho
 
 // leastUseful returns the node's snapshot that gives way first, or nil. Unless a listing has finished, it
 // belongs to the user who has the most. No user loses one to another within an equal share of the limit.
-func (t *Table) leastUseful(asker *owner) (victim *entry) {
+func (t *Table) leastUseful(requester *owner) (victim *entry) {
 	share := MaxPerNode / len(t.owners)
 	for _, o := range t.owners {
 		e := o.leastUseful()
-		if e == nil || !e.finished && o != asker && o.units <= share {
+		if e == nil || !e.finished && o != requester && o.units <= share {
 			continue
 		}
 		if victim == nil || e.givesWayBefore(victim) {

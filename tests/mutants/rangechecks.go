@@ -335,7 +335,7 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "kept-without-a-user-limit",
 		Bug:   "One user takes all snapshots of a node.",
-		Edits: []Edit{{File: "node/readsnapshots/eviction.go", Old: "asker.units > MaxPerUser || ", New: ""}},
+		Edits: []Edit{{File: "node/readsnapshots/eviction.go", Old: "requester.units > MaxPerUser || ", New: ""}},
 		Suite: []string{"range-snapshots"},
 	},
 	{
@@ -345,7 +345,7 @@ var rangeChecks = []Mutant{
 		Suite: []string{"snapshot-limits"},
 	},
 	{
-		Name:  "abandoned-snapshots-displace-a-listing",
+		Name:  "old-snapshots-displace-a-listing",
 		Bug:   "Abandoned snapshots that were read once leave no room for a new listing (RG6).",
 		Edits: []Edit{{File: "node/readsnapshots/eviction.go", Old: "o.reread.units > o.units/2 &&", New: "o.reread.units > o.units &&"}},
 		Suite: []string{"snapshot-limits"},
