@@ -84,10 +84,11 @@ const (
 	sessionGet
 	getAtomic
 	backup
-	scan // a consistent one
+	scan        // a consistent one
+	reconciling // a transaction from Begin that only reads
 )
 
-var kindNames = [...]string{"txn", "write", "expiry", "get", "session", "atomic", "backup", "scan"}
+var kindNames = [...]string{"txn", "write", "expiry", "get", "session", "atomic", "backup", "scan", "begin"}
 
 // call is a request of a client. Every kind has the meaning of a transaction.
 type call struct {
@@ -105,6 +106,8 @@ type call struct {
 	laterPage slotSet // the keys of a scan's second page
 	window    slotSet // the part of the span that a View reads only after its first check
 	holds     bool    // it first asks for a hold on its range
+
+	reads []txRead // of a reconciling transaction
 }
 
 func (c *call) keys() slotSet {

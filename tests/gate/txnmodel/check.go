@@ -64,7 +64,7 @@ func (m *model) explains(s *state, serial state, placed uint8) bool {
 		if !known && m.calls[i].span != 0 { // its writes depend on what it has scanned
 			want, known = p.record, p.recorded
 		}
-		if a := next.execute(&m.calls[i]); (!known || a == want) && m.explains(s, next, placed|1<<i) {
+		if a := next.execute(m.asExecuted(s, i)); (!known || a == want) && m.explains(s, next, placed|1<<i) {
 			return true
 		}
 	}

@@ -34,6 +34,13 @@
 // a false Unchanged. Holds may end, and writes may pass them, at any time. Scenarios without faults and
 // timeouts show that a holder succeeds, and that one of two rivals does.
 //
+// # Reconciling transactions
+//
+// A transaction from Begin (ADR 0107) gets keys and scans ranges with the same steps as other calls, and
+// joins or moves its moment after each. It may commit after any read, and a serial order must explain
+// all that it has returned by then. The answer of a get tells it the versions of all slots of the shard.
+// Its writes, its guards and the reads that a repeated run fetches ahead are not modeled.
+//
 // # Limits
 //
 // A finite search cannot show starvation, so the check is that no later transaction overtakes a waiting

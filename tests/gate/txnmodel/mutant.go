@@ -86,4 +86,17 @@ const (
 	windowUnchecked
 	windowIgnoresLocks
 	windowPrecedesLastView
+
+	// Reconciling transactions.
+	floorIncludesLoneGet
+	floorFollowsValidation
+	newerKeyJoins
+	absentKeyJoinsUnchecked
+	rangeJoinsUnchecked
+	moveSkipsValidation
+	moveForgetsAbsentKeys
+	moveForgetsRanges
+	severalKeysUnsettled
+	largeReadUnvalidated
+	loopIgnoresMove
 )

@@ -113,7 +113,7 @@ func (m *model) passOrWait(i, slot int) {
 		*check = slotCheck{phase: passed}
 		return
 	}
-	mayWait := m.calls[i].kind == scan || i < int(check.holder)-1 && m.mutant != nobodyWaits || m.mutant == everybodyWaits
+	mayWait := m.calls[i].kind != transaction || i < int(check.holder)-1 && m.mutant != nobodyWaits || m.mutant == everybodyWaits
 	m.continueIf(mayWait, i, slot, awaitingLock)
 }
 

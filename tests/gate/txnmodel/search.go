@@ -79,6 +79,8 @@ func (m *model) expand(s *state) {
 			m.writeSteps(i)
 		case c.kind == scan:
 			m.scanSteps(i)
+		case c.kind == reconciling:
+			m.reconcileSteps(i)
 		case c.kind == backup:
 			m.backupSteps(i)
 		case c.kind == sessionGet:

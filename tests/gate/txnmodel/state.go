@@ -15,6 +15,8 @@ type state struct {
 	left  budget
 	queue [maxCalls]waiter
 
+	reconciler reconciler
+
 	lastBackup struct {
 		taken   bool
 		stored  values
