@@ -202,11 +202,12 @@ func TestRG9_ReadsBetweenWritesShowOneState(t *testing.T) {
 	}
 }
 
-func TestRG9_AReadConflictsOnlyIfBothItAndAnEarlierOneHaveChanged(t *testing.T) {
+func TestRG9_AQuietKeyJoinsTheMomentOfEarlierReads(t *testing.T) {
 	for written, want := range map[string]error{"": nil, "{t}a": nil, "{t}b": nil, "{t}a {t}b": client.ErrConflict} {
 		c := kvtest.NewServer(t).Client()
 		putOnes(t, c, "{t}a", "{t}b")
 		tx := begin(t, c)
+		number(tx.Tx, "{t}first") // the shard has a floor only after a second read
 		number(tx.Tx, "{t}a")
 		putOnes(t, c, strings.Fields(written)...)
 		if _, err := tx.Get("{t}b"); !errors.Is(err, want) {

@@ -61,6 +61,7 @@ func (tx *Tx) readReconciled(ctx context.Context, keys []string) ([]Item, error)
 		return tx.readMomentReconciled(ctx, keys, selections)
 	}
 	r := tx.rounds
+	before := r.versionsSeen()
 	items, err := r.read(ctx, unread(keys))
 	if err != nil {
 		return nil, err
@@ -72,6 +73,7 @@ func (tx *Tx) readReconciled(ctx context.Context, keys []string) ([]Item, error)
 	var unsettled []Item // they have no moment of their own
 	switch {
 	case len(items) == 1:
+		floor = before // the get's own shard version can follow a transaction that has locked its key meanwhile
 	case valueBytes(items) <= maxTxnRead && r.mayLock(items):
 		items, err = r.settle(ctx, keys, items)
 	default:
