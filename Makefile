@@ -161,6 +161,10 @@ txn-model: ## search the model of cross-shard transactions, with all protocols i
 operator: ## let a simulated operator follow every hint of the status through N partitions (N=200 SEED=0)
 	$(GO) test -count=1 -v -timeout 120m -run NoCommandLosesWrites ./cmd/kvctl/tests/gate/operator -operator.n $(or $(N),200) -operator.seed $(or $(SEED),0)
 
+.PHONY: client-diff
+client-diff: ## demand of the Go client what the last two released ones finish, in N draws (N=200 SEED=drawn CANDIDATE=commit)
+	$(GO) test -count=1 -v -timeout 120m ./tests/soak/clientdiff -clientdiff.n $(or $(N),200) -clientdiff.seed $(or $(SEED),0) -clientdiff.candidate '$(CANDIDATE)'
+
 .PHONY: restart
 restart: ## restart real nodes in turn under saturating writes, paced by the documented checks (ROUNDS=3 SEED=1)
 	$(GO) test -count=1 -v -timeout 120m ./tests/soak/restart -restart.rounds $(or $(ROUNDS),3) -restart.seed $(or $(SEED),1)

@@ -43,6 +43,7 @@ var directions = map[string][]string{
 	"tests/sim":           {"tests/sites", "node/backupjob", "cluster/backup", "cluster/collectionclient", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
 
 	"cluster/collectionclient": {"client", "internal"},
+	"tests/soak/clientdiff":    {"tests", "node", "raftstore", "client", "shardmap", "internal"},
 	"tests/gate": {"node/readsnapshots",
 		"tests", "tests/sites", "client", "client/readthrough", "shardmap", "api", "api/wire", "internal",
 		"node", "node/backupjob", "node/console", "node/executor", "node/httpapi", "node/kvserver", "node/resp", "node/userlimit",

@@ -46,6 +46,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 	stages := []stage{
 		once("fuzz", fmt.Sprint("fuzz FUZZTIME=", max(duration/fuzzDivisor, time.Second).Round(time.Second))),
 		seeded("upgrade", 2, "upgrade ROUNDS=#", 1),
+		seeded("client-diff", 2, "client-diff N=#", 200),
 		once("cross", "cross generate-check"),
 		once("long", "test-soaked"),
 		once("race-server", "race-server"),

@@ -1,0 +1,147 @@
+package compare
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/tests/soak/clientdiff/plan"
+	"github.com/ringfort/ringfort/tests/soak/clientdiff/program"
+)
+
+var (
+	draws     = flag.Int("compare.n", 0, "number of draws; 0 skips the test")
+	firstSeed = flag.Uint64("compare.seed", 1, "seed of the first draw")
+)
+
+// build is the program, compiled against one client.
+type build struct {
+	name string
+	run  func(*plan.Plan, plan.World) plan.Outcome
+}
+
+var (
+	candidate = build{"candidate", program.Run}
+	// released is filled by files that package clientdiff generates, oldest first.
+	released []build
+)
+
+func TestDraws(t *testing.T) {
+	if *draws == 0 {
+		t.Skip("run make client-diff")
+	}
+	if len(released) == 0 {
+		t.Fatal("this tree has no released clients; run make client-diff")
+	}
+	var finished, compared atomic.Int64
+	t.Cleanup(func() {
+		t.Logf("of %d draws, the candidate has finished %d, and %d were compared with a released client that finished",
+			*draws, finished.Load(), compared.Load())
+	})
+	for i := range uint64(*draws) {
+		p := plan.Draw(*firstSeed + i)
+		t.Run(fmt.Sprint(p.Seed), func(t *testing.T) {
+			t.Parallel()
+			now, demanded := compare(t, p)
+			if now.Err == nil {
+				finished.Add(1)
+			}
+			if demanded {
+				compared.Add(1)
+			}
+		})
+	}
+}
+
+// compare gives the candidate one run. It reports whether a released client has finished.
+func compare(t *testing.T, p *plan.Plan) (now plan.Outcome, demanded bool) {
+	report := []string{describe(p)}
+	defer func() { t.Log(strings.Join(report, "\n")) }()
+	run := func(b build) plan.Outcome {
+		outcome := execute(t, p, b, b.name != candidate.name)
+		report = append(report, fmt.Sprintf("%s after %v: %s", b.name, outcome.Took.Round(time.Millisecond), summary(outcome)))
+		return outcome
+	}
+	now = run(candidate)
+	if wrong(p, now) {
+		t.Errorf("DIFFERENCE in seed %d: the candidate's result is wrong: %v", p.Seed, now.Wrong)
+	}
+	for _, b := range slices.Backward(released) {
+		earlier := run(b)
+		if difference := differ(earlier, now); difference != "" {
+			t.Errorf("DIFFERENCE in seed %d: %s has finished, but %s", p.Seed, b.name, difference)
+		}
+		demanded = demanded || succeeded(earlier)
+		if demanded && !t.Failed() { // the older release has been compared with this one
+			break
+		}
+	}
+	return now, demanded
+}
+
+func succeeded(o plan.Outcome) bool { return o.Err == nil && o.Wrong == nil }
+
+// wrong excuses a transaction that has failed, whose runs may have seen anything.
+func wrong(p *plan.Plan, o plan.Outcome) bool {
+	return o.Wrong != nil && (o.Err == nil || p.Call != plan.Update && p.Call != plan.View)
+}
+
+// differ demands nothing if the earlier client has failed or was wrong.
+func differ(earlier, now plan.Outcome) string {
+	switch {
+	case !succeeded(earlier):
+		return ""
+	case now.Err != nil:
+		return fmt.Sprint("the candidate has failed: ", now.Err)
+	case now.Result != earlier.Result:
+		return "the candidate has another result"
+	}
+	return ""
+}
+
+func summary(o plan.Outcome) string {
+	switch {
+	case o.Err != nil:
+		return fmt.Sprint("failed: ", o.Err)
+	case o.Wrong != nil:
+		return fmt.Sprint("wrong: ", o.Wrong)
+	}
+	return "finished with " + o.Result
+}
+
+// describe lists the fields of a plan that are set.
+func describe(p *plan.Plan) string {
+	var fields []string
+	for field, value := range reflect.ValueOf(*p).Fields() {
+		if !value.IsZero() {
+			fields = append(fields, fmt.Sprintf("%s=%v", field.Name, value))
+		}
+	}
+	return strings.Join(fields, " ")
+}
+
+func TestOnlyWhatAnEarlierClientFinishedIsDemanded(t *testing.T) {
+	good := plan.Outcome{Result: "a"}
+	failed := plan.Outcome{Result: "a", Err: errors.New("timeout")}
+	for _, c := range []struct {
+		earlier, now plan.Outcome
+		differs      bool
+	}{
+		{good, good, false},
+		{good, failed, true},
+		{good, plan.Outcome{Result: "b"}, true},
+		{failed, failed, false},
+		{failed, plan.Outcome{Result: "b"}, false},
+		{plan.Outcome{Result: "b", Wrong: errors.New("stale")}, good, false},
+	} {
+		if got := differ(c.earlier, c.now); (got != "") != c.differs {
+			t.Errorf("%+v and then %+v: %q", c.earlier, c.now, got)
+		}
+	}
+}
