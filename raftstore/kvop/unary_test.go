@@ -14,30 +14,38 @@ func fill(m protoreflect.Message) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
-		n := uint64(f.Number())
 		switch {
-		case f.IsList():
+		case f.IsList() && f.Message() != nil:
 			fill(m.Mutable(f).List().AppendMutable().Message())
+		case f.IsList():
+			m.Mutable(f).List().Append(scalarFor(f))
 		case f.Message() != nil:
 			fill(m.Mutable(f).Message())
-		case f.Enum() != nil:
-			m.Set(f, protoreflect.ValueOfEnum(1))
-		case f.Kind() == protoreflect.BoolKind:
-			m.Set(f, protoreflect.ValueOfBool(true))
-		case f.Kind() == protoreflect.BytesKind:
-			m.Set(f, protoreflect.ValueOfBytes([]byte(f.FullName())))
-		case f.Kind() == protoreflect.StringKind:
-			m.Set(f, protoreflect.ValueOfString(string(f.FullName())))
-		case f.Kind() == protoreflect.Uint64Kind, f.Kind() == protoreflect.Fixed64Kind:
-			m.Set(f, protoreflect.ValueOfUint64(n))
-		case f.Kind() == protoreflect.Uint32Kind:
-			m.Set(f, protoreflect.ValueOfUint32(uint32(n)))
-		case f.Kind() == protoreflect.Sint64Kind:
-			m.Set(f, protoreflect.ValueOfInt64(-int64(n)))
 		default:
-			panic("fill knows no " + f.Kind().String())
+			m.Set(f, scalarFor(f))
 		}
 	}
+}
+
+func scalarFor(f protoreflect.FieldDescriptor) protoreflect.Value {
+	n := uint64(f.Number())
+	switch f.Kind() {
+	case protoreflect.EnumKind:
+		return protoreflect.ValueOfEnum(1)
+	case protoreflect.BoolKind:
+		return protoreflect.ValueOfBool(true)
+	case protoreflect.BytesKind:
+		return protoreflect.ValueOfBytes([]byte(f.FullName()))
+	case protoreflect.StringKind:
+		return protoreflect.ValueOfString(string(f.FullName()))
+	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
+		return protoreflect.ValueOfUint64(n)
+	case protoreflect.Uint32Kind:
+		return protoreflect.ValueOfUint32(uint32(n))
+	case protoreflect.Sint64Kind:
+		return protoreflect.ValueOfInt64(-int64(n))
+	}
+	panic("fill knows no " + f.Kind().String())
 }
 
 // same reports the fields of part that whole has not with the same value. A request id
