@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/txnsize"
@@ -29,8 +30,12 @@ func record(i int) client.Keys { return client.Prefix(account(i) + "/") }
 func startManyShards(t *testing.T, o nodetest.Options) *nodetest.Cluster {
 	o.Nodes, o.ReplicationFactor, o.Shards = 2, 1, manyShards
 	c := nodetest.Start(t, o)
-	openApplication(t, c).fill(100*manyShards, func(i int) string { return fmt.Sprint("other/", i) }, "")
+	writeEveryShard(openApplication(t, c))
 	return c
+}
+
+func writeEveryShard(app application) {
+	app.fill(100*manyShards, func(i int) string { return fmt.Sprint("other/", i) }, "")
 }
 
 func TestRG1_ManyScansOfManyShardsCommitOnlyIfUnchanged(t *testing.T) {
@@ -85,6 +90,31 @@ func TestRG1_ManyScansOfManyShardsCommitOnlyIfUnchanged(t *testing.T) {
 			if s.commits && err != nil || !s.commits && !errors.Is(err, errRepeated) {
 				t.Errorf("with a write %s, got %v", s.written, err)
 			}
+		}
+	})
+}
+
+func TestRG1_ManyScansCommitAcrossASplit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startManyShards(t, nodetest.Options{})
+		app, runs := openApplication(t, c), 0
+		err := app.Update(t.Context(), func(tx *client.Tx) error {
+			runs++
+			for i := range manyScans {
+				if i == manyScans/2 && runs == 1 {
+					if _, err := c.Split(t, &adminv1.SplitShardRequest{Shard: 2, At: 100}); err != nil {
+						return err
+					}
+					writeEveryShard(app)
+				}
+				for range tx.Scan(record(i)) { // Update reports an error
+				}
+			}
+			tx.Put("result", nil)
+			return nil
+		})
+		if err != nil || runs != 1 {
+			t.Errorf("after %d runs: %v", runs, err)
 		}
 	})
 }
