@@ -397,7 +397,7 @@ bench-catchup: linux-only ## benchmark watches that read the history files (MIB=
 	$(GO) test -count=1 -v -timeout 30m ./tests/soak/catchup -catchup.mib $(or $(MIB),2048) $(DURATION:%=-catchup.duration %)
 
 .PHONY: bench-ranges
-bench-ranges: ## benchmark consistent scans and ranges in transactions on three nodes (ONLY=list|create|busy|break|full|slow|quota ROUNDS=3 DURATION=1s)
+bench-ranges: ## benchmark consistent scans and ranges in transactions on three nodes (ONLY=list|create|busy|break|full|slow|snapshot|quota ROUNDS=3 DURATION=1s)
 	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -run 'TestRangeRates/($(ONLY))' -contract.bench-rounds $(or $(ROUNDS),3) $(DURATION:%=-contract.bench-duration %)
 
 .PHONY: bench-peers

@@ -55,6 +55,12 @@ func TestRangeRates(t *testing.T) {
 	}
 	spread("slow-puts", func(b rangeBench) { b.slowReaders(b.put) })
 	spread("slow-txns", func(b rangeBench) { b.slowReaders(b.putPair) })
+	readers := make([]*client.Client, 10)
+	for i := range readers {
+		readers[i] = c.Client()
+	}
+	both("snapshot-puts", func(b rangeBench) { b.snapshots(readers, b.put) })
+	spread("snapshot-txns", func(b rangeBench) { b.snapshots(readers, b.putPair) })
 	both("quota", rangeBench.quota)
 }
 
