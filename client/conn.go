@@ -61,6 +61,7 @@ type conn struct {
 	known   atomic.Pointer[shardmap.NodeID] // node, once it has answered
 	streams atomic.Int32                    // scans and watches that are open
 	refused atomic.Int64                    // one more than the last time that nothing listened at its address
+	worked  atomic.Pointer[string]          // the address of the last successful dial
 
 	mu         sync.Mutex
 	node       shardmap.NodeID // who answered; empty before the first hello

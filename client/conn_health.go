@@ -66,11 +66,15 @@ func (c *call) explainTimeout(now instant) {
 
 type dialFunc = func(context.Context, string) (net.Conn, error)
 
-// noteRefusals wraps a dialer, because gRPC passes on only the text of its errors.
+// noteRefusals wraps a dialer, because gRPC passes on only the text of its errors. A seed has a second
+// address, at which it may never have been reachable from here.
 func (n *conn) noteRefusals(dial dialFunc) dialFunc {
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		raw, err := dial(ctx, address)
-		if platform.IsRefused(err) {
+		switch worked := n.worked.Load(); {
+		case err == nil:
+			n.worked.Store(&address)
+		case platform.IsRefused(err) && (!n.seed || worked != nil && *worked == address):
 			n.refused.Store(int64(n.client.now()) + 1)
 		}
 		return raw, err

@@ -1,7 +1,10 @@
 package client
 
 import (
+	"context"
 	"errors"
+	"net"
+	"syscall"
 	"testing"
 	"time"
 
@@ -34,4 +37,18 @@ func TestHN3_SlowResponsesCauseFewPings(t *testing.T) {
 			t.Errorf("100 gets caused %d pings, want some only for the first", pings)
 		}
 	})
+}
+
+func TestRG7_ARefusalCountsOnlyAtAnAddressThatHasWorked(t *testing.T) {
+	n := &conn{client: &Client{started: time.Now()}, seed: true}
+	var result error
+	dial := n.noteRefusals(func(context.Context, string) (net.Conn, error) { return nil, result })
+	_, _ = dial(t.Context(), "published:1") // the results are those set here
+	result = syscall.ECONNREFUSED
+	for _, address := range []string{"internal:1", "published:1"} {
+		_, _ = dial(t.Context(), address)
+		if stopped := n.refusedSince(0); stopped != (address == "published:1") {
+			t.Errorf("after %v at %s, stopped is %t", result, address, stopped)
+		}
+	}
 }
