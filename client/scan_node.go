@@ -186,6 +186,7 @@ func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error)
 		src.pacer.End()
 	case p.GetPaced():
 		src.pacer, src.pauseAfter = src.borrowed.Pace(len(p.Items)), 0
+		src.keepRenewing()
 	}
 	if p.GetDone() && p.GetKeptOpen() {
 		src.borrowed.Release()

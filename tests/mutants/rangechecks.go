@@ -471,6 +471,12 @@ var rangeChecks = []Mutant{
 		Suite: []string{"range-progress"},
 	},
 	{
+		Name:  "snapshot-of-a-slow-page-is-not-renewed",
+		Bug:   "A listing loses its snapshot while the loop consumes a page that was read ahead (RG5).",
+		Edits: []Edit{{File: "client/scan_node.go", Old: "\t\tsrc.keepRenewing()\n", New: ""}},
+		Suite: []string{"range-progress"},
+	},
+	{
 		Name:  "pages-outlast-a-canceled-scan",
 		Bug:   "A canceled scan yields all that it has read ahead.",
 		Edits: []Edit{{File: "client/internal/scanpool/readahead.go", Old: "for scan.Err() == nil {", New: "for scan != nil {"}},

@@ -66,6 +66,7 @@ func (loop slowLoop) run(t *testing.T) {
 	if loop.sources {
 		options = nodetest.Options{Nodes: 2, ReplicationFactor: 1}
 	}
+	options.WrapDisk = nodetest.BenchmarkDisk
 	c := nodetest.Start(t, options)
 	if loop.sources {
 		tags := []string{c.KeyOf(2), c.KeyOf(3)}
@@ -100,6 +101,26 @@ func (loop slowLoop) run(t *testing.T) {
 	if seen != want || loop.sources && report.Streams != 2 {
 		t.Errorf("the loop has had %d of %d items, from %d streams", seen, want, report.Streams)
 	}
+}
+
+func TestRG5_ASlowPageKeepsTheSnapshotOfItsListing(t *testing.T) {
+	const keys, pageSize = 6001, 6000
+	synctest.Test(t, func(t *testing.T) {
+		app := openApplication(t, nodetest.Start(t, nodetest.Options{Nodes: 1, WrapDisk: nodetest.BenchmarkDisk}))
+		app.fill(keys, loopKey, "o")
+		var report client.ScanReport
+		for _, err := range app.Scan(t.Context(), busyDir, client.Consistent(), client.Limit(pageSize), client.WithReport(&report)) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(70 * time.Second / pageSize)
+		}
+		app.put(loopKey(pageSize), "changed")
+		values, _, err := app.page(busyDir, client.At(report.Token()), client.StartAfter(loopKey(pageSize-1)))
+		if err != nil || values != "o" {
+			t.Errorf("the second page has %q: %v", values, err)
+		}
+	})
 }
 
 func TestRG5_ReadingAheadIsBoundedAndEndsWithTheScan(t *testing.T) {
