@@ -58,7 +58,7 @@ func Draw(seed uint64) *Plan {
 func (p *Plan) drawLoop(d dice) {
 	switch d.IntN(4) {
 	case 0, 1: // many pages of small items
-		p.Keys = scale(d, pick(d, 5000, 20_000), maxKeys)
+		p.Keys = scale(d, pick(d, 5000, 20_000, 25_000), maxKeys)
 		p.ValueBytes = scale(d, 1, 50)
 	case 2: // more bytes than a client reads ahead, or nearly as many
 		p.ValueBytes = scale(d, 1000, 500_000)
@@ -106,7 +106,7 @@ func (p *Plan) drawPages(d dice) {
 }
 
 func (p *Plan) drawSpeed(d dice) {
-	speed := pick(d, "fast", "brisk", "pause", "pause", "slow")
+	speed := pick(d, "fast", "brisk", "pause", "pause", "pause", "slow")
 	if p.Fault != NoFault { // a slow loop would rarely notice the fault
 		speed = pick(d, "fast", "fast", "fast", "fast", "brisk", speed)
 	}
@@ -114,10 +114,10 @@ func (p *Plan) drawSpeed(d dice) {
 	case "brisk":
 		p.PerItem = scale(d, 100*time.Millisecond, 30*time.Second) / time.Duration(p.Items())
 	case "slow":
-		p.PerItem = scale(d, time.Minute, 8*time.Minute) / time.Duration(p.Items())
+		p.PerItem = scale(d, 90*time.Second, 8*time.Minute) / time.Duration(p.Items())
 	case "pause":
-		p.Pause = scale(d, 25*time.Second, 2*time.Minute)
-		p.PauseAt = d.IntN(p.Items() / 2)
+		p.Pause = scale(d, 35*time.Second, 2*time.Minute)
+		p.PauseAt = d.IntN(p.Items()/8 + 1)
 	}
 	if p.OwnTime() > 10*time.Second { // frequent writes would take long to simulate
 		p.WritePeriod = 2 * time.Second
