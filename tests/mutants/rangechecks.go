@@ -477,8 +477,8 @@ var rangeChecks = []Mutant{
 		Suite: []string{"range-progress"},
 	},
 	{
-		Name:  "pages-outlast-a-canceled-scan",
-		Bug:   "A canceled scan yields all that it has read ahead.",
+		Name:  "pages-outlast-the-deadline",
+		Bug:   "A scan past its deadline yields all that it has read ahead.",
 		Edits: []Edit{{File: "client/internal/scanpool/readahead.go", Old: "for scan.Err() == nil {", New: "for scan != nil {"}},
 		Suite: []string{"range-progress"},
 	},

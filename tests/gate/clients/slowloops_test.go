@@ -129,7 +129,7 @@ func TestRG5_ReadingAheadIsBoundedAndEndsWithTheScan(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Nodes: 1})
 		app := openApplication(t, c)
 		app.fill(200, loopKey, strings.Repeat("o", size))
-		ctx, cancel := context.WithCancel(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		before, seen := c.Network.Carried(0, nodetest.Outside), 0
 		var last error
@@ -141,10 +141,9 @@ func TestRG5_ReadingAheadIsBoundedAndEndsWithTheScan(t *testing.T) {
 			if sent := c.Network.Carried(0, nodetest.Outside) - before; sent < 4<<20 || sent > most {
 				t.Errorf("the node has sent %d bytes to a loop that waits", sent)
 			}
-			cancel()
 		}
-		if !errors.Is(last, context.Canceled) || seen > 5 {
-			t.Errorf("a canceled scan has yielded %d times, and ended with %v", seen, last)
+		if !errors.Is(last, client.ErrTimeout) || seen > 5 {
+			t.Errorf("a scan past its deadline has yielded %d times, and ended with %v", seen, last)
 		}
 	})
 }
