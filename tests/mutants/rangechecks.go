@@ -471,7 +471,7 @@ var rangeChecks = []Mutant{
 		Suite: []string{"range-progress"},
 	},
 	{
-		Name:  "snapshot-of-a-slow-page-is-not-renewed",
+		Name:  "slow-page-is-not-renewed",
 		Bug:   "A listing loses its snapshot while the loop consumes a page that was read ahead (RG5).",
 		Edits: []Edit{{File: "client/scan_node.go", Old: "\t\tsrc.keepRenewing()\n", New: ""}},
 		Suite: []string{"range-progress"},
