@@ -29,13 +29,33 @@ func (c *Client) holdRequest(v verb, reads []Keys, writes []Op, lastChanged stri
 	if last := keyrange.FewRanges - 1; len(reads) > keyrange.FewRanges && !c.keepsSnapshots() {
 		req.Ranges = append(req.Ranges[:last], req.Ranges[max(last, slices.Index(reads, Key(lastChanged)))])
 	}
+	if v == verbUpdate {
+		req.Id = 1 + c.random.below(math.MaxUint64)
+		req.Writes = sampleOfWrites(writes, lastChanged)
+		req.WritesKnown = true
+	}
+	for len(req.Writes) > 1 && !c.fitsFrame(req) { // the ranges matter more
+		req.Writes = req.Writes[:len(req.Writes)/2]
+	}
 	for len(req.Ranges) > 1 && !c.fitsFrame(req) {
 		req.Ranges = req.Ranges[:len(req.Ranges)*7/8]
 	}
-	if v == verbUpdate {
-		req.Id = 1 + c.random.below(math.MaxUint64)
-	}
 	return req
+}
+
+// sampleOfWrites returns as many keys as a request may name, evenly spaced. The key of the last
+// conflict comes first if it is among the writes, because a rival is likely to read it.
+func sampleOfWrites(writes []Op, lastChanged string) (keys [][]byte) {
+	if slices.ContainsFunc(writes, func(op Op) bool { return op.key == lastChanged }) {
+		keys = append(keys, []byte(lastChanged))
+	}
+	step := 1 + len(writes)/keyrange.MaxHoldWrites
+	for i := 0; i < len(writes) && len(keys) < keyrange.MaxHoldWrites; i += step {
+		if writes[i].key != lastChanged {
+			keys = append(keys, []byte(writes[i].key))
+		}
+	}
+	return keys
 }
 
 // rangeHold is a hold that has been requested. A nil one is neither requested nor granted.

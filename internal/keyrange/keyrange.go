@@ -13,6 +13,9 @@ import (
 // of a transaction, check or hold.
 const FewRanges = 64
 
+// MaxHoldWrites bounds the keys that a request for a hold names as its expected writes.
+const MaxHoldWrites = 1024
+
 // Range is the keys of a database that are in [From, To) and in some slots. An empty To has no bound.
 type Range struct {
 	Database database.Number

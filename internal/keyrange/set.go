@@ -96,3 +96,18 @@ func (s Set) Covers(r Range) bool {
 	}
 	return false
 }
+
+// Depth returns the most ranges whose bounds include one key, but at most limit.
+func (s Set) Depth(limit int) (depth int) {
+	for _, n := range s.nodes {
+		spanning := 0
+		for range s.Spanning([]byte(n.From)) {
+			spanning++
+			if spanning == limit {
+				return limit
+			}
+		}
+		depth = max(depth, spanning)
+	}
+	return depth
+}

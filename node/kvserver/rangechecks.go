@@ -147,6 +147,12 @@ func (r checksService) Hold(req *kvv1.HoldRequest, rpc kvv1.Checks_HoldServer) e
 		if err != nil {
 			return err
 		}
+		if len(req.Writes) > keyrange.MaxHoldWrites {
+			return kverr.New(kverr.Invalid, "a hold can name at most %d writes, not %d; send a sample of them", keyrange.MaxHoldWrites, len(req.Writes))
+		}
+		for _, key := range req.Writes {
+			bytes += 2 * (arcOverhead + len(key))
+		}
 		if s.opts.ActingUser != nil {
 			if req.OnBehalfOf, err = s.opts.ActingUser(call.ctx, req.OnBehalfOf); err != nil {
 				return err

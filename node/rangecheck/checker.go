@@ -97,12 +97,14 @@ type Options struct {
 
 // Checker runs the checks and holds of one node. It is safe for concurrent use.
 type Checker struct {
-	opts      Options
-	queue     holds.Queue
-	fileReads chan struct{}              // a semaphore
-	verdicts  [Changed + 1]atomic.Uint64 // errors have no verdict
-	turns     atomic.Uint64              // spreads checks over the replicas
-	failed    suspects                   // they are the last choice for a check
+	opts       Options
+	queue      holds.Queue
+	usage      holds.Usage
+	fileReads  chan struct{}              // a semaphore
+	verdicts   [Changed + 1]atomic.Uint64 // errors have no verdict
+	turns      atomic.Uint64              // spreads checks over the replicas
+	placements atomic.Uint64              // counts the tries to place a hold
+	failed     suspects                   // they are the last choice for a check
 }
 
 // New returns a checker.

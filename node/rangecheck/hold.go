@@ -3,6 +3,7 @@ package rangecheck
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -25,27 +26,36 @@ const maxDrain = holds.MaxHold / 2
 // Hold waits for its turn, and calls granted once the hold is in effect. It returns when the hold has
 // expired or ctx has ended. The request must name its user.
 func (c *Checker) Hold(ctx context.Context, req *kvv1.HoldRequest, granted func() error) error {
-	return c.queue.InTurn(ctx, req.OnBehalfOf, kvop.RangeOf(req.Ranges[0]), req.Id != 0, func() error {
-		for {
-			began := time.Now()
-			err := c.tryHold(ctx, req, granted)
-			refusal, ok := errors.AsType[*kverr.Error](err)
-			if !ok || refusal.Kind != kverr.Overloaded {
-				return err
-			}
-			// The nodes that have accepted this try must also recover from it.
-			if clock.Sleep(ctx, max(refusal.RetryAfter, holds.Recovery(time.Since(began)), time.Millisecond)) != nil {
-				return err
-			}
+	r := holdRequestOf(req)
+	endTurn, err := c.awaitTurn(ctx, req, r)
+	if err != nil {
+		return err
+	}
+	defer endTurn()
+	for {
+		began := time.Now()
+		r.Usual = c.usage.Of(r)
+		err := c.tryHold(ctx, req, r, granted)
+		if err == nil {
+			c.usage.Note(r, time.Since(began))
 		}
-	})
+		refusal, ok := errors.AsType[*kverr.Error](err)
+		if !ok || refusal.Kind != kverr.Overloaded {
+			return err
+		}
+		// The nodes that have accepted this try must also recover from it.
+		if clock.Sleep(ctx, max(refusal.RetryAfter, holds.Recovery(time.Since(began)), time.Millisecond)) != nil {
+			return err
+		}
+	}
 }
 
 // tryHold gives up as soon as a node refuses, but does without those that it cannot reach.
-func (c *Checker) tryHold(ctx context.Context, req *kvv1.HoldRequest, granted func() error) error {
+func (c *Checker) tryHold(ctx context.Context, req *kvv1.HoldRequest, r *holds.Request, granted func() error) error {
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	h, err := c.place(req)
+	r.Placement = fmt.Sprintf("%s %d %d", c.opts.Self, time.Now().UnixNano(), c.placements.Add(1))
+	h, err := c.opts.Holds.Place(r)
 	if err != nil {
 		return err
 	}
@@ -56,6 +66,10 @@ func (c *Checker) tryHold(ctx context.Context, req *kvv1.HoldRequest, granted fu
 	type answer struct {
 		node shardmap.NodeID
 		err  error
+	}
+	forPeers := &kvv1.HoldRequest{
+		Ranges: req.Ranges, Id: req.Id, OnBehalfOf: req.OnBehalfOf,
+		UsualLengthUs: uint64(r.Usual.Length.Microseconds()), Rested: r.Usual.Rested, Placement: r.Placement,
 	}
 	nodes := c.opts.Map().Nodes()
 	answers := make(chan answer, 2*len(nodes))
@@ -68,8 +82,23 @@ func (c *Checker) tryHold(ctx context.Context, req *kvv1.HoldRequest, granted fu
 		// A silent node is asked too, but waiting for it would lengthen every hold.
 		stop := c.opts.Leaders.Watch(leadersearch.Target{Node: node.ID}, func() { answers <- answer{node: node.ID} })
 		calls.Go(func() {
-			defer stop()
-			answers <- answer{node.ID, c.holdOnPeer(ctx, node.ID, req)}
+			stream, err := c.holdOnPeer(ctx, node.ID, forPeers)
+			stop()
+			answers <- answer{node.ID, err}
+			if err != nil {
+				return
+			}
+			if _, err := stream.Recv(); err == nil {
+				c.opts.Holds.Charge(forPeers.Placement)
+			}
+		})
+		// A writer can wait at one node after another, so every node must count each delay (RG4).
+		calls.Go(func() {
+			select {
+			case <-h.Charged():
+				c.chargeOnPeer(ctx, node.ID, forPeers.Placement)
+			case <-ctx.Done():
+			}
 		})
 	}
 	deadline := time.Now().Add(maxDrain)
@@ -87,12 +116,16 @@ func (c *Checker) tryHold(ctx context.Context, req *kvv1.HoldRequest, granted fu
 	return serveHold(ctx, h, deadline, granted)
 }
 
-func (c *Checker) place(req *kvv1.HoldRequest) (*holds.Hold, error) {
+func holdRequestOf(req *kvv1.HoldRequest) *holds.Request {
 	ranges := make([]keyrange.Range, len(req.Ranges))
 	for i, r := range req.Ranges {
 		ranges[i] = kvop.RangeOf(r)
 	}
-	return c.opts.Holds.Place(req.OnBehalfOf, req.Id, ranges)
+	r := holds.NewRequest(req.OnBehalfOf, req.Id, ranges)
+	if req.WritesKnown {
+		r.SetWrites(req.Writes)
+	}
+	return r
 }
 
 // serveHold calls granted when the earlier writes have ended or at the deadline, and then waits for the

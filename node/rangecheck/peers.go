@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/raftstore/holds"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
@@ -93,26 +94,53 @@ func (p peerService) CheckReplicas(ctx context.Context, pb *peerv1.CheckReplicas
 }
 
 // holdOnPeer returns when the hold is in effect on a node. It lasts until ctx ends.
-func (c *Checker) holdOnPeer(ctx context.Context, node shardmap.NodeID, req *kvv1.HoldRequest) error {
+func (c *Checker) holdOnPeer(ctx context.Context, node shardmap.NodeID, req *kvv1.HoldRequest) (peerv1.RangeChecks_PlaceHoldClient, error) {
 	peer, err := c.peer(ctx, node)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	stream, err := peer.PlaceHold(ctx, req)
 	if err == nil {
 		_, err = stream.Recv()
 	}
-	return wire.ErrorFromStatus(err, wire.Unsent)
+	return stream, wire.ErrorFromStatus(err, wire.Unsent)
+}
+
+// chargeOnPeer reports no error. A node that it misses counts only its own delays, and the others still refuse holds.
+func (c *Checker) chargeOnPeer(ctx context.Context, node shardmap.NodeID, placement string) {
+	if peer, err := c.peer(ctx, node); err == nil {
+		_, _ = peer.ChargeHold(ctx, &peerv1.ChargeHoldRequest{Placement: placement})
+	}
+}
+
+// ChargeHold implements peerv1.RangeChecksServer.
+func (p peerService) ChargeHold(_ context.Context, req *peerv1.ChargeHoldRequest) (*peerv1.ChargeHoldResponse, error) {
+	p.checker.opts.Holds.Charge(req.Placement)
+	return new(peerv1.ChargeHoldResponse), nil
 }
 
 // PlaceHold implements peerv1.RangeChecksServer.
 func (p peerService) PlaceHold(req *kvv1.HoldRequest, rpc peerv1.RangeChecks_PlaceHoldServer) error {
-	h, err := p.checker.place(req)
+	r := holdRequestOf(req)
+	r.Usual = holds.Usual{Length: time.Duration(req.UsualLengthUs) * time.Microsecond, Rested: req.Rested}
+	r.Placement = req.Placement
+	h, err := p.checker.opts.Holds.Place(r)
 	if err != nil {
 		return err
 	}
 	defer h.Release()
-	return serveHold(rpc.Context(), h, time.Now().Add(maxDrain), func() error { return rpc.Send(new(kvv1.HoldResponse)) })
+	return serveHold(rpc.Context(), h, time.Now().Add(maxDrain), func() error {
+		if err := rpc.Send(new(kvv1.HoldResponse)); err != nil || req.Placement == "" {
+			return err
+		}
+		select {
+		case <-h.Charged():
+			return rpc.Send(new(kvv1.HoldResponse))
+		case <-h.Ended():
+		case <-rpc.Context().Done():
+		}
+		return nil
+	})
 }
 
 // ConditionOf converts a valid comparison of a range.

@@ -1,9 +1,10 @@
 // Package holds delays the writes in key ranges, so that a reader can find those ranges unchanged
-// (ADR 0093). A node has one [Table], which its writes enter before they take any lock. Holds are
-// advisory: no result depends on them.
+// (ADRs 0093 and 0108). A node has one [Table], which its writes enter before they take any lock. Holds
+// are advisory: no result depends on them.
 //
 //   - RG4: a hold lasts at most [MaxHold], and no write waits for longer. The holds of one user delay a
-//     node's writes for at most a quarter of the time, and so do all holds that only read.
+//     node's writes for at most a quarter of the time, and so do all holds that only read. A hold
+//     waits for that budget in proportion to its own usual length.
 //
 // The package starts no goroutines except for timers. Its mutexes are leaves.
 package holds

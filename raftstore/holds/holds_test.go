@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -42,7 +43,7 @@ func TestRG5_AHoldWaitsForEarlierWritesAndDelaysLaterOnes(t *testing.T) {
 		var earlier, other, later Write
 		table.Enter(&earlier, puts("a"))
 		table.Enter(&other, puts("b"))
-		h, _ := table.Place("", 7, only("a"))
+		h, _ := table.Place(NewRequest("", 7, only("a")))
 		if isClosed(h.Drained()) || table.TryEnter(&later, puts("a")) || table.Covers(puts("b")) || !table.Has(7) {
 			t.Fatal("the hold does not cover exactly its range")
 		}
@@ -75,7 +76,7 @@ func TestRG4_AGreedyReaderTakesAQuarterOfTheTime(t *testing.T) {
 			keys, end := []string{"a", "b", "c", "d", "e"}, time.Now().Add(total)
 			reader.Go(func() {
 				for i := 0; time.Now().Before(end); i++ {
-					if h, err := table.Place("greedy", 0, only(keys[i%len(keys)])); err == nil {
+					if h, err := table.Place(NewRequest("greedy", 0, only(keys[i%len(keys)]))); err == nil {
 						time.AfterFunc(length, h.Release)
 					}
 					time.Sleep(length / 3)
@@ -92,7 +93,7 @@ func TestRG4_AGreedyReaderTakesAQuarterOfTheTime(t *testing.T) {
 			if waited < total/8 || waited > total/4+MaxHold {
 				t.Errorf("holds of %v delayed the writer for %v of %v", length, waited, total)
 			}
-			if _, err := table.Place("other", 1, only("a")); err != nil {
+			if _, err := table.Place(NewRequest("other", 1, only("a"))); err != nil {
 				t.Errorf("a writer of another user is refused: %v", err)
 			}
 		})
@@ -103,50 +104,66 @@ func TestRG4_OnlyTheSameUsersTransactionsWaitForFree(t *testing.T) {
 	for user, free := range map[string]bool{"holder": true, "other": false} {
 		synctest.Test(t, func(t *testing.T) {
 			var table Table
-			_, _ = table.Place("holder", 1, only("a"))
+			_, _ = table.Place(NewRequest("holder", 1, only("a")))
 			table.Await(&Write{Optimistic: true, Owner: state.OwnerOf(user)}, puts("a"), MaxHold)
-			if _, err := table.Place("holder", 2, only("a")); (err == nil) != free {
+			if _, err := table.Place(NewRequest("holder", 2, only("a"))); (err == nil) != free {
 				t.Errorf("after a transaction of %s: %v", user, err)
 			}
 		})
 	}
 }
 
-func TestRG4_HeldRangesAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var table Table
-		for user := range maxNodeRanges/maxUserRanges + 1 {
-			var first error
-			for range maxUserRanges / keyrange.FewRanges {
-				_, first = table.Place(fmt.Sprint(user), 0, slices.Repeat(only("a"), 1000))
-			}
-			_, second := table.Place(fmt.Sprint(user), 0, only("b"))
-			if fits := user < maxNodeRanges/maxUserRanges; (first == nil) != fits || !errors.Is(second, kverr.Overloaded) {
-				t.Errorf("user %d: %v, then %v", user, first, second)
-			}
-		}
-	})
+// manyKeys returns single keys with a prefix.
+func manyKeys(prefix string, n int) (ranges []keyrange.Range) {
+	for i := range n {
+		ranges = append(ranges, only(fmt.Sprintf("%s%05d", prefix, i))...)
+	}
+	return ranges
 }
 
-func TestRG5_WritersTakeTurnsAndReadersShareOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var q Queue
-		var running sync.WaitGroup
-		began := time.Now()
-		for i, r := range []struct {
-			user, key string
-			writes    bool
-			turn      time.Duration
-		}{{"u", "a", false, 0}, {"u", "a", false, 0}, {"u", "a", true, 1}, {"u", "a", true, 2}, {"u", "a", false, 3}, {"u", "b", true, 0}, {"v", "a", true, 0}} {
-			running.Go(func() {
-				err := q.InTurn(t.Context(), r.user, only(r.key)[0], r.writes, func() error { time.Sleep(time.Second); return nil })
-				if took := time.Since(began); err != nil || took != (r.turn+1)*time.Second {
-					t.Errorf("request %d ended after %v: %v", i, took, err)
+func TestRG4_HeldRangesAreBounded(t *testing.T) {
+	for name, c := range map[string]struct {
+		ranges  []keyrange.Range
+		perUser int
+	}{
+		"one key":               {only("a"), 256},
+		"70 keys":               {manyKeys("a", 70), 128},
+		"15,000 keys":           {manyKeys("a", 15000), 7},
+		"64 overlapping ranges": {slices.Repeat(only("a"), 64), 14},
+		"long bounds":           {manyKeys(strings.Repeat("a", 4<<10), 600), 4},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var table Table
+			total := 0
+			for user := range 20 {
+				r := NewRequest(fmt.Sprint(user), 0, c.ranges)
+				placed := 0
+				_, err := table.Place(r)
+				for ; err == nil && placed <= c.perUser; _, err = table.Place(r) {
+					placed++
 				}
-			})
-			synctest.Wait()
+				if !errors.Is(err, kverr.Overloaded) || user == 0 && placed != c.perUser {
+					t.Fatalf("%s: user %d has placed %d holds: %v", name, user, placed, err)
+				}
+				total += placed
+			}
+			if total < 4*c.perUser || total >= 5*c.perUser {
+				t.Errorf("%s: all users have placed %d holds", name, total)
+			}
+		})
+	}
+}
+
+func TestRG4_SlotsAreIgnoredOnlyIfManyRangesOverlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		elsewhere := only("a")
+		elsewhere[0].Slots = shardmap.Arc{To: 1}
+		for want, ranges := range map[bool][]keyrange.Range{false: append(manyKeys("b", 100), elsewhere...), true: slices.Repeat(elsewhere, 65)} {
+			var table Table
+			if _, err := table.Place(NewRequest("", 0, ranges)); err != nil || table.Covers(puts("a")) != want {
+				t.Errorf("with %d ranges, covering a key in another slot is not %t: %v", len(ranges), want, err)
+			}
 		}
-		running.Wait()
 	})
 }
 
@@ -157,5 +174,27 @@ func BenchmarkEnterAndLeave(b *testing.B) {
 	for b.Loop() {
 		table.TryEnter(&w, ops)
 		table.Leave(&w)
+	}
+}
+
+// BenchmarkEnterBesideHolds measures a write that no hold covers, in the middle of each hold's keys.
+func BenchmarkEnterBesideHolds(b *testing.B) {
+	for _, c := range []struct{ holds, keys int }{{64, 70}, {1024, 1}, {512, 70}} {
+		b.Run(fmt.Sprintf("%d holds of %d keys", c.holds, c.keys), func(b *testing.B) {
+			var table Table
+			for i := range c.holds {
+				h, err := table.Place(NewRequest(fmt.Sprint(i), 0, manyKeys("a", c.keys)))
+				if err != nil {
+					b.Fatal(err)
+				}
+				h.expiry.Stop()
+			}
+			var w Write
+			ops := puts("a00000x")
+			for b.Loop() {
+				table.TryEnter(&w, ops)
+				table.Leave(&w)
+			}
+		})
 	}
 }

@@ -1,79 +1,104 @@
 package holds
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 
-	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// maxQueued bounds the requests of one user in a Queue.
-const maxQueued = 1024
+// These bound the weight of the requests in a Queue.
+const (
+	maxUserQueued = 2048 * minWeight
+	maxNodeQueued = 4 * maxUserQueued
+)
 
-// Queue orders each user's requests for holds on overlapping ranges, because two transactions that
-// hold a range together would still conflict. The zero value is ready for concurrent use.
+// Queue orders each user's rivals: holders of which one writes what the other reads. If they held their
+// ranges together, they would still conflict. A request waits only for earlier ones, so there is no
+// deadlock. The zero value is ready for concurrent use.
 type Queue struct {
 	mu     sync.Mutex
-	byUser map[string][]*request
+	byUser map[string]*userQueue
+	weight int
+	joined uint64
 }
 
-type request struct {
-	keys   keyrange.Range
-	writes bool
+type userQueue struct {
+	turns  []*turn // by number
+	weight int
+}
+
+type turn struct {
+	*Request
+	number uint64
 	done   chan struct{}
 }
 
-// InTurn calls run after the earlier requests that conflict with this one. Readers do not conflict.
-func (q *Queue) InTurn(ctx context.Context, user string, keys keyrange.Range, writes bool, run func() error) error {
-	r := &request{keys, writes, make(chan struct{})}
-	if !q.join(user, r) {
-		return &kverr.Error{Kind: kverr.Overloaded, RetryAfter: retryAfter, Message: "too many of the user's holds are waiting; retry"}
+// AwaitTurn returns when the turns of the request's earlier rivals have ended. Unless it fails, the caller
+// must call end once. The request must have a range.
+func (q *Queue) AwaitTurn(ctx context.Context, r *Request) (end func(), err error) {
+	t := q.join(r)
+	if t == nil {
+		return nil, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: retryAfter, Message: "too many holds are waiting for their turn; retry"}
 	}
-	defer q.leave(user, r)
-	for ahead := q.conflict(user, r); ahead != nil; ahead = q.conflict(user, r) {
+	// The nearest rival comes first, so that the end of a turn wakes few others.
+	for ahead := q.before(t); ahead != nil; ahead = q.before(ahead) {
+		if !r.disturbs(ahead.Request) && !ahead.disturbs(r) {
+			continue
+		}
 		select {
 		case <-ahead.done:
 		case <-ctx.Done():
-			return kverr.New(kverr.Deadline, "the hold was canceled while it waited: %w", ctx.Err())
+			q.leave(t)
+			return nil, kverr.New(kverr.Deadline, "the hold was canceled while it waited: %w", ctx.Err())
 		}
 	}
-	return run()
+	return func() { q.leave(t) }, nil
 }
 
-func (q *Queue) join(user string, r *request) bool {
+// join returns nil if the queue is full.
+func (q *Queue) join(r *Request) *turn {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.byUser[user]) >= maxQueued {
-		return false
+	u := cmp.Or(q.byUser[r.user], new(userQueue))
+	if u.weight+r.weight > maxUserQueued || q.weight+r.weight > maxNodeQueued {
+		return nil
 	}
 	if q.byUser == nil {
-		q.byUser = make(map[string][]*request)
+		q.byUser = make(map[string]*userQueue)
 	}
-	q.byUser[user] = append(q.byUser[user], r)
-	return true
+	q.byUser[r.user] = u
+	q.joined++
+	t := &turn{r, q.joined, make(chan struct{})}
+	u.turns = append(u.turns, t)
+	u.weight += r.weight
+	q.weight += r.weight
+	return t
 }
 
-// conflict returns the nearest request that r has to wait for, so that each wakes few others.
-func (q *Queue) conflict(user string, r *request) *request {
+// before returns the user's last turn before t, which may have ended itself. The caller has a turn in the queue.
+func (q *Queue) before(t *turn) *turn {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	all := q.byUser[user]
-	for _, ahead := range slices.Backward(all[:slices.Index(all, r)]) {
-		if (ahead.writes || r.writes) && ahead.keys.Overlaps(r.keys) {
-			return ahead
-		}
+	turns := q.byUser[t.user].turns
+	i, _ := slices.BinarySearchFunc(turns, t.number, func(other *turn, number uint64) int { return cmp.Compare(other.number, number) })
+	if i == 0 {
+		return nil
 	}
-	return nil
+	return turns[i-1]
 }
 
-func (q *Queue) leave(user string, r *request) {
+func (q *Queue) leave(t *turn) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.byUser[user] = slices.DeleteFunc(q.byUser[user], func(other *request) bool { return other == r })
-	if len(q.byUser[user]) == 0 {
-		delete(q.byUser, user)
+	u := q.byUser[t.user]
+	u.turns = slices.DeleteFunc(u.turns, func(other *turn) bool { return other == t })
+	u.weight -= t.weight
+	q.weight -= t.weight
+	if len(u.turns) == 0 {
+		delete(q.byUser, t.user)
 	}
-	close(r.done)
+	close(t.done)
 }

@@ -10,15 +10,14 @@ import (
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
 	// MaxHold is the longest life of a hold, and the longest wait of a write.
 	MaxHold = time.Second
-	// Every write is compared with all holds, so there are few. One counts as at most keyrange.FewRanges.
-	maxUserRanges = 256
-	maxNodeRanges = 1024
+	// Every write is compared with all holds, so their weight is limited.
+	maxUserWeight = 256 * minWeight
+	maxNodeWeight = 4 * maxUserWeight
 	retryAfter    = 20 * time.Millisecond
 )
 
@@ -29,7 +28,7 @@ type Table struct {
 
 	mu      sync.Mutex
 	holds   []*Hold
-	ranges  int
+	weight  int
 	budgets map[string]*budget // by user
 	readers budget             // of all holds without an ID
 	writes  *Write             // a linked list, so that entering allocates nothing
@@ -37,39 +36,39 @@ type Table struct {
 
 // Hold delays the new writes in some ranges.
 type Hold struct {
-	table          *Table
-	id             uint64
-	owner          state.Owner
-	ranges         keyrange.Set
-	weight         int
-	drained, ended chan struct{}
+	table                   *Table
+	id                      uint64
+	owner                   state.Owner
+	ranges                  keyrange.Set
+	weight                  int
+	placement               string
+	drained, charged, ended chan struct{}
 
 	// The table's mutex guards the rest.
-	budgets  []*budget // its user's comes first
-	earlier  int       // writes in flight that began before it
+	shares   []share // its user's comes first
+	earlier  int     // writes in flight that began before it
 	delaying bool
 	expiry   *time.Timer
 }
 
-// Place starts a hold, or returns an Overloaded error that says when to try again. id may be 0.
-func (t *Table) Place(user string, id uint64, ranges []keyrange.Range) (*Hold, error) {
-	weight := min(len(ranges), keyrange.FewRanges)
-	if len(ranges) > weight { // a lookup could otherwise visit them all
-		ranges = slices.Clone(ranges)
-		for i := range ranges {
-			ranges[i].Slots = shardmap.Arc{To: shardmap.Slots}
-		}
+// Place starts a hold, or returns an Overloaded error that says when to try again.
+func (t *Table) Place(r *Request) (*Hold, error) {
+	h := &Hold{
+		table: t, id: r.id, owner: state.OwnerOf(r.user), ranges: r.ranges, weight: r.weight, placement: r.Placement,
+		drained: make(chan struct{}), charged: make(chan struct{}), ended: make(chan struct{}),
 	}
-	h := &Hold{table: t, id: id, owner: state.OwnerOf(user), ranges: keyrange.NewSet(ranges), weight: weight, drained: make(chan struct{}), ended: make(chan struct{})}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	b := t.budgetOf(user, now)
-	wait := b.wait(now)
-	if h.budgets = []*budget{b}; id == 0 {
-		h.budgets, wait = append(h.budgets, &t.readers), max(wait, t.readers.wait(now))
+	b := t.budgetOf(r.user, now)
+	own, wait := b.shareFor(r.Usual, now)
+	h.shares = []share{own}
+	if r.id == 0 {
+		common, commonWait := t.readers.readerShareFor(r.Usual, now)
+		h.shares = append(h.shares, common)
+		wait = max(wait, commonWait)
 	}
-	if b.ranges+weight > maxUserRanges || t.ranges+weight > maxNodeRanges {
+	if b.weight+h.weight > maxUserWeight || t.weight+h.weight > maxNodeWeight {
 		wait = max(wait, retryAfter)
 	}
 	if wait > 0 {
@@ -86,8 +85,8 @@ func (t *Table) Place(user string, id uint64, ranges []keyrange.Range) (*Hold, e
 	}
 	h.expiry = time.AfterFunc(MaxHold, h.Release)
 	t.holds = append(t.holds, h)
-	t.ranges += weight
-	b.ranges += weight
+	t.weight += h.weight
+	b.weight += h.weight
 	t.active.Store(true)
 	return h, nil
 }
@@ -97,7 +96,7 @@ func (t *Table) budgetOf(user string, now time.Time) *budget {
 		t.budgets = make(map[string]*budget)
 	}
 	if t.budgets[user] == nil {
-		maps.DeleteFunc(t.budgets, func(_ string, b *budget) bool { return b.ranges == 0 && b.debt(now) == 0 })
+		maps.DeleteFunc(t.budgets, func(_ string, b *budget) bool { return b.weight == 0 && b.isPaid(now) })
 		t.budgets[user] = new(budget)
 	}
 	return t.budgets[user]
@@ -116,11 +115,37 @@ func (t *Table) Has(id uint64) bool {
 	return slices.ContainsFunc(t.holds, func(h *Hold) bool { return h.id == id })
 }
 
+// Charge has a hold count against its budgets, because a write waits for it on another node.
+func (t *Table) Charge(placement string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, h := range t.holds {
+		if placement != "" && h.placement == placement {
+			h.charge()
+		}
+	}
+}
+
+// charge requires the table's mutex, and a hold that has not ended.
+func (h *Hold) charge() {
+	if h.delaying {
+		return
+	}
+	h.delaying = true
+	for _, s := range h.shares {
+		s.beginDelay(time.Now())
+	}
+	close(h.charged)
+}
+
 // Delay returns how long all writes together have waited.
 func (t *Table) Delay() time.Duration { return time.Duration(t.delay.Load()) }
 
 // Drained is closed when the writes in the hold's ranges that began before it have ended.
 func (h *Hold) Drained() <-chan struct{} { return h.drained }
+
+// Charged is closed when the hold begins to count against its budgets.
+func (h *Hold) Charged() <-chan struct{} { return h.charged }
 
 // Ended is closed when the hold has been released or has expired.
 func (h *Hold) Ended() <-chan struct{} { return h.ended }
@@ -138,12 +163,12 @@ func (h *Hold) Release() {
 	h.expiry.Stop()
 	h.expiry = nil
 	if h.delaying {
-		for _, b := range h.budgets {
-			b.endDelay(time.Now())
+		for _, s := range h.shares {
+			s.endDelay(time.Now())
 		}
 	}
-	h.budgets[0].ranges -= h.weight
-	t.ranges -= h.weight
+	h.shares[0].budget.weight -= h.weight
+	t.weight -= h.weight
 	t.holds = slices.DeleteFunc(t.holds, func(other *Hold) bool { return other == h })
 	t.active.Store(len(t.holds) > 0)
 	close(h.ended)

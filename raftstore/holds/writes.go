@@ -56,11 +56,8 @@ func (t *Table) enterOrDelay(w *Write, ops []state.Op) *Hold {
 	h := t.holdOn(ops)
 	if h == nil {
 		t.link(w, ops)
-	} else if takesTurns := w.Optimistic && h.id != 0 && h.owner == w.Owner; !h.delaying && !takesTurns {
-		h.delaying = true
-		for _, b := range h.budgets {
-			b.beginDelay(time.Now())
-		}
+	} else if takesTurns := w.Optimistic && h.id != 0 && h.owner == w.Owner; !takesTurns {
+		h.charge()
 	}
 	return h
 }

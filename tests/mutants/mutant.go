@@ -48,7 +48,7 @@ type Stage struct {
 
 // All returns every mutant, in the order of the tables.
 func All() []Mutant {
-	return slices.Concat(consensus, applyBatches, storage, indexes, largeData, databases, ranks, collections, consumerGroups, workers, trims, churn, fullDisks, queues, renames, reading, exactlyOnce, data, clients, clusterSettings, membership, disks, moves, splits, merges, identities, backups, schedules, rollbacks, locations, restores, checkpoints, seeds, standby, copies, recreations, views, catchUps, discards, historyFiles, historyLimits, purges, deleteJobs, watchFiles, watchLag, backfill, leases, readThrough, leaderLeases, owners, reuse, events, ephemeralKeys, skews, ports, pipelines, replicaReads, redisContention, pubSub, sentinels, blocking, peerCalls, transactions, commits, fairLocks, bursts, rangeChecks, lockQueues, memory, userLimits, flowControl, maintenance, hungNodes, resumptions, copysets)
+	return slices.Concat(consensus, applyBatches, storage, indexes, largeData, databases, ranks, collections, consumerGroups, workers, trims, churn, fullDisks, queues, renames, reading, exactlyOnce, data, clients, clusterSettings, membership, disks, moves, splits, merges, identities, backups, schedules, rollbacks, locations, restores, checkpoints, seeds, standby, copies, recreations, views, catchUps, discards, historyFiles, historyLimits, purges, deleteJobs, watchFiles, watchLag, backfill, leases, readThrough, leaderLeases, owners, reuse, events, ephemeralKeys, skews, ports, pipelines, replicaReads, redisContention, pubSub, sentinels, blocking, peerCalls, transactions, commits, fairLocks, bursts, rangeChecks, holdTurns, lockQueues, memory, userLimits, flowControl, maintenance, hungNodes, resumptions, copysets)
 }
 
 // StageNamed returns a stage, or false.

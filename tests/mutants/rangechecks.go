@@ -233,7 +233,7 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "holds-have-no-budget",
 		Bug:   "A reader stops the writers of its range (RG4).",
-		Edits: []Edit{{File: "raftstore/holds/budget.go", Old: "if !b.exhausted {", New: "if true {"}},
+		Edits: []Edit{{File: "raftstore/holds/budget.go", Old: "if !b.lanes[lane].exhausted {", New: "if true {"}},
 		Suite: []string{"range-holds"},
 	},
 	{
@@ -245,7 +245,7 @@ var rangeChecks = []Mutant{
 	{
 		Name:  "holders-do-not-take-turns",
 		Bug:   "Transactions hold a range together, and conflict (RG5).",
-		Edits: []Edit{{File: "raftstore/holds/queue.go", Old: "return ahead\n", New: "return nil\n"}},
+		Edits: []Edit{{File: "raftstore/holds/queue.go", Old: "if !r.disturbs(ahead.Request) && !ahead.disturbs(r) {", New: "if true {"}},
 		Suite: []string{"range-holds"},
 	},
 	{

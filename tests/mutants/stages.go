@@ -176,6 +176,8 @@ var stages = []Stage{
 	{Name: "many-scans", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG1_(Many|BeforeTheUpgrade)"}, Limit: 5 * time.Minute},
 	{Name: "range-validation", Package: "./raftstore/kvop", Args: []string{"-run=^TestRG"}, Limit: time.Minute},
 	{Name: "range-progress", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG5"}, Limit: 5 * time.Minute},
+	{Name: "range-turns", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG5_(Rivals|ATurn)"}, Limit: 5 * time.Minute},
+	{Name: "range-lanes", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG(5_ASlowUpdate|4_AWriterOfMany)"}, Limit: 5 * time.Minute},
 	{Name: "later-locks", Package: "./node/resp/engine", Args: []string{"-run=LockedDuring|TakenWhile"}, Limit: time.Minute,
 		Also: []string{"./tests/gate/groups"}},
 	{Name: "delete-job-sim", Package: "./tests/sim", Args: []string{"-sim.kind=delete-jobs", "-sim.n=2"}, Limit: 5 * time.Minute},

@@ -218,13 +218,24 @@ func (x *CheckResponse) GetWindow() []*ArcVersion {
 
 type HoldRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As in CheckRequest, but without versions. If there are more than 64, their slots are ignored.
+	// As in CheckRequest, but without versions. If more than 64 overlap, all slots are ignored.
 	Ranges []*KeyRange `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
 	// A random number for Txn.hold, or 0 if the caller only reads. A hold with an ID takes turns with the
-	// user's other holds at this node if their first ranges overlap.
+	// user's other holds whose ranges contain one of its writes.
 	Id uint64 `protobuf:"fixed64,2,opt,name=id,proto3" json:"id,omitempty"`
 	// Between nodes only: the user whose hold it is.
-	OnBehalfOf    string `protobuf:"bytes,3,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
+	OnBehalfOf string `protobuf:"bytes,3,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
+	// At most 1,024 keys that the caller expects to write. They only decide which holds take turns.
+	Writes [][]byte `protobuf:"bytes,4,rep,name=writes,proto3" json:"writes,omitempty"`
+	// Whether the caller has filled in writes, which may then be empty. Otherwise a hold with an ID takes
+	// turns with the user's other holds if their first ranges overlap.
+	WritesKnown bool `protobuf:"varint,5,opt,name=writes_known,json=writesKnown,proto3" json:"writes_known,omitempty"`
+	// Between nodes only: how long recent holds on the same ranges have lasted, or 0 if that is unknown.
+	UsualLengthUs uint64 `protobuf:"varint,6,opt,name=usual_length_us,json=usualLengthUs,proto3" json:"usual_length_us,omitempty"`
+	// Between nodes only: the same ranges have not been held recently.
+	Rested bool `protobuf:"varint,7,opt,name=rested,proto3" json:"rested,omitempty"`
+	// Between nodes only: a name for this placement of the hold that is unique in the cluster.
+	Placement     string `protobuf:"bytes,8,opt,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -280,6 +291,41 @@ func (x *HoldRequest) GetOnBehalfOf() string {
 	return ""
 }
 
+func (x *HoldRequest) GetWrites() [][]byte {
+	if x != nil {
+		return x.Writes
+	}
+	return nil
+}
+
+func (x *HoldRequest) GetWritesKnown() bool {
+	if x != nil {
+		return x.WritesKnown
+	}
+	return false
+}
+
+func (x *HoldRequest) GetUsualLengthUs() uint64 {
+	if x != nil {
+		return x.UsualLengthUs
+	}
+	return 0
+}
+
+func (x *HoldRequest) GetRested() bool {
+	if x != nil {
+		return x.Rested
+	}
+	return false
+}
+
+func (x *HoldRequest) GetPlacement() string {
+	if x != nil {
+		return x.Placement
+	}
+	return ""
+}
+
 type HoldResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -330,12 +376,17 @@ const file_kv_v1_checks_proto_rawDesc = "" +
 	"\averdict\x18\x01 \x01(\x0e2\x13.kv.v1.CheckVerdictR\averdict\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\rR\x05range\x12#\n" +
 	"\rhistory_bytes\x18\x03 \x01(\x04R\fhistoryBytes\x12)\n" +
-	"\x06window\x18\x04 \x03(\v2\x11.kv.v1.ArcVersionR\x06window\"h\n" +
+	"\x06window\x18\x04 \x03(\v2\x11.kv.v1.ArcVersionR\x06window\"\x81\x02\n" +
 	"\vHoldRequest\x12'\n" +
 	"\x06ranges\x18\x01 \x03(\v2\x0f.kv.v1.KeyRangeR\x06ranges\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x06R\x02id\x12 \n" +
 	"\fon_behalf_of\x18\x03 \x01(\tR\n" +
-	"onBehalfOf\"\x0e\n" +
+	"onBehalfOf\x12\x16\n" +
+	"\x06writes\x18\x04 \x03(\fR\x06writes\x12!\n" +
+	"\fwrites_known\x18\x05 \x01(\bR\vwritesKnown\x12&\n" +
+	"\x0fusual_length_us\x18\x06 \x01(\x04R\rusualLengthUs\x12\x16\n" +
+	"\x06rested\x18\a \x01(\bR\x06rested\x12\x1c\n" +
+	"\tplacement\x18\b \x01(\tR\tplacement\"\x0e\n" +
 	"\fHoldResponse*\x9c\x01\n" +
 	"\fCheckVerdict\x12\x1d\n" +
 	"\x19CHECK_VERDICT_UNSPECIFIED\x10\x00\x12\x1b\n" +

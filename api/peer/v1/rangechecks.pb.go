@@ -24,6 +24,139 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ChargeHoldRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Placement     string                 `protobuf:"bytes,1,opt,name=placement,proto3" json:"placement,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChargeHoldRequest) Reset() {
+	*x = ChargeHoldRequest{}
+	mi := &file_peer_v1_rangechecks_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChargeHoldRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChargeHoldRequest) ProtoMessage() {}
+
+func (x *ChargeHoldRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_rangechecks_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChargeHoldRequest.ProtoReflect.Descriptor instead.
+func (*ChargeHoldRequest) Descriptor() ([]byte, []int) {
+	return file_peer_v1_rangechecks_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *ChargeHoldRequest) GetPlacement() string {
+	if x != nil {
+		return x.Placement
+	}
+	return ""
+}
+
+type ChargeHoldResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChargeHoldResponse) Reset() {
+	*x = ChargeHoldResponse{}
+	mi := &file_peer_v1_rangechecks_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChargeHoldResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChargeHoldResponse) ProtoMessage() {}
+
+func (x *ChargeHoldResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_rangechecks_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChargeHoldResponse.ProtoReflect.Descriptor instead.
+func (*ChargeHoldResponse) Descriptor() ([]byte, []int) {
+	return file_peer_v1_rangechecks_proto_rawDescGZIP(), []int{1}
+}
+
+type TakeTurnRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Hold  *v1.HoldRequest        `protobuf:"bytes,1,opt,name=hold,proto3" json:"hold,omitempty"`
+	// The calling node. The turn also ends if that node stops responding.
+	Node          string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeTurnRequest) Reset() {
+	*x = TakeTurnRequest{}
+	mi := &file_peer_v1_rangechecks_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeTurnRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeTurnRequest) ProtoMessage() {}
+
+func (x *TakeTurnRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_rangechecks_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeTurnRequest.ProtoReflect.Descriptor instead.
+func (*TakeTurnRequest) Descriptor() ([]byte, []int) {
+	return file_peer_v1_rangechecks_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TakeTurnRequest) GetHold() *v1.HoldRequest {
+	if x != nil {
+		return x.Hold
+	}
+	return nil
+}
+
+func (x *TakeTurnRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
 type CheckReplicasRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -45,7 +178,7 @@ type CheckReplicasRequest struct {
 
 func (x *CheckReplicasRequest) Reset() {
 	*x = CheckReplicasRequest{}
-	mi := &file_peer_v1_rangechecks_proto_msgTypes[0]
+	mi := &file_peer_v1_rangechecks_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -57,7 +190,7 @@ func (x *CheckReplicasRequest) String() string {
 func (*CheckReplicasRequest) ProtoMessage() {}
 
 func (x *CheckReplicasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_rangechecks_proto_msgTypes[0]
+	mi := &file_peer_v1_rangechecks_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -70,7 +203,7 @@ func (x *CheckReplicasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckReplicasRequest.ProtoReflect.Descriptor instead.
 func (*CheckReplicasRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_rangechecks_proto_rawDescGZIP(), []int{0}
+	return file_peer_v1_rangechecks_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CheckReplicasRequest) GetClusterId() string {
@@ -140,7 +273,7 @@ type CheckReplicasResponse struct {
 
 func (x *CheckReplicasResponse) Reset() {
 	*x = CheckReplicasResponse{}
-	mi := &file_peer_v1_rangechecks_proto_msgTypes[1]
+	mi := &file_peer_v1_rangechecks_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -152,7 +285,7 @@ func (x *CheckReplicasResponse) String() string {
 func (*CheckReplicasResponse) ProtoMessage() {}
 
 func (x *CheckReplicasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_rangechecks_proto_msgTypes[1]
+	mi := &file_peer_v1_rangechecks_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -165,7 +298,7 @@ func (x *CheckReplicasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckReplicasResponse.ProtoReflect.Descriptor instead.
 func (*CheckReplicasResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_rangechecks_proto_rawDescGZIP(), []int{1}
+	return file_peer_v1_rangechecks_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CheckReplicasResponse) GetResult() *v1.CheckResponse {
@@ -186,7 +319,13 @@ var File_peer_v1_rangechecks_proto protoreflect.FileDescriptor
 
 const file_peer_v1_rangechecks_proto_rawDesc = "" +
 	"\n" +
-	"\x19peer/v1/rangechecks.proto\x12\apeer.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\xc9\x02\n" +
+	"\x19peer/v1/rangechecks.proto\x12\apeer.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"1\n" +
+	"\x11ChargeHoldRequest\x12\x1c\n" +
+	"\tplacement\x18\x01 \x01(\tR\tplacement\"\x14\n" +
+	"\x12ChargeHoldResponse\"M\n" +
+	"\x0fTakeTurnRequest\x12&\n" +
+	"\x04hold\x18\x01 \x01(\v2\x12.kv.v1.HoldRequestR\x04hold\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\"\xc9\x02\n" +
 	"\x14CheckReplicasRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12 \n" +
@@ -201,10 +340,13 @@ const file_peer_v1_rangechecks_proto_rawDesc = "" +
 	"\x0fshared_versions\x18\b \x03(\v2\x11.kv.v1.ArcVersionR\x0esharedVersions\"r\n" +
 	"\x15CheckReplicasResponse\x12,\n" +
 	"\x06result\x18\x01 \x01(\v2\x14.kv.v1.CheckResponseR\x06result\x12+\n" +
-	"\achecked\x18\x02 \x03(\v2\x11.kv.v1.ArcVersionR\achecked2\x95\x01\n" +
+	"\achecked\x18\x02 \x03(\v2\x11.kv.v1.ArcVersionR\achecked2\x99\x02\n" +
 	"\vRangeChecks\x12N\n" +
 	"\rCheckReplicas\x12\x1d.peer.v1.CheckReplicasRequest\x1a\x1e.peer.v1.CheckReplicasResponse\x126\n" +
-	"\tPlaceHold\x12\x12.kv.v1.HoldRequest\x1a\x13.kv.v1.HoldResponse0\x01B1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
+	"\tPlaceHold\x12\x12.kv.v1.HoldRequest\x1a\x13.kv.v1.HoldResponse0\x01\x12E\n" +
+	"\n" +
+	"ChargeHold\x12\x1a.peer.v1.ChargeHoldRequest\x1a\x1b.peer.v1.ChargeHoldResponse\x12;\n" +
+	"\bTakeTurn\x12\x18.peer.v1.TakeTurnRequest\x1a\x13.kv.v1.HoldResponse0\x01B1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_peer_v1_rangechecks_proto_rawDescOnce sync.Once
@@ -218,33 +360,41 @@ func file_peer_v1_rangechecks_proto_rawDescGZIP() []byte {
 	return file_peer_v1_rangechecks_proto_rawDescData
 }
 
-var file_peer_v1_rangechecks_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_peer_v1_rangechecks_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_peer_v1_rangechecks_proto_goTypes = []any{
-	(*CheckReplicasRequest)(nil),  // 0: peer.v1.CheckReplicasRequest
-	(*CheckReplicasResponse)(nil), // 1: peer.v1.CheckReplicasResponse
-	(*v1.Arc)(nil),                // 2: kv.v1.Arc
-	(*v1.Compare)(nil),            // 3: kv.v1.Compare
-	(*v1.ArcVersion)(nil),         // 4: kv.v1.ArcVersion
-	(*v1.CheckResponse)(nil),      // 5: kv.v1.CheckResponse
-	(*v1.HoldRequest)(nil),        // 6: kv.v1.HoldRequest
-	(*v1.HoldResponse)(nil),       // 7: kv.v1.HoldResponse
+	(*ChargeHoldRequest)(nil),     // 0: peer.v1.ChargeHoldRequest
+	(*ChargeHoldResponse)(nil),    // 1: peer.v1.ChargeHoldResponse
+	(*TakeTurnRequest)(nil),       // 2: peer.v1.TakeTurnRequest
+	(*CheckReplicasRequest)(nil),  // 3: peer.v1.CheckReplicasRequest
+	(*CheckReplicasResponse)(nil), // 4: peer.v1.CheckReplicasResponse
+	(*v1.HoldRequest)(nil),        // 5: kv.v1.HoldRequest
+	(*v1.Arc)(nil),                // 6: kv.v1.Arc
+	(*v1.Compare)(nil),            // 7: kv.v1.Compare
+	(*v1.ArcVersion)(nil),         // 8: kv.v1.ArcVersion
+	(*v1.CheckResponse)(nil),      // 9: kv.v1.CheckResponse
+	(*v1.HoldResponse)(nil),       // 10: kv.v1.HoldResponse
 }
 var file_peer_v1_rangechecks_proto_depIdxs = []int32{
-	2, // 0: peer.v1.CheckReplicasRequest.slots:type_name -> kv.v1.Arc
-	3, // 1: peer.v1.CheckReplicasRequest.compares:type_name -> kv.v1.Compare
-	4, // 2: peer.v1.CheckReplicasRequest.window:type_name -> kv.v1.ArcVersion
-	4, // 3: peer.v1.CheckReplicasRequest.shared_versions:type_name -> kv.v1.ArcVersion
-	5, // 4: peer.v1.CheckReplicasResponse.result:type_name -> kv.v1.CheckResponse
-	4, // 5: peer.v1.CheckReplicasResponse.checked:type_name -> kv.v1.ArcVersion
-	0, // 6: peer.v1.RangeChecks.CheckReplicas:input_type -> peer.v1.CheckReplicasRequest
-	6, // 7: peer.v1.RangeChecks.PlaceHold:input_type -> kv.v1.HoldRequest
-	1, // 8: peer.v1.RangeChecks.CheckReplicas:output_type -> peer.v1.CheckReplicasResponse
-	7, // 9: peer.v1.RangeChecks.PlaceHold:output_type -> kv.v1.HoldResponse
-	8, // [8:10] is the sub-list for method output_type
-	6, // [6:8] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	5,  // 0: peer.v1.TakeTurnRequest.hold:type_name -> kv.v1.HoldRequest
+	6,  // 1: peer.v1.CheckReplicasRequest.slots:type_name -> kv.v1.Arc
+	7,  // 2: peer.v1.CheckReplicasRequest.compares:type_name -> kv.v1.Compare
+	8,  // 3: peer.v1.CheckReplicasRequest.window:type_name -> kv.v1.ArcVersion
+	8,  // 4: peer.v1.CheckReplicasRequest.shared_versions:type_name -> kv.v1.ArcVersion
+	9,  // 5: peer.v1.CheckReplicasResponse.result:type_name -> kv.v1.CheckResponse
+	8,  // 6: peer.v1.CheckReplicasResponse.checked:type_name -> kv.v1.ArcVersion
+	3,  // 7: peer.v1.RangeChecks.CheckReplicas:input_type -> peer.v1.CheckReplicasRequest
+	5,  // 8: peer.v1.RangeChecks.PlaceHold:input_type -> kv.v1.HoldRequest
+	0,  // 9: peer.v1.RangeChecks.ChargeHold:input_type -> peer.v1.ChargeHoldRequest
+	2,  // 10: peer.v1.RangeChecks.TakeTurn:input_type -> peer.v1.TakeTurnRequest
+	4,  // 11: peer.v1.RangeChecks.CheckReplicas:output_type -> peer.v1.CheckReplicasResponse
+	10, // 12: peer.v1.RangeChecks.PlaceHold:output_type -> kv.v1.HoldResponse
+	1,  // 13: peer.v1.RangeChecks.ChargeHold:output_type -> peer.v1.ChargeHoldResponse
+	10, // 14: peer.v1.RangeChecks.TakeTurn:output_type -> kv.v1.HoldResponse
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_rangechecks_proto_init() }
@@ -258,7 +408,7 @@ func file_peer_v1_rangechecks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_rangechecks_proto_rawDesc), len(file_peer_v1_rangechecks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

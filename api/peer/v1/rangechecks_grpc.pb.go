@@ -24,6 +24,8 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	RangeChecks_CheckReplicas_FullMethodName = "/peer.v1.RangeChecks/CheckReplicas"
 	RangeChecks_PlaceHold_FullMethodName     = "/peer.v1.RangeChecks/PlaceHold"
+	RangeChecks_ChargeHold_FullMethodName    = "/peer.v1.RangeChecks/ChargeHold"
+	RangeChecks_TakeTurn_FullMethodName      = "/peer.v1.RangeChecks/TakeTurn"
 )
 
 // RangeChecksClient is the client API for RangeChecks service.
@@ -32,9 +34,16 @@ const (
 type RangeChecksClient interface {
 	// CheckReplicas uses only the node's own replicas.
 	CheckReplicas(ctx context.Context, in *CheckReplicasRequest, opts ...grpc.CallOption) (*CheckReplicasResponse, error)
-	// PlaceHold responds once, when the node's earlier writes in the ranges have ended. The hold ends
-	// with the call. The error is OVERLOADED if the user may not have one now.
+	// PlaceHold responds when the node's earlier writes in the ranges have ended. The hold ends
+	// with the call. The error is OVERLOADED if the user may not have one now. If the request names
+	// its placement, a second response says that a write has begun to wait for the hold.
 	PlaceHold(ctx context.Context, in *v1.HoldRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.HoldResponse], error)
+	// ChargeHold has a hold count against the node's budgets from now on, because a write waits for it on
+	// some node. Nodes before release 0.8.0 do not implement it.
+	ChargeHold(ctx context.Context, in *ChargeHoldRequest, opts ...grpc.CallOption) (*ChargeHoldResponse, error)
+	// TakeTurn responds once, when the earlier turns of the hold's rivals at this node have ended. It holds
+	// nothing. The turn ends with the call. Nodes before release 0.8.0 do not implement it.
+	TakeTurn(ctx context.Context, in *TakeTurnRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.HoldResponse], error)
 }
 
 type rangeChecksClient struct {
@@ -74,15 +83,51 @@ func (c *rangeChecksClient) PlaceHold(ctx context.Context, in *v1.HoldRequest, o
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type RangeChecks_PlaceHoldClient = grpc.ServerStreamingClient[v1.HoldResponse]
 
+func (c *rangeChecksClient) ChargeHold(ctx context.Context, in *ChargeHoldRequest, opts ...grpc.CallOption) (*ChargeHoldResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChargeHoldResponse)
+	err := c.cc.Invoke(ctx, RangeChecks_ChargeHold_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *rangeChecksClient) TakeTurn(ctx context.Context, in *TakeTurnRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.HoldResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &RangeChecks_ServiceDesc.Streams[1], RangeChecks_TakeTurn_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[TakeTurnRequest, v1.HoldResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RangeChecks_TakeTurnClient = grpc.ServerStreamingClient[v1.HoldResponse]
+
 // RangeChecksServer is the server API for RangeChecks service.
 // All implementations must embed UnimplementedRangeChecksServer
 // for forward compatibility.
 type RangeChecksServer interface {
 	// CheckReplicas uses only the node's own replicas.
 	CheckReplicas(context.Context, *CheckReplicasRequest) (*CheckReplicasResponse, error)
-	// PlaceHold responds once, when the node's earlier writes in the ranges have ended. The hold ends
-	// with the call. The error is OVERLOADED if the user may not have one now.
+	// PlaceHold responds when the node's earlier writes in the ranges have ended. The hold ends
+	// with the call. The error is OVERLOADED if the user may not have one now. If the request names
+	// its placement, a second response says that a write has begun to wait for the hold.
 	PlaceHold(*v1.HoldRequest, grpc.ServerStreamingServer[v1.HoldResponse]) error
+	// ChargeHold has a hold count against the node's budgets from now on, because a write waits for it on
+	// some node. Nodes before release 0.8.0 do not implement it.
+	ChargeHold(context.Context, *ChargeHoldRequest) (*ChargeHoldResponse, error)
+	// TakeTurn responds once, when the earlier turns of the hold's rivals at this node have ended. It holds
+	// nothing. The turn ends with the call. Nodes before release 0.8.0 do not implement it.
+	TakeTurn(*TakeTurnRequest, grpc.ServerStreamingServer[v1.HoldResponse]) error
 	mustEmbedUnimplementedRangeChecksServer()
 }
 
@@ -98,6 +143,12 @@ func (UnimplementedRangeChecksServer) CheckReplicas(context.Context, *CheckRepli
 }
 func (UnimplementedRangeChecksServer) PlaceHold(*v1.HoldRequest, grpc.ServerStreamingServer[v1.HoldResponse]) error {
 	return status.Error(codes.Unimplemented, "method PlaceHold not implemented")
+}
+func (UnimplementedRangeChecksServer) ChargeHold(context.Context, *ChargeHoldRequest) (*ChargeHoldResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChargeHold not implemented")
+}
+func (UnimplementedRangeChecksServer) TakeTurn(*TakeTurnRequest, grpc.ServerStreamingServer[v1.HoldResponse]) error {
+	return status.Error(codes.Unimplemented, "method TakeTurn not implemented")
 }
 func (UnimplementedRangeChecksServer) mustEmbedUnimplementedRangeChecksServer() {}
 func (UnimplementedRangeChecksServer) testEmbeddedByValue()                     {}
@@ -149,6 +200,35 @@ func _RangeChecks_PlaceHold_Handler(srv interface{}, stream grpc.ServerStream) e
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type RangeChecks_PlaceHoldServer = grpc.ServerStreamingServer[v1.HoldResponse]
 
+func _RangeChecks_ChargeHold_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChargeHoldRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RangeChecksServer).ChargeHold(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RangeChecks_ChargeHold_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RangeChecksServer).ChargeHold(ctx, req.(*ChargeHoldRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _RangeChecks_TakeTurn_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(TakeTurnRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(RangeChecksServer).TakeTurn(m, &grpc.GenericServerStream[TakeTurnRequest, v1.HoldResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RangeChecks_TakeTurnServer = grpc.ServerStreamingServer[v1.HoldResponse]
+
 // RangeChecks_ServiceDesc is the grpc.ServiceDesc for RangeChecks service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -160,11 +240,20 @@ var RangeChecks_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "CheckReplicas",
 			Handler:    _RangeChecks_CheckReplicas_Handler,
 		},
+		{
+			MethodName: "ChargeHold",
+			Handler:    _RangeChecks_ChargeHold_Handler,
+		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "PlaceHold",
 			Handler:       _RangeChecks_PlaceHold_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "TakeTurn",
+			Handler:       _RangeChecks_TakeTurn_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -1,0 +1,76 @@
+package rangecheck
+
+import (
+	"context"
+	"slices"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/raftstore/holds"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file has all holds of a user take their turns in one node's queue, whichever node they have asked
+// (ADR 0108). If nodes disagree about that node, rivals may conflict, but they never wait for each other in a cycle.
+
+// awaitTurn uses the first node that can serve it, in an order that depends only on the user.
+func (c *Checker) awaitTurn(ctx context.Context, req *kvv1.HoldRequest, r *holds.Request) (end func(), err error) {
+	nodes := c.opts.Map().Nodes()
+	first := int(shardmap.SlotOf([]byte(req.OnBehalfOf))) % max(len(nodes), 1)
+	for _, node := range slices.Concat(nodes[first:], nodes[:first]) {
+		if c.opts.SlowNode != nil && c.opts.SlowNode(node.ID) {
+			continue
+		}
+		if node.ID == c.opts.Self {
+			break
+		}
+		end, err := c.awaitTurnOnPeer(ctx, node.ID, req)
+		if err == nil || ctx.Err() != nil || kverr.KindOf(err) == kverr.Overloaded {
+			return end, err
+		}
+	}
+	return c.queue.AwaitTurn(ctx, r)
+}
+
+func (c *Checker) awaitTurnOnPeer(ctx context.Context, node shardmap.NodeID, req *kvv1.HoldRequest) (end func(), err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer func() {
+		if err != nil {
+			cancel()
+		}
+	}()
+	defer c.opts.Leaders.Watch(leadersearch.Target{Node: node}, cancel)()
+	peer, err := c.peer(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := peer.TakeTurn(ctx, &peerv1.TakeTurnRequest{Hold: req, Node: string(c.opts.Self)})
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	return cancel, wire.ErrorFromStatus(err, wire.Unsent)
+}
+
+// TakeTurn implements peerv1.RangeChecksServer.
+func (p peerService) TakeTurn(req *peerv1.TakeTurnRequest, rpc peerv1.RangeChecks_TakeTurnServer) error {
+	if len(req.GetHold().GetRanges()) == 0 {
+		return kverr.New(kverr.Invalid, "the hold has no ranges")
+	}
+	ctx, cancel := context.WithCancel(rpc.Context())
+	defer cancel()
+	// A paused node would keep its turn, and its rivals would wait until its connection breaks.
+	defer p.checker.opts.Leaders.Watch(leadersearch.Target{Node: shardmap.NodeID(req.Node)}, cancel)()
+	end, err := p.checker.queue.AwaitTurn(ctx, holdRequestOf(req.Hold))
+	if err != nil {
+		return err
+	}
+	defer end()
+	if err := rpc.Send(new(kvv1.HoldResponse)); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return nil
+}

@@ -1,0 +1,80 @@
+package holds
+
+import (
+	"math/bits"
+	"slices"
+
+	"github.com/ringfort/ringfort/internal/keyrange"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// The weight of a request is about the steps of looking up a key in it, plus its memory.
+const (
+	minWeight      = 4
+	maxWeight      = maxUserWeight / 4
+	bytesPerWeight = 16 << 10
+	// rangeOverhead is about the memory of a range or a key without its bytes.
+	rangeOverhead = 128
+)
+
+// Request is a request for a hold, prepared for a Queue, a Usage and a Table.
+type Request struct {
+	// Usual chooses the lane of the budget.
+	Usual Usual
+	// Placement is the hold's name for Table.Charge. It may be empty.
+	Placement string
+
+	user   string
+	id     uint64
+	all    []keyrange.Range
+	ranges keyrange.Set
+	weight int
+
+	writes      [][]byte // stored keys
+	writesKnown bool
+}
+
+// NewRequest borrows the ranges, which are in one database. id is 0 if the holder only reads.
+func NewRequest(user string, id uint64, ranges []keyrange.Range) *Request {
+	r := &Request{user: user, id: id, all: ranges, ranges: keyrange.NewSet(ranges)}
+	depth := r.ranges.Depth(keyrange.FewRanges + 1)
+	if depth > keyrange.FewRanges { // without slots, a lookup ends at the first of them
+		unsliced := slices.Clone(ranges)
+		for i := range unsliced {
+			unsliced[i].Slots = shardmap.Arc{To: shardmap.Slots}
+		}
+		r.ranges, depth = keyrange.NewSet(unsliced), 1
+	}
+	bytes := 0
+	for _, keys := range ranges {
+		bytes += rangeOverhead + len(keys.From) + len(keys.To)
+	}
+	steps := bits.Len(uint(len(ranges))) + depth
+	r.weight = min(max(steps, minWeight)+bytes/bytesPerWeight, maxWeight)
+	return r
+}
+
+// SetWrites borrows the keys that the holder expects to write. The request must have a range.
+func (r *Request) SetWrites(keys [][]byte) {
+	r.writesKnown = true
+	bytes := 0
+	for _, key := range keys {
+		r.writes = append(r.writes, r.all[0].Database.Store(key))
+		bytes += rangeOverhead + len(key)
+	}
+	r.weight = min(r.weight+bytes/bytesPerWeight, maxWeight)
+}
+
+// disturbs reports whether the holder's commit would probably change what another holder reads.
+func (r *Request) disturbs(other *Request) bool {
+	if r.id == 0 {
+		return false
+	}
+	if !r.writesKnown { // such a client expects the rule of its release
+		return r.all[0].Overlaps(other.all[0])
+	}
+	return slices.ContainsFunc(r.writes, func(key []byte) bool {
+		_, found := other.ranges.Find(key)
+		return found
+	})
+}
