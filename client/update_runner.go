@@ -74,6 +74,8 @@ type runner struct {
 	runBegan instant
 	last     *Tx // the last run
 	slowRuns int // in a row, whose function took longer than a hold
+	// writes are those of the last run that had any, since a run that fails early says nothing about the next.
+	writes []Op
 
 	conflicts   int
 	lastChanged string        // the key of the last conflict
@@ -120,6 +122,9 @@ func (r *runner) beginRun(ctx context.Context, protected bool) (*Tx, error) {
 // endRun takes the function's result. It returns that as it must be validated, or an error that ends the call.
 func (r *runner) endRun(tx *Tx, result error) (fnErr, err error) {
 	r.last = tx
+	if len(tx.writes) > 0 {
+		r.writes = tx.writes
+	}
 	r.trace.info.Keys = len(tx.reads) + len(tx.writes)
 	if r.client.now()-r.runBegan >= maxHold {
 		r.slowRuns++
@@ -167,7 +172,7 @@ func (r *runner) noteConflict(key string) {
 // awaitHold takes the place of a pause.
 func (r *runner) awaitHold(ctx context.Context, reads []Keys) error {
 	r.hold.await(ctx, r.client, r.verb, func() *kvv1.HoldRequest {
-		return r.client.holdRequest(r.verb, reads, r.last.writes, r.lastChanged)
+		return r.client.holdRequest(r.verb, reads, r.writes, r.lastChanged)
 	})
 	return r.checkAlive(ctx)
 }
