@@ -4,11 +4,11 @@
 // A port calls [Executor.Authenticate] and passes the returned context to every other method. Errors
 // are of package kverr.
 //
-// [Executor.Do] serves operations through package kvserver, on this node or one hop away. Scans and
-// watches span shards, so they use the client library, which connects to the other nodes as a node.
+// [Executor.Do] serves operations through package kvserver, on this node or one hop away. Scans, watches
+// and snapshots span shards, so they use the client library, which connects to the other nodes as a node.
 //
-// Do and Permits take stored keys (see package database). Scans, watches, range deletes and DoOne take
-// the keys of the database in their context.
+// Do and Permits take stored keys (see package database). Scans, watches, snapshots, range deletes and
+// DoOne take the keys of the database in their context.
 //
 // # Invariants
 //

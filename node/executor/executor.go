@@ -55,13 +55,13 @@ type Options struct {
 type Executor struct {
 	opts    Options
 	numbers *numbers
-	// Scans have their own connections, so that watches cannot use up their streams.
-	scans, watches *rangeClient
+	// Scans have their own connections, so that watches and snapshot calls cannot use up their streams.
+	scans, watches, snapshots *rangeClient
 }
 
 // New returns an executor, which connects to nothing until it is used.
 func New(opts Options) (*Executor, error) {
-	var seeds [3][32]byte
+	var seeds [4][32]byte
 	for i := range seeds {
 		if _, err := io.ReadFull(opts.Random, seeds[i][:]); err != nil {
 			return nil, err
@@ -69,11 +69,14 @@ func New(opts Options) (*Executor, error) {
 	}
 	e := &Executor{opts: opts, numbers: newNumbers(seeds[0])}
 	e.scans, e.watches = newRangeClient(&e.opts, seeds[1], maxScans), newRangeClient(&e.opts, seeds[2], maxWatches(e.Memory()))
+	e.snapshots = newRangeClient(&e.opts, seeds[3], maxSnapshotCalls)
 	return e, nil
 }
 
-// Close ends all scans and watches.
-func (e *Executor) Close() error { return errors.Join(e.scans.close(), e.watches.close()) }
+// Close ends all scans, watches and snapshot calls.
+func (e *Executor) Close() error {
+	return errors.Join(e.scans.close(), e.watches.close(), e.snapshots.close())
+}
 
 // Limits returns the node's limits for keys, values and requests.
 func (e *Executor) Limits() kvserver.Limits { return e.opts.Local.Limits() }

@@ -62,18 +62,14 @@ func (e *Executor) enterScan(ctx context.Context) (c *client.Client, leave func(
 	if c, err = e.scans.get(ctx); err != nil {
 		return nil, nil, err
 	}
-	wait, cancel := context.WithTimeout(ctx, Timeout)
-	defer cancel()
-	select {
-	case e.scans.running <- struct{}{}:
-		return c, func() { <-e.scans.running }, nil
-	case <-wait.Done():
+	if !e.scans.awaitTurn(ctx) {
 		return nil, nil, e.opts.Local.NoteRefusedScan(kverr.New(kverr.Overloaded,
 			"this node has reached its limit of %d concurrent scans; retry shortly", maxScans))
 	}
+	return c, e.scans.leave, nil
 }
 
-// rangeClient has the clients for scans or for watches. That of each database is opened on first use.
+// rangeClient has the clients for one kind of call. That of each database is opened on first use.
 type rangeClient struct {
 	opts    *Options
 	seed    [32]byte
@@ -87,6 +83,20 @@ type rangeClient struct {
 func newRangeClient(opts *Options, seed [32]byte, limit int) *rangeClient {
 	return &rangeClient{opts: opts, seed: seed, running: make(chan struct{}, limit), clients: make(map[database.Number]*client.Client)}
 }
+
+// awaitTurn waits for up to Timeout. If it returns true, the caller must call leave.
+func (r *rangeClient) awaitTurn(ctx context.Context) bool {
+	wait, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	select {
+	case r.running <- struct{}{}:
+		return true
+	case <-wait.Done():
+		return false
+	}
+}
+
+func (r *rangeClient) leave() { <-r.running }
 
 func (r *rangeClient) get(ctx context.Context) (*client.Client, error) {
 	r.mu.Lock()
@@ -141,7 +151,7 @@ func fromClient(err error) error {
 		kind = kverr.WrongType
 	case errors.Is(err, client.ErrChanged):
 		kind = kverr.Conflict
-	case errors.Is(err, client.ErrCompacted):
+	case errors.Is(err, client.ErrCompacted) || errors.Is(err, client.ErrSnapshotGone):
 		kind = kverr.Compacted
 	case errors.Is(err, client.ErrOverloaded) || err == errSlowWatch:
 		kind = kverr.Overloaded

@@ -9,7 +9,8 @@ import (
 )
 
 // cursor is where a scan continues. Its text is the key in base64, followed by a dot and the token
-// if there is one, and then by consistentSuffix if the scan is consistent.
+// if there is one, and then by consistentSuffix if the scan is consistent. In a scan of a snapshot,
+// snapshotMark and a checksum follow the key instead.
 type cursor struct {
 	after string // the last key of the previous page; empty for the first page
 	// first is the position of the first page, if that was read at a weak level. No later page may
@@ -18,19 +19,25 @@ type cursor struct {
 	// consistent means that the first page was a consistent scan. Its position is then in first too, and
 	// every later page must show the same moment (RG2).
 	consistent bool
+	// snapshot is a checksum of the token of the snapshot that the first page was read from.
+	snapshot string
 }
 
-const consistentSuffix = ".c"
+const (
+	consistentSuffix = ".c"
+	snapshotMark     = "~"
+)
 
 func parseCursor(text string) (cursor, error) {
-	key, token, hasToken := strings.Cut(text, ".")
+	rest, snapshot, _ := strings.Cut(text, snapshotMark)
+	key, token, hasToken := strings.Cut(rest, ".")
 	token, consistent := strings.CutSuffix(token, consistentSuffix)
 	after, keyErr := base64.RawURLEncoding.Strict().DecodeString(key)
 	first, tokenErr := client.ParseToken(token)
 	if keyErr != nil || tokenErr != nil || hasToken && (key == "" || token == "") {
 		return cursor{}, invalid.errorf("cursor: %.64q is not the cursor of a page", text)
 	}
-	return cursor{string(after), first, consistent}, nil
+	return cursor{string(after), first, consistent, snapshot}, nil
 }
 
 func (c cursor) String() string {
@@ -40,6 +47,9 @@ func (c cursor) String() string {
 	}
 	if c.consistent {
 		text += consistentSuffix
+	}
+	if c.snapshot != "" {
+		text += snapshotMark + c.snapshot
 	}
 	return text
 }

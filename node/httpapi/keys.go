@@ -40,7 +40,7 @@ func (x *exchange) get() error {
 	if len(noneMatch.versions) > 0 {
 		op.IfNotVersion = noneMatch.versions[0]
 	}
-	a, err := x.do(op, executor.Mode{})
+	a, err := x.read(op)
 	if err != nil {
 		return err
 	}

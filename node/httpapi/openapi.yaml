@@ -30,6 +30,7 @@ paths:
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/MaxAge"
+        - $ref: "#/components/parameters/Snapshot"
         - $ref: "#/components/parameters/IfMatch"
         - $ref: "#/components/parameters/IfNoneMatch"
       responses: &readResponses
@@ -197,6 +198,7 @@ paths:
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/MaxAge"
+        - $ref: "#/components/parameters/Snapshot"
       responses: &scanResponses
         "200":
           description: A page.
@@ -252,6 +254,7 @@ paths:
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/MaxAge"
+        - $ref: "#/components/parameters/Snapshot"
       responses:
         "200":
           description: The number of keys.
@@ -260,6 +263,54 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Count"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        default: {$ref: "#/components/responses/Problem"}
+
+  /v1/snapshots:
+    parameters:
+      - $ref: "#/components/parameters/Database"
+    post:
+      operationId: openSnapshot
+      summary: Open a snapshot, from which later requests read one moment
+      description: >-
+        It lasts for five minutes. It has up to 256 selections, whose bounds may have 16 KiB in all.
+        Without a selection, it has all keys.
+      parameters:
+        - name: key
+          in: query
+          description: Selects one key, in addition to the other selections. It may be repeated.
+          schema: {oneOf: [{type: string}, {type: array, items: {type: string}}]}
+        - name: prefix
+          in: query
+          description: Selects the keys with this prefix, within from and to. It may be repeated.
+          schema: {oneOf: [{type: string}, {type: array, items: {type: string}}]}
+        - $ref: "#/components/parameters/From"
+        - $ref: "#/components/parameters/To"
+      responses:
+        "200":
+          description: The snapshot is open.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Snapshot"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        default: {$ref: "#/components/responses/Problem"}
+
+  /v1/snapshots/{snapshot}:
+    parameters:
+      - name: snapshot
+        in: path
+        required: true
+        description: The token of the snapshot.
+        schema: {type: string, minLength: 1}
+    delete:
+      operationId: closeSnapshot
+      summary: Close a snapshot
+      responses:
+        "200":
+          description: The snapshot is closed on the nodes that were reached, or was already gone.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/ClosedSnapshot"}
         "400": {$ref: "#/components/responses/Invalid"}
         default: {$ref: "#/components/responses/Problem"}
 
@@ -506,6 +557,14 @@ components:
         Reads all shards as of one moment, at the level linearizable. A cursor keeps this setting. A
         later page fails with 409 (changed) or 410 (compacted) if it cannot show the same moment.
       schema: {type: boolean}
+    Snapshot:
+      name: snapshot
+      in: query
+      description: >-
+        Reads from the snapshot with this token. The keys must lie within one of its selections. It
+        excludes consistent and the weaker consistency levels. The read fails with 410 (snapshot-gone)
+        if the snapshot is gone and the keys have changed since.
+      schema: {type: string, minLength: 1}
     Consistency:
       name: consistency
       in: query
@@ -606,8 +665,8 @@ components:
     Problem:
       description: |
         The request was not applied: 400 (invalid, cross-slot), 401 (unauthenticated), 403 (denied,
-        host-not-allowed, cross-origin), 408 (too-slow), 409 (wrong-type, changed), 410 (compacted),
-        413 (too-large), 415 (unsupported-encoding), 422 (idempotency-key-reused),
+        host-not-allowed, cross-origin), 408 (too-slow), 409 (wrong-type, changed), 410 (compacted,
+        snapshot-gone), 413 (too-large), 415 (unsupported-encoding), 422 (idempotency-key-reused),
         429 (overloaded), 500 (internal), 503 (unavailable, not-primary) or 507 (no-space).
       content: *problem
 
@@ -628,7 +687,7 @@ components:
           enum: [invalid, cross-slot, unauthenticated, denied, host-not-allowed, cross-origin,
             not-found, no-route, method-not-allowed, too-slow, not-a-number, overflow, wrong-type, compacted,
             condition-failed, too-large, unsupported-encoding, outcome-unknown, overloaded, internal,
-            unavailable, no-space, idempotency-key-reused, changed, not-primary]
+            unavailable, no-space, idempotency-key-reused, changed, not-primary, snapshot-gone]
         outcome:
           type: string
           enum: [not-applied, unknown]
@@ -650,6 +709,16 @@ components:
       required: [count]
       properties:
         count: {type: integer, format: int64}
+    Snapshot:
+      type: object
+      required: [snapshot]
+      properties:
+        snapshot: {type: string, pattern: "^[A-Za-z0-9_.~-]+$", description: "The token, which needs no escaping in a URL."}
+    ClosedSnapshot:
+      type: object
+      required: [complete]
+      properties:
+        complete: {type: boolean, description: Whether all nodes were reached. The others keep their parts until these expire.}
     DeleteCount:
       type: object
       required: [deleted]

@@ -30,6 +30,7 @@ var (
 	methodNotAllowed    = class{http.StatusMethodNotAllowed, "method-not-allowed"}
 	tooSlow             = class{http.StatusRequestTimeout, "too-slow"}
 	changed             = class{http.StatusConflict, "changed"}
+	snapshotGone        = class{http.StatusGone, "snapshot-gone"}
 	conditionFailed     = class{http.StatusPreconditionFailed, "condition-failed"}
 	tooLarge            = class{http.StatusRequestEntityTooLarge, "too-large"}
 	unsupportedEncoding = class{http.StatusUnsupportedMediaType, "unsupported-encoding"}
@@ -105,6 +106,8 @@ func problemOf(err error) *problem {
 		c = reusedKey
 	} else if errors.Is(err, client.ErrChanged) {
 		c = changed
+	} else if errors.Is(err, client.ErrSnapshotGone) {
+		c = snapshotGone
 	}
 	return c.errorf("%v%s", err, advice[c])
 }

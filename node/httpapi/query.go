@@ -130,7 +130,7 @@ func (q query) consistency() (c consistency, err error) {
 	case name == "bounded":
 		c.maxAge, err = q.duration("max_age")
 	}
-	return c, err
+	return c, cmp.Or(err, q.checkSnapshot(c.level))
 }
 
 // consistent reports whether a scan or count must show one moment. A cursor decides that for its page.

@@ -31,7 +31,7 @@ func (x *exchange) count() error {
 	if consistent {
 		opts = append(opts, client.Consistent())
 	}
-	n, err := x.executor.Count(x.ctx, keys, opts...)
+	n, err := x.rangeReader().Count(x.ctx, keys, opts...)
 	x.chargeHistory(&report)
 	if err != nil {
 		return err

@@ -33,7 +33,7 @@ type route struct {
 const keyPattern = "{key}"
 
 var (
-	readParams     = []string{"consistency", "session", "max_age"}
+	readParams     = []string{"consistency", "session", "max_age", "snapshot"}
 	rangeParams    = []string{"database", "prefix", "from", "to"}
 	countParams    = slices.Concat(rangeParams, readParams, []string{"consistent"})
 	scanParams     = slices.Concat(countParams, []string{"separator", "reverse", "keys_only", "any_type", "limit", "cursor"})
@@ -56,6 +56,9 @@ var routes = slices.Concat(
 		{method: http.MethodHead, path: "/v1/kv", serve: (*exchange).scan, params: scanParams},
 		{method: http.MethodDelete, path: "/v1/kv", serve: (*exchange).deleteRange, params: slices.Concat(rangeParams, []string{"all"})},
 		{method: http.MethodGet, path: "/v1/count", serve: (*exchange).count, params: countParams},
+		{method: http.MethodPost, path: "/v1/snapshots", serve: (*exchange).openSnapshot,
+			params: slices.Concat(rangeParams, []string{"key"}), repeatable: []string{"key", "prefix"}},
+		{method: http.MethodDelete, path: "/v1/snapshots/{snapshot}", serve: (*exchange).closeSnapshot},
 		{method: http.MethodPost, path: "/v1/owners/{owner}", serve: (*exchange).renewOwner, params: []string{"expect"}, keepAlive: true},
 		{method: http.MethodDelete, path: "/v1/owners/{owner}", serve: (*exchange).closeOwner},
 		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, params: []string{"database"}, body: true},
@@ -131,7 +134,7 @@ func (x *exchange) findRoute() (*route, error) {
 	var methods []string
 	for i := range routes {
 		route := &routes[i]
-		prefix, _, hasKey := strings.Cut(route.path, "{") // the key, or the name of an owner
+		prefix, _, hasKey := strings.Cut(route.path, "{") // the key, the name of an owner, or a token
 		switch {
 		case !strings.HasPrefix(sent, prefix) || !hasKey && sent != prefix:
 		case route.method != x.r.Method:

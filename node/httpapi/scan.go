@@ -64,12 +64,12 @@ func (x *exchange) scan() error {
 		p, position, err = x.readPage(request)
 	}
 	if errors.Is(err, client.ErrChanged) || errors.Is(err, client.ErrCompacted) {
-		return fmt.Errorf("%w; over HTTP, discard the earlier pages and repeat the request without the cursor", err)
+		return fmt.Errorf("%w; to start again over HTTP, discard the earlier pages and repeat the request without the cursor", err)
 	}
 	if err != nil {
 		return err
 	}
-	next := cursor{p.last, request.cursor.first, request.consistent}
+	next := cursor{p.last, request.cursor.first, request.consistent, x.query.snapshotSum()}
 	if request.cursor.after == "" {
 		p.Position = clienthooks.PlainPosition(position)
 		if request.consistent || request.mayBeStale() && feature.ScanCursors.EnabledAt(x.executor.Map().Level()) {
@@ -112,6 +112,9 @@ func parseScan(q query) (r scanRequest, err error) {
 		return r, err
 	}
 	if r.cursor, err = parseCursor(q["cursor"]); err != nil {
+		return r, err
+	}
+	if err := q.checkCursorSnapshot(r.cursor); err != nil {
 		return r, err
 	}
 	if r.consistent, err = q.consistent(r.level, r.cursor); err != nil {
@@ -162,10 +165,10 @@ func (x *exchange) entries(r scanRequest, report *client.ScanReport) iter.Seq2[c
 		opts = append(opts, client.At(r.cursor.first))
 	}
 	if r.separator != "" {
-		return x.executor.List(x.ctx, r.prefix, r.separator, opts...)
+		return x.rangeReader().List(x.ctx, r.prefix, r.separator, opts...)
 	}
 	return func(yield func(client.Entry, error) bool) {
-		for item, err := range x.executor.Scan(x.ctx, r.keys, opts...) {
+		for item, err := range x.rangeReader().Scan(x.ctx, r.keys, opts...) {
 			if !yield(client.Entry{Item: item}, err) {
 				return
 			}

@@ -23,6 +23,9 @@ const (
 	everyone = "reader writer both other anonymous"
 )
 
+// rootsToken stands for the token of a snapshot of all keys, which root has opened.
+const rootsToken = "TOKEN"
+
 type row struct{ route, target, body, allowed string }
 
 var matrix = []row{
@@ -47,6 +50,15 @@ var matrix = []row{
 	{"GET /v1/count", "/v1/count?prefix=a/&from=a", "", readers},
 	{"GET /v1/kv", "/v1/kv?prefix=a/&consistent", "", readers},
 	{"GET /v1/count", "/v1/count?consistent", "", ""},
+	{"POST /v1/snapshots", "/v1/snapshots?prefix=a/&key=a/k", "", readers},
+	{"POST /v1/snapshots", "/v1/snapshots?prefix=a/&key=b/k", "", ""},
+	{"POST /v1/snapshots", "/v1/snapshots", "", ""},
+	{"GET /v1/kv/{key}", "/v1/kv/a/k?snapshot=" + rootsToken, "", readers},
+	{"GET /v1/kv", "/v1/kv?prefix=a/&snapshot=" + rootsToken, "", readers},
+	{"GET /v1/kv", "/v1/kv?prefix=a/&separator=/&snapshot=" + rootsToken, "", readers},
+	{"GET /v1/count", "/v1/count?prefix=a/&snapshot=" + rootsToken, "", readers},
+	{"GET /v1/count", "/v1/count?snapshot=" + rootsToken, "", ""},
+	{"DELETE /v1/snapshots/{snapshot}", "/v1/snapshots/" + rootsToken, "", "reader writer both other"},
 	{"DELETE /v1/kv", "/v1/kv?prefix=a/", "", "both"},
 	{"PUT /v1/kv/{key}", "/v1/kv/a/k?owner=o&ttl=1h", "1", "both"},
 	{"POST /v1/owners/{owner}", "/v1/owners/o", "", "reader writer both other"},
@@ -96,7 +108,9 @@ type cluster struct {
 }
 
 // withSecureCluster enforces permissions, and has a role of the same name for each of the users.
-func withSecureCluster(t *testing.T, test func(*testing.T, *cluster)) {
+func withSecureCluster(t *testing.T, test func(*testing.T, *cluster)) { withSecureNodes(t, 3, test) }
+
+func withSecureNodes(t *testing.T, nodes int, test func(*testing.T, *cluster)) {
 	var roles []*adminv1.AccessRole
 	for i, rule := range []*adminv1.AccessRule{
 		{Prefix: []byte("a/"), Read: true}, {Prefix: []byte("a/"), Write: true},
@@ -104,7 +118,7 @@ func withSecureCluster(t *testing.T, test func(*testing.T, *cluster)) {
 	} {
 		roles = append(roles, &adminv1.AccessRole{Name: users[i], Rules: []*adminv1.AccessRule{rule}})
 	}
-	o := nodetest.Options{Shards: 1, Configure: func(_ int, cfg *config.Config) {
+	o := nodetest.Options{Nodes: nodes, Shards: 1, Configure: func(_ int, cfg *config.Config) {
 		cfg.HTTPListen, cfg.AuditKeys, cfg.HTTPAllowedOrigins = addressOf(cfg.Name), true, []string{allowedOrigin}
 	}}
 	synctest.Test(t, func(t *testing.T) { test(t, &cluster{nodetest.StartSecure(t, o, roles...), t}) })
@@ -134,6 +148,9 @@ func TestThePermissionMatrix(t *testing.T) {
 		check := func(user string, a *caller, refusal int) {
 			for _, row := range matrix {
 				before := root.put("a/k", "7").etag()
+				if strings.Contains(row.target, rootsToken) {
+					row.target = strings.Replace(row.target, rootsToken, root.snapshot(""), 1)
+				}
 				c.Audit.Take()
 				r := row.send(a)
 				lines := c.Audit.Take()

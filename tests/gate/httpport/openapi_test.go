@@ -141,6 +141,9 @@ func describedResponse(r response) object {
 	if strings.HasPrefix(path, "/v1/owners/") {
 		path = "/v1/owners/{owner}"
 	}
+	if strings.HasPrefix(path, "/v1/snapshots/") {
+		path = "/v1/snapshots/{snapshot}"
+	}
 	responses := at(spec(), "paths", path, strings.ToLower(r.Request.Method), "responses")
 	status := strconv.Itoa(r.StatusCode)
 	switch {

@@ -184,11 +184,16 @@ func TestSB3_EveryPortRefusesClients(t *testing.T) {
 		web := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return p.b.Dial(ctx, "n1.test:80")
 		}}}
-		resp, err := web.Get("http://localhost/v1/kv/k")
-		p.must(err)
-		body, err := io.ReadAll(resp.Body)
-		if p.must(errors.Join(err, resp.Body.Close())); resp.StatusCode != http.StatusServiceUnavailable || !bytes.Contains(body, []byte("not-primary")) {
-			p.Errorf("HTTP: %s", body)
+		for _, request := range []string{"GET kv/k", "POST snapshots", "GET kv/k?snapshot=x", "GET kv?snapshot=x", "GET count?snapshot=x"} {
+			method, target, _ := strings.Cut(request, " ")
+			r, err := http.NewRequest(method, "http://localhost/v1/"+target, nil)
+			p.must(err)
+			resp, err := web.Do(r)
+			p.must(err)
+			body, err := io.ReadAll(resp.Body)
+			if p.must(errors.Join(err, resp.Body.Close())); resp.StatusCode != http.StatusServiceUnavailable || !bytes.Contains(body, []byte("not-primary")) {
+				p.Errorf("%s: %s", request, body)
+			}
 		}
 	})
 }
