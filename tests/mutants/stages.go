@@ -199,6 +199,8 @@ var stages = []Stage{
 	{Name: "txn-sim", Package: "./tests/sim", Args: []string{"-sim.kind=transactions", "-sim.n=10"}, Limit: 5 * time.Minute},
 	{Name: "txn-level", Package: "./tests/gate/clients", Args: []string{"-run=^TestACrossSlotTransactionNeeds"}, Limit: time.Minute},
 	{Name: "http-cursor", Package: "./tests/gate/httpport", Args: []string{"-run=TestALaterPage"}, Limit: time.Minute},
+	{Name: "http-snapshots", Package: "./tests/gate/httpport", Args: []string{"-run=Snapshot|PermissionMatrix"}, Limit: 2 * time.Minute},
+	{Name: "kvctl-snapshots", Package: "./cmd/kvctl/tests/gate/commands", Args: []string{"-run=^TestRG7_"}, Limit: time.Minute},
 	{Name: "request-ids", Package: "./tests/gate/httpport", Args: []string{"-run=^TestP3_"}, Limit: 2 * time.Minute},
 	{Name: "skew-sim", Package: "./tests/sim", Args: []string{"-sim.kind=skew"}, Limit: 3 * time.Minute},
 	{Name: "client-memory", Package: "./internal/clientmem", Limit: time.Minute},

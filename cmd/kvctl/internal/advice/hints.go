@@ -47,6 +47,8 @@ func (a Advisor) Hint(err error) string {
 		return "use a later --since; the settings history-keep and history-bytes limit the history"
 	case errors.Is(err, client.ErrCompacted):
 		return "use kvctl watch --resync to read the keys again and continue, or resume from the token that kvctl scan --report prints"
+	case errors.Is(err, client.ErrSnapshotGone):
+		return "discard what you have read from this snapshot, and open a new one with kvctl snapshot open"
 	case errors.Is(err, client.ErrNotANumber):
 		return "kvctl get KEY -o json shows the exact value; a trailing newline counts as part of it"
 	case errors.Is(err, client.ErrCrossSlot):

@@ -57,7 +57,7 @@ To get started:
 	}
 	group("data", env.InDatabase(keys.Commands(env)...)...)
 	group("data", env.InDatabase(lock.Command(env), inspect.LocateCommand(env))...)
-	group("data", keys.JobCommand(env), transfer.ExportCommand(env), transfer.ImportCommand(env))
+	group("data", keys.SnapshotCommand(env), keys.JobCommand(env), transfer.ExportCommand(env), transfer.ImportCommand(env))
 	group("clusters", cluster.Command(env), node.Command(env), shard.Command(env), settings.Command(env), backup.Command(env), standby.Command(env))
 	group("clusters", inspect.TopCommand(env), inspect.CacheCommand(env), inspect.SlowlogCommand(env), inspect.ClientsCommand(env))
 	group("clusters", access.Command(env), access.UserCommand(env), access.RoleCommand(env))

@@ -18,10 +18,18 @@ var phrases = map[string]string{
 	"mset":   "import FILE",
 }
 
+// otherMeanings are the hints for commands that mean something else in other stores.
+var otherMeanings = map[string]string{
+	"kvctl snapshot save":    "to save data to files, use kvctl backup create",
+	"kvctl snapshot restore": "to restore data from files, use kvctl backup restore",
+}
+
 // UnknownCommand returns the usage error for a mistyped command, with suggestions.
 func UnknownCommand(of *cobra.Command, name string) error {
 	hint := of.CommandPath() + " --help lists the commands"
-	if phrase := phrases[strings.ToLower(name)]; phrase != "" {
+	if other := otherMeanings[of.CommandPath()+" "+name]; other != "" {
+		hint = other
+	} else if phrase := phrases[strings.ToLower(name)]; phrase != "" {
 		hint = "did you mean " + of.Root().Name() + " " + phrase + "?"
 	} else if meant := meant(of, name); len(meant) > 0 {
 		hint = "did you mean " + strings.Join(meant, " or ") + "?"

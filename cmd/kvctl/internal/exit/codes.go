@@ -61,7 +61,7 @@ const Help = `Exit codes of kvctl:
        changed; for txn, a comparison failed and the "else" branch was applied; for lock, the
        lock was still held after --wait
    14  compacted: the changes that a watch, a consistent scan or the comparison "unchanged"
-       needs are no longer retained
+       needs are no longer retained; for a read with --snapshot, the snapshot is gone
    15  partial: export or scan with --partial wrote everything except the listed slots, or
        debug bundle everything except the listed files
    16  lost: the key of register was replaced by another writer, or has vanished under --no-restore;
@@ -120,7 +120,7 @@ var codeTable = []struct {
 	{Conflict, []error{kverr.Conflict, client.ErrChanged, local.ErrNotRunning}},
 	{Conflict, []error{client.ErrNotANumber, client.ErrOverflow, client.ErrWrongType, kverr.NotANumber, kverr.Overflow, kverr.WrongType}},
 	{Condition, []error{client.ErrConditionFailed, kverr.CondFailed}},
-	{Compacted, []error{client.ErrCompacted, kverr.Compacted}},
+	{Compacted, []error{client.ErrCompacted, client.ErrSnapshotGone, kverr.Compacted}},
 	{Unauthenticated, []error{client.ErrUnauthenticated, kverr.Unauthenticated, client.ErrDenied, kverr.Denied}},
 	{Unavailable, []error{client.ErrUnavailable, client.ErrOverloaded, client.ErrNotInitialized}},
 	{NoSpace, []error{client.ErrNoSpace, kverr.NoSpace}},
@@ -135,7 +135,7 @@ func codeByKind(err error) (code int, found bool) {
 		if told.Kind == client.ErrTimeout && noService(told.Err) {
 			return Unavailable, true
 		}
-		err = told.Kind
+		err = finalKind(told)
 	}
 	for _, row := range codeTable {
 		for _, target := range row.targets {

@@ -32,6 +32,7 @@ var errorKinds = []struct {
 	{"format", []error{client.ErrFormat, kverr.Format}},
 	{"internal", []error{client.ErrInternal, kverr.Internal}},
 	{"changed", []error{client.ErrChanged}},
+	{"snapshot_gone", []error{client.ErrSnapshotGone}},
 }
 
 var exitKinds = map[int]string{
@@ -41,6 +42,14 @@ var exitKinds = map[int]string{
 	Partial: "partial", Lost: "lost", Interrupted: "interrupted",
 }
 
+// finalKind keeps a consistent scan whose node is silent an ErrChanged, after which scripts start again.
+func finalKind(told *client.Error) error {
+	if told.Kind == client.ErrUnavailable && errors.Is(told.Err, client.ErrChanged) {
+		return client.ErrChanged
+	}
+	return told.Kind
+}
+
 // Kind returns the name of an error in JSON.
 func Kind(err error, code int) string {
 	if code == Interrupted {
@@ -48,7 +57,7 @@ func Kind(err error, code int) string {
 	}
 	last := err
 	if told := (*client.Error)(nil); errors.As(err, &told) && !told.InDoubt {
-		last = told.Kind // its causes would tell a part of it
+		last = finalKind(told) // its causes would tell a part of it
 	}
 	for _, row := range errorKinds {
 		for _, target := range row.targets {

@@ -60,6 +60,9 @@ func (f *consistentFlags) options(cmd *cobra.Command) ([]client.ScanOption, erro
 func suggestRestart(err error) error {
 	const hint = "discard the output so far, and start again with --consistent but without --position and --after"
 	switch {
+	case errors.Is(err, client.ErrChanged) && errors.Is(err, client.ErrUnavailable): // a retry may still succeed
+		return &exit.Error{Code: exit.Conflict, Err: err,
+			Hint: "to start again, discard the output so far, and use --consistent without --position and --after"}
 	case errors.Is(err, client.ErrChanged):
 		return &exit.Error{Code: exit.Conflict, Err: err, Hint: hint}
 	case errors.Is(err, client.ErrCompacted):

@@ -19,6 +19,7 @@ func countCommand(env *cmdenv.Env) *cobra.Command {
 		keyspace.ReadFlags
 		keyspace.RangeFlags
 		consistent consistentFlags
+		snapshot   snapshotFlag
 		report     bool
 		bytes      bool
 	}
@@ -33,7 +34,7 @@ The keys are not transferred to kvctl, but the nodes examine every key that they
 is counted from a snapshot of its own.
 
 --bytes also prints their size after a tab, or as "bytes" in JSON.
-` + bytesHelp + consistentHelp + keyspace.LevelHelp,
+` + bytesHelp + consistentHelp + snapshotHelp + keyspace.LevelHelp,
 		Example: `  kvctl count
   kvctl count user/
   kvctl count user/ --bytes
@@ -50,11 +51,11 @@ is counted from a snapshot of its own.
 				return err
 			}
 			opts, err := f.consistent.options(cmd)
-			if err := cmp.Or(err, checkBytesFlag(cmd)); err != nil {
+			if err := cmp.Or(f.snapshot.check(cmd), err, checkBytesFlag(cmd)); err != nil {
 				return err
 			}
 			opts = append(opts, how.Scan()...)
-			return env.WithStream(cmd.Context(), func(c *client.Client) error {
+			return f.snapshot.withReader(cmd.Context(), env, func(c rangeReader) error {
 				var report client.ScanReport
 				var total size
 				if opts = append(opts, client.WithReport(&report)); f.bytes {
@@ -82,6 +83,7 @@ is counted from a snapshot of its own.
 	f.RangeFlags.Register(cmd)
 	f.ReadFlags.Register(cmd)
 	f.consistent.register(cmd)
+	f.snapshot.register(cmd)
 	cmd.Flags().BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
 	cmd.Flags().BoolVar(&f.bytes, "bytes", false, "also print the size of the keys and their contents")
 	return cmd

@@ -17,8 +17,9 @@ func getCommand(env *cmdenv.Env) *cobra.Command {
 	var f struct {
 		output.Coding
 		keyspace.ReadFlags
-		prefix  bool
-		explain explainFlag
+		prefix   bool
+		explain  explainFlag
+		snapshot snapshotFlag
 	}
 	cmd := &cobra.Command{
 		Use:        "get KEY…",
@@ -33,9 +34,10 @@ The command prints the value and a newline; -o raw omits the newline. -o json pr
 
 Multiple keys are read independently and printed in the order given, in the format of kvctl scan.
 Keys that do not exist are listed on standard error, and the exit code is 3. --prefix reads all keys
-that start with the argument, like kvctl scan.
+that start with the argument, like kvctl scan. With --snapshot, all keys show one moment, and the
+JSON has neither served nor token.
 
-` + explainHelp + "\n\n" + keyspace.LevelHelp,
+` + snapshotHelp + explainHelp + "\n\n" + keyspace.LevelHelp,
 		Example: `  kvctl get hello
   kvctl get photo -o raw > photo.jpg
   kvctl get user/17/name user/17/mail
@@ -54,6 +56,9 @@ that start with the argument, like kvctl scan.
 			if err != nil {
 				return err
 			}
+			if err := f.snapshot.check(cmd); err != nil {
+				return err
+			}
 			if f.explain.wanted && (f.prefix || len(keys) > 1) {
 				return exit.Usagef("", "--explain requires a single key and cannot be used with --prefix")
 			}
@@ -61,10 +66,13 @@ that start with the argument, like kvctl scan.
 				if len(keys) > 1 {
 					return exit.Usagef("", "--prefix requires a single prefix, but %d were given", len(keys))
 				}
-				_, err := scan(cmd.Context(), env, scanFlags{Coding: f.Coding}, client.Prefix(keys[0]), how.Scan())
+				_, err := scan(cmd.Context(), env, scanFlags{Coding: f.Coding, snapshot: f.snapshot}, client.Prefix(keys[0]), how.Scan())
 				return err
 			}
 			return env.WithClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if f.snapshot.given() {
+					return f.snapshot.get(ctx, env, c, f.Coding, keys)
+				}
 				if len(keys) > 1 {
 					return getSeveral(ctx, env.Out, c, f.Coding, keys, how)
 				}
@@ -85,6 +93,7 @@ that start with the argument, like kvctl scan.
 	f.Coding.Register(cmd)
 	f.ReadFlags.Register(cmd)
 	f.explain.register(cmd)
+	f.snapshot.register(cmd)
 	cmd.Flags().BoolVar(&f.prefix, "prefix", false, "read all keys that start with the argument")
 	return cmd
 }

@@ -44,7 +44,7 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 
 --bytes prints each name with its number of keys and its size, separated by tabs. CSV and JSON then
 have the fields key, is_prefix, count and bytes.
-` + bytesHelp + consistentHelp + keyspace.LevelHelp,
+` + bytesHelp + consistentHelp + snapshotHelp + keyspace.LevelHelp,
 		Example: `  kvctl ls
   kvctl ls config/
   kvctl ls user: --separator :
@@ -98,6 +98,7 @@ have the fields key, is_prefix, count and bytes.
 	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")
 	f.ReadFlags.Register(cmd)
 	f.consistent.register(cmd)
+	f.snapshot.register(cmd)
 	return cmd
 }
 
@@ -121,7 +122,7 @@ func ls(ctx context.Context, env *cmdenv.Env, f scanFlags, prefix, separator str
 		}
 	}
 	defer noteCSV(env.Out, out)
-	return env.WithStream(ctx, func(c *client.Client) error {
+	return f.snapshot.withReader(ctx, env, func(c rangeReader) error {
 		for entry, err := range c.List(ctx, prefix, separator, opts...) {
 			if err == nil {
 				err = out.entry(entry)

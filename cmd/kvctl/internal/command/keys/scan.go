@@ -22,6 +22,7 @@ type scanFlags struct {
 	keyspace.ReadFlags
 	keyspace.RangeFlags
 	consistent                consistentFlags
+	snapshot                  snapshotFlag
 	after                     string
 	keysOnly, reverse, report bool
 	partial, spreadsheet      bool
@@ -66,7 +67,7 @@ Each shard is read from a snapshot of its own. --timeout limits how long the sca
 progress, not its total duration. --report prints statistics to standard error, along with a token
 from which kvctl watch shows every change that the scan does not include.
 
-` + consistentHelp + keyspace.PartialHelp + "\n" + keyspace.LevelHelp,
+` + consistentHelp + snapshotHelp + keyspace.PartialHelp + "\n" + keyspace.LevelHelp,
 		Example: `  kvctl scan user/
   kvctl scan user/ --keys-only --limit 10 --reverse
   kvctl scan user/ --limit 100 --after "$LAST"          # the next page
@@ -82,7 +83,7 @@ from which kvctl watch shows every change that the scan does not include.
 				return err
 			}
 			report, err := scan(cmd.Context(), env, f, keys, opts)
-			if err != nil && f.consistent.enabled() {
+			if err != nil && (f.consistent.enabled() || f.snapshot.given()) {
 				return suggestRestart(err)
 			}
 			if err != nil {
@@ -111,6 +112,7 @@ from which kvctl watch shows every change that the scan does not include.
 	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")
 	f.ReadFlags.Register(cmd)
 	f.consistent.register(cmd)
+	f.snapshot.register(cmd)
 	cmdline.Complete(cmd, "order", orders)
 	return cmd
 }
@@ -122,7 +124,7 @@ func scan(ctx context.Context, env *cmdenv.Env, f scanFlags, keys client.Keys, o
 		return report, err
 	}
 	out.spreadsheet = f.spreadsheet
-	err = env.WithStream(ctx, func(c *client.Client) error {
+	err = f.snapshot.withReader(ctx, env, func(c rangeReader) error {
 		for item, err := range keyspace.ScanItems(ctx, env.Out, c, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
 			if err == nil {
 				err = out.item(item)
@@ -153,7 +155,7 @@ func (f *scanFlags) parse(cmd *cobra.Command, args []string, output string) (key
 	}
 	opts, err = f.scanOptions(cmd, output)
 	// Other consistency levels must not depend on the leaders, and --partial expects some to be missing.
-	if f.limit == 0 && !f.keysOnly && !f.partial && f.ReadFlags == (keyspace.ReadFlags{}) && !cmdline.Given(cmd, "consistent") {
+	if f.limit == 0 && !f.keysOnly && !f.partial && f.ReadFlags == (keyspace.ReadFlags{}) && !cmdline.Given(cmd, "consistent") && !f.snapshot.given() {
 		opts = append(opts, client.Parallel())
 	}
 	return keys, opts, err
@@ -161,6 +163,9 @@ func (f *scanFlags) parse(cmd *cobra.Command, args []string, output string) (key
 
 // scanOptions translates the flags that do not select keys.
 func (f *scanFlags) scanOptions(cmd *cobra.Command, output string) (opts []client.ScanOption, err error) {
+	if err := f.snapshot.check(cmd); err != nil {
+		return nil, err
+	}
 	after, err := f.afterKey(output)
 	if err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 )
@@ -39,7 +40,7 @@ func checkBytesFlag(cmd *cobra.Command) error {
 }
 
 // measure calls found once for each of the keys.
-func measure(ctx context.Context, c *client.Client, keys client.Keys, opts []client.ScanOption, found func(key string, s size)) error {
+func measure(ctx context.Context, c keyspace.Scanner, keys client.Keys, opts []client.ScanOption, found func(key string, s size)) error {
 	return sumPages(c.Scan(ctx, keys, append(slices.Clone(opts), collectionclient.WithElements())...), found)
 }
 

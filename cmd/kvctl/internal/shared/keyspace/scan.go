@@ -24,9 +24,14 @@ missing slots are listed and the exit code is 15. Add --level any to include sha
 quorum but still have a replica; their data may be stale.
 `
 
+// Scanner is a client or a snapshot.
+type Scanner interface {
+	Scan(context.Context, client.Keys, ...client.ScanOption) iter.Seq2[client.Item, error]
+}
+
 // ScanItems is Client.Scan. With partial, it skips unavailable shards and then ends with a
 // *output.PartialError, so that every output format treats the result as incomplete.
-func ScanItems(ctx context.Context, out *output.Printer, c *client.Client, keys client.Keys, partial bool, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
+func ScanItems(ctx context.Context, out *output.Printer, c Scanner, keys client.Keys, partial bool, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
 	if !partial {
 		return c.Scan(ctx, keys, opts...)
 	}
