@@ -172,9 +172,10 @@ func (s *Snapshot) admit(v verb, keys Keys) error {
 	return nil
 }
 
-// Close frees the snapshot on the nodes, also for all that have its token. Later reads through s fail
-// with [ErrClosed], and calling Close again has no effect. An error only means that a node was not
-// reached within a second, and so keeps its part until that expires.
+// Close frees the snapshot on the nodes, also for all that have its token, unless other calls of
+// [Client.Snapshot] may still share it. Later reads through s fail with [ErrClosed], and calling Close
+// again has no effect. An error only means that a node was not reached within a second, and so keeps its
+// part until that expires.
 func (s *Snapshot) Close() error {
 	if s.closed.Swap(true) || s.users != nil && s.users.Add(-1) > 0 {
 		return nil

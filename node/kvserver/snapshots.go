@@ -131,7 +131,7 @@ func (s *Server) readSnapshot(ctx context.Context, req *kvv1.SnapshotReadRequest
 	spec := &replica.NodeReadSpec{ReadSpec: replica.ReadSpec{Range: new(replica.KeyRange)}, Slots: keyrange.Union(slots)}
 	view, err := s.snapshots.View(req.Snapshot, keyrange.Range{Database: db}, spec)
 	if cause, ok := errors.AsType[replica.NoSnapshot](err); ok {
-		return nil, kverr.New(kverr.Compacted, "%w; open a new snapshot", cause)
+		return nil, kverr.New(kverr.Compacted, "%w", cause)
 	}
 	if err != nil {
 		return nil, err
