@@ -100,11 +100,22 @@ func (tx *Tx) readMomentReconciled(ctx context.Context, keys []string, selection
 
 // admitOnMoment returns a conflict unless the snapshots show the run's moment for the keys.
 func (tx *Tx) admitOnMoment(ctx context.Context, selections []Keys) error {
+	for _, keys := range selections {
+		if !tx.momentHasSlots(keys) {
+			return tx.conflict(rangeName(keys), selections)
+		}
+	}
 	changed, err := tx.checkOnMoment(ctx, selections)
 	if changed != "" {
 		return tx.conflict(changed, selections)
 	}
 	return err
+}
+
+// momentHasSlots reports whether the run's snapshots include all shards of the keys. They may have only those
+// that the last run has read.
+func (tx *Tx) momentHasSlots(keys Keys) bool {
+	return keys.checkPosition(tx.rounds.verb, tx.moment.token) == nil
 }
 
 // reconcileScan follows the check of a consistent scan, before anything of it is returned.

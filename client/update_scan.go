@@ -145,7 +145,7 @@ func (tx *Tx) scan(v verb, keys Keys, opts []ScanOption, yield func(Item, error)
 func (tx *Tx) newScan(v verb, keys Keys, opts []ScanOption) (s *scan, mayBeAhead bool, err error) {
 	inTx := scanOption(func(c *scanConfig) {
 		mayBeAhead = c.report == nil
-		tx.configureScan(c)
+		tx.configureScan(c, keys)
 	})
 	s, err = tx.rounds.client.newScan(tx.ctx, v, keys, append(slices.Clip(opts), inTx))
 	if s.consistent && s.startAfter != "" { // only its tries would do this
@@ -154,7 +154,7 @@ func (tx *Tx) newScan(v verb, keys Keys, opts []ScanOption) (s *scan, mayBeAhead
 	return s, mayBeAhead, err
 }
 
-func (tx *Tx) configureScan(c *scanConfig) {
+func (tx *Tx) configureScan(c *scanConfig, keys Keys) {
 	if c.consistent {
 		c.reject("Consistent and At cannot be used in a transaction, which checks its ranges itself")
 	}
@@ -166,7 +166,7 @@ func (tx *Tx) configureScan(c *scanConfig) {
 	}
 	c.forCheck = true
 	switch {
-	case tx.rounds.reconciles && tx.moment != nil:
+	case tx.rounds.reconciles && tx.moment != nil && tx.momentHasSlots(keys): // addScan refuses other keys
 		c.readFrom(tx.moment.token)
 	case tx.rounds.reconciles:
 		c.consistent = true
