@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 )
 
 func openSnapshot(t *testing.T, c *client.Client, selections ...client.Keys) *client.Snapshot {
@@ -109,7 +111,8 @@ func TestRG8_ASnapshotServesOnlyItsSelections(t *testing.T) {
 		{errorOf(openSnapshot(t, c, client.Range("x", "x")).Count(ctx, client.Range("x", "x"))), nil},
 		{errorOf(c.ResumeSnapshot(ctx, openSnapshot(t, c, client.Range("x", "x")).Token())), nil},
 		{errorOf(c.ResumeSnapshot(ctx, report.Token().String())), client.ErrBadToken},
-		{errorOf(kvtest.NewServer(t).Client().ResumeSnapshot(ctx, "")), client.ErrBadToken},
+		{errorOf(c.ResumeSnapshot(ctx, "")), client.ErrBadToken},
+		{errorOf(kvtest.NewServer(t).Client().ResumeSnapshot(ctx, snap.Token())), client.ErrBadToken},
 	} {
 		if !errors.Is(tc.got, tc.want) {
 			t.Errorf("case %d: got %v, want %v", i, tc.got, tc.want)
@@ -189,6 +192,36 @@ func TestRG8_CallsShareOnlyAnOpeningThatBeganAfterThem(t *testing.T) {
 			t.Errorf("after the last Close: %v", err)
 		}
 	})
+}
+
+func TestRG8_CallsOfDifferentUsersShareNoOpening(t *testing.T) {
+	for name, as := range map[string]func(context.Context, string) context.Context{
+		"acting user": clienthooks.OnBehalfOf,
+		"metadata": func(ctx context.Context, user string) context.Context {
+			return metadata.AppendToOutgoingContext(ctx, "user", user)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var checks atomic.Int64
+			c := kvtest.NewServer(t).Client(afterChecks(func() {
+				checks.Add(1)
+				time.Sleep(time.Second)
+			}))
+			var calls sync.WaitGroup
+			for _, user := range []string{"ann", "bob", "eve"} {
+				calls.Go(func() {
+					if _, err := c.Snapshot(as(t.Context(), user), client.Key("k"), client.Key("l")); err != nil {
+						t.Error(err)
+					}
+				})
+				synctest.Wait()
+			}
+			calls.Wait()
+			if checks.Load() != 3 {
+				t.Errorf("%s: three users have had %d openings", name, checks.Load())
+			}
+		})
+	}
 }
 
 func TestRG2_TheTokenOfACountStartsAListingAsText(t *testing.T) {

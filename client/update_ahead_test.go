@@ -107,3 +107,29 @@ func TestFetchingAheadDoesNotStarveALateReader(t *testing.T) {
 		}
 	})
 }
+
+func TestAScanThatWasFetchedAheadIsUsedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, runs, seen := slowReads(t), 0, ""
+		putOnes(t, c, "d/1")
+		err := c.Update(t.Context(), func(tx *client.Tx) error {
+			runs++
+			seen = ""
+			for range 2 {
+				for item := range tx.Scan(client.Prefix("d/")) { // Update reports any error
+					seen += string(item.Value)
+					clear(item.Value)
+				}
+			}
+			number(tx, "z")
+			if runs == 1 {
+				putOnes(t, c, "z")
+			}
+			tx.Put("out", nil)
+			return nil
+		})
+		if err != nil || runs != 2 || seen != "11" {
+			t.Errorf("run %d has seen %q: %v", runs, seen, err)
+		}
+	})
+}

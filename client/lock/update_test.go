@@ -128,3 +128,25 @@ func TestTX15_TheKeysAroundALockStillConflict(t *testing.T) {
 		})
 	}
 }
+
+func TestTX15_TheLockOfTheNextHolderIsNoRenewal(t *testing.T) {
+	bubble(t, func(t *testing.T, s *kvtest.Server) {
+		ctx, kv := t.Context(), s.Client()
+		l := acquire(t, kv)
+		tx, err := kv.Begin(ctx, client.WithGuard(l.Guard()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer tx.Rollback()
+		_, getErr := tx.Get(key)
+		unlockErr := l.Unlock(ctx)
+		defer acquire(t, kv).Unlock(ctx)
+		_, putErr := kv.Put(ctx, "data", nil)
+		if err := errors.Join(getErr, unlockErr, putErr); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := tx.Get("data"); !errors.Is(err, client.ErrConflict) {
+			t.Errorf("a get of the next holder's write has returned %v", err)
+		}
+	})
+}

@@ -40,7 +40,7 @@ var clients = []Mutant{
 			Old:  "if _, ok := tx.latest[item.Key]; !ok {",
 			New:  "if false {",
 		}},
-		Suite: []string{"client"},
+		Suite: []string{"update-verdicts"},
 	},
 	{
 		Name: "cache-swept-by-cold-keys",

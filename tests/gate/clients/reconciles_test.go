@@ -3,7 +3,10 @@ package clients
 import (
 	"context"
 	"errors"
+	"iter"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,19 +18,26 @@ import (
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
-// slowSender takes a millisecond for each message, so that the calls behind it share the next one.
-type slowSender struct{ grpc.ClientStream }
+// slowSender takes some time for each message, so that the calls behind it share the next one.
+type slowSender struct {
+	grpc.ClientStream
+	delay time.Duration
+}
 
 func (s slowSender) SendMsg(m any) error {
-	time.Sleep(time.Millisecond)
+	time.Sleep(s.delay)
 	return s.ClientStream.SendMsg(m)
 }
 
-func withSlowSends() client.Option {
+// withSlowSends applies to the node at an address, or to all nodes if that is empty.
+func withSlowSends(address string, delay time.Duration) client.Option {
 	return client.WithDialOptions(grpc.WithChainStreamInterceptor(
 		func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 			stream, err := open(ctx, desc, cc, method, opts...)
-			return slowSender{stream}, err
+			if !strings.HasSuffix(cc.Target(), address) {
+				return stream, err
+			}
+			return slowSender{stream, delay}, err
 		}))
 }
 
@@ -45,7 +55,7 @@ func TestRG9_TheShardVersionOfAGetIsNoFloorForIt(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 2, Failpoints: func(int) *failpoint.Set { return points }})
 		home, other := "{"+c.KeyOf(2)+"}", "{"+c.KeyOf(3)+"}"
 		first, second, unrelated := other+"first", other+"second", other+"unrelated"
-		writer, reader := openApplication(t, c), openApplication(t, c, withSlowSends())
+		writer, reader := openApplication(t, c), openApplication(t, c, withSlowSends("", time.Millisecond))
 		reader.put(second, "old")
 		var calls sync.WaitGroup
 		defer calls.Wait()
@@ -111,5 +121,94 @@ func TestRG9_TheShardVersionOfAGetIsNoFloorForIt(t *testing.T) {
 		close(resumeUnrelated)
 		time.Sleep(10 * time.Millisecond)
 		close(resumeNew)
+	})
+}
+
+// Each shard is on its own node, and one node gets its requests late. Every write changes all keys of the range.
+func TestRG8_RG9_ViewsOfSeveralNodesShowOneMoment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Shards: 3, ReplicationFactor: 1, Latency: 500 * time.Microsecond, WrapDisk: nodetest.BenchmarkDisk})
+		ctx, writer, reader := t.Context(), openApplication(t, c), openApplication(t, c, withSlowSends(c.Servers[0].Address(), 20*time.Millisecond))
+		var keys []string
+		var adds []client.Op
+		for i := range 20 {
+			keys, adds = append(keys, account(i)), append(adds, client.OpAdd(account(i), 1))
+		}
+		write := func() {
+			if _, err := writer.Txn().Then(adds...).Commit(ctx, client.CrossSlot()); err != nil {
+				t.Error(err)
+			}
+		}
+		write()
+		var writes sync.WaitGroup
+		var done atomic.Bool
+		defer writes.Wait()
+		defer done.Store(true)
+		writes.Go(func() {
+			for !done.Load() {
+				write()
+			}
+		})
+		scan := func(name string, items iter.Seq2[client.Item, error]) error {
+			values := make(map[string]bool)
+			for item, err := range items {
+				if err != nil {
+					return err
+				}
+				values[string(item.Value)] = true
+			}
+			if len(values) != 1 {
+				t.Errorf("%s has seen %v", name, values)
+			}
+			return nil
+		}
+
+		opening, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		snap, err := reader.Snapshot(opening, busyDir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tx, err := reader.Begin(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = errors.Join(scan("a snapshot", snap.Scan(ctx, busyDir)), scan("a transaction", tx.Scan(busyDir)), snap.Close(), tx.Commit())
+		if err != nil {
+			t.Error(err)
+		}
+
+		// The second run of each View has snapshots that were checked only for a quiet range.
+		for _, read := range []func(*client.Tx) error{
+			func(tx *client.Tx) error { return scan("the scan of a View", tx.Scan(busyDir)) },
+			func(tx *client.Tx) error {
+				results, err := tx.GetMany(keys...)
+				if err != nil {
+					return err
+				}
+				return scan("the GetMany of a View", func(yield func(client.Item, error) bool) {
+					for _, r := range results {
+						if !yield(r.Item, r.Err) {
+							return
+						}
+					}
+				})
+			},
+		} {
+			runs := 0
+			err := reader.View(ctx, func(tx *client.Tx) error {
+				runs++
+				if runs > 1 {
+					return read(tx)
+				}
+				_, countErr := tx.Count(client.Prefix("quiet/"))
+				writer.put("quiet/key", "")
+				_, getErr := tx.Get("quiet/key")
+				return errors.Join(countErr, getErr)
+			}, client.ConsistentReads())
+			if err != nil || runs < 2 {
+				t.Errorf("after %d runs: %v", runs, err)
+			}
+		}
 	})
 }

@@ -224,3 +224,11 @@ func TestRG7_AViewWaitsBrieflyForItsSnapshots(t *testing.T) {
 		})
 	}
 }
+
+func TestRG7_ATransactionThatLosesItsScanHasAConflict(t *testing.T) {
+	onStalledRead(t, true, func(t *testing.T, r stalledRead) {
+		if _, err := stalledReaders["a scan of a transaction"](r, forever); !errors.Is(err, client.ErrConflict) {
+			t.Errorf("got %v, want a conflict", err)
+		}
+	})
+}
