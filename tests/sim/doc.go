@@ -106,6 +106,14 @@
 // written without pause must all finish within the progress bound. The rarest races, such as a
 // key that moves between the two checks of Empty, are left to tests/gate/txnmodel.
 //
+// # Readers
+//
+// These scenarios (readers.go) have no plan. Every kind of consistent reader runs beside transfers that
+// create and delete keys, while one node at a time is paused for up to five seconds. The seed modulo 3
+// adds nothing, splits, or splits and merges. Whatever a reader has been given, also in a run that
+// fails later, must have been true at one time during its call (ledgers.go). Only a merge may end a
+// snapshot, and only another writer or a merge may cause a conflict.
+//
 // # Leases
 //
 // With leader leases, every replica that believes it leads is asked for 16 keys every 4 ms. No answer
