@@ -174,7 +174,8 @@ var stages = []Stage{
 	{Name: "stalled-reads", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG7_AStall"}, Limit: 5 * time.Minute},
 	{Name: "final-errors", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG7_(OnlyALost|ATransactionThatLoses)"}, Limit: 2 * time.Minute},
 	{Name: "hung-snapshots", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG7_(AViewWaits|AReadOfUnchanged)"}, Limit: 5 * time.Minute},
-	{Name: "several-views", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG8_RG9"}, Limit: 2 * time.Minute},
+	// The views of a scan are far apart only if the slow node is not the first that the client asks.
+	{Name: "several-views", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG8_RG9", "-test.count=12"}, Limit: 5 * time.Minute},
 	{Name: "late-floors", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG9"}, Limit: 2 * time.Minute},
 	{Name: "expired-in-view", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG6_AViewOnSnapshots"}, Limit: 2 * time.Minute},
 	{Name: "snapshot-reads", Package: "./client", Args: []string{"-run=^TestRG8|DamagedSnapshotToken"}, Limit: 2 * time.Minute},
