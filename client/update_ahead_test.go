@@ -2,10 +2,12 @@ package client_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
 )
@@ -132,4 +134,36 @@ func TestAScanThatWasFetchedAheadIsUsedOnce(t *testing.T) {
 			t.Errorf("run %d has seen %q: %v", runs, seen, err)
 		}
 	})
+}
+
+// One of two scans of a range is fetched before a write, and the other after it.
+func TestRG3_EqualScansThatWereFetchedAheadAreEachValidated(t *testing.T) {
+	for _, delayKeysOnly := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			var delaying atomic.Bool
+			c := kvtest.NewServer(t).Client(beforeSends(func(m any) {
+				if req, isScan := m.(*kvv1.NodeScanRequest); isScan && req.KeysOnly == delayKeysOnly && delaying.Load() {
+					time.Sleep(readDelay)
+				}
+			}))
+			runs, first, second := 0, 0, 0
+			err := c.Update(t.Context(), func(tx *client.Tx) error {
+				runs++
+				keys, _ := pairsOf(tx.Scan(client.Prefix("d/"), client.KeysOnly())) // Update reports any error
+				pairs, _ := pairsOf(tx.Scan(client.Prefix("d/")))
+				first, second = len(keys), len(pairs)
+				number(tx, "a")
+				delaying.Store(runs == 1)
+				if runs == 1 {
+					putOnes(t, c, "a")
+					time.AfterFunc(readDelay/2, func() { putOnes(t, c, "d/1") })
+				}
+				tx.Put("out", nil)
+				return nil
+			})
+			if err != nil || first != 1 || second != 1 {
+				t.Errorf("run %d has seen %d and %d keys: %v", runs, first, second, err)
+			}
+		})
+	}
 }

@@ -15,11 +15,11 @@ import (
 
 func TestRG5_AHoldExpectsTheWritesOfTheLastRunThatHadAny(t *testing.T) {
 	var expected atomic.Value
-	c := kvtest.NewServer(t).Client(client.WithDialOptions(grpc.WithChainStreamInterceptor(
-		func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-			stream, err := open(ctx, desc, cc, method, opts...)
-			return holdRecorder{stream, &expected}, err
-		})))
+	c := kvtest.NewServer(t).Client(beforeSends(func(m any) {
+		if req, isHold := m.(*kvv1.HoldRequest); isHold {
+			expected.Store(fmt.Sprintf("%s", req.Writes))
+		}
+	}))
 	runs := 0
 	err := c.Update(t.Context(), func(tx *client.Tx) error {
 		runs++
@@ -37,14 +37,21 @@ func TestRG5_AHoldExpectsTheWritesOfTheLastRunThatHadAny(t *testing.T) {
 	}
 }
 
-type holdRecorder struct {
-	grpc.ClientStream
-	writes *atomic.Value
+// beforeSends calls a function with each message of a stream, before that is sent.
+func beforeSends(f func(m any)) client.Option {
+	return client.WithDialOptions(grpc.WithChainStreamInterceptor(
+		func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+			stream, err := open(ctx, desc, cc, method, opts...)
+			return observedStream{stream, f}, err
+		}))
 }
 
-func (r holdRecorder) SendMsg(m any) error {
-	if req, isHold := m.(*kvv1.HoldRequest); isHold {
-		r.writes.Store(fmt.Sprintf("%s", req.Writes))
-	}
-	return r.ClientStream.SendMsg(m)
+type observedStream struct {
+	grpc.ClientStream
+	before func(m any)
+}
+
+func (s observedStream) SendMsg(m any) error {
+	s.before(m)
+	return s.ClientStream.SendMsg(m)
 }

@@ -14,17 +14,13 @@ import (
 
 // scannedRanges leaves out repeated scans, and those that failed before they had returned anything.
 func (tx *Tx) scannedRanges() (scans []txScan) {
-	type identity struct {
-		keys  Keys
-		ahead bool
-	}
-	seen := make(map[identity]bool)
+	seen := make(map[Keys]bool)
 	for _, s := range tx.scans {
-		id := identity{s.keys, s.ahead} // of equal scans, the first has the oldest position
-		if s.since.IsZero() || seen[id] {
+		// Of equal scans, the first has the oldest position, unless they were fetched at the same time.
+		if s.since.IsZero() || seen[s.keys] && !s.ahead {
 			continue
 		}
-		seen[id] = true
+		seen[s.keys] = true
 		for _, keys := range tx.terms.withoutLockKeys(s.keys) {
 			scans = append(scans, txScan{rangeRead: rangeRead{keys, s.since}, selected: s.selected})
 		}

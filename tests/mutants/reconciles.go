@@ -341,7 +341,7 @@ var reconciles = []Mutant{
 	{
 		Name:  "fetched-scan-is-not-validated",
 		Bug:   "A scan that was fetched ahead is validated from the position of a newer one (RG3).",
-		Edits: []Edit{{File: "client/update_ranges.go", Old: "identity{s.keys, s.ahead}", New: "identity{s.keys, false}"}},
+		Edits: []Edit{{File: "client/update_ranges.go", Old: " && !s.ahead {", New: " {"}},
 		Suite: []string{"fetch-ahead"},
 	},
 	{
