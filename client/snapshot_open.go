@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/keyrange"
@@ -29,7 +30,10 @@ type moment struct {
 	token   Token
 	checked keyrange.Set       // ranges that are known to show it
 	window  []*kvv1.ArcVersion // with which other ranges are checked
-	opened  uint64             // the shard time, as estimated after the check
+
+	// A View does not get a key from it that has expired by this time. metExpired says that it has met one.
+	expiredBy  time.Time
+	metExpired bool
 }
 
 // release does nothing for nil.
@@ -81,7 +85,7 @@ func (o *opening) try(ctx context.Context) (m *moment, err error) {
 	if result.Verdict != verdictUnchanged {
 		return nil, errRangeChanged
 	}
-	return &moment{token: token, checked: rangeSet(o.ranges), window: result.Window, opened: o.client.shardTime.now()}, nil
+	return &moment{token: token, checked: rangeSet(o.ranges), window: result.Window}, nil
 }
 
 // open scans the first key of a range that the user may read. It returns the scan even with an error.

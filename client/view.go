@@ -74,6 +74,7 @@ type view struct {
 	moment     *moment        // of the next or the current run
 	slots      []shardmap.Arc // of the last one
 	misses     int
+	metExpired bool  // a run has left its snapshots because of an expired key
 	mayNotSpan bool  // the user may not read the keys between the reads
 	notKept    error // why a node could not keep its snapshot
 
@@ -182,6 +183,9 @@ func (v *view) tryMoment(ctx context.Context, o *opening, briefly bool) (err err
 		defer cancel()
 	}
 	v.moment, err = o.try(ctx)
+	if err == nil && !v.metExpired { // where keys keep expiring, every snapshot has one
+		v.moment.expiredBy = shardInstant(v.client.shardTime.now())
+	}
 	return err
 }
 
@@ -201,6 +205,7 @@ func (v *view) unreadWait() time.Duration { return min(v.timeout/4, maxUnreadWai
 
 func (v *view) releaseMoment() {
 	if v.moment != nil {
+		v.metExpired = v.metExpired || v.moment.metExpired
 		v.moment.release(v.caller, v.client)
 		v.moment = nil
 		v.misses++
@@ -228,8 +233,8 @@ var errExpiredInSnapshot = errors.New("a key had expired when the snapshot was o
 // readMoment reads keys from the run's snapshots.
 func (tx *Tx) readMoment(ctx context.Context, keys []string) ([]Item, error) {
 	items, err := keptReader{client: tx.rounds.client, verb: verbView, at: tx.moment.token, maxSilence: tx.silenceTimeout()}.read(ctx, keys)
-	opened := shardInstant(tx.moment.opened)
-	if slices.ContainsFunc(items, func(it Item) bool { return !it.Expires.IsZero() && !it.Expires.After(opened) }) {
+	if slices.ContainsFunc(items, func(it Item) bool { return !it.Expires.IsZero() && !it.Expires.After(tx.moment.expiredBy) }) {
+		tx.moment.metExpired = true
 		return nil, errExpiredInSnapshot
 	}
 	return items, err

@@ -374,4 +374,10 @@ var reconciles = []Mutant{
 		Edits: []Edit{{File: "client/scan_run.go", Old: "s.ctx.Err() == context.Canceled", New: "s.ctx.Err() != nil"}},
 		Suite: []string{"canceled-scan"},
 	},
+	{
+		Name:  "view-leaves-every-snapshot",
+		Bug:   "A View of keys that keep expiring starves (RG5).",
+		Edits: []Edit{{File: "client/view.go", Old: "err == nil && !v.metExpired {", New: "err == nil {"}},
+		Suite: []string{"expiring-in-view"},
+	},
 }

@@ -178,6 +178,7 @@ var stages = []Stage{
 	{Name: "several-views", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG8_RG9", "-test.count=12"}, Limit: 5 * time.Minute},
 	{Name: "late-floors", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG9"}, Limit: 2 * time.Minute},
 	{Name: "expired-in-view", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG6_AViewOnSnapshots"}, Limit: 2 * time.Minute},
+	{Name: "expiring-in-view", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG5_AViewOfKeysThatKeepExpiring"}, Limit: 5 * time.Minute},
 	{Name: "snapshot-reads", Package: "./client", Args: []string{"-run=^TestRG8|DamagedSnapshotToken"}, Limit: 2 * time.Minute},
 	{Name: "reconciled-reads", Package: "./client", Args: []string{"-run=^TestRG9|CommitsOnce"}, Limit: 2 * time.Minute},
 	{Name: "update-verdicts", Package: "./client", Args: []string{"-run=^TestUpdate(ReturnsOnly|Validates)"}, Limit: time.Minute},

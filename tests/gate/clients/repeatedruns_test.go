@@ -75,3 +75,30 @@ func TestRG6_AViewOnSnapshotsGetsNoExpiredKey(t *testing.T) {
 		}
 	})
 }
+
+func TestRG5_AViewOfKeysThatKeepExpiringFinishes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		app := openApplication(t, nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 3, WrapDisk: nodetest.BenchmarkDisk}))
+		for _, opts := range [][]client.ReadOption{nil, {client.ConsistentReads()}} {
+			var keys []string
+			for i := range 300 {
+				keys = append(keys, account(i))
+				if _, err := app.Put(t.Context(), keys[i], nil, client.WithTTL(time.Duration(i+1)*7*time.Millisecond)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			runs := 0
+			err := app.View(t.Context(), func(tx *client.Tx) error {
+				runs++
+				countIn(tx)
+				time.Sleep(143 * time.Millisecond)
+				_, err := tx.GetMany(keys...)
+				time.Sleep(37 * time.Millisecond)
+				return err
+			}, opts...)
+			if err != nil || runs > 3 {
+				t.Errorf("after %d runs: %v", runs, err)
+			}
+		}
+	})
+}
