@@ -24,6 +24,7 @@ type keptReader struct {
 	verb       verb
 	at         Token
 	maxSilence time.Duration // see pin
+	substitute bool          // it reads in place of another, and so gives up at a loss
 }
 
 // read returns an item for each of the distinct keys, in any order.
@@ -88,8 +89,14 @@ func (r keptReader) readPage(ctx context.Context, k keptSnapshot, keys []string)
 			return items, nil
 		}
 		kind := kverr.KindOf(err)
+		if r.substitute && kind == kverr.Internal {
+			return nil, callError(&retry.probe, ErrInternal, err)
+		}
 		if kind == kverr.Compacted || kind == kverr.Internal { // damage may be this node's alone
 			p.loss = lossAt(node, err.Error())
+		}
+		if r.substitute && kind == kverr.Compacted {
+			return nil, goneError(r.verb, p.loss)
 		}
 		p.afterFailure(ctx, kind)
 		if p.released() {
@@ -144,7 +151,7 @@ func (r keptReader) readElsewhere(ctx context.Context, p *pin, keys []string) ([
 		return nil, err
 	}
 	defer p.substitute.release(ctx, r.client)
-	r.at.kept = p.substitute.token.kept
+	r.at.kept, r.substitute = p.substitute.token.kept, true
 	items, err := r.read(ctx, keys)
 	if errors.Is(err, ErrSnapshotGone) && (p.loss == nil || p.loss.silent) { // the original may still exist
 		return nil, &Error{Op: r.verb.String(), Kind: ErrUnavailable, Err: fmt.Errorf("%w; retry", errLeftNode)}

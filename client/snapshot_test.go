@@ -15,9 +15,11 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
 	"github.com/ringfort/ringfort/internal/clienthooks"
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 func openSnapshot(t *testing.T, c *client.Client, selections ...client.Keys) *client.Snapshot {
@@ -269,4 +271,21 @@ func TestACanceledScanStopsBeforeItsNextItem(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRG7_ALastingErrorGetsOnlyOneSubstitute(t *testing.T) {
+	for kind, want := range map[kverr.Kind]error{kverr.Internal: client.ErrInternal, kverr.Compacted: client.ErrSnapshotGone} {
+		reads := 0
+		c := kvtest.NewServer(t).Client(client.WithDialOptions(grpc.WithChainUnaryInterceptor(
+			func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+				if _, isRead := req.(*kvv1.SnapshotReadRequest); isRead && reads < 10 {
+					reads++
+					return wire.StatusFromError(kverr.New(kind, "injected"))
+				}
+				return call(ctx, method, req, reply, cc, opts...)
+			})))
+		if _, err := openSnapshot(t, c, client.All()).Get(t.Context(), "k"); !errors.Is(err, want) || reads != 2 {
+			t.Errorf("after %d reads: got %v, want %v", reads, err, want)
+		}
+	}
 }

@@ -380,4 +380,10 @@ var reconciles = []Mutant{
 		Edits: []Edit{{File: "client/view.go", Old: "err == nil && !v.metExpired {", New: "err == nil {"}},
 		Suite: []string{"expiring-in-view"},
 	},
+	{
+		Name:  "substitutes-never-end",
+		Bug:   "A damaged value makes a read open snapshots until its deadline (RG7).",
+		Edits: []Edit{{File: "client/snapshot_read.go", Old: "p.substitute.token.kept, true", New: "p.substitute.token.kept, false"}},
+		Suite: []string{"range-client"},
+	},
 }
