@@ -31,12 +31,15 @@ func (src *scanSource) pinToNode() {
 	src.pin = newPin(src.node, s.silenceTimeout(), search)
 }
 
-// silenceTimeout leaves a scan without a deadline the time to report what has happened.
+// silenceTimeout leaves a scan without a deadline the time to report what has happened, and a listing
+// the time to start again.
 func (s *scan) silenceTimeout() time.Duration {
-	_, hasDeadline := s.ctx.Deadline()
+	deadline, hasDeadline := s.ctx.Deadline()
 	switch {
 	case s.maxSilence != 0 || s.ofSnapshot:
 		return s.maxSilence
+	case hasDeadline && !s.at.IsZero():
+		return max(min(scanSilenceTimeout, time.Until(deadline)*2/3), time.Nanosecond)
 	case hasDeadline:
 		return scanSilenceTimeout
 	}

@@ -125,8 +125,7 @@ func (p *pin) findSubstitute(ctx context.Context) {
 }
 
 func (p *pin) noteLoss() {
-	now := p.node.client.now()
-	silence := max(now-p.began, p.node.health.UnansweredFor(now))
+	silence := p.node.client.now() - p.began
 	switch {
 	case p.released():
 	case p.node.refusedSince(p.began):
@@ -134,7 +133,7 @@ func (p *pin) noteLoss() {
 	case p.node.inPhase(phaseClosed):
 		p.loss = lostWithNode
 	case p.maxSilence > 0 && silence >= p.maxSilence:
-		reason := fmt.Sprintf("the node at %s, which has the snapshot, has not responded for %v", p.node.endpoint, silence.Round(time.Second))
+		reason := fmt.Sprintf("the node at %s, which has the snapshot, has not responded for %v", p.node.endpoint, silence.Round(100*time.Millisecond))
 		p.loss = &snapshotLoss{reason: reason, silent: true}
 	}
 }

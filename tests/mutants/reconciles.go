@@ -47,7 +47,7 @@ var reconciles = []Mutant{
 	{
 		Name:  "silence-restarts-with-each-call",
 		Bug:   "A listing with short deadlines never learns that it must start again (RG7).",
-		Edits: []Edit{{File: "client/snapshot_pin.go", Old: "max(now-p.began, p.node.health.UnansweredFor(now))", New: "now - p.began"}},
+		Edits: []Edit{{File: "client/scan_pin.go", Old: "case hasDeadline && !s.at.IsZero():", New: "case hasDeadline && deadline.IsZero():"}},
 		Suite: []string{"final-errors"},
 	},
 	{

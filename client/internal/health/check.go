@@ -47,7 +47,6 @@ func (r *Record) Dialing(now, usual time.Duration) {
 	r.dialing.Store(true)
 	r.owesPong.Store(false)
 	r.dueSince.Store(int64(now) + 1)
-	r.unansweredSince.CompareAndSwap(0, int64(now)+1)
 	wake.Up(r.wake)
 }
 
@@ -62,7 +61,6 @@ func (r *Record) connected(now time.Duration) {
 func (r *Record) Forget() {
 	r.dialing.Store(false)
 	r.dueSince.Store(0)
-	r.unansweredSince.Store(0)
 	r.silence.Store(int32(Good))
 	r.degraded.Store(false)
 	r.owesPong.Store(false)
@@ -230,6 +228,5 @@ func (r *Record) lowerLocked(to Grade, due int64) Grade {
 		return Good
 	}
 	r.owesPong.Store(r.answersPings)
-	r.unansweredSince.CompareAndSwap(0, due)
 	return to
 }

@@ -38,8 +38,6 @@ type Record struct {
 	dueSince atomic.Int64 // one more than the time of the first request after heard; 0 if there is none
 	silence  atomic.Int32 // Good, Suspect or Silent
 	dialing  atomic.Bool  // nothing has arrived on the current connection
-	// unansweredSince is like dueSince, but outlasts connections. It is set only for a late or dialed node.
-	unansweredSince atomic.Int64
 
 	degraded      atomic.Bool
 	owesPong      atomic.Bool // since it was suspect; a node that sends but cannot receive is heard too
@@ -96,20 +94,9 @@ func (r *Record) Heard(now time.Duration) {
 	r.heard.Store(int64(now))
 	r.dueSince.Store(0)
 	r.timedOutUntil.Store(0)
-	if r.unansweredSince.Load() != 0 {
-		r.unansweredSince.Store(0)
-	}
 	if Grade(r.silence.Swap(int32(Good))) != Good {
 		wake.Up(r.wake)
 	}
-}
-
-// UnansweredFor returns how long a node that is late or unreachable has not responded, and otherwise 0.
-func (r *Record) UnansweredFor(now time.Duration) time.Duration {
-	if since := r.unansweredSince.Load(); since != 0 {
-		return now - time.Duration(since-1)
-	}
-	return 0
 }
 
 // TimedOut notes that the node has answered no call for a whole attempt. Only this makes a node of a

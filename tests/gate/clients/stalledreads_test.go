@@ -173,11 +173,10 @@ func TestRG7_OnlyALostSnapshotIsAFinalError(t *testing.T) {
 			_, err := countOld(r.Scan(ctx, busyDir, client.At(token)), nil)
 			return err
 		}
-		errs := []error{page(), page(), page()}
-		time.Sleep(10 * time.Second)
-		if errors.Is(errs[1], client.ErrChanged) || !errors.Is(errs[1], client.ErrTimeout) ||
-			!errors.Is(errs[2], client.ErrChanged) || !errors.Is(errs[2], client.ErrUnavailable) || page() != nil {
-			t.Errorf("the pages have failed with %v", errs)
+		err := page()
+		time.Sleep(15 * time.Second)
+		if later := page(); !errors.Is(err, client.ErrChanged) || !errors.Is(err, client.ErrUnavailable) || later != nil {
+			t.Errorf("the page has failed with %v, and after the stall with %v", err, later)
 		}
 	})
 	onStalledRead(t, true, func(t *testing.T, r stalledRead) {
