@@ -3,8 +3,8 @@
 // are advisory: no result depends on them.
 //
 //   - RG4: a hold lasts at most [MaxHold], and no write waits for longer. The holds of one user delay a
-//     node's writes for at most a quarter of the time, and so do all holds that only read. A hold
-//     waits for that budget in proportion to its own usual length.
+//     node's writes for at most a quarter of the time, apart from a bounded burst, and so do all holds
+//     that only read. A hold waits for that budget in proportion to its own usual length.
 //
 // The package starts no goroutines except for timers. Its mutexes are leaves.
 package holds
