@@ -1,15 +1,13 @@
 package client
 
-import (
-	"context"
-	"errors"
-)
+import "context"
 
 // Transaction is a transaction that runs once. Read and write with the methods of [Tx], and end it with
 // [Transaction.Commit] or [Transaction.Rollback]. It is not safe for concurrent use.
 //
 // It never returns values that did not exist together. If other writers have made that impossible, the read
-// returns [ErrConflict], and so do all later reads and Commit.
+// returns [ErrConflict], and so do all later reads and Commit. After the transaction has ended, reads return
+// [ErrTxDone]. Put, Delete and Add, which cannot return an error, then panic.
 type Transaction struct {
 	*Tx
 	call  txCall
@@ -56,10 +54,10 @@ func (c *Client) Begin(ctx context.Context, opts ...WriteOption) (*Transaction, 
 // because its reads are already known to be consistent.
 //
 // If an earlier read or write has failed, Commit returns that error. If the error matches [ErrInDoubt], the
-// writes may have been applied. The transaction has ended in any case, and another Commit returns [ErrClosed].
+// writes may have been applied. The transaction has ended in any case, and another Commit returns [ErrTxDone].
 func (t *Transaction) Commit() (err error) {
 	if t.ended {
-		return &Error{Op: verbBegin.String(), Kind: ErrClosed, Err: errors.New("the transaction has already been committed or rolled back")}
+		return t.err
 	}
 	defer func() { t.end(err) }()
 	if t.err != nil {
@@ -88,7 +86,7 @@ func (t *Transaction) Rollback() {
 }
 
 func (t *Transaction) end(err error) {
-	t.ended = true
+	t.ended, t.err = true, &Error{Op: verbBegin.String(), Kind: ErrTxDone}
 	t.call.report(1, t.changed)
 	t.trace.info.Keys = len(t.reads) + len(t.writes)
 	t.trace.end(nil, &err)

@@ -47,13 +47,18 @@ func TestATransactionCommitsOnceOrNotAtAll(t *testing.T) {
 	invalid.Put("", nil)
 	rolledBack.Rollback()
 	for i, tc := range []struct{ got, want error }{
-		{first.Commit(), nil}, {first.Commit(), client.ErrClosed}, {second.Commit(), client.ErrConflict}, {reader.Commit(), nil},
-		{rolledBack.Commit(), client.ErrClosed}, {guarded.Commit(), client.ErrConditionFailed},
+		{first.Commit(), nil}, {first.Commit(), client.ErrTxDone}, {second.Commit(), client.ErrConflict}, {reader.Commit(), nil},
+		{rolledBack.Commit(), client.ErrTxDone}, {guarded.Commit(), client.ErrConditionFailed},
 		{invalid.Commit(), client.ErrInvalid}, {abandoned.Commit(), client.ErrCanceled},
 	} {
 		if !errors.Is(tc.got, tc.want) {
 			t.Errorf("case %d: got %v, want %v", i, tc.got, tc.want)
 		}
+	}
+	_, getErr := first.Get("a")
+	_, scanErr := pairsOf(rolledBack.Scan(client.All()))
+	if !errors.Is(getErr, client.ErrTxDone) || !errors.Is(scanErr, client.ErrTxDone) {
+		t.Errorf("reads after the end: %v; %v", getErr, scanErr)
 	}
 	if got, err := pairsOf(c.Scan(ctx, client.All())); fmt.Sprint(got) != "[a=2]" || err != nil || e.Conflict != "a" {
 		t.Errorf("the store has %v, %v, and the conflict was on %q", got, err, e.Conflict)

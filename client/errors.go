@@ -55,8 +55,10 @@ var (
 	// retry of the same page may still succeed.
 	ErrChanged = errors.New("range changed")
 	// ErrSnapshotGone means that a node no longer has its part of a Snapshot, and that the keys have
-	// changed since. A retry cannot succeed; open a new snapshot.
+	// changed since, or that the Snapshot was closed. A retry cannot succeed; open a new one.
 	ErrSnapshotGone = errors.New("snapshot gone")
+	// ErrTxDone means that a Transaction was used after its Commit or Rollback.
+	ErrTxDone = errors.New("already committed or rolled back")
 	// ErrKeyLost means that a Registration has ended because its key no longer belongs to
 	// this client.
 	ErrKeyLost = errors.New("ephemeral key lost")

@@ -156,6 +156,9 @@ func (c *Client) Count(ctx context.Context, keys Keys, opts ...ScanOption) (uint
 		return 0, err
 	}
 	err = s.runCount()
+	if err != nil && s.consistent { // the number may be of another moment
+		return 0, err
+	}
 	return s.given, err
 }
 

@@ -261,8 +261,8 @@ func (s *scan) lostError(result *kvv1.CheckResponse) error {
 	case !s.client.keepsSnapshots():
 		return s.verdictError(result, "start again from the first key, and read a busy range in fewer pages")
 	}
-	return s.verdictError(result, "the token names no snapshot of these keys, because its scan had ended or a node was "+
-		"at its limit or low on disk space; start again from the first key")
+	return s.verdictError(result, "the token names no kept snapshot of these keys: either it is only a position, "+
+		"such as that of a finished scan, a Snapshot or an HTTP response, or the node could keep none; start again from the first key")
 }
 
 func (s *scan) verdictError(result *kvv1.CheckResponse, advice string) error {

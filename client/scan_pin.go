@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -51,6 +52,9 @@ func (src *scanSource) staysPinned(kind kverr.Kind) bool {
 	p := src.pin
 	if p == nil {
 		return false
+	}
+	if p.node.grade(src.scan.client.now()) >= health.Suspect { // so that a timeout names the node
+		src.retry.probe.lastErr = p.node.trouble()
 	}
 	named := src.snapshot != 0 && kind != kverr.Internal
 	if named {

@@ -163,7 +163,7 @@ func (s *Snapshot) scanOptions(opts []ScanOption) []ScanOption {
 func (s *Snapshot) admit(v verb, keys Keys) error {
 	switch problem := keys.check(); {
 	case s.closed.Load():
-		return &Error{Op: v.String(), Kind: ErrClosed, Err: errors.New("the snapshot has been closed")}
+		return &Error{Op: v.String(), Kind: ErrSnapshotGone, Err: errors.New("the snapshot has been closed; open a new one")}
 	case problem != "":
 		return invalid(v.String(), "", "%s", problem)
 	case !keys.nothing && !s.checked.Covers(keys.asRange()):
@@ -173,8 +173,8 @@ func (s *Snapshot) admit(v verb, keys Keys) error {
 }
 
 // Close frees the snapshot on the nodes, also for all that have its token, unless other calls of
-// [Client.Snapshot] may still share it. Later reads through s fail with [ErrClosed], and calling Close
-// again has no effect. An error only means that a node was not reached within a second, and so keeps its
+// [Client.Snapshot] may still share it. Later reads through s fail with [ErrSnapshotGone], and calling
+// Close again has no effect. An error only means that a node was not reached within a second, and so keeps its
 // part until that expires.
 func (s *Snapshot) Close() error {
 	if s.closed.Swap(true) || s.users != nil && s.users.Add(-1) > 0 {

@@ -79,11 +79,14 @@ func TestRG8_EveryReadOfASnapshotShowsItsMoment(t *testing.T) {
 	if err := errors.Join(resumed.Close(), resumed.Close()); err != nil {
 		t.Fatal(err)
 	}
-	_, closedErr := resumed.Get(ctx, "k")
+	_, closedErr := resumed.Get(ctx, "d/c")
 	_, getErr := snap.Get(ctx, "k")
 	_, scanErr := pairsOf(snap.Scan(ctx, client.Prefix("d/")))
-	if !errors.Is(closedErr, client.ErrClosed) || !errors.Is(getErr, client.ErrSnapshotGone) || !errors.Is(scanErr, client.ErrSnapshotGone) {
+	if !errors.Is(closedErr, client.ErrSnapshotGone) || !errors.Is(getErr, client.ErrSnapshotGone) || !errors.Is(scanErr, client.ErrSnapshotGone) {
 		t.Errorf("after Close: %v; %v; %v", closedErr, getErr, scanErr)
+	}
+	if n, err := snap.Count(ctx, client.Prefix("d/")); n != 0 || err == nil {
+		t.Errorf("a count of other data has returned %d, %v", n, err)
 	}
 	if item, err := snap.Get(ctx, "d/c"); string(item.Value) != "1" || err != nil {
 		t.Errorf("an unchanged key needs no kept snapshot, but got %q, %v", item.Value, err)

@@ -11,7 +11,7 @@ import (
 // key, so transactions that only add to it do not conflict. If the run later gets or scans the key,
 // that is a read. Update returns [ErrNotANumber] or [ErrOverflow] if the addition fails.
 func (tx *Tx) Add(key string, delta int64) {
-	tx.checkRunning()
+	tx.checkWritable()
 	at, again := tx.written[key]
 	if !again || tx.err != nil {
 		tx.write(OpAdd(key, delta))

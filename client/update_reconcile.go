@@ -134,7 +134,9 @@ func (tx *Tx) reconcileScan(keys Keys, position Token) error {
 func (tx *Tx) scanError(err error, read *txScan) error {
 	lost := errors.Is(err, ErrChanged) || errors.Is(err, ErrCompacted) || errors.Is(err, ErrSnapshotGone)
 	if lost && tx.rounds.reconciles {
-		return tx.conflict(read.name(), []Keys{read.selected})
+		conflict := tx.conflict(read.name(), []Keys{read.selected})
+		conflict.Err = fmt.Errorf("%w; its scan could not continue: %v", conflict.Err, err)
+		return conflict
 	}
 	return err
 }
@@ -183,12 +185,8 @@ func (tx *Tx) moveMoment(ctx context.Context, floor Token, unsettled []Item, new
 	return nil
 }
 
-func (tx *Tx) conflict(changed string, refused []Keys) error {
+func (tx *Tx) conflict(changed string, refused []Keys) *Error {
 	tx.changed, tx.refused = changed, refused
-	return conflictError(tx.rounds.verb, changed)
-}
-
-func conflictError(v verb, changed string) *Error {
-	return &Error{Op: v.String(), Kind: ErrConflict, Err: fmt.Errorf(
-		"the key, or the range that begins at, %s has changed since it was read; nothing was written, so start the transaction again", quoteKey(changed))}
+	return &Error{Op: tx.rounds.verb.String(), Kind: ErrConflict, Err: fmt.Errorf(
+		"a key or a range that was read, at %s, has changed; nothing was written, so start the transaction again", quoteKey(changed))}
 }

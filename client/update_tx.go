@@ -12,8 +12,7 @@ import (
 // [Transaction]. It remembers what it reads and buffers what it writes. After a read has failed with an
 // error other than [ErrNotFound], or a write was invalid, it cannot commit, even if the error is ignored.
 //
-// A Tx is not safe for concurrent use. Its methods panic after the function has returned, or the
-// Transaction has ended.
+// A Tx is not safe for concurrent use. Its methods panic after the function has returned.
 type Tx struct {
 	ctx    context.Context
 	rounds *rounds
@@ -184,7 +183,7 @@ func (tx *Tx) Put(key string, value []byte, opts ...WriteOption) {
 		opt.write(&op.params)
 	}
 	if op.used&^optExpiry != 0 {
-		op.reject("a put in an update accepts only WithTTL and KeepTTL")
+		op.reject("a put in a transaction accepts only WithTTL and KeepTTL")
 	}
 	tx.write(op)
 }
@@ -193,7 +192,7 @@ func (tx *Tx) Put(key string, value []byte, opts ...WriteOption) {
 func (tx *Tx) Delete(key string) { tx.write(OpDelete(key)) }
 
 func (tx *Tx) write(op Op) {
-	tx.checkRunning()
+	tx.checkWritable()
 	if tx.err != nil {
 		return
 	}
@@ -226,7 +225,14 @@ func viewCannotWrite(key string) error {
 }
 
 func (tx *Tx) checkRunning() {
+	if tx.ended && tx.rounds.verb != verbBegin { // whose reads return ErrTxDone
+		panic("client: a Tx was used after the function of Update had returned")
+	}
+}
+
+func (tx *Tx) checkWritable() {
+	tx.checkRunning()
 	if tx.ended {
-		panic("client: a Tx was used after its function had returned, or after Commit or Rollback")
+		panic("client: a transaction was written to after Commit or Rollback")
 	}
 }

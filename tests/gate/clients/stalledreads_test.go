@@ -188,7 +188,7 @@ func TestRG7_OnlyALostSnapshotIsAFinalError(t *testing.T) {
 		}
 		want := func(when string, kind error) {
 			for _, err := range errorsOfReads() {
-				if !errors.Is(err, kind) || errors.Is(err, client.ErrChanged) {
+				if !errors.Is(err, kind) || errors.Is(err, client.ErrChanged) || err != nil && !strings.Contains(err.Error(), "node at ") {
 					t.Errorf("%s: got %v, want %v", when, err, kind)
 				}
 			}
