@@ -148,8 +148,8 @@ func TestThePermissionMatrix(t *testing.T) {
 		check := func(user string, a *caller, refusal int) {
 			for _, row := range matrix {
 				before := root.put("a/k", "7").etag()
-				if strings.Contains(row.target, rootsToken) {
-					row.target = strings.Replace(row.target, rootsToken, root.snapshot(""), 1)
+				if head, tail, found := strings.Cut(row.target, rootsToken); found {
+					row.target = head + root.snapshot("") + tail
 				}
 				c.Audit.Take()
 				r := row.send(a)
