@@ -18,7 +18,7 @@ import (
 // 20 more per node, for the series that need a real disk, certificates, a verification or a backup schedule.
 const (
 	seriesPerReplica = 25
-	seriesPerNode    = 401
+	seriesPerNode    = 403
 )
 
 // The metrics say what happened, on every node, and are named as Prometheus wants.
