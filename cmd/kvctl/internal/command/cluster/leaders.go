@@ -226,7 +226,17 @@ func printBalance(out *output.Printer, dryRun, tried bool, moves []leaderMove, c
 	return out.Println("leaders: " + strings.Join(led, ", "))
 }
 
+// moveLeader looks at the cluster again if the leadership has moved since its last look, as it does
+// while the controller balances the leaders.
 func moveLeader(ctx context.Context, env *cmdenv.Env, id uint64, named string) error {
+	err := moveCurrentLeader(ctx, env, id, named)
+	for round := 1; round < balanceRounds && errors.Is(err, kverr.NotLeader); round++ {
+		err = moveCurrentLeader(ctx, env, id, named)
+	}
+	return err
+}
+
+func moveCurrentLeader(ctx context.Context, env *cmdenv.Env, id uint64, named string) error {
 	status, err := env.Cluster.Status(ctx)
 	if err != nil {
 		return err
