@@ -465,6 +465,12 @@ var rangeChecks = []Mutant{
 		Suite: []string{"range-progress"},
 	},
 	{
+		Name:  "all-streams-read-far-ahead",
+		Bug:   "A thousand slow scans take gigabytes in one client.",
+		Edits: []Edit{{File: "client/internal/scanpool/readahead.go", Old: "backlog{limit: 1,", New: "backlog{limit: bytesAhead,"}},
+		Suite: []string{"scan-pool"},
+	},
+	{
 		Name:  "waiting-node-is-not-reminded",
 		Bug:   "A pause in a large range ends the scan's stream (RG5).",
 		Edits: []Edit{{File: "client/internal/scanpool/readahead.go", Old: "reminders < maxReminders", New: "reminders < 0"}},

@@ -182,6 +182,7 @@ var stages = []Stage{
 	{Name: "snapshot-reads", Package: "./client", Args: []string{"-run=^TestRG8|DamagedSnapshotToken"}, Limit: 2 * time.Minute},
 	{Name: "reconciled-reads", Package: "./client", Args: []string{"-run=^TestRG9|CommitsOnce"}, Limit: 2 * time.Minute},
 	{Name: "update-verdicts", Package: "./client", Args: []string{"-run=^TestUpdate(ReturnsOnly|Validates)"}, Limit: time.Minute},
+	{Name: "scan-pool", Package: "./client/internal/scanpool", Limit: time.Minute},
 	{Name: "fetch-ahead", Package: "./client", Args: []string{"-run=Ahead|FetchesItsReads"}, Limit: 2 * time.Minute},
 	{Name: "count-token", Package: "./client", Args: []string{"-run=^TestRG2_TheTokenOfACount"}, Limit: 2 * time.Minute},
 	{Name: "canceled-scan", Package: "./client", Args: []string{"-run=^TestACanceledScan"}, Limit: 2 * time.Minute},

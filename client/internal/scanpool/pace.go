@@ -55,6 +55,7 @@ type Pacer struct {
 	pending uint32        // pages that were granted and not received; guarded by turn
 	ahead   chan struct{} // closed when the goroutine has taken the turn, which it keeps
 	backlog backlog
+	far     bool          // it has a place in its stream's farAhead
 	stop    chan struct{} // closed to end the goroutine
 	stopped chan struct{}
 }
@@ -114,6 +115,9 @@ func (p *Pacer) End() (waits bool) {
 	close(p.stop)
 	p.stream.discard()
 	<-p.stopped
+	if p.far {
+		<-p.stream.farAhead
+	}
 	return false
 }
 

@@ -21,6 +21,9 @@ import (
 const (
 	// bytesAhead covers what gRPC's buffers hold of a scan that is not paced: the window and one page.
 	bytesAhead = 5 << 20
+	// maxFarAhead bounds the memory of a connection, at the scans that a node of release 0.6.0 ran at once.
+	// Further streams stay one page ahead.
+	maxFarAhead = 64
 	// remindAfter is below the 30 s of silence after which a node ends a scan. The only message that a
 	// node accepts as a reminder is the grant of another page.
 	remindAfter = 20 * time.Second
@@ -33,6 +36,13 @@ const (
 func (p *Pacer) readAhead() {
 	defer close(p.stopped)
 	p.turn <- struct{}{}
+	pages := uint32(1)
+	select {
+	case p.stream.farAhead <- struct{}{}:
+		p.far, pages = true, pagesAhead
+		p.backlog.limit = bytesAhead
+	default:
+	}
 	close(p.ahead)
 	for reminders := 0; ; p.pending-- {
 		if p.pending == 0 {
@@ -45,7 +55,7 @@ func (p *Pacer) readAhead() {
 			}
 		}
 		if !p.backlog.full() {
-			p.grant(pagesAhead)
+			p.grant(pages)
 		} else if p.pending == 0 {
 			reminders++
 			p.grant(1)
@@ -76,6 +86,7 @@ func (p *Pacer) awaitRoom(remind <-chan time.Time) bool {
 // backlog passes encoded pages from the goroutine that reads ahead to the loop.
 type backlog struct {
 	added, taken chan struct{}
+	limit        int // in bytes; only the goroutine uses it
 
 	mu    sync.Mutex
 	pages [][]byte
@@ -84,13 +95,13 @@ type backlog struct {
 }
 
 func newBacklog() backlog {
-	return backlog{added: make(chan struct{}, 1), taken: make(chan struct{}, 1)}
+	return backlog{limit: 1, added: make(chan struct{}, 1), taken: make(chan struct{}, 1)}
 }
 
 func (b *backlog) full() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.bytes >= bytesAhead
+	return b.bytes >= b.limit
 }
 
 func (b *backlog) add(page []byte) {
