@@ -55,6 +55,8 @@ const (
 	NodeCordoned         Code = "node_cordoned"
 	NodeSlow             Code = "node_slow"
 	ZoneQuorum           Code = "zone_quorum"
+	ZoneMissing          Code = "zone_missing"
+	ZoneCapacity         Code = "zone_capacity"
 	SettingsDiffer       Code = "settings_differ"
 	CertificateExpiring  Code = "certificate_expiring"
 	CertificateNotLoaded Code = "certificate_not_loaded"
@@ -87,6 +89,8 @@ const (
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
+	case ZoneMissing, ZoneCapacity:
+		return Warning
 	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, NodeSlow, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower, ClockOffset, HistoryFaulty:
 		return Warning
 	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable, BackupChangesBehind, BackupGap, StandbyBehind, StandbyLocationLimited:
