@@ -35,6 +35,7 @@ type Network struct {
 	listeners map[string]*listener // by address
 	redirects map[string]string    // the addresses that lead to the listener of another
 	cut       map[link]bool
+	impaired  map[link]impairment
 	paused    map[int]time.Time // since when; see Server.Pause
 	healed    chan struct{}     // closed at the next change of cut or paused
 	fenced    map[int]bool      // nodes that may not dial
@@ -265,6 +266,7 @@ type conn struct {
 	room    chan struct{} // capacity 1: something was carried
 
 	sent, received *atomic.Uint64 // see Network.Carried
+	forgotten      bool           // guarded by Network.mu
 
 	mu     sync.Mutex
 	buffer *bytes.Buffer // nil while there is nothing to carry
@@ -328,6 +330,9 @@ func (c *conn) carry() {
 		if data == nil {
 			continue
 		}
+		if !c.transmit(c.out, data.Len()) {
+			return
+		}
 		c.sent.Add(uint64(data.Len()))
 		if _, err := data.WriteTo(c.Conn); err != nil {
 			c.mu.Lock()
@@ -346,6 +351,9 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 	if err := c.network.pass(link{c.out.to, c.out.from}, c.gone); err != nil {
 		return 0, err
+	}
+	if !c.transmit(link{c.out.to, c.out.from}, n) {
+		return 0, errGone
 	}
 	c.received.Add(uint64(n))
 	return n, nil
