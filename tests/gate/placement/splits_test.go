@@ -79,6 +79,9 @@ func TestNewShardIsLedAtOnce(t *testing.T) {
 				}
 				time.Sleep(time.Millisecond)
 			}
+			if made.IsZero() { // It was created and led between two looks.
+				made = time.Now().Add(-time.Millisecond)
+			}
 			if took := time.Since(made); took > 25*time.Millisecond {
 				t.Errorf("shard %d had no leader for %v", child, took)
 			}
