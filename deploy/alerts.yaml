@@ -61,6 +61,37 @@ groups:
           description: Run kvctl cluster nodes.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#node_unreachable
 
+      - alert: RingfortLinkDown
+        expr: |
+          count by (job, peer) (
+            (ringfort_peer_link_up == 0 or increase(ringfort_peer_link_failures_total[10m]) > 4)
+            unless ringfort_peer_cordoned == 1
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The links from {{ $value }} of the nodes to {{ $labels.peer }} are down or keep failing."
+          description: Run kvctl cluster status, which names the links and the cause.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#link_down
+
+      - alert: RingfortLinkSlow
+        expr: count by (job, peer) (avg_over_time(ringfort_peer_link_slow[5m]) > 0.5)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The links from {{ $value }} of the nodes to {{ $labels.peer }} are slow."
+          description: Look for packet loss or too little bandwidth. kvctl cluster status names the links.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#link_slow
+
+      - alert: RingfortGossipBlocked
+        expr: count by (job) (ringfort_gossip_blocked == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Gossip from connected peers does not reach {{ $value }} of the nodes."
+          description: Open the gossip port between all nodes for both UDP and TCP.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#gossip_blocked
+
       - alert: RingfortNoLeader
         expr: count by (job) (min by (job, shard) (ringfort_shard_no_quorum_seconds) > 15)
         labels: {severity: critical}
@@ -325,7 +356,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Leaders are kept off {{ $labels.instance }} because its {{ $labels.cause }} is slow."
-          description: Check the processors or the disk of its machine. If another node fails, writes will wait for this one.
+          description: Check the processors, the disk or the network of its machine. If another node fails, writes will wait for this one.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#node_slow
 
       - alert: RingfortClockOffset

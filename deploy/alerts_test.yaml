@@ -137,6 +137,81 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortLinkDown fires when a link stays down
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_peer_link_up{job="ringfort",instance="n1",peer="n2"}', values: '1x5 0x55'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortLinkDown",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortLinkDown fires when a link fails every minute
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_peer_link_up{job="ringfort",instance="n1",peer="n2"}', values: '1x60'}
+      - {series: 'ringfort_peer_link_failures_total{job="ringfort",instance="n1",peer="n2"}', values: '0+1x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortLinkDown",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortLinkDown is quiet when a node restarts
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_peer_link_up{job="ringfort",instance="n1",peer="n2"}', values: '1x5 0 0 1x53'}
+      - {series: 'ringfort_peer_link_failures_total{job="ringfort",instance="n1",peer="n2"}', values: '0x5 1x55'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortLinkDown",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortLinkDown is quiet when a cordoned node is down
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_peer_link_up{job="ringfort",instance="n1",peer="n2"}', values: '0x60'}
+      - {series: 'ringfort_peer_cordoned{job="ringfort",instance="n1",peer="n2"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortLinkDown",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortLinkSlow fires when a link is mostly slow
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_peer_link_slow{job="ringfort",instance="n1",peer="n2"}', values: '0x40 1x16 0 1 1'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortLinkSlow",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortLinkSlow is quiet when a link is briefly congested
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_peer_link_slow{job="ringfort",instance="n1",peer="n2"}', values: '0x20 1 1 0x40'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortLinkSlow",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortGossipBlocked fires when the port stays closed
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_gossip_blocked{job="ringfort",instance="n1"}', values: '0x5 1x55'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortGossipBlocked",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortGossipBlocked is quiet when gossip returns
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_gossip_blocked{job="ringfort",instance="n1"}', values: '0x5 1 1 0x53'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortGossipBlocked",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortNoLeader fires when two shards lose their quorum
     interval: 1m
     input_series:

@@ -94,6 +94,8 @@ func (d *Deps) validate() error {
 type Gossip interface {
 	// Members are the live nodes of the own cluster and of none.
 	Members() []gossip.Member
+	// Answered is when a member has last answered a probe over UDP.
+	Answered() time.Time
 	// Changed delivers a notice after Members changed; it has one reader.
 	Changed() <-chan struct{}
 	// Join contacts gossip addresses and returns how many answered.

@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/node/controlplane"
 	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/node/membership"
+	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/portmux"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
@@ -93,6 +94,7 @@ func (n *Node) openServers(handlers *services, mux *portmux.Mux) *servers {
 	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
 	peerv1.RegisterDeleteJobsServer(s.peers, handlers.deleter)
 	peerv1.RegisterStandbyServer(s.peers, handlers.standby.PeerService())
+	peerv1.RegisterLinksServer(s.peers, peers.EchoService{})
 	peerv1.RegisterSlowNodesServer(s.peers, controlplane.SlowNodeService{Board: &n.slowNodes})
 	peerv1.RegisterRangeChecksServer(s.peers, n.kv.RangeChecks().PeerService())
 	n.ports.RegisterPeerServices(s.peers)

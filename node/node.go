@@ -27,6 +27,7 @@ import (
 	"github.com/ringfort/ringfort/node/ports"
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/security"
+	"github.com/ringfort/ringfort/node/serving"
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/slownode"
 	"github.com/ringfort/ringfort/node/status"
@@ -61,6 +62,7 @@ type Node struct {
 	changed   *wake.Broadcast // this node's membership, or the system shard's leader
 	pace      slownode.Meter
 	slowNodes slownode.Board
+	serving   serving.Monitor
 
 	// These are opened before or with the store.
 	self        shardmap.Node // complete once gossip has started
@@ -86,6 +88,8 @@ type Node struct {
 	controller *controller.Controller
 	backups    *backupjob.Job
 	health     *health.Server
+
+	servingView *serving.View
 }
 
 // New checks the configuration and reads the certificates it names. It opens and

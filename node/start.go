@@ -72,6 +72,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 		return err
 	}
 	n.buildControlPlane(s)
+	n.servingView = n.newServingView()
 
 	// Nothing fails from here on, and the servers close their own listeners.
 	unservedListener.close, unservedPorts.close = nil, nil
@@ -155,6 +156,7 @@ func (n *Node) openTransport() {
 	n.network = transport.New(transport.Options{
 		Self: n.self.ID, ClusterID: n.dir.WireClusterID, NewestLevel: n.deps.NewestLevel, Level: func() int { return n.maps.Map().Level() },
 		Dial: n.pool.Conn, Failure: n.pool.Failure, Generations: n.generations, Logger: n.log,
+		Echo: n.pool.TestEcho, Address: n.self.Address, Heard: n.addresses.Heard,
 		MayCampaign: n.local.MayCampaign, Accepts: n.local.Accepts, MaxSnapshotsOut: storage.MaxSnapshots,
 		HeartbeatTimeout: n.settings.Current().ElectionTimeout, Intercept: n.deps.Intercept,
 	})

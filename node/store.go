@@ -61,9 +61,9 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.Purged = func() shardmap.PurgeFloors { return n.maps.Map().Purged() }
 	options.PreviousValues = func() state.PreviousPrefixes { return n.settings.Current().PreviousValues }
 	options.MaybeRolledBack = n.cfg.AllowStaleData
-	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) || n.IsSlow(id) }
+	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) || n.avoids(id) }
 	options.HistoryPeers = n.replicaClient()
-	options.Events.Degraded = func(degraded bool) { n.kv.SetDegraded(degraded || n.IsSlow(options.Self)) }
+	options.Events.Degraded = func(degraded bool) { n.kv.SetDegraded(degraded || n.repelsClients(options.Self)) }
 	options.CheckLinks = n.checkLinks
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize
@@ -121,8 +121,9 @@ func (n *Node) kvOptions() kvserver.Options {
 		ClusterID: n.dir.ClusterID, Self: n.self.ID, Shards: n.local.DataShards(), Peers: n.forwarder, Clock: n.deps.Clock,
 		Random: n.deps.Random, Failpoints: n.deps.Failpoints,
 		AskLeaders: n.forwarder.Leaderships, ElectionTimeout: func() time.Duration { return n.settings.Current().ElectionTimeout },
+		ImpairedLink: n.network.Impaired, CutOff: n.serving.CutOff,
 		NodeView: n.local.DataShards().NodeView, History: n.local.WatchFiles(),
-		CurrentReplicas: n.local.DataShards().Current, Connect: n.pool.Ready, SlowNode: n.IsSlow, ActingUser: n.guard.ActingUser,
+		CurrentReplicas: n.local.DataShards().Current, Connect: n.pool.Ready, SlowNode: n.avoids, ActingUser: n.guard.ActingUser,
 		Authorize: n.guard.AuthorizeKey, AuthorizeRange: n.guard.AuthorizeRange, PermissionsVersion: n.guard.Version,
 		MayRead:           func(ctx context.Context, key []byte) bool { return n.gate.MayRead(access.From(ctx), key) },
 		OnlyReads:         func(ctx context.Context) bool { return !n.gate.MayWriteAny(access.From(ctx)) },
@@ -154,6 +155,8 @@ func (n *Node) tick(due time.Time, syncTime time.Duration) {
 	now := time.Now()
 	n.pace.Observe(now, slownode.Pace{Lateness: max(0, now.Sub(due)), Sync: syncTime})
 	n.slowNodes.Expire(now)
+	n.network.Tick(now, raftstore.TickEvery)
+	n.checkServing(now)
 }
 
 // checkLinks is called by the store, which starts before the observer exists.

@@ -74,7 +74,7 @@ func (s *Store) leaderships(visit func(admission.Leadership) bool) {
 		}
 		transfer := func() {
 			poorlyLinked := checkLinks()
-			g.Yield(t, role.Successor{WithSpace: true, Not: poorlyLinked(g.Shard(), withSpace, set.Count)})
+			g.Yield(t, role.Successor{WithSpace: true, Not: poorlyLinked(g.Shard(), withSpace, set.Count)}, "is low on disk space")
 		}
 		if !visit(admission.Leadership{Shard: g.Shard(), Voters: set.Count, WithRoom: len(withSpace), Transfer: transfer}) {
 			return

@@ -224,6 +224,12 @@ func (g *Gossip) Members() []Member { return g.members.list() }
 // last one was taken. It has one reader.
 func (g *Gossip) Changed() <-chan struct{} { return g.members.changed }
 
+// Answered returns when a member has last answered a probe over UDP, or the zero time.
+func (g *Gossip) Answered() time.Time {
+	at, _ := g.del.answered.Load().(time.Time)
+	return at
+}
+
 // Address is the host:port that others are told to gossip to.
 func (g *Gossip) Address() string { return g.address }
 

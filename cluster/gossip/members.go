@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -181,6 +182,8 @@ type delegate struct {
 	queue   *memberlist.TransmitLimitedQueue
 	self    func() meta
 	logger  *slog.Logger
+
+	answered atomic.Value // a time.Time; see Gossip.Answered
 }
 
 var (
@@ -231,6 +234,7 @@ func (d *delegate) AckPayload() []byte { return encodeReports(d.members.report(d
 
 // NotifyPingComplete implements memberlist.PingDelegate.
 func (d *delegate) NotifyPingComplete(_ *memberlist.Node, _ time.Duration, payload []byte) {
+	d.answered.Store(time.Now())
 	if len(payload) > 0 {
 		d.NotifyMsg(payload)
 	}

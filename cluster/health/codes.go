@@ -53,6 +53,8 @@ const (
 	SingleCopy           Code = "single_copy"
 	ReplicaSetAside      Code = "replica_set_aside"
 	NodeCordoned         Code = "node_cordoned"
+	LinkSlow             Code = "link_slow"
+	GossipBlocked        Code = "gossip_blocked"
 	NodeSlow             Code = "node_slow"
 	ZoneQuorum           Code = "zone_quorum"
 	ZoneMissing          Code = "zone_missing"
@@ -90,6 +92,8 @@ const (
 func (c Code) Severity() Severity {
 	switch c {
 	case ZoneMissing, ZoneCapacity:
+		return Warning
+	case LinkSlow, GossipBlocked:
 		return Warning
 	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, NodeSlow, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower, ClockOffset, HistoryFaulty:
 		return Warning

@@ -34,7 +34,8 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 			ClockOffset:  float64(n.GetClockOffsetUs()) / 1e6,
 			refusedScans: n.GetRefusedScans(), refusedWatches: n.GetRefusedWatches(), refusedCommands: n.GetRefusedCommands(),
 			flow: flows[n.GetNode().GetId()], History: NodeHistoryOf(n.GetHistory()),
-			Slow: n.GetPace().GetSlowCause(), Lateness: seconds(n.GetPace().GetLatenessUs()),
+			Slow: n.GetPace().GetSlowCause(), Lateness: seconds(n.GetPace().GetLatenessUs()), Impaired: impairedLinks(n.GetLinksImpaired(), byID),
+			RoundTrip: seconds(n.GetPace().GetRoundTripUs()), LinkFailures: n.GetPace().GetLinkFailures(),
 		})
 	}
 	for _, s := range answer.GetShards() {

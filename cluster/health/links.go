@@ -51,6 +51,10 @@ func advice(reason adminv1.LinkReason, from, to string) string {
 		return "enable TLS on all nodes or on none; use --certs-optional while migrating to TLS"
 	case adminv1.LinkReason_LINK_REASON_NO_ANSWER:
 		return fmt.Sprintf("%s accepts connections but does not respond: check its log and its machine", to)
+	case adminv1.LinkReason_LINK_REASON_UNSTABLE:
+		return fmt.Sprintf("look for packet loss, a flapping interface or a firewall that drops connections between %s and %s", from, to)
+	case adminv1.LinkReason_LINK_REASON_LARGE_PACKETS:
+		return fmt.Sprintf("check the MTU and the packet loss between %s and %s (docs/operate/network.md#large-packets-are-lost)", from, to)
 	case adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER:
 		return fmt.Sprintf("a different node now uses the address of %s: start kvnode with the original data directory at another address, "+
 			"and remove the old address from client endpoints", to)
@@ -62,6 +66,9 @@ func advice(reason adminv1.LinkReason, from, to string) string {
 func (s *Report) awayHint(n Node) string {
 	hint := advice(n.reason, "the queried node", n.Label())
 	switch {
+	case s.blocked(n):
+		return fmt.Sprintf("gossip still hears %s, so it may be running: check that the firewall admits the other nodes to %s, and check the MTU",
+			n.Label(), n.Address)
 	case hint != "":
 		return hint
 	case n.Cordoned():
@@ -70,6 +77,16 @@ func (s *Report) awayHint(n Node) string {
 		return "restart kvnode on " + n.Label() + ", or check its log and the network"
 	}
 	return "restart kvnode on the unreachable node, or check its log and the network; for a local cluster, run kvctl local up"
+}
+
+// blocked reports whether an unreachable node has gone on gossiping for longer than a dead one seems to.
+func (s *Report) blocked(n Node) bool {
+	const gossipNotices = 10 // seconds
+	if !n.Alive || linkAdvice(n.reason, "", "") != "" {
+		return false
+	}
+	lasts := func(l BrokenLink) bool { return l.NodeID == n.ID && l.Down >= gossipNotices }
+	return slices.ContainsFunc(s.Nodes, func(peer Node) bool { return slices.ContainsFunc(peer.Broken, lasts) })
 }
 
 // mayBeGivenUp reports whether an unreachable node is a member of no shard. The status cannot tell a

@@ -130,7 +130,7 @@ func (g linkGraph) take(side, others []int, format string) Problem {
 	if cause != "" {
 		p.What += ": " + oneLine(cause)
 	}
-	p.Hint = cmp.Or(p.Hint, "check the network and firewall between "+g.labels(side)+" and the other nodes") +
+	p.Hint = cmp.Or(p.Hint, "check the network and firewall between "+g.labels(side)+" and the other nodes, including the MTU") +
 		"; these nodes are running, so do not recover, replace or restart anything until the links are repaired"
 	for _, n := range slices.Concat(side, others) {
 		p.Nodes = append(p.Nodes, g.report.Nodes[n].ID)
@@ -163,7 +163,7 @@ func (g linkGraph) oneWay(from int) (all []Problem) {
 		if n.Links == 0 {
 			p.Hint = strings.TrimPrefix(p.Hint+"; ", "; ") + "do not restart other nodes until " + n.Label() + " can connect to the others"
 		}
-		p.Hint = cmp.Or(p.Hint, "check the network and firewall between "+n.Label()+" and "+others)
+		p.Hint = cmp.Or(p.Hint, "check the network and firewall between "+n.Label()+" and "+others+", including the MTU")
 		all = append(all, p)
 	}
 	return all

@@ -12,7 +12,7 @@ import (
 // findProblems runs all checks: nodes first, then shards, then replicas, then risks.
 func (s *Report) findProblems() []Problem {
 	return slices.Concat(
-		s.nodeProblems(), s.linkProblems(), s.slowElections(), s.unserved(s.away()), s.unseededShards(), s.lostShards(), s.clusterProblems(), s.underReplicated(),
+		s.nodeProblems(), s.linkProblems(), s.slowLinkProblems(), s.gossipProblems(), s.slowElections(), s.unserved(s.away()), s.unseededShards(), s.lostShards(), s.clusterProblems(), s.underReplicated(),
 		s.stuckLocks(), s.replicaProblems(), s.lagProblems(), s.minorityView(), s.singleCopy(), s.zoneRisks(), s.differentSettings(),
 		s.setAsideProblems(), s.backupProblems(), s.standbyProblems(),
 	)

@@ -112,7 +112,7 @@ type Node struct {
 	LogBytes     uint64  `json:"log_bytes"`
 	StateBytes   uint64  `json:"state_bytes"`
 	Disk
-	// Slow is why leaders are kept off the node: "cpu" or "disk". It is empty if they are not.
+	// Slow is why leaders are kept off the node: "cpu", "disk" or "network". It is empty if they are not.
 	Slow string `json:"slow,omitempty"`
 	// Lateness is how late its timers have recently been.
 	Lateness float64 `json:"lateness_s,omitempty"`
@@ -121,6 +121,11 @@ type Node struct {
 	// Its own connections to other nodes.
 	Links  uint32       `json:"links_up"`
 	Broken []BrokenLink `json:"links_down"`
+	// Impaired are those of its working links that are slow or lack gossip.
+	Impaired []ImpairedLink `json:"links_impaired,omitempty"`
+	// RoundTrip is the longest average of its working links, and LinkFailures counts the failures of all.
+	RoundTrip    float64 `json:"round_trip_s,omitempty"`
+	LinkFailures uint64  `json:"link_failures,omitempty"`
 	// Settings are those that should be equal on all nodes, by flag name.
 	Settings    map[string]string `json:"settings,omitempty"`
 	certificate *adminv1.Certificate

@@ -14,6 +14,13 @@ func (n Node) slowProblems() []Problem {
 	if n.Slow == "" {
 		return nil
 	}
+	if n.Slow == "network" {
+		return []Problem{{
+			Code: NodeSlow,
+			What: "leaders are kept off " + n.Label() + " because its network has been slow",
+			Hint: "look for packet loss or too little bandwidth at its machine (docs/operate/network.md#slow-links)",
+		}}
+	}
 	return []Problem{{
 		Code: NodeSlow,
 		What: fmt.Sprintf("leaders are kept off %s because its %s has been slow: its timers are now %.0f ms late, and a sync takes %.0f ms",

@@ -78,6 +78,7 @@ var ofService = map[string]Right{
 	peerv1.Blocking_ServiceDesc.ServiceName:      Nodes,
 	peerv1.PubSub_ServiceDesc.ServiceName:        Nodes,
 	peerv1.Peer_ServiceDesc.ServiceName:          Nodes,
+	peerv1.Links_ServiceDesc.ServiceName:         Nodes,
 	peerv1.SlowNodes_ServiceDesc.ServiceName:     Nodes,
 	peerv1.RangeChecks_ServiceDesc.ServiceName:   Nodes,
 	peerv1.AdvisoryLocks_ServiceDesc.ServiceName: Nodes,

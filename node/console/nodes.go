@@ -43,6 +43,7 @@ type nodeRow struct {
 
 type nodes struct {
 	Rows  []nodeRow
+	Links []linkRow
 	Moves moves
 }
 
@@ -68,6 +69,7 @@ func nodesPage(r *request) (page, error) {
 		row.Measured = n.Reachable && measured(traffic, n.ID)
 		row.ReplicaShare = newMeter(float64(row.Replicas), mostReplicas)
 		p.Rows = append(p.Rows, row)
+		p.Links = append(p.Links, newLinkRow(n))
 	}
 	return page{template: "nodes", Title: "Nodes", Refresh: liveRefresh, Data: p}, nil
 }

@@ -70,6 +70,8 @@ type Controller struct {
 	diverged  map[[2]uint64]bool               // shards and replicas that were reported as diverged
 	given     map[placement.HandOver]time.Time // when each leadership was last transferred to a node
 	broken    map[placement.Link]time.Time     // since when each link between running nodes has been broken
+	congested map[placement.Link]time.Time     // since when a single link has been slow
+	cutOff    map[shardmap.NodeID]bool         // the nodes that most others cannot reach
 	uneven    time.Time                        // since when leaders have been unbalanced, or zero
 	overtaken time.Time                        // the last check for maps of lost system shard replicas
 	leading   int                              // the nodes that could lead in the last pass

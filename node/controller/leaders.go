@@ -28,8 +28,8 @@ func (c *Controller) evenLeaders(ctx context.Context, m *shardmap.Map, status *a
 	}
 	maps.DeleteFunc(c.given, func(_ placement.HandOver, at time.Time) bool { return time.Since(at) >= givenFor })
 	var due []placement.HandOver
-	// Rebalancing would move leaders back to a broken link.
-	if c.settings.Balance && len(c.broken) == 0 && divergenceWait(status) == "" {
+	// Rebalancing would move leaders back to a broken or slow link.
+	if c.settings.Balance && len(c.broken)+len(c.congested) == 0 && divergenceWait(status) == "" {
 		nodes, led, _ := c.leadership(m, status, view)
 		due = placement.Leaders(nodes, led)
 		if len(nodes) > c.leading { // one has just returned or joined

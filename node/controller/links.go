@@ -19,7 +19,7 @@ import (
 // node that has just started need a moment.
 const brokenFor = controlInterval
 
-// watchLinks updates c.broken. If a link may be down, it returns the status as all nodes see it,
+// watchLinks updates c.broken and c.cutOff. If a link may be down, it returns the status as all nodes see it,
 // because this node may be an end of the link. It marks the nodes that reach at least half of the others
 // as alive in own, so that they are not declared dead.
 func (c *Controller) watchLinks(ctx context.Context, m *shardmap.Map, own *adminv1.ClusterStatusResponse) *adminv1.ClusterStatusResponse {
@@ -27,7 +27,7 @@ func (c *Controller) watchLinks(ctx context.Context, m *shardmap.Map, own *admin
 		return len(n.GetLinksDown()) > 0 || !n.GetReachable() && !n.GetAlive()
 	}
 	if !slices.ContainsFunc(own.GetNodes(), suspect) {
-		c.broken = nil
+		c.broken, c.cutOff = nil, nil
 		return own
 	}
 	status := c.cluster.Combine(ctx, own)
@@ -37,6 +37,7 @@ func (c *Controller) watchLinks(ctx context.Context, m *shardmap.Map, own *admin
 		reachesHalf := seen != nil && int(seen.GetLinksUp()) >= len(seen.GetLinksDown())
 		n.Alive = n.Alive || reachesHalf
 	}
+	c.cutOff = cutOffNodes(running)
 	before := c.broken
 	c.broken = make(map[placement.Link]time.Time)
 	for _, link := range brokenLinks(running) {
@@ -48,11 +49,9 @@ func (c *Controller) watchLinks(ctx context.Context, m *shardmap.Map, own *admin
 // avoidBrokenLinks transfers leaderships away from broken links between running nodes. The steps of
 // cross-shard transactions travel directly between leaders, and so do forwarded requests.
 func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own, status *adminv1.ClusterStatusResponse) {
-	var lasting []placement.Link
-	for link, since := range c.broken {
-		if time.Since(since) >= brokenFor {
-			lasting = append(lasting, link)
-		}
+	lasting := linksOlderThan(brokenFor, c.broken)
+	if len(c.broken) == 0 { // A slow link is still the better way around a broken one.
+		lasting = linksOlderThan(slowLinkFor, c.congested)
 	}
 	if len(lasting) == 0 || divergenceWait(status) != "" {
 		return
@@ -66,7 +65,7 @@ func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own,
 		}
 	}
 	for _, h := range placement.AwayFromLinks(lasting, shards) {
-		c.log.Info("transferring leadership away from a broken link", "shard", h.Shard, "from", h.From, "to", h.To)
+		c.log.Info("transferring leadership away from a broken or slow link", "shard", h.Shard, "from", h.From, "to", h.To)
 		c.given[placement.HandOver{Shard: h.Shard, To: h.To}] = time.Now()
 		transfer := c.shards.TransferLeader
 		if direct[h.From] == nil { // The system shard may have no voter that reaches the leader.

@@ -39,6 +39,7 @@ func (c *Controller) reset() {
 	c.uneven, c.loads, c.broken, c.timers = time.Time{}, loads{}, nil, resizeTimers{}
 	c.diverged, c.outages = make(map[[2]uint64]bool), nil
 	c.slowness, c.slow = slownode.Policy{}, ""
+	c.cutOff, c.congested = nil, nil
 	c.targets.reset()
 	c.show(placement.View{}, placement.Plan{}, "")
 	c.mu.Lock()
@@ -144,6 +145,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	if event := c.markSlowNode(ctx, m, status, time.Now()); event != nil {
 		c.RecordEvent(ctx, system, event)
 	}
+	c.watchSlowLinks(m, status, time.Now())
 	c.avoidBrokenLinks(ctx, m, status, combined)
 	if !system.Leads() {
 		return nil

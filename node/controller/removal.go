@@ -83,7 +83,8 @@ func (c *Controller) Remove(ctx context.Context, id shardmap.NodeID, mayReturn b
 // again rejoins as an empty member.
 func (c *Controller) forget(ctx context.Context, m *shardmap.Map, lost []shardmap.NodeID) {
 	empty := slices.DeleteFunc(slices.Clone(lost), func(id shardmap.NodeID) bool {
-		return slices.ContainsFunc(m.Records(), func(rec shardmap.Record) bool { return holdsAny(rec, id) })
+		runs := slices.Contains(c.cluster.Alive(), id) // It is only cut off, and stays a member.
+		return runs || slices.ContainsFunc(m.Records(), func(rec shardmap.Record) bool { return holdsAny(rec, id) })
 	})
 	if len(empty) == 0 || !c.forgetting.CompareAndSwap(false, true) {
 		return

@@ -49,7 +49,7 @@ func (c *Controller) surveyNodes(v *placement.View, m *shardmap.Map, status *adm
 		if !member {
 			continue
 		}
-		if s.GetReachable() || s.GetAlive() {
+		if (s.GetReachable() || s.GetAlive()) && !c.cutOff[node.ID] {
 			delete(c.silent, node.ID)
 			delete(c.lost, node.ID)
 		} else if c.silent[node.ID].IsZero() {
@@ -62,7 +62,7 @@ func (c *Controller) surveyNodes(v *placement.View, m *shardmap.Map, status *adm
 		switch since, silent := c.silent[node.ID]; {
 		case node.Cordoned() && !node.Draining:
 			why = append(why, cordonWait(node, s.GetReachable()))
-		case s.GetReachable(), node.Cordoned():
+		case s.GetReachable() && !silent, node.Cordoned():
 		case !silent:
 			why = append(why, node.Name+" is unreachable, so its shards are not rebalanced")
 		case !repairs:

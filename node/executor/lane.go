@@ -23,6 +23,8 @@ const busyAttemptTime = 2 * time.Second
 
 var errTooLate = kverr.New(kverr.Deadline, "an earlier operation on the same shard did not complete in time")
 
+var errCutOff = kverr.New(kverr.Unavailable, "this node reaches no quorum and no leader of any shard; use another node, or see kvctl cluster status")
+
 // lane runs the operations of one shard, one batch after another (X2).
 type lane struct {
 	*call
@@ -85,6 +87,9 @@ func (l *lane) runBatch(ctx context.Context) error {
 		}
 		l.extendForReservation(ctx, numbers)
 		l.extendForPops(numbers)
+		if l.search.Futile() && !l.inDoubt() {
+			return errCutOff
+		}
 		if l.retriesTimedOut() || !l.pause(ctx, changed) {
 			return errTooLate
 		}

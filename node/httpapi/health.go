@@ -17,8 +17,15 @@ func (x *exchange) primary() error {
 }
 
 func (x *exchange) ready() error {
+	serving, err := x.query.flag("serving")
+	if err != nil {
+		return err
+	}
 	if reason := x.server.notReady(); reason != "" {
 		return unavailable.errorf("this node is not ready: %s", reason)
+	}
+	if problem := x.server.notServing(); serving && problem != "" {
+		return unavailable.errorf("%s", problem)
 	}
 	return x.live()
 }

@@ -472,6 +472,8 @@ paths:
       operationId: ready
       summary: Check that the node serves this API
       security: []
+      parameters:
+        - $ref: "#/components/parameters/Serving"
       responses: &readyResponses
         "200": {$ref: "#/components/responses/OK"}
         "400": {$ref: "#/components/responses/Invalid"}
@@ -483,6 +485,8 @@ paths:
       operationId: headReady
       summary: Check that the node serves this API
       security: []
+      parameters:
+        - $ref: "#/components/parameters/Serving"
       responses: *readyResponses
 
   /primary:
@@ -490,6 +494,8 @@ paths:
       operationId: primary
       summary: Check that the node is ready, and that its cluster is the primary
       security: []
+      parameters:
+        - $ref: "#/components/parameters/Serving"
       responses: &primaryResponses
         "200": {$ref: "#/components/responses/OK"}
         "400": {$ref: "#/components/responses/Invalid"}
@@ -501,6 +507,8 @@ paths:
       operationId: headPrimary
       summary: Check that the node is ready, and that its cluster is the primary
       security: []
+      parameters:
+        - $ref: "#/components/parameters/Serving"
       responses: *primaryResponses
 
 components:
@@ -514,6 +522,11 @@ components:
       in: query
       description: The database of the keys, as with SELECT on the Redis port. The default is 0.
       schema: {type: integer, minimum: 0, maximum: 15}
+    Serving:
+      name: serving
+      in: query
+      description: Also fail if the node reaches the leader of no shard, or if its own links are faulty.
+      schema: {type: boolean}
     KeyInPath:
       name: key
       in: path

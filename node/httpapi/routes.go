@@ -37,6 +37,7 @@ var (
 	rangeParams    = []string{"database", "prefix", "from", "to"}
 	countParams    = slices.Concat(rangeParams, readParams, []string{"consistent"})
 	scanParams     = slices.Concat(countParams, []string{"separator", "reverse", "keys_only", "any_type", "limit", "cursor"})
+	probeParams    = []string{"serving"}
 	bothConditions = []string{ifMatch, ifNoneMatch}
 )
 
@@ -68,10 +69,10 @@ var routes = slices.Concat(
 		{method: http.MethodHead, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 		{method: http.MethodGet, path: "/healthz", serve: (*exchange).live, public: true},
 		{method: http.MethodHead, path: "/healthz", serve: (*exchange).live, public: true},
-		{method: http.MethodGet, path: "/readyz", serve: (*exchange).ready, public: true},
-		{method: http.MethodHead, path: "/readyz", serve: (*exchange).ready, public: true},
-		{method: http.MethodGet, path: "/primary", serve: (*exchange).primary, public: true},
-		{method: http.MethodHead, path: "/primary", serve: (*exchange).primary, public: true},
+		{method: http.MethodGet, path: "/readyz", serve: (*exchange).ready, params: probeParams, public: true},
+		{method: http.MethodHead, path: "/readyz", serve: (*exchange).ready, params: probeParams, public: true},
+		{method: http.MethodGet, path: "/primary", serve: (*exchange).primary, params: probeParams, public: true},
+		{method: http.MethodHead, path: "/primary", serve: (*exchange).primary, params: probeParams, public: true},
 	},
 )
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/serving"
 	"github.com/ringfort/ringfort/node/userlimit"
 )
 
@@ -32,6 +33,8 @@ type Options struct {
 	Origins  []string      // of the web pages that may use the API
 	Console  http.Handler  // serves /ui/; it may be nil
 	NotReady func() string // says why the node cannot serve this port, or returns ""
+	// NotServing says why a load balancer should prefer other nodes.
+	NotServing func() serving.Problem
 	// NotPrimary fails unless the cluster is a primary.
 	NotPrimary func() error
 	Logger     *slog.Logger
@@ -48,6 +51,7 @@ type Server struct {
 	origins    []string
 	console    http.Handler
 	notReady   func() string
+	notServing func() serving.Problem
 	notPrimary func() error
 	now        func() time.Time
 	http       *http.Server
@@ -61,7 +65,7 @@ type Server struct {
 // Start serves until Shutdown.
 func Start(opts Options) *Server {
 	s := &Server{
-		executor: opts.Executor, owners: opts.Owners, now: opts.ShardTime,
+		executor: opts.Executor, owners: opts.Owners, now: opts.ShardTime, notServing: opts.NotServing,
 		hosts: newHostSet(opts.Hosts), origins: opts.Origins, console: opts.Console, notReady: opts.NotReady, notPrimary: opts.NotPrimary,
 	}
 	if s.now == nil {

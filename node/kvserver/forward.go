@@ -66,7 +66,7 @@ func (s *Server) findLeader(ctx context.Context, at *attempt) *kvv1.Answer {
 		case <-s.draining:
 			return s.noLeader(at)
 		}
-		if ctx.Err() != nil || !time.Now().Before(at.giveUp) {
+		if ctx.Err() != nil || !time.Now().Before(at.giveUp) || at.inDoubt == nil && at.search.Futile() {
 			return s.noLeader(at)
 		}
 	}

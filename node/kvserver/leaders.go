@@ -8,6 +8,7 @@ import (
 func (s *Server) newTracker() *leadersearch.Tracker {
 	return leadersearch.NewTracker(leadersearch.Options{
 		Ask: s.opts.AskLeaders, ElectionTimeout: s.opts.ElectionTimeout, Learned: s.audience.publishLeader,
+		ImpairedLink: s.opts.ImpairedLink, CutOff: s.opts.CutOff,
 		Local: func(shard shardmap.ShardID) (shardmap.LeaderHint, bool) {
 			g, here := s.opts.Shards.Group(shard)
 			if here {

@@ -134,12 +134,15 @@ type Options struct {
 	// CurrentReplicas and Connect are those of rangecheck.Options. Without the former, no range can be checked.
 	CurrentReplicas func(context.Context, *replica.NodeReadSpec) ([]rangecheck.Current, error)
 	Connect         func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
-	// SlowNode reports whether a node is marked as slow. It may be nil.
+	// SlowNode reports whether a node is marked as slow, or the link to it is impaired. It may be nil.
 	SlowNode func(shardmap.NodeID) bool
 	// History may be nil: then watches have only the change buffers of the replicas.
 	History watchhub.History
 	// Peers may be nil: then nothing is forwarded.
 	Peers Peers
+	// ImpairedLink and CutOff are for leadersearch.Options, and may be nil.
+	ImpairedLink func(shardmap.NodeID) bool
+	CutOff       func() bool
 	// AskLeaders and ElectionTimeout are for leadersearch.Options. Without them, no peer counts as silent.
 	AskLeaders      func(context.Context, shardmap.NodeID) ([]shardmap.LeaderHint, error)
 	ElectionTimeout func() time.Duration

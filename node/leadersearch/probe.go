@@ -11,6 +11,8 @@ import (
 const (
 	// probeEvery is how often a node that keeps attempts waiting is asked what it leads.
 	probeEvery = 200 * time.Millisecond
+	// refreshEvery is how often it is asked for the callers of Leaderships.
+	refreshEvery = time.Second
 	// probeTimeout ends a probe, so that the next one can use a new connection.
 	probeTimeout = 2 * time.Second
 	// rememberFor is how long a silent node is probed after anybody has last asked about it.
@@ -61,6 +63,14 @@ func (t *Tracker) ask(node shardmap.NodeID, p *probe) (again bool) {
 	p.leads = leads
 	p.pending = err != nil && time.Until(deadline) <= 0 && time.Since(p.wanted) < rememberFor
 	return p.pending
+}
+
+// Leaderships returns what a node has last said that it leads, and asks it again in the background.
+func (t *Tracker) Leaderships(node shardmap.NodeID) []shardmap.LeaderHint {
+	t.probe(node, refreshEvery)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.probes[node].leads
 }
 
 // unanswered returns the age of the probe that a node has not answered, if there is one.

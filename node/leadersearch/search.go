@@ -14,19 +14,22 @@ const (
 	quickRetries = 3
 	minPause     = 10 * time.Millisecond
 	maxPause     = 200 * time.Millisecond
+	// cutOffWait is how long a search lasts on a node that is cut off. Its links may just be returning.
+	cutOffWait = 500 * time.Millisecond
 )
 
 // Search is the state of one request's search. The zero value is ready to use.
 type Search struct {
 	// Skip is never chosen. A caller that tries its own node before each attempt names it here.
 	Skip shardmap.NodeID
-	// Tracker, if it is set, keeps the search away from voters that may be silent.
+	// Tracker, if it is set, keeps the search away from voters that may be silent, or whose links are impaired.
 	Tracker *Tracker
 
 	last    shardmap.NodeID // chosen for the previous attempt, which has failed
 	turn    int             // position among the replicas
 	retries int
 	pause   time.Duration
+	paused  time.Duration // the sum of all pauses
 	began   time.Time
 }
 
@@ -34,7 +37,7 @@ type Search struct {
 // it has just failed. Then the other voters take turns, because a node without a replica learns of an
 // election only by asking. Next calls replicas only in that case.
 func (s *Search) Next(leader shardmap.NodeID, replicas func() []shardmap.Replica) shardmap.NodeID {
-	if leader == s.Skip {
+	if leader == s.Skip || s.cutOff() && s.Tracker.opts.ImpairedLink(leader) { // A write would only end in doubt.
 		leader = ""
 	}
 	if leader == "" || leader == s.last {
@@ -52,12 +55,20 @@ func (s *Search) Next(leader shardmap.NodeID, replicas func() []shardmap.Replica
 	return leader
 }
 
-func (s *Search) avoids(node shardmap.NodeID) (pending bool) {
-	if s.Tracker != nil {
-		_, pending = s.Tracker.unanswered(node)
+// avoids leaves out impaired links only at first, because the other voters may not know the leader.
+func (s *Search) avoids(node shardmap.NodeID) bool {
+	if s.Tracker == nil {
+		return false
 	}
-	return pending
+	_, pending := s.Tracker.unanswered(node)
+	choosy := s.retries < quickRetries || s.cutOff()
+	return pending || choosy && s.Tracker.opts.ImpairedLink(node)
 }
+
+func (s *Search) cutOff() bool { return s.Tracker != nil && s.Tracker.opts.CutOff() }
+
+// Futile reports whether the request should be refused now, so that its client can use another node.
+func (s *Search) Futile() bool { return s.paused >= cutOffWait && s.cutOff() }
 
 // Timeout returns how long to wait for an attempt that starts now. It grows with the age of the search,
 // so that a leader that is merely slow eventually gets enough time. A request that cannot be sent again
@@ -75,6 +86,7 @@ func (s *Search) Pause() time.Duration {
 	if s.retries++; s.retries > quickRetries {
 		s.pause = min(max(2*s.pause, minPause), maxPause)
 	}
+	s.paused += s.pause
 	return s.pause
 }
 

@@ -19,6 +19,10 @@ type Options struct {
 	Ask             func(context.Context, shardmap.NodeID) ([]shardmap.LeaderHint, error)
 	Replicas        func(shardmap.ShardID) []shardmap.Replica
 	ElectionTimeout func() time.Duration
+	// ImpairedLink reports whether the link to a node is broken or slow.
+	ImpairedLink func(shardmap.NodeID) bool
+	// CutOff reports whether this node has long reached no leader, and no quorum that could elect one.
+	CutOff func() bool
 }
 
 // Tracker knows the leaders of shards and which nodes are silent. It is safe for concurrent use.
@@ -45,6 +49,12 @@ type Tracker struct {
 func NewTracker(opts Options) *Tracker {
 	if opts.Local == nil {
 		opts.Local = func(shardmap.ShardID) (shardmap.LeaderHint, bool) { return shardmap.LeaderHint{}, false }
+	}
+	if opts.ImpairedLink == nil {
+		opts.ImpairedLink = func(shardmap.NodeID) bool { return false }
+	}
+	if opts.CutOff == nil {
+		opts.CutOff = func() bool { return false }
 	}
 	t := &Tracker{
 		opts: opts, wake: make(chan struct{}, 1), hints: make(map[shardmap.ShardID]shardmap.LeaderHint), changed: make(chan struct{}),

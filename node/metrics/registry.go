@@ -51,6 +51,7 @@ type NodeFacts struct {
 	Backups *adminv1.BackupStatus
 	Standby *adminv1.StandbyStatus
 
+	Links  []Link
 	Ports  []PortConnections
 	PubSub PubSub
 	Users  []userlimit.Totals
@@ -72,6 +73,7 @@ func newCatalog(from Sources) *catalog {
 	b := &catalog{}
 	addNode(b, from)
 	addSlowNode(b, from)
+	addLinks(b, from)
 	addBackups(b, from)
 	addStandby(b, from)
 	addOperations(b, from)
@@ -175,17 +177,19 @@ func addNode(b *catalog, from Sources) {
 		func(f NodeFacts) float64 { return float64(f.MembersKnown) })
 	s.gauge("ringfort_gossip_members_in_maintenance", "Cordoned nodes that gossip does not report as alive.", "",
 		func(f NodeFacts) float64 { return float64(f.CordonedDown) })
+	s.gauge("ringfort_gossip_blocked", "1 if this node is connected to another one whose gossip does not arrive.",
+		"Open the gossip port for both UDP and TCP.", gossipBlocked)
 }
 
 func addSlowNode(b *catalog, from Sources) {
 	s := section(b, "Slow node",
-		"One series for each cause: cpu or disk.",
+		"One series for each cause: cpu, disk or network.",
 		rows(from.Node, func(f NodeFacts) (all []row[bool]) {
-			for _, cause := range []slownode.Cause{slownode.CPU, slownode.Disk} {
+			for _, cause := range []slownode.Cause{slownode.CPU, slownode.Disk, slownode.Network} {
 				all = append(all, row[bool]{labels: []string{string(cause)}, value: f.Slow == cause})
 			}
 			return all
 		}), "cause")
 	s.gauge("ringfort_node_slow", "1 while leaders are kept off this node because it has been much slower than the others.",
-		"Check the processors or the disk of its machine.", truth)
+		"Check the processors, the disk or the network of its machine.", truth)
 }

@@ -99,6 +99,8 @@ func (m *member) Members() []gossip.Member {
 	return seen
 }
 
+func (m *member) Answered() time.Time { return time.Now() }
+
 func (m *member) Changed() <-chan struct{} { return m.changed }
 
 func (m *member) Join(addresses []string) (int, error) { return len(addresses), nil }

@@ -12,6 +12,7 @@ type Source int
 // The sources, the most trusted first.
 const (
 	Gossip Source = iota
+	Hello         // of a stream that the node has open to this one
 	Map
 	Plan
 	sources
@@ -34,6 +35,20 @@ func (t *AddressTable) Set(from Source, nodes []shardmap.Node) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.bySource[from] = entries
+}
+
+// Heard sets the address that a node has named in its hello. An empty address removes the entry.
+func (t *AddressTable) Heard(id shardmap.NodeID, address string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if address == "" {
+		delete(t.bySource[Hello], id)
+		return
+	}
+	if t.bySource[Hello] == nil {
+		t.bySource[Hello] = make(map[shardmap.NodeID]shardmap.Node)
+	}
+	t.bySource[Hello][id] = shardmap.Node{ID: id, Address: address}
 }
 
 // Find returns the most trusted entry of a node.

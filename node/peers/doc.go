@@ -2,7 +2,7 @@
 // unary calls on them, and package fanout calls many nodes. Streams send through an [Outbox], and
 // detect a silent peer with [Receive].
 //
-// It does not decide who is a member: addresses come from gossip, from the shard
+// It does not decide who is a member: addresses come from gossip, from hellos, from the shard
 // map and from a plan, in that order of trust, since gossip is the first to know where
 // a restarted node is. All are hints; every RPC carries the cluster's id and the other
 // side checks it.

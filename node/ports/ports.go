@@ -41,6 +41,7 @@ import (
 	"github.com/ringfort/ringfort/node/resp/sentinel"
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/node/security"
+	"github.com/ringfort/ringfort/node/serving"
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore/group"
@@ -67,7 +68,8 @@ type Options struct {
 	Forwarder executor.Peers
 	Members   func() []gossip.Member     // the live nodes
 	Phase     func() string              // see package membership
-	Slow      func(shardmap.NodeID) bool // whether a node is marked as slow
+	Slow      func(shardmap.NodeID) bool // whether a node is marked as slow, or has faulty links
+	Serving   *serving.Monitor
 	Version   string
 	Memory    uint64 // what the process may use, or 0
 	Clock     clock.Clock
@@ -145,7 +147,7 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 			Gate: p.o.Gate, Executor: p.executor, ShardTime: shardClock.Now, Node: p.o.Self.Name,
 		})
 		p.http = httpapi.Start(httpapi.Options{
-			Listener: l, TLS: p.o.Security.AdminTLS(), Executor: p.executor, Console: p.console, NotReady: p.notReady, NotPrimary: p.o.Guard.NotPrimary, Logger: p.o.Logger,
+			Listener: l, TLS: p.o.Security.AdminTLS(), Executor: p.executor, Console: p.console, NotServing: p.o.Serving.Problem, NotReady: p.notReady, NotPrimary: p.o.Guard.NotPrimary, Logger: p.o.Logger,
 			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised)}, p.o.Config.HTTPAllowedHosts), Origins: p.o.Config.HTTPAllowedOrigins,
 			Owners: p.owners(), ShardTime: shardClock.Now,
 		})

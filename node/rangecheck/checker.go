@@ -89,7 +89,7 @@ type Options struct {
 	NodeView        func(context.Context, *replica.NodeReadSpec) (replica.NodeView, error)
 	History         watchhub.History
 	Holds           *holds.Table
-	// SlowNode reports whether a node is marked as slow.
+	// SlowNode reports whether a node is marked as slow, or the link to it is impaired.
 	SlowNode func(shardmap.NodeID) bool
 	// Connect returns the connection to another node.
 	Connect func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)

@@ -35,12 +35,16 @@ type Cause string
 const (
 	CPU  Cause = "cpu" // the process is paused, or waits for a processor
 	Disk Cause = "disk"
+	// Network means that most of its links lose packets or are congested.
+	Network Cause = "network"
 )
 
 // Report is what a working node says about itself.
 type Report struct {
 	Pace
 	Load float64 // the fraction of its processors that it uses
+	// SlowLinks are the peers to which its links are slow.
+	SlowLinks []shardmap.NodeID
 }
 
 // Mark is what is known about the node that was last found slow. It has durations instead of times,
@@ -76,7 +80,8 @@ func (p *Policy) Next(m Mark, reports map[shardmap.NodeID]Report, shards []shard
 	p.last = now
 	m.Calm, m.Embargo = m.Calm+elapsed, max(0, m.Embargo-elapsed)
 	peers := slowestPeers(reports, shards)
-	suspect, cause := findSuspect(reports, peers)
+	networks := slowNetworks(reports, shards)
+	suspect, cause := findSuspect(reports, peers, networks)
 	if suspect != p.suspect {
 		p.suspect, p.suspected = suspect, now
 	}
@@ -86,6 +91,9 @@ func (p *Policy) Next(m Mark, reports map[shardmap.NodeID]Report, shards []shard
 	confirmed := suspect != "" && now.Sub(p.suspected) >= confirmAfter
 	switch {
 	case m.Cause != "":
+		if networks[m.Node] {
+			m.Cause, m.Calm = Network, 0 // The review corrects the cause if the node is slow itself.
+		}
 		return p.review(m, reports, peers, now)
 	case confirmed && suspect == m.Node:
 		return Mark{Node: suspect, Cause: cause, Relapses: m.Relapses + 1, Embargo: embargo}
@@ -117,9 +125,13 @@ func (p *Policy) review(m Mark, reports map[shardmap.NodeID]Report, peers map[sh
 }
 
 // findSuspect returns a node that looks slow at present, or "".
-func findSuspect(reports map[shardmap.NodeID]Report, peers map[shardmap.NodeID]Pace) (shardmap.NodeID, Cause) {
+func findSuspect(reports map[shardmap.NodeID]Report, peers map[shardmap.NodeID]Pace, networks map[shardmap.NodeID]bool) (shardmap.NodeID, Cause) {
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
-		if cause := reports[id].slowBeside(peers[id]); cause != "" && reports[id].Load < busyLoad {
+		cause := reports[id].slowBeside(peers[id])
+		if cause == "" && networks[id] {
+			cause = Network
+		}
+		if cause != "" && reports[id].Load < busyLoad {
 			return id, cause
 		}
 	}
@@ -141,14 +153,10 @@ func (p Pace) slowBeside(peers Pace) Cause {
 // do the same writes and could take over. A node without such a peer has no entry.
 func slowestPeers(reports map[shardmap.NodeID]Report, shards []shardmap.Record) map[shardmap.NodeID]Pace {
 	slowest := make(map[shardmap.NodeID]Pace)
-	for _, shard := range shards {
-		for _, own := range shard.Replicas {
-			for _, peer := range shard.Replicas {
-				if r, works := reports[peer.Node]; works && peer.Node != own.Node && own.Role == shardmap.Voter && peer.Role == shardmap.Voter {
-					worst := slowest[own.Node]
-					slowest[own.Node] = Pace{Lateness: max(worst.Lateness, r.Lateness), Sync: max(worst.Sync, r.Sync)}
-				}
-			}
+	for id, peers := range fellowVoters(reports, shards) {
+		for _, peer := range peers {
+			worst, r := slowest[id], reports[peer]
+			slowest[id] = Pace{Lateness: max(worst.Lateness, r.Lateness), Sync: max(worst.Sync, r.Sync)}
 		}
 	}
 	return slowest

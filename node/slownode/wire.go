@@ -1,6 +1,7 @@
 package slownode
 
 import (
+	"slices"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -9,9 +10,16 @@ import (
 
 // ReportOf extracts a report from the status of a node.
 func ReportOf(s *adminv1.NodeSummary) Report {
+	var slow []shardmap.NodeID
+	for _, l := range slices.Concat(s.GetLinksImpaired(), s.GetLinksDown()) {
+		if l.GetSlow() {
+			slow = append(slow, shardmap.NodeID(l.GetNodeId()))
+		}
+	}
 	return Report{
-		Pace: Pace{Lateness: micros(s.GetPace().GetLatenessUs()), Sync: micros(s.GetPace().GetSyncUs())},
-		Load: s.GetUsage().GetCpuCores() / float64(max(1, s.GetUsage().GetCpuLimit())),
+		SlowLinks: slow,
+		Pace:      Pace{Lateness: micros(s.GetPace().GetLatenessUs()), Sync: micros(s.GetPace().GetSyncUs())},
+		Load:      s.GetUsage().GetCpuCores() / float64(max(1, s.GetUsage().GetCpuLimit())),
 	}
 }
 

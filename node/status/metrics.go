@@ -18,6 +18,7 @@ func (rep *Reporter) facts() metrics.NodeFacts {
 		Ports: append(rep.o.Ports.Connections(), grpcPort), Users: rep.o.Guard.Users().Limited(),
 		UptimeSeconds: (rep.o.Clock.Mono() - rep.o.StartedAt).Seconds(),
 	}
+	f.Links = rep.linkFacts(m)
 	f.PubSub = rep.o.Ports.PubSub()
 	if f.CertExpires = math.NaN(); rep.o.Security != nil {
 		f.CertExpires = rep.o.Security.Set().Ends().NotAfter.Sub(rep.o.Now()).Seconds()

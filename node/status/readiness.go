@@ -18,6 +18,7 @@ func (rep *Reporter) readiness() adminhttp.Readiness {
 	r := adminhttp.Readiness{Shards: []adminhttp.Shard{}, NotPrimary: rep.o.Guard.NotPrimary()}
 	r.Phase, r.Problem = rep.o.Agent.Phase(), rep.o.Security.Problem(rep.o.Now())
 	r.Ready = r.Phase == membership.PhaseServing && r.Problem == ""
+	r.NotServing = string(rep.o.Serving.Problem())
 	for _, g := range rep.o.Store.Groups() {
 		r.Shards = append(r.Shards, shardReadiness(g.Status(), rep.votes(g)))
 	}
@@ -112,7 +113,7 @@ func predecessor(m *shardmap.Map, self shardmap.Node) (shardmap.NodeID, bool) {
 func (rep *Reporter) isolation() string {
 	var why []string
 	for _, l := range rep.o.Network.Links() {
-		if l.Up {
+		if l.Responsive {
 			return ""
 		}
 		if l.Err != nil {

@@ -28,6 +28,7 @@ import (
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/security"
+	"github.com/ringfort/ringfort/node/serving"
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/slownode"
 	"github.com/ringfort/ringfort/node/status/clockcheck"
@@ -75,6 +76,9 @@ type Sources struct {
 	Verifications *verification.Results
 	Pace          *slownode.Meter
 	SlowNodes     *slownode.Board
+	Serving       *serving.Monitor
+
+	GossipAnswered func() time.Time // when a member has last answered over UDP
 
 	Lacking func() []raftstore.Quarantined
 	Members func() []gossip.Member                    // the live nodes
@@ -117,7 +121,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	resp.RefusedScans, resp.RefusedWatches = rep.o.KV.Refusals()
 	resp.RefusedCommands = rep.o.Ports.Refusals().Repeated()
 	resp.Usage, resp.Restarted = rep.usage(), rep.o.Restarted
-	resp.Pace = rep.pace()
+	resp.Pace = rep.pace(resp.Links)
 	resp.ClockOffsetUs = rep.clockCheck.Offset().Microseconds()
 	resp.Backups, resp.DeleteJobs, resp.Standby = rep.o.Backups.Status(), rep.o.DeleteJobs(), rep.o.Standby()
 	if rep.o.Security != nil {
@@ -153,12 +157,19 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	return resp
 }
 
-func (rep *Reporter) pace() *adminv1.NodePace {
+func (rep *Reporter) pace(links []*adminv1.PeerLink) *adminv1.NodePace {
 	p := rep.o.Pace.Pace()
-	return &adminv1.NodePace{
+	pace := &adminv1.NodePace{
 		LatenessUs: uint64(p.Lateness.Microseconds()), SyncUs: uint64(p.Sync.Microseconds()),
 		SlowCause: string(rep.slowCause()), Mark: rep.o.SlowNodes.Held(),
 	}
+	for _, l := range links {
+		pace.LinkFailures += l.GetFailures()
+		if l.GetUp() {
+			pace.RoundTripUs = max(pace.RoundTripUs, l.GetRoundTripUs())
+		}
+	}
+	return pace
 }
 
 // slowCause returns why this node is marked as slow. A stalled disk is reported as such instead.
@@ -173,7 +184,7 @@ func (rep *Reporter) slowCause() slownode.Cause {
 // abridge removes the parts of a node's status that grow with the cluster.
 func abridge(status *adminv1.NodeStatusResponse) {
 	links := len(status.Links)
-	status.Members, status.Links = nil, slices.DeleteFunc(status.Links, (*adminv1.PeerLink).GetUp)
+	status.Members, status.Links = nil, slices.DeleteFunc(status.Links, flawless)
 	status.OmittedLinks = uint32(links - len(status.Links))
 }
 
@@ -235,21 +246,6 @@ func lockStatus(held locks.Stats) *adminv1.LockStatus {
 		s.Oldest = &adminv1.OldestLock{AgeUs: uint64(max(0, oldest.Age.Microseconds())), HomeSlot: uint32(oldest.Home), HomeShard: uint64(oldest.HomeShard)}
 	}
 	return s
-}
-
-func (rep *Reporter) links() []*adminv1.PeerLink {
-	var links []*adminv1.PeerLink
-	for _, l := range rep.o.Network.Links() {
-		link := &adminv1.PeerLink{NodeId: string(l.Node), Up: l.Up}
-		if !l.Up {
-			link.DownUs = uint64(max(0, time.Since(l.Since).Microseconds()))
-		}
-		if l.Err != nil {
-			link.Cause, link.Reason = l.Err.Error(), transport.ReasonOf(l.Err)
-		}
-		links = append(links, link)
-	}
-	return links
 }
 
 func flowStatus(f raftstore.Flow) *adminv1.FlowStatus {

@@ -85,6 +85,9 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer pe
 		} else {
 			s.LinksDown = append(s.LinksDown, l)
 		}
+		if l.GetUp() && !flawless(l) {
+			s.LinksImpaired = append(s.LinksImpaired, l)
+		}
 	}
 	entry, registered := m.Node(node.ID)
 	switch {

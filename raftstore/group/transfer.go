@@ -84,8 +84,8 @@ func (g *Group) handOverNow(ctx context.Context, t *role.Leadership, who role.Su
 	return g.role.AskRaft(t, target)
 }
 
-// Yield transfers a leadership because the node is low on disk space, and logs the outcome.
-func (g *Group) Yield(t *role.Leadership, who role.Successor) {
+// Yield transfers a leadership and logs the outcome. condition completes "this node" with the reason.
+func (g *Group) Yield(t *role.Leadership, who role.Successor, condition string) {
 	ctx, cancel := context.WithTimeout(context.Background(), HandOverTimeout)
 	defer cancel()
 	logger := g.env.Logger.With("shard", g.shard)
@@ -94,8 +94,8 @@ func (g *Group) Yield(t *role.Leadership, who role.Successor) {
 		err = g.transfer(ctx, t, who)
 	}
 	if err != nil {
-		logger.Warn("this node is low on disk space and could not transfer leadership", "err", err, "nodes_with_broken_links", who.Not)
+		logger.Warn("this node "+condition+" and could not transfer leadership", "err", err, "nodes_with_broken_links", who.Not)
 		return
 	}
-	logger.Info("this node is low on disk space and transferred leadership")
+	logger.Info("this node " + condition + " and transferred leadership")
 }

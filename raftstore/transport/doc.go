@@ -29,7 +29,8 @@
 // waits, with no delay added (see sendAll).
 //
 // The control streams to the nodes that KeepConnected names stay open, and Links tells
-// their state. Another stream is opened when something is to be sent, and again when it
+// their health (package linkhealth), for which the owner calls Tick.
+// Another stream is opened when something is to be sent, and again when it
 // breaks while a call waits for it. RPCs that were sent fail with the stream, at once;
 // the others wait for the next one, up to their own limit. Votes and heartbeats wait for
 // a stream for at most raft's heartbeat timeout, appends up to 10 s longer (see
@@ -125,9 +126,10 @@
 // while a stream is up, one that sends. A stream being served has its handler, a
 // receiver and a sender. A snapshot being sent has two beside raft's own that sends:
 // one receives answers, one notices that it must end; one being served has its
-// handler and a receiver. Each Group has one that returns raft's answers. All are
+// handler and a receiver. Each Group has one that returns raft's answers, and a link
+// has one more during an echo test. All are
 // waited for by Network.Close; so is every deadline of a Confirm.
 //
-// No lock is held while anything blocks. Order: link before outbox; Network's
+// No lock is held while anything blocks. Order: link before outbox and health record; Network's
 // and Group's locks are held alone.
 package transport

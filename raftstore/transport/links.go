@@ -16,6 +16,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/linkhealth"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -23,11 +24,7 @@ import (
 // Link is how a node's own connection to another one is.
 type Link struct {
 	Node shardmap.NodeID
-	Up   bool
-	// Err is why it is not up; nil while nothing has failed yet.
-	Err error
-	// Since is when it was last up or, if it never was, first wanted.
-	Since time.Time
+	linkhealth.Health
 }
 
 // KeepConnected keeps the control streams to these nodes, and to no others, open whether
@@ -40,24 +37,52 @@ func (n *Network) KeepConnected(nodes []shardmap.NodeID) {
 			_, _ = n.link(node, peerv1.Lane_LANE_CONTROL) // it fails only when the network is closed
 		}
 	}
+	var kept []*link
 	for _, l := range n.allLinks() {
 		keep := l.lane == peerv1.Lane_LANE_CONTROL && slices.Contains(nodes, l.node)
 		if l.keepOpen.Swap(keep) != keep {
 			wake.Up(l.wanted)
 		}
+		if keep {
+			kept = append(kept, l)
+		}
 	}
+	slices.SortFunc(kept, func(a, b *link) int { return cmp.Compare(a.node, b.node) })
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.kept = kept
 }
 
 // Links are the streams that KeepConnected asks for, by node.
 func (n *Network) Links() []Link {
 	var links []Link
-	for _, l := range n.allLinks() {
-		if l.keepOpen.Load() {
-			links = append(links, l.status())
-		}
+	for _, l := range n.keptLinks() {
+		links = append(links, l.status())
 	}
-	slices.SortFunc(links, func(a, b Link) int { return cmp.Compare(a.Node, b.Node) })
 	return links
+}
+
+// Health returns the verdict on the link to a node. It is the zero value if there has never been one.
+func (n *Network) Health(node shardmap.NodeID) linkhealth.Health {
+	n.mu.RLock()
+	l := n.mu.links[linkKey{node, peerv1.Lane_LANE_CONTROL}]
+	n.mu.RUnlock()
+	if l == nil {
+		return linkhealth.Health{}
+	}
+	return l.health.Health(time.Now())
+}
+
+// Impaired reports whether the link to a node is known to be broken or slow.
+func (n *Network) Impaired(node shardmap.NodeID) bool {
+	h := n.Health(node)
+	return h.Err != nil || h.Slow
+}
+
+func (n *Network) keptLinks() []*link {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.mu.kept
 }
 
 func (n *Network) allLinks() []*link {
@@ -67,11 +92,10 @@ func (n *Network) allLinks() []*link {
 }
 
 func (l *link) status() Link {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	seen := Link{Node: l.node, Up: l.mu.state == linkUp, Since: l.mu.since}
-	if !seen.Up {
-		seen.Err = cmp.Or(l.net.failure(l.node), l.mu.why)
+	seen := Link{Node: l.node, Health: l.health.Health(time.Now())}
+	unreliable := errors.Is(seen.Err, linkhealth.ErrUnstable) || errors.Is(seen.Err, linkhealth.ErrLargePackets)
+	if !seen.Up && !unreliable {
+		seen.Err = cmp.Or(l.net.failure(l.node), seen.Err)
 	}
 	return seen
 }
@@ -85,15 +109,17 @@ func (n *Network) failure(node shardmap.NodeID) error {
 }
 
 // hears notes a stream from a node, until it has ended.
-func (n *Network) hears(node shardmap.NodeID) (ended func()) {
+func (n *Network) hears(node shardmap.NodeID, address string) (ended func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.heard[node]++
+	n.opts.Heard(node, address)
 	return func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if n.mu.heard[node]--; n.mu.heard[node] == 0 {
 			delete(n.mu.heard, node)
+			n.opts.Heard(node, "")
 		}
 	}
 }
@@ -162,6 +188,10 @@ func ReasonOf(err error) adminv1.LinkReason {
 		lookup    *net.DNSError
 	)
 	switch {
+	case errors.Is(err, linkhealth.ErrUnstable):
+		return adminv1.LinkReason_LINK_REASON_UNSTABLE
+	case errors.Is(err, linkhealth.ErrLargePackets):
+		return adminv1.LinkReason_LINK_REASON_LARGE_PACKETS
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return adminv1.LinkReason_LINK_REASON_EXPIRED
 	case errors.As(err, &authority):
@@ -176,7 +206,7 @@ func ReasonOf(err error) adminv1.LinkReason {
 		return adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER
 	case errors.As(err, &lookup), errors.As(err, &network) && network.Op == "dial":
 		return adminv1.LinkReason_LINK_REASON_UNREACHABLE
-	case errors.Is(err, errNoAnswer), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, errNoAnswer), errors.Is(err, linkhealth.ErrSilent), errors.Is(err, context.DeadlineExceeded):
 		return adminv1.LinkReason_LINK_REASON_NO_ANSWER
 	case errors.As(err, &network):
 		return adminv1.LinkReason_LINK_REASON_UNREACHABLE

@@ -35,11 +35,13 @@ type Network struct {
 	lowSpace      atomic.Bool
 	diskDelay     atomic.Int64
 	sent          atomic.Uint64
+	monitor       monitor
 
 	mu struct {
 		sync.RWMutex
 		closed  bool
 		links   map[linkKey]*link
+		kept    []*link // by node; it is replaced, but never modified
 		groups  map[uint64]*Group
 		retired map[member]struct{}
 		heard   map[shardmap.NodeID]int // streams from nodes
@@ -71,6 +73,7 @@ func New(opts Options) *Network {
 	n := &Network{opts: opts.withDefaults(), started: time.Now()}
 	n.SetTiming(electiontimer.Timing{Wait: n.opts.HeartbeatTimeout, Pace: n.opts.HeartbeatTimeout})
 	n.snapshotSlots = make(chan struct{}, n.opts.MaxSnapshotsOut)
+	n.monitor.echoSlots = make(chan struct{}, maxEchoTests)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.mu.links = make(map[linkKey]*link)
 	n.mu.groups = make(map[uint64]*Group)

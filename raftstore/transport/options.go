@@ -11,6 +11,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/grpccodec"
+	"github.com/ringfort/ringfort/internal/linkhealth"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -85,6 +86,13 @@ type Options struct {
 	// Failure tells why the latest attempt to connect to a node failed, with the types
 	// of the error, which gRPC does not keep; nil if it did not. Default: unknown.
 	Failure func(node shardmap.NodeID) error
+	// Echo runs an echo test of the link to a node, within a time limit of its own. Default: none is run.
+	Echo func(ctx context.Context, node shardmap.NodeID) linkhealth.Echo
+	// Address is where other nodes reach this one. Default: hellos do not say so.
+	Address string
+	// Heard is told the address of each node that opens a stream to this one, and "" when its last
+	// stream has ended. It must neither block nor call the Network.
+	Heard func(node shardmap.NodeID, address string)
 	// MayCampaign says whether a replica that hears no leader may ask the others for their
 	// votes. It is asked each time. Default: always.
 	MayCampaign func(group uint64, replica shardmap.ReplicaID) bool
@@ -112,6 +120,12 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Echo == nil {
+		o.Echo = noEcho
+	}
+	if o.Heard == nil {
+		o.Heard = func(shardmap.NodeID, string) {}
 	}
 	if o.Generations == nil {
 		o.Generations = unguarded{}

@@ -21,6 +21,8 @@ type inbound struct {
 	run  uint64          // identifies that node's process; 0 if it does not say
 	lane peerv1.Lane
 	out  *outbox
+
+	address string // where that node says that it is reached
 }
 
 // rpcRef says which RPC an answer belongs to.
@@ -57,10 +59,14 @@ func (n *Network) Serve(stream peerv1.Peer_ExchangeServer) error {
 	case <-n.ctx.Done():
 		return wire.StatusFromError(errNetworkClosed())
 	}
-	defer n.hears(in.node)()
+	defer n.hears(in.node, in.address)()
+	var responses envelopeSender = stream
+	if in.lane == peerv1.Lane_LANE_CONTROL {
+		responses = withFeedback{stream: stream, monitor: &n.monitor, peer: in.node}
+	}
 	broken := make(chan error, 2)
 	n.workers.Go(func() { broken <- in.receive(stream) })
-	n.workers.Go(func() { broken <- sendAll(stream.Context(), in.out, stream, n.countSent) })
+	n.workers.Go(func() { broken <- sendAll(stream.Context(), in.out, responses, n.countSent) })
 	select {
 	case err := <-broken:
 		if err == io.EOF { // the peer has closed its side
@@ -84,6 +90,7 @@ func (in *inbound) exchangeHellos(stream peerv1.Peer_ExchangeServer) error {
 	}
 	h := first.GetHello()
 	in.node, in.lane = shardmap.NodeID(h.GetFromNode()), h.GetLane()
+	in.address = h.GetAddress()
 	if feature.Verification.EnabledAt(int(h.GetNewestLevel())) { // earlier builds cannot be asked for probes
 		in.run = h.GetGenerations().GetOwn().GetRun()
 	}
@@ -351,7 +358,7 @@ func (n *Network) hello(to shardmap.NodeID, lane peerv1.Lane) (*peerv1.Hello, er
 	}
 	return &peerv1.Hello{
 		Format: Format, ClusterId: cluster, FromNode: string(n.opts.Self), ToNode: string(to), Lane: lane,
-		NewestLevel: uint32(n.opts.NewestLevel), Generations: n.opts.Generations.For(to),
+		NewestLevel: uint32(n.opts.NewestLevel), Generations: n.opts.Generations.For(to), Address: n.opts.Address,
 	}, nil
 }
 

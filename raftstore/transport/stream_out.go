@@ -14,6 +14,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/linkhealth"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -32,13 +33,13 @@ type link struct {
 	wanted   chan struct{}
 	keepOpen atomic.Bool
 	woken    chan struct{} // of capacity 1: the peer has connected to this node
+	// health is nil on the log lane, which shares its connection with the control lane.
+	health *linkhealth.Record
 
 	mu struct { // taken before out.mu
 		sync.Mutex
 		state   linkState
-		since   time.Time        // of Link.Since
 		conn    *grpc.ClientConn // of the latest attempt
-		why     error            // what ended the latest stream or attempt
 		cause   error            // why it is down or closed, for calls
 		lastRPC uint64
 		calls   map[uint64]*call
@@ -60,8 +61,9 @@ func newLink(n *Network, node shardmap.NodeID, lane peerv1.Lane) *link {
 		l.out = newOutbox(logQueue, logQueueBytes)
 	} else {
 		l.out = newOutbox(controlQueue, controlQueueBytes)
+		l.health = linkhealth.NewRecord(time.Now(), &n.monitor.pauses)
 	}
-	l.mu.calls, l.mu.since = make(map[uint64]*call), time.Now()
+	l.mu.calls = make(map[uint64]*call)
 	return l
 }
 
@@ -161,19 +163,27 @@ func (l *link) answered(m *peerv1.Message) {
 // markSent notes that messages are about to be sent: their calls end with the stream.
 func (l *link) markSent(batch []*peerv1.Message) {
 	l.net.countSent(batch)
+	var now time.Time
+	if l.health != nil {
+		now = time.Now()
+		l.health.Sent(now)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range batch {
 		if c := l.mu.calls[m.GetRpc()]; c != nil {
-			c.sent = true
+			c.sent, c.sentAt = true, now
 		}
 	}
 }
 
-func (l *link) up() {
+func (l *link) up(peer *peerv1.Hello) {
+	if l.health != nil {
+		l.health.Connected(time.Now(), peer.GetGenerations().GetOwn().GetRun())
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.state, l.mu.cause, l.mu.why = linkUp, nil, nil
+	l.mu.state, l.mu.cause = linkUp, nil
 	for _, c := range l.mu.calls {
 		if c.connected != nil {
 			close(c.connected)
@@ -185,11 +195,11 @@ func (l *link) up() {
 // down fails what was sent, since its answer can no longer come, and what will
 // not wait.
 func (l *link) down(why error) {
-	l.mu.Lock()
-	if l.mu.state == linkUp {
-		l.mu.since = time.Now()
+	if l.health != nil {
+		l.health.Disconnected(time.Now(), why)
 	}
-	l.mu.state, l.mu.why, l.mu.cause = linkDown, why, errDown(l.node, why)
+	l.mu.Lock()
+	l.mu.state, l.mu.cause = linkDown, errDown(l.node, why)
 	l.failLocked(l.mu.cause, func(c *call) bool { return c.sent || !c.waitForReady })
 }
 
@@ -269,7 +279,7 @@ func (l *link) runStream() (opened bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	l.up()
+	l.up(stream.peer)
 	l.net.opts.Logger.Info("stream to peer is up", "peer", l.node, "lane", l.lane.String())
 	var sending sync.WaitGroup
 	sending.Go(func() {
@@ -282,8 +292,14 @@ func (l *link) runStream() (opened bool, err error) {
 	return true, err
 }
 
+// outbound is a stream that this node has opened.
+type outbound struct {
+	peerv1.Peer_ExchangeClient
+	peer *peerv1.Hello
+}
+
 // open dials, opens the stream and exchanges hellos, all within openTimeout.
-func (l *link) open(ctx context.Context, cancel context.CancelFunc) (peerv1.Peer_ExchangeClient, error) {
+func (l *link) open(ctx context.Context, cancel context.CancelFunc) (*outbound, error) {
 	late := time.AfterFunc(openTimeout, cancel)
 	stream, err := l.connect(ctx)
 	if !late.Stop() && l.net.ctx.Err() == nil {
@@ -292,7 +308,7 @@ func (l *link) open(ctx context.Context, cancel context.CancelFunc) (peerv1.Peer
 	return stream, err
 }
 
-func (l *link) connect(ctx context.Context) (peerv1.Peer_ExchangeClient, error) {
+func (l *link) connect(ctx context.Context) (*outbound, error) {
 	hello, err := l.net.hello(l.node, l.lane)
 	if err != nil {
 		return nil, err
@@ -324,7 +340,7 @@ func (l *link) connect(ctx context.Context) (peerv1.Peer_ExchangeClient, error) 
 	if err := l.net.checkHello(first.GetHello(), l.node, l.lane); err != nil {
 		return nil, err
 	}
-	return stream, l.net.opts.Generations.CheckResponse(l.node, first.GetHello().GetGenerations())
+	return &outbound{stream, first.GetHello()}, l.net.opts.Generations.CheckResponse(l.node, first.GetHello().GetGenerations())
 }
 
 func (l *link) receive(stream peerv1.Peer_ExchangeClient) error {
@@ -333,6 +349,7 @@ func (l *link) receive(stream peerv1.Peer_ExchangeClient) error {
 		if err != nil {
 			return err
 		}
+		l.observe(env)
 		for _, m := range env.GetMessages() {
 			l.answered(m)
 		}
@@ -429,6 +446,8 @@ type call struct {
 	rpc  uint64
 	item *item // nil when an Intercept has the message
 	sent bool
+	// sentAt is set only on the control lane.
+	sentAt time.Time
 	// connected is closed when the link comes up. Nil when it was up before.
 	connected chan struct{}
 	timer     *time.Timer

@@ -2,7 +2,6 @@ package watchdog
 
 import (
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore/group"
@@ -15,32 +14,6 @@ type isolation struct {
 	isolated bool
 	asked    time.Time // when the current round of pings began; zero between two rounds
 	decideAt time.Time
-
-	mu    sync.Mutex
-	peers map[shardmap.NodeID]contact
-}
-
-type contact struct {
-	answered  time.Time
-	roundTrip time.Duration // the shortest
-}
-
-func (s *isolation) noteAnswer(node shardmap.NodeID, took time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.peers == nil {
-		s.peers = make(map[shardmap.NodeID]contact)
-	}
-	if earlier, known := s.peers[node]; known {
-		took = min(took, earlier.roundTrip)
-	}
-	s.peers[node] = contact{time.Now(), took}
-}
-
-func (s *isolation) contactWith(node shardmap.NodeID) contact {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.peers[node]
 }
 
 // Isolated reports whether none of the node's replicas reaches a quorum. It sends pings only while some
@@ -51,7 +24,7 @@ func (w *Watchdog) Isolated(now time.Time) bool {
 		return s.isolated
 	}
 	if !s.asked.IsZero() {
-		s.isolated = len(groups) > 0 && !slices.ContainsFunc(groups, s.reachesQuorum)
+		s.isolated = len(groups) > 0 && !slices.ContainsFunc(groups, w.reachesQuorum)
 		s.asked = time.Time{}
 	}
 	since := now.Add(-timeout / 2)
@@ -64,7 +37,6 @@ func (w *Watchdog) Isolated(now time.Time) bool {
 
 // pingMembers returns the longest of their round trips so far.
 func (w *Watchdog) pingMembers(groups []*group.Group, timeout time.Duration) (farthest time.Duration) {
-	sent := time.Now()
 	asked := make(map[shardmap.NodeID]bool)
 	for _, g := range groups {
 		for _, m := range g.Record().Replicas {
@@ -72,25 +44,21 @@ func (w *Watchdog) pingMembers(groups []*group.Group, timeout time.Duration) (fa
 				continue
 			}
 			asked[m.Node] = true
-			farthest = max(farthest, w.isolation.contactWith(m.Node).roundTrip)
-			w.opts.Network.Confirm(m.Node, nil, timeout, func(_ transport.Confirmation, err error) {
-				if err == nil {
-					w.isolation.noteAnswer(m.Node, time.Since(sent))
-				}
-			})
+			farthest = max(farthest, w.opts.Network.Health(m.Node).Shortest)
+			w.opts.Network.Confirm(m.Node, nil, timeout, func(transport.Confirmation, error) {}) // The link's record notes the response.
 		}
 	}
 	return farthest
 }
 
-func (s *isolation) reachesQuorum(g *group.Group) bool {
+func (w *Watchdog) reachesQuorum(g *group.Group) bool {
 	voters, reached := 0, 0
 	for _, m := range g.Record().Replicas {
 		if m.Role != shardmap.Voter {
 			continue
 		}
 		voters++
-		if m.Node == g.Node() || !s.contactWith(m.Node).answered.Before(s.asked) {
+		if m.Node == g.Node() || !w.opts.Network.Health(m.Node).LastResponse.Before(w.isolation.asked) {
 			reached++
 		}
 	}

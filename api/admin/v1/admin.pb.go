@@ -163,21 +163,27 @@ const (
 	LinkReason_LINK_REASON_OTHER_CLUSTER LinkReason = 8
 	// Who answers there is another node of the same cluster.
 	LinkReason_LINK_REASON_OTHER_NODE LinkReason = 9
+	// Connections can be made, but they keep failing.
+	LinkReason_LINK_REASON_UNSTABLE LinkReason = 10
+	// Small messages arrive, but large ones do not.
+	LinkReason_LINK_REASON_LARGE_PACKETS LinkReason = 11
 )
 
 // Enum value maps for LinkReason.
 var (
 	LinkReason_name = map[int32]string{
-		0: "LINK_REASON_UNSPECIFIED",
-		1: "LINK_REASON_UNREACHABLE",
-		2: "LINK_REASON_NO_ANSWER",
-		3: "LINK_REASON_EXPIRED",
-		4: "LINK_REASON_UNKNOWN_AUTHORITY",
-		5: "LINK_REASON_WRONG_NAME",
-		6: "LINK_REASON_CERTIFICATE",
-		7: "LINK_REASON_NO_TLS",
-		8: "LINK_REASON_OTHER_CLUSTER",
-		9: "LINK_REASON_OTHER_NODE",
+		0:  "LINK_REASON_UNSPECIFIED",
+		1:  "LINK_REASON_UNREACHABLE",
+		2:  "LINK_REASON_NO_ANSWER",
+		3:  "LINK_REASON_EXPIRED",
+		4:  "LINK_REASON_UNKNOWN_AUTHORITY",
+		5:  "LINK_REASON_WRONG_NAME",
+		6:  "LINK_REASON_CERTIFICATE",
+		7:  "LINK_REASON_NO_TLS",
+		8:  "LINK_REASON_OTHER_CLUSTER",
+		9:  "LINK_REASON_OTHER_NODE",
+		10: "LINK_REASON_UNSTABLE",
+		11: "LINK_REASON_LARGE_PACKETS",
 	}
 	LinkReason_value = map[string]int32{
 		"LINK_REASON_UNSPECIFIED":       0,
@@ -190,6 +196,8 @@ var (
 		"LINK_REASON_NO_TLS":            7,
 		"LINK_REASON_OTHER_CLUSTER":     8,
 		"LINK_REASON_OTHER_NODE":        9,
+		"LINK_REASON_UNSTABLE":          10,
+		"LINK_REASON_LARGE_PACKETS":     11,
 	}
 )
 
@@ -2727,6 +2735,8 @@ type NodeSummary struct {
 	// How many other nodes it is connected to by itself, and those that it is not.
 	LinksUp   uint32      `protobuf:"varint,15,opt,name=links_up,json=linksUp,proto3" json:"links_up,omitempty"`
 	LinksDown []*PeerLink `protobuf:"bytes,16,rep,name=links_down,json=linksDown,proto3" json:"links_down,omitempty"`
+	// Those of its links that are up, but slow or without gossip.
+	LinksImpaired []*PeerLink `protobuf:"bytes,72,rep,name=links_impaired,json=linksImpaired,proto3" json:"links_impaired,omitempty"`
 	// As in NodeStatusResponse.
 	NewestLevel uint32       `protobuf:"varint,17,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
 	StoredLevel uint32       `protobuf:"varint,18,opt,name=stored_level,json=storedLevel,proto3" json:"stored_level,omitempty"`
@@ -2895,6 +2905,13 @@ func (x *NodeSummary) GetLinksDown() []*PeerLink {
 	return nil
 }
 
+func (x *NodeSummary) GetLinksImpaired() []*PeerLink {
+	if x != nil {
+		return x.LinksImpaired
+	}
+	return nil
+}
+
 func (x *NodeSummary) GetNewestLevel() uint32 {
 	if x != nil {
 		return x.NewestLevel
@@ -3013,6 +3030,15 @@ type PeerLink struct {
 	DownUs uint64 `protobuf:"varint,5,opt,name=down_us,json=downUs,proto3" json:"down_us,omitempty"`
 	// A status request over it has just failed. Set only where the views of nodes are combined.
 	RequestFailed bool `protobuf:"varint,6,opt,name=request_failed,json=requestFailed,proto3" json:"request_failed,omitempty"`
+	// Many of its recent round trips took much longer than the shortest.
+	Slow bool `protobuf:"varint,7,opt,name=slow,proto3" json:"slow,omitempty"`
+	// The average of its recent round trips, and the shortest; 0 if none has been measured.
+	RoundTripUs         uint64 `protobuf:"varint,8,opt,name=round_trip_us,json=roundTripUs,proto3" json:"round_trip_us,omitempty"`
+	ShortestRoundTripUs uint64 `protobuf:"varint,9,opt,name=shortest_round_trip_us,json=shortestRoundTripUs,proto3" json:"shortest_round_trip_us,omitempty"`
+	// How often it has lost its connection or fallen silent since the node started.
+	Failures uint64 `protobuf:"varint,10,opt,name=failures,proto3" json:"failures,omitempty"`
+	// It has been up for a while, but the other node's gossip does not arrive.
+	GossipBlocked bool `protobuf:"varint,11,opt,name=gossip_blocked,json=gossipBlocked,proto3" json:"gossip_blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3085,6 +3111,41 @@ func (x *PeerLink) GetDownUs() uint64 {
 func (x *PeerLink) GetRequestFailed() bool {
 	if x != nil {
 		return x.RequestFailed
+	}
+	return false
+}
+
+func (x *PeerLink) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
+}
+
+func (x *PeerLink) GetRoundTripUs() uint64 {
+	if x != nil {
+		return x.RoundTripUs
+	}
+	return 0
+}
+
+func (x *PeerLink) GetShortestRoundTripUs() uint64 {
+	if x != nil {
+		return x.ShortestRoundTripUs
+	}
+	return 0
+}
+
+func (x *PeerLink) GetFailures() uint64 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *PeerLink) GetGossipBlocked() bool {
+	if x != nil {
+		return x.GossipBlocked
 	}
 	return false
 }
@@ -5870,10 +5931,13 @@ type NodePace struct {
 	LatenessUs uint64 `protobuf:"varint,1,opt,name=lateness_us,json=latenessUs,proto3" json:"lateness_us,omitempty"`
 	// How long a sync of its Raft log took.
 	SyncUs uint64 `protobuf:"varint,2,opt,name=sync_us,json=syncUs,proto3" json:"sync_us,omitempty"`
-	// Why this node is marked as slow: "cpu" or "disk". Empty if it is not.
+	// Why this node is marked as slow: "cpu", "disk" or "network". Empty if it is not.
 	SlowCause string `protobuf:"bytes,3,opt,name=slow_cause,json=slowCause,proto3" json:"slow_cause,omitempty"`
 	// The controller's latest finding, which may be about another node.
-	Mark          *SlowMark `protobuf:"bytes,4,opt,name=mark,proto3" json:"mark,omitempty"`
+	Mark *SlowMark `protobuf:"bytes,4,opt,name=mark,proto3" json:"mark,omitempty"`
+	// Of all its links: the longest average round trip, and the failures since the node started.
+	RoundTripUs   uint64 `protobuf:"varint,5,opt,name=round_trip_us,json=roundTripUs,proto3" json:"round_trip_us,omitempty"`
+	LinkFailures  uint64 `protobuf:"varint,6,opt,name=link_failures,json=linkFailures,proto3" json:"link_failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5936,13 +6000,27 @@ func (x *NodePace) GetMark() *SlowMark {
 	return nil
 }
 
+func (x *NodePace) GetRoundTripUs() uint64 {
+	if x != nil {
+		return x.RoundTripUs
+	}
+	return 0
+}
+
+func (x *NodePace) GetLinkFailures() uint64 {
+	if x != nil {
+		return x.LinkFailures
+	}
+	return 0
+}
+
 // What the controller knows about the node that it last found slow. Nodes keep it only in memory.
 type SlowMark struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A mark with a higher number replaces this one.
 	Sequence uint64 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	NodeId   string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// "cpu" or "disk". Empty once the node may lead again.
+	// "cpu", "disk" or "network". Empty once the node may lead again.
 	Cause string `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
 	// How often the node has become slow again.
 	Relapses uint32 `protobuf:"varint,4,opt,name=relapses,proto3" json:"relapses,omitempty"`
@@ -6271,7 +6349,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x124\n" +
 	"\vdelete_jobs\x18` \x03(\v2\x13.admin.v1.DeleteJobR\n" +
 	"deleteJobs\x121\n" +
-	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\"\xf4\t\n" +
+	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\"\xaf\n" +
+	"\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -6290,7 +6369,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x12unreachable_reason\x18\x0e \x01(\x0e2\x14.admin.v1.LinkReasonR\x11unreachableReason\x12\x19\n" +
 	"\blinks_up\x18\x0f \x01(\rR\alinksUp\x121\n" +
 	"\n" +
-	"links_down\x18\x10 \x03(\v2\x12.admin.v1.PeerLinkR\tlinksDown\x12!\n" +
+	"links_down\x18\x10 \x03(\v2\x12.admin.v1.PeerLinkR\tlinksDown\x129\n" +
+	"\x0elinks_impaired\x18H \x03(\v2\x12.admin.v1.PeerLinkR\rlinksImpaired\x12!\n" +
 	"\fnewest_level\x18\x11 \x01(\rR\vnewestLevel\x12!\n" +
 	"\fstored_level\x18\x12 \x01(\rR\vstoredLevel\x127\n" +
 	"\vcertificate\x18\x13 \x01(\v2\x15.admin.v1.CertificateR\vcertificate\x12R\n" +
@@ -6308,14 +6388,20 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04pace\x18G \x01(\v2\x12.admin.v1.NodePaceR\x04pace\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe7\x02\n" +
 	"\bPeerLink\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x0e\n" +
 	"\x02up\x18\x02 \x01(\bR\x02up\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12,\n" +
 	"\x06reason\x18\x04 \x01(\x0e2\x14.admin.v1.LinkReasonR\x06reason\x12\x17\n" +
 	"\adown_us\x18\x05 \x01(\x04R\x06downUs\x12%\n" +
-	"\x0erequest_failed\x18\x06 \x01(\bR\rrequestFailed\"\xae\x02\n" +
+	"\x0erequest_failed\x18\x06 \x01(\bR\rrequestFailed\x12\x12\n" +
+	"\x04slow\x18\a \x01(\bR\x04slow\x12\"\n" +
+	"\rround_trip_us\x18\b \x01(\x04R\vroundTripUs\x123\n" +
+	"\x16shortest_round_trip_us\x18\t \x01(\x04R\x13shortestRoundTripUs\x12\x1a\n" +
+	"\bfailures\x18\n" +
+	" \x01(\x04R\bfailures\x12%\n" +
+	"\x0egossip_blocked\x18\v \x01(\bR\rgossipBlocked\"\xae\x02\n" +
 	"\fShardSummary\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x1f\n" +
 	"\vleader_node\x18\x02 \x01(\tR\n" +
@@ -6595,14 +6681,16 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\areplica\x18\x03 \x01(\x04R\areplica\"D\n" +
 	"\x16RebuildReplicaResponse\x12*\n" +
-	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\"\x8b\x01\n" +
+	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\"\xd4\x01\n" +
 	"\bNodePace\x12\x1f\n" +
 	"\vlateness_us\x18\x01 \x01(\x04R\n" +
 	"latenessUs\x12\x17\n" +
 	"\async_us\x18\x02 \x01(\x04R\x06syncUs\x12\x1d\n" +
 	"\n" +
 	"slow_cause\x18\x03 \x01(\tR\tslowCause\x12&\n" +
-	"\x04mark\x18\x04 \x01(\v2\x12.admin.v1.SlowMarkR\x04mark\"\xa9\x01\n" +
+	"\x04mark\x18\x04 \x01(\v2\x12.admin.v1.SlowMarkR\x04mark\x12\"\n" +
+	"\rround_trip_us\x18\x05 \x01(\x04R\vroundTripUs\x12#\n" +
+	"\rlink_failures\x18\x06 \x01(\x04R\flinkFailures\"\xa9\x01\n" +
 	"\bSlowMark\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -6622,7 +6710,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x14ACCESS_RIGHT_OPERATE\x10\x02\x12\x17\n" +
 	"\x13ACCESS_RIGHT_BACKUP\x10\x03\x12\x16\n" +
 	"\x12ACCESS_RIGHT_GRANT\x10\x04\x12\x16\n" +
-	"\x12ACCESS_RIGHT_LEASE\x10\x05*\xa9\x02\n" +
+	"\x12ACCESS_RIGHT_LEASE\x10\x05*\xe2\x02\n" +
 	"\n" +
 	"LinkReason\x12\x1b\n" +
 	"\x17LINK_REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
@@ -6634,7 +6722,10 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x17LINK_REASON_CERTIFICATE\x10\x06\x12\x16\n" +
 	"\x12LINK_REASON_NO_TLS\x10\a\x12\x1d\n" +
 	"\x19LINK_REASON_OTHER_CLUSTER\x10\b\x12\x1a\n" +
-	"\x16LINK_REASON_OTHER_NODE\x10\t*v\n" +
+	"\x16LINK_REASON_OTHER_NODE\x10\t\x12\x18\n" +
+	"\x14LINK_REASON_UNSTABLE\x10\n" +
+	"\x12\x1d\n" +
+	"\x19LINK_REASON_LARGE_PACKETS\x10\v*v\n" +
 	"\vVerifyStage\x12\x1c\n" +
 	"\x18VERIFY_STAGE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14VERIFY_STAGE_WAITING\x10\x01\x12\x16\n" +
@@ -6840,112 +6931,113 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	59,  // 32: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
 	2,   // 33: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
 	44,  // 34: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	58,  // 35: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	79,  // 36: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	56,  // 37: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	55,  // 38: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	88,  // 39: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
-	54,  // 40: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
-	77,  // 41: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
-	2,   // 42: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	83,  // 43: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	46,  // 44: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	71,  // 45: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	47,  // 46: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	48,  // 47: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	51,  // 48: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	84,  // 49: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	46,  // 50: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	60,  // 51: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	59,  // 52: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	44,  // 53: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	58,  // 54: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	12,  // 55: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	71,  // 56: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	80,  // 57: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	56,  // 58: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	85,  // 59: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	86,  // 60: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	87,  // 61: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	55,  // 62: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	88,  // 63: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
-	54,  // 64: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
-	77,  // 65: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
-	57,  // 66: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 67: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	81,  // 68: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	71,  // 69: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	83,  // 70: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	78,  // 71: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
-	39,  // 72: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	41,  // 73: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	52,  // 74: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	49,  // 75: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	89,  // 76: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	90,  // 77: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	91,  // 78: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	92,  // 79: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	61,  // 80: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	63,  // 81: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	65,  // 82: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	67,  // 83: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	69,  // 84: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	73,  // 85: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	75,  // 86: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	33,  // 87: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	35,  // 88: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	37,  // 89: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	31,  // 90: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	19,  // 91: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	21,  // 92: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	23,  // 93: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	28,  // 94: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	16,  // 95: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	93,  // 96: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	94,  // 97: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	10,  // 98: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	13,  // 99: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	95,  // 100: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	96,  // 101: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	97,  // 102: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	98,  // 103: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	40,  // 104: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	42,  // 105: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	53,  // 106: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	50,  // 107: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	99,  // 108: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	100, // 109: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	101, // 110: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	102, // 111: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	62,  // 112: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	64,  // 113: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	66,  // 114: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	68,  // 115: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	70,  // 116: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	74,  // 117: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	76,  // 118: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	34,  // 119: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	36,  // 120: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	38,  // 121: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	32,  // 122: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	20,  // 123: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	22,  // 124: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	24,  // 125: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	29,  // 126: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	17,  // 127: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	103, // 128: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	104, // 129: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	11,  // 130: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	14,  // 131: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	105, // 132: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	106, // 133: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	107, // 134: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	108, // 135: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	104, // [104:136] is the sub-list for method output_type
-	72,  // [72:104] is the sub-list for method input_type
-	72,  // [72:72] is the sub-list for extension type_name
-	72,  // [72:72] is the sub-list for extension extendee
-	0,   // [0:72] is the sub-list for field type_name
+	44,  // 35: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
+	58,  // 36: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	79,  // 37: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	56,  // 38: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	55,  // 39: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	88,  // 40: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	54,  // 41: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
+	77,  // 42: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
+	2,   // 43: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	83,  // 44: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	46,  // 45: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	71,  // 46: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	47,  // 47: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	48,  // 48: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	51,  // 49: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	84,  // 50: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	46,  // 51: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	60,  // 52: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	59,  // 53: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	44,  // 54: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	58,  // 55: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	12,  // 56: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	71,  // 57: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	80,  // 58: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	56,  // 59: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	85,  // 60: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	86,  // 61: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	87,  // 62: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	55,  // 63: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	88,  // 64: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	54,  // 65: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
+	77,  // 66: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
+	57,  // 67: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 68: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	81,  // 69: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	71,  // 70: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	83,  // 71: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	78,  // 72: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
+	39,  // 73: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	41,  // 74: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	52,  // 75: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	49,  // 76: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	89,  // 77: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	90,  // 78: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	91,  // 79: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	92,  // 80: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	61,  // 81: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	63,  // 82: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	65,  // 83: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	67,  // 84: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	69,  // 85: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	73,  // 86: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	75,  // 87: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	33,  // 88: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	35,  // 89: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	37,  // 90: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	31,  // 91: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 92: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 93: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 94: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	28,  // 95: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 96: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	93,  // 97: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	94,  // 98: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 99: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 100: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	95,  // 101: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	96,  // 102: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	97,  // 103: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	98,  // 104: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	40,  // 105: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	42,  // 106: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	53,  // 107: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	50,  // 108: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	99,  // 109: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	100, // 110: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	101, // 111: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	102, // 112: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	62,  // 113: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	64,  // 114: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	66,  // 115: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	68,  // 116: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	70,  // 117: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	74,  // 118: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	76,  // 119: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	34,  // 120: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	36,  // 121: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	38,  // 122: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	32,  // 123: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 124: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 125: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 126: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	29,  // 127: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 128: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	103, // 129: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	104, // 130: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 131: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 132: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	105, // 133: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	106, // 134: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	107, // 135: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	108, // 136: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	105, // [105:137] is the sub-list for method output_type
+	73,  // [73:105] is the sub-list for method input_type
+	73,  // [73:73] is the sub-list for extension type_name
+	73,  // [73:73] is the sub-list for extension extendee
+	0,   // [0:73] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }

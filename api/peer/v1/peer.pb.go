@@ -2364,9 +2364,13 @@ func (x *PlaceReplicaResponse) GetReplica() uint64 {
 }
 
 type Envelope struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
-	Messages      []*Message             `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Hello    *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	Messages []*Message             `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"`
+	// With responses on the control lane: the longest recent pause of the sender's process.
+	PauseUs uint64 `protobuf:"varint,3,opt,name=pause_us,json=pauseUs,proto3" json:"pause_us,omitempty"`
+	// Likewise: the sender's own link to the receiver is broken, although at least half of its links work.
+	Blames        bool `protobuf:"varint,4,opt,name=blames,proto3" json:"blames,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2415,6 +2419,20 @@ func (x *Envelope) GetMessages() []*Message {
 	return nil
 }
 
+func (x *Envelope) GetPauseUs() uint64 {
+	if x != nil {
+		return x.PauseUs
+	}
+	return 0
+}
+
+func (x *Envelope) GetBlames() bool {
+	if x != nil {
+		return x.Blames
+	}
+	return false
+}
+
 type Hello struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Format    uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
@@ -2425,7 +2443,9 @@ type Hello struct {
 	// The highest level that the sender knows; 0 of one that knows the first only.
 	NewestLevel uint32 `protobuf:"varint,6,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
 	// Unset by versions that do not track generations.
-	Generations   *Generations `protobuf:"bytes,7,opt,name=generations,proto3" json:"generations,omitempty"`
+	Generations *Generations `protobuf:"bytes,7,opt,name=generations,proto3" json:"generations,omitempty"`
+	// Where other nodes reach the sender. Empty before release 0.8.0.
+	Address       string `protobuf:"bytes,8,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2507,6 +2527,13 @@ func (x *Hello) GetGenerations() *Generations {
 		return x.Generations
 	}
 	return nil
+}
+
+func (x *Hello) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
 }
 
 // Generation identifies a moment in the life of a data directory (see package node/membership/generation).
@@ -6410,10 +6437,12 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\areplica\x18\x03 \x01(\x04R\areplica\x12\x18\n" +
 	"\adiscard\x18\x04 \x01(\x04R\adiscard\"0\n" +
 	"\x14PlaceReplicaResponse\x12\x18\n" +
-	"\areplica\x18\x01 \x01(\x04R\areplica\"^\n" +
+	"\areplica\x18\x01 \x01(\x04R\areplica\"\x91\x01\n" +
 	"\bEnvelope\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.peer.v1.HelloR\x05hello\x12,\n" +
-	"\bmessages\x18\x02 \x03(\v2\x10.peer.v1.MessageR\bmessages\"\xf2\x01\n" +
+	"\bmessages\x18\x02 \x03(\v2\x10.peer.v1.MessageR\bmessages\x12\x19\n" +
+	"\bpause_us\x18\x03 \x01(\x04R\apauseUs\x12\x16\n" +
+	"\x06blames\x18\x04 \x01(\bR\x06blames\"\x8c\x02\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -6422,7 +6451,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\ato_node\x18\x04 \x01(\tR\x06toNode\x12!\n" +
 	"\x04lane\x18\x05 \x01(\x0e2\r.peer.v1.LaneR\x04lane\x12!\n" +
 	"\fnewest_level\x18\x06 \x01(\rR\vnewestLevel\x126\n" +
-	"\vgenerations\x18\a \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\"2\n" +
+	"\vgenerations\x18\a \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\x12\x18\n" +
+	"\aaddress\x18\b \x01(\tR\aaddress\"2\n" +
 	"\n" +
 	"Generation\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\x12\x12\n" +

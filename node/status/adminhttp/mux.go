@@ -24,7 +24,9 @@ const index = `Ringfort node
 /healthz              liveness: the process responds
 /readyz               readiness: the node is serving; add ?verbose to list its shards
 /readyz?caught-up     the same, but only after its replicas have caught up once
+/readyz?serving       for load balancers: the node is ready, and reaches the leaders of shards
 /primary              the node is serving, and its cluster is the primary and not a standby
+/primary?serving      both /primary and /readyz?serving
 /shards               this node's replicas have caught up, so the next node may be restarted
 /debug/pprof/         Go profiles
 `
@@ -55,6 +57,7 @@ func newMux(o Options) *http.ServeMux {
 		if ready.Ready && r.URL.Query().Has("caught-up") && !caughtUp.Load() {
 			ready.Ready, ready.Problem = false, "the replicas have not caught up since the node started"
 		}
+		ready = ready.askedBy(r)
 		if r.URL.Query().Has("verbose") {
 			if err := o.Admit(r, access.View); err != nil {
 				refuse(w, err)
@@ -65,8 +68,8 @@ func newMux(o Options) *http.ServeMux {
 		}
 		ready.write(w)
 	})
-	handle("GET /primary", access.Anybody, func(w http.ResponseWriter, _ *http.Request) {
-		ready := o.Readiness()
+	handle("GET /primary", access.Anybody, func(w http.ResponseWriter, r *http.Request) {
+		ready := o.Readiness().askedBy(r)
 		if ready.NotPrimary != nil {
 			ready.Ready, ready.Problem = false, ready.NotPrimary.Error()
 		}

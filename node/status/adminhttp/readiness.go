@@ -23,6 +23,16 @@ type Readiness struct {
 	Shards []Shard `json:"shards"`
 	// NotPrimary is why the role of the cluster admits no clients.
 	NotPrimary error `json:"-"`
+	// NotServing is why a load balancer should prefer other nodes; empty if it need not.
+	NotServing string `json:"not_serving,omitempty"`
+}
+
+// askedBy applies the parameter serving of a probe.
+func (r Readiness) askedBy(probe *http.Request) Readiness {
+	if r.Ready && r.NotServing != "" && probe.URL.Query().Has("serving") {
+		r.Ready, r.Problem = false, r.NotServing
+	}
+	return r
 }
 
 // Shard is one replica.

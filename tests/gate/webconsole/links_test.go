@@ -16,6 +16,7 @@ func TestVW1_TheConsoleReportsABrokenLink(t *testing.T) {
 		if text := p.text("#health"); strings.Contains(text, "not reachable") || strings.Contains(text, "no serving leader") {
 			p.failf("want only the broken link")
 		}
+		b.open("/ui/nodes").wantText("#links", "1 of 2", "Down to n1", "Down to n2", "2 of 2")
 		c.Network.CutBoth(0, 2)
 		time.Sleep(20 * time.Second)
 		p = b.open("/ui/").wantText("#health", "this is only the view of n1", "n2 and n3 may be running")

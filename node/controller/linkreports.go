@@ -1,0 +1,87 @@
+package controller
+
+import (
+	"cmp"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file draws conclusions from what the nodes report about their links.
+
+// slowLinkFor is how long a single link must be slow before leaders leave it. If a node is at fault, its
+// other links turn slow within that time.
+const slowLinkFor = 2 * controlInterval
+
+// cutOffNodes returns the nodes that most of the other running members cannot reach. Their replicas are
+// of no use, whatever gossip says (LH7). A node whose own links are mostly broken is no witness.
+func cutOffNodes(running map[shardmap.NodeID]*adminv1.NodeSummary) map[shardmap.NodeID]bool {
+	witnesses := make(map[shardmap.NodeID]int)
+	for _, node := range running {
+		if int(node.GetLinksUp()) < len(node.GetLinksDown()) {
+			continue
+		}
+		for _, l := range node.GetLinksDown() {
+			if l.GetDownUs() > 0 {
+				witnesses[shardmap.NodeID(l.GetNodeId())]++
+			}
+		}
+	}
+	cutOff := make(map[shardmap.NodeID]bool)
+	for id, count := range witnesses {
+		others := len(running)
+		if running[id] != nil {
+			others--
+		}
+		cutOff[id] = 2*count > others
+	}
+	return cutOff
+}
+
+// slowLinks returns the links between running nodes that either end reports as slow.
+func slowLinks(running map[shardmap.NodeID]*adminv1.NodeSummary) map[placement.Link]bool {
+	slow := make(map[placement.Link]bool)
+	for id, node := range running {
+		for _, l := range node.GetLinksImpaired() {
+			if peer := shardmap.NodeID(l.GetNodeId()); l.GetSlow() && running[peer] != nil {
+				slow[placement.LinkBetween(id, peer)] = true
+			}
+		}
+	}
+	return slow
+}
+
+// watchSlowLinks updates c.congested with the slow links whose ends have no other. Several slow links are
+// the fault of one node, which is marked instead, or of the whole network, where a transfer gains nothing.
+func (c *Controller) watchSlowLinks(m *shardmap.Map, status *adminv1.ClusterStatusResponse, now time.Time) {
+	before := c.congested
+	c.congested = nil
+	if !c.settings.AvoidSlowNodes {
+		return
+	}
+	slow := slowLinks(runningMembers(m, status))
+	count := make(map[shardmap.NodeID]int)
+	for link := range slow {
+		count[link[0]]++
+		count[link[1]]++
+	}
+	blameless := func(id shardmap.NodeID) bool { return count[id] == 1 && id != c.slow }
+	c.congested = make(map[placement.Link]time.Time)
+	for link := range slow {
+		if blameless(link[0]) && blameless(link[1]) {
+			c.congested[link] = cmp.Or(before[link], now)
+		}
+	}
+}
+
+// linksOlderThan returns the links that have been watched for some time.
+func linksOlderThan(age time.Duration, watched map[placement.Link]time.Time) (links []placement.Link) {
+	for link, since := range watched {
+		if time.Since(since) >= age {
+			links = append(links, link)
+		}
+	}
+	return links
+}

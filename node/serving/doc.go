@@ -1,0 +1,14 @@
+// Package serving decides whether a node is of any use to the clients that it gets (ADR 0110).
+//
+// A [Monitor] combines the health of the node's links with what is known about the leaders. Its verdict
+// answers the probes with ?serving, and lets a node that is cut off refuse requests quickly.
+//
+// # Invariants
+//
+//   - LH4 A node that reaches the leader of no data shard does not count as serving. An election, or
+//     the loss of some shards on all nodes alike, does not take a node out of a load balancer.
+//   - LH5 Requests are refused early only after the node has been without a leader for longer than
+//     they would have waited, and only while it is connected to no quorum that could elect one.
+//
+// The package has no goroutines and no locks, and reads no clock.
+package serving

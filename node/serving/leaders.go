@@ -1,0 +1,75 @@
+package serving
+
+import (
+	"slices"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// findProblem asks peers only if the node's own knowledge leaves a doubt.
+func (v *View) findProblem(shards []shardmap.Record) Problem {
+	switch {
+	case v.Blamed():
+		return Unreachable
+	case !slices.ContainsFunc(shards, v.seemsLed) && !slices.ContainsFunc(shards, v.reachesLeader):
+		return NoLeader
+	case v.SlowNetwork():
+		return SlowNetwork
+	case slices.ContainsFunc(shards, v.leads): // Both ends of a broken link must not leave for each other's sake.
+		return noProblem
+	case slices.ContainsFunc(shards, v.ledBehindBrokenLink):
+		return SomeLeaders
+	}
+	return noProblem
+}
+
+func (v *View) leads(shard shardmap.Record) bool {
+	leader, _ := v.Follows(shard.Shard)
+	return leader == v.Self
+}
+
+// seemsLed sends nothing. Without a replica, it assumes that a quorum has elected a leader.
+func (v *View) seemsLed(shard shardmap.Record) bool {
+	if leader, here := v.Follows(shard.Shard); here {
+		return v.reaches(leader)
+	}
+	return hasQuorum(shard, v.reaches)
+}
+
+// reachesLeader reports whether a node with a working link is known to lead a shard.
+func (v *View) reachesLeader(shard shardmap.Record) bool {
+	if leader, _ := v.Follows(shard.Shard); v.reaches(leader) {
+		return true
+	}
+	isShard := func(h shardmap.LeaderHint) bool { return h.Shard == shard.Shard }
+	return slices.ContainsFunc(shard.Replicas, func(r shardmap.Replica) bool {
+		return v.Link(r.Node).Up && slices.ContainsFunc(v.Leaderships(r.Node), isShard)
+	})
+}
+
+// ledBehindBrokenLink reports whether a shard's leader can only be a running node that is out of reach.
+func (v *View) ledBehindBrokenLink(shard shardmap.Record) bool {
+	hidden := func(r shardmap.Replica) bool { return !v.reaches(r.Node) && v.Alive(r.Node) }
+	return slices.ContainsFunc(shard.Replicas, hidden) && !v.reachesLeader(shard)
+}
+
+// mayElect also counts on unreliable links, which carry some requests.
+func (v *View) mayElect(shard shardmap.Record) bool {
+	return hasQuorum(shard, func(id shardmap.NodeID) bool { return id == v.Self || v.Link(id).Responsive })
+}
+
+func (v *View) reaches(id shardmap.NodeID) bool { return id == v.Self || v.Link(id).Up }
+
+func hasQuorum(shard shardmap.Record, counts func(shardmap.NodeID) bool) bool {
+	voters, counted := 0, 0
+	for _, r := range shard.Replicas {
+		if r.Role != shardmap.Voter {
+			continue
+		}
+		voters++
+		if counts(r.Node) {
+			counted++
+		}
+	}
+	return counted > voters/2
+}
