@@ -114,7 +114,7 @@ func (l *livenessPlan) cutsOff(others int) bool {
 
 // failoverTime is how long the others may take to work around the faulty node.
 func (l *livenessPlan) failoverTime(others int) time.Duration {
-	if l.Faults[0].Kind == fault.OneWay && !l.cutsOff(others) {
+	if l.Faults[0].Kind == fault.OneWay && !l.cutsOff(others) || slices.Contains(networkFaults, l.Faults[0].Kind) {
 		return brokenLinkBound
 	}
 	return failoverBound

@@ -361,6 +361,8 @@ func (s *scenario) inject(step fault.Step) error {
 	case fault.OneWay:
 		net.Cut(step.Nodes[0], step.Nodes[1])
 		s.after(step, func() error { net.Heal(step.Nodes[0], step.Nodes[1]); return nil })
+	case packetLoss, blackHole, lowBandwidth, blockedPort, flapping, forgotten:
+		s.impair(step)
 	case fault.Messages:
 		s.messageFaults.set(step.Amount)
 		s.after(step, func() error { s.messageFaults.set(0); return nil })

@@ -1,0 +1,89 @@
+package mutants
+
+// links: how a cluster notices faulty links and works around them (ADR 0110).
+var links = []Mutant{
+	{
+		Name:  "link-forgets-its-failures",
+		Bug:   "A link that keeps reconnecting never counts as broken (LH1).",
+		Edits: []Edit{{File: "internal/linkhealth/failures.go", Old: "f.since = cmp.Or(f.since, began)", New: ""}},
+		Suite: []string{"link-records"},
+	},
+	{
+		Name:  "large-packets-are-not-tested",
+		Bug:   "An MTU black hole is forgotten once its traffic has moved (LH1).",
+		Edits: []Edit{{File: "internal/linkhealth/record.go", Old: "r.echoWanted = true", New: ""}},
+		Suite: []string{"link-records"},
+	},
+	{
+		Name:  "restarts-make-a-link-unstable",
+		Bug:   "The restarts of a peer are blamed on the network (LH1).",
+		Edits: []Edit{{File: "internal/linkhealth/record.go", Old: "run == 0 || run != r.run", New: "r.run == 0"}},
+		Suite: []string{"link-records"},
+	},
+	{
+		Name:  "pauses-make-a-link-slow",
+		Bug:   "The pauses of a peer are blamed on the network (LH2).",
+		Edits: []Edit{{File: "internal/linkhealth/record.go", Old: "r.peerPause = f.Pause", New: ""}},
+		Suite: []string{"link-records"},
+	},
+	{
+		Name:  "distance-makes-a-link-slow",
+		Bug:   "A distant node counts as slow (LH2).",
+		Edits: []Edit{{File: "internal/linkhealth/roundtrips.go", Old: "2*t.shortest()+", New: ""}},
+		Suite: []string{"link-records"},
+	},
+	{
+		Name:  "healthy-links-are-pinged",
+		Bug:   "An idle node pings all its peers (LH3).",
+		Edits: []Edit{{File: "internal/linkhealth/record.go", Old: "!r.running.Ping && r.wantsPings(now)", New: "!r.running.Ping"}},
+		Suite: []string{"link-records"},
+	},
+	{
+		Name:  "probe-ignores-the-leaders",
+		Bug:   "A load balancer keeps a node that is cut off (LH4).",
+		Edits: []Edit{{File: "node/status/readiness.go", Old: "string(rep.o.Serving.Problem())", New: "\"\""}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
+		Name:  "short-partition-refuses-requests",
+		Bug:   "A request fails that would have outlasted a short partition (LH5).",
+		Edits: []Edit{{File: "node/serving/monitor.go", Old: "> cutOffAfter+checkEvery", New: "> 0"}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
+		Name:  "cut-off-node-keeps-waiting",
+		Bug:   "A node that is cut off keeps each request for five seconds (LH5).",
+		Edits: []Edit{{File: "node/leadersearch/search.go", Old: "s.paused >= cutOffWait && s.cutOff()", New: "false"}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
+		Name:  "unreachable-node-keeps-leading",
+		Bug:   "A node that its peers cannot reach keeps its leaderships (LH6).",
+		Edits: []Edit{{File: "raftstore/open.go", Old: "s.yieldIfUnreachable()", New: ""}},
+		Suite: []string{"bad-links"},
+	},
+	{
+		Name:  "slow-network-is-not-marked",
+		Bug:   "A node with slow links keeps its leaderships (SL1).",
+		Edits: []Edit{{File: "node/slownode/network.go", Old: "found[id] = true", New: ""}},
+		Suite: []string{"bad-links"},
+	},
+	{
+		Name:  "slow-link-keeps-its-leaders",
+		Bug:   "Leaders stay at a single slow link.",
+		Edits: []Edit{{File: "node/controller/links.go", Old: "lasting = linksOlderThan(slowLinkFor, c.congested)", New: ""}},
+		Suite: []string{"bad-links"},
+	},
+	{
+		Name:  "gossip-prevents-a-repair",
+		Bug:   "A node whose data port is blocked is never repaired (LH7).",
+		Edits: []Edit{{File: "node/controller/survey.go", Old: " && !c.cutOff[node.ID]", New: ""}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
+		Name:  "hello-names-no-address",
+		Bug:   "Without gossip, nodes keep dialing the old address of a peer.",
+		Edits: []Edit{{File: "node/start.go", Old: " Heard: n.addresses.Heard,", New: ""}},
+		Suite: []string{"cut-off-node"},
+	},
+}
