@@ -14,12 +14,18 @@ const (
 	formPipeline    = "pipeline"
 	formTransaction = "transaction"
 	formScript      = "script"
+	formAborted     = "aborted transaction" // its watched key had changed
 )
 
 var (
 	redisForms = []string{formPipeline, formTransaction, formScript}
 	formsOf    = map[Port][]string{HTTP: {formIdempotent}, Redis: redisForms, RedisCluster: redisForms}
 )
+
+// Answered reports whether an operation got its result. A condition that did not hold is a result.
+func Answered(op *history.Op) bool {
+	return op.Outcome == history.Done || op.Outcome == history.Refused || op.Form == formAborted
+}
 
 // PortActivity counts the operations that went through one port.
 type PortActivity struct {

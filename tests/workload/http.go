@@ -70,7 +70,7 @@ func (c *httpClient) perform(op history.Op) history.Op {
 // ignores the first result, as if that had been lost. All attempts count as one operation, so the
 // checkers notice if more than one takes effect.
 func (c *httpClient) sendIdempotently(ctx context.Context, op *history.Op) error {
-	key := fmt.Sprintf("%x-%s", c.Seed, c.Value())
+	key := fmt.Sprintf("%x-%s", c.Seed, c.unique())
 	ignoreResult := c.rng.IntN(20) == 0
 	var doubt error // of the last attempt that may have been applied
 	for attempt := 1; ; attempt++ {

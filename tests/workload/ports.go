@@ -31,6 +31,9 @@ type Network struct {
 	Addresses func(Port) []string
 	// Dial connects to one of them, with TLS if the nodes need it.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Balanced says that the addresses belong to a load balancer. Every other worker of NewThrough then
+	// reconnects often, because all connections would otherwise end up on the nodes that work.
+	Balanced bool
 }
 
 // The workloads that can run through any port.
@@ -98,6 +101,9 @@ func (t *through) Work(w *World, stop <-chan struct{}) {
 				defer c.close()
 				for k.rest() {
 					t.step(c, t.keys.Pick(k.rng))
+					if t.network.Balanced && i%2 == 0 && k.rng.IntN(10) == 0 {
+						c.close()
+					}
 				}
 			})
 		}

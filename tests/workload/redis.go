@@ -141,6 +141,8 @@ func (c *redisClient) incrementTwice(key string) {
 	})
 }
 
+var errWatchedKeyChanged = fmt.Errorf("%w: the watched key has changed", errNothingWritten)
+
 type pipeliner interface {
 	Pipeline(ctx context.Context, commands ...[]string) ([]respclient.Reply, error)
 }
@@ -155,7 +157,7 @@ func transact(ctx context.Context, to pipeliner, commands ...[]string) ([]respcl
 	case exec.Kind == respclient.Error:
 		return slices.Repeat([]respclient.Reply{exec}, len(commands)), nil
 	case exec.Kind == respclient.Null: // it says nothing of the value, which may have changed back
-		return nil, fmt.Errorf("%w: the watched key has changed", errNothingWritten)
+		return nil, errWatchedKeyChanged
 	case len(exec.Items) == len(commands):
 		return exec.Items, nil
 	}
@@ -180,6 +182,9 @@ func (c *redisClient) record(ops []history.Op, call func(context.Context) ([]res
 		op.Client, op.Call, op.Shard = c.id, began, c.ShardOf(op.Key)
 		if i < len(replies) {
 			result = redisResult(op, replies[i])
+		}
+		if errors.Is(result, errWatchedKeyChanged) {
+			op.Form = formAborted
 		}
 		c.finish(op, result)
 	}

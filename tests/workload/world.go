@@ -17,7 +17,7 @@ import (
 	"github.com/ringfort/ringfort/tests/history"
 )
 
-// World is what workloads work on. All fields but Holders are required.
+// World is what workloads work on. All fields but Holders and Padding are required.
 type World struct {
 	// Clients are shared by all workers. At least one.
 	Clients []*client.Client
@@ -36,6 +36,8 @@ type World struct {
 	Timeout time.Duration
 	// Think is how long a worker rests between its calls.
 	Think Span
+	// Padding follows each value, for workloads of registers that need large packets.
+	Padding string
 
 	clients atomic.Int64 // numbers given to workers
 	values  atomic.Int64
@@ -165,7 +167,9 @@ func (k *worker) stopped() bool {
 }
 
 // Value is one that nobody else writes.
-func (w *World) Value() string { return fmt.Sprintf("v%d", w.values.Add(1)) }
+func (w *World) Value() string { return w.unique() + w.Padding }
+
+func (w *World) unique() string { return fmt.Sprintf("v%d", w.values.Add(1)) }
 
 // do makes one call, and returns it when it is written down.
 func (k *worker) do(op history.Op, call func(ctx context.Context, op *history.Op) error) history.Op {
