@@ -21,5 +21,6 @@ contents:
   - {src: "${FILES}/alerts.yaml", dst: /usr/share/ringfort/alerts.yaml, expand: true}
   - {src: "${FILES}/grafana.json", dst: /usr/share/ringfort/grafana.json, expand: true}
   - {src: "${FILES}/compose.yaml", dst: /usr/share/ringfort/compose.yaml, expand: true}
+  - {src: "${FILES}/haproxy.cfg", dst: /usr/share/ringfort/haproxy.cfg, expand: true}
   - {src: "${FILES}/LICENSE", dst: /usr/share/doc/ringfort/copyright, expand: true}
   - {src: "${FILES}/THIRD-PARTY-LICENSES", dst: /usr/share/doc/ringfort/THIRD-PARTY-LICENSES, expand: true}
