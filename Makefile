@@ -58,7 +58,7 @@ comma := ,
 # make help shows these groups. make help-all adds every other target that has a description.
 HELP_RUN     := build cluster cluster-down clean
 HELP_CHECK   := test test-gate test-all lint race verify soak
-HELP_FAULTS  := sim fault fuzz mutants upgrade
+HELP_FAULTS  := sim fault fault-network fuzz mutants upgrade
 HELP_SUITES  := test-redis redis-clients redis-apps redis-backlogs test-console kubernetes
 HELP_MEASURE := bench bench-peers bench-scale bench-large bench-stalls bench-bullmq growth
 HELP_RELEASE := generate manifest cross dist dist-check
@@ -308,6 +308,24 @@ fault-disk: linux-only ## let disks of real nodes hang and run full, also with j
 	cd tests/redis/apps/programs && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci; }
 	$(GO) test -count=1 -v -timeout 6h ./tests/soak/disk -disk.faults -run '$(ONLY)' $(JOBS:%=-disk.jobs %)
 
+# $(call networktest,DIRECTORY) runs the network suite as root, on the programs in that directory.
+networktest = $(GO) test -vet=off -count=1 -v -timeout 6h \
+	-exec "$$(test $$(id -u) = 0 || echo sudo) env 'PATH=$$PATH:/usr/sbin:$(CURDIR)/bin' 'TEST_PROGRAMS=$(abspath $(1))'" \
+	./tests/soak/network $(if $(KEEP),-network.keep $(abspath $(KEEP)))
+
+.PHONY: fault-network
+fault-network: network-packages $(if $(TEST_PROGRAMS),,build) ## drop real packets between nodes in network namespaces, behind HAProxy; needs root or sudo (ONLY=pattern PARALLEL=2 KEEP=directory TEST_PROGRAMS=directory of another build)
+	$(call networktest,$(or $(TEST_PROGRAMS),bin)) -network.faults -run 'TestFaults/($(value ONLY))' -parallel $(or $(PARALLEL),2)
+
+.PHONY: network-stability
+network-stability: network-packages $(if $(TEST_PROGRAMS),,build) ## demand no more elections and failed calls than the last release has; needs root or sudo (ONLY=load|loss|delay|busy DURATION=10m PARALLEL=1 BEFORE=path/to/kvnode KEEP=directory)
+	$(call networktest,$(or $(TEST_PROGRAMS),bin)) -network.stability $(or $(DURATION),10m) -run 'TestStability/($(ONLY))' -parallel $(or $(PARALLEL),1) \
+		$(if $(BEFORE),-network.before $(abspath $(dir $(BEFORE))))
+
+.PHONY: network-packages
+network-packages: linux-only promtool
+	@tests/soak/network/install.sh
+
 .PHONY: fault-power
 fault-power: linux-only ## cut the power of real nodes under load; needs root (CUTS=25 SEED=drawn, MUTANT=nosync or nosync-history to see it fail)
 	$(GO) test -count=1 -v -timeout 60m -run TestPowerCuts ./tests/power -power.cuts $(or $(CUTS),25) -power.seed $(or $(SEED),0) $(if $(MUTANT),-power.mutant $(MUTANT))
@@ -478,14 +496,17 @@ alerts-check: ## test deploy/alerts.yaml (needs promtool, which comes with Prome
 
 # The package is unpacked, not installed, so that no service starts. Debian 13 has a package for
 # promtool alone, and Debian 12 has it in prometheus.
-.PHONY: alerts-debian
-alerts-debian: ## alerts-check, after unpacking Debian's promtool into bin/ if there is none
+.PHONY: promtool
+promtool:
 	@test -x bin/promtool || command -v promtool >/dev/null || { \
 		set -e; mkdir -p bin; dir=$$(mktemp -d); trap 'rm -rf $$dir' EXIT; cd $$dir; \
 		download() { apt-get -qq download promtool 2>/dev/null || apt-get -qq download prometheus; }; \
 		download || { apt-get -qq update; download; }; \
 		dpkg-deb -x *.deb .; mv usr/bin/promtool '$(CURDIR)/bin/'; \
 	}
+
+.PHONY: alerts-debian
+alerts-debian: promtool ## alerts-check, after unpacking Debian's promtool into bin/ if there is none
 	@PATH="$$PATH:$(CURDIR)/bin" $(MAKE) --no-print-directory alerts-check
 
 .PHONY: clean

@@ -18,7 +18,8 @@ jobs:
     timeout-minutes: 300
     container:
       image: golang:1.26-bookworm # See gate.yml.
-      options: --init --shm-size 1g # Chromium needs more than the default.
+      # Chromium needs more shared memory than the default, and make fault-network creates namespaces.
+      options: --init --shm-size 1g --privileged
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:

@@ -49,6 +49,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		seeded("client-diff", 2, "client-diff N=#", 200),
 		once("cross", "cross generate-check"),
 		once("long", "test-soaked"),
+		once("network", "fault-network"),
 		once("race-server", "race-server"),
 		once("txn-model", "txn-model"),
 		once("console", "test-console"),

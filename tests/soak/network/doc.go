@@ -1,0 +1,36 @@
+// Package network tests real kvnode processes on a network that drops real packets.
+//
+// Each node has mutual TLS, a zone and a network namespace, which is connected to its cluster's
+// bridge. The test runs itself again in new network, mount and PID namespaces, which hold the
+// bridges, HAProxy and the clients. No packet can leave them. The namespaces have no names, so several
+// runs can share a machine, and the kernel removes all processes and devices when a run ends.
+//
+// # Faults
+//
+// TestFaults, which make fault-network runs, gives each fault a new cluster. The Go client calls the
+// nodes directly, and HTTP and Redis clients go through HAProxy with deploy/haproxy.cfg. Most calls
+// have a deadline of 2 s. A fault lasts 45 s, and the test demands that:
+//
+//   - the fault has affected packets, and the history passes the checkers;
+//   - after the first 30 s, no call fails, and every status names the node;
+//   - an expected alert fires, and no alert fires before the fault;
+//   - the cluster is healthy afterwards, without warnings about links, and all nodes serve.
+//
+// A fault that the cluster can overcome, such as a new address, needs no alert. It must be counted as
+// a failure of a link, and the cluster must be healthy again while the fault lasts.
+//
+// A stall is the time from a client's call until that client's next result, across any failed calls.
+//
+// # Alerts
+//
+// Alert rules wait for minutes. promtool therefore gets the scraped samples, followed by six minutes
+// that repeat the last 15 s: gauges repeat their values, and counters their increments. A gauge that
+// flickers in those 15 s fires no alert, but the test misses one that would clear later. The samples
+// from before the fault are extended in the same way.
+//
+// # Stability
+//
+// TestStability, which make network-stability runs, puts two builds at once under conditions that
+// are hard on all nodes alike. The new build may have no more elections or failed calls than the old
+// one, and may mark no node as slow.
+package network
