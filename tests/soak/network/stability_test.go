@@ -60,7 +60,7 @@ func TestStability(t *testing.T) {
 
 func (cond condition) endure(t *testing.T, builds ...*contender) {
 	for _, c := range builds {
-		run(t, c.kvctl(strings.Fields(benchCommand+" --duration 100ms --clients 128")...)) // This writes all keys.
+		run(t, c.kvctl(strings.Fields(benchCommand+" --duration 2s --clients 128")...)) // This writes all keys.
 	}
 	for range cond.busyLoops {
 		spawn(t, os.DevNull, exec.Command("sh", "-c", "while :; do :; done"))
