@@ -9,7 +9,7 @@ gossip-listen: 127.0.0.1:7501
 # name: n1
 # certs: /etc/ringfort/certs   # chown -R ringfort: /etc/ringfort/certs
 # join: [10.0.0.1:7401, 10.0.0.2:7401]
-# zone: rack-1
+# zone: rack-1   # set it on all nodes or on none
 # The HTTP API and the Redis ports are off unless they have an address. They use TLS if the node does.
 # http-listen: 127.0.0.1:7601
 # http-allowed-hosts: [kv.example.com]   # names that clients use, other than this node's own

@@ -25,7 +25,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 		status.Upgrading = status.Upgrading || n.GetNewestLevel() > max(answer.GetLevel(), shardmap.FirstLevel)
 		status.Nodes = append(status.Nodes, Node{
 			NodeRef: byID[n.GetNode().GetId()], GossipAddress: n.GetNode().GetGossipAddress(), Zone: n.GetNode().GetZone(),
-			Reachable: n.GetReachable(), Alive: n.GetAlive(), Version: n.GetVersion(), MapEpoch: n.GetMapEpoch(),
+			draining: n.GetNode().GetDraining(), Reachable: n.GetReachable(), Alive: n.GetAlive(), Version: n.GetVersion(), MapEpoch: n.GetMapEpoch(),
 			Replicas: n.GetReplicas(), Leaders: n.GetLeaders(), Note: n.GetNote(), CordonedUntil: cordonOf(n.GetNode()),
 			Phase: n.GetPhase(), AdminAddress: n.GetAdminAddress(), Uptime: seconds(n.GetUptimeUs()),
 			LogBytes: n.GetDisk().GetLogBytes(), StateBytes: n.GetDisk().GetStateBytes(), Disk: DiskOf(n.GetDisk()),
@@ -102,6 +102,9 @@ func shardOf(s *adminv1.ShardSummary, byID map[string]NodeRef, now time.Time) Sh
 		HistoryReach: reachOf(s.GetReplicas()...),
 	}
 	for _, r := range s.GetReplicas() {
+		if r.GetArcEpoch() == shard.ArcEpoch {
+			shard.dataBytes = max(shard.dataBytes, r.GetDataBytes())
+		}
 		if r.GetDiverged() {
 			shard.diverged = append(shard.diverged, r.GetNodeId())
 		}

@@ -108,7 +108,7 @@ func TestDiagnose(t *testing.T) {
 		"factor 1":      {func(r *response) { r.ReplicationFactor = 1; setVoters(r, 1) }, "warning single_copy [] []", "kvctl cluster replication-factor 3"},
 		"single node":   {func(r *response) { r.ReplicationFactor, r.Nodes = 1, r.Nodes[:1]; setVoters(r, 1) }, "", ""},
 		"zone majority": {func(r *response) { setVoters(r, 1, 2, 4) }, "warning zone_quorum [id1 id4] [2]", "losing zone a would leave shard 2"},
-		"no zones":      {func(r *response) { r.Nodes[0].Node.Zone, r.Nodes[1].Node.Zone = "", "" }, "", ""},
+		"some zones":    {func(r *response) { r.Nodes[0].Node.Zone, r.Nodes[1].Node.Zone = "", "" }, "warning zone_missing [id1 id2] []", "not on n1, n2"},
 		"settings":      {func(r *response) { r.Nodes[1].SharedSettings["balance"] = "off" }, "warning settings_differ [id1 id2 id3 id4] []", "(n2: off; n1, n3, n4: on)"},
 		"slow node":     {func(r *response) { r.Nodes[1].Pace = &adminv1.NodePace{SlowCause: "cpu"} }, "warning node_slow [id2] []", "n2 because its CPU"},
 		"older version": {func(r *response) { r.Nodes[1].SharedSettings = nil }, "", ""},

@@ -105,6 +105,7 @@ type Node struct {
 	Unreachable string `json:"unreachable,omitempty"`
 	reason      adminv1.LinkReason
 	refused     bool
+	draining    bool
 	// The node's own word: zero when it did not answer.
 	Phase        string  `json:"phase"`
 	AdminAddress string  `json:"admin_address"`
@@ -162,6 +163,7 @@ type Shard struct {
 	// HistoryReach is how far back its best replica has all changes, if that is known.
 	HistoryReach *float64 `json:"history_reach_s,omitempty"`
 
+	dataBytes  uint64 // of its largest replica; 0 if none has been measured
 	divergence *adminv1.Verification
 	diverged   []string // IDs of nodes with a diverged replica, which may no longer be a member
 }

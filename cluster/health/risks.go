@@ -27,8 +27,12 @@ func (s *Report) singleCopy() []Problem {
 	}}
 }
 
-// zoneRisks names the zones whose failure would leave shards without quorum.
-func (s *Report) zoneRisks() (all []Problem) {
+func (s *Report) zoneRisks() []Problem {
+	return slices.Concat(s.zoneQuorums(), s.missingZones(), s.crowdedZones())
+}
+
+// zoneQuorums names the zones whose failure would leave shards without quorum.
+func (s *Report) zoneQuorums() (all []Problem) {
 	if s.Factor < faultTolerant {
 		return nil // no placement would help
 	}

@@ -94,6 +94,9 @@ func printStatus(out *output.Printer, s *health.Report) error {
 		fmt.Fprintf(out.Stdout, "note: scans are slower until the key index is built %s\n", indexing)
 	}
 	fmt.Fprintf(out.Stdout, "map epoch %d, replication factor %d\n", s.MapEpoch, s.Factor)
+	if zones := s.ZoneSummary(); zones != "" {
+		fmt.Fprintf(out.Stdout, "zones: %s\n", zones)
+	}
 	if s.Standby != nil {
 		fmt.Fprintf(out.Stdout, "role: %s\n", s.Standby)
 	}
