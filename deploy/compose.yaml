@@ -34,6 +34,7 @@ services:
       - 127.0.0.1:7401:7401
       - 127.0.0.1:7402:7402
       - 127.0.0.1:7403:7403
+      # An application that shares this network must publish its ports here too.
 
   n1:
     <<: *node
