@@ -1,4 +1,4 @@
-# Generated from deploy/helm by make manifest (checksum c76f427700a1e4c9). Edit only a copy.
+# Generated from deploy/helm by make manifest (checksum 872644c5fa99dd17). Edit only a copy.
 #
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/operate/kubernetes.md. Set both image
 # fields to where you have pushed the image from make dist VERSION=0.8.0. Then create certificates
@@ -41,7 +41,7 @@ metadata:
     app.kubernetes.io/instance: "ringfort"
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # Nodes must find each other before they are ready.
+  publishNotReadyAddresses: true # Nodes and kvctl must find the pods even while none is ready.
   selector: {app: ringfort}
   ports:
     - {name: grpc, port: 7401}
@@ -136,9 +136,9 @@ spec:
           # Liveness is not probed until this succeeds, so it must not wait for other nodes.
           startupProbe: {httpGet: {path: /healthz, port: admin, scheme: HTTPS}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}
           # The pod is not ready until its replicas have caught up, so a rolling update and the
-          # disruption budget wait for that. From then on only the node itself counts, so that one
-          # failure cannot make all pods unready.
-          readinessProbe: {httpGet: {path: "/readyz?caught-up", port: admin, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 5}
+          # disruption budget wait for that. From then on it is unready while it is cut off from the
+          # cluster, so that clients go to other pods. Images before 0.8.0 ignore "serving".
+          readinessProbe: {httpGet: {path: "/readyz?caught-up&serving", port: admin, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 5}
           livenessProbe: {httpGet: {path: /healthz, port: admin, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           resources:
             limits:

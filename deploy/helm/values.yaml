@@ -65,6 +65,7 @@ redisSentinel:
   enabled: false # port 7901; needs redis.enabled
 
 # A Service, NAME-client, that balances HTTP and plain Redis connections over the ready pods.
+# A pod that is cut off from the cluster is not ready.
 clientService:
   enabled: false
   type: ClusterIP

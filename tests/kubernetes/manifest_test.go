@@ -71,6 +71,23 @@ func TestNodesLackRootCertificateByDefault(t *testing.T) {
 	}
 }
 
+// Without a quorum, no pod is ready. Nothing that restores the quorum may therefore depend on readiness.
+func TestOnlyReadinessDependsOnOtherNodes(t *testing.T) {
+	manifest := readFile(t, manifestFile)
+	for _, want := range []string{
+		`readinessProbe: {httpGet: {path: "/readyz?caught-up&serving",`,
+		"startupProbe: {httpGet: {path: /healthz,",
+		"livenessProbe: {httpGet: {path: /healthz,",
+		"publishNotReadyAddresses: true",
+		"podManagementPolicy: Parallel",
+		`{name: RINGFORT_ENDPOINTS, value: "ringfort-0.ringfort:7401,`,
+	} {
+		if !strings.Contains(manifest, want) {
+			t.Errorf("the manifest lacks %s", want)
+		}
+	}
+}
+
 func TestInstructionsBuildTheChartsImage(t *testing.T) {
 	command := "make dist VERSION=" + regexp.MustCompile(`appVersion: (\S+)`).FindStringSubmatch(readFile(t, chart+"/Chart.yaml"))[1]
 	for _, path := range []string{manifestFile, "../../docs/operate/kubernetes.md"} {

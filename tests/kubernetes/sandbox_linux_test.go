@@ -68,6 +68,9 @@ func (s *sandbox) create(programs string) error {
 // connect lets the pod reach the other pods.
 func (s *sandbox) connect() error { return shell("ip -n $1 route add 10.244.0.0/16 dev eth0", s.id) }
 
+// disconnect undoes connect. The probes still reach the pod.
+func (s *sandbox) disconnect() error { return shell("ip -n $1 route delete 10.244.0.0/16", s.id) }
+
 // release takes the pod's address away, so that connections to it time out.
 func (s *sandbox) release() error { return shell("ip link delete $1", s.id) }
 

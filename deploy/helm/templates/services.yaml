@@ -6,7 +6,7 @@ metadata:
   labels: {{- include "ringfort.labels" . | nindent 4 }}
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # Nodes must find each other before they are ready.
+  publishNotReadyAddresses: true # Nodes and kvctl must find the pods even while none is ready.
   selector: {app: {{ $name }}}
   ports:
     - {name: grpc, port: 7401}

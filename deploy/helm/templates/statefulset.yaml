@@ -141,9 +141,9 @@ spec:
           startupProbe: {httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}
           {{- end }}
           # The pod is not ready until its replicas have caught up, so a rolling update and the
-          # disruption budget wait for that. From then on only the node itself counts, so that one
-          # failure cannot make all pods unready.
-          readinessProbe: {httpGet: {path: "/readyz?caught-up", port: admin, scheme: {{ $scheme }}}, periodSeconds: 5, timeoutSeconds: 5}
+          # disruption budget wait for that. From then on it is unready while it is cut off from the
+          # cluster, so that clients go to other pods. Images before 0.8.0 ignore "serving".
+          readinessProbe: {httpGet: {path: "/readyz?caught-up&serving", port: admin, scheme: {{ $scheme }}}, periodSeconds: 5, timeoutSeconds: 5}
           livenessProbe: {httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
