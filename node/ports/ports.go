@@ -106,6 +106,7 @@ func New(o Options) (p *Ports, err error) {
 	p.sentinel = sentinel.New(sentinel.Options{
 		Self: o.Self.ID, Names: o.Config.RedisSentinelNames, Map: o.Maps.Map, Topology: p.directory.Current, Exchange: p.exchangeMasters,
 		Clock: o.Clock, Logger: o.Logger, Slow: o.Slow, Ready: func() bool { return p.notReady() == "" },
+		Primary:         func() bool { return o.Guard.NotPrimary() == nil },
 		ElectionTimeout: func() time.Duration { return o.Settings.Current().ElectionTimeout },
 	})
 	if len(o.Listeners.byName) > 0 {

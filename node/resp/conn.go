@@ -76,7 +76,8 @@ type conn struct {
 		sync.Mutex
 		user, name, protocol, libName, libVersion string
 
-		topics [len(kindPrefixes)]int // subscriptions by kind
+		topics     [len(kindPrefixes)]int // subscriptions by kind
+		onlyEvents bool                   // see awaitsOnlyEvents
 	}
 }
 
@@ -129,6 +130,8 @@ func (c *conn) serve() {
 		if c.out.Flush() == nil {
 			c.socket.linger()
 		}
+	} else if c.socket.dismissed.Load() {
+		c.socket.linger()
 	}
 }
 

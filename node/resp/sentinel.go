@@ -37,13 +37,7 @@ func sentinelCommand() *entry {
 	return define("sentinel", -2, nil).with(subcommands...)
 }
 
-// advise names no master unless the cluster is the primary, so that clients ask the other site.
-func (c *conn) advise(name string) sentinel.Advice {
-	if !c.isPrimary() {
-		return sentinel.Advice{}
-	}
-	return c.opts.Sentinel.Advise(c.life, name)
-}
+func (c *conn) advise(name string) sentinel.Advice { return c.opts.Sentinel.Advise(c.life, name) }
 
 func (c *conn) isPrimary() bool { return c.opts.NotPrimary == nil || c.opts.NotPrimary() == nil }
 

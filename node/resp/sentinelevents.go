@@ -30,6 +30,17 @@ func (c *conn) imitatesEvent(d pubsub.Delivery) bool {
 	return !d.FromNode && c.pubsub.Has(switchTopic) && slices.Contains(eventChannels, string(d.Channel))
 }
 
+// awaitsOnlyEvents reports whether all subscriptions of a connection are those of a Sentinel client.
+func (c *conn) awaitsOnlyEvents() bool {
+	others := c.pubsub.TopicCount(pubsub.Channel) + c.pubsub.TopicCount(pubsub.Pattern) + c.pubsub.TopicCount(pubsub.ShardChannel)
+	for _, name := range eventChannels {
+		if c.pubsub.Has(pubsub.Topic{Kind: pubsub.Channel, Name: name}) {
+			others--
+		}
+	}
+	return c.sentinel || others == 0 && c.pubsub.Has(switchTopic)
+}
+
 // SentinelClients returns the server's connections for [sentinel.Monitor.Run].
 func (s *Server) SentinelClients() sentinel.Clients { return sentinelClients{s} }
 
@@ -61,12 +72,12 @@ func (s sentinelClients) DisconnectSubscribers() {
 
 // DisconnectAll closes each connection once it has answered the requests that it has read. On the plain
 // port, those of Sentinel clients cannot be told from the others.
-func (s sentinelClients) DisconnectAll() {
+func (s sentinelClients) DisconnectAll(reason string) {
 	conns := slices.DeleteFunc(s.connections(), func(c *conn) bool { return c.cluster })
 	for _, c := range conns {
-		c.socket.interrupt()
+		c.socket.dismiss()
 	}
 	if len(conns) > 0 && s.warnings.due("sentinel", s.opts.Executor.Now()) {
-		s.opts.Logger.Warn("this node is not ready or is cut off; disconnecting Redis clients so that they fail over", "connections", len(conns))
+		s.opts.Logger.Warn(reason+"; disconnecting Redis clients so that they fail over", "connections", len(conns))
 	}
 }

@@ -38,7 +38,7 @@ const (
 // longAgo is a deadline that ends a blocked call at once.
 var longAgo = time.Unix(1, 0)
 
-// socket is the transport of one connection. Apart from wake, interrupt and cut, it belongs to the
+// socket is the transport of one connection. Apart from wake, interrupt, dismiss and cut, it belongs to the
 // connection's goroutine.
 type socket struct {
 	raw     net.Conn
@@ -48,6 +48,7 @@ type socket struct {
 	traffic *traffic
 
 	interrupted atomic.Bool
+	dismissed   atomic.Bool
 	deadline    time.Time // that was last set for reads
 
 	wakeMu          sync.Mutex
@@ -191,7 +192,7 @@ func (s *socket) linger() {
 		_ = half.CloseWrite() // it keeps a pool from reusing the connection; close follows in any case
 	}
 	s.setReadDeadline(time.Now().Add(lingerTimeout))
-	if !s.interrupted.Load() {
+	if !s.interrupted.Load() || s.dismissed.Load() {
 		_, _ = io.Copy(io.Discard, s.raw) // it ends with the deadline or when the client closes
 	}
 }
@@ -202,6 +203,14 @@ func (s *socket) interrupt() {
 	_ = s.raw.SetReadDeadline(longAgo)
 	if s.stalled.Load() {
 		s.limitWrite()
+	}
+}
+
+// dismiss is interrupt for a node that keeps running. The connection lingers, so that a client that is still
+// sending gets the replies to all commands that were executed.
+func (s *socket) dismiss() {
+	if !s.dismissed.Swap(true) {
+		s.interrupt()
 	}
 }
 

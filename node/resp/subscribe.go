@@ -69,6 +69,9 @@ func (c *conn) subscribe(kind pubsub.Kind, args [][]byte) (reply protocol.Value)
 		}
 		reply = c.confirm(kind, "subscribe", protocol.Bulk(name))
 	}
+	if c.awaitsOnlyEvents() {
+		c.opts.Sentinel.Subscribed()
+	}
 	return reply
 }
 
@@ -98,6 +101,7 @@ func (c *conn) confirm(kind pubsub.Kind, action string, name protocol.Value) pro
 	count := c.pubsub.TopicCount(kind)
 	c.identity.Lock()
 	c.identity.topics[kind] = count
+	c.identity.onlyEvents = c.awaitsOnlyEvents()
 	c.identity.Unlock()
 	if kind != pubsub.ShardChannel {
 		count = c.pubsub.TopicCount(pubsub.Channel) + c.pubsub.TopicCount(pubsub.Pattern)
@@ -163,10 +167,11 @@ func (c *conn) checkDelivery(d pubsub.Delivery) error {
 }
 
 // DropSubscribers disconnects the clients that would otherwise wait for messages without getting an error.
+// Sentinel clients stay, because they wait for the announcement of a promotion.
 func (s *Server) DropSubscribers(reason error) {
 	for _, c := range s.connections() {
 		c.identity.Lock()
-		subscribed := slices.Max(c.identity.topics[:]) > 0
+		subscribed := slices.Max(c.identity.topics[:]) > 0 && !c.identity.onlyEvents
 		c.identity.Unlock()
 		if subscribed {
 			c.dropSubscriber(reason)

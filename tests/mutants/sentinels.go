@@ -56,4 +56,22 @@ var sentinels = []Mutant{
 		Edits: []Edit{{File: "node/resp/sentinel/names.go", Old: "len(n.asked) >= maxNames || ", New: ""}},
 		Suite: []string{"sentinel"},
 	},
+	{
+		Name:  "sentinel-keeps-clients-on-old-site",
+		Bug:   "A former primary keeps its connections, so ioredis never asks again.",
+		Edits: []Edit{{File: "node/resp/sentinel/site.go", Old: "m.site.dismissIn == 1", New: "false"}},
+		Suite: []string{"sentinel"},
+	},
+	{
+		Name:  "sentinel-hides-promotion",
+		Bug:   "Clients that wait for +switch-master stay on a site that is lost.",
+		Edits: []Edit{{File: "node/resp/sentinel/site.go", Old: "!m.site.announce ||", New: "true ||"}},
+		Suite: []string{"sentinel"},
+	},
+	{
+		Name:  "sentinel-announces-old-site",
+		Bug:   "A failure on the former primary calls clients back to it.",
+		Edits: []Edit{{File: "node/resp/sentinel/monitor.go", Old: "!m.opts.Primary() {\n\t\tm.site", New: "false {\n\t\tm.site"}},
+		Suite: []string{"sentinel"},
+	},
 }

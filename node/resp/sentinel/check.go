@@ -31,14 +31,12 @@ func (m *Monitor) Run(ctx context.Context, clients Clients) {
 	m.mu.Lock()
 	m.clients = clients
 	m.mu.Unlock()
-	select {
-	case <-m.active:
-	case <-ctx.Done():
-	}
+	m.awaitActivation(ctx)
 	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		m.check(ctx)
+		m.followRole()
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -190,7 +188,7 @@ func (m *Monitor) disconnect() {
 	switch {
 	case m.clients == nil:
 	case m.failures > 0 && m.failures%cutOffAfter == 0:
-		m.clients.DisconnectAll()
+		m.clients.DisconnectAll("this node is not ready or is cut off")
 	case m.failures == 0 && m.askAgain:
 		m.askAgain = false
 		m.clients.DisconnectSubscribers()

@@ -23,6 +23,8 @@ type world struct {
 	t     *testing.T
 	mu    sync.Mutex // guards the fields of the nodes too
 	nodes []*node
+
+	notPrimary bool
 }
 
 const loopbackAddress = "127.0.0.1:7701"
@@ -53,11 +55,16 @@ func (w *world) do(change func()) {
 	change()
 }
 
+func (w *world) primary() (is bool) {
+	w.do(func() { is = !w.notPrimary })
+	return is
+}
+
 func (n *node) Announce(name, from, to string) {
 	n.do(func() { n.events = append(n.events, name+" "+from+" "+to) })
 }
 func (n *node) DisconnectSubscribers() { n.do(func() { n.resubscribed++ }) }
-func (n *node) DisconnectAll()         { n.do(func() { n.abandoned++ }) }
+func (n *node) DisconnectAll(string)   { n.do(func() { n.abandoned++ }) }
 
 // seen returns a copy of the node's fields.
 func (n *node) seen() (now node) {
@@ -87,7 +94,7 @@ func (c ownClock) WallMicros() uint64  { return uint64(c.Boot().Microseconds()) 
 
 func (n *node) start() {
 	m := New(Options{
-		Self: n.id(), Ready: func() bool { return true }, Map: n.shardMap, Topology: n.topology, Exchange: n.exchange,
+		Self: n.id(), Primary: n.primary, Ready: func() bool { return true }, Map: n.shardMap, Topology: n.topology, Exchange: n.exchange,
 		ElectionTimeout: func() time.Duration { return time.Second }, Clock: ownClock{time.Now()}, Logger: slog.New(slog.DiscardHandler),
 	})
 	ctx, cancel := context.WithCancel(n.t.Context())

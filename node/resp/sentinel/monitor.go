@@ -22,6 +22,8 @@ type Options struct {
 	Names []string // listed and announced besides DefaultName
 	// Slow reports whether a node is marked as slow. It may be nil.
 	Slow func(shardmap.NodeID) bool
+	// Primary reports whether the role of the cluster admits clients. It must not block.
+	Primary func() bool
 	// Ready reports whether this node is a member that may serve clients.
 	Ready    func() bool
 	Map      func() *shardmap.Map
@@ -40,7 +42,7 @@ type Clients interface {
 	// DisconnectSubscribers makes the clients that wait for announcements ask again.
 	DisconnectSubscribers()
 	// DisconnectAll makes all clients that may be using Sentinel ask again.
-	DisconnectAll()
+	DisconnectAll(reason string)
 }
 
 // Node is a node that has answered. An address is empty if it does not serve that port.
@@ -60,11 +62,14 @@ type Monitor struct {
 	opts     Options
 	activate sync.Once
 	active   chan struct{} // closed by activate
+	expect   sync.Once
+	expected chan struct{} // closed by expect, when a client waits for a promotion
 
 	mu       sync.Mutex
 	clients  Clients // nil before Run, and on a node without Redis ports
 	masters  table
 	names    names
+	site     site
 	nodes    []Node
 	misses   map[shardmap.NodeID]int // of masters, in consecutive checks
 	failures int                     // consecutive checks in which this node could not serve
@@ -79,6 +84,7 @@ type Monitor struct {
 func New(opts Options) *Monitor {
 	now := opts.Clock.Boot()
 	m := &Monitor{opts: opts, active: make(chan struct{}), checked: make(chan struct{}), checkedUntil: now, validUntil: now}
+	m.expected = make(chan struct{})
 	m.names.configured = slices.Compact(slices.Sorted(slices.Values(append([]string{DefaultName}, opts.Names...))))
 	return m
 }
@@ -99,6 +105,10 @@ func (m *Monitor) Names() []string { return m.names.configured }
 // Advise returns the master of a name. Clients often allow a sentinel very little time, so it waits only if
 // there has been no recent check: at the first use, and after a pause of this process.
 func (m *Monitor) Advise(ctx context.Context, name string) Advice {
+	if !m.opts.Primary() { // the client then asks the other site
+		m.expectPromotion(name)
+		return Advice{}
+	}
 	now := m.opts.Clock.Boot()
 	m.activate.Do(func() { close(m.active) })
 	m.mu.Lock()
@@ -151,10 +161,19 @@ func (m *Monitor) mergeLocked(states ...*peerv1.SentinelState) {
 		if old == nil || from == to || m.clients == nil {
 			continue
 		}
-		m.askAgain = m.askAgain || m.names.incomplete[group]
-		for _, name := range m.names.inGroup(group) {
-			m.clients.Announce(name, from, to)
-		}
+		m.announceLocked(group, from, to)
+	}
+}
+
+// announceLocked is silent outside the primary, because clients follow an event from either site (SN4).
+func (m *Monitor) announceLocked(group int, from, to string) {
+	if !m.opts.Primary() {
+		m.site.announce = true
+		return
+	}
+	m.askAgain = m.askAgain || m.names.incomplete[group]
+	for _, name := range m.names.inGroup(group) {
+		m.clients.Announce(name, from, to)
 	}
 }
 

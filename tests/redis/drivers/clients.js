@@ -26,10 +26,14 @@ export function connectIoredis(cluster, addresses) {
   return cluster ? new Cluster(urls).on("error", report) : new Redis(urls[0]).on("error", report);
 }
 
-/** @param {string[]} addresses */
-export function connectIoredisToSentinels(addresses) {
+/**
+ * Uses the timeouts that docs/redis/sentinel.md recommends.
+ * @param {string[]} addresses
+ * @param {boolean} [failoverDetector] whether to subscribe to the events of the sentinels
+ */
+export function connectIoredisToSentinels(addresses, failoverDetector = false) {
   const sentinels = addresses.map((address) => address.split(":")).map(([host, port]) => ({ host, port: Number(port) }));
-  return new Redis({ sentinels, name: "mymaster" }).on("error", report);
+  return new Redis({ sentinels, name: "mymaster", sentinelCommandTimeout: 2000, socketTimeout: 15000, failoverDetector }).on("error", report);
 }
 
 /**

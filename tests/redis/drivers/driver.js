@@ -15,6 +15,7 @@ const cluster = mode === "cluster";
 /** @type {Record<string, () => Promise<Operations>>} */
 const libraries = {
   ioredis: async () => ioredisCommands(mode === "sentinel" ? connectIoredisToSentinels(addresses) : connectIoredis(cluster, addresses)),
+  "ioredis-detector": async () => ioredisCommands(connectIoredisToSentinels(addresses, true)),
   "node-redis": async () => nodeRedisCommands(await connectNodeRedis(cluster, addresses)),
   "limiter-ioredis": async () => limiter({ storeClient: connectIoredis(cluster, addresses) }),
   "limiter-node-redis": async () => limiter({ storeClient: await connectNodeRedis(cluster, addresses), useRedisPackage: true }),
