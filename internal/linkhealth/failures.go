@@ -16,9 +16,10 @@ const (
 
 // failures remembers the recent failures for which the network is to blame (LH1).
 type failures struct {
-	ended [unstableFrom]time.Time // the newest first
-	lost  int                     // large messages in a row
-	since time.Time               // when the link became unreliable; zero while it is reliable
+	ended     [unstableFrom]time.Time // the newest first
+	lost      int                     // large messages in a row
+	firstLoss time.Time               // of those
+	since     time.Time               // when the link became unreliable; zero while it is reliable
 }
 
 // add notes a failure that has just ended.
@@ -32,15 +33,16 @@ func (f *failures) add(began, now time.Time) {
 
 // echoed notes the fate of a large message. A loss counts only on a link that has failed, because a
 // congested link may merely be too slow for the test.
-func (f *failures) echoed(now time.Time, lost bool) {
+func (f *failures) echoed(now time.Time, lost, failing bool) {
 	switch {
 	case !lost:
-		f.lost = 0
-	case f.lost > 0 || now.Sub(f.ended[0]) < unstableWithin:
+		f.lost, f.firstLoss = 0, time.Time{}
+	case failing || f.lost > 0 || now.Sub(f.ended[0]) < unstableWithin:
 		f.lost++
+		f.firstLoss = cmp.Or(f.firstLoss, now)
 	}
 	if f.lost >= lostEchoes {
-		f.since = cmp.Or(f.since, f.ended[0])
+		f.since = cmp.Or(f.since, f.firstLoss)
 	}
 }
 

@@ -161,7 +161,7 @@ func (r *Record) Echoed(now time.Time, e Echo) {
 	if !e.Reached {
 		return
 	}
-	r.failures.echoed(now, e.Lost)
+	r.failures.echoed(now, e.Lost, !r.responsive)
 	// A link with little bandwidth has prompt pings as soon as its load has been moved away. A new
 	// connection needs an additional round trip in each direction to open its congestion window.
 	r.narrow = r.slow() && r.late(now, e.Took-2*r.roundTrips.shortest())
@@ -207,8 +207,9 @@ func (r *Record) wantsPings(now time.Time) bool {
 	return now.Before(r.pingUntil) || r.roundTrips.lateTicks != 0 || !r.blamedSince.IsZero()
 }
 
+// wantsEcho also tests a silent link, so that the verdict is there when its connection is replaced.
 func (r *Record) wantsEcho(now time.Time) bool {
-	return !now.Before(r.nextEcho) && (r.echoWanted || r.failures.lost > 0 || r.slow())
+	return !now.Before(r.nextEcho) && (r.echoWanted || !r.responsive || r.failures.lost > 0 || r.slow())
 }
 
 func (r *Record) late(now time.Time, took time.Duration) bool {

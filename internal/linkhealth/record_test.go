@@ -100,6 +100,15 @@ func TestLH1_LostLargePacketsCountUntilOnePasses(t *testing.T) {
 	}
 }
 
+func TestLH1_AConnectionThatHangsAtALargePacketIsNotReplacedByAGoodOne(t *testing.T) {
+	r := newRig()
+	r.echo.Lost = true
+	r.exchange(10 * time.Second)
+	if h := r.health(); h.Up {
+		t.Errorf("%+v", h)
+	}
+}
+
 func TestANarrowLinkStaysSlowWithoutItsLoadButIsNotBroken(t *testing.T) {
 	r := newRig()
 	r.echo = Echo{Reached: true, Lost: true, Took: 3 * time.Second}

@@ -96,7 +96,8 @@ func (m *Monitor) Tick(now time.Time, v *View) {
 		return
 	}
 	m.troubled = cmp.Or(m.troubled, now)
-	if now.Sub(m.troubled) >= max(minGrace, graceTimeouts*v.ElectionTimeout()) {
+	confirmed := problem == Unreachable || problem == SlowNetwork // Other nodes have watched it for a while.
+	if confirmed || now.Sub(m.troubled) >= max(minGrace, graceTimeouts*v.ElectionTimeout()) {
 		m.problem.Store(problem)
 	}
 }
