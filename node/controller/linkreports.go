@@ -24,7 +24,8 @@ func cutOffNodes(running map[shardmap.NodeID]*adminv1.NodeSummary) map[shardmap.
 			continue
 		}
 		for _, l := range node.GetLinksDown() {
-			if l.GetDownUs() > 0 {
+			// Replicas keep up over an unstable link, which a large transfer may even have caused.
+			if l.GetDownUs() > 0 && l.GetReason() != adminv1.LinkReason_LINK_REASON_UNSTABLE {
 				witnesses[shardmap.NodeID(l.GetNodeId())]++
 			}
 		}
