@@ -18,7 +18,8 @@ import (
 // 20 more per node, for the series that need a real disk, certificates, a verification or a backup schedule.
 const (
 	seriesPerReplica = 25
-	seriesPerNode    = 403
+	seriesPerPeer    = 5
+	seriesPerNode    = 405 + 2*seriesPerPeer
 )
 
 // The metrics say what happened, on every node, and are named as Prometheus wants.
