@@ -3,6 +3,7 @@ package placement
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -38,6 +39,7 @@ func withNetwork(t *testing.T, o nodetest.Options, test func(*testing.T, network
 		o.Configure = func(i int, c *config.Config) {
 			nodetest.WithAdmin(i, c)
 			c.RedisListen = c.Name + ".test:7701"
+			c.HTTPListen = c.Name + ".test:7601"
 			c.SplitBytes = 0
 			c.RepairAfter = 15 * time.Second
 		}
@@ -218,6 +220,15 @@ func TestLH4_LH5_ANodeThatIsCutOffSaysSoAndRefusesQuickly(t *testing.T) {
 		cut()
 		time.Sleep(8 * time.Second)
 		n.wantServing(false, true, true)
+		dial := func(ctx context.Context, _, address string) (net.Conn, error) { return n.Dial(ctx, address) }
+		web := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+		for url, want := range map[string]int{
+			"n1.test:7601/readyz": 200, "n1.test:7601/readyz?serving": 503, "n1.test:7601/primary?serving": 503, "n2.test:7601/primary?serving": 200,
+		} {
+			if response, err := web.Head("http://" + url); err != nil || response.StatusCode != want {
+				t.Errorf("%s answers %v, %v", url, response, err)
+			}
+		}
 		began := time.Now()
 		if reply, err := redis.Do(t.Context(), "SET", "k", "v"); err != nil || reply.Code() != "TRYAGAIN" || time.Since(began) > time.Second {
 			t.Errorf("after %v, SET returns %q, %v", time.Since(began), reply.Text, err)

@@ -46,6 +46,8 @@ var faults = []fault{
 	{name: "mtu-forwarded", signs: linkDown, wiring: jumboFrames, valueSize: 6000, prepare: bypassVictim, inject: dropLargePackets},
 	{name: "bandwidth", signs: linkBad, valueSize: 6000, inject: limitBandwidth},
 	{name: "data-port", signs: unreachable, prepare: addSpare, inject: blockPort(dataPort), check: checkRepair},
+	{name: "inbound-port", signs: unreachable, inject: dropFromPeers(toPort(dataPort))},
+	{name: "udp", signs: noGossip, inject: dropFromPeers("meta l4proto udp")},
 	{name: "gossip", signs: noGossip, inject: blockPort(gossipPort)},
 	{name: "forgotten", overcome: true, inject: forgetConnections},
 	{name: "address", overcome: true, inject: changeAddress, check: checkAddress},
