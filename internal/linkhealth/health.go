@@ -24,9 +24,9 @@ type Health struct {
 	Since time.Time
 	// Slow says that many round trips take much longer than they can. A lossy link may also be broken at times.
 	Slow bool
-	// Blamed says that the peer has been reporting its own link to this node as broken, although at
-	// least half of its links work.
-	Blamed bool
+	// BlamedSince is when the peer began to report its own link to this node as broken, although at least
+	// half of its links work. It is zero if the peer does not.
+	BlamedSince time.Time
 
 	// RoundTrip is the average of the recent round trips, and Shortest is the best of the last hour or
 	// two. Both are zero until one has been measured.
@@ -41,7 +41,7 @@ type Health struct {
 type Feedback struct {
 	// Pause is the longest time for which the peer's process has recently stood still.
 	Pause time.Duration
-	// Blames is the peer's side of [Health.Blamed].
+	// Blames is the peer's side of [Health.BlamedSince].
 	Blames bool
 }
 

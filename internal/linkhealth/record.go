@@ -14,8 +14,6 @@ const (
 	suspectFor = 3 * time.Second
 	// echoPause is the time between two echo tests.
 	echoPause = 2 * time.Second
-	// blamedAfter outlasts the time that a peer needs to reconnect after a restart or a partition.
-	blamedAfter = 4 * time.Second
 )
 
 // Record is the recent history of one link. It is safe for concurrent use.
@@ -228,7 +226,7 @@ func (r *Record) Health(now time.Time) Health {
 		Up:           r.responsive && unreliable == nil,
 		Err:          r.err,
 		Since:        cmp.Or(r.failures.since, r.since),
-		Blamed:       now.Sub(cmp.Or(r.blamedSince, now)) >= blamedAfter,
+		BlamedSince:  r.blamedSince,
 		RoundTrip:    r.roundTrips.average,
 		Shortest:     r.roundTrips.shortest(),
 		LastResponse: r.lastResponse,

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,8 @@ const (
 	// which covers three retransmissions by TCP.
 	silentTimeouts = 3
 	minSilence     = 1500 * time.Millisecond
+	// blamedAfter outlasts the time that a peer needs to reconnect after a restart or a partition.
+	blamedAfter = 4 * time.Second
 	// maxEchoTests bounds the handshakes of a node whose links all fail together.
 	maxEchoTests = 4
 	// minReportedPause keeps the usual jitter of a timer out of the envelopes.
@@ -28,7 +31,7 @@ type monitor struct {
 	pauses    linkhealth.Pauses
 	sinceTick time.Duration // only Tick uses it
 	echoSlots chan struct{}
-	blamed    atomic.Pointer[map[shardmap.NodeID]bool] // nil if no link is broken, or most are
+	blamed    atomic.Value // the latest result of whomToBlame
 }
 
 // Tick rates the links, and probes those that are in doubt. One goroutine must call it once per
@@ -42,9 +45,7 @@ func (n *Network) Tick(now time.Time, period time.Duration) {
 	}
 	m.sinceTick = 0
 	silentAfter := max(minSilence, silentTimeouts*n.timing.Load().Pace)
-	links := n.keptLinks()
-	var broken map[shardmap.NodeID]bool
-	for _, l := range links {
+	for _, l := range n.keptLinks() {
 		start := l.health.Tick(now, silentAfter)
 		if start.Ping {
 			l.ping(2 * silentAfter)
@@ -52,35 +53,47 @@ func (n *Network) Tick(now time.Time, period time.Duration) {
 		if start.Echo && n.begin() {
 			go l.testEcho()
 		}
-		if !l.health.Health(now).Up {
-			if broken == nil {
-				broken = make(map[shardmap.NodeID]bool)
-			}
-			broken[l.node] = true
-		}
 	}
-	if len(broken) == 0 || 2*len(broken) > len(links) {
-		m.blamed.Store(nil)
-		return
-	}
-	m.blamed.Store(new(broken))
+	m.blamed.Store(n.whomToBlame(now))
 }
 
-// BlamedBy returns the peers that cannot reach this node, if they are most of those that respond to it.
-// A single peer does not count, since it may be at fault itself.
-func (n *Network) BlamedBy() (peers []shardmap.NodeID) {
-	now := time.Now()
-	responsive := 0
-	for _, l := range n.keptLinks() {
+// whomToBlame returns the peers behind broken links, unless this node has trouble with most of its peers.
+// That keeps the nodes of a bad network from all blaming each other.
+func (n *Network) whomToBlame(now time.Time) (peers []shardmap.NodeID) {
+	links := n.keptLinks()
+	faulty := 0
+	for _, l := range links {
 		h := l.health.Health(now)
-		if h.Responsive {
-			responsive++
-		}
-		if h.Blamed {
+		if !h.Up {
 			peers = append(peers, l.node)
 		}
+		if !h.Up || !h.BlamedSince.IsZero() {
+			faulty++
+		}
 	}
-	if len(peers) < 2 || 2*len(peers) <= responsive {
+	if 2*faulty > len(links) {
+		return nil
+	}
+	return peers
+}
+
+// BlamedBy returns the peers that say that they cannot reach this node, if most of its links are broken in
+// one direction or the other. A single link does not count, since the peer may be at fault itself.
+func (n *Network) BlamedBy() (peers []shardmap.NodeID) {
+	now := time.Now()
+	links := n.keptLinks()
+	faulty := 0
+	for _, l := range links {
+		h := l.health.Health(now)
+		blamed := !h.BlamedSince.IsZero() && now.Sub(h.BlamedSince) >= blamedAfter
+		if blamed {
+			peers = append(peers, l.node)
+		}
+		if blamed || !h.Up && now.Sub(h.Since) >= blamedAfter {
+			faulty++
+		}
+	}
+	if faulty < 2 || 2*faulty <= len(links) {
 		return nil
 	}
 	return peers
@@ -122,9 +135,8 @@ func (w withFeedback) Send(e *peerv1.Envelope) error {
 	if pause := w.monitor.pauses.Longest(time.Now()); pause >= minReportedPause {
 		e.PauseUs = uint64(pause.Microseconds())
 	}
-	if blamed := w.monitor.blamed.Load(); blamed != nil {
-		e.Blames = (*blamed)[w.peer]
-	}
+	blamed, _ := w.monitor.blamed.Load().([]shardmap.NodeID)
+	e.Blames = slices.Contains(blamed, w.peer)
 	return w.stream.Send(e)
 }
 

@@ -63,6 +63,18 @@ var links = []Mutant{
 		Suite: []string{"bad-links"},
 	},
 	{
+		Name:  "only-witnesses-count",
+		Bug:   "A node keeps leading through its last connection, although nobody can reach it (LH6).",
+		Edits: []Edit{{File: "raftstore/transport/health.go", Old: " || !h.Up && now.Sub(h.Since) >= blamedAfter", New: ""}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
+		Name:  "all-nodes-blame-each-other",
+		Bug:   "In a ring of one-way faults, every node yields and leaves the load balancer (LH6).",
+		Edits: []Edit{{File: "raftstore/transport/health.go", Old: "!h.Up || !h.BlamedSince.IsZero()", New: "!h.Up"}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
 		Name:  "slow-network-is-not-marked",
 		Bug:   "A node with slow links keeps its leaderships (SL1).",
 		Edits: []Edit{{File: "node/slownode/network.go", Old: "found[id] = true", New: ""}},

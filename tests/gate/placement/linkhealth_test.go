@@ -189,6 +189,30 @@ func TestLH1_LeadersLeaveASingleLinkThatFlapsOrIsSlow(t *testing.T) {
 	}
 }
 
+func TestLH6_ANodeWithOneConnectionLeftYieldsButARingDoesNot(t *testing.T) {
+	for _, tc := range []struct {
+		blocked [][2]int
+		yields  bool
+	}{
+		{[][2]int{{0, 1}, {1, 0}, {2, 0}}, true},
+		{[][2]int{{0, 1}, {1, 2}, {2, 0}}, false},
+	} {
+		withNetwork(t, nodetest.Options{}, func(t *testing.T, n network) {
+			for _, ends := range tc.blocked {
+				n.Network.Impair(ends[0], ends[1], nodetest.Impairment{PortBlocked: true})
+			}
+			time.Sleep(linkBound)
+			for range 10 {
+				_, probe := n.HTTPGet(t, 0, "/readyz?serving")
+				if leads := leadsAny(n.Cluster, n.Servers[0]); leads == tc.yields || strings.Contains(probe, "cannot reach") != tc.yields {
+					t.Fatalf("with %v blocked, n1 leads: %t, and its probe says %s", tc.blocked, leads, probe)
+				}
+				time.Sleep(700 * time.Millisecond)
+			}
+		})
+	}
+}
+
 func TestLH2_DistanceAndALittleLossAreNoFault(t *testing.T) {
 	withNetwork(t, nodetest.Options{Latency: 25 * time.Millisecond}, func(t *testing.T, n network) {
 		nodetest.EachLink(n.Servers, n.Servers, func(from, to int) { n.Network.Impair(from, to, nodetest.Impairment{LossPercent: 1}) })
