@@ -579,6 +579,42 @@ groups:
           description: Run kvctl standby status here, and kvctl backup schedule show on the primary.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#standby_behind
 
+      - alert: RingfortOldPrimaryUnfenced
+        expr: max by (job) (ringfort_old_primary_unfenced) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The old primary may still accept writes."
+          description: Stop it for good, and run kvctl standby confirm-fenced here.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#old_primary_unfenced
+
+      - alert: RingfortRoleUnconfirmed
+        expr: max by (job) (ringfort_primary_unconfirmed_seconds) > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node would not notice a promoted standby."
+          description: Check the backup location, and the links between the nodes.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#role_unconfirmed
+
+      - alert: RingfortPrimaryLeaseExpired
+        expr: max by (job) (ringfort_primary_lease_expired) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A node refuses clients because the primary's lease has expired."
+          description: Make the backup location reachable. Run kvctl standby status for details.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#primary_lease_expired
+
+      - alert: RingfortPrimaryLeaseUnsettled
+        expr: max by (job) (ringfort_primary_lease_unsettled) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The primary and its location disagree about the lease."
+          description: Repeat kvctl standby lease.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#primary_lease_unsettled
+
       - alert: RingfortStandbyStopped
         expr: max by (job) (ringfort_standby_stopped) > 0
         for: 5m

@@ -1239,6 +1239,78 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortOldPrimaryUnfenced fires when the old primary stays silent
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_old_primary_unfenced{job="ringfort",instance="n1"}', values: '0x30 1x30'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortOldPrimaryUnfenced",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortOldPrimaryUnfenced is quiet when the old primary confirms its stop
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_old_primary_unfenced{job="ringfort",instance="n1"}', values: '0x10 1 0x49'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortOldPrimaryUnfenced",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortRoleUnconfirmed fires when the location is lost
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_primary_unconfirmed_seconds{job="ringfort",instance="n1"}', values: '0x30 90x30'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortRoleUnconfirmed",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortRoleUnconfirmed is quiet when the store restarts
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_primary_unconfirmed_seconds{job="ringfort",instance="n1"}', values: '0x10 90 0x49'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortRoleUnconfirmed",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortPrimaryLeaseExpired fires when the location is lost
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_primary_lease_expired{job="ringfort",instance="n1"}', values: '0x30 1x30'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortPrimaryLeaseExpired",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortPrimaryLeaseExpired is quiet when a node starts
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_primary_lease_expired{job="ringfort",instance="n1"}', values: '0x10 1 0x49'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortPrimaryLeaseExpired",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortPrimaryLeaseUnsettled fires when a change was interrupted
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_primary_lease_unsettled{job="ringfort",instance="n1"}', values: '0x30 1x30'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortPrimaryLeaseUnsettled",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortPrimaryLeaseUnsettled is quiet when a change is in progress
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_primary_lease_unsettled{job="ringfort",instance="n1"}', values: '0x10 1 0x49'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortPrimaryLeaseUnsettled",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortStandbyStopped fires when the recording has a gap
     interval: 1m
     input_series:

@@ -135,7 +135,8 @@ func (n *Node) buildBackups(s *services) {
 		Environment: n.deps.Backups, Self: n.self.ID, Map: n.maps.Map, Site: n.guard.Site, Access: n.gate.Held, Controller: n.controller, Disk: n.dir,
 		Cuts: snapshots, Status: s.admin.Collector.ClusterStatus, Pool: n.pool, Leaders: n.kv.Leaders(), Dial: n.security.Dialer(n.deps.Dial),
 		Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
-		Clocks: backupjob.Clocks{Live: n.ports.Live, Wall: n.wallClockOf, ShardTime: n.ports.ShardTime},
+		RoleCheck: func() *adminv1.RoleCheck { return s.standby.RoleCheck() },
+		Clocks:    backupjob.Clocks{Live: n.ports.Live, Wall: n.wallClockOf, ShardTime: n.ports.ShardTime},
 	})
 	snapshots.Clock, snapshots.Site, snapshots.NoteRestore = n.backups.Clock(), n.guard.Site, n.backups.NoteRestore
 	s.admin.Coordinator, s.backups = snapshots, n.backups.AdminService()
@@ -208,6 +209,7 @@ func (n *Node) buildStandby(s *services) {
 	s.standby = standby.New(standby.Options{
 		Environment: n.deps.Backups, Identifies: n.cfg.Identifies(), Map: n.maps.Map, Leaders: n.kv.Leaders(), Pool: n.pool,
 		Controller: n.controller, Catalog: n.replicas.Catalog, Backups: n.backups, Guard: n.guard, Logger: n.log,
+		Self: n.self.ID, Clock: n.deps.Clock,
 		Shard: func(slot shardmap.Slot) (standby.Shard, bool) { return n.local.ForSlot(slot) },
 	})
 }

@@ -31,6 +31,8 @@ type Decision struct {
 	Resumed uint64 `json:"resumed,omitempty"`
 	// Final is the last version of the recorded cluster, if the primary was promoted with every write.
 	Final *uint64 `json:"final,omitempty"`
+	// Lease is a promise that no node of the recorded cluster obeys a longer one. Later decisions repeat it.
+	Lease Lease `json:"lease,omitzero"`
 }
 
 // Standing is what a location says about the role of a recorded cluster.
@@ -40,6 +42,8 @@ type Standing struct {
 	Successor string
 	// Announced says that the location has a notice.
 	Announced bool
+
+	names []string // the listing
 }
 
 // LostError means that another site has taken an epoch first.
@@ -70,6 +74,7 @@ func (a *Arbiter) Read(ctx context.Context) (s Standing, _ error) {
 	if err != nil {
 		return s, err
 	}
+	s.names = names
 	var newest uint64
 	for _, name := range names {
 		if epoch, err := strconv.ParseUint(strings.TrimPrefix(name, a.prefix()), 10, 64); err == nil {
@@ -113,6 +118,7 @@ func (a *Arbiter) propose(ctx context.Context, seen, next Decision) (Decision, e
 		}
 	}
 	next.Epoch, next.Resumed = seen.Epoch+1, max(next.Resumed, seen.Resumed)
+	next.Lease = seen.Lease
 	data, err := json.Marshal(next)
 	if err == nil {
 		err = PutNew(ctx, a.Location, a.nameOf(next.Epoch), data)
@@ -137,14 +143,14 @@ func (a *Arbiter) Challenge(ctx context.Context, seen Decision, standby string) 
 
 // Claim makes a standby the primary, or fails with a *LostError. With overrule, it passes over challenges
 // and their answers. It always loses to a promotion or a cancellation that came after seen.
-func (a *Arbiter) Claim(ctx context.Context, seen, claim Decision, overrule bool) error {
+func (a *Arbiter) Claim(ctx context.Context, seen, claim Decision, overrule bool) (Decision, error) {
 	for {
 		winner, err := a.propose(ctx, seen, claim)
 		if err != nil || winner.Primary == claim.Primary {
-			return err
+			return winner, err
 		}
 		if !overrule || winner.Primary != seen.Primary || winner.Resumed != seen.Resumed {
-			return &LostError{winner}
+			return winner, &LostError{winner}
 		}
 		seen = winner
 	}
@@ -164,8 +170,8 @@ func (a *Arbiter) Defend(ctx context.Context, resumed uint64) (Standing, error) 
 }
 
 // Probe tries what a standby needs to compete. It returns what the location lacks, or an error if it cannot tell.
-func (a *Arbiter) Probe(ctx context.Context, standby string) (limitation string, _ error) {
-	name, text := decisionPrefix+"probe-"+standby, []byte("A standby has tested conditional writes with this file, which can be deleted.\n")
+func (a *Arbiter) Probe(ctx context.Context, id string) (limitation string, _ error) {
+	name, text := probePrefix+id, []byte("A standby has tested conditional writes with this file, which can be deleted.\n")
 	_, err := a.Read(ctx)
 	err = cmp.Or(err, RequireBackups(ctx, a.Location))
 	for try := 0; try < 2 && err == nil; try++ {
@@ -177,7 +183,7 @@ func (a *Arbiter) Probe(ctx context.Context, standby string) (limitation string,
 	case errors.Is(err, fs.ErrExist):
 		return "", nil
 	case IsLimitation(err):
-		return fmt.Sprintf("the standby cannot list and conditionally write the objects %s* in the location (%v)", decisionPrefix, err), nil
+		return fmt.Sprintf("this cluster cannot list and conditionally write the objects %s* in the location (%v)", decisionPrefix, err), nil
 	}
 	return "", err
 }

@@ -99,13 +99,14 @@ func (l *modelLocation) race(contenders []contender) (winners []int) {
 func TestSB7_EveryInterleavingHasOneWinner(t *testing.T) {
 	const demotion = 5
 	ctx := t.Context()
+	wins := func(_ Decision, err error) bool { return err == nil }
 	cancel := func(a *Arbiter, _ string) bool {
 		s, err := a.Defend(ctx, demotion+1)
 		return err == nil && s.Successor == ""
 	}
 	lossless := func(a *Arbiter, self string) bool {
 		s, err := a.Read(ctx)
-		return err == nil && s.Successor == "" && s.Resumed < demotion && a.Claim(ctx, s.Decision, Decision{Primary: self}, true) == nil
+		return err == nil && s.Successor == "" && s.Resumed < demotion && wins(a.Claim(ctx, s.Decision, Decision{Primary: self}, true))
 	}
 	failOver := func(a *Arbiter, self string) bool {
 		s, err := a.Read(ctx)
@@ -113,7 +114,7 @@ func TestSB7_EveryInterleavingHasOneWinner(t *testing.T) {
 			return false
 		}
 		challenge, err := a.Challenge(ctx, s.Decision, self)
-		return err == nil && a.Claim(ctx, challenge, Decision{Primary: self}, false) == nil
+		return err == nil && wins(a.Claim(ctx, challenge, Decision{Primary: self}, false))
 	}
 	answer := func(a *Arbiter, _ string) bool {
 		s, err := a.Defend(ctx, 0)

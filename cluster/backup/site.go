@@ -27,6 +27,10 @@ type SiteInfo struct {
 
 	// Competes says that the cluster cancels a demotion only through an Arbiter.
 	Competes bool `json:"competes,omitempty"`
+	// Acknowledges says that the cluster answers the probes of standbys.
+	Acknowledges bool `json:"acknowledges,omitempty"`
+	// Lease is the one that the cluster has stored.
+	Lease Lease `json:"lease,omitzero"`
 	// These are as in a Fate. Restore is the latest one.
 	Restore   *RestorePeriod `json:"restore,omitempty"`
 	Ended     bool           `json:"ended,omitempty"`

@@ -108,6 +108,8 @@ func (t *Tail) Begin(ctx context.Context, m *Manifest, now time.Time) (Cursor, e
 		}
 		described, ended := c.Site.Every != 0, a == nil || !a.More
 		if described && (ended || !c.Read.within(first.Read)) {
+			first.Site.Acknowledges = c.Site.Acknowledges
+			first.Site.Lease = c.Site.Lease
 			return first, nil
 		}
 		if ended {
@@ -275,6 +277,8 @@ func (t *Tail) acceptSite(a *Advance, s *Segment) error {
 	}
 	if newest {
 		have.Settings, have.Every, a.To.Manual = s.Site.Settings, s.Site.Every, false
+		have.Acknowledges = s.Site.Acknowledges
+		have.Lease = s.Site.Lease
 		have.Competes, have.Restore, have.Ended, have.Successor = s.Site.Competes, s.Site.Restore, s.Site.Ended, s.Site.Successor
 	}
 	return nil

@@ -22,6 +22,10 @@ type Backups struct {
 	ChangesEvery float64 `json:"changes_every_s,omitempty"`
 	// Lost means that a repair of the system shard has lost the schedule, so that it does not run.
 	Lost bool `json:"lost,omitempty"`
+	// Stopped means that the schedule does nothing, because the cluster has been replaced.
+	Stopped bool `json:"stopped,omitempty"`
+	// Lease is how long the cluster serves without the location, or 0 if there is no limit.
+	Lease float64 `json:"lease_s,omitempty"`
 
 	Runner       *NodeRef    `json:"runner"` // null if no node runs the schedule
 	Last         *LastBackup `json:"last"`   // null if no restorable backup is known
@@ -62,6 +66,7 @@ func (s *Report) backupsOf(status *adminv1.BackupStatus) *Backups {
 		Location: schedule.GetLocation(), Every: seconds(uint64(schedule.GetEveryUs())), Keep: seconds(uint64(schedule.GetKeepUs())),
 		Continuous: schedule.GetContinuous(), Rate: schedule.GetRate(), Lost: status.GetLost(), Gaps: gapsOf(status),
 		ChangesEvery: seconds(uint64(schedule.GetChangesEveryUs())),
+		Stopped:      status.GetSuccessor() != "", Lease: seconds(uint64(status.GetRoleCheck().GetLeaseUs())),
 		RunningSince: timeOrZero(progress.GetRunningSinceUs()), ChangesUntil: timeOrZero(progress.GetChangesUntilUs()),
 		Age: seconds(uint64(status.GetAgeUs())), MaxAge: seconds(uint64(status.GetMaxAgeUs())), Warnings: s.backupWarnings(status),
 	}
@@ -92,8 +97,14 @@ func (s *Report) backupWarnings(status *adminv1.BackupStatus) []Problem {
 	if status.GetLost() {
 		warn(BackupScheduleLost, nil, "a repair of the system shard has lost the schedule of backups to "+status.GetSchedule().GetLocation(),
 			"no backups are made until you run kvctl backup schedule set; kvctl cluster status -o json shows the lost schedule")
+		return append(all, roleProblems(status)...)
+	}
+	if successor := status.GetSuccessor(); successor != "" {
+		warn(BackupScheduleStopped, nil, "the backup schedule has stopped, because cluster "+successor+" has replaced this one",
+			"run kvctl backup schedule set on that cluster, with a new location")
 		return all
 	}
+	all = append(all, roleProblems(status)...)
 	if status.GetAgeUs() > status.GetMaxAgeUs() {
 		warn(BackupOverdue, nil, describeOverdue(status),
 			"resolve the other warnings and errors; meanwhile, kvctl backup create can back up to another location")

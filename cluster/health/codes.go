@@ -79,10 +79,15 @@ const (
 	BackupGap              Code = "backup_gap"
 )
 
-// Codes about disaster recovery. Only the first two are warnings.
+// Codes about disaster recovery. Only the last four are errors.
 const (
 	StandbyBehind          Code = "standby_behind"
 	StandbyLocationLimited Code = "standby_location_limited"
+	OldPrimaryUnfenced     Code = "old_primary_unfenced"
+	RoleUnconfirmed        Code = "role_unconfirmed"
+	PrimaryLeaseUnsettled  Code = "primary_lease_unsettled"
+	BackupScheduleStopped  Code = "backup_schedule_stopped"
+	PrimaryLeaseExpired    Code = "primary_lease_expired"
 	StandbyStopped         Code = "standby_stopped"
 	ClusterDemoted         Code = "cluster_demoted"
 	ClusterReplaced        Code = "cluster_replaced"
@@ -98,6 +103,8 @@ func (c Code) Severity() Severity {
 	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, NodeSlow, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower, ClockOffset, HistoryFaulty:
 		return Warning
 	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable, BackupChangesBehind, BackupGap, StandbyBehind, StandbyLocationLimited:
+		return Warning
+	case OldPrimaryUnfenced, RoleUnconfirmed, PrimaryLeaseUnsettled, BackupScheduleStopped:
 		return Warning
 	}
 	return Error

@@ -31,9 +31,13 @@ type Standby struct {
 	// Caveats say what the promotion has overridden or left undone, or could not guarantee.
 	Caveats  []string  `json:"caveats,omitempty"`
 	Problems []Problem `json:"problems"`
+	// Warnings are the caveats that have a code. Unlike Problems, they do not make kvctl standby status fail.
+	Warnings []Problem `json:"warnings,omitempty"`
+	// Lease is that of this cluster or, for a standby, of its primary.
+	Lease float64 `json:"lease_s,omitempty"`
 }
 
-const notAnnounced = "the old primary has not been told that it is replaced, because its location cannot be written: keep it stopped"
+const notAnnounced = "the old primary has not been told that it is replaced, because its location cannot be written"
 
 // StandbyOf describes a status, which may be nil.
 func StandbyOf(status *adminv1.StandbyStatus) *Standby {
@@ -41,15 +45,19 @@ func StandbyOf(status *adminv1.StandbyStatus) *Standby {
 	s := &Standby{
 		State: standbyState(status), Source: site.GetSource(), Successor: site.GetSuccessor(), Location: status.GetLocation(),
 		LoadedPercent: status.GetLoadedSlots() * 100 / shardmap.Slots, CompleteUntil: timeOrZero(status.GetCompleteUntilUs()),
-		Lag: seconds(uint64(status.GetLagUs())), Final: status.GetFinal(),
+		Lag: seconds(uint64(status.GetLagUs())), Final: status.GetFinal(), Lease: seconds(uint64(status.GetLeaseUs())),
 		PromotedAt: timeOrZero(promotion.GetUnixUs()), Rehearsal: promotion.GetRehearsal(), Problems: []Problem{},
 	}
 	s.Caveats = append(s.Caveats, promotion.GetWarnings()...)
-	if s.State == "promoted" && !s.Rehearsal && !promotion.GetAnnounced() {
-		s.Caveats = append(s.Caveats, notAnnounced)
+	if s.State == "promoted" && unfenced(promotion) {
+		what := notAnnounced
+		if promotion.GetAnnounced() {
+			what = "the old primary has not confirmed that it refuses clients"
+		}
+		s.warn(OldPrimaryUnfenced, what, "keep it stopped, and run kvctl standby confirm-fenced once it cannot return")
 	}
 	if s.Limitation = status.GetLimitation(); s.Limitation != "" {
-		s.Caveats = append(s.Caveats, s.limited().What+"; "+s.limited().Hint)
+		s.warn(StandbyLocationLimited, "a promotion could leave two primaries, because "+s.Limitation, limitationHint(status))
 	}
 	if p := s.problem(status); p.Code != "" {
 		p.Severity = p.Code.Severity()
@@ -58,10 +66,78 @@ func StandbyOf(status *adminv1.StandbyStatus) *Standby {
 	return s
 }
 
-// limited is not among the Problems, which make kvctl standby status fail, because such a standby still works.
-func (s *Standby) limited() Problem {
-	return Problem{Code: StandbyLocationLimited, Severity: Warning, What: "a promotion could leave two primaries, because " + s.Limitation,
-		Hint: "grant that permission, or use a store with conditional writes"}
+// unfenced goes by the notice if the status is from release 0.7.0 or earlier.
+func unfenced(promotion *adminv1.Promotion) bool {
+	if promotion.Fencing == adminv1.Fencing_FENCING_UNSPECIFIED {
+		return !promotion.Rehearsal && !promotion.Announced
+	}
+	return promotion.Fencing != adminv1.Fencing_FENCING_CONFIRMED
+}
+
+func (s *Standby) warn(code Code, what, hint string) {
+	s.add(Problem{Code: code, Severity: Warning, What: what, Hint: hint})
+}
+
+func (s *Standby) add(p Problem) {
+	if p.Severity != Warning {
+		s.Problems = append(s.Problems, p)
+		return
+	}
+	s.Warnings = append(s.Warnings, p)
+	s.Caveats = append(s.Caveats, p.What+"; "+p.Hint)
+}
+
+func limitationHint(status *adminv1.StandbyStatus) string {
+	if status.GetUnacknowledged() {
+		return "check that the primary is running, and follow the location that it writes to; until then, stop it yourself before a promotion"
+	}
+	return "use a store with conditional writes, which the S3 API of Google Cloud Storage lacks, and let the standby list and write role-*; " +
+		"until then, promote without --lossless"
+}
+
+// roleProblems describes what a primary knows from its looks for a successor.
+func roleProblems(status *adminv1.BackupStatus) (all []Problem) {
+	add := func(code Code, what, hint string) {
+		all = append(all, Problem{Code: code, Severity: code.Severity(), What: what, Hint: hint})
+	}
+	check := status.GetRoleCheck()
+	switch {
+	case check.GetExpired():
+		add(PrimaryLeaseExpired, "the primary refuses clients, because it could not renew its lease in the backup location",
+			"make the location reachable; if it is lost for good and no standby is promoted, run kvctl standby lease off --force")
+	case check.GetAgeUs() > check.GetMaxAgeUs():
+		age := time.Duration(check.GetAgeUs()) * time.Microsecond
+		add(RoleUnconfirmed, fmt.Sprintf("the cluster would not notice a promoted standby, because its looks at the backup location have failed for %v", age.Round(time.Second)),
+			"the logs of the nodes have the cause; until it is removed, stop this cluster before you promote a standby")
+	}
+	if check.GetLeaseUs() != check.GetPromisedUs() {
+		add(PrimaryLeaseUnsettled, fmt.Sprintf("the primary has %s, but its location tells standbys that it has %s",
+			describeLease(seconds(uint64(check.GetLeaseUs()))), describeLease(seconds(uint64(check.GetPromisedUs())))),
+			"repeat kvctl standby lease while all nodes and the location are reachable")
+	}
+	return all
+}
+
+func describeLease(seconds float64) string {
+	if seconds == 0 {
+		return "no lease"
+	}
+	return fmt.Sprintf("a lease of %v", time.Duration(seconds*float64(time.Second)))
+}
+
+// Role returns the cluster's role, together with what its backup schedule says about the lease.
+func (s *Report) Role() *Standby {
+	role := *cmp.Or(s.Standby, StandbyOf(nil))
+	if s.Backups == nil {
+		return &role
+	}
+	role.Lease = s.Backups.Lease
+	for _, p := range s.Backups.Warnings {
+		if p.Code == PrimaryLeaseExpired || p.Code == PrimaryLeaseUnsettled || p.Code == RoleUnconfirmed {
+			role.add(p)
+		}
+	}
+	return &role
 }
 
 func standbyState(status *adminv1.StandbyStatus) string {
@@ -94,6 +170,10 @@ func (s *Standby) problem(status *adminv1.StandbyStatus) Problem {
 	case "loading":
 		return Problem{Code: StandbyBehind, What: "the standby is loading backup " + status.GetLoading(), Hint: "wait; it cannot be promoted until that has finished"}
 	case "standby", "promoting":
+		if wait := time.Duration(status.GetPromotion().GetLeaseWaitUs()) * time.Microsecond; wait != 0 {
+			return Problem{Code: StandbyBehind, What: fmt.Sprintf("the promotion waits %v for the lease of the old primary", wait),
+				Hint: "if it takes longer, resolve the other problems in kvctl cluster status"}
+		}
 		return Problem{Code: StandbyBehind, What: "the standby is waiting for its shards", Hint: "if this lasts, resolve the other problems in kvctl cluster status"}
 	}
 	if status.GetLagUs() > status.GetMaxLagUs() {
@@ -109,6 +189,13 @@ func (s *Standby) lag() string {
 
 // String summarizes the role in one line.
 func (s *Standby) String() string {
+	if s.Lease != 0 {
+		return s.summary() + "; the primary has " + describeLease(s.Lease)
+	}
+	return s.summary()
+}
+
+func (s *Standby) summary() string {
 	until := s.CompleteUntil.Format("2006-01-02T15:04:05.000Z")
 	data := "the data is complete until " + until
 	if s.State == "promoted" {
@@ -119,7 +206,7 @@ func (s *Standby) String() string {
 	} else if s.CompleteUntil.IsZero() {
 		data = "the data is not complete up to any known time"
 	}
-	if slices.Contains(s.Caveats, notAnnounced) {
+	if slices.ContainsFunc(s.Warnings, func(p Problem) bool { return p.Code == OldPrimaryUnfenced }) {
 		data += "; the old primary may still accept writes"
 	}
 	switch {
@@ -139,8 +226,5 @@ func (s *Report) standbyProblems() []Problem {
 	if s.Standby == nil {
 		return nil
 	}
-	if s.Standby.Limitation != "" {
-		return append(slices.Clone(s.Standby.Problems), s.Standby.limited())
-	}
-	return s.Standby.Problems
+	return slices.Concat(s.Standby.Problems, s.Standby.Warnings)
 }

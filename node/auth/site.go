@@ -12,13 +12,16 @@ import (
 // demoted cluster has to record its last writes. For their clients' watches, they make this check first.
 func (g *Guard) checkSite(ctx context.Context, verb kvserver.Verb) error {
 	site := g.Site()
-	if site.Role == shardmap.Primary {
+	expired := g.checkLease()
+	if site.Role == shardmap.Primary && expired == nil {
 		return nil
 	}
 	if _, fromNode := authInfo(ctx).(holderInfo); fromNode && verb == kvserver.VerbWatch {
 		return nil
 	}
 	switch site.Role {
+	case shardmap.Primary:
+		return expired
 	case shardmap.Standby:
 		return kverr.New(kverr.WrongCluster, "this cluster is a standby, and serves no clients until it is promoted: connect to its primary, cluster %s", site.Source)
 	case shardmap.Replaced:
@@ -37,7 +40,7 @@ func (g *Guard) Site() shardmap.Site {
 		return shardmap.Site{}
 	}
 	site := g.o.Map().Site()
-	if next := g.anticipated.Load(); next != nil && next.Epoch == site.Epoch {
+	if next := g.anticipated.Load(); next != nil && next.Epoch >= site.Epoch {
 		return *next
 	}
 	return site
@@ -46,9 +49,19 @@ func (g *Guard) Site() shardmap.Site {
 // NotPrimary says why this node serves no clients because of its cluster's role, or returns nil.
 func (g *Guard) NotPrimary() error { return g.checkSite(context.Background(), kvserver.VerbGet) }
 
-// Anticipate replaces the role in the map for as long as that has the same epoch. A node that has found a
+// Anticipate replaces the role in the map until that has a later epoch. A node that has found a
 // successor must not wait for a quorum before it refuses clients.
 func (g *Guard) Anticipate(site shardmap.Site) { g.anticipated.Store(&site) }
+
+// RequireLease makes a primary refuse clients whenever check fails. It is called for every key.
+func (g *Guard) RequireLease(check func() error) { g.lease.Store(&check) }
+
+func (g *Guard) checkLease() error {
+	if check := g.lease.Load(); check != nil {
+		return (*check)()
+	}
+	return nil
+}
 
 // Version changes whenever a decision about keys may have changed.
 func (g *Guard) Version() uint64 {
@@ -56,5 +69,9 @@ func (g *Guard) Version() uint64 {
 	if site.Role == shardmap.Replaced {
 		site.Epoch++
 	}
-	return g.o.Gate.Version() + site.Epoch
+	version := g.o.Gate.Version() + site.Epoch
+	if g.checkLease() != nil {
+		return ^version
+	}
+	return version
 }

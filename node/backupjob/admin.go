@@ -39,6 +39,9 @@ func (s adminService) SetBackupSchedule(ctx context.Context, req *adminv1.SetBac
 		return nil, err
 	}
 	next := &peerv1.BackupJob{Schedule: req.GetSchedule(), Encrypted: s.j.o.ToKey != ""}
+	if err := keepLease(current, next); err != nil { // before a marker is left in the new location
+		return nil, err
+	}
 	if next.Marker, err = s.mark(ctx, next.Schedule.GetLocation(), current); err != nil {
 		self, _ := s.j.o.Map().Node(s.j.o.Self)
 		return nil, refusal(next, []string{self.Name}, summary(err))
@@ -120,7 +123,7 @@ func (s adminService) publish(ctx context.Context, next *peerv1.BackupJob, forge
 			next.FormerLocations = WatchedLocations(was)
 		}
 		pruneIfKeepChanged(was, next)
-		return next, nil
+		return next, keepLease(was, next)
 	})
 	if err != nil {
 		return nil, err

@@ -16,6 +16,8 @@ const (
 	checkEvery   = time.Minute
 	recheckEvery = 10 * time.Second // after a failure
 	checkTimeout = 10 * time.Second
+	// checkSpacing keeps a large cluster from making more checks than one of three nodes.
+	checkSpacing = checkEvery / 3
 )
 
 var errNoResponse = fmt.Errorf("the location did not respond within %s", checkTimeout)
@@ -55,6 +57,7 @@ func (j *Job) checkLocations(ctx context.Context) {
 			if j.checked.Store(&verdict{entry, err}); could != (err == nil) {
 				wake.Up(j.poll)
 			}
+			wait = max(wait, checkSpacing*time.Duration(len(j.o.Map().Nodes())))
 			if err != nil {
 				wait = recheckEvery
 			}

@@ -68,6 +68,16 @@ func eventsOf(was, next *peerv1.BackupJob, user string) (events []*adminv1.Event
 		}
 		return append(events, event)
 	}
+	if length := next.GetLease().GetLengthUs(); length != was.GetLease().GetLengthUs() {
+		event := &adminv1.Event{Kind: catalog.EventRole, Detail: fmt.Sprintf("to a lease of %s", micros(length))}
+		if length == 0 {
+			event.Detail = "to no lease"
+		}
+		if user != "" {
+			event.Detail += ", by " + user
+		}
+		events = append(events, event)
+	}
 	for _, task := range []string{taskBackup, taskChanges, taskPrune} {
 		switch before, now := was.GetProgress().GetFailures()[task], next.GetProgress().GetFailures()[task]; {
 		case before == "" && now != "":

@@ -48,6 +48,7 @@ type Options struct {
 	Map        func() *shardmap.Map           // nil while the node has none
 	Access     func() *peerv1.VersionedAccess // likewise
 	Site       func() shardmap.Site
+	RoleCheck  func() *adminv1.RoleCheck
 	Controller Controller
 	Disk       Disk
 	Cuts       Cuts
@@ -72,6 +73,8 @@ type Job struct {
 	heldAt atomic.Int64
 	// refused is why the node could not store its claim to the lease, if that was the last thing it tried.
 	refused atomic.Pointer[string]
+
+	saving sync.Mutex // keeps an older copy from overwriting a newer one
 
 	// Each of these wakes one of the loops.
 	poll, check, save chan struct{}
@@ -129,6 +132,9 @@ func (j *Job) replace(was, entry *peerv1.BackupJob) {
 	if changed || !slices.Equal(was.GetFormerLocations(), entry.GetFormerLocations()) || !proto.Equal(was.GetProgress().GetLast(), entry.GetProgress().GetLast()) {
 		wake.Up(j.save)
 	}
+	if was.GetLease().GetRevision() != entry.GetLease().GetRevision() {
+		wake.Up(j.save)
+	}
 }
 
 func sameSchedule(a, b *peerv1.BackupJob) bool {
@@ -142,10 +148,17 @@ func (j *Job) saveCopies(ctx context.Context) {
 			return
 		case <-j.save:
 		}
-		if err := j.o.Disk.SaveBackupJob(j.Held()); err != nil {
+		if _, err := j.saveCopy(); err != nil {
 			j.o.Logger.Warn("could not save a local copy of the backup schedule", "error", err)
 		}
 	}
+}
+
+func (j *Job) saveCopy() (*peerv1.BackupJob, error) {
+	j.saving.Lock()
+	defer j.saving.Unlock()
+	entry := j.Held()
+	return entry, j.o.Disk.SaveBackupJob(entry)
 }
 
 // Status returns this node's view of the schedule, or nil if there has never been one.
@@ -159,6 +172,8 @@ func (j *Job) Status() *adminv1.BackupStatus {
 		return status
 	}
 	status.Progress, status.Runner = entry.GetProgress(), entry.GetRunner()
+	status.Successor = j.o.Site().Successor
+	status.RoleCheck = j.o.RoleCheck()
 	last := status.Progress.GetLast()
 	if j.lossOf(entry) != nil {
 		status.Lost, status.Runner = true, ""

@@ -64,8 +64,10 @@ func (r *runner) site() (backup.SiteInfo, *adminv1.AccessTable, bool) {
 	m, site, access, current := r.o.Map(), r.o.Site(), r.o.Access(), r.Held()
 	info := backup.SiteInfo{
 		Epoch: site.Epoch, Final: site.Role == shardmap.Demoted, Successor: site.Successor, Settings: m.Settings(),
-		Competes: feature.Arbitration.EnabledAt(m.Level()),
-		Ended:    current.GetMarker() != r.entry.GetMarker() || !current.GetSchedule().GetContinuous(),
+		Competes:     feature.Arbitration.EnabledAt(m.Level()),
+		Acknowledges: feature.PrimaryLease.EnabledAt(m.Level()),
+		Lease:        backup.Lease{Length: micros(current.GetLease().GetLengthUs()), Revision: current.GetLease().GetRevision()},
+		Ended:        current.GetMarker() != r.entry.GetMarker() || !current.GetSchedule().GetContinuous(),
 	}
 	if last := current.GetLastRestore(); last != nil {
 		info.Restore = &backup.RestorePeriod{Backup: last.Backup, From: time.UnixMicro(last.FromUs).UTC()}

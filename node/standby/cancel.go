@@ -64,11 +64,15 @@ func (t *task) withArbiter(ctx context.Context, i int, use func(context.Context,
 	if i >= len(locations) {
 		return errNotRecorded
 	}
-	storage, err := t.o.Location(locations[i])
+	return t.useLocation(ctx, locations[i], noticeTimeout, use)
+}
+
+func (t *task) useLocation(ctx context.Context, location string, timeout time.Duration, use func(context.Context, *backup.Arbiter) error) error {
+	storage, err := t.o.Location(location)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return use(ctx, &backup.Arbiter{Location: storage, Cluster: t.o.Map().ClusterID()})
 }
@@ -88,7 +92,7 @@ func (t *task) defend(ctx context.Context) (voided bool, err error) {
 		if s.Successor == "" {
 			return cmp.Or(err, backup.RequireBackups(ctx, a.Location))
 		}
-		return errors.Join(t.ensureNotice(ctx, a, s), t.yield(ctx, s.Successor))
+		return errors.Join(a.EnsureNotice(ctx, s, t.now()), t.yield(ctx, s.Successor))
 	})
 	if err != nil {
 		err = kverr.New(kverr.Unavailable, "the cluster refuses clients, because the location cannot confirm that it has no successor: %s", summary(err))
@@ -104,7 +108,8 @@ func (t *task) takeBack(ctx context.Context) error {
 			case s.Announced:
 				return t.checkNoSuccessor()
 			case s.Successor != "":
-				return a.Claim(ctx, s.Decision, backup.Decision{Primary: a.Cluster}, false)
+				_, err := a.Claim(ctx, s.Decision, backup.Decision{Primary: a.Cluster}, false)
+				return err
 			}
 			return nil
 		})

@@ -9,12 +9,13 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/standby/lookout"
 )
 
 // This file is how a promotion competes with the primary and with other standbys (ADR 0102).
 
 // answerTime is enough for a running primary to answer a challenge, or to find that it has been replaced.
-const answerTime = idleEvery + time.Second
+const answerTime = lookout.Every + time.Second
 
 var errRunning = errors.New("the primary is still running: run kvctl standby demote there to lose nothing, or pass --rehearsal to leave it alone")
 
@@ -85,17 +86,18 @@ func (p *promotion) replacePrimary(ctx context.Context, final, overrule bool) (b
 		return false, conflict("the standby was not promoted, because another command came first: %v", p.explainLoss(err))
 	case lost:
 		return false, p.object(p.explainLoss(err))
-	case p.force:
+	case p.force && !p.reliesOnLease():
 		p.outcome.Warnings = append(p.outcome.Warnings, summary(p.explainLoss(err)))
 	default:
 		return false, kverr.New(kverr.OutcomeUnknown, "the promotion may have replaced the primary, so repeat the command: %s", summary(p.explainLoss(err)))
 	}
 	decided := err == nil && p.arbitrated() && p.Cursor.Site.Competes
 	p.outcome.Announced = p.writeNotice(ctx, p.now()) == nil // or it is repeated later
+	final = final && !p.unacknowledged()                     // a copy of the location may not show a cancellation yet
 	if final && (decided || p.outcome.Announced && p.staysDemoted(ctx)) {
 		return true, nil
 	}
-	if overrule && (decided || p.outcome.Announced) { // the primary has had no time to react yet (SB4)
+	if overrule && !p.reliesOnLease() && (decided || p.outcome.Announced) { // the primary has had no time to react yet (SB4)
 		return false, clock.Sleep(ctx, answerTime)
 	}
 	return false, nil
@@ -112,7 +114,12 @@ func (p *promotion) claim(ctx context.Context, lossless, overrule bool) error {
 	}
 	p.lookedAt = time.Time{} // the status must tell if this attempt wins and then fails
 	return p.withSource(ctx, func(ctx context.Context, a *backup.Arbiter) error {
-		return a.Claim(ctx, p.seen.Decision, claim, overrule)
+		won, err := a.Claim(ctx, p.seen.Decision, claim, overrule)
+		if err == nil {
+			p.seen.Decision = won
+			p.seen.Successor = won.Primary
+		}
+		return err
 	})
 }
 

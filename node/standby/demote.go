@@ -25,7 +25,7 @@ func (j *Job) Demote(ctx context.Context, req *adminv1.DemoteRequest) (*adminv1.
 		case t.site.Role == shardmap.Standby:
 			return conflict("this cluster is a standby: run the command on its primary")
 		case req.Cancel:
-			return t.cancelDemotion(ctx, req.Force)
+			return cmp.Or(t.cancelDemotion(ctx, req.Force), t.checkLeaseHolds(ctx))
 		}
 		return t.demote(ctx)
 	})

@@ -9,14 +9,19 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/standby/lookout"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -35,6 +40,8 @@ const (
 // Options configure a Job. All are required.
 type Options struct {
 	backupjob.Environment
+	Self       shardmap.NodeID
+	Clock      clock.Clock
 	Identifies bool // the node requires credentials, so it can enforce permissions
 	Map        func() *shardmap.Map
 	Leaders    *leadersearch.Tracker
@@ -55,29 +62,47 @@ type Job struct {
 	loadedSlots atomic.Int64
 	interrupt   atomic.Pointer[context.CancelFunc] // ends the current step of Run
 	wake        chan struct{}                      // starts the next one
-	lookouts    [backupjob.MaxWatched]lookout
+	lookout     *lookout.Lookout
 
 	nextPoll time.Time // belongs to Run
 
-	turn         chan struct{} // guards the fields below
-	tail         *backup.Tail
-	failingSince time.Time
-	lookedAt     time.Time // when the source was last seen to have no successor
-	probedAt     time.Time
-	cadence      cadence
-	reconciled   uint64 // the map epoch at which all shards last had the mode of the role
+	turn           chan struct{} // guards the fields below
+	tail           *backup.Tail
+	failingSince   time.Time
+	lookedAt       time.Time // when the source was last seen to have no successor
+	probedAt       time.Time
+	cadence        cadence
+	reconciled     uint64    // the map epoch at which all shards last had the mode of the role
+	reported       uint64    // the site epoch for which the location knows that this cluster has stopped
+	leaseEnds      time.Time // when a stored promotion has outlasted the lease of the old primary
+	fenceCheckedAt time.Time
 }
 
 // New returns a job, which needs Run.
 func New(o Options) *Job {
-	return &Job{o: o, shards: shards{o.Map, o.Leaders, o.Pool}, turn: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	j := &Job{o: o, shards: shards{o.Map, o.Leaders, o.Pool}, turn: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	j.lookout = lookout.New(lookout.Options{
+		Self: o.Self, Map: o.Map, Entry: o.Backups.Held, Open: o.Location, Guard: o.Guard, Clock: o.Clock, Now: j.now, Logger: o.Logger,
+		Found: func() { wake.Up(j.wake) },
+		Peer: func(node shardmap.NodeID) lookout.Peer {
+			return peerv1.NewStandbyClient(o.Pool.To(node, lookout.PeerTimeout, wire.Unsent))
+		},
+	})
+	o.Guard.RequireLease(j.lookout.CheckLease)
+	return j
 }
+
+// LookForSuccessor must be called before the node serves clients.
+func (j *Job) LookForSuccessor(ctx context.Context) { j.lookout.LookBeforeServing(ctx) }
+
+// RoleCheck says how recently the location has confirmed the role of a primary. It may return nil.
+func (j *Job) RoleCheck() *adminv1.RoleCheck { return j.lookout.Status() }
 
 // Run works until ctx ends.
 func (j *Job) Run(ctx context.Context) {
 	var looking sync.WaitGroup
 	defer looking.Wait()
-	looking.Go(func() { j.keepLooking(ctx) })
+	looking.Go(func() { j.lookout.Run(ctx) })
 	for j.nextPoll = time.Now().Add(pollEvery); ; {
 		select {
 		case <-ctx.Done():
@@ -125,7 +150,7 @@ func (j *Job) step(ctx context.Context) error {
 	case err != nil:
 		return err
 	case t.site.Role != shardmap.Standby:
-		return cmp.Or(t.settleRole(ctx), t.announce(ctx))
+		return cmp.Or(t.settleRole(ctx), t.reportStopped(ctx), t.announce(ctx), t.checkFenced(ctx))
 	case t.Promotion != nil:
 		return t.finishPromotion(ctx)
 	case t.Location != "" && t.site.Source != t.Cursor.Cluster: // a reload was interrupted

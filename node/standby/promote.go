@@ -20,6 +20,7 @@ type promotion struct {
 	*task
 	outcome                            *adminv1.Promotion // to be stored
 	force, allowInconsistent, lossless bool
+	ignoreLease                        bool
 
 	seen backup.Standing
 }
@@ -28,6 +29,7 @@ type promotion struct {
 func (j *Job) Promote(ctx context.Context, req *adminv1.PromoteRequest) (*adminv1.StandbyStatus, error) {
 	return j.call(ctx, func(t *task) error {
 		p := promotion{task: t, outcome: &adminv1.Promotion{Rehearsal: req.Rehearsal}, force: req.Force || req.AllowInconsistent, allowInconsistent: req.AllowInconsistent}
+		p.ignoreLease = req.IgnoreLease
 		return p.run(ctx)
 	})
 }
@@ -59,8 +61,16 @@ func (p *promotion) run(ctx context.Context) error {
 		if err := p.decide(ctx); err != nil {
 			return err
 		}
+	case p.ignoreLease && p.Promotion.LeaseWaitUs != 0:
+		if err := p.skipLeaseWait(ctx); err != nil {
+			return err
+		}
 	}
-	return p.finishPromotion(ctx)
+	if err := p.finishPromotion(ctx); err != nil {
+		return err
+	}
+	_ = p.checkFenced(ctx) // the warning stays, and the job looks again
+	return nil
 }
 
 // decide stores the promotion, or leaves the cluster a standby.
@@ -69,11 +79,17 @@ func (p *promotion) decide(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if reachable && (p.demoted() || p.reliesOnLease()) {
+		p.awaitAcknowledgment(ctx)
+	}
 	final := reachable && p.hasEveryWrite()
 	if p.lossless {
 		if err := p.checkLossless(final); err != nil {
 			return p.object(err)
 		}
+	}
+	if err := p.checkLeaseEnds(reachable); err != nil {
+		return err
 	}
 	overrule := p.force || p.hasWon() || final
 	if !overrule && !p.outcome.Rehearsal {
@@ -90,6 +106,7 @@ func (p *promotion) decide(ctx context.Context) error {
 		}
 	}
 	p.Cursor.Site.Final = final
+	p.decideFencing(final)
 	p.outcome.Warnings, p.outcome.UnixUs = append(p.outcome.Warnings, p.caveats()...), p.now().UnixMicro()
 	p.Promotion, p.Problem = p.outcome, ""
 	return p.save(ctx)
@@ -170,8 +187,8 @@ func (t *task) interruption(ctx context.Context, failure error) error {
 
 func (p *promotion) checkLossless(final bool) error {
 	switch {
-	case p.Limitation != "":
-		return fmt.Errorf("a lossless promotion cannot be guaranteed, because %s", p.Limitation)
+	case p.limitation() != "":
+		return fmt.Errorf("a lossless promotion cannot be guaranteed, because %s", p.limitation())
 	case final && !p.Cursor.Site.Competes:
 		return errors.New("a lossless promotion needs cluster version 7 on the primary too: finish its upgrade, or omit --lossless")
 	case final:
@@ -188,7 +205,14 @@ func (p *promotion) checkLossless(final bool) error {
 func (p *promotion) caveats() (all []string) {
 	c := &p.Cursor
 	if !c.Final() && !p.outcome.Rehearsal && !p.force {
-		all = append(all, "the old primary has not confirmed its last write; if it is running but cannot reach the location, it still accepts writes, so keep it stopped")
+		warning := "the old primary has not confirmed its last write"
+		if p.outcome.Fencing != adminv1.Fencing_FENCING_CONFIRMED {
+			warning += "; if it is running but cannot reach the location, it still accepts writes, so keep it stopped"
+		}
+		all = append(all, warning)
+	}
+	if p.Limitation == "" && p.unacknowledged() && !p.outcome.Rehearsal {
+		all = append(all, notShared+", through which the old primary never learns that it is replaced")
 	}
 	all = append(all, backup.Fate{Restoring: c.Fate().Restoring}.Warnings(p.site.Source)...)
 	if withheld := c.Withheld(); withheld > answerTime {

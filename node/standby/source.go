@@ -1,10 +1,12 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 )
 
@@ -33,7 +35,32 @@ func (t *task) standing(ctx context.Context) (s backup.Standing, err error) {
 		s, err = a.Read(ctx)
 		return err
 	})
+	t.Shared = t.Shared || s.Acknowledges(t.probeID())
 	return s, err
+}
+
+func (t *task) probeID() string { return t.o.Map().ClusterID() + t.ProbeSuffix }
+
+const notShared = "the primary has not acknowledged a write of the standby, so the location may be a one-way copy"
+
+// unacknowledged is false if the primary is too old to tell.
+func (p *progress) unacknowledged() bool { return p.Cursor.Site.Acknowledges && !p.Shared }
+
+// limitation returns why the location cannot decide between the sites, or an empty string.
+func (p *progress) limitation() string {
+	if p.unacknowledged() {
+		return cmp.Or(p.Limitation, notShared)
+	}
+	return p.Limitation
+}
+
+// awaitAcknowledgment gives a running primary the time to answer a new probe.
+func (t *task) awaitAcknowledgment(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, answerTime+time.Second)
+	defer cancel()
+	for t.arbitrated() && t.unacknowledged() && clock.Sleep(ctx, pollEvery) == nil {
+		_, _ = t.standing(ctx) // after a failure, the status has the warning
+	}
 }
 
 // probe updates t.Limitation, unless the location is unreachable.
@@ -42,7 +69,7 @@ func (t *task) probe(ctx context.Context) error {
 		return nil
 	}
 	return t.withSource(ctx, func(ctx context.Context, a *backup.Arbiter) error {
-		limitation, err := a.Probe(ctx, t.o.Map().ClusterID())
+		limitation, err := a.Probe(ctx, t.probeID())
 		if err == nil {
 			t.Limitation, t.probedAt = limitation, time.Now()
 		}
@@ -64,7 +91,7 @@ func (t *task) checkSource(ctx context.Context) error {
 		return conflict("cluster %s has replaced the primary: run kvctl standby reload --from with that cluster's location", s.Successor)
 	}
 	t.lookedAt = time.Now()
-	if t.Limitation != "" || time.Since(t.probedAt) >= probeEvery {
+	if t.limitation() != "" || time.Since(t.probedAt) >= probeEvery {
 		_ = t.probe(ctx) // the next look repeats it, and the next advance stores its result
 	}
 	return nil

@@ -94,6 +94,8 @@ func (t *task) checkReloadHelps(ctx context.Context, location string) error {
 // start changes nothing unless all checks pass, because the command may have reached the wrong cluster.
 func (t *task) start(ctx context.Context, location string) error {
 	t.Location = location
+	t.ProbeSuffix = fmt.Sprintf("-%x", t.now().UnixMicro())
+	t.Shared = false
 	if err := t.chooseBackup(ctx); err != nil {
 		return conflict("cannot follow %s: %s", location, summary(err))
 	}
@@ -101,7 +103,11 @@ func (t *task) start(ctx context.Context, location string) error {
 	if err := t.save(ctx); err != nil {
 		return err
 	}
-	return t.setRole(ctx, shardmap.Standby)
+	if err := t.setRole(ctx, shardmap.Standby); err != nil {
+		return err
+	}
+	t.awaitAcknowledgment(ctx)
+	return t.save(ctx)
 }
 
 func (t *task) chooseBackup(ctx context.Context) error {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/registry"
@@ -27,7 +29,10 @@ func (p *progress) final(now time.Time) bool { return p.Cursor.Final() && !p.beh
 
 // Status returns this node's view, or nil if the cluster has always been a primary. It needs no quorum.
 func (j *Job) Status() *adminv1.StandbyStatus {
-	site := j.o.Map().Site()
+	site := j.o.Guard.Site()
+	if site.Role == shardmap.Replaced && site != j.o.Map().Site() {
+		site.Epoch++ // a successor that is not stored yet outranks what other nodes report
+	}
 	if site.Epoch == 0 {
 		return nil
 	}
@@ -50,6 +55,10 @@ func (j *Job) statusOf(site shardmap.Site, p *progress) *adminv1.StandbyStatus {
 	s := &adminv1.StandbyStatus{
 		Site: wire.SiteToProto(site), Version: p.version, Location: p.Location, Problem: p.Problem, Final: p.Cursor.Final(), Promotion: p.Promotion,
 	}
+	if old := p.Promotion; old != nil && old.Fencing == adminv1.Fencing_FENCING_UNSPECIFIED && !old.Rehearsal && !old.Announced {
+		s.Promotion = proto.CloneOf(old) // an earlier release has stored it
+		s.Promotion.Fencing = adminv1.Fencing_FENCING_UNCONFIRMED
+	}
 	if p.Location == "" {
 		return s
 	}
@@ -60,7 +69,9 @@ func (j *Job) statusOf(site shardmap.Site, p *progress) *adminv1.StandbyStatus {
 	}
 	if site.Role == shardmap.Standby {
 		s.LagUs, s.MaxLagUs = p.lag(j.now()).Microseconds(), maxLag(p.Cursor.Site.Every).Microseconds()
-		s.Final, s.Limitation = p.final(j.now()), p.Limitation
+		s.Final, s.Limitation = p.final(j.now()), p.limitation()
+		s.Unacknowledged = p.Limitation == "" && p.unacknowledged()
+		s.LeaseUs = p.Cursor.Site.Lease.Length.Microseconds()
 	}
 	return s
 }

@@ -26,6 +26,9 @@ func (t *task) finishPromotion(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := t.outlastLease(ctx); err != nil {
+		return fmt.Errorf("the promotion continues in the background: %w", err)
+	}
 	floor := t.Cursor.Newest() + 1
 	if !t.Cursor.Final() { // a margin would shorten TTLs, because clients take a version for a time (SB4)
 		floor = max(floor, uint64(t.now().Add(t.Cursor.Lead).UnixMicro()))

@@ -38,6 +38,10 @@ type progress struct {
 	Promotion *adminv1.Promotion `json:"promotion,omitempty"`
 	// Limitation is why the location cannot decide between the sites.
 	Limitation string `json:"limitation,omitempty"`
+	// ProbeSuffix differs for each load, because a copy of a location also has the answers to earlier probes.
+	ProbeSuffix string `json:"probe_suffix,omitempty"`
+	// Shared says that the primary has acknowledged the probe, and so sees what the standby writes.
+	Shared bool `json:"shared,omitempty"`
 
 	version uint64 // when it was read
 	stored  []byte

@@ -7,6 +7,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/standby/lookout"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -22,10 +23,11 @@ type Shard interface {
 }
 
 // PeerService returns the service through which the job reaches this node's shards.
-func (j *Job) PeerService() peerv1.StandbyServer { return worker{o: &j.o} }
+func (j *Job) PeerService() peerv1.StandbyServer { return worker{Lookout: j.lookout, o: &j.o} }
 
 type worker struct {
-	peerv1.UnimplementedStandbyServer
+	peerv1.UnsafeStandbyServer
+	*lookout.Lookout
 	o *Options
 }
 

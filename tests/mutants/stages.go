@@ -59,6 +59,7 @@ var stages = []Stage{
 	{Name: "seeded-backups", Package: "./tests/gate/released", Args: []string{"-run=TestBackupsRestoreWhole/level[35]/plain/./seeded"}, Limit: 5 * time.Minute},
 	{Name: "seeds", Package: "./tests/gate/seeding", Args: []string{"-run=TestSD[12]"}, Limit: 3 * time.Minute},
 	{Name: "standby", Package: "./tests/gate/standby", Args: []string{"-run=TestSB"}, Limit: 3 * time.Minute},
+	{Name: "lookout", Package: "./node/standby/lookout", Limit: time.Minute},
 	{Name: "standby-segments", Package: "./cluster/backup", Args: []string{"-run=TestSB"}, Limit: time.Minute},
 	{Name: "standby-faults", Package: "./tests/sim", Args: []string{"-sim.kind=standby", "-sim.n=12"}, Limit: 5 * time.Minute},
 	{Name: "sizes", Package: "./tests/gate/placement", Args: []string{"-run=LargeShards|BusyShards|SmallShards"}, Limit: 3 * time.Minute},

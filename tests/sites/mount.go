@@ -23,6 +23,8 @@ type Mount struct {
 	CacheMissing time.Duration
 
 	Down, ReadOnly, IgnoresConditions atomic.Bool
+	// Unmounted makes the location look like an empty directory that cannot be written.
+	Unmounted atomic.Bool
 	// SegmentsLeft, if it is positive, sets Down after so many more segments are written.
 	SegmentsLeft atomic.Int64
 	Requests     atomic.Int64
@@ -36,7 +38,7 @@ func (m *Mount) request(ctx context.Context, writes bool) error {
 	switch {
 	case m.Down.Load():
 		return kverr.New(kverr.Unavailable, "the store is down")
-	case writes && m.ReadOnly.Load():
+	case writes && (m.ReadOnly.Load() || m.Unmounted.Load()):
 		return fs.ErrPermission
 	}
 	return err
@@ -59,6 +61,9 @@ func (m *Mount) Get(ctx context.Context, name string) ([]byte, error) {
 	if err := m.request(ctx, false); err != nil {
 		return nil, err
 	}
+	if m.Unmounted.Load() {
+		return nil, fs.ErrNotExist
+	}
 	if at, cached := m.missing.Load(name); cached && time.Since(at.(time.Time)) < m.CacheMissing {
 		return nil, fs.ErrNotExist
 	}
@@ -71,7 +76,7 @@ func (m *Mount) Get(ctx context.Context, name string) ([]byte, error) {
 
 // List implements backup.Storage.
 func (m *Mount) List(ctx context.Context, prefix string) ([]backup.Object, error) {
-	if err := m.request(ctx, false); err != nil {
+	if err := m.request(ctx, false); err != nil || m.Unmounted.Load() {
 		return nil, err
 	}
 	return m.Location.List(ctx, prefix)

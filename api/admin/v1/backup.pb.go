@@ -666,7 +666,11 @@ type BackupStatus struct {
 	// Why nodes cannot use the location, by node ID.
 	Unusable map[string]string `protobuf:"bytes,7,rep,name=unusable,proto3" json:"unusable,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// A repair of the system shard has lost the schedule. This is a node's copy, which nobody runs.
-	Lost          bool `protobuf:"varint,8,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost bool `protobuf:"varint,8,opt,name=lost,proto3" json:"lost,omitempty"`
+	// The cluster that has replaced this one, after which the schedule does nothing.
+	Successor string `protobuf:"bytes,9,opt,name=successor,proto3" json:"successor,omitempty"`
+	// Absent unless the cluster looks for a successor in the schedule's location.
+	RoleCheck     *RoleCheck `protobuf:"bytes,10,opt,name=role_check,json=roleCheck,proto3" json:"role_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -757,6 +761,100 @@ func (x *BackupStatus) GetLost() bool {
 	return false
 }
 
+func (x *BackupStatus) GetSuccessor() string {
+	if x != nil {
+		return x.Successor
+	}
+	return ""
+}
+
+func (x *BackupStatus) GetRoleCheck() *RoleCheck {
+	if x != nil {
+		return x.RoleCheck
+	}
+	return nil
+}
+
+// RoleCheck says how recently the location has confirmed to a node that its cluster has no successor.
+type RoleCheck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	AgeUs int64                  `protobuf:"varint,1,opt,name=age_us,json=ageUs,proto3" json:"age_us,omitempty"`
+	// The age above which the role counts as unconfirmed.
+	MaxAgeUs int64 `protobuf:"varint,2,opt,name=max_age_us,json=maxAgeUs,proto3" json:"max_age_us,omitempty"`
+	// The lease that the node obeys, and the one that the location promises to standbys; 0 is none.
+	LeaseUs    int64 `protobuf:"varint,3,opt,name=lease_us,json=leaseUs,proto3" json:"lease_us,omitempty"`
+	PromisedUs int64 `protobuf:"varint,4,opt,name=promised_us,json=promisedUs,proto3" json:"promised_us,omitempty"`
+	// The node refuses clients because of the lease.
+	Expired       bool `protobuf:"varint,5,opt,name=expired,proto3" json:"expired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoleCheck) Reset() {
+	*x = RoleCheck{}
+	mi := &file_admin_v1_backup_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoleCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoleCheck) ProtoMessage() {}
+
+func (x *RoleCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_backup_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoleCheck.ProtoReflect.Descriptor instead.
+func (*RoleCheck) Descriptor() ([]byte, []int) {
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RoleCheck) GetAgeUs() int64 {
+	if x != nil {
+		return x.AgeUs
+	}
+	return 0
+}
+
+func (x *RoleCheck) GetMaxAgeUs() int64 {
+	if x != nil {
+		return x.MaxAgeUs
+	}
+	return 0
+}
+
+func (x *RoleCheck) GetLeaseUs() int64 {
+	if x != nil {
+		return x.LeaseUs
+	}
+	return 0
+}
+
+func (x *RoleCheck) GetPromisedUs() int64 {
+	if x != nil {
+		return x.PromisedUs
+	}
+	return 0
+}
+
+func (x *RoleCheck) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
+}
+
 var File_admin_v1_backup_proto protoreflect.FileDescriptor
 
 const file_admin_v1_backup_proto_rawDesc = "" +
@@ -808,7 +906,7 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"durationUs\x12\x18\n" +
 	"\arecords\x18\x04 \x01(\x03R\arecords\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x1c\n" +
-	"\tencrypted\x18\x06 \x01(\bR\tencrypted\"\xf4\x02\n" +
+	"\tencrypted\x18\x06 \x01(\bR\tencrypted\"\xc6\x03\n" +
 	"\fBackupStatus\x124\n" +
 	"\bschedule\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\bschedule\x124\n" +
 	"\bprogress\x18\x02 \x01(\v2\x18.admin.v1.BackupProgressR\bprogress\x12\x18\n" +
@@ -818,10 +916,22 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\n" +
 	"max_age_us\x18\x06 \x01(\x03R\bmaxAgeUs\x12@\n" +
 	"\bunusable\x18\a \x03(\v2$.admin.v1.BackupStatus.UnusableEntryR\bunusable\x12\x12\n" +
-	"\x04lost\x18\b \x01(\bR\x04lost\x1a;\n" +
+	"\x04lost\x18\b \x01(\bR\x04lost\x12\x1c\n" +
+	"\tsuccessor\x18\t \x01(\tR\tsuccessor\x122\n" +
+	"\n" +
+	"role_check\x18\n" +
+	" \x01(\v2\x13.admin.v1.RoleCheckR\troleCheck\x1a;\n" +
 	"\rUnusableEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xce\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x96\x01\n" +
+	"\tRoleCheck\x12\x15\n" +
+	"\x06age_us\x18\x01 \x01(\x03R\x05ageUs\x12\x1c\n" +
+	"\n" +
+	"max_age_us\x18\x02 \x01(\x03R\bmaxAgeUs\x12\x19\n" +
+	"\blease_us\x18\x03 \x01(\x03R\aleaseUs\x12\x1f\n" +
+	"\vpromised_us\x18\x04 \x01(\x03R\n" +
+	"promisedUs\x12\x18\n" +
+	"\aexpired\x18\x05 \x01(\bR\aexpired2\xce\x01\n" +
 	"\aBackups\x12\\\n" +
 	"\x11SetBackupSchedule\x12\".admin.v1.SetBackupScheduleRequest\x1a#.admin.v1.SetBackupScheduleResponse\x12e\n" +
 	"\x14RemoveBackupSchedule\x12%.admin.v1.RemoveBackupScheduleRequest\x1a&.admin.v1.RemoveBackupScheduleResponse2S\n" +
@@ -840,7 +950,7 @@ func file_admin_v1_backup_proto_rawDescGZIP() []byte {
 	return file_admin_v1_backup_proto_rawDescData
 }
 
-var file_admin_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_admin_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_admin_v1_backup_proto_goTypes = []any{
 	(*ClusterTimeRequest)(nil),           // 0: admin.v1.ClusterTimeRequest
 	(*ClusterTimeResponse)(nil),          // 1: admin.v1.ClusterTimeResponse
@@ -853,29 +963,31 @@ var file_admin_v1_backup_proto_goTypes = []any{
 	(*RecordingGap)(nil),                 // 8: admin.v1.RecordingGap
 	(*ScheduledBackup)(nil),              // 9: admin.v1.ScheduledBackup
 	(*BackupStatus)(nil),                 // 10: admin.v1.BackupStatus
-	nil,                                  // 11: admin.v1.BackupProgress.FailuresEntry
-	nil,                                  // 12: admin.v1.BackupStatus.UnusableEntry
+	(*RoleCheck)(nil),                    // 11: admin.v1.RoleCheck
+	nil,                                  // 12: admin.v1.BackupProgress.FailuresEntry
+	nil,                                  // 13: admin.v1.BackupStatus.UnusableEntry
 }
 var file_admin_v1_backup_proto_depIdxs = []int32{
 	2,  // 0: admin.v1.SetBackupScheduleRequest.schedule:type_name -> admin.v1.BackupSchedule
 	2,  // 1: admin.v1.RemoveBackupScheduleResponse.removed:type_name -> admin.v1.BackupSchedule
 	9,  // 2: admin.v1.BackupProgress.last:type_name -> admin.v1.ScheduledBackup
-	11, // 3: admin.v1.BackupProgress.failures:type_name -> admin.v1.BackupProgress.FailuresEntry
+	12, // 3: admin.v1.BackupProgress.failures:type_name -> admin.v1.BackupProgress.FailuresEntry
 	8,  // 4: admin.v1.BackupProgress.gaps:type_name -> admin.v1.RecordingGap
 	2,  // 5: admin.v1.BackupStatus.schedule:type_name -> admin.v1.BackupSchedule
 	7,  // 6: admin.v1.BackupStatus.progress:type_name -> admin.v1.BackupProgress
-	12, // 7: admin.v1.BackupStatus.unusable:type_name -> admin.v1.BackupStatus.UnusableEntry
-	3,  // 8: admin.v1.Backups.SetBackupSchedule:input_type -> admin.v1.SetBackupScheduleRequest
-	5,  // 9: admin.v1.Backups.RemoveBackupSchedule:input_type -> admin.v1.RemoveBackupScheduleRequest
-	0,  // 10: admin.v1.Clock.ClusterTime:input_type -> admin.v1.ClusterTimeRequest
-	4,  // 11: admin.v1.Backups.SetBackupSchedule:output_type -> admin.v1.SetBackupScheduleResponse
-	6,  // 12: admin.v1.Backups.RemoveBackupSchedule:output_type -> admin.v1.RemoveBackupScheduleResponse
-	1,  // 13: admin.v1.Clock.ClusterTime:output_type -> admin.v1.ClusterTimeResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	13, // 7: admin.v1.BackupStatus.unusable:type_name -> admin.v1.BackupStatus.UnusableEntry
+	11, // 8: admin.v1.BackupStatus.role_check:type_name -> admin.v1.RoleCheck
+	3,  // 9: admin.v1.Backups.SetBackupSchedule:input_type -> admin.v1.SetBackupScheduleRequest
+	5,  // 10: admin.v1.Backups.RemoveBackupSchedule:input_type -> admin.v1.RemoveBackupScheduleRequest
+	0,  // 11: admin.v1.Clock.ClusterTime:input_type -> admin.v1.ClusterTimeRequest
+	4,  // 12: admin.v1.Backups.SetBackupSchedule:output_type -> admin.v1.SetBackupScheduleResponse
+	6,  // 13: admin.v1.Backups.RemoveBackupSchedule:output_type -> admin.v1.RemoveBackupScheduleResponse
+	1,  // 14: admin.v1.Clock.ClusterTime:output_type -> admin.v1.ClusterTimeResponse
+	12, // [12:15] is the sub-list for method output_type
+	9,  // [9:12] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_backup_proto_init() }
@@ -889,7 +1001,7 @@ func file_admin_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_backup_proto_rawDesc), len(file_admin_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

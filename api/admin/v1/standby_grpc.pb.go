@@ -26,6 +26,8 @@ const (
 	Standby_PromoteLossless_FullMethodName = "/admin.v1.Standby/PromoteLossless"
 	Standby_Promote_FullMethodName         = "/admin.v1.Standby/Promote"
 	Standby_Demote_FullMethodName          = "/admin.v1.Standby/Demote"
+	Standby_SetLease_FullMethodName        = "/admin.v1.Standby/SetLease"
+	Standby_ConfirmFenced_FullMethodName   = "/admin.v1.Standby/ConfirmFenced"
 )
 
 // StandbyClient is the client API for Standby service.
@@ -47,6 +49,10 @@ type StandbyClient interface {
 	Promote(ctx context.Context, in *PromoteRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
 	// Demote closes a primary to clients, and returns when its last write is in the location.
 	Demote(ctx context.Context, in *DemoteRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
+	// SetLease limits how long a primary serves without its location. It requires cluster version 8.
+	SetLease(ctx context.Context, in *SetLeaseRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
+	// ConfirmFenced tells a promoted standby that an operator has stopped the old primary for good.
+	ConfirmFenced(ctx context.Context, in *ConfirmFencedRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
 }
 
 type standbyClient struct {
@@ -107,6 +113,26 @@ func (c *standbyClient) Demote(ctx context.Context, in *DemoteRequest, opts ...g
 	return out, nil
 }
 
+func (c *standbyClient) SetLease(ctx context.Context, in *SetLeaseRequest, opts ...grpc.CallOption) (*StandbyStatus, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StandbyStatus)
+	err := c.cc.Invoke(ctx, Standby_SetLease_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *standbyClient) ConfirmFenced(ctx context.Context, in *ConfirmFencedRequest, opts ...grpc.CallOption) (*StandbyStatus, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StandbyStatus)
+	err := c.cc.Invoke(ctx, Standby_ConfirmFenced_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StandbyServer is the server API for Standby service.
 // All implementations must embed UnimplementedStandbyServer
 // for forward compatibility.
@@ -126,6 +152,10 @@ type StandbyServer interface {
 	Promote(context.Context, *PromoteRequest) (*StandbyStatus, error)
 	// Demote closes a primary to clients, and returns when its last write is in the location.
 	Demote(context.Context, *DemoteRequest) (*StandbyStatus, error)
+	// SetLease limits how long a primary serves without its location. It requires cluster version 8.
+	SetLease(context.Context, *SetLeaseRequest) (*StandbyStatus, error)
+	// ConfirmFenced tells a promoted standby that an operator has stopped the old primary for good.
+	ConfirmFenced(context.Context, *ConfirmFencedRequest) (*StandbyStatus, error)
 	mustEmbedUnimplementedStandbyServer()
 }
 
@@ -150,6 +180,12 @@ func (UnimplementedStandbyServer) Promote(context.Context, *PromoteRequest) (*St
 }
 func (UnimplementedStandbyServer) Demote(context.Context, *DemoteRequest) (*StandbyStatus, error) {
 	return nil, status.Error(codes.Unimplemented, "method Demote not implemented")
+}
+func (UnimplementedStandbyServer) SetLease(context.Context, *SetLeaseRequest) (*StandbyStatus, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetLease not implemented")
+}
+func (UnimplementedStandbyServer) ConfirmFenced(context.Context, *ConfirmFencedRequest) (*StandbyStatus, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfirmFenced not implemented")
 }
 func (UnimplementedStandbyServer) mustEmbedUnimplementedStandbyServer() {}
 func (UnimplementedStandbyServer) testEmbeddedByValue()                 {}
@@ -262,6 +298,42 @@ func _Standby_Demote_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Standby_SetLease_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetLeaseRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbyServer).SetLease(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standby_SetLease_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbyServer).SetLease(ctx, req.(*SetLeaseRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Standby_ConfirmFenced_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfirmFencedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbyServer).ConfirmFenced(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standby_ConfirmFenced_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbyServer).ConfirmFenced(ctx, req.(*ConfirmFencedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Standby_ServiceDesc is the grpc.ServiceDesc for Standby service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -288,6 +360,14 @@ var Standby_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Demote",
 			Handler:    _Standby_Demote_Handler,
+		},
+		{
+			MethodName: "SetLease",
+			Handler:    _Standby_SetLease_Handler,
+		},
+		{
+			MethodName: "ConfirmFenced",
+			Handler:    _Standby_ConfirmFenced_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

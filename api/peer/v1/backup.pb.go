@@ -46,8 +46,10 @@ type BackupJob struct {
 	// field and the next require cluster version 7.
 	FormerLocations []string       `protobuf:"bytes,9,rep,name=former_locations,json=formerLocations,proto3" json:"former_locations,omitempty"`
 	LastRestore     *RestorePeriod `protobuf:"bytes,10,opt,name=last_restore,json=lastRestore,proto3" json:"last_restore,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// It requires cluster version 8.
+	Lease         *PrimaryLease `protobuf:"bytes,11,opt,name=lease,proto3" json:"lease,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupJob) Reset() {
@@ -150,6 +152,68 @@ func (x *BackupJob) GetLastRestore() *RestorePeriod {
 	return nil
 }
 
+func (x *BackupJob) GetLease() *PrimaryLease {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+// PrimaryLease limits how long nodes serve without a confirmation from the schedule's location (ADR 0112).
+type PrimaryLease struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 0 if there is no limit.
+	LengthUs int64 `protobuf:"varint,1,opt,name=length_us,json=lengthUs,proto3" json:"length_us,omitempty"`
+	// It counts the changes of the length.
+	Revision      uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrimaryLease) Reset() {
+	*x = PrimaryLease{}
+	mi := &file_peer_v1_backup_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrimaryLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrimaryLease) ProtoMessage() {}
+
+func (x *PrimaryLease) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_backup_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrimaryLease.ProtoReflect.Descriptor instead.
+func (*PrimaryLease) Descriptor() ([]byte, []int) {
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *PrimaryLease) GetLengthUs() int64 {
+	if x != nil {
+		return x.LengthUs
+	}
+	return 0
+}
+
+func (x *PrimaryLease) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
 // RestorePeriod is the time during which the cluster had only a part of a backup.
 type RestorePeriod struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -164,7 +228,7 @@ type RestorePeriod struct {
 
 func (x *RestorePeriod) Reset() {
 	*x = RestorePeriod{}
-	mi := &file_peer_v1_backup_proto_msgTypes[1]
+	mi := &file_peer_v1_backup_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -176,7 +240,7 @@ func (x *RestorePeriod) String() string {
 func (*RestorePeriod) ProtoMessage() {}
 
 func (x *RestorePeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_backup_proto_msgTypes[1]
+	mi := &file_peer_v1_backup_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -189,7 +253,7 @@ func (x *RestorePeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestorePeriod.ProtoReflect.Descriptor instead.
 func (*RestorePeriod) Descriptor() ([]byte, []int) {
-	return file_peer_v1_backup_proto_rawDescGZIP(), []int{1}
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *RestorePeriod) GetBackup() string {
@@ -221,7 +285,7 @@ type FlushChangesResponse struct {
 
 func (x *FlushChangesResponse) Reset() {
 	*x = FlushChangesResponse{}
-	mi := &file_peer_v1_backup_proto_msgTypes[2]
+	mi := &file_peer_v1_backup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -233,7 +297,7 @@ func (x *FlushChangesResponse) String() string {
 func (*FlushChangesResponse) ProtoMessage() {}
 
 func (x *FlushChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_backup_proto_msgTypes[2]
+	mi := &file_peer_v1_backup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -246,7 +310,7 @@ func (x *FlushChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushChangesResponse.ProtoReflect.Descriptor instead.
 func (*FlushChangesResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_backup_proto_rawDescGZIP(), []int{2}
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{3}
 }
 
 type BackupJobRequest struct {
@@ -259,7 +323,7 @@ type BackupJobRequest struct {
 
 func (x *BackupJobRequest) Reset() {
 	*x = BackupJobRequest{}
-	mi := &file_peer_v1_backup_proto_msgTypes[3]
+	mi := &file_peer_v1_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -271,7 +335,7 @@ func (x *BackupJobRequest) String() string {
 func (*BackupJobRequest) ProtoMessage() {}
 
 func (x *BackupJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_backup_proto_msgTypes[3]
+	mi := &file_peer_v1_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -284,7 +348,7 @@ func (x *BackupJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupJobRequest.ProtoReflect.Descriptor instead.
 func (*BackupJobRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_backup_proto_rawDescGZIP(), []int{3}
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *BackupJobRequest) GetClusterId() string {
@@ -309,7 +373,7 @@ type OfferBackupJobResponse struct {
 
 func (x *OfferBackupJobResponse) Reset() {
 	*x = OfferBackupJobResponse{}
-	mi := &file_peer_v1_backup_proto_msgTypes[4]
+	mi := &file_peer_v1_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +385,7 @@ func (x *OfferBackupJobResponse) String() string {
 func (*OfferBackupJobResponse) ProtoMessage() {}
 
 func (x *OfferBackupJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_backup_proto_msgTypes[4]
+	mi := &file_peer_v1_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +398,7 @@ func (x *OfferBackupJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferBackupJobResponse.ProtoReflect.Descriptor instead.
 func (*OfferBackupJobResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_backup_proto_rawDescGZIP(), []int{4}
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{5}
 }
 
 type CheckBackupJobResponse struct {
@@ -349,7 +413,7 @@ type CheckBackupJobResponse struct {
 
 func (x *CheckBackupJobResponse) Reset() {
 	*x = CheckBackupJobResponse{}
-	mi := &file_peer_v1_backup_proto_msgTypes[5]
+	mi := &file_peer_v1_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -361,7 +425,7 @@ func (x *CheckBackupJobResponse) String() string {
 func (*CheckBackupJobResponse) ProtoMessage() {}
 
 func (x *CheckBackupJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_backup_proto_msgTypes[5]
+	mi := &file_peer_v1_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -374,7 +438,7 @@ func (x *CheckBackupJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBackupJobResponse.ProtoReflect.Descriptor instead.
 func (*CheckBackupJobResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_backup_proto_rawDescGZIP(), []int{5}
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CheckBackupJobResponse) GetProblem() string {
@@ -395,7 +459,7 @@ var File_peer_v1_backup_proto protoreflect.FileDescriptor
 
 const file_peer_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x14peer/v1/backup.proto\x12\apeer.v1\x1a\x15admin/v1/backup.proto\"\x80\x03\n" +
+	"\x14peer/v1/backup.proto\x12\apeer.v1\x1a\x15admin/v1/backup.proto\"\xad\x03\n" +
 	"\tBackupJob\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x124\n" +
 	"\bschedule\x18\x02 \x01(\v2\x18.admin.v1.BackupScheduleR\bschedule\x12\x16\n" +
@@ -407,7 +471,11 @@ const file_peer_v1_backup_proto_rawDesc = "" +
 	"\x0fremoved_version\x18\b \x01(\x04R\x0eremovedVersion\x12)\n" +
 	"\x10former_locations\x18\t \x03(\tR\x0fformerLocations\x129\n" +
 	"\flast_restore\x18\n" +
-	" \x01(\v2\x16.peer.v1.RestorePeriodR\vlastRestore\"U\n" +
+	" \x01(\v2\x16.peer.v1.RestorePeriodR\vlastRestore\x12+\n" +
+	"\x05lease\x18\v \x01(\v2\x15.peer.v1.PrimaryLeaseR\x05lease\"G\n" +
+	"\fPrimaryLease\x12\x1b\n" +
+	"\tlength_us\x18\x01 \x01(\x03R\blengthUs\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\"U\n" +
 	"\rRestorePeriod\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\tR\x06backup\x12\x17\n" +
 	"\afrom_us\x18\x02 \x01(\x03R\x06fromUs\x12\x13\n" +
@@ -420,12 +488,13 @@ const file_peer_v1_backup_proto_rawDesc = "" +
 	"\x16OfferBackupJobResponse\"I\n" +
 	"\x16CheckBackupJobResponse\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x15\n" +
-	"\x06to_key\x18\x02 \x01(\tR\x05toKey2\xf2\x02\n" +
+	"\x06to_key\x18\x02 \x01(\tR\x05toKey2\xb2\x03\n" +
 	"\n" +
 	"BackupJobs\x12>\n" +
 	"\rReadBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x12.peer.v1.BackupJob\x12>\n" +
 	"\rSwapBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x12.peer.v1.BackupJob\x12L\n" +
-	"\x0eOfferBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x1f.peer.v1.OfferBackupJobResponse\x12L\n" +
+	"\x0eOfferBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x1f.peer.v1.OfferBackupJobResponse\x12>\n" +
+	"\rSaveBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x12.peer.v1.BackupJob\x12L\n" +
 	"\x0eCheckBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x1f.peer.v1.CheckBackupJobResponse\x12H\n" +
 	"\fFlushChanges\x12\x19.peer.v1.BackupJobRequest\x1a\x1d.peer.v1.FlushChangesResponseB1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
 
@@ -441,37 +510,41 @@ func file_peer_v1_backup_proto_rawDescGZIP() []byte {
 	return file_peer_v1_backup_proto_rawDescData
 }
 
-var file_peer_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_peer_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_peer_v1_backup_proto_goTypes = []any{
 	(*BackupJob)(nil),              // 0: peer.v1.BackupJob
-	(*RestorePeriod)(nil),          // 1: peer.v1.RestorePeriod
-	(*FlushChangesResponse)(nil),   // 2: peer.v1.FlushChangesResponse
-	(*BackupJobRequest)(nil),       // 3: peer.v1.BackupJobRequest
-	(*OfferBackupJobResponse)(nil), // 4: peer.v1.OfferBackupJobResponse
-	(*CheckBackupJobResponse)(nil), // 5: peer.v1.CheckBackupJobResponse
-	(*v1.BackupSchedule)(nil),      // 6: admin.v1.BackupSchedule
-	(*v1.BackupProgress)(nil),      // 7: admin.v1.BackupProgress
+	(*PrimaryLease)(nil),           // 1: peer.v1.PrimaryLease
+	(*RestorePeriod)(nil),          // 2: peer.v1.RestorePeriod
+	(*FlushChangesResponse)(nil),   // 3: peer.v1.FlushChangesResponse
+	(*BackupJobRequest)(nil),       // 4: peer.v1.BackupJobRequest
+	(*OfferBackupJobResponse)(nil), // 5: peer.v1.OfferBackupJobResponse
+	(*CheckBackupJobResponse)(nil), // 6: peer.v1.CheckBackupJobResponse
+	(*v1.BackupSchedule)(nil),      // 7: admin.v1.BackupSchedule
+	(*v1.BackupProgress)(nil),      // 8: admin.v1.BackupProgress
 }
 var file_peer_v1_backup_proto_depIdxs = []int32{
-	6, // 0: peer.v1.BackupJob.schedule:type_name -> admin.v1.BackupSchedule
-	7, // 1: peer.v1.BackupJob.progress:type_name -> admin.v1.BackupProgress
-	1, // 2: peer.v1.BackupJob.last_restore:type_name -> peer.v1.RestorePeriod
-	0, // 3: peer.v1.BackupJobRequest.job:type_name -> peer.v1.BackupJob
-	3, // 4: peer.v1.BackupJobs.ReadBackupJob:input_type -> peer.v1.BackupJobRequest
-	3, // 5: peer.v1.BackupJobs.SwapBackupJob:input_type -> peer.v1.BackupJobRequest
-	3, // 6: peer.v1.BackupJobs.OfferBackupJob:input_type -> peer.v1.BackupJobRequest
-	3, // 7: peer.v1.BackupJobs.CheckBackupJob:input_type -> peer.v1.BackupJobRequest
-	3, // 8: peer.v1.BackupJobs.FlushChanges:input_type -> peer.v1.BackupJobRequest
-	0, // 9: peer.v1.BackupJobs.ReadBackupJob:output_type -> peer.v1.BackupJob
-	0, // 10: peer.v1.BackupJobs.SwapBackupJob:output_type -> peer.v1.BackupJob
-	4, // 11: peer.v1.BackupJobs.OfferBackupJob:output_type -> peer.v1.OfferBackupJobResponse
-	5, // 12: peer.v1.BackupJobs.CheckBackupJob:output_type -> peer.v1.CheckBackupJobResponse
-	2, // 13: peer.v1.BackupJobs.FlushChanges:output_type -> peer.v1.FlushChangesResponse
-	9, // [9:14] is the sub-list for method output_type
-	4, // [4:9] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	7,  // 0: peer.v1.BackupJob.schedule:type_name -> admin.v1.BackupSchedule
+	8,  // 1: peer.v1.BackupJob.progress:type_name -> admin.v1.BackupProgress
+	2,  // 2: peer.v1.BackupJob.last_restore:type_name -> peer.v1.RestorePeriod
+	1,  // 3: peer.v1.BackupJob.lease:type_name -> peer.v1.PrimaryLease
+	0,  // 4: peer.v1.BackupJobRequest.job:type_name -> peer.v1.BackupJob
+	4,  // 5: peer.v1.BackupJobs.ReadBackupJob:input_type -> peer.v1.BackupJobRequest
+	4,  // 6: peer.v1.BackupJobs.SwapBackupJob:input_type -> peer.v1.BackupJobRequest
+	4,  // 7: peer.v1.BackupJobs.OfferBackupJob:input_type -> peer.v1.BackupJobRequest
+	4,  // 8: peer.v1.BackupJobs.SaveBackupJob:input_type -> peer.v1.BackupJobRequest
+	4,  // 9: peer.v1.BackupJobs.CheckBackupJob:input_type -> peer.v1.BackupJobRequest
+	4,  // 10: peer.v1.BackupJobs.FlushChanges:input_type -> peer.v1.BackupJobRequest
+	0,  // 11: peer.v1.BackupJobs.ReadBackupJob:output_type -> peer.v1.BackupJob
+	0,  // 12: peer.v1.BackupJobs.SwapBackupJob:output_type -> peer.v1.BackupJob
+	5,  // 13: peer.v1.BackupJobs.OfferBackupJob:output_type -> peer.v1.OfferBackupJobResponse
+	0,  // 14: peer.v1.BackupJobs.SaveBackupJob:output_type -> peer.v1.BackupJob
+	6,  // 15: peer.v1.BackupJobs.CheckBackupJob:output_type -> peer.v1.CheckBackupJobResponse
+	3,  // 16: peer.v1.BackupJobs.FlushChanges:output_type -> peer.v1.FlushChangesResponse
+	11, // [11:17] is the sub-list for method output_type
+	5,  // [5:11] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_backup_proto_init() }
@@ -485,7 +558,7 @@ func file_peer_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_backup_proto_rawDesc), len(file_peer_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

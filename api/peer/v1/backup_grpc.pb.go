@@ -24,6 +24,7 @@ const (
 	BackupJobs_ReadBackupJob_FullMethodName  = "/peer.v1.BackupJobs/ReadBackupJob"
 	BackupJobs_SwapBackupJob_FullMethodName  = "/peer.v1.BackupJobs/SwapBackupJob"
 	BackupJobs_OfferBackupJob_FullMethodName = "/peer.v1.BackupJobs/OfferBackupJob"
+	BackupJobs_SaveBackupJob_FullMethodName  = "/peer.v1.BackupJobs/SaveBackupJob"
 	BackupJobs_CheckBackupJob_FullMethodName = "/peer.v1.BackupJobs/CheckBackupJob"
 	BackupJobs_FlushChanges_FullMethodName   = "/peer.v1.BackupJobs/FlushChanges"
 )
@@ -38,6 +39,8 @@ type BackupJobsClient interface {
 	SwapBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*BackupJob, error)
 	// OfferBackupJob gives a node a copy of the job.
 	OfferBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*OfferBackupJobResponse, error)
+	// SaveBackupJob is OfferBackupJob, but returns the node's copy when that is on its disk.
+	SaveBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*BackupJob, error)
 	// CheckBackupJob asks whether a node could run the job.
 	CheckBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*CheckBackupJobResponse, error)
 	// FlushChanges returns when the runner has stored every write that was acknowledged before the call.
@@ -82,6 +85,16 @@ func (c *backupJobsClient) OfferBackupJob(ctx context.Context, in *BackupJobRequ
 	return out, nil
 }
 
+func (c *backupJobsClient) SaveBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*BackupJob, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BackupJob)
+	err := c.cc.Invoke(ctx, BackupJobs_SaveBackupJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *backupJobsClient) CheckBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*CheckBackupJobResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CheckBackupJobResponse)
@@ -112,6 +125,8 @@ type BackupJobsServer interface {
 	SwapBackupJob(context.Context, *BackupJobRequest) (*BackupJob, error)
 	// OfferBackupJob gives a node a copy of the job.
 	OfferBackupJob(context.Context, *BackupJobRequest) (*OfferBackupJobResponse, error)
+	// SaveBackupJob is OfferBackupJob, but returns the node's copy when that is on its disk.
+	SaveBackupJob(context.Context, *BackupJobRequest) (*BackupJob, error)
 	// CheckBackupJob asks whether a node could run the job.
 	CheckBackupJob(context.Context, *BackupJobRequest) (*CheckBackupJobResponse, error)
 	// FlushChanges returns when the runner has stored every write that was acknowledged before the call.
@@ -134,6 +149,9 @@ func (UnimplementedBackupJobsServer) SwapBackupJob(context.Context, *BackupJobRe
 }
 func (UnimplementedBackupJobsServer) OfferBackupJob(context.Context, *BackupJobRequest) (*OfferBackupJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method OfferBackupJob not implemented")
+}
+func (UnimplementedBackupJobsServer) SaveBackupJob(context.Context, *BackupJobRequest) (*BackupJob, error) {
+	return nil, status.Error(codes.Unimplemented, "method SaveBackupJob not implemented")
 }
 func (UnimplementedBackupJobsServer) CheckBackupJob(context.Context, *BackupJobRequest) (*CheckBackupJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckBackupJob not implemented")
@@ -216,6 +234,24 @@ func _BackupJobs_OfferBackupJob_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BackupJobs_SaveBackupJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BackupJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupJobsServer).SaveBackupJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BackupJobs_SaveBackupJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupJobsServer).SaveBackupJob(ctx, req.(*BackupJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _BackupJobs_CheckBackupJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(BackupJobRequest)
 	if err := dec(in); err != nil {
@@ -270,6 +306,10 @@ var BackupJobs_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "OfferBackupJob",
 			Handler:    _BackupJobs_OfferBackupJob_Handler,
+		},
+		{
+			MethodName: "SaveBackupJob",
+			Handler:    _BackupJobs_SaveBackupJob_Handler,
 		},
 		{
 			MethodName: "CheckBackupJob",

@@ -23,6 +23,216 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type TellRoleRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The ID of the caller.
+	Node     string      `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Location string      `protobuf:"bytes,3,opt,name=location,proto3" json:"location,omitempty"`
+	Report   *RoleReport `protobuf:"bytes,4,opt,name=report,proto3" json:"report,omitempty"`
+	// The node calls AskRole on the caller, as it always does if the cluster has a lease.
+	Renew         bool `protobuf:"varint,5,opt,name=renew,proto3" json:"renew,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TellRoleRequest) Reset() {
+	*x = TellRoleRequest{}
+	mi := &file_peer_v1_standby_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TellRoleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TellRoleRequest) ProtoMessage() {}
+
+func (x *TellRoleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_standby_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TellRoleRequest.ProtoReflect.Descriptor instead.
+func (*TellRoleRequest) Descriptor() ([]byte, []int) {
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *TellRoleRequest) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *TellRoleRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *TellRoleRequest) GetLocation() string {
+	if x != nil {
+		return x.Location
+	}
+	return ""
+}
+
+func (x *TellRoleRequest) GetReport() *RoleReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+func (x *TellRoleRequest) GetRenew() bool {
+	if x != nil {
+		return x.Renew
+	}
+	return false
+}
+
+type AskRoleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Location      string                 `protobuf:"bytes,2,opt,name=location,proto3" json:"location,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AskRoleRequest) Reset() {
+	*x = AskRoleRequest{}
+	mi := &file_peer_v1_standby_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AskRoleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AskRoleRequest) ProtoMessage() {}
+
+func (x *AskRoleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_standby_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AskRoleRequest.ProtoReflect.Descriptor instead.
+func (*AskRoleRequest) Descriptor() ([]byte, []int) {
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *AskRoleRequest) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *AskRoleRequest) GetLocation() string {
+	if x != nil {
+		return x.Location
+	}
+	return ""
+}
+
+// RoleReport is what a node knows about a successor of its cluster.
+type RoleReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty if none is known. The finding is void once the cluster's role has a later epoch.
+	Successor string `protobuf:"bytes,1,opt,name=successor,proto3" json:"successor,omitempty"`
+	SiteEpoch uint64 `protobuf:"varint,2,opt,name=site_epoch,json=siteEpoch,proto3" json:"site_epoch,omitempty"`
+	// A look that began at most age_ns before this report has found no successor in the location.
+	Confirmed bool  `protobuf:"varint,3,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	AgeNs     int64 `protobuf:"varint,4,opt,name=age_ns,json=ageNs,proto3" json:"age_ns,omitempty"`
+	// As in admin.v1.RoleCheck.
+	PromisedUs    int64 `protobuf:"varint,5,opt,name=promised_us,json=promisedUs,proto3" json:"promised_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoleReport) Reset() {
+	*x = RoleReport{}
+	mi := &file_peer_v1_standby_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoleReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoleReport) ProtoMessage() {}
+
+func (x *RoleReport) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_standby_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoleReport.ProtoReflect.Descriptor instead.
+func (*RoleReport) Descriptor() ([]byte, []int) {
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RoleReport) GetSuccessor() string {
+	if x != nil {
+		return x.Successor
+	}
+	return ""
+}
+
+func (x *RoleReport) GetSiteEpoch() uint64 {
+	if x != nil {
+		return x.SiteEpoch
+	}
+	return 0
+}
+
+func (x *RoleReport) GetConfirmed() bool {
+	if x != nil {
+		return x.Confirmed
+	}
+	return false
+}
+
+func (x *RoleReport) GetAgeNs() int64 {
+	if x != nil {
+		return x.AgeNs
+	}
+	return 0
+}
+
+func (x *RoleReport) GetPromisedUs() int64 {
+	if x != nil {
+		return x.PromisedUs
+	}
+	return 0
+}
+
 type DirectRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -39,7 +249,7 @@ type DirectRequest struct {
 
 func (x *DirectRequest) Reset() {
 	*x = DirectRequest{}
-	mi := &file_peer_v1_standby_proto_msgTypes[0]
+	mi := &file_peer_v1_standby_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -51,7 +261,7 @@ func (x *DirectRequest) String() string {
 func (*DirectRequest) ProtoMessage() {}
 
 func (x *DirectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_standby_proto_msgTypes[0]
+	mi := &file_peer_v1_standby_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -64,7 +274,7 @@ func (x *DirectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectRequest.ProtoReflect.Descriptor instead.
 func (*DirectRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_standby_proto_rawDescGZIP(), []int{0}
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *DirectRequest) GetClusterId() string {
@@ -113,7 +323,7 @@ type DirectResponse struct {
 
 func (x *DirectResponse) Reset() {
 	*x = DirectResponse{}
-	mi := &file_peer_v1_standby_proto_msgTypes[1]
+	mi := &file_peer_v1_standby_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -125,7 +335,7 @@ func (x *DirectResponse) String() string {
 func (*DirectResponse) ProtoMessage() {}
 
 func (x *DirectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_standby_proto_msgTypes[1]
+	mi := &file_peer_v1_standby_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -138,7 +348,7 @@ func (x *DirectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectResponse.ProtoReflect.Descriptor instead.
 func (*DirectResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_standby_proto_rawDescGZIP(), []int{1}
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DirectResponse) GetSlot() uint32 {
@@ -166,7 +376,7 @@ type CheckSourceRequest struct {
 
 func (x *CheckSourceRequest) Reset() {
 	*x = CheckSourceRequest{}
-	mi := &file_peer_v1_standby_proto_msgTypes[2]
+	mi := &file_peer_v1_standby_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -178,7 +388,7 @@ func (x *CheckSourceRequest) String() string {
 func (*CheckSourceRequest) ProtoMessage() {}
 
 func (x *CheckSourceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_standby_proto_msgTypes[2]
+	mi := &file_peer_v1_standby_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -191,7 +401,7 @@ func (x *CheckSourceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSourceRequest.ProtoReflect.Descriptor instead.
 func (*CheckSourceRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_standby_proto_rawDescGZIP(), []int{2}
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CheckSourceRequest) GetClusterId() string {
@@ -225,7 +435,7 @@ type CheckSourceResponse struct {
 
 func (x *CheckSourceResponse) Reset() {
 	*x = CheckSourceResponse{}
-	mi := &file_peer_v1_standby_proto_msgTypes[3]
+	mi := &file_peer_v1_standby_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -237,7 +447,7 @@ func (x *CheckSourceResponse) String() string {
 func (*CheckSourceResponse) ProtoMessage() {}
 
 func (x *CheckSourceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_standby_proto_msgTypes[3]
+	mi := &file_peer_v1_standby_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -250,7 +460,7 @@ func (x *CheckSourceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSourceResponse.ProtoReflect.Descriptor instead.
 func (*CheckSourceResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_standby_proto_rawDescGZIP(), []int{3}
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CheckSourceResponse) GetProblem() string {
@@ -264,7 +474,27 @@ var File_peer_v1_standby_proto protoreflect.FileDescriptor
 
 const file_peer_v1_standby_proto_rawDesc = "" +
 	"\n" +
-	"\x15peer/v1/standby.proto\x12\apeer.v1\"\x9c\x01\n" +
+	"\x15peer/v1/standby.proto\x12\apeer.v1\"\xa3\x01\n" +
+	"\x0fTellRoleRequest\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1a\n" +
+	"\blocation\x18\x03 \x01(\tR\blocation\x12+\n" +
+	"\x06report\x18\x04 \x01(\v2\x13.peer.v1.RoleReportR\x06report\x12\x14\n" +
+	"\x05renew\x18\x05 \x01(\bR\x05renew\"K\n" +
+	"\x0eAskRoleRequest\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\blocation\x18\x02 \x01(\tR\blocation\"\x9f\x01\n" +
+	"\n" +
+	"RoleReport\x12\x1c\n" +
+	"\tsuccessor\x18\x01 \x01(\tR\tsuccessor\x12\x1d\n" +
+	"\n" +
+	"site_epoch\x18\x02 \x01(\x04R\tsiteEpoch\x12\x1c\n" +
+	"\tconfirmed\x18\x03 \x01(\bR\tconfirmed\x12\x15\n" +
+	"\x06age_ns\x18\x04 \x01(\x03R\x05ageNs\x12\x1f\n" +
+	"\vpromised_us\x18\x05 \x01(\x03R\n" +
+	"promisedUs\"\x9c\x01\n" +
 	"\rDirectRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -283,10 +513,12 @@ const file_peer_v1_standby_proto_rawDesc = "" +
 	"\blocation\x18\x02 \x01(\tR\blocation\x12\x16\n" +
 	"\x06backup\x18\x03 \x01(\tR\x06backup\"/\n" +
 	"\x13CheckSourceResponse\x12\x18\n" +
-	"\aproblem\x18\x01 \x01(\tR\aproblem2\x8e\x01\n" +
+	"\aproblem\x18\x01 \x01(\tR\aproblem2\x82\x02\n" +
 	"\aStandby\x129\n" +
 	"\x06Direct\x12\x16.peer.v1.DirectRequest\x1a\x17.peer.v1.DirectResponse\x12H\n" +
-	"\vCheckSource\x12\x1b.peer.v1.CheckSourceRequest\x1a\x1c.peer.v1.CheckSourceResponseB1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
+	"\vCheckSource\x12\x1b.peer.v1.CheckSourceRequest\x1a\x1c.peer.v1.CheckSourceResponse\x129\n" +
+	"\bTellRole\x12\x18.peer.v1.TellRoleRequest\x1a\x13.peer.v1.RoleReport\x127\n" +
+	"\aAskRole\x12\x17.peer.v1.AskRoleRequest\x1a\x13.peer.v1.RoleReportB1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_peer_v1_standby_proto_rawDescOnce sync.Once
@@ -300,23 +532,31 @@ func file_peer_v1_standby_proto_rawDescGZIP() []byte {
 	return file_peer_v1_standby_proto_rawDescData
 }
 
-var file_peer_v1_standby_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_peer_v1_standby_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_peer_v1_standby_proto_goTypes = []any{
-	(*DirectRequest)(nil),       // 0: peer.v1.DirectRequest
-	(*DirectResponse)(nil),      // 1: peer.v1.DirectResponse
-	(*CheckSourceRequest)(nil),  // 2: peer.v1.CheckSourceRequest
-	(*CheckSourceResponse)(nil), // 3: peer.v1.CheckSourceResponse
+	(*TellRoleRequest)(nil),     // 0: peer.v1.TellRoleRequest
+	(*AskRoleRequest)(nil),      // 1: peer.v1.AskRoleRequest
+	(*RoleReport)(nil),          // 2: peer.v1.RoleReport
+	(*DirectRequest)(nil),       // 3: peer.v1.DirectRequest
+	(*DirectResponse)(nil),      // 4: peer.v1.DirectResponse
+	(*CheckSourceRequest)(nil),  // 5: peer.v1.CheckSourceRequest
+	(*CheckSourceResponse)(nil), // 6: peer.v1.CheckSourceResponse
 }
 var file_peer_v1_standby_proto_depIdxs = []int32{
-	0, // 0: peer.v1.Standby.Direct:input_type -> peer.v1.DirectRequest
-	2, // 1: peer.v1.Standby.CheckSource:input_type -> peer.v1.CheckSourceRequest
-	1, // 2: peer.v1.Standby.Direct:output_type -> peer.v1.DirectResponse
-	3, // 3: peer.v1.Standby.CheckSource:output_type -> peer.v1.CheckSourceResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	2, // 0: peer.v1.TellRoleRequest.report:type_name -> peer.v1.RoleReport
+	3, // 1: peer.v1.Standby.Direct:input_type -> peer.v1.DirectRequest
+	5, // 2: peer.v1.Standby.CheckSource:input_type -> peer.v1.CheckSourceRequest
+	0, // 3: peer.v1.Standby.TellRole:input_type -> peer.v1.TellRoleRequest
+	1, // 4: peer.v1.Standby.AskRole:input_type -> peer.v1.AskRoleRequest
+	4, // 5: peer.v1.Standby.Direct:output_type -> peer.v1.DirectResponse
+	6, // 6: peer.v1.Standby.CheckSource:output_type -> peer.v1.CheckSourceResponse
+	2, // 7: peer.v1.Standby.TellRole:output_type -> peer.v1.RoleReport
+	2, // 8: peer.v1.Standby.AskRole:output_type -> peer.v1.RoleReport
+	5, // [5:9] is the sub-list for method output_type
+	1, // [1:5] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_standby_proto_init() }
@@ -330,7 +570,7 @@ func file_peer_v1_standby_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_standby_proto_rawDesc), len(file_peer_v1_standby_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,8 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Standby_Direct_FullMethodName      = "/peer.v1.Standby/Direct"
 	Standby_CheckSource_FullMethodName = "/peer.v1.Standby/CheckSource"
+	Standby_TellRole_FullMethodName    = "/peer.v1.Standby/TellRole"
+	Standby_AskRole_FullMethodName     = "/peer.v1.Standby/AskRole"
 )
 
 // StandbyClient is the client API for Standby service.
@@ -33,6 +35,10 @@ type StandbyClient interface {
 	Direct(ctx context.Context, in *DirectRequest, opts ...grpc.CallOption) (*DirectResponse, error)
 	// CheckSource fails unless the node can read and decrypt a backup.
 	CheckSource(ctx context.Context, in *CheckSourceRequest, opts ...grpc.CallOption) (*CheckSourceResponse, error)
+	// TellRole says that the caller has just looked for a successor (ADR 0111). It returns what the node knows then.
+	TellRole(ctx context.Context, in *TellRoleRequest, opts ...grpc.CallOption) (*RoleReport, error)
+	// AskRole returns what a node knows, without a request to the location.
+	AskRole(ctx context.Context, in *AskRoleRequest, opts ...grpc.CallOption) (*RoleReport, error)
 }
 
 type standbyClient struct {
@@ -63,6 +69,26 @@ func (c *standbyClient) CheckSource(ctx context.Context, in *CheckSourceRequest,
 	return out, nil
 }
 
+func (c *standbyClient) TellRole(ctx context.Context, in *TellRoleRequest, opts ...grpc.CallOption) (*RoleReport, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RoleReport)
+	err := c.cc.Invoke(ctx, Standby_TellRole_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *standbyClient) AskRole(ctx context.Context, in *AskRoleRequest, opts ...grpc.CallOption) (*RoleReport, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RoleReport)
+	err := c.cc.Invoke(ctx, Standby_AskRole_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StandbyServer is the server API for Standby service.
 // All implementations must embed UnimplementedStandbyServer
 // for forward compatibility.
@@ -71,6 +97,10 @@ type StandbyServer interface {
 	Direct(context.Context, *DirectRequest) (*DirectResponse, error)
 	// CheckSource fails unless the node can read and decrypt a backup.
 	CheckSource(context.Context, *CheckSourceRequest) (*CheckSourceResponse, error)
+	// TellRole says that the caller has just looked for a successor (ADR 0111). It returns what the node knows then.
+	TellRole(context.Context, *TellRoleRequest) (*RoleReport, error)
+	// AskRole returns what a node knows, without a request to the location.
+	AskRole(context.Context, *AskRoleRequest) (*RoleReport, error)
 	mustEmbedUnimplementedStandbyServer()
 }
 
@@ -86,6 +116,12 @@ func (UnimplementedStandbyServer) Direct(context.Context, *DirectRequest) (*Dire
 }
 func (UnimplementedStandbyServer) CheckSource(context.Context, *CheckSourceRequest) (*CheckSourceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckSource not implemented")
+}
+func (UnimplementedStandbyServer) TellRole(context.Context, *TellRoleRequest) (*RoleReport, error) {
+	return nil, status.Error(codes.Unimplemented, "method TellRole not implemented")
+}
+func (UnimplementedStandbyServer) AskRole(context.Context, *AskRoleRequest) (*RoleReport, error) {
+	return nil, status.Error(codes.Unimplemented, "method AskRole not implemented")
 }
 func (UnimplementedStandbyServer) mustEmbedUnimplementedStandbyServer() {}
 func (UnimplementedStandbyServer) testEmbeddedByValue()                 {}
@@ -144,6 +180,42 @@ func _Standby_CheckSource_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Standby_TellRole_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TellRoleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbyServer).TellRole(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standby_TellRole_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbyServer).TellRole(ctx, req.(*TellRoleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Standby_AskRole_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AskRoleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbyServer).AskRole(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standby_AskRole_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbyServer).AskRole(ctx, req.(*AskRoleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Standby_ServiceDesc is the grpc.ServiceDesc for Standby service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -158,6 +230,14 @@ var Standby_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CheckSource",
 			Handler:    _Standby_CheckSource_Handler,
+		},
+		{
+			MethodName: "TellRole",
+			Handler:    _Standby_TellRole_Handler,
+		},
+		{
+			MethodName: "AskRole",
+			Handler:    _Standby_AskRole_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

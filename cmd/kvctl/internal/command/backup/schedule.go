@@ -170,7 +170,7 @@ func showScheduleCommand(env *cmdenv.Env) *cobra.Command {
 		Use:   "show",
 		Short: "Show the backup schedule and its last backup",
 		Long: `Show the backup schedule, the node that runs it, its last restorable backup and any warnings.
-The exit code is 3 if there is no schedule.`,
+The exit code is 3 if there is no schedule, and 9 if it has stopped because the cluster was replaced.`,
 		Example: `  kvctl backup schedule show`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := env.Cluster.Status(cmd.Context())
@@ -187,7 +187,11 @@ The exit code is 3 if there is no schedule.`,
 				loss := status.Backups.Warnings[0]
 				return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%w: %s", errNoSchedule, loss.What), Hint: loss.Hint}
 			}
-			return env.Out.Result(status.Backups, describeSchedule(status.Backups, status.Shard(uint64(shardmap.SystemShard))))
+			err = env.Out.Result(status.Backups, describeSchedule(status.Backups, status.Shard(uint64(shardmap.SystemShard))))
+			if err == nil && status.Backups.Stopped {
+				return &exit.Error{Code: exit.Unhealthy, Err: errors.New("the backup schedule has stopped")}
+			}
+			return err
 		},
 	}
 }
@@ -226,7 +230,9 @@ func describeSchedule(b *health.Backups, system *health.Shard) string {
 		if changes = cmp.Or(unknown, "none recorded yet"); !b.ChangesUntil.IsZero() {
 			changes = "recorded until " + b.ChangesUntil.Format(time.RFC3339)
 		}
-		if b.ChangesEvery != 0 {
+		if b.Stopped {
+			changes += ", stopped"
+		} else if b.ChangesEvery != 0 {
 			changes += ", saved every " + output.Period(b.ChangesEvery)
 		}
 		for _, gap := range b.Gaps {

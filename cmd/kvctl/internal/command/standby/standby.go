@@ -28,7 +28,7 @@ const stalledAfter = time.Minute
 // Command returns kvctl standby.
 func Command(env *cmdenv.Env) *cobra.Command {
 	return cmdline.Parent(&cobra.Command{Use: "standby", Short: "Keep a second cluster ready for disaster recovery, and fail over to it"},
-		followCommand(env), reloadCommand(env), statusCommand(env), promoteCommand(env), demoteCommand(env))
+		followCommand(env), reloadCommand(env), statusCommand(env), promoteCommand(env), demoteCommand(env), leaseCommand(env), confirmFencedCommand(env))
 }
 
 func followCommand(env *cmdenv.Env) *cobra.Command {
@@ -42,7 +42,8 @@ has ended. It takes over the primary's users and roles, and refuses clients unti
 
 LOCATION is s3://BUCKET/PATH, or the absolute path of a directory that all nodes share. The nodes take
 credentials from their own environment, and private keys from the file in RINGFORT_BACKUP_KEY_FILE.
-The command warns if the standby cannot make the conditional writes that decide a promotion.
+The command warns if the standby cannot make the conditional writes that decide a promotion, or if
+the primary does not see them, as with a one-way copy of its location.
 
 It needs the grant permission.`,
 		Example: `  kvctl standby follow --from s3://backups/shop --wait`,
@@ -134,7 +135,7 @@ func statusCommand(env *cmdenv.Env) *cobra.Command {
 		Use:   "status",
 		Short: "Show the role of a cluster, and the lag of a standby",
 		Long: `Show the role of a cluster. For a standby, show its lag and the time until which its data is complete.
-The exit code is 9 unless the cluster is a primary, or a standby that has caught up.`,
+The exit code is 9 unless the cluster is a primary that serves clients, or a standby that has caught up.`,
 		Example: `  kvctl standby status`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := status(cmd.Context(), env)
@@ -157,6 +158,7 @@ refuses clients.
 
 The promotion is refused if the primary shows there that it is running, or if its recording was ended
 or cannot be read to the end. A primary that cannot reach the location looks like a lost one.
+If the primary has a lease, the promotion waits until that has ended, even with --force.
 
 For a planned switch, run kvctl standby demote on the primary, and then pass --lossless. It changes
 nothing unless the standby has every write, and needs cluster version 7 at both sites.
@@ -179,6 +181,7 @@ It needs the grant permission.`,
 	cmd.Flags().BoolVar(&lossless, "lossless", false, "promote only if the standby has every write of a demoted primary")
 	cmd.Flags().BoolVar(&req.Rehearsal, "rehearsal", false, "leave the primary and its location alone; this cluster still stops following")
 	cmd.Flags().BoolVar(&req.Force, "force", false, "promote although the primary is running, or the recording cannot be read to its end")
+	cmd.Flags().BoolVar(&req.IgnoreLease, "ignore-lease", false, "do not wait for the end of the primary's lease; this can leave two primaries")
 	cmd.Flags().BoolVar(&req.AllowInconsistent, "allow-inconsistent", false, "like --force, but even if the data may have partial transactions or lack keys")
 	return cmd
 }
@@ -187,6 +190,8 @@ func promote(ctx context.Context, env *cmdenv.Env, req *adminv1.PromoteRequest, 
 	switch {
 	case !lossless:
 		return change(ctx, env, admin.Conn.Promote, req)
+	case req.IgnoreLease:
+		return nil, exit.Usagef("", "--lossless cannot be combined with --ignore-lease")
 	case req.Force || req.AllowInconsistent || req.Rehearsal:
 		return nil, exit.Usagef("", "--lossless cannot be combined with --force, --allow-inconsistent or --rehearsal")
 	}
@@ -218,7 +223,7 @@ It needs the grant permission.`,
 				return env.Out.Result(s, "the cluster is the primary, and serves clients")
 			}
 			return env.Out.Result(s, "the cluster refuses clients, and all its writes are recorded; now run kvctl standby promote on the standby, "+
-				"with --lossless from cluster version 7 on")
+				"with --lossless from cluster version 7 on, unless its status warns about the location")
 		},
 	}
 	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "serve clients again, unless the standby has been promoted")
@@ -239,7 +244,7 @@ func status(ctx context.Context, env *cmdenv.Env) (*health.Standby, error) {
 	if len(report.Shards) == 0 {
 		return nil, kverr.New(kverr.Unavailable, "no endpoint belongs to a formed cluster: see kvctl cluster status")
 	}
-	return cmp.Or(report.Standby, health.StandbyOf(nil)), nil
+	return report.Role(), nil
 }
 
 func show(env *cmdenv.Env, s *health.Standby) error {
