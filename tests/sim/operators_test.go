@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -28,7 +30,13 @@ import (
 func TestSB7_OperatorsAtRandom(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		o := &operators{T: t, rng: rand.New(rand.NewPCG(seed, 0))}
-		o.east, o.west = o.newSite("east", 2*seed, []int{1, 1, 3}[seed%3]), o.newSite("west", 2*seed+1, 1)
+		var followed backup.Storage = &o.location
+		o.onCopy = seed%5 == 3
+		if o.onCopy {
+			followed = &sites.Copy{Source: &o.location}
+		}
+		o.east = o.newSite("east", 2*seed, []int{5, 1, 3, 1}[seed%4], &o.location)
+		o.west = o.newSite("west", 2*seed+1, 1, followed)
 		writing, stop := context.WithCancel(t.Context())
 		var writer sync.WaitGroup
 		writer.Go(func() { o.write(writing) })
@@ -40,6 +48,8 @@ func TestSB7_OperatorsAtRandom(t *testing.T) {
 			return err == nil
 		})
 		o.awaitStandby()
+		o.usesLeases = seed%3 == 2
+		o.setLease(backup.MinLease)
 		for step := 0; step < 12; step++ {
 			o.act()
 			o.checkOnePrimary()
@@ -61,16 +71,22 @@ type operators struct {
 	acknowledged sync.Map // the time of each write to east, by key
 	valueBytes   atomic.Int64
 
+	onCopy              bool // west follows a one-way copy of the location
 	scheduled, promoted bool
 	mayHaveGap          bool // an operator has removed changes that the standby may need
+	usesLeases          bool
+	leased              bool // east is known to have a lease
+	exclusive           bool // the promotion had to outlast that lease
 	restores            int  // odd while one is unfinished
 }
 
 type operatedSite struct {
 	*nodetest.Cluster
-	o     *operators
-	name  string
-	mount *sites.Mount
+	o          *operators
+	name, id   string
+	mount      *sites.Mount
+	nodeMounts []sites.Mount    // each leads to mount
+	isolated   *nodetest.Server // reaches neither its peers nor the location
 }
 
 func (o *operators) must(err error) {
@@ -87,11 +103,18 @@ func (o *operators) insist(what string, try func() bool) {
 	}
 }
 
-func (o *operators) newSite(name string, seed uint64, nodes int) *operatedSite {
-	mount := &sites.Mount{Location: &o.location, Delay: between(o.rng, time.Millisecond, 40*time.Millisecond), CacheMissing: time.Duration(o.rng.IntN(2)) * time.Minute}
-	env := backupjob.Environment{Open: func(string) (backup.Storage, error) { return mount, nil }}
-	cluster := nodetest.Start(o.T, nodetest.Options{Seed: seed, Nodes: nodes, Shards: 2, Backups: func(int) backupjob.Environment { return env }})
-	return &operatedSite{cluster, o, name, mount}
+func (o *operators) newSite(name string, seed uint64, nodes int, location backup.Storage) *operatedSite {
+	mount := &sites.Mount{Location: location, Delay: between(o.rng, time.Millisecond, 40*time.Millisecond), CacheMissing: time.Duration(o.rng.IntN(2)) * time.Minute}
+	s := &operatedSite{o: o, name: name, mount: mount, nodeMounts: make([]sites.Mount, nodes)}
+	for i := range s.nodeMounts {
+		s.nodeMounts[i].Location = mount
+	}
+	env := func(i int) backupjob.Environment {
+		return backupjob.Environment{Open: func(string) (backup.Storage, error) { return &s.nodeMounts[i], nil }}
+	}
+	s.Cluster = nodetest.Start(o.T, nodetest.Options{Seed: seed, Nodes: nodes, Shards: 2, Backups: env, Configure: nodetest.WithAdmin})
+	s.id = s.shardMap().ClusterID()
+	return s
 }
 
 // operate makes one call to the leader of the system shard.
@@ -123,6 +146,23 @@ func (s *operatedSite) put(key string) error {
 }
 
 func (s *operatedSite) serves() bool { return s.put("probe") == nil }
+
+// offered returns the nodes to which a load balancer would send clients.
+func (s *operatedSite) offered() (nodes []int) {
+	for _, server := range s.Running() {
+		if status, _ := s.HTTPGet(s.o.T, server.Index, "/primary"); status == http.StatusOK {
+			nodes = append(nodes, server.Index)
+		}
+	}
+	return nodes
+}
+
+func (s *operatedSite) seesLocation() bool {
+	return !s.mount.Down.Load() && slices.ContainsFunc(s.Running(), func(server *nodetest.Server) bool {
+		mount := &s.nodeMounts[server.Index]
+		return !mount.Down.Load() && !mount.Unmounted.Load()
+	})
+}
 
 func (s *operatedSite) shardMap() *shardmap.Map {
 	s.o.must(s.AwaitLeaders(s.o.Context()))
@@ -162,6 +202,7 @@ func (o *operators) act() {
 		func() { o.demote(usual) },
 		func() { o.cancel(usual, o.rng.IntN(3) == 0) },
 		o.race,
+		o.loseMounts,
 		func() { o.purge(usual) },
 		o.purgeInAnOutage,
 		o.restore,
@@ -169,6 +210,12 @@ func (o *operators) act() {
 		o.prune,
 		func() { o.removeSchedule(usual) },
 		func() { o.setSchedule(usual) },
+	}
+	if len(o.east.Servers) > 1 && o.rng.IntN(3) == 0 {
+		actions = []func(){o.loseMounts, o.loseSystemQuorum, o.isolateNode}
+	}
+	if o.usesLeases && o.rng.IntN(3) == 0 {
+		o.setLease([]time.Duration{0, backup.MinLease, 20 * time.Second, 45 * time.Second}[o.rng.IntN(4)])
 	}
 	actions[o.rng.IntN(len(actions))]()
 	time.Sleep(between(o.rng, 0, 3*time.Second))
@@ -178,6 +225,57 @@ func (o *operators) setOutage(s *operatedSite, down bool) {
 	o.Logf("%s %s: location down: %t", time.Now().Format(time.TimeOnly), s.name, down)
 	s.mount.SegmentsLeft.Store(0)
 	s.mount.Down.Store(down)
+}
+
+// failOver is what an operator may do while a part of east has failed.
+func (o *operators) failOver() {
+	time.Sleep(between(o.rng, 0, 20*time.Second))
+	o.promote(o.west, []string{"", "force"}[o.rng.IntN(2)])
+	o.checkOnePrimary()
+}
+
+// loseMounts hides the location from the leader of the system shard, and from some other nodes.
+func (o *operators) loseMounts() {
+	o.must(o.east.AwaitLeaders(o.Context()))
+	leader := o.east.Leader(shardmap.SystemShard).Index
+	for i := range o.east.nodeMounts {
+		if i == leader || o.rng.IntN(2) == 0 {
+			o.Logf("east: node %d loses its mount", i)
+			mount := &o.east.nodeMounts[i]
+			fault := []*atomic.Bool{&mount.Down, &mount.Unmounted}[o.rng.IntN(2)]
+			fault.Store(true)
+			defer fault.Store(false)
+		}
+	}
+	o.failOver()
+}
+
+func (o *operators) loseSystemQuorum() {
+	o.Log("east: the system shard loses its quorum")
+	holders, _ := o.east.Holders(shardmap.SystemShard)
+	spared := o.rng.IntN(len(holders))
+	lost := slices.Delete(holders, spared, spared+1)
+	for _, server := range lost {
+		server.Crash(50, o.rng)
+	}
+	o.failOver()
+	nodetest.StartNodes(o.T, lost...)
+	o.east.AwaitServed(o.T)
+}
+
+func (o *operators) isolateNode() {
+	i := o.rng.IntN(len(o.east.Servers))
+	o.Logf("east: node %d is isolated", i)
+	alone := o.east.Servers[i : i+1]
+	others := slices.Concat(o.east.Servers[:i], o.east.Servers[i+1:])
+	o.east.isolated = alone[0]
+	o.east.nodeMounts[i].Down.Store(true)
+	nodetest.EachLink(alone, others, o.east.Network.CutBoth)
+	o.failOver()
+	nodetest.EachLink(alone, others, o.east.Network.HealBoth)
+	o.east.nodeMounts[i].Down.Store(false)
+	o.east.isolated = nil
+	o.east.AwaitServed(o.T)
 }
 
 // leaveBacklog ends the recording while it is catching up.
@@ -211,6 +309,16 @@ func (o *operators) setSchedule(s *operatedSite) {
 	}
 }
 
+func (o *operators) setLease(length time.Duration) {
+	if !o.usesLeases {
+		return
+	}
+	_, err := operate(o.east, adminv1.NewStandbyClient, adminv1.StandbyClient.SetLease, &adminv1.SetLeaseRequest{LengthUs: length.Microseconds()})
+	if err == nil {
+		o.leased = length != 0
+	}
+}
+
 func (o *operators) removeSchedule(s *operatedSite) {
 	if _, err := operate(s, adminv1.NewBackupsClient, adminv1.BackupsClient.RemoveBackupSchedule, &adminv1.RemoveBackupScheduleRequest{}); err == nil && s == o.east {
 		o.scheduled = false
@@ -240,7 +348,7 @@ func (o *operators) restore() {
 		_, err := operate(o.east, adminv1.NewAdminClient, adminv1.AdminClient.MarkRestore, &adminv1.MarkRestoreRequest{Backup: "b", Done: done})
 		o.must(err)
 	}
-	if o.promoted || !o.east.serves() {
+	if o.promoted || o.leased && o.east.mount.Down.Load() || !o.east.serves() {
 		return
 	}
 	mark(false)
@@ -291,7 +399,7 @@ func (o *operators) cancel(s *operatedSite, force bool) bool {
 }
 
 func (o *operators) race() {
-	if o.promoted || o.east.mount.Down.Load() || o.west.mount.Down.Load() || !o.demote(o.east) {
+	if o.promoted || o.onCopy || o.east.mount.Down.Load() || o.west.mount.Down.Load() || !o.demote(o.east) {
 		return
 	}
 	kind, delay := []string{"", "lossless"}[o.rng.IntN(2)], between(o.rng, 0, 400*time.Millisecond)
@@ -303,13 +411,16 @@ func (o *operators) race() {
 }
 
 func (o *operators) promote(s *operatedSite, kind string) {
-	running := !o.east.mount.Down.Load() && o.east.serves()
+	running := !o.onCopy && o.east.seesLocation() && len(o.east.offered()) > 0
+	// A standby that cannot read the primary's own location knows only of a lease that its status shows.
+	shown := sites.AwaitRole(o, o.west.Cluster, "the status", func(*health.Standby) bool { return true })
+	exclusive := o.leased && kind != "ignore-lease" && (shown.Lease != 0 || !o.onCopy && !o.west.mount.Down.Load())
 	var status *adminv1.StandbyStatus
 	var err error
 	if kind == "lossless" {
 		status, err = operate(s, adminv1.NewStandbyClient, adminv1.StandbyClient.PromoteLossless, &adminv1.PromoteLosslessRequest{})
 	} else {
-		status, err = operate(s, adminv1.NewStandbyClient, adminv1.StandbyClient.Promote, &adminv1.PromoteRequest{Force: kind == "force"})
+		status, err = operate(s, adminv1.NewStandbyClient, adminv1.StandbyClient.Promote, &adminv1.PromoteRequest{Force: kind == "force", IgnoreLease: kind == "ignore-lease"})
 	}
 	switch result := health.StandbyOf(status); {
 	case err != nil:
@@ -318,10 +429,14 @@ func (o *operators) promote(s *operatedSite, kind string) {
 		}
 	case s == o.east:
 		o.Fatal("a primary was promoted")
+	case o.onCopy && (result.Final || len(result.Caveats) == 0):
+		o.Fatalf("a promotion that the primary cannot see reports: %v %v", result, result.Caveats)
 	case kind == "lossless" && !result.Final:
 		o.Fatalf("a lossless promotion reports: %v", result)
 	case !o.promoted:
 		o.promoted = true
+		o.exclusive = exclusive
+		o.checkFenced(result)
 		if running && kind != "force" {
 			o.Error("a running primary that reaches the location was replaced without force")
 		}
@@ -329,6 +444,18 @@ func (o *operators) promote(s *operatedSite, kind string) {
 			o.Error("a promotion that may have lost writes gives no warning")
 		}
 		o.checkData(result)
+	}
+}
+
+// checkFenced allows east to serve only beside a promotion that warns of it, and that had no lease to outlast.
+func (o *operators) checkFenced(result *health.Standby) {
+	offered := o.east.offered()
+	if o.exclusive && (len(offered) > 0 || o.east.serves()) {
+		o.Fatalf("both sites serve in spite of the lease, and east offers the nodes %v", offered)
+	}
+	// Without a lease, an isolated node offers itself in vain, and a forced cancellation overrides a demotion.
+	if len(result.Warnings) == 0 && !result.Final && len(offered) > 0 && o.east.serves() {
+		o.Fatalf("both sites serve without a warning: %v", result)
 	}
 }
 
@@ -367,8 +494,14 @@ func (o *operators) checkOnePrimary() {
 		return
 	}
 	time.Sleep(5 * time.Second)
-	_, unannounced := o.location.Get(o.Context(), backup.NoticeName(o.east.shardMap().ClusterID()))
-	excused := o.east.mount.Down.Load() || unannounced != nil && o.west.mount.Down.Load()
+	o.checkFenced(sites.AwaitRole(o, o.west.Cluster, "the promotion", func(s *health.Standby) bool { return s.State == "promoted" }))
+	_, unannounced := o.location.Get(o.Context(), backup.NoticeName(o.east.id))
+	excused := o.onCopy || !o.east.seesLocation() || unannounced != nil && o.west.mount.Down.Load()
+	for _, i := range o.east.offered() {
+		if !excused && o.east.Servers[i] != o.east.isolated {
+			o.Fatalf("node %d of east offers itself beside the new primary", i)
+		}
+	}
 	if !excused && o.east.serves() {
 		o.Fatal("both sites serve")
 	}
@@ -402,11 +535,19 @@ func (o *operators) finish() {
 		o.setSchedule(o.east)
 		o.awaitStandby()
 		o.insist("demote", func() bool { return o.demote(o.east) })
-		if o.promote(o.west, "lossless"); !o.promoted {
+		o.promote(o.west, "lossless")
+		if o.onCopy {
+			o.promote(o.west, "")
+			o.promote(o.west, "ignore-lease")
+		}
+		if !o.promoted {
 			o.Fatal("the planned switch has failed")
 		}
 	}
 	o.checkOnePrimary()
+	if o.onCopy {
+		return // east never learns of the promotion
+	}
 	afterward := time.Now()
 	time.Sleep(20 * time.Second)
 	newest, err := backup.Find(o.Context(), &o.location, "")
