@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ringfort/ringfort/tests/harness"
@@ -37,6 +38,11 @@ func TestReadinessFollowsTheNetwork(t *testing.T) {
 	c.kubectl("delete", "pvc", "data-ringfort-1", "data-ringfort-2", "--wait=false")
 	c.kubectl("delete", "pod", "ringfort-1", "ringfort-2")
 	c.awaitReady(0)
+
+	c.step("an upgrade would not form a new cluster from the empty pods")
+	if strings.Contains(succeeded(t, c.startHelm("upgrade", "--dry-run=server").Wait()), "name: ringfort-init-") {
+		t.Error("the upgrade has an init Job")
+	}
 
 	c.step("kvctl recovers the shards through the pod that is left")
 	c.await("the shards are recovered", func() bool { return c.kvctl("shard", "recover", "--yes").Code == 0 })

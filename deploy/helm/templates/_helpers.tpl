@@ -35,6 +35,26 @@ Such an upgrade can only help, so it must not depend on an answer from the clust
 {{- end }}
 
 {{/*
+"true" if an upgrade may still have to form the cluster. No pod is ready after a loss of quorum either,
+and pods with new volumes must not form a second cluster then. The last hook's record shows that a
+cluster was formed, and a volume that is older than the record still belongs to that cluster.
+*/}}
+{{- define "ringfort.unformed" -}}
+{{- if include "ringfort.reviving" . }}
+{{- $name := include "ringfort.name" . }}
+{{- $formed := false }}
+{{- with $record := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-backup") }}
+{{- range $i := until (int $.Values.replicas) }}
+{{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $i) }}
+{{- $formed = or $formed (le .metadata.creationTimestamp $record.metadata.creationTimestamp) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if not $formed }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/*
 "true" if the backup hook has already succeeded with these values. A record that is older than the
 StatefulSet belongs to an earlier installation, and a remaining Job means that an attempt has failed.
 */}}

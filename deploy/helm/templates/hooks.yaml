@@ -36,8 +36,10 @@ does an upgrade with the same schedule, because an operator may have paused it f
 {{- include "ringfort.hook" (dict "root" $ "name" "backup" "events" "post-install,post-upgrade" "weight" 1 "retries" 4 "args" (concat $args .extraArgs)) }}
 {{- end }}
 {{- end }}
+{{- end }}
 ---
-# This is the last hook, so it records only a schedule that has been set.
+# This is the last hook, so it records only a schedule that has been set. Every upgrade creates it anew,
+# so that it is younger than the volumes of all members.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -49,5 +51,4 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation
 data:
   schedule: {{ include "ringfort.schedule" . | quote }}
-{{- end }}
 {{- end }}

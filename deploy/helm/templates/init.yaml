@@ -1,5 +1,5 @@
 {{- /* This is no hook, because helm --wait runs hooks when the pods are ready, which needs a cluster. */}}
-{{- if or .Release.IsInstall (include "ringfort.reviving" .) }}
+{{- if or .Release.IsInstall (include "ringfort.unformed" .) }}
 {{- $args := list "cluster" "init" "--wait" "--timeout=10m" }}
 {{- /* With the flag, kvctl fails on an existing cluster whose factor has been changed since. */}}
 {{- if ne (int .Values.init.replicationFactor) 3 }}
