@@ -46,6 +46,7 @@ func TestSN4_SentinelClientsFollowASwitchOfSites(t *testing.T) {
 		for _, s := range listeners {
 			s.wantCode("", "SUBSCRIBE +switch-master")
 		}
+		standby.split(high) // A new map disconnects all other subscribers of a standby.
 
 		demoted := make(chan error, 1)
 		go func() {
@@ -71,12 +72,15 @@ func TestSN4_SentinelClientsFollowASwitchOfSites(t *testing.T) {
 func (s *session) wantGentleClose(within time.Duration) {
 	s.t.Helper()
 	for began := time.Now(); time.Since(began) < within; time.Sleep(97 * time.Millisecond) {
-		if _, err := io.WriteString(s.raw, "PING\r\n"); err != nil {
-			s.t.Fatalf("the node closed the connection without lingering: %v", err)
+		sent := time.Now()
+		s.send("PING\r\n")
+		if _, err := io.ReadFull(s.raw, make([]byte, len("+PONG\r\n"))); err == nil {
+			continue
 		}
-		if _, err := io.ReadFull(s.raw, make([]byte, len("+PONG\r\n"))); err != nil {
-			return
+		if time.Since(sent) < time.Second/2 { // The simulated network cannot close only one direction.
+			s.t.Error("the node closed the connection without lingering")
 		}
+		return
 	}
 	s.t.Fatalf("the connection is still open after %v", within)
 }
