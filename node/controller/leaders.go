@@ -58,15 +58,18 @@ func (c *Controller) noteTransfer(h placement.HandOver) {
 	delete(c.given, placement.HandOver{Shard: h.Shard, To: h.From}) // it did not lose the leadership
 }
 
-// transferLeaders makes the transfers concurrently. That of the system shard comes last, because it
-// ends the others.
 func (c *Controller) transferLeaders(ctx context.Context, due []placement.HandOver, why string) {
-	transfer := func(h placement.HandOver) {
+	systemLast(due, func(h placement.HandOver) {
 		c.log.Info("transferring leadership "+why, "shard", h.Shard, "from", h.From, "to", h.To)
 		if err := c.shards.TransferLeader(ctx, h.From, h.Shard, h.To); err != nil && ctx.Err() == nil {
 			c.log.Warn("could not transfer a leadership", "shard", h.Shard, "to", h.To, "error", err)
 		}
-	}
+	})
+}
+
+// systemLast makes the transfers concurrently. That of the system shard comes last, because it
+// ends the others.
+func systemLast(due []placement.HandOver, transfer func(placement.HandOver)) {
 	isSystem := func(h placement.HandOver) bool { return h.Shard == shardmap.SystemShard }
 	others := slices.DeleteFunc(slices.Clone(due), isSystem)
 	fanout.Each(askAtOnce, others, func(_ int, h placement.HandOver) { transfer(h) })

@@ -2,10 +2,12 @@ package controller
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -15,18 +17,28 @@ import (
 // other links turn slow within that time.
 const slowLinkFor = 2 * controlInterval
 
-// cutOffNodes returns the nodes that most of the other running members cannot reach. Their replicas are
+// cutOffNodes returns the nodes that have lost their links to most other running members. Their replicas are
 // of no use, whatever gossip says (LH7). A node whose own links are mostly broken is no witness.
 func cutOffNodes(running map[shardmap.NodeID]*adminv1.NodeSummary) map[shardmap.NodeID]bool {
-	witnesses := make(map[shardmap.NodeID]int)
-	for _, node := range running {
-		if int(node.GetLinksUp()) < len(node.GetLinksDown()) {
-			continue
-		}
+	lost := make(map[placement.Link]bool)
+	for id, node := range running {
 		for _, l := range node.GetLinksDown() {
 			// Replicas keep up over an unstable link, which a large transfer may even have caused.
 			if l.GetDownUs() > 0 && l.GetReason() != adminv1.LinkReason_LINK_REASON_UNSTABLE {
-				witnesses[shardmap.NodeID(l.GetNodeId())]++
+				lost[placement.LinkBetween(id, shardmap.NodeID(l.GetNodeId()))] = true
+			}
+		}
+	}
+	faults := make(map[shardmap.NodeID]int)
+	for link := range lost {
+		faults[link[0]]++
+		faults[link[1]]++
+	}
+	witnesses := make(map[shardmap.NodeID]int)
+	for link := range lost {
+		for i, id := range link {
+			if node := running[id]; node != nil && 2*faults[id] <= int(node.GetLinksUp())+len(node.GetLinksDown()) {
+				witnesses[link[1-i]]++
 			}
 		}
 	}
@@ -75,6 +87,16 @@ func (c *Controller) watchSlowLinks(m *shardmap.Map, status *adminv1.ClusterStat
 			c.congested[link] = cmp.Or(before[link], now)
 		}
 	}
+}
+
+// withOnlyBetter drops the successors that would lead no better than the end of a slow link. Some would
+// hand the leadership back at once.
+func (c *Controller) withOnlyBetter(m *shardmap.Map, s placement.Led, slow []placement.Link, running map[shardmap.NodeID]*adminv1.NodeSummary) placement.Led {
+	better := slices.DeleteFunc(slices.Clone(s.Nodes[1:]), func(id shardmap.NodeID) bool {
+		return placement.IsEnd(slow, id) || m.Cordoned(id) || c.isSlow(id) || running[id].GetDisk().GetSpaceLevel() != diskspace.OK.String()
+	})
+	s.Nodes = slices.Concat(s.Nodes[:1], better)
+	return s
 }
 
 // linksOlderThan returns the links that have been watched for some time.

@@ -61,12 +61,18 @@ func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own,
 	for _, s := range status.GetShards() {
 		if s.GetReady() && running[shardmap.NodeID(s.GetLeaderNode())] != nil {
 			led := withoutCordoned(m, c.successorsAround(lasting, s, running), lasting)
+			if len(c.broken) == 0 {
+				led = c.withOnlyBetter(m, led, lasting, running)
+			}
 			shards = append(shards, withoutAvoided(c.isSlow, led, lasting))
 		}
 	}
-	for _, h := range placement.AwayFromLinks(lasting, shards) {
-		c.log.Info("transferring leadership away from a broken or slow link", "shard", h.Shard, "from", h.From, "to", h.To)
+	due := placement.AwayFromLinks(lasting, shards)
+	for _, h := range due {
 		c.given[placement.HandOver{Shard: h.Shard, To: h.To}] = time.Now()
+	}
+	systemLast(due, func(h placement.HandOver) {
+		c.log.Info("transferring leadership away from a broken or slow link", "shard", h.Shard, "from", h.From, "to", h.To)
 		transfer := c.shards.TransferLeader
 		if direct[h.From] == nil { // The system shard may have no voter that reaches the leader.
 			transfer = c.shards.RelayTransfer
@@ -74,7 +80,7 @@ func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own,
 		if err := transfer(ctx, h.From, h.Shard, h.To); err != nil { // it must not block the others
 			c.log.Warn("could not transfer a leadership away from a broken link", "shard", h.Shard, "error", err)
 		}
-	}
+	})
 }
 
 // withoutCordoned drops a shard's cordoned successors if another one has no broken link (MT1).
