@@ -26,9 +26,7 @@ func (n *Node) newServingView() *serving.View {
 			leader, _ := g.Leader()
 			return leader.Node, true
 		},
-		Alive: func(id shardmap.NodeID) bool {
-			return slices.ContainsFunc(n.gossip.Members(), func(m gossip.Member) bool { return m.ID == id })
-		},
+		Alive:           n.alive,
 		Blamed:          func() bool { return len(n.network.BlamedBy()) > 0 },
 		SlowNetwork:     func() bool { return n.slowNodes.Cause(n.self.ID) == slownode.Network },
 		ElectionTimeout: func() time.Duration { return n.settings.Current().ElectionTimeout },
@@ -41,6 +39,16 @@ func (n *Node) checkServing(now time.Time) {
 	case <-n.started:
 		n.serving.Tick(now, n.servingView)
 	default:
+	}
+}
+
+// alive reports whether gossip sees a node. The store may ask before gossip has started.
+func (n *Node) alive(id shardmap.NodeID) bool {
+	select {
+	case <-n.started:
+		return slices.ContainsFunc(n.gossip.Members(), func(m gossip.Member) bool { return m.ID == id })
+	default:
+		return false
 	}
 }
 

@@ -61,10 +61,11 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.Purged = func() shardmap.PurgeFloors { return n.maps.Map().Purged() }
 	options.PreviousValues = func() state.PreviousPrefixes { return n.settings.Current().PreviousValues }
 	options.MaybeRolledBack = n.cfg.AllowStaleData
-	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) || n.avoids(id) }
+	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) || n.IsSlow(id) }
 	options.HistoryPeers = n.replicaClient()
 	options.Events.Degraded = func(degraded bool) { n.kv.SetDegraded(degraded || n.repelsClients(options.Self)) }
 	options.CheckLinks = n.checkLinks
+	options.Alive = n.alive
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize
 	options.RenewedKey = string(registry.BackupJobKey())

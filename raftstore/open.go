@@ -56,9 +56,10 @@ func Open(given Options) (*Store, error) {
 	s.loops.Go(s.every(sources.ExpireEvery, s.sources.Expire))
 	s.loops.Go(s.runTicks)
 	// A transfer may end only when its group stops, so this is not one of the loops.
-	s.spawn(s.every(admission.YieldEvery, func(time.Time) {
+	var yielded time.Time
+	s.spawn(s.every(admission.YieldEvery, func(now time.Time) {
 		s.admission.YieldWhenLow(s.leaderships)
-		s.yieldIfUnreachable()
+		s.yieldIfUnreachable(now, &yielded)
 	}))
 	s.health.Start(s.engine.Died())
 	s.engine.Space().Start()

@@ -177,6 +177,8 @@ type Options struct {
 	// CheckLinks asks the cluster for its broken links, before a node that is low on disk space transfers
 	// its leaderships. It may be nil.
 	CheckLinks func() LinkCheck
+	// Alive reports whether a node seems to run, even if this one cannot reach it. Default: never.
+	Alive func(shardmap.NodeID) bool
 }
 
 // Hooks let tests disturb a store or switch parts of it off. All are zero in production.
@@ -201,6 +203,9 @@ type Hooks struct {
 }
 
 func (o Options) withDefaults() Options {
+	if o.Alive == nil {
+		o.Alive = func(shardmap.NodeID) bool { return false }
+	}
 	if o.CheckLinks == nil {
 		o.CheckLinks = func() LinkCheck { return NoBrokenLinks }
 	}

@@ -30,6 +30,13 @@ func BrokenLinks(links []*adminv1.PeerLink, byID map[string]NodeRef) []BrokenLin
 	return broken
 }
 
+// unreliable describes broken links that connect, and so are no partition.
+const unreliable = "the network from %s to %s is unreliable"
+
+func (l BrokenLink) connects() bool {
+	return l.reason == adminv1.LinkReason_LINK_REASON_UNSTABLE || l.reason == adminv1.LinkReason_LINK_REASON_LARGE_PACKETS
+}
+
 // passingLink is for how many seconds a node may be without one of its connections
 // before that is a problem: after a restart others need a moment to notice.
 const passingLink = 3
@@ -54,7 +61,7 @@ func advice(reason adminv1.LinkReason, from, to string) string {
 	case adminv1.LinkReason_LINK_REASON_UNSTABLE:
 		return fmt.Sprintf("look for packet loss, a flapping interface or a firewall that drops connections between %s and %s", from, to)
 	case adminv1.LinkReason_LINK_REASON_LARGE_PACKETS:
-		return fmt.Sprintf("check the MTU and the packet loss between %s and %s (docs/operate/network.md#large-packets-are-lost)", from, to)
+		return fmt.Sprintf("check the MTU, the packet loss and the bandwidth between %s and %s (docs/operate/network.md#large-packets-are-lost)", from, to)
 	case adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER:
 		return fmt.Sprintf("a different node now uses the address of %s: start kvnode with the original data directory at another address, "+
 			"and remove the old address from client endpoints", to)

@@ -121,6 +121,9 @@ func (g linkGraph) take(side, others []int, format string) Problem {
 				l := g.broken[ends]
 				if hint := linkAdvice(l.reason, g.labels(ends[:1]), g.labels(ends[1:])); p.Hint == "" && hint != "" {
 					p.Hint, cause = hint, l.Cause
+					if l.connects() {
+						p.What = fmt.Sprintf(unreliable, g.labels(side), g.labels(others))
+					}
 				}
 				cause = cmp.Or(cause, l.Cause)
 				delete(g.broken, ends)
@@ -156,6 +159,9 @@ func (g linkGraph) oneWay(from int) (all []Problem) {
 		p := Problem{
 			Code: LinkDown, Nodes: []string{n.ID}, Hint: linkAdvice(l.reason, n.Label(), others),
 			What: fmt.Sprintf("%s cannot connect to %s: %s (one-way)", n.Label(), others, oneLine(l.Cause)),
+		}
+		if l.connects() {
+			p.What = fmt.Sprintf(unreliable+": %s", n.Label(), others, oneLine(l.Cause))
 		}
 		if l.Cause == "" {
 			p.What = fmt.Sprintf("%s has not connected to %s yet", n.Label(), others)

@@ -28,8 +28,8 @@ type Health struct {
 	// half of its links work. It is zero if the peer does not.
 	BlamedSince time.Time
 
-	// RoundTrip is the average of the recent round trips, and Shortest is the best of the last hour or
-	// two. Both are zero until one has been measured.
+	// RoundTrip is the average of the recent round trips, and Shortest is the best of the last 10 to
+	// 20 minutes. Both are zero until one has been measured.
 	RoundTrip, Shortest time.Duration
 	// LastResponse is when the peer last responded to anything.
 	LastResponse time.Time

@@ -12,6 +12,8 @@ const TickEvery = 300 * time.Millisecond
 const (
 	// suspectFor is how long a link is pinged after a late response.
 	suspectFor = 3 * time.Second
+	// breakingPause is the shortest pause of a process that can cost it a connection.
+	breakingPause = 3 * time.Second
 	// echoPause is the time between two echo tests.
 	echoPause = 2 * time.Second
 )
@@ -39,6 +41,7 @@ type Record struct {
 
 	pingUntil  time.Time
 	echoWanted bool
+	doubted    bool // until the next echo test has ended
 	nextEcho   time.Time
 	running    Probes
 }
@@ -47,7 +50,7 @@ type Record struct {
 func NewRecord(now time.Time, own *Pauses) *Record { return &Record{own: own, since: now} }
 
 // Connected notes a new stream to the process that run identifies.
-func (r *Record) Connected(now time.Time, run uint64) {
+func (r *Record) Connected(now time.Time, run uint64, f Feedback) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	restarted := run == 0 || run != r.run
@@ -59,7 +62,8 @@ func (r *Record) Connected(now time.Time, run uint64) {
 	r.run = run
 	r.connected = true
 	r.waiting = time.Time{}
-	r.recover(now, !restarted)
+	paused := r.own.Longest(now)+f.Pause >= breakingPause
+	r.recover(now, !restarted && !paused)
 }
 
 // Disconnected notes that a stream has ended, or could not be opened.
@@ -150,16 +154,25 @@ func (r *Record) Pinged(now time.Time, took time.Duration, answered bool) {
 	r.roundTrips.addPing(took, r.late(now, took))
 }
 
+// Doubt asks for an echo test whose loss counts, although this link has not failed.
+func (r *Record) Doubt() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.doubted = true
+}
+
 // Echoed notes the end of an echo test.
 func (r *Record) Echoed(now time.Time, e Echo) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.running.Echo = false
 	r.nextEcho = now.Add(echoPause)
+	failing := r.doubted || !r.responsive
+	r.doubted = false
 	if !e.Reached {
 		return
 	}
-	r.failures.echoed(now, e.Lost, !r.responsive)
+	r.failures.echoed(now, e.Lost, failing)
 	// A link with little bandwidth has prompt pings as soon as its load has been moved away. A new
 	// connection needs an additional round trip in each direction to open its congestion window.
 	r.narrow = r.slow() && r.late(now, e.Took-2*r.roundTrips.shortest())
@@ -207,7 +220,7 @@ func (r *Record) wantsPings(now time.Time) bool {
 
 // wantsEcho also tests a silent link, so that the verdict is there when its connection is replaced.
 func (r *Record) wantsEcho(now time.Time) bool {
-	return !now.Before(r.nextEcho) && (r.echoWanted || !r.responsive || r.failures.lost > 0 || r.slow())
+	return !now.Before(r.nextEcho) && (r.echoWanted || r.doubted || !r.responsive || r.failures.lost > 0 || r.slow())
 }
 
 func (r *Record) late(now time.Time, took time.Duration) bool {

@@ -23,7 +23,7 @@ type rig struct {
 func newRig() *rig {
 	r := &rig{now: time.Unix(1e9, 0), echo: Echo{Reached: true}}
 	r.Record = NewRecord(r.now, new(Pauses))
-	r.Connected(r.now, 1)
+	r.Connected(r.now, 1, Feedback{})
 	return r
 }
 
@@ -61,7 +61,7 @@ func (r *rig) pass(length, roundTrip time.Duration) {
 
 func (r *rig) reconnect(run uint64) {
 	r.Disconnected(r.now, io.EOF)
-	r.Connected(r.now, run)
+	r.Connected(r.now, run, r.feedback)
 }
 
 func TestLH1_ALinkThatKeepsFailingStaysBroken(t *testing.T) {
@@ -137,6 +137,11 @@ func TestLH2_HarmlessEventsLeaveNoTrace(t *testing.T) {
 			r.feedback.Pause = time.Duration(random.IntN(3000)) * time.Millisecond
 			r.exchange(r.feedback.Pause)
 			r.feedback.Pause = 0
+			r.exchange(time.Millisecond)
+		},
+		"pauses that outlast the connection": func(r *rig) {
+			r.feedback.Pause = 16 * time.Second
+			r.reconnect(1)
 			r.exchange(time.Millisecond)
 		},
 		"1 % loss in each direction": func(r *rig) {

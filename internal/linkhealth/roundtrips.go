@@ -11,7 +11,7 @@ const (
 	lateMargin = 50 * time.Millisecond
 	// shortestMemory is how long the shortest round trip is remembered at least. After twice that time,
 	// a longer route counts as distance.
-	shortestMemory = time.Hour
+	shortestMemory = 10 * time.Minute
 
 	// A link becomes slow when slowFrom of the last window ticks had a late ping, and recovers at slowUntil.
 	window    = 40

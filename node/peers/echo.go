@@ -15,8 +15,10 @@ import (
 const (
 	// echoBytes exceeds a jumbo frame, so the message needs packets of the largest size.
 	echoBytes = 16 << 10
-	// echoTimeout applies to each of the two messages of a test.
+	// echoTimeout is how long the small message may take. The large one also gets slowFactor times what the
+	// small one took, so that a congested link is not taken for one that drops packets.
 	echoTimeout = 3 * time.Second
+	slowFactor  = 20
 )
 
 // TestEcho sends a small and a large message to a node. It uses a connection of its own, because a
@@ -31,18 +33,19 @@ func (p *Pool) TestEcho(ctx context.Context, id shardmap.NodeID) linkhealth.Echo
 		return linkhealth.Echo{}
 	}
 	defer release()
-	returns := func(size int) bool {
-		ctx, cancel := context.WithTimeout(ctx, echoTimeout)
+	returns := func(size int, timeout time.Duration) bool {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		_, err := peerv1.NewLinksClient(conn).Echo(ctx, &peerv1.EchoRequest{Payload: make([]byte, size)})
 		// Any other error is a response, such as that of an earlier release.
 		return status.Code(err) != codes.Unavailable && status.Code(err) != codes.DeadlineExceeded
 	}
-	if !returns(0) {
+	dialed := time.Now()
+	if !returns(0, echoTimeout) {
 		return linkhealth.Echo{}
 	}
 	began := time.Now()
-	lost := !returns(echoBytes)
+	lost := !returns(echoBytes, echoTimeout+slowFactor*began.Sub(dialed))
 	return linkhealth.Echo{Reached: true, Lost: lost, Took: time.Since(began)}
 }
 

@@ -5,8 +5,8 @@
 //
 // # Invariants
 //
-//   - LH4 A node that reaches the leader of no data shard does not count as serving. An election, or
-//     the loss of some shards on all nodes alike, does not take a node out of a load balancer.
+//   - LH4 A node that reaches the leader of no data shard does not count as serving. A node that leads
+//     one always does, and neither an election nor dead nodes alone take a node out of a load balancer.
 //   - LH5 Requests are refused early only after the node has been without a leader for longer than
 //     they would have waited, and only while it is connected to no quorum that could elect one.
 //

@@ -9,14 +9,14 @@ import (
 // findProblem asks peers only if the node's own knowledge leaves a doubt.
 func (v *View) findProblem(shards []shardmap.Record) Problem {
 	switch {
+	case slices.ContainsFunc(shards, v.leads): // It may be the only way to its shard, so some node always stays.
+		return noProblem
 	case v.Blamed():
 		return Unreachable
 	case !slices.ContainsFunc(shards, v.seemsLed) && !slices.ContainsFunc(shards, v.reachesLeader):
 		return NoLeader
 	case v.SlowNetwork():
 		return SlowNetwork
-	case slices.ContainsFunc(shards, v.leads): // Both ends of a broken link must not leave for each other's sake.
-		return noProblem
 	case slices.ContainsFunc(shards, v.ledBehindBrokenLink):
 		return SomeLeaders
 	}

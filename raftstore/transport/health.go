@@ -18,10 +18,8 @@ const (
 	// which covers three retransmissions by TCP.
 	silentTimeouts = 3
 	minSilence     = 1500 * time.Millisecond
-	// blamedAfter outlasts the time that a peer needs to reconnect after a restart or a partition.
-	blamedAfter = 4 * time.Second
 	// maxEchoTests bounds the handshakes of a node whose links all fail together.
-	maxEchoTests = 4
+	maxEchoTests = 8
 	// minReportedPause keeps the usual jitter of a timer out of the envelopes.
 	minReportedPause = 2 * time.Millisecond
 )
@@ -30,8 +28,10 @@ const (
 type monitor struct {
 	pauses    linkhealth.Pauses
 	sinceTick time.Duration // only Tick uses it
+	surveyed  time.Time     // likewise
 	echoSlots chan struct{}
-	blamed    atomic.Value // the latest result of whomToBlame
+	links     []Link                  // reused by Tick
+	verdict   atomic.Pointer[verdict] // never nil
 }
 
 // Tick rates the links, and probes those that are in doubt. One goroutine must call it once per
@@ -45,6 +45,7 @@ func (n *Network) Tick(now time.Time, period time.Duration) {
 	}
 	m.sinceTick = 0
 	silentAfter := max(minSilence, silentTimeouts*n.timing.Load().Pace)
+	m.links = m.links[:0]
 	for _, l := range n.keptLinks() {
 		start := l.health.Tick(now, silentAfter)
 		if start.Ping {
@@ -53,50 +54,10 @@ func (n *Network) Tick(now time.Time, period time.Duration) {
 		if start.Echo && n.begin() {
 			go l.testEcho()
 		}
+		m.links = append(m.links, Link{Node: l.node, Health: l.health.Health(now)})
 	}
-	m.blamed.Store(n.whomToBlame(now))
-}
-
-// whomToBlame returns the peers behind broken links, unless this node has trouble with most of its peers.
-// That keeps the nodes of a bad network from all blaming each other.
-func (n *Network) whomToBlame(now time.Time) (peers []shardmap.NodeID) {
-	links := n.keptLinks()
-	faulty := 0
-	for _, l := range links {
-		h := l.health.Health(now)
-		if !h.Up {
-			peers = append(peers, l.node)
-		}
-		if !h.Up || !h.BlamedSince.IsZero() {
-			faulty++
-		}
-	}
-	if 2*faulty > len(links) {
-		return nil
-	}
-	return peers
-}
-
-// BlamedBy returns the peers that say that they cannot reach this node, if most of its links are broken in
-// one direction or the other. A single link does not count, since the peer may be at fault itself.
-func (n *Network) BlamedBy() (peers []shardmap.NodeID) {
-	now := time.Now()
-	links := n.keptLinks()
-	faulty := 0
-	for _, l := range links {
-		h := l.health.Health(now)
-		blamed := !h.BlamedSince.IsZero() && now.Sub(h.BlamedSince) >= blamedAfter
-		if blamed {
-			peers = append(peers, l.node)
-		}
-		if blamed || !h.Up && now.Sub(h.Since) >= blamedAfter {
-			faulty++
-		}
-	}
-	if faulty < 2 || 2*faulty <= len(links) {
-		return nil
-	}
-	return peers
+	n.survey(now, m.links)
+	m.verdict.Store(&verdict{blames: whomToBlame(m.links), blamedBy: witnesses(now, m.links)})
 }
 
 // ping uses a confirmation without questions, which nodes of all releases answer from memory.
@@ -124,20 +85,30 @@ func (l *link) testEcho() {
 
 func noEcho(context.Context, shardmap.NodeID) linkhealth.Echo { return linkhealth.Echo{} }
 
-// withFeedback adds to each envelope of responses what the peer's record needs to know.
-type withFeedback struct {
+func (in *inbound) withFeedback(stream envelopeSender) envelopeSender {
+	if in.lane != peerv1.Lane_LANE_CONTROL {
+		return stream
+	}
+	return feedbackSender{stream: stream, monitor: &in.net.monitor, peer: in.node}
+}
+
+// feedbackSender adds to each envelope of responses what the peer's record needs to know.
+type feedbackSender struct {
 	stream  envelopeSender
 	monitor *monitor
 	peer    shardmap.NodeID
 }
 
-func (w withFeedback) Send(e *peerv1.Envelope) error {
+func (w feedbackSender) Send(e *peerv1.Envelope) error {
 	if pause := w.monitor.pauses.Longest(time.Now()); pause >= minReportedPause {
 		e.PauseUs = uint64(pause.Microseconds())
 	}
-	blamed, _ := w.monitor.blamed.Load().([]shardmap.NodeID)
-	e.Blames = slices.Contains(blamed, w.peer)
+	e.Blames = slices.Contains(w.monitor.verdict.Load().blames, w.peer)
 	return w.stream.Send(e)
+}
+
+func feedbackOf(e *peerv1.Envelope) linkhealth.Feedback {
+	return linkhealth.Feedback{Pause: time.Duration(e.GetPauseUs()) * time.Microsecond, Blames: e.GetBlames()}
 }
 
 // observe passes an envelope of responses to the link's record. One round trip per envelope is enough.
@@ -146,7 +117,7 @@ func (l *link) observe(e *peerv1.Envelope) {
 		return
 	}
 	now := time.Now()
-	l.health.Received(now, linkhealth.Feedback{Pause: time.Duration(e.GetPauseUs()) * time.Microsecond, Blames: e.GetBlames()})
+	l.health.Received(now, feedbackOf(e))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch c := l.mu.calls[e.GetMessages()[0].GetRpc()]; {

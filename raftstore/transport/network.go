@@ -73,6 +73,7 @@ func New(opts Options) *Network {
 	n := &Network{opts: opts.withDefaults(), started: time.Now()}
 	n.SetTiming(electiontimer.Timing{Wait: n.opts.HeartbeatTimeout, Pace: n.opts.HeartbeatTimeout})
 	n.snapshotSlots = make(chan struct{}, n.opts.MaxSnapshotsOut)
+	n.monitor.verdict.Store(new(verdict))
 	n.monitor.echoSlots = make(chan struct{}, maxEchoTests)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.mu.links = make(map[linkKey]*link)

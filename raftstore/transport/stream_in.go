@@ -60,13 +60,9 @@ func (n *Network) Serve(stream peerv1.Peer_ExchangeServer) error {
 		return wire.StatusFromError(errNetworkClosed())
 	}
 	defer n.hears(in.node, in.address)()
-	var responses envelopeSender = stream
-	if in.lane == peerv1.Lane_LANE_CONTROL {
-		responses = withFeedback{stream: stream, monitor: &n.monitor, peer: in.node}
-	}
 	broken := make(chan error, 2)
 	n.workers.Go(func() { broken <- in.receive(stream) })
-	n.workers.Go(func() { broken <- sendAll(stream.Context(), in.out, responses, n.countSent) })
+	n.workers.Go(func() { broken <- sendAll(stream.Context(), in.out, in.withFeedback(stream), n.countSent) })
 	select {
 	case err := <-broken:
 		if err == io.EOF { // the peer has closed its side
@@ -105,7 +101,7 @@ func (in *inbound) exchangeHellos(stream peerv1.Peer_ExchangeServer) error {
 		return err
 	}
 	in.net.peerConnected(in.node)
-	return stream.Send(&peerv1.Envelope{Hello: ours})
+	return in.withFeedback(stream).Send(&peerv1.Envelope{Hello: ours})
 }
 
 func (in *inbound) receive(stream peerv1.Peer_ExchangeServer) error {

@@ -177,9 +177,9 @@ func (l *link) markSent(batch []*peerv1.Message) {
 	}
 }
 
-func (l *link) up(peer *peerv1.Hello) {
+func (l *link) up(first *peerv1.Envelope) {
 	if l.health != nil {
-		l.health.Connected(time.Now(), peer.GetGenerations().GetOwn().GetRun())
+		l.health.Connected(time.Now(), first.GetHello().GetGenerations().GetOwn().GetRun(), feedbackOf(first))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -279,7 +279,7 @@ func (l *link) runStream() (opened bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	l.up(stream.peer)
+	l.up(stream.first)
 	l.net.opts.Logger.Info("stream to peer is up", "peer", l.node, "lane", l.lane.String())
 	var sending sync.WaitGroup
 	sending.Go(func() {
@@ -295,7 +295,7 @@ func (l *link) runStream() (opened bool, err error) {
 // outbound is a stream that this node has opened.
 type outbound struct {
 	peerv1.Peer_ExchangeClient
-	peer *peerv1.Hello
+	first *peerv1.Envelope
 }
 
 // open dials, opens the stream and exchanges hellos, all within openTimeout.
@@ -340,7 +340,7 @@ func (l *link) connect(ctx context.Context) (*outbound, error) {
 	if err := l.net.checkHello(first.GetHello(), l.node, l.lane); err != nil {
 		return nil, err
 	}
-	return &outbound{stream, first.GetHello()}, l.net.opts.Generations.CheckResponse(l.node, first.GetHello().GetGenerations())
+	return &outbound{stream, first}, l.net.opts.Generations.CheckResponse(l.node, first.GetHello().GetGenerations())
 }
 
 func (l *link) receive(stream peerv1.Peer_ExchangeClient) error {

@@ -59,19 +59,19 @@ var links = []Mutant{
 	{
 		Name:  "unreachable-node-keeps-leading",
 		Bug:   "A node that its peers cannot reach keeps its leaderships (LH6).",
-		Edits: []Edit{{File: "raftstore/open.go", Old: "s.yieldIfUnreachable()", New: ""}},
+		Edits: []Edit{{File: "raftstore/open.go", Old: "s.yieldIfUnreachable(now, &yielded)", New: "_ = yielded"}},
 		Suite: []string{"bad-links"},
 	},
 	{
 		Name:  "only-witnesses-count",
 		Bug:   "A node keeps leading through its last connection, although nobody can reach it (LH6).",
-		Edits: []Edit{{File: "raftstore/transport/health.go", Old: " || !h.Up && now.Sub(h.Since) >= blamedAfter", New: ""}},
+		Edits: []Edit{{File: "raftstore/transport/blame.go", Old: " || !l.Up && now.Sub(l.Since) >= blamedAfter", New: ""}},
 		Suite: []string{"cut-off-node"},
 	},
 	{
 		Name:  "all-nodes-blame-each-other",
 		Bug:   "In a ring of one-way faults, every node yields and leaves the load balancer (LH6).",
-		Edits: []Edit{{File: "raftstore/transport/health.go", Old: "!h.Up || !h.BlamedSince.IsZero()", New: "!h.Up"}},
+		Edits: []Edit{{File: "raftstore/transport/blame.go", Old: "!l.Up || !l.BlamedSince.IsZero()", New: "!l.Up"}},
 		Suite: []string{"cut-off-node"},
 	},
 	{
@@ -96,6 +96,24 @@ var links = []Mutant{
 		Name:  "hello-names-no-address",
 		Bug:   "Without gossip, nodes keep dialing the old address of a peer.",
 		Edits: []Edit{{File: "node/start.go", Old: " Heard: n.addresses.Heard,", New: ""}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
+		Name:  "yield-without-a-quorum",
+		Bug:   "A leader yields to voters that cannot elect anybody without it (LH6).",
+		Edits: []Edit{{File: "raftstore/unreachable.go", Old: " || !s.othersCanElect(g)", New: ""}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
+		Name:  "idle-links-hide-a-black-hole",
+		Bug:   "In a large cluster, a node that drops large packets is never repaired (LH7).",
+		Edits: []Edit{{File: "raftstore/transport/blame.go", Old: "l.health.Doubt()", New: "_ = l"}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
+		Name:  "slow-link-feeds-a-slow-node",
+		Bug:   "Leaderships go back and forth between a slow link and a slow node (SL4).",
+		Edits: []Edit{{File: "node/controller/links.go", Old: "led = c.withOnlyBetter(m, led, lasting, running)", New: ""}},
 		Suite: []string{"cut-off-node"},
 	},
 }

@@ -35,7 +35,7 @@ func withNetwork(t *testing.T, o nodetest.Options, test func(*testing.T, network
 	synctest.Test(t, func(t *testing.T) {
 		o.Logger = nodetest.Logger()
 		o.Production = true
-		o.Shards = 3
+		o.Shards = max(3, o.Shards)
 		o.Configure = func(i int, c *config.Config) {
 			nodetest.WithAdmin(i, c)
 			c.RedisListen = c.Name + ".test:7701"
@@ -203,14 +203,69 @@ func TestLH6_ANodeWithOneConnectionLeftYieldsButARingDoesNot(t *testing.T) {
 			}
 			time.Sleep(linkBound)
 			for range 10 {
-				_, probe := n.HTTPGet(t, 0, "/readyz?serving")
-				if leads := leadsAny(n.Cluster, n.Servers[0]); leads == tc.yields || strings.Contains(probe, "cannot reach") != tc.yields {
-					t.Fatalf("with %v blocked, n1 leads: %t, and its probe says %s", tc.blocked, leads, probe)
+				if leads := n.Leader(shardmap.SystemShard+1) == n.Servers[0]; leads == tc.yields {
+					t.Fatalf("with %v blocked, n1 leads: %t", tc.blocked, leads)
 				}
-				time.Sleep(700 * time.Millisecond)
+				time.Sleep(3 * time.Second)
 			}
 		})
 	}
+}
+
+// wantNoElections watches a shard for some time.
+func (n network) wantNoElections(shard shardmap.ShardID) {
+	n.t.Helper()
+	g, _ := n.Servers[0].Node().Store().Group(shard)
+	before := g.Status().Term
+	time.Sleep(2 * linkBound)
+	if after := g.Status().Term; after != before {
+		n.t.Errorf("the term of shard %d has risen from %d to %d", shard, before, after)
+	}
+}
+
+func TestLH6_ANodeKeepsAShardThatHasNoQuorumWithoutIt(t *testing.T) {
+	withNetwork(t, nodetest.Options{Nodes: 5}, func(t *testing.T, n network) {
+		shard := shardmap.SystemShard + 1
+		holders, _ := n.Holders(shard)
+		for holders[0].Index != 0 {
+			shard++
+			holders, _ = n.Holders(shard)
+		}
+		if _, err := n.SetSetting(t.Context(), "repair-after", "0s"); err != nil {
+			t.Fatal(err)
+		}
+		n.LeadBy(t, shard, holders[0])
+		if err := holders[1].Stop(); err != nil {
+			t.Fatal(err)
+		}
+		n.impair(nodetest.Impairment{PortBlocked: true}, nodetest.Impairment{})
+		n.wantNoElections(shard)
+		n.wantServing(true)
+	})
+}
+
+func TestSL4_ASlowLinkSendsNoLeadersToASlowNode(t *testing.T) {
+	withNetwork(t, nodetest.Options{WrapDisk: nodetest.BenchmarkDisk}, func(t *testing.T, n network) {
+		n.Servers[2].SlowLog(100 * time.Millisecond)
+		n.Network.Impair(0, 1, nodetest.Impairment{BytesPerSecond: 60_000})
+		n.write(linkBound, 0, 1)
+		n.wantNoElections(shardmap.SystemShard + 1)
+		n.wantIn(n.findings(), "from n1 to n2 is slow", "kept off n3")
+	})
+}
+
+func TestLH7_ABlackHoleIsRepairedAlthoughMostLinksAreIdle(t *testing.T) {
+	withNetwork(t, nodetest.Options{Nodes: 7, Shards: 7}, func(t *testing.T, n network) {
+		n.impair(nodetest.Impairment{MTU: 4000}, nodetest.Impairment{})
+		n.write(linkBound, 1)
+		time.Sleep(3 * linkBound)
+		for _, rec := range n.Servers[1].Node().Map().Records() {
+			if _, held := rec.On(n.Servers[0].Node().Self().ID); held {
+				t.Errorf("shard %d keeps its replica on n1", rec.Shard)
+			}
+		}
+		n.wantServing(false, true, true)
+	})
 }
 
 func TestLH2_DistanceAndALittleLossAreNoFault(t *testing.T) {
