@@ -175,7 +175,7 @@ func TestLH1_LH6_LeadersAndClientsLeaveANodeWithBadLinks(t *testing.T) {
 func TestLH1_LeadersLeaveASingleLinkThatFlapsOrIsSlow(t *testing.T) {
 	for finding, impairment := range map[string]nodetest.Impairment{
 		"keeps failing":         {FlapEvery: 2500 * time.Millisecond},
-		"from n1 to n2 is slow": {BytesPerSecond: 20_000},
+		"from n1 to n2 is slow": {BytesPerSecond: 80_000},
 	} {
 		withNetwork(t, nodetest.Options{}, func(t *testing.T, n network) {
 			n.Network.Impair(0, 1, impairment)
