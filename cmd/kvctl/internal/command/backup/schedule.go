@@ -214,6 +214,8 @@ func describeSchedule(b *health.Backups, system *health.Shard) string {
 	var unknown string
 	if b.Unknown() {
 		unknown = "unknown while the location is unusable"
+	} else if b.Stopped {
+		unknown = "unknown (see kvctl backup list)"
 	} else if system != nil && system.Leader == nil {
 		unknown = "unknown while the system shard has no leader"
 	}
