@@ -11,8 +11,11 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -169,6 +172,25 @@ func TestSB11_AnExpiredLeaseClosesEveryPort(t *testing.T) {
 		p.a.wantMetric("ringfort_primary_lease_expired", 1)
 		p.a.mount.Unmounted.Store(false)
 		p.must(errorOf(p.a.kv().Put(p.Context(), "k", nil)))
+	})
+}
+
+func TestSB11_CacheHitsEndWithTheLease(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.connect()
+		p.must(errors.Join(p.setLease(backup.MinLease, false), p.a.redis("SET k v")))
+		kv, err := client.Open(p.Context(), p.a.Servers[0].Address(), client.WithDialer(p.a.Dial), client.WithClock(clock.NewVirtual()),
+			client.WithCache(1<<20), client.WithLeases("k"))
+		p.must(err)
+		defer kv.Close()
+		p.a.mount.Down.Store(true)
+		for began := time.Now(); err == nil; time.Sleep(50 * time.Millisecond) {
+			_, err = kv.Get(p.Context(), "k")
+			if err == nil && time.Since(began) > backup.MinLease+wire.LeaseDuration {
+				p.Fatal("the cache answers after the lease has expired")
+			}
+		}
+		p.wantError(err, "lease has expired")
 	})
 }
 
