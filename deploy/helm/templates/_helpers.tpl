@@ -38,12 +38,17 @@ Such an upgrade can only help, so it must not depend on an answer from the clust
 "true" if an upgrade may still have to form the cluster. No pod is ready after a loss of quorum either,
 and pods with new volumes must not form a second cluster then. The last hook's record shows that a
 cluster was formed, and a volume that is older than the record still belongs to that cluster.
+Without a current record, the Job is left out if it could do harm, unless the last one never succeeded.
 */}}
 {{- define "ringfort.unformed" -}}
 {{- if include "ringfort.reviving" . }}
 {{- $name := include "ringfort.name" . }}
 {{- $formed := false }}
-{{- with $record := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-backup") }}
+{{- $record := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-backup") }}
+{{- if not (and $record .Values.hooks.enabled) }}
+{{- $formed = and (include "ringfort.couldSplit" .) (not (include "ringfort.initUnfinished" .)) }}
+{{- end }}
+{{- if $record }}
 {{- range $i := until (int $.Values.replicas) }}
 {{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $i) }}
 {{- $formed = or $formed (le .metadata.creationTimestamp $record.metadata.creationTimestamp) }}
@@ -52,6 +57,37 @@ cluster was formed, and a volume that is older than the record still belongs to 
 {{- end }}
 {{- if not $formed }}true{{ end }}
 {{- end }}
+{{- end }}
+
+{{/*
+"true" if enough pods have, or will get, newer volumes to form a cluster without the oldest volume.
+Claims that were created within five seconds have the same age.
+*/}}
+{{- define "ringfort.couldSplit" -}}
+{{- $times := list }}
+{{- range $i := until (int .Values.replicas) }}
+{{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" (include "ringfort.name" $) $i) }}
+{{- if not .metadata.deletionTimestamp }}
+{{- $times = append $times (mustToDate "2006-01-02T15:04:05Z07:00" .metadata.creationTimestamp | unixEpoch) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $newer := int .Values.replicas }}
+{{- range $times }}
+{{- if le (sub . (sortAlpha $times | first)) 5 }}{{ $newer = sub $newer 1 }}{{ end }}
+{{- end }}
+{{- if and $times (ge $newer (int .Values.init.replicationFactor)) }}true{{ end }}
+{{- end }}
+
+{{/* "true" if the latest init Job that still exists has not succeeded. */}}
+{{- define "ringfort.initUnfinished" -}}
+{{- $unfinished := false }}
+{{- range $revision := until (int .Release.Revision) }}
+{{- with lookup "batch/v1" "Job" $.Release.Namespace (printf "%s-init-%d" (include "ringfort.name" $) $revision) }}
+{{- $unfinished = not .status.succeeded }}
+{{- end }}
+{{- end }}
+{{- if $unfinished }}true{{ end }}
 {{- end }}
 
 {{/*
