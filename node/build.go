@@ -79,7 +79,7 @@ func (n *Node) buildPorts(s *services, listeners *ports.Listeners) (err error) {
 	s.keepAlive = &keepalive.Service{Registry: n.Store().Ephemeral(), User: n.guard.ActingUser, Locate: n.kv.Locate, Peer: n.pool.Ready}
 	n.ports, err = ports.New(ports.Options{
 		Self: n.self, Config: &n.cfg, Settings: n.settings, Listeners: listeners, Dir: n.dir, Maps: n.maps, Replicas: n.local,
-		Groups: n.Store().Groups, SyncTime: n.Store().Engine().Log().SyncTime,
+		Groups: n.Store().Groups, SyncTime: n.Store().Engine().Log().SyncTime, Poll: s.admin.Collector.Poll,
 		KV: n.kv, KeepAlive: s.keepAlive, Gate: n.gate, Guard: n.guard, Security: n.security,
 		Pool: n.pool, Forwarder: n.forwarder, Members: n.gossip.Members, Phase: n.agent.Phase, Slow: n.repelsClients, Serving: &n.serving,
 		Version: n.deps.Version, Memory: n.deps.Memory, Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,

@@ -46,6 +46,7 @@ func (n *Node) startLoops(ctx context.Context, s *services) {
 		s.deleter.Run,
 		s.standby.Run,
 		n.ports.RunSentinel,
+		n.ports.DropSubscribers,
 		n.guard.Users().Run,
 		n.agent.ResumeFormation,
 	} {
@@ -59,7 +60,6 @@ func (n *Node) applyMap(m *shardmap.Map) {
 	// would be noticed only when the others, which have dialed it, are restarted.
 	n.network.KeepConnected(peers.IDs(m.Nodes()))
 	n.kv.PushMap(m)
-	n.ports.ApplyRole(m.Site().Role)
 	n.gossip.SetEpoch(m.Epoch())
 	if err := n.Store().Engine().RaiseClusterVersion(m.Level()); err != nil {
 		n.log.Error("could not save the cluster version", "level", m.Level(), "error", err)

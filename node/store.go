@@ -158,6 +158,11 @@ func (n *Node) tick(due time.Time, syncTime time.Duration) {
 	n.slowNodes.Expire(now)
 	n.network.Tick(now, raftstore.TickEvery)
 	n.checkServing(now)
+	select {
+	case <-n.started:
+		n.ports.CheckRole()
+	default:
+	}
 }
 
 // checkLinks is called by the store, which starts before the observer exists.

@@ -69,6 +69,7 @@ type Options struct {
 	Members   func() []gossip.Member     // the live nodes
 	Phase     func() string              // see package membership
 	Slow      func(shardmap.NodeID) bool // whether a node is marked as slow, or has faulty links
+	Poll      func(context.Context, []shardmap.Node) []peers.Status
 	Serving   *serving.Monitor
 	Version   string
 	Memory    uint64 // what the process may use, or 0
@@ -93,11 +94,13 @@ type Ports struct {
 
 	directory *topology.Directory
 	sentinel  *sentinel.Monitor
+
+	notPrimary chan error // from CheckRole to DropSubscribers
 }
 
 // New builds what the ports share. It accepts no clients yet.
 func New(o Options) (p *Ports, err error) {
-	p = &Ports{o: o}
+	p = &Ports{o: o, notPrimary: make(chan error, 1)}
 	p.queues = blocking.NewServer(blocking.ServerOptions{Self: o.Self.ID, Map: o.Maps.Map, Group: o.Replicas.ForSlot, Memory: o.KV.Memory()})
 	p.locks = advisorylock.New(advisorylock.Options{Self: o.Self.ID, Host: p.leaderOf, Leaders: o.KV.Leaders(), Dial: o.Pool.Ready})
 	p.directory = topology.NewDirectory(topology.Options{
@@ -107,6 +110,7 @@ func New(o Options) (p *Ports, err error) {
 		Self: o.Self.ID, Names: o.Config.RedisSentinelNames, Map: o.Maps.Map, Topology: p.directory.Current, Exchange: p.exchangeMasters,
 		Clock: o.Clock, Logger: o.Logger, Slow: o.Slow, Ready: func() bool { return p.notReady() == "" },
 		Primary:         func() bool { return o.Guard.NotPrimary() == nil },
+		Purpose:         p.purpose,
 		ElectionTimeout: func() time.Duration { return o.Settings.Current().ElectionTimeout },
 	})
 	if len(o.Listeners.byName) > 0 {
@@ -176,13 +180,6 @@ func (p *Ports) RunSentinel(ctx context.Context) {
 		clients = p.redis.SentinelClients()
 	}
 	p.sentinel.Run(ctx, clients)
-}
-
-// ApplyRole disconnects subscribers unless the cluster is a primary. Other clients get errors.
-func (p *Ports) ApplyRole(role shardmap.SiteRole) {
-	if p.redis != nil && role != shardmap.Primary {
-		p.redis.DropSubscribers(errors.New("the cluster is not the primary"))
-	}
 }
 
 // notReady says why clients should use another node. Unlike the admin listener's readiness, it

@@ -84,6 +84,7 @@ type Server struct {
 
 	sentinelCommands map[string]*entry
 	sentinelEvents   *pubsub.Broker // of the Sentinel port; never started, so it has no peers
+	hadSubscribers   atomic.Bool    // see MayHaveSubscribers
 
 	// The two ports cover different slots.
 	plainKeys, clusterKeys keycount.Estimator

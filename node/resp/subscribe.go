@@ -45,6 +45,7 @@ func (c *conn) serveSubscriber(e *entry, args [][]byte) protocol.Value {
 
 // subscribe has a reply for each topic, and returns the last one.
 func (c *conn) subscribe(kind pubsub.Kind, args [][]byte) (reply protocol.Value) {
+	onPrimary := c.isPrimary()
 	for _, name := range args[1:] {
 		if kind == pubsub.Pattern && len(name) <= state.MaxKeyBytes { // checkChannel refuses longer ones
 			p, problem := glob.Parse(name)
@@ -59,6 +60,10 @@ func (c *conn) subscribe(kind pubsub.Kind, args [][]byte) (reply protocol.Value)
 		if err := c.checkChannel(kvserver.VerbSubscribe, name); err != nil {
 			return command.Failure(err)
 		}
+		onPrimary = true
+	}
+	if onPrimary { // The flag is set last, because a concurrent DropSubscribers may miss this connection.
+		defer c.hadSubscribers.Store(true)
 	}
 	for i, name := range args[1:] {
 		if i > 0 {
@@ -166,9 +171,13 @@ func (c *conn) checkDelivery(d pubsub.Delivery) error {
 	return c.checkChannel(kvserver.VerbSubscribe, d.Channel)
 }
 
+// MayHaveSubscribers reports whether a client has subscribed on a primary since the last DropSubscribers.
+func (s *Server) MayHaveSubscribers() bool { return s.hadSubscribers.Load() }
+
 // DropSubscribers disconnects the clients that would otherwise wait for messages without getting an error.
 // Sentinel clients stay, because they wait for the announcement of a promotion.
 func (s *Server) DropSubscribers(reason error) {
+	s.hadSubscribers.Store(false)
 	for _, c := range s.connections() {
 		c.identity.Lock()
 		subscribed := slices.Max(c.identity.topics[:]) > 0 && !c.identity.onlyEvents

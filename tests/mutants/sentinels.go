@@ -69,6 +69,12 @@ var sentinels = []Mutant{
 		Suite: []string{"sentinel"},
 	},
 	{
+		Name:  "sentinel-announces-rehearsal",
+		Bug:   "A rehearsal calls the clients of the primary to a copy that will be deleted.",
+		Edits: []Edit{{File: "node/resp/sentinel/site.go", Old: "purpose != Production", New: "purpose == Unknown"}},
+		Suite: []string{"sentinel"},
+	},
+	{
 		Name:  "sentinel-announces-old-site",
 		Bug:   "A failure on the former primary calls clients back to it.",
 		Edits: []Edit{{File: "node/resp/sentinel/monitor.go", Old: "!m.opts.Primary() {\n\t\tm.site", New: "false {\n\t\tm.site"}},

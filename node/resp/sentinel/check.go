@@ -37,6 +37,7 @@ func (m *Monitor) Run(ctx context.Context, clients Clients) {
 	for ctx.Err() == nil {
 		m.check(ctx)
 		m.followRole()
+		m.announceSite(ctx)
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

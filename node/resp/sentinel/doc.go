@@ -15,7 +15,8 @@
 //   - SN3 Each node announces a change for every name that was asked for, or else disconnects its
 //     subscribers so that they ask again. The names that it remembers are bounded.
 //   - SN4 Only the primary cluster names or announces masters. A node disconnects its clients when its
-//     cluster stops being the primary, and announces all masters when its cluster becomes the primary.
+//     cluster stops being the primary, and announces all masters when its cluster becomes the primary,
+//     unless that is a rehearsal.
 //
 // # Goroutines and locks
 //

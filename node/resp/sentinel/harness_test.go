@@ -25,6 +25,7 @@ type world struct {
 	nodes []*node
 
 	notPrimary bool
+	purpose    *Purpose // nil for Production
 }
 
 const loopbackAddress = "127.0.0.1:7701"
@@ -58,6 +59,15 @@ func (w *world) do(change func()) {
 func (w *world) primary() (is bool) {
 	w.do(func() { is = !w.notPrimary })
 	return is
+}
+
+func (w *world) askPurpose(context.Context) Purpose {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.purpose == nil {
+		return Production
+	}
+	return *w.purpose
 }
 
 func (n *node) Announce(name, from, to string) {
@@ -94,7 +104,7 @@ func (c ownClock) WallMicros() uint64  { return uint64(c.Boot().Microseconds()) 
 
 func (n *node) start() {
 	m := New(Options{
-		Self: n.id(), Primary: n.primary, Ready: func() bool { return true }, Map: n.shardMap, Topology: n.topology, Exchange: n.exchange,
+		Self: n.id(), Primary: n.primary, Purpose: n.askPurpose, Ready: func() bool { return true }, Map: n.shardMap, Topology: n.topology, Exchange: n.exchange,
 		ElectionTimeout: func() time.Duration { return time.Second }, Clock: ownClock{time.Now()}, Logger: slog.New(slog.DiscardHandler),
 	})
 	ctx, cancel := context.WithCancel(n.t.Context())

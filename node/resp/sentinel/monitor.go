@@ -24,6 +24,8 @@ type Options struct {
 	Slow func(shardmap.NodeID) bool
 	// Primary reports whether the role of the cluster admits clients. It must not block.
 	Primary func() bool
+	// Purpose is called only on a primary. It may ask other nodes.
+	Purpose func(context.Context) Purpose
 	// Ready reports whether this node is a member that may serve clients.
 	Ready    func() bool
 	Map      func() *shardmap.Map

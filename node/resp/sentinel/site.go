@@ -11,6 +11,16 @@ import (
 // closes its connections. By then its peers have stopped sending clients to it.
 const dismissAfter = 2
 
+// Purpose says whether a primary may call the clients of another site.
+type Purpose int
+
+// The purposes of a primary.
+const (
+	Unknown    Purpose = iota // the nodes that know have not answered
+	Production                // it was really promoted, or was never a standby
+	Rehearsal                 // it is a copy, and the real primary still serves
+)
+
 // site is what a node still has to tell its clients about the role of its cluster.
 type site struct {
 	dismissIn int  // checks until the connections are closed; 0 if they have been, or were never served
@@ -35,6 +45,7 @@ func (m *Monitor) expectPromotion(name string) {
 
 // awaitActivation returns when the monitor is active or ctx has ended. The clients of a standby do not
 // activate it before the promotion, because peers of 0.7.0 would then announce the standby's masters.
+// Nor do they activate it in a rehearsal, whose nodes would announce new masters when they are stopped.
 func (m *Monitor) awaitActivation(ctx context.Context) {
 	select {
 	case <-m.expected:
@@ -43,16 +54,31 @@ func (m *Monitor) awaitActivation(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	for !m.opts.Primary() {
+	for {
+		var retry <-chan time.Time
+		switch m.purpose(ctx) {
+		case Production:
+			m.activate.Do(func() { close(m.active) })
+			return
+		case Unknown:
+			retry = time.After(checkInterval)
+		case Rehearsal: // it is never promoted again
+		}
 		select {
-		case <-time.After(checkInterval):
+		case <-retry:
 		case <-m.active:
 			return
 		case <-ctx.Done():
 			return
 		}
 	}
-	m.activate.Do(func() { close(m.active) })
+}
+
+func (m *Monitor) purpose(ctx context.Context) Purpose {
+	if !m.opts.Primary() {
+		return Unknown
+	}
+	return m.opts.Purpose(ctx)
 }
 
 // followRole runs after each check. It polls the role, which can change without a new shard map.
@@ -63,7 +89,6 @@ func (m *Monitor) followRole() {
 	case m.clients == nil:
 	case m.opts.Primary():
 		m.site.dismissIn = dismissAfter
-		m.announceSiteLocked()
 	default:
 		m.site.announce = true
 		if m.site.dismissIn == 1 {
@@ -73,13 +98,22 @@ func (m *Monitor) followRole() {
 	}
 }
 
-// announceSiteLocked announces every master once after a promotion. The sites do not know each other's
+// announceSite announces every master once after a promotion. The sites do not know each other's
 // addresses, so a master stands in for its predecessor.
-func (m *Monitor) announceSiteLocked() {
-	if !m.site.announce || m.failures > 0 || len(m.masters.entries()) < groups {
+func (m *Monitor) announceSite(ctx context.Context) {
+	m.mu.Lock()
+	idle := !m.site.announce || m.clients == nil || m.failures > 0 || len(m.masters.entries()) < groups
+	m.mu.Unlock()
+	if idle {
 		return
 	}
-	m.site.announce = false
+	purpose := m.purpose(ctx)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.site.announce = purpose == Unknown
+	if purpose != Production {
+		return
+	}
 	for group, master := range m.masters {
 		m.announceLocked(group, master.Address, master.Address)
 	}

@@ -72,3 +72,27 @@ func TestSN4_ConnectionsStayWithoutSentinelOrAfterABriefChange(t *testing.T) {
 		}
 	})
 }
+
+func TestSN4_OnlyAPromotionThatIsKnownToBeRealIsAnnounced(t *testing.T) {
+	for _, purpose := range []Purpose{Rehearsal, Unknown} {
+		withNodes(t, func(w *world, a, b, c *node) {
+			w.do(func() { w.purpose = &purpose })
+			w.actAsPrimary(false, 0)
+			a.monitor.Subscribed()
+			w.actAsPrimary(true, time.Minute)
+			if a.monitor.Active() {
+				w.t.Error("a subscriber has activated the monitor")
+			}
+			w.settled(a, b, c)
+			time.Sleep(time.Minute)
+			if events := a.seen().events; len(events) > 0 {
+				w.t.Errorf("announced %q", events)
+			}
+			if purpose == Unknown {
+				w.do(func() { w.purpose = nil })
+				time.Sleep(2 * checkInterval)
+				a.wantAnnouncedOnce(DefaultName)
+			}
+		})
+	}
+}

@@ -46,7 +46,6 @@ func TestSN4_SentinelClientsFollowASwitchOfSites(t *testing.T) {
 		for _, s := range listeners {
 			s.wantCode("", "SUBSCRIBE +switch-master")
 		}
-		standby.split(high) // A new map disconnects all other subscribers of a standby.
 
 		demoted := make(chan error, 1)
 		go func() {
