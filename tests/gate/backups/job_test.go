@@ -261,12 +261,13 @@ func TestAStopDuringAContinuousBackupIsNoFailure(t *testing.T) {
 
 func TestARunnerThatCannotReachALeaderYields(t *testing.T) {
 	inSite(t, nodetest.Options{}, func(s *site) {
+		nextBackup := time.Now().Add(10 * time.Second)
 		runner := s.set(every(10 * time.Second)).Index
 		s.lead(shardmap.SystemShard, (runner+1)%3)
 		s.lead(2, (runner+2)%3)
-		time.Sleep(time.Second)
+		time.Sleep(time.Until(nextBackup) - time.Second) // It must begin before the leader has left the broken link.
 		s.Network.CutBoth(runner, (runner+2)%3)
-		time.Sleep(15 * time.Second)
+		time.Sleep(7 * time.Second)
 		if status, _ := s.Backups(); status.GetProgress().GetFailures()["backup"] != "shard 2 has no reachable leader" {
 			s.Errorf("the backup was not refused before it paused writes: %v", status)
 		}
