@@ -107,6 +107,8 @@ const (
 	TableSplitLevel = 7
 	// SharedVersionsLevel is needed for the ranges of a transaction to share one list of shard versions.
 	SharedVersionsLevel = 8
+	// PrimaryLeaseLevel is needed for the lease of a primary, and for standbys to expect an answer to their probes.
+	PrimaryLeaseLevel = 8
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 8
 )

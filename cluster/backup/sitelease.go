@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -28,6 +29,17 @@ func (l Lease) Wait() time.Duration {
 		return 0
 	}
 	return l.Length + l.Length/10 + 2*time.Second
+}
+
+var errOtherStore = errors.New("the location lacks the decision that has set the lease, so it is another store or an old copy")
+
+// RequireLease fails if s cannot be from the location in which a lease with this revision was set. A decision
+// without any lease passes, because the challenge of an older standby drops the field.
+func (s Standing) RequireLease(revision uint64) error {
+	if s.Epoch == 0 || s.Lease.Revision != 0 && s.Lease.Revision < revision {
+		return errOtherStore
+	}
+	return nil
 }
 
 // ChangeLease changes the lease that the location promises to standbys. Wherever it is interrupted, no node

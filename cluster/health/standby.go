@@ -103,7 +103,7 @@ func roleProblems(status *adminv1.BackupStatus) (all []Problem) {
 	check := status.GetRoleCheck()
 	switch {
 	case check.GetExpired():
-		add(PrimaryLeaseExpired, "the primary refuses clients, because it could not renew its lease in the backup location",
+		add(PrimaryLeaseExpired, "nodes of the primary refuse clients, because they could not renew its lease in the backup location",
 			"make the location reachable; if it is lost for good and no standby is promoted, run kvctl standby lease off --force")
 	case check.GetAgeUs() > check.GetMaxAgeUs():
 		age := time.Duration(check.GetAgeUs()) * time.Microsecond

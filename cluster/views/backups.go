@@ -24,6 +24,9 @@ func MergeBackups[A interface{ GetBackups() *adminv1.BackupStatus }](answers ...
 	for _, a := range answers {
 		if status := a.GetBackups(); status.GetSchedule().GetLocation() == merged.GetSchedule().GetLocation() {
 			maps.Copy(merged.Unusable, status.GetUnusable())
+			if check := status.GetRoleCheck(); !merged.GetRoleCheck().GetExpired() && check.GetExpired() {
+				merged.RoleCheck = check // One node that refuses clients makes the cluster unhealthy.
+			}
 		}
 	}
 	return merged

@@ -90,6 +90,6 @@ var (
 
 // The features of cluster version 8.
 var (
-	PrimaryLease   = row(shardmap.SharedVersionsLevel, "the lease of a primary and the check that a standby shares its location", "operate/disaster-recovery.md")
+	PrimaryLease   = row(shardmap.PrimaryLeaseLevel, "the lease of a primary and the check that a standby shares its location", "operate/disaster-recovery.md")
 	SharedVersions = row(shardmap.SharedVersionsLevel, "transactions whose number of ranges does not depend on the shards", "reference/limits.md#transactions")
 )

@@ -8,6 +8,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/backupjob"
 )
 
@@ -34,7 +35,7 @@ func (p *promotion) checkLeaseEnds(reachable bool) error {
 		return nil
 	case !reachable:
 		reason = errUnreachable.Error()
-	case !p.competes():
+	case !feature.PrimaryLease.EnabledAt(p.o.Map().Level()): // An older node would not wait.
 		reason = "the upgrade of this cluster is unfinished"
 	case p.Limitation != "":
 		reason = p.Limitation

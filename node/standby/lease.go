@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -54,6 +55,12 @@ func (t *task) setLease(ctx context.Context, length time.Duration, force bool) e
 		return t.o.Backups.StoreLease(ctx, entry.GetMarker(), next)
 	}
 	err := t.useLocation(ctx, entry.GetSchedule().GetLocation(), lostAfter, func(ctx context.Context, a *backup.Arbiter) error {
+		if old := entry.GetLease(); old.GetLengthUs() != 0 {
+			s, err := a.Read(ctx)
+			if err := cmp.Or(err, s.RequireLease(old.GetRevision())); err != nil && s.Successor == "" {
+				return err
+			}
+		}
 		return a.ChangeLease(ctx, next, obey)
 	})
 	lost, hasLost := errors.AsType[*backup.LostError](err)

@@ -21,6 +21,7 @@ func (l *Lookout) look(ctx context.Context, location string, a *backup.Arbiter) 
 		*a = backup.Arbiter{Location: storage, Cluster: l.o.Map().ClusterID()}
 	}
 	epoch := l.o.Map().Site().Epoch
+	lease := l.o.Entry().GetLease()
 	began := l.o.Clock.Boot()
 	s, err := a.Defend(ctx, 0)
 	if s.Successor != "" {
@@ -33,6 +34,9 @@ func (l *Lookout) look(ctx context.Context, location string, a *backup.Arbiter) 
 	if err == nil {
 		err = a.RequireMounted(ctx, s, l.o.Entry().GetMarker())
 	}
+	if err == nil && lease.GetLengthUs() != 0 && l.isCurrent(location) {
+		err = s.RequireLease(lease.GetRevision())
+	}
 	if err == nil {
 		l.confirm(location, began)
 		l.hear(location, l.o.Clock.Boot(), s.Lease.Length.Microseconds())
@@ -42,6 +46,9 @@ func (l *Lookout) look(ctx context.Context, location string, a *backup.Arbiter) 
 
 func (l *Lookout) lookAndShare(ctx context.Context, w *watch) error {
 	s, err := l.look(ctx, w.location, &w.arbiter)
+	if w.auditing && s.Successor == "" {
+		return err
+	}
 	if err != nil {
 		l.askAll(ctx, w.location)
 		return err

@@ -26,6 +26,9 @@ const (
 	// A node takes over when a report is late by grace, plus some steps that spread the nodes out.
 	grace = 300 * time.Millisecond
 	step  = 50 * time.Millisecond
+	// After every auditEvery reports, one of the other nodes looks too, because the reporting node's mount may
+	// show an old copy.
+	auditEvery = 10
 	// warnAfter is how long the role may be unconfirmed without a warning.
 	warnAfter = 30 * time.Second
 	// abandonedAfter is when the silence of a former location suggests that it was deleted.
@@ -65,6 +68,10 @@ type Lookout struct {
 type watch struct {
 	location string
 	arbiter  backup.Arbiter // belongs to the running look
+	auditing bool           // the running look only checks on the reporting node
+
+	reports  int // that this node has received
+	auditDue bool
 
 	due       time.Duration
 	busy      bool // a look is running
@@ -135,10 +142,14 @@ func (l *Lookout) takeDue() (due []*watch, pause time.Duration) {
 			continue
 		}
 		now := l.o.Clock.Boot()
-		if w.due <= now && !w.busy {
+		if (w.due <= now || w.auditDue) && !w.busy {
 			w.busy = true
-			w.reporting = !w.failing
-			w.due = now + Every
+			w.auditDue = false
+			w.auditing = w.due > now
+			if !w.auditing {
+				w.reporting = !w.failing
+				w.due = now + Every
+			}
 			due = append(due, w)
 		}
 		pause = min(pause, max(w.due-now, step))
@@ -177,6 +188,13 @@ func (l *Lookout) postpone(location string, peer shardmap.NodeID) {
 	}
 	w.reporting = false
 	w.due = l.o.Clock.Boot() + Every + grace + step*time.Duration(bits.Len(rank))
+	if peer < l.o.Self {
+		rank-- // The reporting node takes no turn.
+	}
+	w.reports++
+	if w.reports%(auditEvery*max(len(l.o.Map().Nodes())-1, 1)) == auditEvery*int(rank) {
+		w.auditDue = true
+	}
 }
 
 func (l *Lookout) isCurrent(location string) bool {

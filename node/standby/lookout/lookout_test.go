@@ -52,8 +52,9 @@ func (n *node) serves() bool               { return n.Site().Successor == "" && 
 
 func (n *node) Put(context.Context, string, []byte) error { return nil }
 
+// Get returns an object that serves as the decision and as the notice.
 func (n *node) Get(context.Context, string) ([]byte, error) {
-	return []byte(`{"successor":"west"}`), nil
+	return []byte(`{"primary":"east","successor":"west"}`), nil
 }
 
 func (n *node) NamesAfter(context.Context, string, string) ([]string, error) {
@@ -66,7 +67,7 @@ func (n *node) NamesAfter(context.Context, string, string) ([]string, error) {
 	case n.replaced.Load():
 		return []string{backup.NoticeName("east")}, nil
 	}
-	return []string{n.entry.Marker}, nil
+	return []string{"role-east-000001", n.entry.Marker}, nil
 }
 
 func (n *node) receive(handle func() (*peerv1.RoleReport, error)) (*peerv1.RoleReport, error) {
@@ -147,9 +148,10 @@ func TestOneNodeLooksInAClusterOfAnySize(t *testing.T) {
 					c.nodes[0].blind.Store(blinded)
 					time.Sleep(3 * Every)
 					c.listings.Store(0)
-					time.Sleep(30 * Every)
-					if got := c.listings.Load(); got != 30 || c.serving() != nodes {
-						t.Errorf("with a lease of %v, %d of %d nodes serve after %d listings, want 30", lease, c.serving(), nodes, got)
+					reports := int64(auditEvery * (nodes - 1)) // Each other node audits once.
+					time.Sleep(time.Duration(reports) * Every)
+					if got := c.listings.Load(); got != reports*11/10 || c.serving() != nodes {
+						t.Errorf("with a lease of %v, %d of %d nodes serve after %d listings, want %d and a tenth more", lease, c.serving(), nodes, got, reports)
 					}
 				}
 			})

@@ -23,7 +23,7 @@ func leaseCommand(env *cmdenv.Env) *cobra.Command {
 		Short: "Prefer an outage of the primary to two primaries",
 		Long: `Give the primary a lease of 10s to 5m, or remove it with "off". A node then refuses clients when neither
 it nor a peer has read the backup location for that long, and every promotion waits a little longer.
-Two sites thus never serve at once, but an outage of the location stops the primary.
+Two sites thus never admit requests at once, but an outage of the location stops the primary.
 
 Run it on the primary, while all nodes are up. Upgrade all standbys first. It needs the grant
 permission, a continuous backup schedule and cluster version 8.`,
