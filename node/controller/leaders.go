@@ -89,7 +89,7 @@ func (c *Controller) leadership(m *shardmap.Map, status *adminv1.ClusterStatusRe
 		fit[id] = serving[id] && !m.Cordoned(id) && id != c.slow && !s.GetDisk().GetHangs() && s.GetDisk().GetSpaceLevel() == diskspace.OK.String()
 	}
 	// A new controller would have to start its timers and estimates again.
-	keepSystem := time.Since(c.timers.merged) < excessFor ||
+	keepSystem := time.Since(c.timers.merged) < excessFor || c.repairPending(m) ||
 		c.locks.count(kindMove)+c.locks.count(kindSplit)+c.locks.count(kindMerge) > 0
 	free = len(status.GetShards()) == len(m.Records())
 	for _, s := range status.GetShards() {
@@ -116,6 +116,16 @@ func (c *Controller) leadership(m *shardmap.Map, status *adminv1.ClusterStatusRe
 	}
 	slices.Sort(nodes)
 	return slices.Compact(nodes), shards, free
+}
+
+// repairPending reports whether a replica is on a node whose time until its replacement is running or over.
+func (c *Controller) repairPending(m *shardmap.Map) bool {
+	for id := range c.silent {
+		if slices.ContainsFunc(m.Records(), func(rec shardmap.Record) bool { return holdsAny(rec, id) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // lags reports whether a node says that its replica has not caught up. Writes would pause while a

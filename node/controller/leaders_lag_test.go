@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func (o *observed) transfers(t *testing.T) []placement.HandOver {
@@ -60,5 +61,20 @@ func TestLeadersAreNotForcedOnNodes(t *testing.T) {
 	}
 	if free {
 		t.Error("the imbalance that remains would be blamed on the shards")
+	}
+}
+
+// The next controller would wait for --repair-after again.
+func TestTheSystemShardKeepsItsLeaderWhileARepairIsPending(t *testing.T) {
+	o := observe(4, 6, 0)
+	o.status.Nodes[3].Reachable = false
+	o.spec.Records[2].Replicas[2].Node = nodeID(3)
+	c, m := o.controller(t)
+	c.silent = map[shardmap.NodeID]time.Time{nodeID(3): time.Now()}
+	_, led, _ := c.leadership(m, o.status, o.view)
+	for _, s := range led {
+		if s.Shard == shardmap.SystemShard && len(s.Nodes) > 1 {
+			t.Errorf("the system shard may go to %v", s.Nodes[1:])
+		}
 	}
 }

@@ -111,7 +111,7 @@ func (c *Controller) atRest(m *shardmap.Map, status *adminv1.ClusterStatusRespon
 	unchanged := m.Epoch() == c.timers.restEpoch
 	c.timers.restEpoch = m.Epoch()
 	_, led, free := c.leadership(m, status, view)
-	rests = unchanged && free && view.Even && len(plan.Steps) == 0 && c.uneven.IsZero() && len(c.broken) == 0 &&
+	rests = unchanged && free && view.Even && len(plan.Steps) == 0 && c.uneven.IsZero() && len(c.broken)+len(c.congested) == 0 &&
 		!slices.ContainsFunc(view.Nodes, func(n placement.Node) bool { return n.Condition != placement.Open })
 	return led, since(&c.timers.rest, rests) >= restFor
 }

@@ -29,9 +29,14 @@ func (c *Controller) markSlowNode(ctx context.Context, m *shardmap.Map, status *
 			others = append(others, node)
 		}
 	}
+	reports := paceReports(running)
+	for _, node := range behindSlowLinks(m, status, reports) {
+		reports[node.ID] = slownode.Report{}
+		others = append(others, node)
+	}
 	was, next := slownode.MarkFromProto(newest), slownode.Mark{}
 	if c.settings.AvoidSlowNodes {
-		next = c.slowness.Next(was, paceReports(running), m.Records(), now)
+		next = c.slowness.Next(was, reports, m.Records(), now)
 	} else {
 		c.slowness = slownode.Policy{}
 	}
@@ -59,6 +64,24 @@ func paceReports(running map[shardmap.NodeID]*adminv1.NodeSummary) map[shardmap.
 		}
 	}
 	return reports
+}
+
+// behindSlowLinks returns the live nodes whose status has not arrived in time, and to which others have slow
+// links. The word of those others is enough, or the worst networks would be the last to be marked.
+func behindSlowLinks(m *shardmap.Map, status *adminv1.ClusterStatusResponse, reports map[shardmap.NodeID]slownode.Report) (nodes []shardmap.Node) {
+	named := make(map[shardmap.NodeID]bool)
+	for _, r := range reports {
+		for _, peer := range r.SlowLinks {
+			named[peer] = true
+		}
+	}
+	for _, s := range status.GetNodes() {
+		node, member := m.Node(shardmap.NodeID(s.GetNode().GetId()))
+		if member && named[node.ID] && s.GetAlive() && !s.GetReachable() {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
 }
 
 // avoidSlowNode is the part of a pass that moves leaders off the slow node.

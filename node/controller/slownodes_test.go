@@ -115,3 +115,14 @@ func TestSL4_RebalancingSkipsASlowNode(t *testing.T) {
 		t.Errorf("the transfers are %v", due)
 	}
 }
+
+func TestSL1_ALossyNodeIsMarkedAlthoughItsStatusComesTooLate(t *testing.T) {
+	o := withSlowDisk(0)
+	o.status.Nodes[0] = &adminv1.NodeSummary{Node: o.status.Nodes[0].Node, Alive: true}
+	for _, peer := range o.status.Nodes[1:] {
+		peer.LinksImpaired = []*adminv1.PeerLink{{NodeId: string(nodeID(0)), Up: true, Slow: true}}
+	}
+	if c, _ := o.afterPasses(t, 2); c.slow != nodeID(0) {
+		t.Errorf("the controller has marked %q", c.slow)
+	}
+}
