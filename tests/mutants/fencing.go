@@ -63,9 +63,48 @@ var fencing = []Mutant{
 		Suite: []string{"standby"},
 	},
 	{
+		Name: "fencing-is-left-to-the-leader",
+		Bug:  "Only the leader of the system shard looks for a successor, and tells nobody, as in 0.7.0 (SB10).",
+		Edits: append(looksOnlyIf("_, err := o.Controller.Lead(); return err"),
+			Edit{File: "node/standby/lookout/look.go", Old: "l.askAll(ctx, w.location)", New: ""},
+			Edit{File: "node/standby/lookout/look.go", Old: "if l.tellAll(ctx, w.location, false) != nil {", New: "if true {"},
+			Edit{File: "node/standby/lookout/look.go", Old: "_ = l.tellAll(ctx, w.location, false)", New: ""}),
+		Suite: []string{"operators-lose-mounts"},
+	},
+	{
+		Name: "fencing-needs-a-system-leader",
+		Bug:  "No node looks for a successor while the system shard has no quorum, as in 0.7.0 (SB10).",
+		Edits: looksOnlyIf(`system := leadersearch.Request{Shard: leadersearch.OwnerOf(shardmap.SystemArc.From, o.Map), Resend: true}
+			return o.Leaders.Call(context.Background(), system, func(ctx context.Context, node shardmap.NodeID) error {
+				leader := peerv1.NewBackupJobsClient(o.Pool.To(node, time.Second, wire.Unsent))
+				_, err := leader.ReadBackupJob(ctx, &peerv1.BackupJobRequest{ClusterId: o.Map().ClusterID()})
+				return err
+			})`),
+		Suite: []string{"operators-lose-quorum"},
+	},
+	{
+		Name:  "fencing-assumes-a-shared-location",
+		Bug:   "A standby assumes that the primary sees its writes, as in 0.7.0 (SB12).",
+		Edits: []Edit{{File: "node/standby/start.go", Old: "t.Shared = false", New: "t.Shared = true"}},
+		Suite: []string{"operators-follow-copy"},
+	},
+	{
 		Name:  "fencing-trusts-an-unread-notice",
 		Bug:   "A successor gives no warning while the old primary accepts writes.",
 		Edits: []Edit{{File: "cluster/health/standby.go", Old: "return promotion.Fencing != adminv1.Fencing_FENCING_CONFIRMED", New: "return !promotion.Announced"}},
 		Suite: []string{"standby"},
 	},
+}
+
+// looksOnlyIf skips each periodic look unless a function with this body succeeds. The lookout calls that
+// function by opening the empty location, so that no type changes.
+func looksOnlyIf(body string) []Edit {
+	const look = "s, err := l.look(ctx, w.location, &w.arbiter)"
+	return []Edit{
+		{File: "node/standby/job.go", Old: "Open: o.Location,", New: `Open: func(location string) (backup.Storage, error) {
+			if location != "" { return o.Location(location) }
+			return nil, func() error { ` + body + ` }()
+		},`},
+		{File: "node/standby/lookout/look.go", Old: look, New: `if _, err := l.o.Open(""); err != nil { return nil }; ` + look},
+	}
 }
