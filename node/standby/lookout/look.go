@@ -2,6 +2,7 @@ package lookout
 
 import (
 	"context"
+	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/shardmap"
@@ -11,7 +12,7 @@ import (
 
 // look fails unless it finds a successor, or confirms that there is none.
 func (l *Lookout) look(ctx context.Context, location string, a *backup.Arbiter) (backup.Standing, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.timeout())
 	defer cancel()
 	if a.Location == nil {
 		storage, err := l.o.Open(location)
@@ -42,6 +43,12 @@ func (l *Lookout) look(ctx context.Context, location string, a *backup.Arbiter) 
 		l.hear(location, l.o.Clock.Boot(), s.Lease.Length.Microseconds())
 	}
 	return s, err
+}
+
+// timeout is how long a look may take. A slow store must not stop the primary while two looks fit into its lease.
+func (l *Lookout) timeout() time.Duration {
+	lease := time.Duration(l.o.Entry().GetLease().GetLengthUs()) * time.Microsecond
+	return min(max(lookTimeout, lease/3), maxLookTimeout)
 }
 
 func (l *Lookout) lookAndShare(ctx context.Context, w *watch) error {

@@ -23,6 +23,8 @@ const (
 	// Every is the time between two looks of a cluster.
 	Every       = 2 * time.Second
 	lookTimeout = 3 * time.Second
+	// maxLookTimeout applies with a long lease. It bounds how long a hung request prolongs an outage.
+	maxLookTimeout = 10 * time.Second
 	// A node takes over when a report is late by grace, plus some steps that spread the nodes out.
 	grace = 300 * time.Millisecond
 	step  = 50 * time.Millisecond
@@ -89,7 +91,9 @@ func New(o Options) *Lookout { return &Lookout{o: o, watches: make(map[string]*w
 // LookBeforeServing must be called before the node serves clients, and before Run. It takes at most four seconds.
 func (l *Lookout) LookBeforeServing(ctx context.Context) {
 	fanout.Each(fanout.AtOnce, l.locations(), func(_ int, location string) {
-		if _, err := l.look(ctx, location, new(backup.Arbiter)); err != nil {
+		brief, cancel := context.WithTimeout(ctx, lookTimeout)
+		defer cancel()
+		if _, err := l.look(brief, location, new(backup.Arbiter)); err != nil {
 			l.askAll(ctx, location)
 		}
 	})

@@ -194,6 +194,20 @@ func TestSB11_CacheHitsEndWithTheLease(t *testing.T) {
 	})
 }
 
+// After a restart, a look needs two requests.
+func TestSB11_ASlowStoreRenewsALongLease(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.must(p.a.schedule())
+		p.awaitRecording()
+		p.must(p.setLease(30*time.Second, false))
+		p.a.Servers[0].Crash(0, nodetest.Rand(1))
+		p.a.mount.Delay = 2 * time.Second
+		nodetest.StartNodes(p.T, p.a.Servers...)
+		time.Sleep(10 * time.Second)
+		p.a.wantOffered(true)
+	})
+}
+
 func TestSB11_ALeaseSurvivesACrashAndEndsByForce(t *testing.T) {
 	inPair(t, func(p *pair) {
 		p.connect()
