@@ -129,11 +129,12 @@ func (t *task) reportStopped(ctx context.Context) (err error) {
 	for _, location := range backupjob.WatchedLocations(t.o.Backups.Held()) {
 		err = errors.Join(err, t.useLocation(ctx, location, noticeTimeout, func(ctx context.Context, a *backup.Arbiter) error {
 			s, err := a.Read(ctx)
-			return errors.Join(err, a.ReportStopped(ctx, s))
+			err = errors.Join(err, a.ReportStopped(ctx, s))
+			if err == nil && s.Successor == t.site.Successor { // an empty mount point names no successor
+				t.reported = t.site.Epoch
+			}
+			return err
 		}))
-	}
-	if err == nil {
-		t.reported = t.site.Epoch
 	}
 	return err
 }

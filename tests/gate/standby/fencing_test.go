@@ -156,6 +156,21 @@ func TestSB10_BothSitesWarnUntilTheOldPrimaryHasStopped(t *testing.T) {
 	})
 }
 
+// One node is down, so only the leader of the system shard can report the stop.
+func TestSB10_TheStopIsReportedWhenTheMountReturns(t *testing.T) {
+	mounts := make([]sites.Mount, 3)
+	inPairWith(t, withMounts(mounts), func(p *pair) {
+		p.connect()
+		leader := p.a.Leader(shardmap.SystemShard).Index
+		mounts[leader].Unmounted.Store(true)
+		nodetest.LoseNodes(p.a.Servers[(leader+1)%3])
+		p.must(errorOf(p.promote(&adminv1.PromoteRequest{Force: true})))
+		time.Sleep(10 * time.Second)
+		mounts[leader].Unmounted.Store(false)
+		sites.AwaitRole(p, p.b.Cluster, "the end of the warning", func(s *health.Standby) bool { return len(s.Warnings) == 0 })
+	})
+}
+
 func TestSB11_AnExpiredLeaseClosesEveryPort(t *testing.T) {
 	inPair(t, func(p *pair) {
 		p.connect()
