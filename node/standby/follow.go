@@ -36,7 +36,11 @@ var errUnreachable = errors.New("the location cannot be read")
 // follow is one poll of a standby.
 func (t *task) follow(ctx context.Context) error {
 	began, last := time.Now(), t.Cursor.Last
+	lookedAt := t.lookedAt
 	err := t.checkSource(ctx)
+	if err == nil && t.lookedAt != lookedAt { // most polls find no segment, and would lose the result of the look
+		err = t.save(ctx)
+	}
 	if err == nil {
 		err = t.catchUp(ctx, false)
 	}

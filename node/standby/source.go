@@ -92,7 +92,7 @@ func (t *task) checkSource(ctx context.Context) error {
 	}
 	t.lookedAt = time.Now()
 	if t.limitation() != "" || time.Since(t.probedAt) >= probeEvery {
-		_ = t.probe(ctx) // the next look repeats it, and the next advance stores its result
+		_ = t.probe(ctx) // the next look repeats it
 	}
 	return nil
 }

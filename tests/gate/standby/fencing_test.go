@@ -121,6 +121,20 @@ func TestSB12_AStandbyOfACopyPromisesNothing(t *testing.T) {
 	})
 }
 
+func TestSB12_ALateAcknowledgmentEndsTheWarningBetweenSegments(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.must(p.a.ScheduleBackups(p.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: 3600e6, KeepUs: 3600e6, Continuous: true, ChangesEveryUs: 60e6}))
+		p.awaitRecording()
+		p.a.hanging.Store(new("role-seen-"))
+		p.must(p.b.follow())
+		p.b.await("following")
+		p.b.wantCode(health.StandbyLocationLimited, true)
+		p.a.hanging.Store(nil)
+		time.Sleep(40 * time.Second)
+		p.b.wantCode(health.StandbyLocationLimited, false)
+	})
+}
+
 func TestSB12_ASwitchCanFollowTheSetupAtOnce(t *testing.T) {
 	for _, level := range []int{shardmap.ArbitrationLevel, shardmap.NewestLevel} {
 		inPairWith(t, func(_ *pair, o *nodetest.Options) { o.NewestLevel = func(int) int { return level } }, func(p *pair) {
