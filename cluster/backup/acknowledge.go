@@ -15,6 +15,9 @@ const (
 	stoppedPrefix = decisionPrefix + "stopped-for-"
 )
 
+// MarkerPrefix begins the name of the object that a backup schedule keeps in its location.
+const MarkerPrefix = "schedule-"
+
 // AcknowledgeProbes answers the probes of standbys that have no answer yet.
 func (a *Arbiter) AcknowledgeProbes(ctx context.Context, s Standing) error {
 	text := []byte("The primary has seen the probe of a standby.\n")
@@ -32,6 +35,16 @@ func (a *Arbiter) AcknowledgeProbes(ctx context.Context, s Standing) error {
 
 // Acknowledges reports whether the primary has seen a probe.
 func (s Standing) Acknowledges(probe string) bool { return slices.Contains(s.names, seenPrefix+probe) }
+
+// Schedules returns the IDs in the markers of backup schedules.
+func (s Standing) Schedules() (ids []string) {
+	for _, name := range s.names {
+		if id, isMarker := strings.CutPrefix(name, MarkerPrefix); isMarker && !strings.Contains(id, ".") {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
 
 // ReportStopped tells a successor that the recorded cluster accepts no more writes.
 func (a *Arbiter) ReportStopped(ctx context.Context, s Standing) error {

@@ -172,7 +172,7 @@ func (s adminService) mark(ctx context.Context, location string, current *peerv1
 	if _, err := io.ReadFull(s.j.o.Random, id[:]); err != nil {
 		return "", err
 	}
-	name := fmt.Sprintf("schedule-%x", id)
+	name := fmt.Sprintf("%s%x", backup.MarkerPrefix, id)
 	return name, to.Put(ctx, name, fmt.Appendf(nil, "Ringfort cluster %s backs up to this location only while this file exists.\n", s.j.o.Map().ClusterID()))
 }
 

@@ -3,6 +3,7 @@ package standby
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
@@ -35,8 +36,23 @@ func (t *task) standing(ctx context.Context) (s backup.Standing, err error) {
 		s, err = a.Read(ctx)
 		return err
 	})
+	t.noteSchedules(s.Schedules())
 	t.Shared = t.Shared || s.Acknowledges(t.probeID())
 	return s, err
+}
+
+// noteSchedules demands another acknowledgment for a new schedule. The primary may have moved to a location
+// that is now replicated into this one.
+func (p *progress) noteSchedules(found []string) {
+	i := slices.IndexFunc(found, func(id string) bool { return !slices.Contains(p.Schedules, id) })
+	if i < 0 {
+		return
+	}
+	if len(p.Schedules) > 0 {
+		p.ProbeSuffix = "-" + found[i]
+		p.Shared = false
+	}
+	p.Schedules = found
 }
 
 func (t *task) probeID() string { return t.o.Map().ClusterID() + t.ProbeSuffix }
@@ -83,6 +99,7 @@ func (t *task) checkSource(ctx context.Context) error {
 	if time.Since(t.lookedAt) < lookEvery && t.Cursor.Fate().Successor == "" {
 		return nil
 	}
+	probe := t.probeID()
 	switch s, _ := t.standing(ctx); s.Successor {
 	case "":
 	case t.o.Map().ClusterID():
@@ -93,6 +110,9 @@ func (t *task) checkSource(ctx context.Context) error {
 	t.lookedAt = time.Now()
 	if t.limitation() != "" || time.Since(t.probedAt) >= probeEvery {
 		_ = t.probe(ctx) // the next look repeats it
+	}
+	if t.probeID() != probe { // a schedule that was set again here must not cause a warning
+		t.awaitAcknowledgment(ctx)
 	}
 	return nil
 }

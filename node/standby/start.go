@@ -95,6 +95,7 @@ func (t *task) checkReloadHelps(ctx context.Context, location string) error {
 func (t *task) start(ctx context.Context, location string) error {
 	t.Location = location
 	t.ProbeSuffix = fmt.Sprintf("-%x", t.now().UnixMicro())
+	t.Schedules = nil
 	t.Shared = false
 	if err := t.chooseBackup(ctx); err != nil {
 		return conflict("cannot follow %s: %s", location, summary(err))

@@ -40,6 +40,8 @@ type progress struct {
 	Limitation string `json:"limitation,omitempty"`
 	// ProbeSuffix differs for each load, because a copy of a location also has the answers to earlier probes.
 	ProbeSuffix string `json:"probe_suffix,omitempty"`
+	// Schedules are those whose markers the location had when the probe got its name.
+	Schedules []string `json:"schedules,omitempty"`
 	// Shared says that the primary has acknowledged the probe, and so sees what the standby writes.
 	Shared bool `json:"shared,omitempty"`
 

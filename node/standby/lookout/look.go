@@ -68,8 +68,10 @@ func (l *Lookout) lookAndShare(ctx context.Context, w *watch) error {
 		}
 		return w.arbiter.ReportStopped(ctx, s)
 	}
-	if err := w.arbiter.AcknowledgeProbes(ctx, s); err != nil {
-		return err // without a report, a node that can write takes over
+	if l.isCurrent(w.location) { // A former location may have become a copy, in which no claim ends the lease.
+		if err := w.arbiter.AcknowledgeProbes(ctx, s); err != nil {
+			return err // without a report, a node that can write takes over
+		}
 	}
 	_ = l.tellAll(ctx, w.location, false) // a node that misses the report looks for itself
 	return nil

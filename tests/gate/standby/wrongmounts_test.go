@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/sites"
@@ -79,6 +80,38 @@ func TestSB11_AnotherStoreAtTheSamePathRenewsNoLease(t *testing.T) {
 		}
 		p.a.wantNoNodeOffered()
 		p.must(p.setLease(0, true))
+	})
+}
+
+// The primary still looks at its former location, but does not need it to renew the lease.
+func TestSB11_ACopyInAFormerLocationEndsNoLease(t *testing.T) {
+	for _, followsFirst := range []bool{false, true} {
+		followFormerLocation(t, followsFirst)
+	}
+}
+
+func followFormerLocation(t *testing.T, beforeTheMove bool) {
+	var former sites.Mount
+	inPairWith(t, func(p *pair, o *nodetest.Options) {
+		former.Location = &sites.Copy{Source: &p.location}
+		locations := map[string]backup.Storage{"/former": &former, "/backups": &p.a.mount}
+		o.Backups = func(int) backupjob.Environment {
+			return backupjob.Environment{Open: func(name string) (backup.Storage, error) { return locations[name], nil }}
+		}
+	}, func(p *pair) {
+		p.b.mount.Location = former.Location
+		p.must(p.a.ScheduleBackups(p.Context(), &adminv1.BackupSchedule{Location: "/former", EveryUs: 3600e6, KeepUs: 3600e6, Continuous: true, ChangesEveryUs: 1e6}))
+		p.awaitRecording()
+		if beforeTheMove {
+			p.must(p.b.follow())
+		}
+		p.connect()
+		p.must(p.setLease(backup.MinLease, false))
+		p.catchUp()
+		former.Down.Store(true)
+		if errorOf(p.promote(&adminv1.PromoteRequest{Force: true})) == nil {
+			p.a.wantNoNodeOffered()
+		}
 	})
 }
 
