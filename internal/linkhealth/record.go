@@ -154,6 +154,13 @@ func (r *Record) Pinged(now time.Time, took time.Duration, answered bool) {
 	r.roundTrips.addPing(took, r.late(now, took))
 }
 
+// AskForFeedback has the link pinged for a while, because [Feedback] arrives only with responses.
+func (r *Record) AskForFeedback(now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.suspect(now)
+}
+
 // Doubt asks for an echo test whose loss counts, although this link has not failed.
 func (r *Record) Doubt() {
 	r.mu.Lock()

@@ -59,6 +59,23 @@ func whomToBlame(links []Link) (peers []shardmap.NodeID) {
 	return peers
 }
 
+// canvass pings all links while two peers blame this node. Most links of a large cluster are idle, so
+// it would take minutes to hear from a majority.
+func (n *Network) canvass(now time.Time, links []Link) {
+	blaming := 0
+	for _, l := range links {
+		if !l.BlamedSince.IsZero() {
+			blaming++
+		}
+	}
+	if blaming < 2 {
+		return
+	}
+	for _, l := range n.keptLinks() {
+		l.health.AskForFeedback(now)
+	}
+}
+
 // survey tests all links once two of them suggest that this node drops large packets. Most links of a
 // large cluster carry none, and would outvote the few that do.
 func (n *Network) survey(now time.Time, links []Link) {

@@ -56,6 +56,7 @@ func (n *Network) Tick(now time.Time, period time.Duration) {
 		}
 		m.links = append(m.links, Link{Node: l.node, Health: l.health.Health(now)})
 	}
+	n.canvass(now, m.links)
 	n.survey(now, m.links)
 	m.verdict.Store(&verdict{blames: whomToBlame(m.links), blamedBy: witnesses(now, m.links)})
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,8 +19,37 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/linkhealth"
 	"github.com/ringfort/ringfort/shardmap"
 )
+
+func TestLH6_ANodeHearsOfBlameOverIdleLinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLAN(t, 7, nil)
+		defer l.close()
+		var members []shardmap.NodeID
+		for _, x := range l.nodes {
+			members = append(members, x.id)
+		}
+		for _, x := range l.nodes {
+			x.net.KeepConnected(members)
+		}
+		synctest.Wait()
+		leader := l.nodes[0]
+		leader.stopServer()
+		for end := time.Now().Add(3 * blamedAfter); time.Now().Before(end); time.Sleep(linkhealth.TickEvery) {
+			for _, follower := range members[1:3] {
+				leader.net.Confirm(follower, nil, time.Second, func(Confirmation, error) {})
+			}
+			for _, x := range l.nodes {
+				x.net.Tick(time.Now(), linkhealth.TickEvery)
+			}
+		}
+		if got := leader.net.BlamedBy(); !slices.Equal(got, members[1:]) {
+			t.Errorf("nobody reaches n1, which knows that of %v", got)
+		}
+	})
+}
 
 // A node opens the streams that it keeps before it has anything to say, and opens them
 // again; those who are not there are named, with the reason.
