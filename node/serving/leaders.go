@@ -2,12 +2,16 @@ package serving
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringfort/ringfort/shardmap"
 )
 
+// gossipNotices is how long gossip may still list a node that has died.
+const gossipNotices = 10 * time.Second
+
 // findProblem asks peers only if the node's own knowledge leaves a doubt.
-func (v *View) findProblem(shards []shardmap.Record) Problem {
+func (v *View) findProblem(now time.Time, shards []shardmap.Record) Problem {
 	switch {
 	case slices.ContainsFunc(shards, v.leads): // It may be the only way to its shard, so some node always stays.
 		return noProblem
@@ -17,7 +21,7 @@ func (v *View) findProblem(shards []shardmap.Record) Problem {
 		return NoLeader
 	case v.SlowNetwork():
 		return SlowNetwork
-	case slices.ContainsFunc(shards, v.ledBehindBrokenLink):
+	case slices.ContainsFunc(shards, func(shard shardmap.Record) bool { return v.ledBehindBrokenLink(now, shard) }):
 		return SomeLeaders
 	}
 	return noProblem
@@ -48,8 +52,14 @@ func (v *View) reachesLeader(shard shardmap.Record) bool {
 }
 
 // ledBehindBrokenLink reports whether a shard's leader can only be a running node that is out of reach.
-func (v *View) ledBehindBrokenLink(shard shardmap.Record) bool {
-	hidden := func(r shardmap.Replica) bool { return !v.reaches(r.Node) && v.Alive(r.Node) }
+func (v *View) ledBehindBrokenLink(now time.Time, shard shardmap.Record) bool {
+	hidden := func(r shardmap.Replica) bool {
+		if v.reaches(r.Node) || !v.Alive(r.Node) {
+			return false
+		}
+		// A quorum would replace a dead leader. Without one, only gossip can tell that nobody leads.
+		return hasQuorum(shard, v.reaches) || now.Sub(v.Link(r.Node).Since) >= gossipNotices
+	}
 	return slices.ContainsFunc(shard.Replicas, hidden) && !v.reachesLeader(shard)
 }
 

@@ -3,6 +3,7 @@ package serving
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringfort/ringfort/internal/linkhealth"
 	"github.com/ringfort/ringfort/shardmap"
@@ -13,7 +14,7 @@ func TestLH4_OnlyANodeThatDoesWorseThanOthersStopsServing(t *testing.T) {
 	for name, tc := range map[string]struct {
 		shards, broken, dead string
 		want                 Problem
-		asks                 bool
+		asks, recent         bool
 	}{
 		"a follower":                      {shards: "aBc"},
 		"a node without replicas":         {shards: "Bcd"},
@@ -24,6 +25,9 @@ func TestLH4_OnlyANodeThatDoesWorseThanOthersStopsServing(t *testing.T) {
 		"only the leader is within reach": {shards: "Bcd", broken: "cd", asks: true},
 		"a leader behind a broken link":   {shards: "aBc cDe", broken: "d", want: SomeLeaders, asks: true},
 		"the other end of that link":      {shards: "Abc cDe", broken: "d"},
+		"that link has just broken":       {shards: "aBc cDe", broken: "d", recent: true, want: SomeLeaders, asks: true},
+		"a quorum may just have died":     {shards: "aBc cde", broken: "de", recent: true},
+		"a quorum behind broken links":    {shards: "aBc cDe", broken: "de", want: SomeLeaders, asks: true},
 	} {
 		var shards []shardmap.Record
 		var leaders []shardmap.NodeID
@@ -38,13 +42,17 @@ func TestLH4_OnlyANodeThatDoesWorseThanOthersStopsServing(t *testing.T) {
 				}
 			}
 		}
+		now, since := time.Unix(60, 0), time.Unix(0, 0)
+		if tc.recent {
+			since = now.Add(-5 * time.Second)
+		}
 		asked := false
 		never := func() bool { return false }
 		v := View{
 			Self: "a", Blamed: never, SlowNetwork: never,
 			Alive: func(id shardmap.NodeID) bool { return !strings.Contains(tc.dead, string(id)) },
 			Link: func(id shardmap.NodeID) linkhealth.Health {
-				return linkhealth.Health{Up: !strings.Contains("a"+tc.broken, string(id))}
+				return linkhealth.Health{Up: !strings.Contains("a"+tc.broken, string(id)), Since: since}
 			},
 			Follows: func(shard shardmap.ShardID) (shardmap.NodeID, bool) {
 				if _, here := shards[shard].On("a"); here {
@@ -62,7 +70,7 @@ func TestLH4_OnlyANodeThatDoesWorseThanOthersStopsServing(t *testing.T) {
 				return hints
 			},
 		}
-		if got := v.findProblem(shards); got != tc.want || asked != tc.asks {
+		if got := v.findProblem(now, shards); got != tc.want || asked != tc.asks {
 			t.Errorf("%s: the problem is %q, and peers were asked: %t", name, got, asked)
 		}
 	}

@@ -85,7 +85,7 @@ func (m *Monitor) Tick(now time.Time, v *View) {
 	}
 	m.checked = now
 	shards := dataShards(v.Map())
-	problem := v.findProblem(shards)
+	problem := v.findProblem(now, shards)
 	if problem != NoLeader || m.ledAt.IsZero() {
 		m.ledAt = now
 	}
