@@ -48,7 +48,8 @@ func cutOffNodes(running map[shardmap.NodeID]*adminv1.NodeSummary) map[shardmap.
 		if running[id] != nil {
 			others--
 		}
-		cutOff[id] = 2*count > others
+		// A node that still leads has found no successor. A move would force one that cannot ask for its vote.
+		cutOff[id] = 2*count > others && running[id].GetLeaders() == 0
 	}
 	return cutOff
 }

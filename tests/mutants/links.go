@@ -111,6 +111,12 @@ var links = []Mutant{
 		Suite: []string{"cut-off-node"},
 	},
 	{
+		Name:  "repair-deposes-the-only-leader",
+		Bug:   "A repair hands a shard to a node that cannot ask the blocked leader for its vote (LH7).",
+		Edits: []Edit{{File: "node/controller/linkreports.go", Old: " && running[id].GetLeaders() == 0", New: ""}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
 		Name:  "slow-link-feeds-a-slow-node",
 		Bug:   "Leaderships go back and forth between a slow link and a slow node (SL4).",
 		Edits: []Edit{{File: "node/controller/links.go", Old: "led = c.withOnlyBetter(m, led, lasting, running)", New: ""}},

@@ -244,6 +244,14 @@ func TestLH6_ANodeKeepsAShardThatHasNoQuorumWithoutIt(t *testing.T) {
 	})
 }
 
+func TestLH7_NoRepairMovesAShardThatOnlyTheBlockedNodeCanLead(t *testing.T) {
+	withNetwork(t, nodetest.Options{Nodes: 4, ReplicationFactor: 1}, func(t *testing.T, n network) {
+		n.PlaceOn(t, shardmap.SystemShard, n.Servers[0])
+		n.impair(nodetest.Impairment{PortBlocked: true}, nodetest.Impairment{})
+		n.wantNoElections(shardmap.SystemShard)
+	})
+}
+
 func TestSL4_ASlowLinkSendsNoLeadersToASlowNode(t *testing.T) {
 	withNetwork(t, nodetest.Options{WrapDisk: nodetest.BenchmarkDisk}, func(t *testing.T, n network) {
 		n.Servers[2].SlowLog(100 * time.Millisecond)
