@@ -87,7 +87,8 @@ func (s *Report) slowLinkProblems() (all []Problem) {
 		all = append(all, Problem{
 			Code:  LinkSlow,
 			Nodes: found.ids,
-			What: fmt.Sprintf("the network from %s to %s is slow: a round trip takes %.0f ms on average, and has taken %.1f ms at best",
+			What: fmt.Sprintf("the network from %s to %s is slow: small or large messages keep arriving late; "+
+				"the round trip of a small one takes %.0f ms on average, and has taken %.1f ms at best",
 				found.center, found.peers, found.worst.RoundTrip*1000, found.worst.ShortestRoundTrip*1000),
 			Hint: "look for packet loss or too little bandwidth between these nodes (docs/operate/network.md#slow-links)",
 		})

@@ -16,6 +16,10 @@ const (
 	breakingPause = 3 * time.Second
 	// echoPause is the time between two echo tests.
 	echoPause = 2 * time.Second
+	// retransmission is what the loss of one packet adds to a round trip.
+	retransmission = 200 * time.Millisecond
+	// narrowFrom is how many large messages in a row must be late on a link whose pings are on time.
+	narrowFrom = 3
 )
 
 // Record is the recent history of one link. It is safe for concurrent use.
@@ -37,7 +41,8 @@ type Record struct {
 
 	failures   failures
 	roundTrips roundTrips
-	narrow     bool // the link has been slow, and large messages still are
+	lateEchoes int  // in a row
+	narrow     bool // large messages stay late
 
 	pingUntil  time.Time
 	echoWanted bool
@@ -57,6 +62,7 @@ func (r *Record) Connected(now time.Time, run uint64, f Feedback) {
 	if restarted { // It may also be on another machine now.
 		r.failures = failures{}
 		r.roundTrips = roundTrips{}
+		r.lateEchoes = 0
 		r.narrow = false
 	}
 	r.run = run
@@ -152,6 +158,8 @@ func (r *Record) Pinged(now time.Time, took time.Duration, answered bool) {
 		r.roundTrips.add(now, took)
 	}
 	r.roundTrips.addPing(took, r.late(now, took))
+	// A stall can cost a node its leaderships, and with them the load that would show a narrow link.
+	r.echoWanted = r.echoWanted || r.late(now, took-retransmission)
 }
 
 // AskForFeedback has the link pinged for a while, because [Feedback] arrives only with responses.
@@ -182,7 +190,13 @@ func (r *Record) Echoed(now time.Time, e Echo) {
 	r.failures.echoed(now, e.Lost, failing)
 	// A link with little bandwidth has prompt pings as soon as its load has been moved away. A new
 	// connection needs an additional round trip in each direction to open its congestion window.
-	r.narrow = r.slow() && r.late(now, e.Took-2*r.roundTrips.shortest())
+	late := r.late(now, e.Took-2*r.roundTrips.shortest())
+	if late && !e.Lost {
+		r.lateEchoes++
+	} else {
+		r.lateEchoes = 0
+	}
+	r.narrow = late && (r.slow() || r.lateEchoes >= narrowFrom)
 }
 
 // Tick lets time pass, and returns the probes that the caller must start. The link has failed if
@@ -227,7 +241,8 @@ func (r *Record) wantsPings(now time.Time) bool {
 
 // wantsEcho also tests a silent link, so that the verdict is there when its connection is replaced.
 func (r *Record) wantsEcho(now time.Time) bool {
-	return !now.Before(r.nextEcho) && (r.echoWanted || r.doubted || !r.responsive || r.failures.lost > 0 || r.slow())
+	unsettled := r.failures.lost > 0 || r.lateEchoes > 0 || r.slow()
+	return !now.Before(r.nextEcho) && (r.echoWanted || r.doubted || !r.responsive || unsettled)
 }
 
 func (r *Record) late(now time.Time, took time.Duration) bool {

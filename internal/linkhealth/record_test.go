@@ -125,6 +125,21 @@ func TestANarrowLinkStaysSlowWithoutItsLoadButIsNotBroken(t *testing.T) {
 	}
 }
 
+func TestOneStallRevealsANarrowLinkOnlyIfLargeMessagesStayLate(t *testing.T) {
+	for _, lateFor := range []time.Duration{2 * time.Second, time.Minute} {
+		r := newRig()
+		r.pass(time.Second, time.Millisecond)
+		r.echo.Took = 130 * time.Millisecond
+		r.exchange(700 * time.Millisecond)
+		r.pass(lateFor, time.Millisecond)
+		r.echo.Took = time.Millisecond
+		r.pass(3*time.Second, time.Millisecond)
+		if r.impaired != (lateFor == time.Minute) || r.health().Slow {
+			t.Errorf("with late large messages for %v, impaired is %v, and afterward: %+v", lateFor, r.impaired, r.health())
+		}
+	}
+}
+
 func TestLH2_HarmlessEventsLeaveNoTrace(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for name, step := range map[string]func(*rig){

@@ -15,6 +15,12 @@ var links = []Mutant{
 		Suite: []string{"link-records"},
 	},
 	{
+		Name:  "a-stall-is-not-tested",
+		Bug:   "Leaders return to a narrow link that has cost them an election before it was found slow.",
+		Edits: []Edit{{File: "internal/linkhealth/record.go", Old: " || r.late(now, took-retransmission)", New: " && true"}},
+		Suite: []string{"link-records"},
+	},
+	{
 		Name:  "restarts-make-a-link-unstable",
 		Bug:   "The restarts of a peer are blamed on the network (LH1).",
 		Edits: []Edit{{File: "internal/linkhealth/record.go", Old: "run == 0 || run != r.run", New: "r.run == 0"}},
