@@ -38,7 +38,8 @@
 // that failed waits, however long, until the follower answers a heartbeat again, so
 // that raft's backoff stays short (see follower). The wait ends with the leadership,
 // which the owner reports to CancelUpTo, with the membership (SetMembers), with the
-// group, and by Interrupt. An RPC number is never used twice between two processes, so
+// group, and by Interrupt. After a failure, appends are smaller for a while (see
+// appendRate). An RPC number is never used twice between two processes, so
 // an answer that comes late or twice belongs to no call (rule R3 relies on it).
 //
 // # Snapshots

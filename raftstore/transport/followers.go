@@ -37,6 +37,7 @@ type leadership struct {
 type follower struct {
 	node    shardmap.NodeID
 	replica shardmap.ReplicaID
+	rate    appendRate
 
 	mu        sync.Mutex
 	progress  Progress
@@ -409,12 +410,19 @@ func (g *Group) appendWhenRoom(f *follower, target raft.ServerAddress,
 	if err != nil {
 		return err
 	}
+	bytes := trimEntries(args, f.rate.bytes())
 	r := route{lane: peerv1.Lane_LANE_LOG, connectTimeout: appendConnectTimeout, stop: stop,
-		limit: g.net.heartbeatTimeout() + transferTime(trimEntries(args))}
+		limit: g.net.heartbeatTimeout() + f.rate.transferTime(bytes)}
 	r.extend = func() bool { return f.isStoring(g.net.heartbeatTimeout()) }
 	for {
+		sent := time.Now()
 		err := g.guardedAppend(f, target, r, args, resp)
 		if !f.noteDeclined(err) {
+			if err == nil {
+				f.rate.answered(time.Since(sent), g.net.heartbeatTimeout())
+			} else if bytes > 0 {
+				f.rate.failed()
+			}
 			return err
 		}
 		if len(args.Entries) > 1 { // one may find room where all do not

@@ -345,11 +345,6 @@ func (g *Group) controlRoute() route {
 	return route{lane: peerv1.Lane_LANE_CONTROL, limit: g.net.heartbeatTimeout()}
 }
 
-// transferTime allows for a slow line: 1 MiB in a second.
-func transferTime(bytes int) time.Duration {
-	return time.Duration(bytes) * time.Second >> 20
-}
-
 // ask sends a request and waits for its answer, until the route's limit or until
 // the group is closed or muted.
 func (g *Group) ask(target raft.ServerAddress, r route, m *peerv1.Message) (*peerv1.Message, error) {

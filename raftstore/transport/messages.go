@@ -32,14 +32,14 @@ func verifiedCommit(r *raft.AppendEntriesRequest) uint64 {
 	return min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
 }
 
-// trimEntries shortens the request to about appendBytes and at least one entry,
+// trimEntries shortens the request to about limit bytes and at least one entry,
 // and returns the bytes of those that are left. Raft reads back from the request
 // which entries the follower has taken, and goes on with the next one: to it
 // this is the same as having had fewer to send.
-func trimEntries(r *raft.AppendEntriesRequest) (bytes int) {
+func trimEntries(r *raft.AppendEntriesRequest, limit int) (bytes int) {
 	for i, e := range r.Entries {
 		size := len(e.Data) + len(e.Extensions)
-		if i > 0 && bytes+size > appendBytes {
+		if i > 0 && bytes+size > limit {
 			r.Entries = r.Entries[:i]
 			return bytes
 		}

@@ -154,7 +154,7 @@ func TestTrimEntries(t *testing.T) {
 		for i, n := range sizes {
 			r.Entries = append(r.Entries, &raft.Log{Index: uint64(i + 1), Data: buf[:n]})
 		}
-		bytes, sum := trimEntries(r), 0
+		bytes, sum := trimEntries(r, appendBytes), 0
 		for _, n := range sizes[:len(r.Entries)] {
 			sum += n
 		}
