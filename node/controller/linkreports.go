@@ -91,10 +91,13 @@ func (c *Controller) watchSlowLinks(m *shardmap.Map, status *adminv1.ClusterStat
 }
 
 // withOnlyBetter drops the successors that would lead no better than the end of a slow link. Some would
-// hand the leadership back at once.
+// hand the leadership back at once. A shard has none while it moves, because the copy may be what fills the
+// link, and a node gets it only once, because the slowness may follow the leader.
 func (c *Controller) withOnlyBetter(m *shardmap.Map, s placement.Led, slow []placement.Link, running map[shardmap.NodeID]*adminv1.NodeSummary) placement.Led {
 	better := slices.DeleteFunc(slices.Clone(s.Nodes[1:]), func(id shardmap.NodeID) bool {
-		return placement.IsEnd(slow, id) || m.Cordoned(id) || c.isSlow(id) || running[id].GetDisk().GetSpaceLevel() != diskspace.OK.String()
+		_, tried := c.given[placement.HandOver{Shard: s.Shard, To: id}]
+		unfit := m.Cordoned(id) || c.isSlow(id) || running[id].GetDisk().GetSpaceLevel() != diskspace.OK.String()
+		return placement.IsEnd(slow, id) || unfit || tried || c.locks.busy(s.Shard)
 	})
 	s.Nodes = slices.Concat(s.Nodes[:1], better)
 	return s
