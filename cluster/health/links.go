@@ -59,7 +59,7 @@ func advice(reason adminv1.LinkReason, from, to string) string {
 	case adminv1.LinkReason_LINK_REASON_NO_ANSWER:
 		return fmt.Sprintf("%s accepts connections but does not respond: check its log and its machine", to)
 	case adminv1.LinkReason_LINK_REASON_UNSTABLE:
-		return fmt.Sprintf("look for packet loss, a flapping interface or a firewall that drops connections between %s and %s", from, to)
+		return fmt.Sprintf("look for packet loss, a flapping interface, a wrong MTU or a firewall that drops connections between %s and %s", from, to)
 	case adminv1.LinkReason_LINK_REASON_LARGE_PACKETS:
 		return fmt.Sprintf("check the MTU, the packet loss and the bandwidth between %s and %s (docs/operate/network.md#large-packets-are-lost)", from, to)
 	case adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER:

@@ -167,12 +167,17 @@ func (s *Set) VerifyOwn(host string, now time.Time) error {
 	return err
 }
 
+// fullRecords keeps TLS from cutting the first messages of a connection into small records. An echo test
+// would then fill no jumbo frame, and miss an MTU black hole (ADR 0110).
+const fullRecords = true
+
 // Server is the configuration of one side that is dialled: it shows the set's certificate,
 // and asks for one that it does not check. TLS could refuse only without a word why.
 func (s *Set) Server(protocols ...string) *tls.Config {
 	return &tls.Config{
 		Certificates: []tls.Certificate{s.Own}, MinVersion: tls.VersionTLS13, NextProtos: protocols,
 		ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true,
+		DynamicRecordSizingDisabled: fullRecords,
 	}
 }
 
@@ -181,5 +186,6 @@ func (s *Set) Server(protocols ...string) *tls.Config {
 func (s *Set) Client(server string, protocols ...string) *tls.Config {
 	return &tls.Config{
 		Certificates: []tls.Certificate{s.Own}, MinVersion: tls.VersionTLS13, NextProtos: protocols, RootCAs: s.pool, ServerName: server,
+		DynamicRecordSizingDisabled: fullRecords,
 	}
 }

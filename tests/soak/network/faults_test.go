@@ -44,6 +44,7 @@ var faults = []fault{
 	{name: "flapping", signs: linkDown, inject: isolateVictim, eachSecond: flap},
 	{name: "mtu", signs: linkDown, wiring: jumboFrames, valueSize: 6000, inject: dropLargePackets},
 	{name: "mtu-forwarded", signs: linkDown, wiring: jumboFrames, valueSize: 6000, prepare: bypassVictim, inject: dropLargePackets},
+	{name: "mtu-tunnel", signs: linkDown, wiring: jumboFrames, valueSize: 10000, inject: dropFromPeers("ip length > 8950"), check: checkLargePackets},
 	{name: "bandwidth", signs: linkBad, valueSize: 6000, inject: limitBandwidth},
 	{name: "data-port", signs: unreachable, prepare: addSpare, inject: blockPort(dataPort), check: checkRepair},
 	{name: "inbound-port", signs: unreachable, inject: dropFromPeers(toPort(dataPort))},
@@ -82,6 +83,12 @@ func dropFromPeers(match string) func(*trial) {
 var jumboFrames = wiring{mtu: 9000}
 
 func dropLargePackets(r *trial) { r.victim.drop(from(r.peers()...) + "ip length > 4000") }
+
+func checkLargePackets(r *trial, last status) {
+	if !strings.Contains(last.String(), "large ones do not") {
+		r.t.Error("status: it does not say that large packets are lost")
+	}
+}
 
 // bypassVictim makes HAProxy use only the other nodes. The victim then forwards no reads, whose large
 // responses would break its own connections and so cost it its leaderships.
