@@ -37,7 +37,7 @@ func (v *View) seemsLed(shard shardmap.Record) bool {
 	if leader, here := v.Follows(shard.Shard); here {
 		return v.reaches(leader)
 	}
-	return hasQuorum(shard, v.reaches)
+	return v.reachesQuorum(shard)
 }
 
 // reachesLeader reports whether a node with a working link is known to lead a shard.
@@ -58,7 +58,7 @@ func (v *View) ledBehindBrokenLink(now time.Time, shard shardmap.Record) bool {
 			return false
 		}
 		// A quorum would replace a dead leader. Without one, only gossip can tell that nobody leads.
-		return hasQuorum(shard, v.reaches) || now.Sub(v.Link(r.Node).Since) >= gossipNotices
+		return v.reachesQuorum(shard) || now.Sub(v.Link(r.Node).Since) >= gossipNotices
 	}
 	return slices.ContainsFunc(shard.Replicas, hidden) && !v.reachesLeader(shard)
 }
@@ -67,6 +67,8 @@ func (v *View) ledBehindBrokenLink(now time.Time, shard shardmap.Record) bool {
 func (v *View) mayElect(shard shardmap.Record) bool {
 	return hasQuorum(shard, func(id shardmap.NodeID) bool { return id == v.Self || v.Link(id).Responsive })
 }
+
+func (v *View) reachesQuorum(shard shardmap.Record) bool { return hasQuorum(shard, v.reaches) }
 
 func (v *View) reaches(id shardmap.NodeID) bool { return id == v.Self || v.Link(id).Up }
 

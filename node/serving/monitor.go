@@ -16,6 +16,8 @@ const (
 	// A problem counts after graceTimeouts election timeouts, but not before minGrace.
 	graceTimeouts = 4
 	minGrace      = 3 * time.Second
+	// handOver is how long a leader that its peers cannot reach may need to notice that and to yield.
+	handOver = 10 * time.Second
 	// cutOffAfter is how long the requests of the HTTP and Redis ports wait for a leader (LH5).
 	cutOffAfter = 5 * time.Second
 )
@@ -97,7 +99,11 @@ func (m *Monitor) Tick(now time.Time, v *View) {
 	}
 	m.troubled = cmp.Or(m.troubled, now)
 	confirmed := problem == Unreachable || problem == SlowNetwork // Other nodes have watched it for a while.
-	if confirmed || now.Sub(m.troubled) >= max(minGrace, graceTimeouts*v.ElectionTimeout()) {
+	grace := max(minGrace, graceTimeouts*v.ElectionTimeout())
+	if problem == NoLeader && slices.ContainsFunc(shards, v.reachesQuorum) {
+		grace += handOver // Otherwise one bad node that leads everything would take all others out of service.
+	}
+	if confirmed || now.Sub(m.troubled) >= grace {
 		m.problem.Store(problem)
 	}
 }

@@ -51,6 +51,24 @@ var links = []Mutant{
 		Suite: []string{"cut-off-node"},
 	},
 	{
+		Name:  "a-blocked-leader-takes-all-out",
+		Bug:   "One blocked node that leads all shards takes the others out of the load balancer (LH4).",
+		Edits: []Edit{{File: "node/serving/monitor.go", Old: "grace += handOver", New: "grace += 0"}},
+		Suite: []string{"cut-off-node"},
+	},
+	{
+		Name:  "appends-never-shrink",
+		Bug:   "A follower behind a narrow link never catches up.",
+		Edits: []Edit{{File: "raftstore/transport/appendrate.go", Old: "r.bytes()/4", New: "r.bytes()"}},
+		Suite: []string{"narrow-links"},
+	},
+	{
+		Name:  "leaders-follow-their-own-copy",
+		Bug:   "The copy of a replica makes a link slow, and each transfer of its leader starts it again.",
+		Edits: []Edit{{File: "node/controller/linkreports.go", Old: " || tried || c.locks.busy(s.Shard)", New: " || tried && false"}},
+		Suite: []string{"operations"},
+	},
+	{
 		Name:  "short-partition-refuses-requests",
 		Bug:   "A request fails that would have outlasted a short partition (LH5).",
 		Edits: []Edit{{File: "node/serving/monitor.go", Old: "> cutOffAfter+checkEvery", New: "> 0"}},

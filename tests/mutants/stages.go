@@ -68,6 +68,7 @@ var stages = []Stage{
 	{Name: "sizes", Package: "./tests/gate/placement", Args: []string{"-run=LargeShards|BusyShards|SmallShards"}, Limit: 3 * time.Minute},
 	{Name: "link-records", Package: "./internal/linkhealth", Limit: time.Minute},
 	{Name: "bad-links", Package: "./tests/gate/placement", Args: []string{"-run=TestLH1"}, Limit: 3 * time.Minute},
+	{Name: "narrow-links", Package: "./tests/gate/placement", Args: []string{"-run=NarrowLink"}, Limit: 3 * time.Minute},
 	{Name: "cut-off-node", Package: "./tests/gate/placement", Args: []string{"-run=TestLH4|TestLH6|TestLH7|BlockedGossip|ASlowLink"}, Limit: 3 * time.Minute},
 	{Name: "moves", Package: "./tests/gate/placement", Args: []string{"-run=WhereOneIs|GivenUp|NewController"}, Limit: 3 * time.Minute},
 	{Name: "operations", Package: "./node/controller", Args: []string{"-run=TestPM|TestMT|TestSL|TestARemoval|TestInherited"}, Limit: time.Minute},

@@ -330,6 +330,27 @@ func TestLH4_LH5_ANodeThatIsCutOffSaysSoAndRefusesQuickly(t *testing.T) {
 	})
 }
 
+func TestLH4_ABlockedNodeThatLeadsEverythingTakesNoOtherOutOfService(t *testing.T) {
+	withNetwork(t, nodetest.Options{}, func(t *testing.T, n network) {
+		for _, rec := range n.Servers[0].Node().Map().Records() {
+			n.LeadBy(t, rec.Shard, n.Servers[0])
+		}
+		n.impair(nodetest.Impairment{PortBlocked: true}, nodetest.Impairment{})
+		var writer sync.WaitGroup
+		writer.Go(func() { n.write(linkBound, 1, 2) })
+		defer writer.Wait()
+		for range 4 * linkBound / time.Second {
+			time.Sleep(time.Second / 4)
+			for _, healthy := range []int{1, 2} {
+				if code, body := n.HTTPGet(t, healthy, "/readyz?serving"); code != http.StatusOK {
+					t.Fatalf("node %d answers %d %s", healthy+1, code, body)
+				}
+			}
+		}
+		n.wantServing(false)
+	})
+}
+
 func TestLH7_ANodeWhoseDataPortIsBlockedIsRepaired(t *testing.T) {
 	withNetwork(t, nodetest.Options{Nodes: 4}, func(t *testing.T, n network) {
 		n.impair(nodetest.Impairment{PortBlocked: true}, nodetest.Impairment{PortBlocked: true})
