@@ -35,6 +35,8 @@ type Standby struct {
 	Warnings []Problem `json:"warnings,omitempty"`
 	// Lease is that of this cluster or, for a standby, of its primary.
 	Lease float64 `json:"lease_s,omitempty"`
+	// Fenced says that the cluster that this one has replaced is known to refuse clients.
+	Fenced bool `json:"-"`
 }
 
 const notAnnounced = "the old primary has not been told that it is replaced, because its location cannot be written"
@@ -48,6 +50,7 @@ func StandbyOf(status *adminv1.StandbyStatus) *Standby {
 		Lag: seconds(uint64(status.GetLagUs())), Final: status.GetFinal(), Lease: seconds(uint64(status.GetLeaseUs())),
 		PromotedAt: timeOrZero(promotion.GetUnixUs()), Rehearsal: promotion.GetRehearsal(), Problems: []Problem{},
 	}
+	s.Fenced = promotion.GetFencing() == adminv1.Fencing_FENCING_CONFIRMED
 	s.Caveats = append(s.Caveats, promotion.GetWarnings()...)
 	if s.State == "promoted" && unfenced(promotion) {
 		what := notAnnounced
@@ -88,11 +91,16 @@ func (s *Standby) add(p Problem) {
 }
 
 func limitationHint(status *adminv1.StandbyStatus) string {
+	remedy := "use a store with conditional writes, which the S3 API of Google Cloud Storage lacks, and let the standby list and write role-*"
+	meanwhile := "promote without --lossless"
 	if status.GetUnacknowledged() {
-		return "check that the primary is running, and follow the location that it writes to; until then, stop it yourself before a promotion"
+		remedy = "check that the primary is running, and follow the location that it writes to"
+		meanwhile = "stop it yourself before a promotion"
 	}
-	return "use a store with conditional writes, which the S3 API of Google Cloud Storage lacks, and let the standby list and write role-*; " +
-		"until then, promote without --lossless"
+	if status.GetLeaseUs() != 0 {
+		meanwhile = "a promotion cannot end the primary's lease, so stop the primary yourself, and promote with --ignore-lease"
+	}
+	return remedy + "; until then, " + meanwhile
 }
 
 // roleProblems describes what a primary knows from its looks for a successor.
@@ -111,9 +119,14 @@ func roleProblems(status *adminv1.BackupStatus) (all []Problem) {
 			"the logs of the nodes have the cause; until it is removed, stop this cluster before you promote a standby")
 	}
 	if check.GetLeaseUs() != check.GetPromisedUs() {
-		add(PrimaryLeaseUnsettled, fmt.Sprintf("the primary has %s, but its location tells standbys that it has %s",
+		length := "off"
+		if check.GetLeaseUs() != 0 {
+			length = (time.Duration(check.GetLeaseUs()) * time.Microsecond).String()
+		}
+		// A standby's status goes by the recording, and its promotion also by the decision in the location.
+		add(PrimaryLeaseUnsettled, fmt.Sprintf("the primary has %s, but a promotion would find %s in its location, whatever the standby's status shows",
 			describeLease(seconds(uint64(check.GetLeaseUs()))), describeLease(seconds(uint64(check.GetPromisedUs())))),
-			"repeat kvctl standby lease while all nodes and the location are reachable")
+			"while all nodes and the location are reachable, run kvctl standby lease "+length+" on the primary without --force, or set another length")
 	}
 	return all
 }

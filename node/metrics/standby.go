@@ -39,7 +39,8 @@ func addPromoted(b *catalog, from Sources) {
 	s.gauge("ringfort_old_primary_unfenced", "1 if the cluster that this one has replaced is not known to refuse clients.",
 		"Stop that cluster for good, and run kvctl standby confirm-fenced.",
 		func(s *adminv1.StandbyStatus) float64 {
-			return truth(s.GetPromotion().GetFencing() == adminv1.Fencing_FENCING_UNCONFIRMED)
+			primary := s.GetSite().GetRole() == string(shardmap.Primary) // as for the warning
+			return truth(primary && s.GetPromotion().GetFencing() == adminv1.Fencing_FENCING_UNCONFIRMED)
 		})
 }
 

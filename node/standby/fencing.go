@@ -117,6 +117,9 @@ func (j *Job) ConfirmFenced(ctx context.Context, _ *adminv1.ConfirmFencedRequest
 		if t.Promotion == nil || t.Promotion.Rehearsal {
 			return conflict("this cluster has not replaced a primary: run the command on the promoted standby")
 		}
+		if t.site.Successor != "" {
+			return conflict("this cluster is itself an old primary: to confirm its stop, run the command on its successor, cluster %s", t.site.Successor)
+		}
 		return t.markFenced(ctx)
 	})
 }

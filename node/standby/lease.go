@@ -38,7 +38,7 @@ func (t *task) setLease(ctx context.Context, length time.Duration, force bool) e
 	case t.site.Role == shardmap.Standby:
 		return conflict("this cluster is a standby: run the command on its primary")
 	case t.site.Successor != "":
-		return t.checkNoSuccessor()
+		return conflict("cluster %s has replaced this one, which refuses clients with or without a lease: see kvctl standby status", t.site.Successor)
 	case !t.records() && length == 0:
 		return nil
 	case !t.records():

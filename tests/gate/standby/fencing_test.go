@@ -70,6 +70,14 @@ func (s *site) wantCode(code health.Code, want bool) {
 	}
 }
 
+func (s *site) wantCaveat(text string) {
+	s.p.Helper()
+	role := health.Diagnose(s.Client(s.p.T, s.Running()[0].Index).Status(), time.Now()).Role()
+	if !strings.Contains(fmt.Sprint(role.Caveats), text) {
+		s.p.Errorf("want a caveat with %q, but the status has %v", text, role.Caveats)
+	}
+}
+
 func (s *site) wantMetric(name string, want float64) {
 	s.p.Helper()
 	series, _ := s.Scrape(s.p.T, 0)
@@ -112,6 +120,7 @@ func TestSB12_AStandbyOfACopyPromisesNothing(t *testing.T) {
 		p.must(errors.Join(p.setLease(backup.MinLease, false), p.demote(&adminv1.DemoteRequest{})))
 		p.wantError(errorOf(p.promoteLossless()), "one-way copy")
 		p.wantError(errorOf(p.promote(&adminv1.PromoteRequest{Force: true})), "--ignore-lease")
+		p.b.wantCaveat("promote with --ignore-lease")
 		if s, err := p.promote(&adminv1.PromoteRequest{IgnoreLease: true}); err != nil || s.Final || !strings.Contains(fmt.Sprint(s.Caveats), "both sites") {
 			p.Fatalf("%v %v: %v", s, s.Caveats, err)
 		}
@@ -167,6 +176,34 @@ func TestSB10_BothSitesWarnUntilTheOldPrimaryHasStopped(t *testing.T) {
 		p.a.mount.Unmounted.Store(false)
 		sites.AwaitRole(p, p.b.Cluster, "the end of the warning", func(s *health.Standby) bool { return len(s.Warnings) == 0 })
 		p.b.wantMetric("ringfort_old_primary_unfenced", 0)
+	})
+}
+
+func TestSB10_AReplacedSuccessorHasNothingToConfirm(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.connect()
+		p.a.mount.Down.Store(true)
+		p.must(errorOf(p.promote(&adminv1.PromoteRequest{})))
+		p.b.wantMetric("ringfort_old_primary_unfenced", 1)
+
+		var third site
+		options := third.options(p, 1)
+		third.mount.Location = new(nodetest.Bucket)
+		third.Cluster = nodetest.Start(p.T, options)
+		p.b.Servers[0].Crash(0, nodetest.Rand(1))
+		p.b.mount.Location = third.mount.Location
+		nodetest.StartNodes(p.T, p.b.Servers...)
+		p.must(p.b.schedule())
+		nodetest.Await(p.T, "a backup to follow", func() bool {
+			time.Sleep(time.Second)
+			return third.follow() == nil
+		})
+		third.await("following")
+		p.must(errorOf(sites.ChangeRole(p, third.Cluster, adminv1.StandbyClient.Promote, &adminv1.PromoteRequest{Force: true})))
+		p.b.await("replaced")
+		p.b.wantCode(health.OldPrimaryUnfenced, false)
+		p.b.wantMetric("ringfort_old_primary_unfenced", 0)
+		p.wantError(errorOf(sites.ChangeRole(p, p.b.Cluster, adminv1.StandbyClient.ConfirmFenced, &adminv1.ConfirmFencedRequest{})), "on its successor")
 	})
 }
 
@@ -250,6 +287,8 @@ func TestSB11_ALeaseSurvivesACrashAndEndsByForce(t *testing.T) {
 		p.a.mount.Down.Store(false)
 		time.Sleep(3 * time.Second)
 		p.a.wantCode(health.PrimaryLeaseUnsettled, true)
+		p.a.wantCaveat("a promotion would find a lease of 1m0s")
+		p.a.wantCaveat("kvctl standby lease off on the primary without --force")
 		p.must(p.setLease(0, false))
 		p.a.wantCode(health.PrimaryLeaseUnsettled, false)
 	})

@@ -78,11 +78,16 @@ primary cannot serve applications again. The command does nothing to that cluste
 It needs the grant permission.`,
 		Example: `  kvctl standby confirm-fenced`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			before, _ := status(cmd.Context(), env) // it only chooses the wording
 			s, err := change(cmd.Context(), env, admin.Conn.ConfirmFenced, new(adminv1.ConfirmFencedRequest))
 			if err != nil {
 				return err
 			}
-			return env.Out.Result(s, s.String())
+			text := fmt.Sprintf("recorded that the old primary, cluster %s, is stopped for good", s.Source)
+			if before != nil && before.Fenced {
+				text = fmt.Sprintf("nothing was left to confirm: the old primary, cluster %s, was already known to be stopped", s.Source)
+			}
+			return env.Out.Result(s, text)
 		},
 	}
 }

@@ -169,6 +169,9 @@ It needs the grant permission.`,
   kvctl standby promote --rehearsal`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := promote(cmd.Context(), env, req, lossless)
+			if unanswered(err) {
+				env.Out.Note("the promotion may continue by itself, and make this cluster the primary; see kvctl standby status")
+			}
 			if err != nil {
 				return err
 			}
@@ -196,6 +199,12 @@ func promote(ctx context.Context, env *cmdenv.Env, req *adminv1.PromoteRequest, 
 		return nil, exit.Usagef("", "--lossless cannot be combined with --force, --allow-inconsistent or --rehearsal")
 	}
 	return change(ctx, env, admin.Conn.PromoteLossless, new(adminv1.PromoteLosslessRequest))
+}
+
+// unanswered reports whether kvctl has stopped waiting for a request that the cluster may have accepted.
+func unanswered(err error) bool {
+	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) ||
+		errors.Is(err, kverr.Deadline) || errors.Is(err, kverr.OutcomeUnknown)
 }
 
 func demoteCommand(env *cmdenv.Env) *cobra.Command {
