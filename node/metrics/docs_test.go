@@ -70,7 +70,7 @@ func reference(t *testing.T, b *catalog) map[string]string {
 }
 
 var (
-	codeName = regexp.MustCompile(nameForm + `|--[a-z-]+|/readyz|kvctl cache|kvctl [a-z]+ [a-z]+`)
+	codeName = regexp.MustCompile(nameForm + `|--[a-z-]+|/readyz|kvctl cache|kvctl [a-z]+ [a-z-]+`)
 	pageName = regexp.MustCompile(`docs/([a-z/]+\.md)`)
 )
 
