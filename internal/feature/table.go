@@ -91,5 +91,6 @@ var (
 // The features of cluster version 8.
 var (
 	PrimaryLease   = row(shardmap.PrimaryLeaseLevel, "the lease of a primary and the check that a standby shares its location", "operate/disaster-recovery.md")
+	MarkedCursors  = row(shardmap.MarkedCursorLevel, "HTTP scan cursors with a checksum", "develop/http.md#scans")
 	SharedVersions = row(shardmap.SharedVersionsLevel, "transactions whose number of ranges does not depend on the shards", "reference/limits.md#transactions")
 )

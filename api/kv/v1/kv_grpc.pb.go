@@ -55,9 +55,9 @@ type KVClient interface {
 	Expire(ctx context.Context, in *ExpireRequest, opts ...grpc.CallOption) (*ExpireResponse, error)
 	// Txn decides and writes several keys as one. They share a slot, unless Txn.cross_slot is set.
 	Txn(ctx context.Context, in *TxnRequest, opts ...grpc.CallOption) (*TxnResponse, error)
-	// Scan streams the keys of one shard from one snapshot of it.
+	// Scan streams the keys of one shard from one snapshot of it. Keyspace.Scan covers all shards.
 	Scan(ctx context.Context, in *ScanRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ScanPage], error)
-	// Watch streams the changes of one shard in the order of their versions.
+	// Watch streams the changes of one shard in the order of their versions. Keyspace.Watch covers all shards.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchFrame], error)
 }
 
@@ -194,9 +194,9 @@ type KVServer interface {
 	Expire(context.Context, *ExpireRequest) (*ExpireResponse, error)
 	// Txn decides and writes several keys as one. They share a slot, unless Txn.cross_slot is set.
 	Txn(context.Context, *TxnRequest) (*TxnResponse, error)
-	// Scan streams the keys of one shard from one snapshot of it.
+	// Scan streams the keys of one shard from one snapshot of it. Keyspace.Scan covers all shards.
 	Scan(*ScanRequest, grpc.ServerStreamingServer[ScanPage]) error
-	// Watch streams the changes of one shard in the order of their versions.
+	// Watch streams the changes of one shard in the order of their versions. Keyspace.Watch covers all shards.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchFrame]) error
 	mustEmbedUnimplementedKVServer()
 }

@@ -1,4 +1,5 @@
-// Watches that share one stream per client and node.
+// Watches that share one stream per client and node. A node serves only the shards that it has, so the
+// client must route. Keyspace.Watch does that for clients without a shard map.
 //
 // # Support
 //
