@@ -423,11 +423,12 @@ paths:
       responses:
         "200":
           description: |
-            A stream of server-sent events in UTF-8. The schema describes one event, with its data
-            parsed as JSON. The watch can resume from the id of any event.
+            A stream of server-sent events in UTF-8. The schema describes the data of one event, parsed
+            as JSON. The watch can resume from the id of any event, which is not part of the data.
           content:
             text/event-stream:
-              schema: {$ref: "#/components/schemas/Event"}
+              schema: {$ref: "#/components/schemas/EventData"}
+              x-envelope: {$ref: "#/components/schemas/Event"}
         "410":
           description: The changes after the position are no longer retained (compacted).
           content: *problem
@@ -779,7 +780,47 @@ components:
         ephemeral: {type: boolean, description: Present if the key is ephemeral.}
         collection: {type: string, description: The type of a Redis collection.}
         elements: {type: integer, format: int64, description: The size of the collection.}
+    EventData:
+      description: The data of a server-sent event. Its member event repeats the name of the event.
+      oneOf:
+        - $ref: "#/components/schemas/ChangeData"
+        - $ref: "#/components/schemas/ProgressData"
+        - $ref: "#/components/schemas/ProblemData"
+        - $ref: "#/components/schemas/EndData"
+      discriminator:
+        propertyName: event
+        mapping:
+          change: "#/components/schemas/ChangeData"
+          progress: "#/components/schemas/ProgressData"
+          problem: "#/components/schemas/ProblemData"
+          end: "#/components/schemas/EndData"
+    ChangeData:
+      description: All selected changes of one write or transaction.
+      allOf:
+        - $ref: "#/components/schemas/ChangeSet"
+        - type: object
+          properties:
+            event: {type: string, enum: [change]}
+    ProgressData:
+      description: It opens the stream and repeats every 10 seconds.
+      type: object
+      properties:
+        event: {type: string, enum: [progress]}
+        stalled: {type: string, description: Why a shard has been unavailable for some seconds.}
+    ProblemData:
+      description: The error that ends the stream.
+      allOf:
+        - $ref: "#/components/schemas/Problem"
+        - type: object
+          properties:
+            event: {type: string, enum: [problem]}
+    EndData:
+      description: It ends a stream with until=now that is complete.
+      type: object
+      properties:
+        event: {type: string, enum: [end]}
     Event:
+      description: A whole server-sent event, for libraries that return its name, data and id together.
       oneOf:
         - $ref: "#/components/schemas/ChangeEvent"
         - $ref: "#/components/schemas/ProgressEvent"
@@ -791,7 +832,7 @@ components:
       required: [event, data]
       properties:
         event: {type: string, enum: [change]}
-        data: {$ref: "#/components/schemas/ChangeSet"}
+        data: {$ref: "#/components/schemas/ChangeData"}
         id: {type: string}
     ProgressEvent:
       description: It opens the stream and repeats every 10 seconds.
@@ -799,10 +840,7 @@ components:
       required: [event, data, id]
       properties:
         event: {type: string, enum: [progress]}
-        data:
-          type: object
-          properties:
-            stalled: {type: string, description: Why a shard has been unavailable for some seconds.}
+        data: {$ref: "#/components/schemas/ProgressData"}
         id: {type: string}
     EndEvent:
       description: It ends a stream with until=now that is complete.
@@ -810,7 +848,7 @@ components:
       required: [event, data, id]
       properties:
         event: {type: string, enum: [end]}
-        data: {type: object}
+        data: {$ref: "#/components/schemas/EndData"}
         id: {type: string}
     ProblemEvent:
       description: It ends the stream.
@@ -818,7 +856,7 @@ components:
       required: [event, data, id]
       properties:
         event: {type: string, enum: [problem]}
-        data: {$ref: "#/components/schemas/Problem"}
+        data: {$ref: "#/components/schemas/ProblemData"}
         id: {type: string}
     ChangeSet:
       type: object

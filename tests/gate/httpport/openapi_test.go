@@ -185,6 +185,9 @@ func validate(v any, schema object) error {
 		}
 		return nil
 	}
+	if parts := list(schema["allOf"]); parts != nil {
+		return validate(v, mergeObjects(parts))
+	}
 	if enum := list(schema["enum"]); enum != nil && !slices.Contains(enum, v) {
 		return fmt.Errorf("%v is not one of %v", v, enum)
 	}
@@ -213,6 +216,18 @@ func validate(v any, schema object) error {
 		return fmt.Errorf("got %s, want %v", kind, schema["type"])
 	}
 	return err
+}
+
+// mergeObjects returns one schema with the members of all parts, because each part alone would refuse
+// those of the others.
+func mergeObjects(parts []any) object {
+	var required []any
+	properties := object{}
+	for _, part := range parts {
+		required = append(required, list(at(part)["required"])...)
+		maps.Copy(properties, at(part, "properties"))
+	}
+	return object{"type": "object", "required": required, "properties": properties}
 }
 
 func validateString(s string, schema object) (err error) {
