@@ -37,6 +37,8 @@ type Config struct {
 	AdvertiseRedisCluster string
 	// AdvertiseRedis is the same for Redis Sentinel clients and RedisListen.
 	AdvertiseRedis string
+	// AdvertiseHTTP is the same for browsers and HTTPListen.
+	AdvertiseHTTP string
 	// RedisSentinelListen is the port that reports itself as a Redis Sentinel, and AdvertiseRedisSentinel
 	// is where clients reach it.
 	RedisSentinelListen, AdvertiseRedisSentinel string
@@ -181,6 +183,7 @@ func (c *Config) problems() []string {
 		{"--gossip-listen", c.GossipListen, true, true},
 		{"--admin-listen", c.AdminListen, false, true},
 		{"--http-listen", c.HTTPListen, false, true},
+		{"--advertise-http", c.AdvertiseHTTP, false, false},
 		{"--redis-listen", c.RedisListen, false, true},
 		{"--redis-cluster-listen", c.RedisClusterListen, false, true},
 		{"--advertise-redis", c.AdvertiseRedis, false, false},

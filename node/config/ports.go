@@ -42,6 +42,7 @@ func (c *Config) clientPortProblems(f *problemList) {
 		earlier = append(earlier, l)
 	}
 	for _, l := range []listener{
+		{"--advertise-http", c.AdvertiseHTTP},
 		{"--advertise-redis", c.AdvertiseRedis}, {"--advertise-redis-cluster", c.AdvertiseRedisCluster}, {"--advertise-redis-sentinel", c.AdvertiseRedisSentinel},
 	} {
 		if host, _, _ := net.SplitHostPort(l.address); host != "" && everywhere(l.address) {

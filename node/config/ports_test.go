@@ -66,6 +66,8 @@ func TestClientPortProblems(t *testing.T) {
 		"--redis-listen :9 --redis-sentinel-listen :9":                  "uses the same port as --redis-listen",
 		"--advertise-redis-sentinel 0.0.0.0:9":                          "not an address that clients can connect to",
 		"--redis-sentinel-names jobs,a=b":                               "is not a master name",
+		"--advertise-http kv:0":                                         "has an invalid port",
+		"--advertise-http 0.0.0.0:9":                                    "not an address that clients can connect to",
 		"--advertise-redis kv:0":                                        "has an invalid port",
 		"--advertise-redis 0.0.0.0:9":                                   "not an address that clients can connect to",
 		"--advertise-redis-cluster kv:0":                                "has an invalid port",

@@ -68,9 +68,13 @@ var settings = []setting{
 	{name: "http-listen", value: "HOST:PORT", def: "off",
 		help: "Address of the HTTP API for keys and values, or off to disable it.",
 		set:  optionalListener(func(c *Config) *string { return &c.HTTPListen })},
+	{name: "advertise-http", value: "HOST:PORT", absent: "not set: derived from http-listen and advertise",
+		help: "Address at which browsers and HTTP clients reach --http-listen. The consoles of other nodes link to it. Set it if a " +
+			"proxy or a port mapping lies between the clients and the node.",
+		set: text(func(c *Config) *string { return &c.AdvertiseHTTP })},
 	{name: "http-allowed-hosts", value: "HOST,…", absent: "not set: none",
 		help: "Comma-separated host names, without ports, under which clients reach the HTTP API. IP addresses, localhost and the " +
-			"host of --advertise are always accepted. Requests for other names are rejected, which prevents DNS rebinding.",
+			"hosts of --advertise and --advertise-http are always accepted. Requests for other names are rejected, which prevents DNS rebinding.",
 		set: list(func(c *Config) *[]string { return &c.HTTPAllowedHosts })},
 	{name: "http-allowed-origins", value: "ORIGIN,…", absent: "not set: none",
 		help: "Comma-separated origins, such as https://app.example.com, whose web pages may use the HTTP API (CORS). On a cluster " +
@@ -81,8 +85,8 @@ var settings = []setting{
 			"shard's leader.",
 		set: optionalListener(func(c *Config) *string { return &c.RedisListen })},
 	{name: "advertise-redis", value: "HOST:PORT", absent: "not set: derived from redis-listen and advertise",
-		help: "Address at which Redis Sentinel clients reach --redis-listen. Set it if a proxy or a port mapping lies " +
-			"between the clients and the node.",
+		help: "Address at which clients reach --redis-listen. Redis Sentinel clients are sent there, and the console shows it. Set it " +
+			"if a proxy or a port mapping lies between the clients and the node.",
 		set: text(func(c *Config) *string { return &c.AdvertiseRedis })},
 	{name: "redis-parallel-pipelines", isSwitch: true, absent: "not set: false",
 		help: "Keep the order of a pipeline on --redis-listen only among the commands of each slot, which is much faster for " +

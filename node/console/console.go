@@ -4,15 +4,18 @@ import (
 	"context"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Options configure a Console. All are required.
@@ -28,6 +31,8 @@ type Options struct {
 	Gate *access.Gate
 	// ShardTime estimates the time by which keys expire.
 	ShardTime func() time.Time
+	// Reports returns the recent answers of the nodes, which include their addresses.
+	Reports func(context.Context) map[shardmap.NodeID]*peerv1.LeadershipsResponse
 	// Node is this node's name.
 	Node string
 }
@@ -47,6 +52,7 @@ func New(opts Options) *Console {
 	c.figures.init(opts)
 	c.jobs.init(c.now)
 	c.mux.Handle("GET /ui/static/", staticFiles())
+	c.mux.HandleFunc("GET /ui/ping", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 	for _, r := range routes {
 		c.mux.HandleFunc(r.pattern, func(w http.ResponseWriter, req *http.Request) { c.serve(w, req, r) })
 	}
@@ -144,7 +150,11 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, route route) {
 	if err == nil {
 		err = c.limit(ctx, route.right, memory)
 	}
+	var lookup sync.WaitGroup // beside the page's own calls, so that a silent node delays it only once
 	if err == nil {
+		lookup.Go(func() {
+			frame.Elsewhere = c.figures.addresses.get(req.Context()).Value.otherConsoles(c.opts.Node, req.Host)
+		})
 		frame.Database, err = keySpaceOf(req.URL.Query())
 	}
 	if err == nil {
@@ -154,6 +164,7 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, route route) {
 	if err != nil {
 		frame.page = errorPage(err, req.Header.Get("Authorization") != "" || req.TLS != nil && len(req.TLS.PeerCertificates) > 0)
 	}
+	lookup.Wait()
 	frame.render(w, c.opts.Executor.Memory(), memory)
 }
 

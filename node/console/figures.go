@@ -23,14 +23,15 @@ const (
 
 // figures are what all viewers share, so that the cost of the console does not grow with their number.
 type figures struct {
-	status   cached[*clusterState]
-	loads    cached[*adminv1.ShardLoadsResponse]
-	history  cached[*adminv1.HistoryResponse]
-	rates    cached[*adminv1.TrafficResponse] // without keys
-	plan     cached[*adminv1.PlacementPlanResponse]
-	events   cached[[]events.Event]
-	settings cached[*adminv1.ListSettingsResponse]
-	clients  cached[*adminv1.ListClientsResponse]
+	status    cached[*clusterState]
+	loads     cached[*adminv1.ShardLoadsResponse]
+	history   cached[*adminv1.HistoryResponse]
+	rates     cached[*adminv1.TrafficResponse] // without keys
+	plan      cached[*adminv1.PlacementPlanResponse]
+	events    cached[[]events.Event]
+	settings  cached[*adminv1.ListSettingsResponse]
+	clients   cached[*adminv1.ListClientsResponse]
+	addresses cached[addressBook]
 }
 
 // clusterState is a diagnosis, with the last figures of the nodes that did not answer.
@@ -78,6 +79,9 @@ func (f *figures) init(opts Options) {
 	})
 	f.clients.init(time.Second, now, func(ctx context.Context, _ *adminv1.ListClientsResponse) (*adminv1.ListClientsResponse, error) {
 		return opts.Clients.ListClients(ctx, &adminv1.ListClientsRequest{})
+	})
+	f.addresses.init(liveRefresh, now, func(ctx context.Context, before addressBook) (addressBook, error) {
+		return newAddressBook(opts.Executor.Map().Nodes(), opts.Reports(ctx), before), nil
 	})
 }
 

@@ -42,15 +42,17 @@ type nodeRow struct {
 }
 
 type nodes struct {
-	Rows  []nodeRow
-	Links []linkRow
-	Moves moves
+	Rows      []nodeRow
+	Addresses addressBook
+	Links     []linkRow
+	Moves     moves
 }
 
 func nodesPage(r *request) (page, error) {
 	var traffic figure[*adminv1.TrafficResponse]
 	var plan figure[*adminv1.PlacementPlanResponse]
-	state, err := r.gather(r.figures.rates.into(r.ctx, &traffic), r.figures.plan.into(r.ctx, &plan))
+	var book figure[addressBook]
+	state, err := r.gather(r.figures.rates.into(r.ctx, &traffic), r.figures.plan.into(r.ctx, &plan), r.figures.addresses.into(r.ctx, &book))
 	if err != nil {
 		return page{}, err
 	}
@@ -62,7 +64,7 @@ func nodesPage(r *request) (page, error) {
 	for _, n := range state.Nodes {
 		mostReplicas = max(mostReplicas, float64(n.Replicas))
 	}
-	p := nodes{Moves: movesOf(plan, state)}
+	p := nodes{Addresses: book.Value, Moves: movesOf(plan, state)}
 	for _, n := range state.Nodes {
 		row := newNodeRow(n, state)
 		row.Rate, row.RateShare = rates[n.ID], newMeter(rates[n.ID], mostRate)

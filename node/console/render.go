@@ -40,7 +40,8 @@ type frame struct {
 	Database      keySpace
 	User          string
 	HasToken      bool
-	KeysOnly      bool // the user may not view the cluster
+	KeysOnly      bool        // the user may not view the cluster
+	Elsewhere     []addresses // are in every page, because this node cannot be asked once it is gone
 }
 
 type link struct {

@@ -29,6 +29,10 @@ func (p *Ports) leaderships(ctx context.Context, node shardmap.NodeID) (*peerv1.
 	return p.exchangeMasters(ctx, node, nil)
 }
 
+func (p *Ports) reports(ctx context.Context) map[shardmap.NodeID]*peerv1.LeadershipsResponse {
+	return p.directory.Current(ctx).Reports
+}
+
 // exchangeMasters is leaderships, and also tells the node of new masters for Sentinel clients.
 func (p *Ports) exchangeMasters(ctx context.Context, node shardmap.NodeID, chosen []*peerv1.SentinelMaster) (*peerv1.LeadershipsResponse, error) {
 	req := &peerv1.LeadershipsRequest{ClusterId: p.o.Dir.ClusterID(), Sentinel: p.sentinel.Active(), SentinelMasters: chosen}
@@ -60,6 +64,7 @@ func (p *Ports) Leaderships(_ context.Context, req *peerv1.LeadershipsRequest) (
 		return nil, err
 	}
 	response := &peerv1.LeadershipsResponse{NodeId: string(p.o.Self.ID), RedisClusterAddress: p.o.Listeners.redisClusterAddress}
+	response.HttpAddress = p.o.Listeners.httpAddress
 	if p.notReady() == "" {
 		response.RedisAddress, response.RedisSentinelAddress = p.o.Listeners.redisAddress, p.o.Listeners.redisSentinelAddress
 	}

@@ -26,10 +26,11 @@ const (
 const httpTooManyClients = "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Type: application/problem+json\r\n\r\n" +
 	`{"title":"Service Unavailable","status":503,"code":"unavailable","outcome":"not-applied","detail":"this node has too many client connections; use another node"}`
 
-// Listeners are the bound ports, and the addresses at which Redis clients reach them.
+// Listeners are the bound ports, and the addresses at which clients reach them.
 type Listeners struct {
 	byName               map[string]*connlimit.Listener
 	maxClients           int
+	httpAddress          string
 	redisAddress         string
 	redisClusterAddress  string
 	redisSentinelAddress string
@@ -64,6 +65,9 @@ func Listen(o ListenOptions) (*Listeners, error) {
 			port.refusal = "" // it would precede the TLS handshake
 		}
 		ls.byName[port.name] = budget.Listen(l, port.refusal)
+	}
+	if l := ls.byName[httpPort]; l != nil {
+		ls.httpAddress = cmp.Or(o.Config.AdvertiseHTTP, config.ReachableAddress(o.Config.HTTPListen, l.Addr(), o.Self.Address))
 	}
 	if l := ls.byName[redisPort]; l != nil {
 		ls.redisAddress = cmp.Or(o.Config.AdvertiseRedis, config.ReachableAddress(o.Config.RedisListen, l.Addr(), o.Self.Address))

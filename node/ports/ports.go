@@ -145,15 +145,16 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 	if l := p.tracked(httpPort); l != nil {
 		advertised, _, _ := net.SplitHostPort(p.o.Self.Address) // it was validated
 		bound, _, _ := net.SplitHostPort(p.o.Config.HTTPListen)
+		outside, _, _ := net.SplitHostPort(p.o.Listeners.httpAddress)
 		admin := &consoleAdmin{self: p.o.Self.ID, maps: p.o.Maps, guard: p.o.Guard, kv: p.o.KV, pool: p.o.Pool, methods: make(map[string]handler)}
 		registerAdmin(admin)
 		p.console = console.New(console.Options{
 			Admin: adminv1.NewAdminClient(admin), Settings: adminv1.NewSettingsClient(admin), Clients: adminv1.NewClientsClient(admin),
-			Gate: p.o.Gate, Executor: p.executor, ShardTime: shardClock.Now, Node: p.o.Self.Name,
+			Gate: p.o.Gate, Executor: p.executor, ShardTime: shardClock.Now, Node: p.o.Self.Name, Reports: p.reports,
 		})
 		p.http = httpapi.Start(httpapi.Options{
 			Listener: l, TLS: p.o.Security.AdminTLS(), Executor: p.executor, Console: p.console, NotServing: p.o.Serving.Problem, NotReady: p.notReady, NotPrimary: p.o.Guard.NotPrimary, Logger: p.o.Logger,
-			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised)}, p.o.Config.HTTPAllowedHosts), Origins: p.o.Config.HTTPAllowedOrigins,
+			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised), outside}, p.o.Config.HTTPAllowedHosts), Origins: p.o.Config.HTTPAllowedOrigins,
 			Owners: p.owners(), ShardTime: shardClock.Now,
 		})
 	}

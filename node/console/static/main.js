@@ -7,6 +7,7 @@ import { hasToken, send, setToken } from "./session.js";
 
 const refreshTimeout = 4000;
 const submitTimeout = 15000;
+const probeInterval = 2000;
 
 /** @param {string} id */
 function element(id) {
@@ -17,6 +18,7 @@ let paused = false;
 let updated = new Date();
 let timer = 0;
 let latest = 0; // numbers the requests, so that a slow one cannot replace a newer page
+let changeInDoubt = false; // its warning stays until the next page
 
 /** @param {Date} time */
 function formatTime(time) {
@@ -42,8 +44,15 @@ function localize(page) {
 /** @param {string} message empty while the node answers */
 function reportOffline(message) {
   element("offline").hidden = !message;
-  element("offline").textContent = message;
+  element("offline-reason").textContent = message;
   document.body.classList.toggle("offline", Boolean(message));
+  for (const link of element("elsewhere").querySelectorAll("a")) {
+    Object.assign(link, { pathname: location.pathname, search: location.search, hash: location.hash });
+  }
+}
+
+function staleMessage() {
+  return `This node does not answer. The page is stale and shows the state at ${formatTime(updated)}.`;
 }
 
 /**
@@ -66,6 +75,10 @@ async function show(response, inPlace, request) {
   localize(page);
   document.title = page.title;
   morph(element("header"), header);
+  const elsewhere = page.getElementById("elsewhere");
+  if (elsewhere?.querySelector("a")) { // an error page may have none
+    morph(element("elsewhere"), elsewhere);
+  }
   if (inPlace) {
     morph(element("main"), main);
   } else {
@@ -75,6 +88,7 @@ async function show(response, inPlace, request) {
     history.replaceState(null, "", response.url);
   }
   updated = new Date();
+  changeInDoubt = false;
   reportOffline("");
   restoreCursor();
   document.dispatchEvent(new Event("console:page"));
@@ -83,9 +97,25 @@ async function show(response, inPlace, request) {
 /** @param {number} [interval] */
 function schedule(interval = Number(element("main").dataset.refresh)) {
   clearTimeout(timer);
-  if (interval > 0 && !paused && !document.hidden) {
-    timer = window.setTimeout(() => load(true), interval);
+  if (document.hidden) {
+    return;
   }
+  if (interval > 0 && !paused) {
+    timer = window.setTimeout(() => load(true), interval);
+  } else {
+    timer = window.setTimeout(probe, probeInterval);
+  }
+}
+
+/** Notices the loss of the node on a page that is not reloaded. */
+async function probe() {
+  const request = latest;
+  const options = { signal: AbortSignal.timeout(refreshTimeout) };
+  const answers = await fetch("/ui/ping", options).then((response) => response.ok, () => false);
+  if (request === latest && !changeInDoubt) {
+    reportOffline(answers ? "" : staleMessage());
+  }
+  schedule();
 }
 
 /** @param {boolean} inPlace */
@@ -94,7 +124,7 @@ async function load(inPlace) {
   try {
     await show(await send(location.href, { signal: AbortSignal.timeout(refreshTimeout) }), inPlace, request);
   } catch {
-    reportOffline(`This node does not answer. The page is stale and shows the state at ${formatTime(updated)}. Every other node serves the same console.`);
+    reportOffline(staleMessage());
   }
   schedule();
 }
@@ -112,6 +142,7 @@ async function post(form, submitter) {
     await show(await send(form.getAttribute("action") ?? location.href, options), false, request);
     element("main").focus();
   } catch {
+    changeInDoubt = true;
     reportOffline("This node did not answer, so the change may or may not have been made. Reload the page to find out.");
   }
   form.inert = false;

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,6 +18,9 @@ import (
 // markup leaves an attribute or a textarea, and opens an element that no page has.
 const markup = `'"></textarea></title><xmp>`
 
+// consoleOfANode matches the only links that may lead to another host.
+var consoleOfANode = regexp.MustCompile(`^//n\d\.test:7601/ui/$`)
+
 // wantInert requires that a page has no injected element, and nothing that its policy would block.
 func (p page) wantInert() page {
 	p.browser.t.Helper()
@@ -29,6 +33,9 @@ func (p page) wantInert() page {
 	for n := range p.root.Descendants() {
 		for _, a := range n.Attr {
 			isURL := a.Key == "src" || a.Key == "href" || a.Key == "action"
+			if n.Data == "a" && a.Key == "href" && consoleOfANode.MatchString(a.Val) {
+				continue
+			}
 			if a.Key == "style" || strings.HasPrefix(a.Key, "on") || isURL && strings.Contains(a.Val, "//") {
 				p.failf("<%s> has %s=%q", n.Data, a.Key, a.Val)
 			}
@@ -79,6 +86,7 @@ func TestEverythingThatAPageLoadsIsServed(t *testing.T) {
 		for _, a := range p.all("#header a") {
 			b.open(attribute(a, "href"))
 		}
+		b.get("/ui/ping").want(http.StatusNoContent)
 		b.get("/ui/static/%2e%2e/templates/key.html").want(http.StatusNotFound)
 	})
 }
