@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -18,10 +19,12 @@ var phrases = map[string]string{
 	"mset":   "import FILE",
 }
 
-// otherMeanings are the hints for commands that mean something else in other stores.
+// otherMeanings are the hints for commands and flags that mean something else in other stores.
 var otherMeanings = map[string]string{
 	"kvctl snapshot save":    "to save data to files, use kvctl backup create",
 	"kvctl snapshot restore": "to restore data from files, use kvctl backup restore",
+	"kvctl put --file":       "to store a file, use kvctl put KEY - < FILE",
+	"kvctl get --file":       "to save a value, use kvctl get KEY -o raw > FILE",
 }
 
 // UnknownCommand returns the usage error for a mistyped command, with suggestions.
@@ -85,6 +88,12 @@ func flagHint(cmd *cobra.Command, err error) string {
 		return ""
 	}
 	name := unknown.GetSpecifiedName()
+	if other := otherMeanings[cmd.CommandPath()+" --"+name]; other != "" {
+		return other
+	}
+	if takesArgument(cmd, name) {
+		return strings.ToUpper(name) + " is an argument, not a flag: " + cmd.UseLine()
+	}
 	if name == "prefix" && cmd.Name() == "history" {
 		return "kvctl watch PREFIX --prefix --since TIME lists the changes of all keys with a prefix"
 	}
@@ -94,10 +103,50 @@ func flagHint(cmd *cobra.Command, err error) string {
 	if slices.Contains(strings.Fields(ListOutputs), name) {
 		return "did you mean -o " + name + "?"
 	}
-	var names []string
-	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	if near := spelling.Nearest(name, names); len(near) > 0 {
+	if near := nearFlags(cmd, name); len(near) > 0 {
 		return "did you mean --" + strings.Join(near, " or --") + "?"
 	}
 	return ""
+}
+
+// takesArgument reports whether the usage line of a command has an argument of this name, such as FILE.
+func takesArgument(cmd *cobra.Command, name string) bool {
+	arguments, _, _ := strings.Cut(cmd.Use, " --") // what follows are the values of flags
+	words := strings.FieldsFunc(arguments, func(r rune) bool { return !unicode.IsUpper(r) && r != '-' })
+	return slices.Contains(words, strings.ToUpper(name))
+}
+
+// nearFlags returns the flags of a command that name may misspell, be part of, or abbreviate.
+func nearFlags(cmd *cobra.Command, name string) []string {
+	var names []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	near := spelling.Nearest(name, names)
+	if hasFlag(cmd.Root(), name) {
+		// The name has a meaning of its own, so --file is neither --token-file nor a misspelled --wipe.
+		return slices.DeleteFunc(near, func(flag string) bool { return !strings.HasPrefix(flag, name) && spelling.Slips(name, flag) > 1 })
+	}
+	if len(near) > 0 {
+		return near
+	}
+	return slices.DeleteFunc(names, func(flag string) bool { return !abbreviates(name, flag) })
+}
+
+// hasFlag reports whether a command, or any below it, has this flag.
+func hasFlag(cmd *cobra.Command, name string) bool {
+	return cmd.Flag(name) != nil || slices.ContainsFunc(cmd.Commands(), func(below *cobra.Command) bool { return hasFlag(below, name) })
+}
+
+// abbreviates reports whether short is the first letter of word and some of its consonants, in order,
+// as db is for database and ctx for context.
+func abbreviates(short, word string) bool {
+	if short == "" || short[0] != word[0] || strings.ContainsAny(short[1:], "aeiou") {
+		return false
+	}
+	for _, letter := range short {
+		var found bool
+		if _, word, found = strings.Cut(word, string(letter)); !found {
+			return false
+		}
+	}
+	return true
 }
