@@ -2,11 +2,13 @@ package ndjson
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"unicode/utf8"
 )
@@ -59,6 +61,14 @@ type Acked map[string]int
 // maxAckLine leaves room for the longest key with every byte escaped.
 const maxAckLine = 1 << 20
 
+// beginsAck reports whether text can be the start of a line that Append wrote. After a power
+// failure, a file may also end with zeros.
+func beginsAck(text []byte) bool {
+	const start = `{"line":`
+	text = bytes.Trim(text, "\x00 \t\r")
+	return strings.HasPrefix(start, string(text[:min(len(text), len(start))]))
+}
+
 // ReadAcks reads what Acks wrote, possibly in several runs one after the other.
 // An unfinished last line is passed over: its writer died in the middle of it.
 func ReadAcks(r io.Reader) (Acked, error) {
@@ -66,10 +76,10 @@ func ReadAcks(r io.Reader) (Acked, error) {
 	lines := bufio.NewReaderSize(r, maxAckLine)
 	for number := 1; ; number++ {
 		line, err := lines.ReadSlice('\n')
-		if err == io.EOF {
+		if err == io.EOF && beginsAck(line) {
 			return acked, nil
 		}
-		if err != nil && err != bufio.ErrBufferFull { // an overlong line fails to parse below
+		if err != nil && err != io.EOF && err != bufio.ErrBufferFull { // such lines fail to parse below
 			return nil, err
 		}
 		var ack ackLine

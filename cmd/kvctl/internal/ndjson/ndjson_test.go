@@ -495,6 +495,23 @@ func TestVerifyOfAcknowledgedKeys(t *testing.T) {
 	}
 }
 
+// With no acknowledgements, a verification checks nothing and succeeds.
+func TestOnlyTheStartOfAnAckIsAnUnfinishedLine(t *testing.T) {
+	const line = `{"line":1,"key":"a"}`
+	for end := range len(line) + 1 {
+		for _, padding := range []string{"", "\x00\x00"} {
+			if acked, err := ReadAcks(strings.NewReader(line[:end] + padding)); err != nil || len(acked) > 0 {
+				t.Errorf("%q: %v, %v", line[:end]+padding, acked, err)
+			}
+		}
+	}
+	for _, text := range []string{"null", "undefined", "{}", `{"key":"a","value":"1"}`, line + "\nnull"} {
+		if _, err := ReadAcks(strings.NewReader(text)); err == nil {
+			t.Errorf("%q was accepted", text)
+		}
+	}
+}
+
 func TestVerifyStopsWhenItCannotRead(t *testing.T) {
 	s := newStore()
 	s.fail = func(string, []byte) error { return &client.Error{Op: "get", Kind: client.ErrUnavailable} }
