@@ -95,7 +95,7 @@ func heed(interrupts <-chan os.Signal, done <-chan struct{}, first, letGo func()
 func Run(ctx context.Context, system System) int {
 	env := &cmdenv.Env{
 		Stdin: system.Stdin, Getenv: system.Getenv, Clock: system.Clock,
-		Out:     &output.Printer{Stdout: system.Stdout, Stderr: system.Stderr, Progress: system.Progress},
+		Out:     output.NewPrinter(system.Stdout, system.Stderr, system.Progress),
 		Cluster: &admin.Cluster{Dial: system.Dial},
 	}
 	if env.Clock == nil {
@@ -104,8 +104,9 @@ func Run(ctx context.Context, system System) int {
 	root := rootCommand(env)
 	root.SetArgs(negativeNumber(root, system.Args))
 	cmd, err := root.ExecuteContextC(ctx)
+	env.Out.Finish()
 	hints := advice.Advisor{Cluster: env.Cluster, LocalDir: local.Dir(cmd)}
-	code := hints.Report(ctx, system.Stderr, env.WantsErrorJSON(), err)
+	code := hints.Report(ctx, env.Out.Stderr, env.WantsErrorJSON(), err)
 	// A shell goes on with its script after Ctrl-C, unless the signal has ended the command.
 	if cmd.Name() == "lock" && code == exit.Interrupted && ctx.Err() != nil && system.RaiseInterrupt != nil {
 		system.RaiseInterrupt()

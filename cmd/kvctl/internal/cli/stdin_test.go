@@ -7,6 +7,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/textinput"
 )
@@ -31,7 +32,9 @@ func TestInterruptEndsReadingOfStdin(t *testing.T) {
 	if code := <-done; code != exit.Interrupted {
 		t.Errorf("put: exit code %d", code)
 	}
-	if _, err := textinput.Open(ctx, input, "-", ""); !errors.Is(err, exit.ErrInterrupted) {
+	env := cmdtest.NewEnv(io.Discard, io.Discard, nil)
+	env.Stdin = input
+	if _, err := textinput.Open(ctx, env, "the records", "-", ""); !errors.Is(err, exit.ErrInterrupted) {
 		t.Errorf("import: %v", err)
 	}
 }

@@ -61,18 +61,12 @@ func (p *Printer) Note(format string, args ...any) {
 
 // TerminalHeight is the number of lines of the terminal on stdout.
 func (p *Printer) TerminalHeight() int {
-	if file, isFile := p.Stdout.(*os.File); isFile {
+	if file, isFile := Direct(p.Stdout).(*os.File); isFile {
 		if _, height, err := term.GetSize(int(file.Fd())); err == nil && height > 0 {
 			return height
 		}
 	}
 	return 24
-}
-
-// IsTerminal reports whether w is a terminal.
-func IsTerminal(w io.Writer) bool {
-	file, isFile := w.(*os.File)
-	return isFile && term.IsTerminal(int(file.Fd()))
 }
 
 // Applied is the error of a write that was applied and whose result could not be

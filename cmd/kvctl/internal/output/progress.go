@@ -19,8 +19,8 @@ func (p *Printer) NewBar(what string, size int64, inBytes bool) *Bar {
 		return &Bar{}
 	}
 	return &Bar{shown: progressbar.NewOptions64(size,
-		progressbar.OptionSetWriter(p.Stderr),
-		progressbar.OptionSetDescription(what),
+		progressbar.OptionSetWriter(Direct(p.Stderr)),
+		progressbar.OptionSetDescription(Escape(what)),
 		progressbar.OptionShowBytes(inBytes),
 		progressbar.OptionThrottle(100*time.Millisecond),
 		progressbar.OptionClearOnFinish(),
@@ -47,6 +47,6 @@ func (b *Bar) Finish() {
 // Describe replaces the text beside the bar.
 func (b *Bar) Describe(text string) {
 	if b.shown != nil && !b.done.Load() {
-		b.shown.Describe(text)
+		b.shown.Describe(Escape(text))
 	}
 }

@@ -70,7 +70,7 @@ means that the queried node runs a version that does not record traffic.`,
 			case once || env.Out.WantsJSON() || !output.IsTerminal(env.Out.Stdout):
 				return printTop(env.Out, report, limit)
 			}
-			return refreshTop(cmd.Context(), env.Out.Stdout, env.Out.TerminalHeight, report, limit, ask)
+			return refreshTop(cmd.Context(), output.Direct(env.Out.Stdout), env.Out.TerminalHeight, report, limit, ask)
 		},
 	}
 	f.Register(cmd)
@@ -133,7 +133,7 @@ func refreshTop(ctx context.Context, w io.Writer, height func() int, r *topRepor
 	for problem := r.missing(); ; frame.Reset() {
 		frame.WriteString(cursorHome + wrapOff)
 		for _, line := range fitTop(r, problem, limit, height()-1) { // The cursor takes the last line.
-			frame.WriteString(clearLine + line + "\n")
+			frame.WriteString(clearLine + output.Escape(line) + "\n")
 		}
 		frame.WriteString(clearBelow + wrapOn)
 		if _, err := frame.WriteTo(w); err != nil {

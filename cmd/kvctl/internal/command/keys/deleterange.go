@@ -133,7 +133,7 @@ func (f *deleteRangeFlags) run(cmd *cobra.Command, env *cmdenv.Env, args []strin
 
 // interruptOnHangup treats a closed terminal like SIGTERM, unless kvctl runs under nohup.
 func interruptOnHangup(ctx context.Context, env *cmdenv.Env) (_ context.Context, stop func()) {
-	if env.Out.Stdout != os.Stdout || signal.Ignored(syscall.SIGHUP) { // only a process of its own gets signals
+	if output.Direct(env.Out.Stdout) != os.Stdout || signal.Ignored(syscall.SIGHUP) { // only a process of its own gets signals
 		return ctx, func() {}
 	}
 	signal.Ignore(syscall.SIGPIPE) // a reader such as tee gets the signal too, and kvctl must still cancel

@@ -31,6 +31,7 @@ The command prints the value and a newline; -o raw omits the newline. -o json pr
 (key_base64 and value_base64 for binary data), version, expires (if the key has a TTL), ephemeral
 (if it is), served (how the read was served) and token. A later read that passes this token to
 --token sees data that is at least as recent. Exit code 3 means that the key does not exist.
+A terminal shows control characters as escapes, whereas a pipe or a file gets the exact bytes.
 
 Multiple keys are read independently and printed in the order given, in the format of kvctl scan.
 Keys that do not exist are listed on standard error, and the exit code is 3. --prefix reads all keys

@@ -149,6 +149,7 @@ func valueOf(ctx context.Context, env *cmdenv.Env, c output.Coding, text string)
 }
 
 func readValue(ctx context.Context, env *cmdenv.Env) ([]byte, error) {
+	env.Out.Prompt(env.Stdin, "the value (its last newline is stored too)")
 	value, err := io.ReadAll(io.LimitReader(textinput.Interruptible(ctx, env.Stdin), maxStdin+1))
 	if err != nil {
 		return nil, fmt.Errorf("read standard input: %w", err)

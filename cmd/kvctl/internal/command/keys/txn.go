@@ -134,7 +134,7 @@ Exit code 13 means that a comparison failed and "else" was applied; the error sa
 }
 
 func readTxn(ctx context.Context, env *cmdenv.Env, c output.Coding, name, encoding string) (t kvjson.Txn, err error) {
-	input, err := textinput.Open(ctx, env.Stdin, name, encoding)
+	input, err := textinput.Open(ctx, env, "the transaction (see kvctl txn --help)", name, encoding)
 	if err != nil {
 		return t, err
 	}

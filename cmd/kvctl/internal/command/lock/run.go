@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/client/lock"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/lockenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
 )
@@ -43,8 +44,8 @@ func runLocked(ctx context.Context, env *cmdenv.Env, c *client.Client, f lockFla
 		return f.notAcquired(errors.Join(ctx.Err(), release(ctx, env, lease, f)))
 	}
 	result, err := supervise.Run(supervise.Command{
-		Args: command, Stdin: env.Stdin, Stdout: env.Out.Stdout, Stderr: env.Out.Stderr, Grace: f.grace, Signals: signals,
-		Policy: f.policy, Env: lockenv.Variables(env, key, lease),
+		Args: command, Stdin: env.Stdin, Stdout: output.Direct(env.Out.Stdout), Stderr: output.Direct(env.Out.Stderr),
+		Grace: f.grace, Signals: signals, Policy: f.policy, Env: lockenv.Variables(env, key, lease),
 	}, lease)
 	if err != nil {
 		return &exit.Error{Code: exit.Other, Err: err, Hint: "the lock is left to expire; check that none of the command's processes is still running"}

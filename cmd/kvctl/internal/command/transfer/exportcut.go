@@ -12,6 +12,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/clienthooks"
@@ -33,7 +34,7 @@ func (x *exporter) readCut(ctx context.Context, args []string) error {
 	if err := clusterops.RequireFeature(ctx, x.env.Cluster, feature.ConsistentExport, errExportLevel); err != nil {
 		return explainCut(ctx, err)
 	}
-	if x.env.Out.Stdout == os.Stdout { // a reader such as head must not kill kvctl before it releases the cut
+	if output.Direct(x.env.Out.Stdout) == os.Stdout { // a reader such as head must not kill kvctl before it releases the cut
 		signal.Ignore(syscall.SIGPIPE)
 	}
 	cluster := backups.NewCluster(x.env)

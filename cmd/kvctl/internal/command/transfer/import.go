@@ -145,7 +145,7 @@ func (f importFlags) validate() error {
 }
 
 func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string) error {
-	input, err := textinput.Open(ctx, env.Stdin, name, f.encoding)
+	input, err := textinput.Open(ctx, env, "the records", name, f.encoding)
 	if err != nil {
 		return err
 	}
@@ -218,7 +218,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 
 // checkFirst reads a file once before anything of it is written or compared.
 func checkFirst(ctx context.Context, env *cmdenv.Env, f importFlags, name string, check func(io.Reader) error) error {
-	input, err := textinput.Open(ctx, env.Stdin, name, f.encoding)
+	input, err := textinput.Open(ctx, env, "the records", name, f.encoding)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/ndjson"
@@ -26,10 +27,10 @@ type File struct {
 }
 
 // Open opens a file, or standard input for "-". Every verb that reads text does so
-// here; values are read byte for byte instead.
-func Open(ctx context.Context, stdin io.Reader, name, encoding string) (*File, error) {
+// here; values are read byte for byte instead. what names the content in the prompt on a terminal.
+func Open(ctx context.Context, env *cmdenv.Env, what, name, encoding string) (*File, error) {
 	in := &File{Name: name, Size: -1, Closer: io.NopCloser(nil)}
-	from := stdin
+	from := env.Stdin
 	if name == "-" {
 		in.Name = "standard input"
 	} else {
@@ -47,6 +48,7 @@ func Open(ctx context.Context, stdin io.Reader, name, encoding string) (*File, e
 			in.Size = info.Size()
 		}
 	}
+	env.Out.Prompt(from, what)
 	text, err := textfile.NewReader(Interruptible(ctx, from), encoding)
 	if err != nil {
 		in.Close()
