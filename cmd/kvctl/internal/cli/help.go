@@ -57,7 +57,9 @@ kvctl cluster context NAME both write such a context.
 
 kvctl local up adds the context "local" and makes it current. kvctl local down points it back at
 the previous local cluster, or removes it and restores the previous current context. The field
-"last_local_dir" records the directory that kvctl local up reuses.
+"last_local_dir" records the directory that kvctl local up reuses. The field
+"stopped_local_endpoints" makes commands warn if they reach another cluster at the default endpoint
+after kvctl local down.
 
 TLS settings belong to the endpoints that they come with. A context's "certs" and "tls_ca", which
 are absolute paths, apply to that context's endpoints. ` + config.EnvCerts + ` and ` + config.EnvTLSCA + `

@@ -2,6 +2,7 @@ package cmdenv
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -44,6 +45,9 @@ func (e *Env) Prepare(cmd *cobra.Command, _ []string) error {
 		targetErr = e.resolveTarget(flags)
 		e.Cluster.StatusTimeout = e.Timeout
 		e.warnEmptyCredentials(cmd)
+		if targetErr == nil {
+			e.warnOtherCluster(cmd.Context())
+		}
 		if want == cmdline.TargetOptional && targetErr != nil {
 			e.Out.Note("warning: %v", targetErr)
 			targetErr = nil
@@ -93,6 +97,16 @@ func (e *Env) resolveTarget(flags config.Flags) error {
 		e.Cluster.Target.Certs = c.Certs()
 	}
 	return e.loadCredentials()
+}
+
+// warnOtherCluster warns if a command reaches the default endpoint only because the local cluster was
+// stopped. It is no error, because a script may have started a node there on purpose. If nothing
+// listens, the hint of the error explains it instead, so that a JSON error stays alone on its stream.
+func (e *Env) warnOtherCluster(ctx context.Context) {
+	if stopped := e.Cluster.Target.Stopped; len(stopped) > 0 && e.Cluster.Listening(ctx, 0) {
+		e.Out.Note("warning: the local cluster at %s was stopped, so this command uses another cluster at %s; "+
+			"if you intend that, pass --endpoints or set %s", stopped[0], config.DefaultEndpoint, config.EnvEndpoints)
+	}
 }
 
 // checkOutput refuses a -o that the verb does not have. From the environment it

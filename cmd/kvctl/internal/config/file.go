@@ -27,6 +27,9 @@ type File struct {
 	// LastLocalDir is the directory of the local cluster that was brought up or
 	// down last and keeps its data: `kvctl local up` brings that one back.
 	LastLocalDir string `json:"last_local_dir,omitempty"`
+	// StoppedEndpoints are those of the local cluster that `kvctl local down` left without a
+	// successor, unless they include the default endpoint. Whatever answers there is another cluster.
+	StoppedEndpoints []string `json:"stopped_local_endpoints,omitempty"`
 }
 
 // Context is one cluster by name.

@@ -26,6 +26,7 @@ func (f *File) SetLocal(dir, clusterID string, endpoints []string) (changed bool
 	}
 	f.Contexts[LocalContext] = fresh
 	f.Current, f.LastLocalDir = LocalContext, dir
+	f.StoppedEndpoints = nil
 	return true
 }
 
@@ -85,6 +86,8 @@ func (f *File) DropLocal(dir string, kept bool, exists func(dir string) bool) (c
 		f.Current = ""
 		if _, still := f.Contexts[local.Former]; still {
 			f.Current = local.Former
+		} else if !slices.Contains(local.Endpoints, DefaultEndpoint) {
+			f.StoppedEndpoints = local.Endpoints
 		}
 	}
 	return true

@@ -89,6 +89,8 @@ type Target struct {
 	Default bool
 	// Others are, with Default, the contexts that could have been named.
 	Others []string
+	// Stopped are, with Default, the context file's StoppedEndpoints.
+	Stopped []string
 }
 
 // TLS reports whether the cluster is spoken to over TLS.
@@ -150,6 +152,8 @@ func ResolveTarget(flags Flags, getenv func(string) string, file *File) (Target,
 		t.Others = slices.Sorted(maps.Keys(file.Contexts))
 		if len(flags.Known) > 0 {
 			t.Endpoints, t.From, t.Default, t.Others = flags.Known, EnvCerts, false, nil
+		} else {
+			t.Stopped = file.StoppedEndpoints
 		}
 	}
 	if len(flags.Endpoints) > 0 || name == "" {

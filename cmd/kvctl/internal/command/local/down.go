@@ -23,7 +23,8 @@ func localDownCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
 killed. The data is kept for the next kvctl local up, unless you pass --wipe.
 
 The context "local" then points to the local cluster that was started before this one. If there is
-none, the context is removed and the previous current context is restored.`,
+none, the context is removed and the previous current context is restored. Without a current context,
+later commands use ` + config.DefaultEndpoint + `. If the local cluster had other ports, they warn about that.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := f.cluster(env.Getenv)
 			if err != nil {
