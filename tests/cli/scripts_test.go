@@ -40,6 +40,8 @@ func scripts(t *testing.T) (files []string) {
 func TestScripts(t *testing.T) {
 	harness.Check(t, harness.DependOnSources())
 	nobody := nobodyListens(t)
+	manual, err := os.ReadFile("../../docs/develop/kvctl.md")
+	harness.Check(t, err)
 	var nodes []string
 	for _, n := range addresses(t) {
 		nodes = append(nodes, n[0])
@@ -50,6 +52,7 @@ func TestScripts(t *testing.T) {
 		WorkdirRoot: t.TempDir(),
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits": exits, "until": until, "await": await, "now": writeNow, "age-keygen": ageKeygen,
+			"recipe": recipeOf(string(manual)),
 		},
 		Condition: func(name string) (bool, error) {
 			if name != "secure" {
@@ -109,6 +112,23 @@ func nobodyListens(t *testing.T) string {
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 	return conn.LocalAddr().String()
+}
+
+// recipeOf returns the command recipe HEADING FILE, which saves the first shell example below a
+// heading of the page.
+func recipeOf(page string) func(*testscript.TestScript, bool, []string) {
+	return func(ts *testscript.TestScript, neg bool, args []string) {
+		if neg || len(args) != 2 {
+			ts.Fatalf("usage: recipe HEADING FILE")
+		}
+		_, section, _ := strings.Cut(page, "# "+args[0]+"\n")
+		_, example, _ := strings.Cut(section, "```sh\n")
+		example, _, found := strings.Cut(example, "```")
+		if !found {
+			ts.Fatalf("found no example below %q", args[0])
+		}
+		ts.Check(os.WriteFile(ts.MkAbs(args[1]), []byte(example), 0o600))
+	}
 }
 
 // now FILE writes the current time with microseconds, which the date of macOS cannot print.
