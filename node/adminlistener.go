@@ -8,10 +8,11 @@ import (
 
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/status/adminhttp"
+	"github.com/ringfort/ringfort/node/wrongport"
 )
 
 // openAdmin begins to answer on the admin listener, and returns its address. That is empty if there is none.
-func (n *Node) openAdmin() (address string, _ error) {
+func (n *Node) openAdmin(signpost wrongport.Signpost) (address string, _ error) {
 	if n.cfg.AdminListen == "" {
 		return "", nil
 	}
@@ -20,7 +21,8 @@ func (n *Node) openAdmin() (address string, _ error) {
 		return "", err
 	}
 	n.closers.push("admin", adminhttp.Start(adminhttp.Options{
-		Listener: listener, TLS: n.security.AdminTLS(), Admit: n.guard.AdmitHTTP, Readiness: n.probes.Readiness, Metrics: n.probes.MetricsHandler(),
+		Listener: signpost.Listen(listener, "admin", wrongport.HTTP), ClientsLine: signpost.Line("admin", wrongport.HTTP),
+		TLS: n.security.AdminTLS(), Admit: n.guard.AdmitHTTP, Readiness: n.probes.Readiness, Metrics: n.probes.MetricsHandler(),
 		Logger: n.log, Faults: n.deps.Faults,
 	}))
 	return config.ReachableAddress(n.cfg.AdminListen, listener.Addr(), n.self.Address), nil

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/node/ports"
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/node/wrongport"
 	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -43,15 +44,15 @@ func (n *Node) start(ctx context.Context) (err error) {
 	}
 	unservedListener := n.closers.push("listener", listener)
 	n.identify(listener)
-	if facts.adminAddr, err = n.openAdmin(); err != nil {
-		return err
-	}
 	_, maxClients := n.connectionBudget()
 	listeners, err := ports.Listen(ports.ListenOptions{Self: n.self, Config: &n.cfg, MaxClients: maxClients, Listen: n.deps.Listen})
 	if err != nil {
 		return err
 	}
 	unservedPorts := n.closers.push("ports", listeners)
+	if facts.adminAddr, err = n.openAdmin(listeners.Signpost()); err != nil {
+		return err
+	}
 
 	n.openPool()
 	// These two start after the store, but peers must reach this node until its replicas have stopped.
@@ -77,7 +78,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	// Nothing fails from here on, and the servers close their own listeners.
 	unservedListener.close, unservedPorts.close = nil, nil
 	s.standby.LookForSuccessor(ctx)
-	mux := n.openMux(listener)
+	mux := n.openMux(listeners.Signpost().Listen(listener, "gRPC", wrongport.GRPC))
 	n.buildStatus(s, mux, facts)
 	servers := n.openServers(s, mux)
 	peerSide.close = servers.closePeerSide

@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/node/connlimit"
 	"github.com/ringfort/ringfort/node/metrics"
 	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/wrongport"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -34,6 +35,7 @@ type Listeners struct {
 	redisAddress         string
 	redisClusterAddress  string
 	redisSentinelAddress string
+	signpost             wrongport.Signpost
 }
 
 // ListenOptions are the arguments of Listen.
@@ -78,6 +80,7 @@ func Listen(o ListenOptions) (*Listeners, error) {
 	if l := ls.byName[redisSentinelPort]; l != nil {
 		ls.redisSentinelAddress = cmp.Or(o.Config.AdvertiseRedisSentinel, config.ReachableAddress(o.Config.RedisSentinelListen, l.Addr(), o.Self.Address))
 	}
+	ls.signpost = ls.newSignpost(o.Config, o.Self.Address)
 	return ls, nil
 }
 
@@ -91,10 +94,14 @@ func (ls *Listeners) Close() (err error) {
 
 // listener returns nil for a port that is disabled.
 func (ls *Listeners) listener(name string) net.Listener {
-	if l := ls.byName[name]; l != nil {
-		return l
+	switch l := ls.byName[name]; {
+	case l == nil:
+		return nil
+	case name == httpPort:
+		return ls.signpost.Listen(l, "HTTP", wrongport.HTTP)
+	default:
+		return ls.signpost.Listen(l, "Redis", wrongport.Redis)
 	}
-	return nil
 }
 
 // Connections returns the counts of each port, ordered by name.

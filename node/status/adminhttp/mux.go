@@ -92,6 +92,9 @@ func newMux(o Options) *http.ServeMux {
 	handle("GET /debug/pprof/profile", access.Operate, bounded(pprof.Profile))
 	handle("GET /debug/pprof/symbol", access.Operate, pprof.Symbol)
 	handle("GET /debug/pprof/trace", access.Operate, bounded(pprof.Trace))
+	for _, pattern := range []string{"/v1/", "/ui/"} {
+		handle(pattern, access.Anybody, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, o.ClientsLine, http.StatusNotFound) })
+	}
 	if o.Faults != nil {
 		handle("/faults", access.Operate, o.Faults.ServeHTTP)
 		handle("/faults/", access.Operate, o.Faults.ServeHTTP)

@@ -18,6 +18,7 @@ func TestA1_EveryRouteHasARight(t *testing.T) {
 		"/primary": access.Anybody, "/metrics": access.View, "/faults": access.Operate, "/faults/": access.Operate,
 		"/debug/pprof/": access.Operate, "/debug/pprof/cmdline": access.Operate, "/debug/pprof/profile": access.Operate,
 		"/debug/pprof/symbol": access.Operate, "/debug/pprof/trace": access.Operate,
+		"/v1/": access.Anybody, "/ui/": access.Anybody,
 	}
 	source, err := os.ReadFile("mux.go")
 	if err != nil {

@@ -41,6 +41,8 @@ type Options struct {
 	Metrics http.Handler
 	// Faults answers /faults and what is below it; nil: nothing is there.
 	Faults http.Handler
+	// ClientsLine tells those who ask for the HTTP API or the console where these are.
+	ClientsLine string
 	// Logger; required.
 	Logger *slog.Logger
 }
