@@ -202,7 +202,8 @@ upgrade: ## upgrade clusters of each release node by node, killing nodes and goi
 REDISTEST = cd tests/redis && PATH="$$PATH:$(CURDIR)/bin" $(GO) test -vet=off -count=1 -v -timeout 30m
 
 .PHONY: test-redis
-test-redis: test-redis-go ## compare replies with redis-server and run the Go Redis clients through faults; needs redis-server (COMMANDS=100000 SEED=1)
+test-redis: test-redis-go ## compare replies with redis-server, run the Go Redis clients through faults, and follow the tutorials; needs redis-server (COMMANDS=100000 SEED=1)
+	$(REDISTEST) ./tours
 	$(REDISTEST) ./differential -redis.commands $(or $(COMMANDS),100000) -redis.seed $(or $(SEED),1)
 
 .PHONY: test-redis-go
@@ -394,8 +395,9 @@ cluster: build ## build, start three nodes, load sample keys; may be repeated
 	@echo
 	@echo 'Try:   bin/kvctl put hello world && bin/kvctl get hello'
 	@echo '       bin/kvctl cluster status'
-	@echo '       bin/kvctl local kill n1 --dir $(CLUSTER) && bin/kvctl get hello'
-	@echo '       bin/kvctl local up --dir $(CLUSTER)          # brings n1 back'
+	@echo '       bin/kvctl local kill n2 --dir $(CLUSTER) && bin/kvctl get hello'
+	@echo '       # The console, curl and redis-cli above use n1, and keep working too.'
+	@echo '       bin/kvctl local up --dir $(CLUSTER)          # brings n2 back'
 	@echo 'Stop:  make cluster-down$(if $(filter-out .local-cluster,$(CLUSTER)), CLUSTER=$(CLUSTER))     (keeps the data in $(CLUSTER); add WIPE=1 to delete it)'
 
 .PHONY: cluster-down

@@ -132,9 +132,10 @@ endpoints  %s
 data       %s (kept until: %s)
 try        kvctl put hello world%s
            kvctl get hello%s
-%sstop       %s
+%s%sstop       %s
 `, report.Shards, report.Took.Seconds(), strings.Join(report.Endpoints(), ","), report.Dir,
-		advice.LocalCommand(f.dir, "down --wipe"), endpoints, endpoints, clientPortExamples(nodes, c.Certs()), advice.LocalCommand(f.dir, "down"))
+		advice.LocalCommand(f.dir, "down --wipe"), endpoints, endpoints, clientPortExamples(nodes, c.Certs()), otherNodes(nodes),
+		advice.LocalCommand(f.dir, "down"))
 	switch {
 	case env.Getenv(config.EnvEndpoints) != "":
 		env.Out.Note("warning: %s is set and takes precedence over this cluster's context", config.EnvEndpoints)
@@ -163,6 +164,20 @@ func clientPortExamples(nodes []local.NodeStatus, certs string) string {
 	if i := slices.IndexFunc(nodes, func(n local.NodeStatus) bool { return n.RedisAddress != "" }); i >= 0 {
 		host, port, _ := net.SplitHostPort(nodes[i].RedisAddress) // the node listens there, so it is valid
 		lines += fmt.Sprintf("redis      redis-cli%s -h %s -p %s GET hello\n", redisTLS, output.ShellQuote(host), port)
+	}
+	return lines
+}
+
+// otherNodes lists where the clients of clientPortExamples can go when their node is down.
+func otherNodes(nodes []local.NodeStatus) string {
+	all := addressLine("HTTP", nodes, func(n local.NodeStatus) string { return n.HTTPAddress })
+	all += addressLine("Redis", nodes, func(n local.NodeStatus) string { return n.RedisAddress })
+	if len(nodes) < 2 || all == "" {
+		return ""
+	}
+	lines := "failover   if that node is down, these clients can use any other:\n"
+	for line := range strings.Lines(all) {
+		lines += "           " + line
 	}
 	return lines
 }

@@ -1,0 +1,74 @@
+package tours
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/ringfort/ringfort/tests/harness"
+)
+
+const root = "../../.."
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
+func TestTheREADME(t *testing.T) {
+	t.Parallel()
+	tour, _, _ := strings.Cut(readFile(t, "README.md"), "\n## ")
+	newUser(t, 21310).follow(stepsOf(tour))
+}
+
+func TestTheTutorial(t *testing.T) {
+	t.Parallel()
+	newUser(t, 21320).follow(stepsOf(readFile(t, "docs/start.md")))
+}
+
+// suggestion matches the commands and the console's address in the output of make cluster.
+var suggestion = regexp.MustCompile(`(?m)^(?:console|http|redis|Try:|Stop:|) +((?:bin/kvctl|curl|redis-cli|make|http:).*?)(?:  .*)?$`)
+
+func TestTheOutputOfMakeCluster(t *testing.T) {
+	t.Parallel()
+	u := newUser(t, 21330)
+	var steps []step
+	for _, match := range suggestion.FindAllStringSubmatch(u.must("make cluster"), -1) {
+		for command := range strings.SplitSeq(match[1], " && ") {
+			steps = append(steps, step{command: command})
+		}
+	}
+	u.follow(steps)
+}
+
+// step is a shell command, or the address of a page of the console.
+type step struct {
+	command string
+	prints  string // from a text block after the command
+}
+
+var (
+	stepSource = regexp.MustCompile("(?s)```(sh|text)\n(.*?)```|<(http://\\S+)>")
+	comment    = regexp.MustCompile(` +# .*`)
+)
+
+func stepsOf(page string) (steps []step) {
+	for _, match := range stepSource.FindAllStringSubmatch(page, -1) {
+		switch block := strings.TrimSpace(match[2]); match[1] {
+		case "sh":
+			for line := range strings.SplitSeq(comment.ReplaceAllString(block, ""), "\n") {
+				steps = append(steps, step{command: strings.TrimSpace(line)})
+			}
+		case "text":
+			steps[len(steps)-1].prints = block
+		default:
+			steps = append(steps, step{command: match[3]})
+		}
+	}
+	return steps
+}
+
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(root + "/" + name)
+	harness.Check(t, err)
+	return string(text)
+}
