@@ -175,7 +175,7 @@ func (n *Node) buildMaintenance(s *services) {
 		},
 	}
 	s.settings = settings.Service{
-		Self: n.self, Live: n.settings, Controller: n.controller, History: s.history,
+		Self: n.self, Live: n.settings, Controller: n.controller, History: s.history, Settle: n.ports.SettleSetting,
 		AskOthers: func(ctx context.Context, req *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode) {
 			return peers.AskAll(ctx, n.pool, others(), adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, req)
 		},

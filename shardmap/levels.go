@@ -111,6 +111,8 @@ const (
 	PrimaryLeaseLevel = 8
 	// MarkedCursorLevel is needed for the HTTP port to issue cursors with a mark and a checksum.
 	MarkedCursorLevel = 8
+	// NotificationLevel is needed to turn on keyspace notifications, which older nodes would not send.
+	NotificationLevel = 8
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 8
 )

@@ -52,6 +52,8 @@ type Config struct {
 	RedisParallelPipelines bool
 	// RedisParallelUsers are the users who get that order in any case.
 	RedisParallelUsers []string
+	// NotificationClasses are the classes of Redis keyspace notifications that are on.
+	NotificationClasses string
 	// Advertise and AdvertiseGossip are where others reach the two; empty means
 	// where the node listens.
 	Advertise       string

@@ -27,7 +27,7 @@ var topics = []struct{ title, intro, names string }{
 	{
 		"HTTP API and Redis ports", "These ports are disabled by default. They use TLS if the node does, and on a non-loopback " +
 			"address they require `--certs`, `--tls-cert` or `--insecure`.",
-		"http-listen advertise-http http-allowed-hosts http-allowed-origins redis-listen advertise-redis redis-parallel-pipelines redis-parallel-users redis-cluster-listen advertise-redis-cluster " +
+		"http-listen advertise-http http-allowed-hosts http-allowed-origins redis-listen advertise-redis redis-parallel-pipelines redis-parallel-users notify-keyspace-events redis-cluster-listen advertise-redis-cluster " +
 			"redis-sentinel-listen advertise-redis-sentinel redis-sentinel-names",
 	},
 	{

@@ -96,6 +96,10 @@ var settings = []setting{
 		help: "Comma-separated users, or * for all clients, whose pipelines keep their order only within each slot, as with " +
 			"--redis-parallel-pipelines. A connection can choose for itself with CLIENT PIPELINE.",
 		set: setParallelUsers, live: parallelUsersText},
+	{name: Notifications, value: "CLASSES", def: "off",
+		help: "Keyspace notifications for Redis subscribers: g for deletions and x for expirations, with K for the channels of " +
+			"keys and E for those of events, as in Egx. CONFIG SET on a Redis port changes the cluster setting.",
+		set: setNotifications, live: notificationsText, shared: true},
 	{name: "redis-cluster-listen", value: "HOST:PORT", def: "off",
 		help: "Address for Redis Cluster clients, or off to disable it. The node redirects each client to the shard's leader, so " +
 			"enable it on all nodes.",

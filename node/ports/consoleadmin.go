@@ -75,7 +75,7 @@ func (a *consoleAdmin) invokeOnSystemLeader(ctx context.Context, method string, 
 	if !errors.Is(err, kverr.NotLeader) {
 		return err
 	}
-	return kverr.New(kverr.Unavailable, "the system shard has no reachable leader; the overview shows why")
+	return kverr.New(kverr.Unavailable, "the system shard has no reachable leader; the overview and kvctl cluster status show why")
 }
 
 // NewStream implements grpc.ClientConnInterface.

@@ -37,6 +37,7 @@ import (
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/resp"
 	"github.com/ringfort/ringfort/node/resp/advisorylock"
+	"github.com/ringfort/ringfort/node/resp/notify"
 	"github.com/ringfort/ringfort/node/resp/pubsub"
 	"github.com/ringfort/ringfort/node/resp/sentinel"
 	"github.com/ringfort/ringfort/node/resp/topology"
@@ -88,6 +89,7 @@ type Ports struct {
 	redis    *resp.Server
 	refusals resp.SizeRefusals
 	broker   *pubsub.Broker
+	notifier *notify.Notifier
 	queues   *blocking.Server
 	waits    *blocking.Client
 	locks    *advisorylock.Locks // a node without ports hosts them too
@@ -120,6 +122,7 @@ func New(o Options) (p *Ports, err error) {
 		})
 		if err == nil && cmp.Or(o.Config.RedisListen, o.Config.RedisClusterListen, o.Config.RedisSentinelListen) != "" {
 			p.broker = pubsub.New(pubsub.Options{Self: o.Self.ID, Map: o.Maps.Map, Dial: o.Pool.Fresh, Memory: p.executor.Memory(), Logger: o.Logger})
+			p.notifier = p.newNotifier()
 		}
 	}
 	return p, err
@@ -139,15 +142,15 @@ func (p *Ports) tracked(name string) net.Listener {
 	return p.o.Guard.Users().Listen(l, userlimit.Port{Name: name, Crowded: p.o.Listeners.byName[name].Crowded})
 }
 
-// Serve begins to accept clients. registerAdmin supplies the admin services that the console calls.
+// Serve begins to accept clients. registerAdmin supplies the admin services that the console and CONFIG SET call.
 func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 	shardClock := shardclock.New(p.o.Clock, p.ShardTime)
+	admin := &consoleAdmin{self: p.o.Self.ID, maps: p.o.Maps, guard: p.o.Guard, kv: p.o.KV, pool: p.o.Pool, methods: make(map[string]handler)}
+	registerAdmin(admin)
 	if l := p.tracked(httpPort); l != nil {
 		advertised, _, _ := net.SplitHostPort(p.o.Self.Address) // it was validated
 		bound, _, _ := net.SplitHostPort(p.o.Config.HTTPListen)
 		outside, _, _ := net.SplitHostPort(p.o.Listeners.httpAddress)
-		admin := &consoleAdmin{self: p.o.Self.ID, maps: p.o.Maps, guard: p.o.Guard, kv: p.o.KV, pool: p.o.Pool, methods: make(map[string]handler)}
-		registerAdmin(admin)
 		p.console = console.New(console.Options{
 			Admin: adminv1.NewAdminClient(admin), Settings: adminv1.NewSettingsClient(admin), Clients: adminv1.NewClientsClient(admin),
 			Gate: p.o.Gate, Executor: p.executor, ShardTime: shardClock.Now, Node: p.o.Self.Name, Reports: p.reports,
@@ -162,6 +165,9 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 	if plain != nil || cluster != nil || sentinelPort != nil {
 		p.waits = blocking.NewClient(blocking.ClientOptions{Local: p.queues, Dial: p.o.Pool.Ready, Leaders: p.o.KV.Leaders()})
 		p.redis = resp.Start(resp.Options{
+			Notifier: p.notifier, MayRead: p.mayRead,
+			SetNotifications: func(ctx context.Context, classes string) error { return p.setNotifications(ctx, admin, classes) },
+
 			Refusals: &p.refusals,
 			Plain:    plain, Cluster: cluster, TLS: p.o.Security.AdminTLS(), RequireAuth: p.o.Config.Identifies(), ParallelPipelines: p.parallelPipelines,
 			Executor: p.executor, ShardTime: shardClock.Now, Self: p.o.Self.ID, Version: p.o.Version, Seed: p.o.Clock.WallMicros(), Logger: p.o.Logger,
@@ -211,6 +217,7 @@ func (p *Ports) Shutdown(ctx context.Context) error {
 	if p.redis != nil {
 		running.Go(func() error {
 			defer p.broker.Close(ctx)
+			defer p.notifier.Close()
 			defer p.waits.Close()
 			return p.redis.Shutdown(ctx)
 		})

@@ -43,6 +43,7 @@ func (c *conn) logIn(credentials executor.Credentials) error {
 	}
 	c.socket.in.Limits = protocol.Limits{Args: maxArgs, Bytes: txnsize.MaxBulkBytes}
 	c.ctx, c.usage = ctx, access.From(ctx).Usage
+	c.lastLogin.Store(&ctx)
 	c.env.Usage, c.env.UserMemory = c.usage, c.usage.Memory(c.opts.Executor.Memory())
 	c.accounts.moveTo(c.env.UserMemory)
 	c.setIdentity(&c.identity.user, access.From(ctx).Name())

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clientmem"
@@ -41,7 +42,7 @@ var errAuthTimeout = kverr.New(kverr.Unauthenticated, "the connection did not au
 // anonymousLimits apply until a client is authenticated. They leave room for HELLO with a token.
 var anonymousLimits = protocol.Limits{Args: 16, Bytes: 4 << 10}
 
-// conn is one client's connection. Its goroutine owns all fields but identity.
+// conn is one client's connection. Its goroutine owns all fields but identity and lastLogin.
 type conn struct {
 	*Server
 	id      int64
@@ -55,6 +56,9 @@ type conn struct {
 	accounts
 
 	sentinel bool // it came through the Sentinel port
+
+	listening listening
+	lastLogin atomic.Pointer[context.Context] // ctx for other goroutines
 
 	certificates []*x509.Certificate
 	ctx          context.Context // from executor.Authenticate; nil before

@@ -104,7 +104,7 @@ func (c *conn) infoSection(title string) string {
 func (c *conn) settings() map[string]string {
 	return map[string]string{
 		"appendonly": "yes", "appendfsync": "always", "save": "", "databases": c.databases().String(), "timeout": "0",
-		"maxmemory": "0", "maxmemory-policy": "noeviction", "notify-keyspace-events": "",
+		"maxmemory": "0", "maxmemory-policy": "noeviction", notificationsSetting: string(c.opts.Notifier.Classes()),
 		"maxclients": strconv.Itoa(c.opts.MaxClients), "proto-max-bulk-len": strconv.Itoa(c.env.MaxValueBytes()),
 	}
 }
@@ -120,16 +120,27 @@ func (c *conn) configGet(args [][]byte) protocol.Value {
 	return protocol.Map(pairs...)
 }
 
-// configSet accepts only the values that already apply.
+// configSet accepts only the values that already apply, except for keyspace notifications.
 func (c *conn) configSet(args [][]byte) protocol.Value {
 	if len(args)%2 != 0 {
 		return command.ErrSyntax
 	}
 	settings := c.settings()
+	var classes *string
 	for pair := range slices.Chunk(args[2:], 2) {
+		if command.Is(pair[0], notificationsSetting) {
+			classes = new(string(pair[1]))
+			continue
+		}
 		if value, known := settings[strings.ToLower(string(pair[0]))]; !known || value != string(pair[1]) {
 			return protocol.Errorf("ERR CONFIG SET cannot change '%.128s': Ringfort has no such setting, or a fixed value for it", pair[0])
 		}
+	}
+	if classes == nil {
+		return protocol.OK
+	}
+	if err := c.opts.SetNotifications(c.ctx, *classes); err != nil {
+		return command.Failure(err)
 	}
 	return protocol.OK
 }

@@ -67,7 +67,7 @@ func (c *conn) openPubSub() {
 		case <-c.life.Done():
 		}
 	}
-	c.pubsub = broker.NewSession(c.life, pubsub.Client{Memory: c.pubsubMemory, Wake: c.socket.wake, Disconnect: c.dropSubscriber})
+	c.pubsub = broker.NewSession(c.life, pubsub.Client{Memory: c.pubsubMemory, Wake: c.socket.wake, Wants: c.wantsNotification, Disconnect: c.dropSubscriber})
 }
 
 func (c *conn) checkChannel(verb kvserver.Verb, name []byte) error {

@@ -23,6 +23,7 @@ import (
 	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/keycount"
 	"github.com/ringfort/ringfort/node/resp/lateread"
+	"github.com/ringfort/ringfort/node/resp/notify"
 	"github.com/ringfort/ringfort/node/resp/popcredit"
 	"github.com/ringfort/ringfort/node/resp/pubsub"
 	"github.com/ringfort/ringfort/node/resp/script"
@@ -64,6 +65,12 @@ type Options struct {
 	Version    string
 	Seed       uint64 // of RANDOMKEY and of the cursors of SCAN
 	Logger     *slog.Logger
+
+	Notifier *notify.Notifier
+	// SetNotifications changes the classes of keyspace notifications in the cluster, for the user of a context.
+	SetNotifications func(ctx context.Context, classes string) error
+	// MayRead is access.Gate.MayRead for the user of a context. It does not block.
+	MayRead func(ctx context.Context, storedKey []byte) bool
 
 	// These are only for INFO.
 	SystemMemory   uint64 // what the process may use, or 0 if that is unknown

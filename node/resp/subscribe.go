@@ -65,11 +65,15 @@ func (c *conn) subscribe(kind pubsub.Kind, args [][]byte) (reply protocol.Value)
 	if onPrimary { // The flag is set last, because a concurrent DropSubscribers may miss this connection.
 		defer c.hadSubscribers.Store(true)
 	}
+	defer c.releaseListener()
+	if err := c.awaitNotifications(kind, args[1:]); err != nil {
+		return command.Failure(err)
+	}
 	for i, name := range args[1:] {
 		if i > 0 {
 			c.write(reply)
 		}
-		if err := c.pubsub.Subscribe(pubsub.Topic{Kind: kind, Name: string(name)}); err != nil {
+		if err := c.addTopic(pubsub.Topic{Kind: kind, Name: string(name)}); err != nil {
 			return command.Failure(err)
 		}
 		reply = c.confirm(kind, "subscribe", protocol.Bulk(name))
@@ -94,7 +98,7 @@ func (c *conn) unsubscribe(kind pubsub.Kind, args [][]byte) protocol.Value {
 		if i > 0 {
 			c.write(reply)
 		}
-		c.pubsub.Unsubscribe(pubsub.Topic{Kind: kind, Name: name})
+		c.removeTopic(pubsub.Topic{Kind: kind, Name: name})
 		c.pubsub.Receive(c.writeMessage) // none may follow the confirmation
 		reply = c.confirm(kind, "unsubscribe", protocol.Bulk(name))
 	}
@@ -119,6 +123,8 @@ func push(items ...protocol.Value) protocol.Value {
 }
 
 func (c *conn) closePubSub() {
+	c.listening.topics = 0
+	c.releaseListener()
 	c.pubsub.Close()
 	c.pubsub = nil
 	c.identity.Lock()
@@ -147,7 +153,7 @@ func (c *conn) writeMessage(d pubsub.Delivery) error {
 	if err := c.checkDelivery(d); err != nil {
 		return err
 	}
-	if c.imitatesEvent(d) {
+	if c.imitatesEvent(d) || c.revealsKey(d) {
 		return nil
 	}
 	if err := c.usage.Pace(c.life, len(d.Channel)+len(d.Payload)); err != nil {
@@ -165,6 +171,9 @@ func (c *conn) writeMessage(d pubsub.Delivery) error {
 
 // checkDelivery needs only a valid login for Sentinel's events, since any user may ask for their content.
 func (c *conn) checkDelivery(d pubsub.Delivery) error {
+	if d.Key != nil {
+		return c.checkNotification(d)
+	}
 	if d.FromNode {
 		return c.opts.Executor.Authorize(c.ctx, "subscribe", access.Keys)
 	}

@@ -26,6 +26,8 @@ type Service struct {
 	Live       *Live
 	Controller *controller.Controller
 	History    adminv1.HistoryServer
+	// Settle waits briefly until this node acts on its current value of a setting.
+	Settle func(ctx context.Context, name string)
 	// AskOthers calls ListSettings on all other nodes, with a timeout.
 	AskOthers func(context.Context, *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode)
 }
@@ -37,7 +39,7 @@ func (s Service) ListSettings(ctx context.Context, req *adminv1.ListSettingsRequ
 			return nil, kverr.New(kverr.Invalid, "%w", err)
 		}
 	}
-	own, m := s.local(req.GetName())
+	own, m := s.local(ctx, req.GetName())
 	switch {
 	case req.GetLocal():
 		return own, nil
@@ -63,6 +65,11 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	}
 	if err := feature.Settings.Require(m.Level()); err != nil {
 		return nil, err
+	}
+	if req.GetName() == config.Notifications && !req.GetRemove() {
+		if err := feature.Notifications.Require(m.Level()); err != nil {
+			return nil, err
+		}
 	}
 	if turnsHistoryOff(m, req.GetName(), value) { // first, so that every map with the setting has the purge
 		if _, err := s.History.PurgeHistory(ctx, &adminv1.PurgeHistoryRequest{}); err != nil {
@@ -109,8 +116,9 @@ func validate(req *adminv1.SetSettingRequest) (string, error) {
 }
 
 // local reports one setting of this node, or all if name is empty, and the map that they come from.
-func (s Service) local(name string) (*adminv1.ListSettingsResponse, *shardmap.Map) {
+func (s Service) local(ctx context.Context, name string) (*adminv1.ListSettingsResponse, *shardmap.Map) {
 	cfg, m := s.Live.Refresh()
+	s.Settle(ctx, name)
 	report := &adminv1.ListSettingsResponse{MapEpoch: m.Epoch()}
 	for _, live := range cfg.Live() {
 		if name == "" || name == live.Name {
@@ -125,7 +133,7 @@ func (s Service) local(name string) (*adminv1.ListSettingsResponse, *shardmap.Ma
 
 // collect combines the reports of all nodes. One whose map is older than minEpoch counts as missing.
 func (s Service) collect(ctx context.Context, name string, minEpoch uint64) *adminv1.ListSettingsResponse {
-	all, _ := s.local(name)
+	all, _ := s.local(ctx, name)
 	reports, missing := s.AskOthers(ctx, &adminv1.ListSettingsRequest{Local: true, Name: name})
 	for _, report := range reports {
 		if report.GetMapEpoch() >= minEpoch {

@@ -239,6 +239,7 @@ var stages = []Stage{
 	{Name: "redis-access", Package: "./tests/gate/redisports", Args: []string{"-run=PermissionMatrix|OpenConnections|OnEveryPort"}, Limit: 2 * time.Minute},
 	{Name: "blocking", Package: "./tests/gate/redisports", Args: []string{"-run=^TestBL|^TestX[56]"}, Limit: 2 * time.Minute},
 	{Name: "sentinel", Package: "./node/resp/sentinel", Limit: time.Minute},
+	{Name: "notifications", Package: "./node/resp/notify", Also: []string{"./tests/gate/redisports"}, Args: []string{"-run=^TestKN"}, Limit: 2 * time.Minute},
 	{Name: "pubsub", Package: "./tests/gate/redisports", Args: []string{"-run=^TestPS|^TestPubSub|^TestChannels"}, Limit: 2 * time.Minute},
 	{Name: "redis", Package: "./tests/gate/redisports", Args: []string{"-run=^TestRP|^TestGC|AppliedOnce|ACursor"}, Limit: 2 * time.Minute},
 	{Name: "replica-reads", Package: "./tests/gate/redisports", Args: []string{"-run=^TestLR|^TestGC[49]"}, Limit: 2 * time.Minute},

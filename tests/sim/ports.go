@@ -57,6 +57,9 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 	if name == sentinelClients {
 		return &sentinelLoad{network: network}, nil
 	}
+	if name == notifiedClients {
+		return &notificationLoad{network: network}, nil
+	}
 	if name == consumerGroups {
 		return newGroupLoad(network), nil
 	}

@@ -20,7 +20,7 @@ var settingValues = [][2]string{
 	{"max-value-bytes", "8MiB"}, {"max-value-bytes", "2MiB"}, {"max-value-bytes", ""}, {"snapshot-rate", "64KiB"}, {"snapshot-rate", "0"},
 	{"slow-request-threshold", "1ms"}, {"slow-request-threshold", "0s"}, {"history-keep", "1h"}, {"history-bytes", "1GiB"},
 	{"previous-values", "*"}, {"previous-values", ""}, {"avoid-slow-nodes", "on"}, {"avoid-slow-nodes", "off"},
-	{"copysets", "on"}, {"copysets", "off"},
+	{"copysets", "on"}, {"copysets", "off"}, {"notify-keyspace-events", "Egx"}, {"notify-keyspace-events", ""},
 }
 
 // settingChanger changes cluster settings at random, whatever else happens.

@@ -41,6 +41,7 @@ var kinds = []Kind{
 	{Name: "maintenance", Tests: "TestMaintenance", Full: 1, Round: 3, Share: 1},
 	{Name: "moves", Tests: "TestConcurrentMoves", Full: 1, Round: 3, Share: 1},
 	{Name: "networks", Tests: "TestP11_PartialNetworkFaults", Full: 6, Round: 6, Share: 2},
+	{Name: "notifications", Tests: "TestKN1_NotificationsUnderFaults", Full: 3, Round: 4, Share: 1},
 	{Name: "outages", Tests: "TestL5_OutagesNeedNoSnapshot", Gate: 1, Full: 5, Round: 2, Share: 1},
 	{Name: "pipelines", Tests: "TestPipelines", Full: 1, Round: 6, Share: 1},
 	{Name: "ports", Tests: "TestPorts", Gate: 1, Full: 6, Round: 6, Share: 1},

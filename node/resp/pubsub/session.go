@@ -24,10 +24,11 @@ var errTooSlow = fmt.Errorf("more than %d MiB of messages were waiting for it", 
 type Delivery struct {
 	Topic            Topic
 	Channel, Payload []byte
-	FromNode         bool // no client has published it
+	FromNode         bool   // no client has published it
+	Key              []byte // the stored key that it is about, if any
 }
 
-func (d Delivery) size() int { return eventOverhead + len(d.Channel) + len(d.Payload) }
+func (d Delivery) size() int { return eventOverhead + len(d.Channel) + len(d.Payload) + len(d.Key) }
 
 // Client is the connection behind a session. Its functions are called from any goroutine, and must neither
 // block nor use the broker.
@@ -36,6 +37,8 @@ type Client struct {
 	Memory *clientmem.Account
 	// Wake says that Receive has messages.
 	Wake func()
+	// Wants reports whether a message about a key should be queued.
+	Wants func(Delivery) bool
 	// Disconnect is called once if the session is dropped.
 	Disconnect func(reason error)
 }
