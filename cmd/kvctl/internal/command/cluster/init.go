@@ -136,6 +136,7 @@ func clusterInit(ctx context.Context, env *cmdenv.Env, request *adminv1.InitRequ
 			if shards := len(status.Shards) - 1; request.GetShards() != 0 && shards != int(request.GetShards()) {
 				env.Out.Note("warning: --shards has no effect on a formed cluster, which has %s; see kvctl shard split and merge", output.ShardCount(shards))
 			}
+			keepNewCluster(env, status.ClusterID, output.Strings(status.Nodes, func(n health.Node) string { return n.Address }))
 			return env.Out.Println(fmt.Sprintf("cluster %s was already formed", status.ClusterID))
 		}
 	}
