@@ -118,6 +118,21 @@ func (p tool) await(args ...string) {
 	p.run(args...)
 }
 
+// awaitOutput repeats a call until its output contains a text.
+func (p tool) awaitOutput(want string, args ...string) {
+	p.t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		cmd := p.command(args...)
+		out, err := cmd.CombinedOutput()
+		if err == nil && strings.Contains(string(out), want) {
+			return
+		}
+		if time.Now().After(deadline) {
+			p.t.Fatalf("%s does not print %q: %v\n%s", cmd, want, err, out)
+		}
+	}
+}
+
 // start runs a server until kill is called or the test ends. A failed test shows its output.
 func (p tool) start(args ...string) (kill func()) {
 	p.t.Helper()
