@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// Timeout is how long Do keeps trying, except for X5, X7, expensive reads and slow disks. It covers an election.
+	// Timeout is how long Do keeps trying, except for X5, X7, X8, expensive reads and slow disks. It covers an election.
 	Timeout = 5 * time.Second
 
 	// clockMargin extends the lifetime of request ids, since clocks differ.
@@ -150,6 +150,8 @@ func (c *call) idLifetime(ops []*kvv1.Operation) uint64 {
 		lifetime += state.IdempotencyWindow
 	} else if slices.ContainsFunc(ops, Pops) {
 		lifetime += popTimeout
+	} else if slices.ContainsFunc(ops, isLarge) {
+		lifetime += largeWriteTimeout
 	}
 	return uint64(lifetime.Microseconds())
 }

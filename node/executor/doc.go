@@ -21,6 +21,7 @@
 //   - X5 A pop that may have been applied is retried for popTimeout, and its request id stays valid that long.
 //   - X6 No attempt at a pop starts for a caller that is known to have gone. Its other writes continue.
 //   - X7 The wait for a renewed reservation does not count toward Timeout.
+//   - X8 A transaction gets time for its size, and a large one in doubt is retried for largeWriteTimeout.
 //
 // # Goroutines and locks
 //

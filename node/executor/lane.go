@@ -87,6 +87,7 @@ func (l *lane) runBatch(ctx context.Context) error {
 		}
 		l.extendForReservation(ctx, numbers)
 		l.extendForPops(numbers)
+		l.extendForLargeWrites(ctx, numbers)
 		if l.search.Futile() && !l.inDoubt() {
 			return errCutOff
 		}

@@ -21,10 +21,8 @@ const (
 func (e *Executor) allowanceFor(ops []*kvv1.Operation) time.Duration {
 	var forSize time.Duration
 	for _, op := range ops {
-		if bytes := kvop.CommandBytes(op); bytes > 0 {
-			parts, _ := kvop.MeasureTxn(op.Txn)
-			forSize = max(forSize, txnsize.ExtraTime(parts, bytes))
-		}
+		parts, _ := kvop.MeasureTxn(op.Txn)
+		forSize = max(forSize, txnsize.ExtraTime(parts, kvop.CommandBytes(op)))
 	}
 	return forSize + e.diskAllowance(ops)
 }
