@@ -54,6 +54,10 @@ type Config struct {
 	RedisParallelUsers []string
 	// NotificationClasses are the classes of Redis keyspace notifications that are on.
 	NotificationClasses string
+	// RedisDivideDeletes lets a DEL that is too large for a transaction delete its keys one by one.
+	RedisDivideDeletes bool
+	// RedisHideSentinel leaves the command SENTINEL to RedisSentinelListen.
+	RedisHideSentinel bool
 	// Advertise and AdvertiseGossip are where others reach the two; empty means
 	// where the node listens.
 	Advertise       string

@@ -100,6 +100,16 @@ var settings = []setting{
 		help: "Keyspace notifications for Redis subscribers: g for deletions and x for expirations, with K for the channels of " +
 			"keys and E for those of events, as in Egx. CONFIG SET on a Redis port changes the cluster setting.",
 		set: setNotifications, live: notificationsText, shared: true},
+	{name: "redis-divide-deletes", value: "on|off", def: "off",
+		help: "Let a Redis DEL or UNLINK that is too large for one transaction delete its keys one by one, instead of refusing it. " +
+			"Such a command is not atomic.",
+		set:  onOff(func(c *Config) *bool { return &c.RedisDivideDeletes }),
+		live: func(c *Config) any { return c.RedisDivideDeletes }},
+	{name: "redis-hide-sentinel", value: "on|off", def: "off",
+		help: "Refuse the command SENTINEL on --redis-listen, for tools that would take that port for a sentinel. " +
+			"Sentinel clients then need --redis-sentinel-listen.",
+		set:  onOff(func(c *Config) *bool { return &c.RedisHideSentinel }),
+		live: func(c *Config) any { return c.RedisHideSentinel }},
 	{name: "redis-cluster-listen", value: "HOST:PORT", def: "off",
 		help: "Address for Redis Cluster clients, or off to disable it. The node redirects each client to the shard's leader, so " +
 			"enable it on all nodes.",

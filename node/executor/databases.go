@@ -42,21 +42,25 @@ func (e *Executor) ScanStored(ctx context.Context, keys client.Keys, opts ...cli
 	}
 }
 
-// DeleteAll is DeleteRange for every database. The caller needs the permissions for database 0 and for
+// DeleteAll is a Flush of every database. The caller needs the permissions for database 0 and for
 // each other one that has keys. These are checked before anything is deleted.
-func (e *Executor) DeleteAll(ctx context.Context) error {
-	if err := e.authorizeFlush(ctx, 0); err != nil {
+func (e *Executor) DeleteAll(ctx context.Context, sparesNewKeys bool) error {
+	if err := e.authorizeFlush(database.With(ctx, 0)); err != nil {
 		return err
 	}
 	others, err := e.otherDatabases(ctx) // after an error, the shards that work still delete what they can
-	for _, db := range others {
-		if err := e.authorizeFlush(ctx, db); err != nil {
-			return err
+	var flushes []*Flush
+	for _, db := range append(others, 0) {
+		flush, denied := e.BeginFlush(database.With(ctx, db), sparesNewKeys)
+		if denied != nil {
+			return denied
 		}
+		defer flush.Close()
+		flushes = append(flushes, flush)
 	}
 	var total uint64
-	for _, db := range append(others, 0) {
-		deleted, failure := e.DeleteRange(database.With(ctx, db), client.All(), []shardmap.Arc{{To: shardmap.Slots}})
+	for _, flush := range flushes {
+		deleted, failure := flush.Run([]shardmap.Arc{{To: shardmap.Slots}})
 		if total += deleted; failure != nil {
 			err = failure
 			break
@@ -68,8 +72,7 @@ func (e *Executor) DeleteAll(ctx context.Context) error {
 	return err
 }
 
-func (e *Executor) authorizeFlush(ctx context.Context, db database.Number) error {
-	ctx = database.With(ctx, db)
+func (e *Executor) authorizeFlush(ctx context.Context) error {
 	if err := e.AuthorizeScan(ctx, client.All()); err != nil {
 		return err
 	}

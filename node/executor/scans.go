@@ -77,11 +77,22 @@ func (e *Executor) ScanKeys(ctx context.Context, keys client.Keys, slots []shard
 // returns the number of deletes that were acknowledged, even with an error. Only an error of kind
 // OutcomeUnknown can mean that keys are gone (X4).
 func (e *Executor) DeleteRange(ctx context.Context, keys client.Keys, slots []shardmap.Arc) (deleted uint64, err error) {
+	if err := e.authorizeDeleteRange(ctx, keys); err != nil {
+		return 0, err
+	}
+	return e.deleteRange(ctx, keys, slots)
+}
+
+func (e *Executor) authorizeDeleteRange(ctx context.Context, keys client.Keys) error {
 	for _, verb := range []kvserver.Verb{kvserver.VerbScan, kvserver.VerbDelete, kvserver.VerbDeleteRange} {
 		if err := e.authorizeRange(ctx, verb, keys); err != nil {
-			return 0, err
+			return err
 		}
 	}
+	return nil
+}
+
+func (e *Executor) deleteRange(ctx context.Context, keys client.Keys, slots []shardmap.Arc) (deleted uint64, err error) {
 	// One scan of all shards is cheaper for the many ranges that fit in the first batch.
 	deleted, err = e.deleteKeys(ctx, func(yield func(string, error) bool) {
 		n := 0

@@ -27,12 +27,17 @@ func largestMovable(clientMemory int64) int {
 	return int(min((clientMemory/viewShare-readAhead)/copies, collection.MaxElementBytes))
 }
 
+// ElementLimit returns the size of the largest element that a node accepts, or 0 if max-value-bytes applies.
+func ElementLimit(maxValueBytes int, clientMemory int64, level int) int {
+	if maxValueBytes < collection.RulesAt(level).ValueLimitFor(collection.MaxElementBytes) {
+		return 0
+	}
+	return max(maxValueBytes, largestMovable(clientMemory))
+}
+
 // withElementLimit adds the limit of elements, unless max-value-bytes applies to them.
 func (s *Server) withElementLimit(l kvop.Limits) kvop.Limits {
-	rules := collection.RulesAt(s.opts.Shards.Map().Level())
-	if l.MaxValueBytes >= rules.ValueLimitFor(collection.MaxElementBytes) {
-		l.MaxElementBytes = max(l.MaxValueBytes, largestMovable(s.memory.Limit()))
-	}
+	l.MaxElementBytes = ElementLimit(l.MaxValueBytes, s.memory.Limit(), s.opts.Shards.Map().Level())
 	return l
 }
 

@@ -167,6 +167,8 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 		p.redis = resp.Start(resp.Options{
 			Notifier: p.notifier, MayRead: p.mayRead,
 			SetNotifications: func(ctx context.Context, classes string) error { return p.setNotifications(ctx, admin, classes) },
+			DividesDeletes:   func() bool { return p.o.Settings.Current().RedisDivideDeletes },
+			HidesSentinel:    func() bool { return p.o.Settings.Current().RedisHideSentinel },
 
 			Refusals: &p.refusals,
 			Plain:    plain, Cluster: cluster, TLS: p.o.Security.AdminTLS(), RequireAuth: p.o.Config.Identifies(), ParallelPipelines: p.parallelPipelines,

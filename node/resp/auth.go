@@ -41,7 +41,7 @@ func (c *conn) logIn(credentials executor.Credentials) error {
 		}
 		return err
 	}
-	c.socket.in.Limits = protocol.Limits{Args: maxArgs, Bytes: txnsize.MaxBulkBytes}
+	c.socket.in.Limits = protocol.Limits{Args: maxArgs, Bytes: txnsize.MaxBulkBytes, RaisedArgs: c.raisedArgs}
 	c.ctx, c.usage = ctx, access.From(ctx).Usage
 	c.lastLogin.Store(&ctx)
 	c.env.Usage, c.env.UserMemory = c.usage, c.usage.Memory(c.opts.Executor.Memory())
@@ -78,14 +78,15 @@ func (c *conn) requireLogin() protocol.Value {
 func (c *conn) auth(args [][]byte) protocol.Value {
 	switch len(args) {
 	case 2:
-		return c.authenticate([]byte("default"), args[1])
+		return c.authenticate(nil, args[1])
 	case 3:
 		return c.authenticate(args[1], args[2])
 	}
 	return command.ErrSyntax
 }
 
-// authenticate takes a token, which names its user. Clients that have no user name send "default".
+// authenticate takes a token, which names its user. Clients that have no user name send "default", or
+// only the token, in which case user is nil.
 // As on every port, the token of a client that has presented a certificate is ignored.
 func (c *conn) authenticate(user, token []byte) protocol.Value {
 	if len(c.certificates) > 0 {
@@ -96,9 +97,11 @@ func (c *conn) authenticate(user, token []byte) protocol.Value {
 	}
 	holder, wellFormed := access.Holder(string(token))
 	switch {
-	case !wellFormed && !c.opts.RequireAuth:
+	case !wellFormed && !c.opts.RequireAuth && string(user) == "default": // as on a Redis without a password
+		token = nil
+	case !wellFormed && !c.opts.RequireAuth: // some clients continue after this text
 		return protocol.Errorf("ERR AUTH <password> called without any password configured for the default user. This node does not authenticate clients.")
-	case wellFormed && string(user) != "default" && string(user) != holder.Name():
+	case wellFormed && user != nil && string(user) != "default" && string(user) != holder.Name():
 		if !c.opts.RequireAuth {
 			return errWrongPass
 		}

@@ -89,6 +89,7 @@ func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
 	c := &conn{Server: s, id: s.accepted.Add(1), cluster: cluster, opened: time.Now()}
 	c.env = s.env
 	c.env.CheckDatabases = c.checkDatabases
+	c.env.Survey = c.surveyForScript
 	c.env.OneSlot = c.cluster
 	c.openAccounts(s.opts.Executor.Memory(), clientmem.Interrupt(raw.SetWriteDeadline))
 	c.socket = newSocket(raw, s.opts.TLS, anonymousLimits, c.inputMemory, c.writeWait, &s.stats.traffic)
@@ -101,7 +102,6 @@ func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
 		ReplyMemory:   c.replyMemory,
 		OrderBySlot:   c.ordersBySlot,
 		Watch:         c.socket.watch,
-		Scan:          c.keysUntil,
 		Count:         func(tag any, reply protocol.Value, began time.Time) { s.stats.served(tag.(*entry), reply, began) },
 		Write:         c.write,
 		FlushIfSlow:   c.flushIfSlow,
@@ -149,6 +149,9 @@ func (c *conn) close() {
 // fatalReply tells the client why its connection is closed, unless the connection itself has failed.
 func (c *conn) fatalReply(err error) (protocol.Value, bool) {
 	if violation, is := errors.AsType[*protocol.Error](err); is {
+		if violation.TooManyArgs && c.ctx != nil {
+			return command.TooLarge("%v; for DEL, %s", err, deleteAdvice), true
+		}
 		if violation.TooLarge && c.ctx != nil { // a client that has not logged in must not cause a warning
 			return command.TooLarge("%v", err), true
 		}

@@ -72,7 +72,7 @@ func (c *conn) admit(args [][]byte) (*entry, protocol.Value) {
 	if e == nil && c.sentinel {
 		return nil, notOnSentinelPort(args[0])
 	}
-	if e == nil {
+	if e == nil || e.Name == "sentinel" && c.hidesSentinel(args) {
 		return nil, c.unknownCommand(args)
 	}
 	if e.leavesDatabase(c.env.Database, args) { // whichever check refuses it
@@ -85,6 +85,9 @@ func (c *conn) admit(args [][]byte) (*entry, protocol.Value) {
 	}
 	if !e.Accepts(len(args)) {
 		return e, command.WrongArity(e.Name)
+	}
+	if len(args) > maxArgs && !e.deletes() {
+		return e, command.TooLarge("a request other than DEL or UNLINK may have at most %d arguments", maxArgs)
 	}
 	if e.right == access.Anybody {
 		return e, protocol.Null
@@ -142,14 +145,17 @@ func (c *conn) serveData(e *entry, args [][]byte) {
 			plan = command.Plan{Result: problem}
 		}
 	}
-	if plan.Ops == nil && plan.Apply == nil {
-		c.session.Enqueue(engine.Finished(e, plan.Result))
-		return
+	cmd := engine.Finished(e, plan.Result)
+	if plan.Ops != nil || plan.Apply != nil {
+		cmd = engine.Command{Tag: e, Plan: plan, Keys: plan.Keys(keys), Writes: plan.Writes(), Bytes: argBytes(args), CrossSlot: crossSlot}
 	}
-	cmd := engine.Command{Tag: e, Plan: plan, Keys: plan.Keys(keys), Writes: plan.Writes(), Bytes: argBytes(args), CrossSlot: crossSlot}
 	if plan.Apply != nil {
 		cmd.Writes = e.Flags&command.Writes != 0
 		cmd.Plan.Apply = command.WithOutbox(plan.Apply, c.audience)
+	}
+	if e.deletes() {
+		c.enqueueDelete(cmd, keys)
+		return
 	}
 	c.session.Enqueue(cmd)
 }

@@ -44,6 +44,9 @@ func (c *conn) info(args [][]byte) protocol.Value {
 		titles = sentinelInfoSections
 	}
 	var sections []string
+	if asks("limits") && !c.sentinel { // Redis has no such section, so it comes only when it is named
+		sections = append(sections, "# Limits\r\n"+c.limits())
+	}
 	for _, title := range titles {
 		named := asks(strings.ToLower(title))
 		if !named && !asks("all", "everything") && (title == "Commandstats" || len(args) > 1 && !asks("default")) {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/keycount"
@@ -58,26 +57,21 @@ func (c *conn) keys(args [][]byte) protocol.Value {
 	return protocol.Array(found...)
 }
 
-// keysUntil is KEYS for a script, whose context has its time limit but no credentials.
-func (c *conn) keysUntil(script context.Context, match glob.Pattern) ([]protocol.Value, error) {
-	ctx, cancel := context.WithCancel(c.inDatabase())
-	defer cancel()
-	defer context.AfterFunc(script, cancel)()
-	found, err := c.collect(ctx, match, c.served())
-	if script.Err() != nil {
-		return nil, kverr.New(kverr.Invalid, "script exceeded its time limit in KEYS; nothing was written. Use SCAN outside the script")
+func (c *conn) count(ctx context.Context, arcs []shardmap.Arc) (total uint64, _ error) {
+	for _, arc := range arcs {
+		n, err := c.opts.Executor.Count(ctx, client.All().InSlots(arc))
+		if err != nil {
+			return 0, err
+		}
+		total += n
 	}
-	return found, err
+	return total, nil
 }
 
 func (c *conn) countKeys(arcs []shardmap.Arc) protocol.Value {
-	var total uint64
-	for _, arc := range arcs {
-		n, err := c.opts.Executor.Count(c.inDatabase(), client.All().InSlots(arc))
-		if err != nil {
-			return command.Failure(err)
-		}
-		total += n
+	total, err := c.count(c.inDatabase(), arcs)
+	if err != nil {
+		return command.Failure(err)
 	}
 	return protocol.Int(int64(total))
 }
@@ -151,11 +145,19 @@ func syncOrAsync(options [][]byte) bool {
 	return len(options) == 0 || len(options) == 1 && (command.Is(options[0], "sync") || command.Is(options[0], "async"))
 }
 
+// isAsync reports whether a flush must spare the keys that are created while it runs.
+func isAsync(options [][]byte) bool { return len(options) == 1 && command.Is(options[0], "async") }
+
 func (c *conn) flush(args [][]byte) protocol.Value {
 	if !syncOrAsync(args[1:]) {
 		return command.ErrSyntax
 	}
-	if _, err := c.opts.Executor.DeleteRange(c.inDatabase(), client.All(), c.served()); err != nil {
+	flush, err := c.opts.Executor.BeginFlush(c.inDatabase(), isAsync(args[1:]))
+	if err != nil {
+		return command.Failure(err)
+	}
+	defer flush.Close()
+	if _, err := flush.Run(c.served()); err != nil {
 		return command.Failure(err)
 	}
 	return protocol.OK
@@ -166,7 +168,7 @@ func (c *conn) flushAll(args [][]byte) protocol.Value {
 	if c.databases() == 1 || !syncOrAsync(args[1:]) {
 		return c.flush(args)
 	}
-	if err := c.opts.Executor.DeleteAll(c.ctx); err != nil {
+	if err := c.opts.Executor.DeleteAll(c.ctx, isAsync(args[1:])); err != nil {
 		return command.Failure(err)
 	}
 	return protocol.OK

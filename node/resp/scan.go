@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"time"
@@ -52,8 +53,8 @@ type scanOptions struct {
 // typeFilter selects keys by the name of their type. If it is nil, all are selected.
 type typeFilter func(name string) bool
 
-func parseScanOptions(args [][]byte) (o scanOptions, problem protocol.Value) {
-	o = scanOptions{match: glob.All, count: defaultScanCount}
+func parseScanOptions(args [][]byte, defaultCount int) (o scanOptions, problem protocol.Value) {
+	o = scanOptions{match: glob.All, count: defaultCount}
 	for option := range slices.Chunk(args, 2) {
 		switch {
 		case len(option) < 2:
@@ -80,32 +81,47 @@ func parseScanOptions(args [][]byte) (o scanOptions, problem protocol.Value) {
 	return o, protocol.Null
 }
 
-func (c *conn) scan(args [][]byte) protocol.Value {
+func parseScan(args [][]byte, defaultCount int) (at cursor, o scanOptions, problem protocol.Value) {
 	at, valid := parseCursor(args[1])
 	if !valid {
-		return protocol.Errorf("ERR invalid cursor")
+		return at, o, protocol.Errorf("ERR invalid cursor")
 	}
-	o, problem := parseScanOptions(args[2:])
+	o, problem = parseScanOptions(args[2:], defaultCount)
+	return at, o, problem
+}
+
+func scanReply(next cursor, keys []protocol.Value) protocol.Value {
+	return protocol.Array(protocol.Bulk(next.String()), protocol.Array(keys...))
+}
+
+func (c *conn) scan(args [][]byte) protocol.Value {
+	at, o, problem := parseScan(args, defaultScanCount)
 	if problem.IsError() {
 		return problem
 	}
-	page, next, err := c.scanPage(client.Prefix(o.match.Prefix()), at, o.count)
+	found, next, err := c.matchingPage(c.inDatabase(), at, o)
 	if err != nil {
 		return command.Failure(err)
 	}
-	page = slices.DeleteFunc(slices.Clone(page), func(key string) bool { return !o.match.Matches(key) })
-	if page, err = c.keysOfType(page, o.only); err != nil {
-		return command.Failure(err)
+	return scanReply(next, found)
+}
+
+// matchingPage returns those keys of a page that the options select.
+func (c *conn) matchingPage(ctx context.Context, at cursor, o scanOptions) (found []protocol.Value, next cursor, _ error) {
+	page, next, err := c.scanPage(ctx, client.Prefix(o.match.Prefix()), at, o.count)
+	if err != nil {
+		return nil, next, err
 	}
-	var found []protocol.Value
+	page = slices.DeleteFunc(slices.Clone(page), func(key string) bool { return !o.match.Matches(key) })
+	page, err = c.keysOfType(ctx, page, o.only)
 	for _, key := range page {
 		found = append(found, protocol.Bulk(key))
 	}
-	return protocol.Array(protocol.Bulk(next.String()), protocol.Array(found...))
+	return found, next, err
 }
 
 // keysOfType reads the types afresh, because the keys of a page may be left from an earlier one.
-func (c *conn) keysOfType(keys []string, wanted typeFilter) (found []string, _ error) {
+func (c *conn) keysOfType(ctx context.Context, keys []string, wanted typeFilter) (found []string, _ error) {
 	if wanted == nil || len(keys) == 0 {
 		return keys, nil
 	}
@@ -113,7 +129,7 @@ func (c *conn) keysOfType(keys []string, wanted typeFilter) (found []string, _ e
 	for i, key := range keys {
 		ops[i] = &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: c.env.Database.Store([]byte(key)), KeysOnly: true}
 	}
-	for i, a := range c.opts.Executor.Do(c.inDatabase(), ops, executor.Mode{}) {
+	for i, a := range c.opts.Executor.Do(ctx, ops, executor.Mode{}) {
 		if a.Error != nil {
 			return nil, wire.ErrorFromProto(a.Error)
 		}
@@ -129,14 +145,14 @@ func (c *conn) keysOfType(keys []string, wanted typeFilter) (found []string, _ e
 }
 
 // scanPage returns about count keys from a position on, and the position after them.
-func (c *conn) scanPage(keys client.Keys, at cursor, count int) (page []string, next cursor, err error) {
+func (c *conn) scanPage(ctx context.Context, keys client.Keys, at cursor, count int) (page []string, next cursor, err error) {
 	arcs := from(c.served(), at.slot)
 	if at.rank > 0 && len(arcs) > 0 && arcs[0].From == at.slot {
-		return c.scanSlot(keys, at)
+		return c.scanSlot(ctx, keys, at)
 	}
 	for _, arc := range arcs {
 		// One key more than is wanted shows whether the last slot is complete.
-		for item, err := range c.opts.Executor.Scan(c.inDatabase(), keys.InSlots(arc), client.BySlot(), client.KeysOnly(), client.Limit(count+1-len(page))) {
+		for item, err := range c.opts.Executor.Scan(ctx, keys.InSlots(arc), client.BySlot(), client.KeysOnly(), client.Limit(count+1-len(page))) {
 			if err != nil {
 				return nil, next, err
 			}
@@ -147,7 +163,7 @@ func (c *conn) scanPage(keys client.Keys, at cursor, count int) (page []string, 
 		}
 		next.slot = shardmap.SlotOf([]byte(page[count]))
 		if page = slices.DeleteFunc(page, func(key string) bool { return shardmap.SlotOf([]byte(key)) == next.slot }); len(page) == 0 {
-			return c.scanSlot(keys, next)
+			return c.scanSlot(ctx, keys, next)
 		}
 		break
 	}
@@ -155,10 +171,10 @@ func (c *conn) scanPage(keys client.Keys, at cursor, count int) (page []string, 
 }
 
 // scanSlot returns the rest of one slot, or as much of it as fits a page.
-func (c *conn) scanSlot(keys client.Keys, at cursor) ([]string, cursor, error) {
+func (c *conn) scanSlot(ctx context.Context, keys client.Keys, at cursor) ([]string, cursor, error) {
 	position := slotorder.Position{Database: c.env.Database, Slot: at.slot, Rank: at.rank}
 	position.From, position.To = keys.Bounds()
-	window, err := c.slotWindow(keys, position)
+	window, err := c.slotWindow(ctx, keys, position)
 	if err != nil {
 		return nil, cursor{}, err
 	}
@@ -173,9 +189,9 @@ func (c *conn) scanSlot(keys client.Keys, at cursor) ([]string, cursor, error) {
 }
 
 // slotWindow returns the keys that the previous page has left, or else reads the whole slot.
-func (c *conn) slotWindow(keys client.Keys, at slotorder.Position) (slotorder.Window, error) {
+func (c *conn) slotWindow(ctx context.Context, keys client.Keys, at slotorder.Position) (slotorder.Window, error) {
 	if window, cached := c.slotWindows.Take(at, time.Now()); cached {
-		return window, c.opts.Executor.AuthorizeScan(c.inDatabase(), keys)
+		return window, c.opts.Executor.AuthorizeScan(ctx, keys)
 	}
-	return slotorder.Read(c.opts.Executor.ScanKeys(c.inDatabase(), keys, []shardmap.Arc{{From: at.Slot, To: at.Slot + 1}}), at.Rank, maxScanPage)
+	return slotorder.Read(c.opts.Executor.ScanKeys(ctx, keys, []shardmap.Arc{{From: at.Slot, To: at.Slot + 1}}), at.Rank, maxScanPage)
 }

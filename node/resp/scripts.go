@@ -124,8 +124,8 @@ func (s *scriptRun) call(args [][]byte) protocol.Value {
 		return errScriptDatabase
 	case !e.Accepts(len(args)):
 		return protocol.Errorf("ERR Wrong number of args calling Redis command from script")
-	case e.Name == "keys":
-		return v.Matching(s.handle.Context(), args[1])
+	case e.survey != nil:
+		return env.Survey(s.handle.Context(), v, args)
 	case e.data == nil && e.Flags&(command.Reads|command.Writes) != 0:
 		return protocol.Errorf("UNSUPPORTED %s is not allowed from script, because it does not name its keys", strings.ToUpper(e.Name))
 	case e.data == nil || strings.HasPrefix(e.Name, "eval"):

@@ -3,8 +3,10 @@ package resp
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/sentinel"
 )
@@ -35,6 +37,19 @@ func sentinelCommand() *entry {
 		}
 	}
 	return define("sentinel", -2, nil).with(subcommands...)
+}
+
+// probingTool begins the names of RedisInsight's connections. It takes any server that answers SENTINEL MASTERS
+// for a sentinel without data. redis-py needs that answer, and nothing else tells the two apart (ADR 0115).
+const probingTool = "redisinsight"
+
+// hidesSentinel reports whether a SENTINEL request is unknown, as it is to a Redis that serves data.
+func (c *conn) hidesSentinel(args [][]byte) bool {
+	if c.sentinel {
+		return false
+	}
+	probes := len(args) == 2 && command.Is(args[1], "masters") && strings.HasPrefix(c.identity.name, probingTool) // only this goroutine writes the name
+	return probes || c.opts.HidesSentinel()
 }
 
 func (c *conn) advise(name string) sentinel.Advice { return c.opts.Sentinel.Advise(c.life, name) }

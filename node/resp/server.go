@@ -50,6 +50,10 @@ type Options struct {
 	// ParallelPipelines reports whether a user's connections to the plain port have the order of the cluster
 	// port, unless they choose otherwise (RP2).
 	ParallelPipelines func(user string) bool
+	// DividesDeletes reports whether a DEL that is too large for a transaction may give up its atomicity.
+	DividesDeletes func() bool
+	// HidesSentinel reports whether only the Sentinel port has the command SENTINEL.
+	HidesSentinel func() bool
 
 	Executor  *executor.Executor
 	ShardTime func() time.Time // see command.Env

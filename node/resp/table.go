@@ -18,6 +18,7 @@ type entry struct {
 	data        *command.Command
 	waits       *command.Blocking // in addition to data
 	serve       handler
+	survey      surveyHandler // serves it in transactions and scripts, although it has no data
 	subcommands map[string]*entry
 	immediate   bool // MULTI does not queue it
 	onDatabase  bool // it uses keys, although its flags do not say so
@@ -121,9 +122,9 @@ func (s *Server) commandTable() map[string]*entry {
 			define("kill", 2, scriptKill),
 		),
 
-		define("scan", -2, (*conn).scan).flagged(command.Reads),
-		define("keys", 2, (*conn).keys).flagged(command.Reads),
-		define("dbsize", 1, (*conn).dbSize).flagged(command.Reads),
+		define("scan", -2, (*conn).scan).flagged(command.Reads).surveying((*conn).surveyScan),
+		define("keys", 2, (*conn).keys).flagged(command.Reads).surveying((*conn).surveyKeys),
+		define("dbsize", 1, (*conn).dbSize).flagged(command.Reads).surveying((*conn).surveySize),
 		define("randomkey", 1, (*conn).randomKey).flagged(command.Reads),
 		define("flushdb", -1, (*conn).flush).flagged(command.Writes),
 		define("flushall", -1, (*conn).flushAll).flagged(command.Writes),
@@ -150,7 +151,7 @@ func (s *Server) commandTable() map[string]*entry {
 			define("docs", -2, commandDocs),
 			define("getkeys", -3, (*conn).commandGetKeys),
 		),
-		define("info", -1, (*conn).info),
+		define("info", -1, (*conn).info).surveying((*conn).surveyInfo),
 		define("config", -2, nil).with(
 			define("get", -3, (*conn).configGet),
 			define("set", -4, (*conn).configSet).needs(access.Operate),

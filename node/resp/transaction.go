@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -88,7 +89,14 @@ func (c *conn) discard([][]byte) protocol.Value {
 }
 
 func (c *conn) queue(e *entry, args [][]byte) protocol.Value {
-	if e.data == nil && e.Name != "unwatch" {
+	cmd := e.data
+	switch {
+	case e.survey != nil:
+		cmd = c.surveyCommand(e)
+	case cmd == nil && e.Flags&command.Writes != 0:
+		return c.reject(e, protocol.Errorf("ERR Command not allowed inside a transaction: %s is not atomic, so send it outside MULTI; "+
+			"with redis-py, use pipeline(transaction=False)", strings.ToUpper(e.Name)))
+	case cmd == nil && e.Name != "unwatch":
 		return c.reject(e, protocol.Errorf("ERR Command not allowed inside a transaction"))
 	}
 	if c.transaction.evicted {
@@ -97,7 +105,7 @@ func (c *conn) queue(e *entry, args [][]byte) protocol.Value {
 	if problem := c.retain(args); problem.IsError() {
 		return c.reject(e, problem)
 	}
-	c.transaction.requests = append(c.transaction.requests, queuedRequest{e.data, args})
+	c.transaction.requests = append(c.transaction.requests, queuedRequest{cmd, args})
 	return queued
 }
 

@@ -20,7 +20,7 @@ var skews = []Mutant{
 		Edits: []Edit{{
 			File: "node/resp/command/expiry.go",
 			Old:  "case millis <= 0:",
-			New:  "case remaining <= 0:",
+			New:  "case millis <= 0, unit.absolute && millis <= now:",
 		}},
 		Suite: []string{"skew-sim"},
 	},

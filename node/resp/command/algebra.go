@@ -275,7 +275,7 @@ func scoreIn(reply protocol.Value) float64 {
 // storeMembers replaces a key, and replies with the number of members.
 func (v *View) storeMembers(key []byte, members []member, sorted bool) protocol.Value {
 	if len(members) == 0 {
-		v.do(remove(key))
+		v.do(Remove(key))
 		return protocol.Int(0)
 	}
 	patch := collection.Patch{Type: collection.Set, Elements: make([]collection.Element, len(members))}

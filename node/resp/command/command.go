@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -102,6 +103,8 @@ type Env struct {
 	OneSlot bool
 	// CheckDatabases, if set, returns an error reply if the connection can use only database 0.
 	CheckDatabases func() protocol.Value
+	// Survey serves the commands of a script that read the keyspace without naming keys, such as SCAN.
+	Survey func(ctx context.Context, v *View, args [][]byte) protocol.Value
 }
 
 // Plan says how to run a command. It has either Ops, or Apply, or only a Result.

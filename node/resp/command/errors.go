@@ -92,6 +92,11 @@ func IsTransient(reply protocol.Value) bool {
 	return reply.IsError() && bytes.HasPrefix(reply.Text, []byte("TRYAGAIN "))
 }
 
+// IsTooLarge reports whether a reply has CodeTooLarge.
+func IsTooLarge(reply protocol.Value) bool {
+	return reply.IsError() && bytes.HasPrefix(reply.Text, []byte(CodeTooLarge+" "))
+}
+
 // IsIncomplete reports whether a reply refuses a collection that a restore or an import is writing.
 func IsIncomplete(reply protocol.Value) bool {
 	return reply.IsError() && bytes.Equal(reply.Text, errIncomplete.Text)

@@ -47,7 +47,7 @@ func (e expiry) put(key, value []byte) *kvv1.Operation {
 
 func (e expiry) change(key []byte) *kvv1.Operation {
 	if e.past {
-		return remove(key)
+		return Remove(key)
 	}
 	return &kvv1.Operation{Kind: kindExpire, Key: key, Expiry: e.mode, TtlUs: e.micros}
 }
@@ -59,18 +59,17 @@ func (env *Env) parseExpiry(arg []byte, unit timeUnit, name []byte) (e expiry, p
 	}
 	now, millis := env.Now().UnixMilli(), n*unit.millis
 	if n > math.MaxInt64/unit.millis || n < math.MinInt64/unit.millis || !unit.absolute && millis > math.MaxInt64-now {
-		return e, errInvalidExpiry(name, "")
+		return e, errInvalidExpiry(name)
 	}
-	e = expiry{mode: kvv1.Expiry_EXPIRY_AFTER, micros: uint64(millis) * 1000}
-	remaining := millis
-	if unit.absolute {
-		e.mode, remaining = kvv1.Expiry_EXPIRY_AT, max(millis, 0)-now
-	}
+	// Applications use a huge TTL to mean "never". A shorter one serves as well, and TTL reports it (ADR 0115).
+	longest := state.MaxTTL.Milliseconds()
 	switch {
 	case millis <= 0:
 		e = expiry{past: true}
-	case remaining > state.MaxTTL.Milliseconds():
-		problem = errInvalidExpiry(name, ": a TTL is limited to 100 years")
+	case unit.absolute:
+		e = expiry{mode: kvv1.Expiry_EXPIRY_AT, micros: uint64(min(millis, now+longest)) * 1000}
+	default:
+		e = expiry{mode: kvv1.Expiry_EXPIRY_AFTER, micros: uint64(min(millis, longest)) * 1000}
 	}
 	return e, problem
 }
@@ -78,13 +77,13 @@ func (env *Env) parseExpiry(arg []byte, unit timeUnit, name []byte) (e expiry, p
 // positiveExpiry is parseExpiry for the commands that refuse zero and negative times.
 func (env *Env) positiveExpiry(arg []byte, unit timeUnit, name []byte) (expiry, protocol.Value) {
 	if n, valid := protocol.ParseInt(arg); valid && n <= 0 {
-		return expiry{}, errInvalidExpiry(name, "")
+		return expiry{}, errInvalidExpiry(name)
 	}
 	return env.parseExpiry(arg, unit, name)
 }
 
-func errInvalidExpiry(name []byte, reason string) protocol.Value {
-	return protocol.Errorf("ERR invalid expire time in '%s' command%s", lower(name), reason)
+func errInvalidExpiry(name []byte) protocol.Value {
+	return protocol.Errorf("ERR invalid expire time in '%s' command", lower(name))
 }
 
 // expireOptions are the conditions of EXPIRE.

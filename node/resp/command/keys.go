@@ -11,7 +11,7 @@ import (
 
 func del(_ *Env, args [][]byte) Plan {
 	if len(args) == 2 {
-		return single(remove(args[1]), appliedReply)
+		return single(Remove(args[1]), appliedReply)
 	}
 	txn := &kvv1.Txn{}
 	for _, key := range args[1:] {

@@ -37,8 +37,8 @@ func Probe(key []byte) *kvv1.Operation {
 	return &kvv1.Operation{Kind: kindGet, Key: key, KeysOnly: true}
 }
 
-// remove has a condition so that its answer says whether the key existed.
-func remove(key []byte) *kvv1.Operation {
+// Remove returns a delete with a condition, so that its answer says whether the key existed.
+func Remove(key []byte) *kvv1.Operation {
 	return &kvv1.Operation{Kind: kindDelete, Key: key, Condition: ifPresent}
 }
 

@@ -150,7 +150,7 @@ func getSet(_ *Env, args [][]byte) Plan {
 }
 
 func getDel(_ *Env, args [][]byte) Plan {
-	op := remove(args[1])
+	op := Remove(args[1])
 	op.WantPrevious = true
 	return single(op, previousReply)
 }

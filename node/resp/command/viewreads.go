@@ -9,7 +9,6 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/timelimit"
 )
@@ -35,8 +34,8 @@ type Source struct {
 	AdmitsRemoval func() bool
 	// Answered may have answers from the same moment as the keys of the view, which then need no Read.
 	Answered Answered
-	// Scan lists the matching keys of the caller's database. A shared view has none.
-	Scan func(context.Context, glob.Pattern) ([]protocol.Value, error)
+	// Alone says that the view serves one command, on the goroutine of its connection.
+	Alone bool
 }
 
 type lazyReads struct {
@@ -92,38 +91,6 @@ func (v *View) waitFor(keys [][]byte, read func()) bool {
 		return false
 	}
 	return true
-}
-
-// Matching is KEYS. It agrees with what the view has read and written, but the commit does not depend on
-// the other keys, because transactions cannot lock a range.
-func (v *View) Matching(ctx context.Context, pattern []byte) protocol.Value {
-	match, problem := glob.Parse(pattern)
-	if problem.IsError() {
-		return problem
-	}
-	if v.source.Scan == nil {
-		v.Abort(errNotShared)
-	}
-	if v.aborted.IsError() {
-		return v.aborted
-	}
-	var found []protocol.Value
-	var err error
-	v.waitFor(nil, func() { found, err = v.source.Scan(ctx, match) })
-	if err != nil {
-		v.Abort(Failure(err))
-	}
-	if v.aborted.IsError() {
-		return v.aborted
-	}
-	db := v.env.Database
-	found = slices.DeleteFunc(found, func(key protocol.Value) bool { return v.has(db.Store(key.Text)) })
-	for _, e := range v.entries {
-		if key, here := db.Load(e.key); here && match.Matches(string(key)) && v.peek(e.key).exists {
-			found = append(found, protocol.Bulk(key))
-		}
-	}
-	return protocol.Array(found...)
 }
 
 // entryBytes is about the memory of an entry with its answer.

@@ -13,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/advisorylock"
 	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -48,8 +47,6 @@ type Client struct {
 
 	// Locate returns the address of a leader for MOVED, or "" to forward instead. If it is nil, all is forwarded.
 	Locate func(shardmap.LeaderHint) string
-	// Scan serves KEYS in scripts.
-	Scan func(context.Context, glob.Pattern) ([]protocol.Value, error)
 	// Count is told of each command of the pipeline that has a Tag. Like Locate, it is called concurrently.
 	Count func(tag any, reply protocol.Value, began time.Time)
 

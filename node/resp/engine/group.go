@@ -157,7 +157,7 @@ func (g *group) compute() *command.View {
 		Read:     g.readLazily,
 		Guess:    g.guess,
 		Answered: g.snapshot,
-		Scan:     s.client.Scan,
+		Alone:    true,
 	})
 	g.alone.results = []result{{reply: view.Run(&g.alone.commands[0].Plan)}}
 	if reason := view.Aborted(); reason.IsError() {

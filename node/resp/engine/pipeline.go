@@ -34,7 +34,9 @@ type Command struct {
 	Transaction *Transaction
 	// AtReply runs a command without keys when its reply is due.
 	AtReply func() protocol.Value
-	Tag     any // for Client.Count
+	// IfTooLarge, if set, runs instead of sending a refusal for size, and returns the reply.
+	IfTooLarge func(refusal protocol.Value) protocol.Value
+	Tag        any // for Client.Count
 
 	answers    []*kvv1.Answer
 	shard      shardmap.ShardID // of the first key
@@ -232,6 +234,9 @@ func forgetReads(commands []Command) {
 func (s *Session) answer(c *Command, reply protocol.Value, began time.Time) {
 	if c.AtReply != nil {
 		reply = c.AtReply()
+	}
+	if c.IfTooLarge != nil && command.IsTooLarge(reply) {
+		reply = c.IfTooLarge(reply)
 	}
 	found := 0
 	for _, a := range c.answers {

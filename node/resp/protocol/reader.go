@@ -19,8 +19,9 @@ const (
 
 // Error is a violation of the protocol or of a limit. The stream cannot be read any further.
 type Error struct {
-	Reason   string
-	TooLarge bool // the request is well-formed so far
+	Reason      string
+	TooLarge    bool // the request is well-formed so far
+	TooManyArgs bool // that is why it is too large
 }
 
 func (e *Error) Error() string { return "Protocol error: " + e.Reason }
@@ -35,6 +36,19 @@ func tooLarge(format string, limit int) error {
 type Limits struct {
 	Args  int
 	Bytes int
+	// RaisedArgs, if set, is asked for a higher limit when a request exceeds Args.
+	RaisedArgs func() int
+}
+
+func (l Limits) checkArgs(count int64) error {
+	limit := l.Args
+	if count > int64(limit) && l.RaisedArgs != nil {
+		limit = max(limit, l.RaisedArgs())
+	}
+	if count <= int64(limit) {
+		return nil
+	}
+	return &Error{Reason: fmt.Sprintf("invalid multibulk length; a request may have at most %d arguments", limit), TooLarge: true, TooManyArgs: true}
 }
 
 // Memory accounts for a buffer that has outgrown its usual size.
@@ -130,8 +144,9 @@ func (r *Reader) array(request []byte) (args [][]byte, complete bool, err error)
 			return nil, false, violation("invalid multibulk length")
 		case size == 0:
 			return nil, false, nil
-		case count > int64(r.Limits.Args):
-			return nil, false, tooLarge("invalid multibulk length; a request may have at most %d arguments", r.Limits.Args)
+		}
+		if err := r.Limits.checkArgs(count); err != nil {
+			return nil, false, err
 		}
 		r.parsed, r.count, r.missing = size, int(max(count, 0)), int(max(count, 0))
 	}

@@ -127,7 +127,7 @@ func TestMissingFeaturesHaveTheirOwnErrorCodeAndAreLogged(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 		}
-		s.want("EVAL return(redis.call('SCAN','0')) 0", "UNSUPPORTED", "EVAL return(redis.call('PFADD','k')) 0", "UNSUPPORTED",
+		s.want("EVAL return(redis.call('RANDOMKEY')) 0", "UNSUPPORTED", "EVAL return(redis.call('PFADD','k')) 0", "UNSUPPORTED",
 			"EVAL return(coroutine.wrap(1)) 0", "UNSUPPORTED", "FCALL f 0", "UNSUPPORTED", "NOSUCH", "ERR unknown command")
 	})
 }

@@ -32,11 +32,17 @@ const (
 var (
 	keySize   = &rule{name: "key size", refusal: "ERR a key must have"}
 	valueSize = &rule{name: "value size", refusal: "ERR string exceeds maximum allowed size"}
-	longTTL   = &rule{name: "longest TTL", refusal: "ERR invalid expire time"}
 	keyCount  = &rule{name: "keys per command", refusal: "TOOLARGE too many keys"}
 
 	keyCommands = &rule{name: "commands in transactions and scripts", refusal: "ERR"}
 	allKeys     = &rule{name: "commands in transactions and scripts", refusal: "UNSUPPORTED"}
+
+	// A longer TTL is capped.
+	longTTL = &rule{name: "longest TTL", tolerates: func(_ command, ringfort, _ reply, skew time.Duration) bool {
+		got, ok := ringfort.integer()
+		short := maxTTL - time.Duration(got)*time.Second
+		return ok && short >= 0 && short <= 2*skew+2*time.Second
+	}}
 
 	// Redis would let the connection continue on database 0.
 	refusedSelect = &rule{name: "refused SELECT", refusal: "NODB"}

@@ -142,7 +142,7 @@ func (g *generator) limitCase(n int, k string) []command {
 	case 2:
 		const year = 365 * 24 * time.Hour
 		ttl := func(d time.Duration) string { return strconv.Itoa(int(d.Seconds())) }
-		return []command{c("SETEX", k, ttl(maxTTL), "v"), c("EXPIRE", k, ttl(maxTTL+year)).under(longTTL), c("PERSIST", k)}
+		return []command{c("SETEX", k, ttl(maxTTL), "v"), c("EXPIRE", k, ttl(maxTTL+year)), c("TTL", k).under(longTTL), c("PERSIST", k)}
 	case 3:
 		mset, del := []string{"MSET"}, []string{"DEL"}
 		for i := range tooManyKeys {
@@ -153,9 +153,9 @@ func (g *generator) limitCase(n int, k string) []command {
 	case 4:
 		return []command{c("EVAL", "return redis.call('set', ARGV[1], 'v')", "1", k, k+"undeclared")}
 	case 5:
-		return []command{c("EVAL", "return redis.call(unpack(ARGV))", "1", k, g.pick("DBSIZE", "RANDOMKEY", "FLUSHALL")).under(allKeys)}
+		return []command{c("EVAL", "return redis.call(unpack(ARGV))", "1", k, g.pick("RANDOMKEY", "FLUSHALL")).under(allKeys)}
 	case 6:
-		refused := c(strings.Fields(g.pick("DBSIZE", "RANDOMKEY", "FLUSHDB", "KEYS *", "SCAN 0", "CLIENT ID"))...)
+		refused := c(strings.Fields(g.pick("RANDOMKEY", "FLUSHDB", "CLIENT ID"))...)
 		return []command{c("MULTI"), refused.under(keyCommands), g.unknown(), c("EXEC")}
 	case 7:
 		script := g.unique("return 1")
