@@ -215,6 +215,11 @@ test-redis-go: ## run the Go Redis clients through faults, and a job queue that 
 .PHONY: redis-clients
 redis-clients: lint-redis test-redis ## install what is missing, then run test-redis and the Python, JavaScript and command-line clients (PYTHON=/usr/bin/python3)
 	$(REDISTEST) ./clients -skip '^TestGo' $(if $(PYTHON),-redis.python $(PYTHON))
+	$(REDISTEST) ./migration -run TestTheCheck $(if $(PYTHON),-redis.python $(PYTHON))
+
+.PHONY: redis-migration
+redis-migration: redis-packages ## run the procedure of docs/redis/migrate.md with live writes; needs redis-shake 4.2.0
+	$(REDISTEST) ./migration
 
 .PHONY: redis-apps
 redis-apps: redis-apps-packages ## run ten job queues and other applications on Ringfort and on Redis; needs micromamba (ONLY=Celery)
@@ -254,7 +259,7 @@ redis-packages: ## install the Debian and npm packages that the Redis tests need
 
 .PHONY: lint-redis
 lint-redis: redis-packages ## type-check the JavaScript and Python of the Redis tests
-	cd tests/redis/drivers && node_modules/.bin/tsc && mypy --strict --cache-dir /dev/null driver.py
+	cd tests/redis/drivers && node_modules/.bin/tsc && mypy --strict --cache-dir /dev/null driver.py ../../../deploy/redis-migrate.py
 
 .PHONY: secure
 secure: ## run the command-line tests against a cluster with certificates

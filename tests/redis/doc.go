@@ -6,6 +6,7 @@
 //   - drivers has the programs through which clients operates the JavaScript and Python libraries.
 //   - tours runs the commands of the README and the tutorial, which include curl and redis-cli.
 //   - apps runs job queues and other applications, and accounts for their jobs under faults.
+//   - migration runs the manual's procedure for copying a live Redis.
 //
 // CI runs make test-redis-go. The targets redis-clients, redis-apps and redis-apps-faults run the rest.
 package redis
