@@ -1,5 +1,6 @@
 // Package httpapi serves the HTTP API, which docs/develop/http.md and openapi.yaml describe. It only
-// translates: package executor authenticates, authorizes and runs the requests.
+// translates: package executor authenticates, authorizes and runs the requests, and package rangeread
+// makes the pages of scans and the streams of watches.
 //
 // It speaks HTTP/1.1 only, so the listener's limit on connections also bounds the requests.
 //

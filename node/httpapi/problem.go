@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/rangeread"
 )
 
 // class is a kind of error as clients see it. Codes are stable.
@@ -109,7 +110,15 @@ func problemOf(err error) *problem {
 	} else if errors.Is(err, client.ErrSnapshotGone) {
 		c = snapshotGone
 	}
-	return c.errorf("%v%s", err, advice[c])
+	p := c.errorf("%v%s", err, advice[c])
+	if e, ok := errors.AsType[*rangeread.CollectionError](err); ok {
+		// As an event's id, the position would make an EventSource skip the collection by itself.
+		p.ResumeAfter = e.ResumeAfter.String()
+	}
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		p.RetainedSince = e.RetainedSince.UTC()
+	}
+	return p
 }
 
 // advice completes the executor's messages, which know nothing of HTTP.

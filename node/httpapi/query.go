@@ -12,6 +12,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/node/rangeread"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
@@ -104,6 +105,10 @@ type consistency struct {
 	maxAge  time.Duration
 }
 
+func (c consistency) ofRange() rangeread.Consistency {
+	return rangeread.Consistency{Level: c.level, MaxAge: c.maxAge}
+}
+
 var readLevels = map[string]kvv1.ReadLevel{
 	"linearizable": kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE,
 	"session":      kvv1.ReadLevel_READ_LEVEL_SESSION,
@@ -134,17 +139,17 @@ func (q query) consistency() (c consistency, err error) {
 }
 
 // consistent reports whether a scan or count must show one moment. A cursor decides that for its page.
-func (q query) consistent(level kvv1.ReadLevel, at cursor) (bool, error) {
+func (q query) consistent(level kvv1.ReadLevel, at rangeread.Cursor) (bool, error) {
 	asked, err := q.flag("consistent")
 	switch {
 	case err != nil:
 		return false, err
-	case at.after != "" && q.has("consistent") && asked != at.consistent:
-		return false, invalid.errorf("the cursor belongs to a scan with consistent=%t; to change that, start again without the cursor", at.consistent)
-	case (asked || at.consistent) && level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE:
+	case !at.IsZero() && q.has("consistent") && asked != at.Consistent():
+		return false, invalid.errorf("the cursor belongs to a scan with consistent=%t; to change that, start again without the cursor", at.Consistent())
+	case (asked || at.Consistent()) && level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE:
 		return false, invalid.errorf("a consistent scan or count is always linearizable; remove consistency=%s", q["consistency"])
 	}
-	return asked || at.consistent, nil
+	return asked || at.Consistent(), nil
 }
 
 // keys returns the selection of a scan or a watch. Without parameters, it is all keys.
@@ -155,8 +160,6 @@ func (q query) keys() (client.Keys, error) {
 		return client.Keys{}, invalid.errorf("key cannot be combined with prefix, from or to")
 	case q.has("key"):
 		return client.Key(q["key"]), nil
-	case q["prefix"] == "":
-		return client.Range(q["from"], q["to"]), nil
 	}
-	return client.Prefix(q["prefix"]).Within(q["from"], q["to"]), nil
+	return rangeread.Select(q["prefix"], q["from"], q["to"]), nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/rangeread"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -22,17 +23,17 @@ func (x *exchange) count() error {
 	if err != nil {
 		return err
 	}
-	consistent, err := x.query.consistent(c.level, cursor{})
+	consistent, err := x.query.consistent(c.level, rangeread.Cursor{})
 	if err != nil {
 		return err
 	}
 	var report client.ScanReport
-	opts := append(c.scanOptions(client.Token{}), client.WithReport(&report))
+	opts := append(c.ofRange().Options(client.Token{}), client.WithReport(&report))
 	if consistent {
 		opts = append(opts, client.Consistent())
 	}
-	n, err := x.rangeReader().Count(x.ctx, keys, opts...)
-	x.chargeHistory(&report)
+	n, err := rangeread.ReaderOf(x.executor, x.query["snapshot"]).Count(x.ctx, keys, opts...)
+	rangeread.ChargeHistory(x.ctx, &report)
 	if err != nil {
 		return err
 	}

@@ -1,10 +1,6 @@
 package httpapi
 
 import (
-	"context"
-	"fmt"
-	"hash/crc32"
-	"iter"
 	"maps"
 	"net/http"
 	"net/url"
@@ -105,39 +101,6 @@ func (q query) checkSnapshot(level kvv1.ReadLevel) error {
 		return invalid.errorf("a snapshot has its own moment; remove consistency=%s", q["consistency"])
 	}
 	return nil
-}
-
-// snapshotSum stands for the request's snapshot in a cursor. It is empty without one.
-func (q query) snapshotSum() string {
-	if !q.has("snapshot") {
-		return ""
-	}
-	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(q["snapshot"])))
-}
-
-// checkCursorSnapshot refuses a page that would show another moment than the earlier pages (RG8).
-func (q query) checkCursorSnapshot(at cursor) error {
-	switch {
-	case at.after == "" || at.snapshot == q.snapshotSum():
-		return nil
-	case !q.has("snapshot"):
-		return invalid.errorf("the cursor belongs to a scan of a snapshot; repeat the parameter snapshot with it")
-	}
-	return invalid.errorf("the cursor does not belong to a scan of this snapshot; start again without the cursor")
-}
-
-// rangeReader is the executor, or one of its snapshots.
-type rangeReader interface {
-	Scan(context.Context, client.Keys, ...client.ScanOption) iter.Seq2[client.Item, error]
-	List(ctx context.Context, prefix, separator string, opts ...client.ScanOption) iter.Seq2[client.Entry, error]
-	Count(context.Context, client.Keys, ...client.ScanOption) (uint64, error)
-}
-
-func (x *exchange) rangeReader() rangeReader {
-	if x.query.has("snapshot") {
-		return x.executor.Snapshot(x.query["snapshot"])
-	}
-	return x.executor
 }
 
 // read runs a get on the request's snapshot, or else on the current data.

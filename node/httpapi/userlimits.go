@@ -3,7 +3,6 @@ package httpapi
 import (
 	"io"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/userlimit"
 )
@@ -29,11 +28,6 @@ func (x *exchange) limit(route *route) error {
 	}
 	x.skipBody()
 	return refusal.Wait(x.ctx)
-}
-
-// chargeHistory charges the user for the history that the checks of a scan have read, even if it failed.
-func (x *exchange) chargeHistory(report *client.ScanReport) {
-	x.usage.Charge(userlimit.Cost{Bytes: int(report.HistoryBytes)})
 }
 
 // skipBody reads a body that is already on its way, so that the connection stays open. Otherwise each

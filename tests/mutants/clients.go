@@ -146,8 +146,8 @@ var clients = []Mutant{
 		Name: "cursor-without-minimum",
 		Bug:  "A later page over HTTP is older than the first page's position, so a watch from there misses changes.",
 		Edits: []Edit{{
-			File: "node/httpapi/scan.go",
-			Old:  "next.first = position",
+			File: "node/rangeread/page.go",
+			Old:  "next.first = p.Position",
 			New:  "",
 		}},
 		Suite: []string{"http-cursor"},

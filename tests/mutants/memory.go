@@ -51,7 +51,7 @@ var memory = []Mutant{
 	{
 		Name:  "http-watch-ends-without-memory",
 		Bug:   "An HTTP watcher that keeps up is disconnected while slow clients hold the memory.",
-		Edits: []Edit{{File: "node/httpapi/watch.go", Old: "time.Since(s.refusedAt) >= memoryWait", New: "true"}},
+		Edits: []Edit{{File: "node/rangeread/watch.go", Old: "time.Since(s.refusedAt) >= memoryWait", New: "true"}},
 		Suite: []string{"http-memory"},
 	},
 }

@@ -46,8 +46,8 @@ var portSnapshots = []Mutant{
 		Name: "snapshot-cursor-changes-its-moment",
 		Bug:  "A later page without the token, or with another one, silently shows a different moment (RG8).",
 		Edits: []Edit{{
-			File: "node/httpapi/snapshots.go",
-			Old:  `case at.after == "" || at.snapshot == q.snapshotSum():`,
+			File: "node/rangeread/scan.go",
+			Old:  "case at.IsZero():",
 			New:  "case true:",
 		}},
 		Suite: []string{"http-snapshots"},

@@ -1,6 +1,9 @@
 package httpport
 
 import (
+	"encoding/base64"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,7 +53,7 @@ func TestALaterPageIsNotOlderThanTheFirst(t *testing.T) {
 
 func TestReleasedCursorsKeepWorking(t *testing.T) {
 	const afterA = "YQ"
-	for _, level := range []int{shardmap.PortsLevel, shardmap.CursorLevel} {
+	for _, level := range []int{shardmap.PortsLevel, shardmap.CursorLevel, shardmap.MarkedCursorLevel - 1} {
 		withCluster(t, nodetest.Options{Nodes: 1, Shards: 4, NewestLevel: func(int) int { return level }}, func(t *testing.T, c *nodetest.Cluster) {
 			a := newCaller(t, c, 0, nil)
 			a.put("a", "v")
@@ -77,8 +80,8 @@ func TestDamagedAndForeignCursorsAreRefused(t *testing.T) {
 			a.put("a", "v")
 			a.put("b", "v")
 			own := a.page(weakScans[0]).Cursor
-			key, token, _ := strings.Cut(own, ".")
-			refused := []string{own[:len(own)-1], key + ".", "." + token}
+			parts := strings.Split(own, ".") // the mark, the key, the token and the checksum
+			refused := []string{own[:len(own)-1], parts[1] + ".", "." + parts[2]}
 			if foreign != "" {
 				refused = append(refused, foreign)
 			}
@@ -88,4 +91,83 @@ func TestDamagedAndForeignCursorsAreRefused(t *testing.T) {
 			foreign = own
 		})
 	}
+}
+
+func TestRR1NoMadeUpCursorIsAccepted(t *testing.T) {
+	withNode(t, func(t *testing.T, a *caller) {
+		for _, key := range []string{"capital/france", "capital/japan/tokyo", "capital/peru"} {
+			a.put(key, "v")
+		}
+		snapshot := "&snapshot=" + a.snapshot("")
+		queries := []string{"limit=1", "limit=2&separator=/&prefix=capital/", "limit=1&consistent", "limit=1" + snapshot, weakScans[0]}
+		issued := make([]string, len(queries))
+		for i, query := range queries {
+			issued[i] = a.page(query).Cursor
+			if p := a.page(query + "&cursor=" + issued[i]); len(p.Items) != 1 {
+				t.Fatalf("%s: the second page is %+v", query, p)
+			}
+		}
+		refuse := func(query, cursor string) {
+			a.do("GET", "/v1/kv?"+query+"&cursor="+url.QueryEscape(cursor), "").wantProblem(400, "invalid")
+		}
+		for _, word := range []string{"null", "undefined", "None", "nil", "true", "next", "0", "1000", "[object Object]"} {
+			refuse("prefix=capital/", word)
+			refuse("", word)
+		}
+		const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.~\n"
+		random := nodetest.Rand(1)
+		for n := 0; n < 10_000; {
+			i := random.IntN(len(queries))
+			cursor, at := issued[i], random.IntN(len(issued[i]))
+			letter := string(alphabet[random.IntN(len(alphabet))])
+			noise := make([]byte, 1+random.IntN(20))
+			for j := range noise {
+				noise[j] = byte(random.Uint32())
+			}
+			forms := []string{
+				base64.RawURLEncoding.EncodeToString(noise), cursor[:at], cursor[at:],
+				cursor[:at] + letter + cursor[at+1:], cursor[:at] + letter + cursor[at:], cursor[:at] + cursor[at+1:],
+			}
+			if damaged := forms[n%len(forms)]; damaged != "" && damaged != cursor {
+				refuse(queries[i], damaged)
+				n++
+			}
+		}
+	})
+}
+
+func TestAScanContinuesAcrossTheEndOfAnUpgrade(t *testing.T) {
+	level := shardmap.MarkedCursorLevel - 1
+	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return level }}, func(t *testing.T, c *nodetest.Cluster) {
+		a := newCaller(t, c, 0, nil)
+		for _, key := range []string{"a/1", "b", "c"} {
+			a.put(key, "v")
+		}
+		queries := append([]string{"limit=1", "limit=1&separator=/"}, weakScans...)
+		var cursors []string
+		for _, query := range queries {
+			cursors = append(cursors, a.page(query).Cursor)
+		}
+		if slices.ContainsFunc(cursors, func(cursor string) bool { return strings.HasPrefix(cursor, "c1.") }) {
+			t.Fatalf("older nodes cannot read %q", cursors)
+		}
+		const afterDeletedKey = "YS8y"
+		if p := a.page("limit=1&cursor=" + afterDeletedKey); p.Items[0].Key != "b" {
+			t.Errorf("during the upgrade, the page is %+v", p)
+		}
+
+		level++
+		nodetest.Restart(t, c.Servers[0])
+		c.AwaitServed(t)
+		if _, err := c.FinishUpgrade(t); err != nil {
+			t.Fatal(err)
+		}
+		a = newCaller(t, c, 0, nil)
+		for i, query := range queries {
+			if p := a.page(query + "&cursor=" + cursors[i]); p.Items[0].Key != "b" || !strings.HasPrefix(p.Cursor, "c1.") {
+				t.Errorf("%s: after the upgrade, the page is %+v", query, p)
+			}
+		}
+		a.do("GET", "/v1/kv?cursor="+afterDeletedKey, "").wantAdvice(400, "invalid", "omit it to get the first page")
+	})
 }

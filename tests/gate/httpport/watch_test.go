@@ -24,7 +24,7 @@ func TestAWatchDeliversWholeTransactions(t *testing.T) {
 			all: `{"type":"put","key":"{t}a","value":"1\n\nid: 2"},{"type":"delete","key_base64":"e3R9/w=="}`,
 			one: `{"type":"put","key":"{t}a"}`,
 		} {
-			if got, want := s.await("change"), fmt.Sprintf(`{"version":%d,"changes":[%s]}`, version, changes); got != want {
+			if got, want := s.await("change"), fmt.Sprintf(`{"event":"change","version":%d,"changes":[%s]}`, version, changes); got != want {
 				t.Errorf("got  %s\nwant %s", got, want)
 			}
 		}

@@ -1,0 +1,136 @@
+package rangeread
+
+import (
+	"encoding/base64"
+	"fmt"
+	"hash/crc32"
+	"strings"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// Cursor is where a scan continues. The zero value is the beginning.
+//
+// Its text is cursorMark, a body, a dot and a checksum. The body is the key in base64, followed by a dot
+// and the token if there is one, and then by consistentSuffix if the scan is consistent. In a scan of a
+// snapshot, snapshotMark and a checksum follow the key instead. Below cluster version 8, the HTTP port
+// issues the body alone.
+type Cursor struct {
+	after string // the last key of the previous page
+	// first is the position of the first page, if that was read at a weak level. No later page may
+	// be older, because a watch from that position would never correct it.
+	first client.Token
+	// consistent means that the first page was a consistent scan. Its position is then in first too, and
+	// every later page must show the same moment (RG2).
+	consistent bool
+	// snapshot is a checksum of the token of the snapshot that the first page was read from.
+	snapshot string
+	// unmarked means that the text had no checksum, so a page may never have issued it.
+	unmarked bool
+}
+
+const (
+	// cursorMark begins no body, because "c1" is not valid base64.
+	cursorMark       = "c1."
+	consistentSuffix = ".c"
+	snapshotMark     = "~"
+)
+
+// ParseCursor reads the result of [Cursor.String] (RR1).
+func ParseCursor(text string) (Cursor, error) {
+	if text == "" {
+		return Cursor{}, nil
+	}
+	rest := strings.TrimPrefix(text, cursorMark)
+	body := rest[:max(0, strings.LastIndexByte(rest, '.'))]
+	c, ok := parseBody(body)
+	if !ok || text != marked(body) {
+		return Cursor{}, notACursor(text)
+	}
+	return c, nil
+}
+
+// ParseAnyCursor also reads the result of [Cursor.Unmarked]. [ReadPage] checks such a cursor further.
+func ParseAnyCursor(text string) (Cursor, error) {
+	c, ok := parseBody(text)
+	if !ok {
+		return ParseCursor(text)
+	}
+	c.unmarked = true
+	return c, nil
+}
+
+func parseBody(body string) (c Cursor, ok bool) {
+	rest, snapshot, _ := strings.Cut(body, snapshotMark)
+	key, token, hasToken := strings.Cut(rest, ".")
+	token, consistent := strings.CutSuffix(token, consistentSuffix)
+	after, keyErr := base64.RawURLEncoding.Strict().DecodeString(key)
+	first, tokenErr := client.ParseToken(token)
+	if keyErr != nil || tokenErr != nil || len(after) == 0 || hasToken && token == "" {
+		return Cursor{}, false
+	}
+	return Cursor{after: string(after), first: first, consistent: consistent, snapshot: snapshot}, true
+}
+
+func notACursor(text string) error {
+	return kverr.New(kverr.Invalid, "cursor: %.64q is not the cursor of a page; pass the cursor of the previous page unchanged, "+
+		"or omit it to get the first page", text)
+}
+
+// IsZero reports whether the cursor is the beginning.
+func (c Cursor) IsZero() bool { return c.after == "" }
+
+// Consistent reports whether the cursor belongs to a consistent scan.
+func (c Cursor) Consistent() bool { return c.consistent }
+
+// String returns the text of the cursor, which is empty for the zero value.
+func (c Cursor) String() string {
+	if c.IsZero() {
+		return ""
+	}
+	return marked(c.Unmarked())
+}
+
+// Unmarked returns the text that nodes of earlier releases can read.
+func (c Cursor) Unmarked() string {
+	text := base64.RawURLEncoding.EncodeToString([]byte(c.after))
+	if !c.first.IsZero() {
+		text += "." + c.first.String()
+	}
+	if c.consistent {
+		text += consistentSuffix
+	}
+	if c.snapshot != "" {
+		text += snapshotMark + c.snapshot
+	}
+	return text
+}
+
+func marked(body string) string { return cursorMark + body + "." + checksum(body) }
+
+func checksum(text string) string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(text))) }
+
+// admits reports whether a page with this position is nowhere older than the first page.
+func (c Cursor) admits(position client.Token) bool {
+	type part struct {
+		shardmap.Arc
+		version uint64
+	}
+	var least []part
+	for arc, version := range c.first.Versions() {
+		least = append(least, part{arc, version})
+	}
+	for arc, version := range position.Versions() { // both are ordered by slot
+		for len(least) > 0 && least[0].To <= arc.From {
+			least = least[1:]
+		}
+		for i := 0; i < len(least) && least[i].From < arc.To; i++ {
+			if version < least[i].version {
+				return false
+			}
+		}
+	}
+	return true
+}
