@@ -31,6 +31,7 @@ type pager struct {
 	held     int  // bytes that the call holds beside the scan and its page
 	anyType  bool // the client will not take a collection for an empty string
 	done     bool
+	rest     *scan.Page    // an item that did not fit in the previous page
 	turns    chan struct{} // a semaphore for making pages, once the scan has given up its place
 }
 
@@ -61,6 +62,10 @@ func (p *pager) sendPage(size scan.Bounds) (items int, _ error) {
 
 // next returns a page that has found something, ends the scan, or has taken long.
 func (p *pager) next(size scan.Bounds) (page scan.Page, err error) {
+	if p.rest != nil {
+		page, p.rest = *p.rest, nil
+		return page, nil
+	}
 	if p.turns != nil {
 		select {
 		case p.turns <- struct{}{}:
@@ -80,13 +85,29 @@ func (p *pager) next(size scan.Bounds) (page scan.Page, err error) {
 			if !p.call.bulk {
 				p.call.server.activity.Record(began, time.Since(began))
 			}
+			p.deferLastItem(&page)
 			return page, err
 		}
 	}
 }
 
+// deferLastItem leaves a large value for a page of its own, which a client with gRPC's default limit may
+// still be able to receive. Only backups ask for the elements of collections, and they have no such limit.
+func (p *pager) deferLastItem(page *scan.Page) {
+	n := len(page.Items) - 1
+	if n < 1 || page.Bytes <= maxContentBytes || page.Items[n].Collection {
+		return
+	}
+	last := page.Items[n]
+	p.rest = &scan.Page{Items: []scan.Item{last}, Count: 1, Bytes: len(last.Key) + len(last.Value), Last: page.Last, Done: page.Done}
+	*page = scan.Page{Items: page.Items[:n], Count: page.Count - 1, Bytes: page.Bytes - p.rest.Bytes, Last: page.Items[n-1].Key}
+}
+
 func (p *pager) deliver(page *scan.Page) error {
 	s, held := p.call.server, p.held+p.scan.Held()
+	if p.rest != nil {
+		held += p.rest.Bytes
+	}
 	if err := p.call.setMemory(held + page.Bytes); err != nil {
 		return err
 	}

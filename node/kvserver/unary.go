@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/database"
@@ -41,7 +43,11 @@ func (s *Server) Expire(ctx context.Context, r *kvv1.ExpireRequest) (*kvv1.Expir
 
 // Txn implements kvv1.KVServer.
 func (s *Server) Txn(ctx context.Context, r *kvv1.TxnRequest) (*kvv1.TxnResponse, error) {
-	return unary(ctx, s, kvop.TxnOperation(r), kvop.TxnResponse)
+	response, err := unary(ctx, s, kvop.TxnOperation(r), kvop.TxnResponse)
+	if limit := int(r.GetMaxResponseBytes()); err == nil && limit > 0 && proto.Size(response) > limit {
+		response.Leaves, response.DetailDropped = nil, true
+	}
+	return response, err
 }
 
 func unary[R any](ctx context.Context, s *Server, op *kvv1.Operation, response func(*kvv1.Answer) R) (r R, err error) {

@@ -182,7 +182,7 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 			return err
 		}
 		if err := sizes.Check(op); err != nil {
-			return err
+			return nameField(op, err)
 		}
 		if kvop.HasAbsoluteExpiry(op) && !feature.AbsoluteExpiry.EnabledAt(s.opts.Shards.Map().Level()) { // older replicas could not apply it
 			return feature.AbsoluteExpiry.Refusal(kverr.Invalid)

@@ -18,8 +18,17 @@ import (
 
 // This file serves KV.Watch, as a stream of the hub that has one watch on one shard.
 
-// watchBytes is about what a frame holds; one version's changes may pass it.
-const watchBytes = 256 << 10
+const (
+	// watchBytes is about what a frame holds; one version's changes may pass it.
+	watchBytes = 256 << 10
+	// maxContentBytes keeps a frame or page of several items below gRPC's default limit of 4 MiB.
+	maxContentBytes = 4<<20 - 128<<10
+)
+
+// hasRoom reports whether a frame of some size takes another event.
+func hasRoom(frameBytes, eventBytes int) bool {
+	return frameBytes == 0 || frameBytes < watchBytes && frameBytes+eventBytes <= maxContentBytes
+}
 
 // Watch implements kvv1.KVServer.
 func (s *Server) Watch(r *kvv1.WatchRequest, rpc kvv1.KV_WatchServer) error {
@@ -134,7 +143,7 @@ func (w *shardWatch) sendBatch(batch *watchhub.Batch) error {
 func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error) {
 	var sets []*kvv1.ChangeSet
 	db := database.From(w.call.ctx)
-	for size := 0; len(sets) < len(events) && events[len(sets)].Set != nil && size < watchBytes; {
+	for size := 0; len(sets) < len(events) && events[len(sets)].Set != nil && hasRoom(size, events[len(sets)].SetBytes); {
 		size += events[len(sets)].SetBytes
 		set, err := w.adapt(loadSet(db, w.call.server.hideRenameSources(w.call.ctx, events[len(sets)].Set)))
 		err = cmp.Or(checkOldFollower(db, events[len(sets)].Set), err)

@@ -98,7 +98,7 @@ func (w *sharedWatches) send(frame *kvv1.WatchEvents) error {
 func (w *sharedWatches) sendBatch(batch *watchhub.Batch) error {
 	for rest := batch.Events; ; {
 		n := 0
-		for size := 0; n < len(rest) && size < watchBytes; n++ {
+		for size := 0; n < len(rest) && hasRoom(size, rest[n].Bytes()); n++ {
 			size += rest[n].Bytes()
 		}
 		if err := w.server.hub.CheckPurged(rest[:n]); err != nil {

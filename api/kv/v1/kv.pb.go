@@ -4077,11 +4077,14 @@ func (x *ExpireResponse) GetServedBy() ServedBy {
 }
 
 type TxnRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Txn           *Txn                   `protobuf:"bytes,1,opt,name=txn,proto3" json:"txn,omitempty"`
-	RequestId     *RequestId             `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Txn       *Txn                   `protobuf:"bytes,1,opt,name=txn,proto3" json:"txn,omitempty"`
+	RequestId *RequestId             `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// If not 0, a larger response has detail_dropped instead of leaves. Set it to the client's limit for
+	// messages, so that a transaction which was applied cannot fail for the size of its result.
+	MaxResponseBytes uint32 `protobuf:"varint,16,opt,name=max_response_bytes,json=maxResponseBytes,proto3" json:"max_response_bytes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *TxnRequest) Reset() {
@@ -4126,6 +4129,13 @@ func (x *TxnRequest) GetRequestId() *RequestId {
 		return x.RequestId
 	}
 	return nil
+}
+
+func (x *TxnRequest) GetMaxResponseBytes() uint32 {
+	if x != nil {
+		return x.MaxResponseBytes
+	}
+	return 0
 }
 
 type TxnResponse struct {
@@ -6128,13 +6138,14 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12#\n" +
 	"\rshard_version\x18\x03 \x01(\x04R\fshardVersion\x12\x1a\n" +
 	"\brepeated\x18\x04 \x01(\bR\brepeated\x12,\n" +
-	"\tserved_by\x18\x05 \x01(\x0e2\x0f.kv.v1.ServedByR\bservedByJ\x04\b\x06\x10\x10\"a\n" +
+	"\tserved_by\x18\x05 \x01(\x0e2\x0f.kv.v1.ServedByR\bservedByJ\x04\b\x06\x10\x10\"\x8f\x01\n" +
 	"\n" +
 	"TxnRequest\x12\x1c\n" +
 	"\x03txn\x18\x01 \x01(\v2\n" +
 	".kv.v1.TxnR\x03txn\x12/\n" +
 	"\n" +
-	"request_id\x18\x02 \x01(\v2\x10.kv.v1.RequestIdR\trequestIdJ\x04\b\x03\x10\x10\"\xf4\x02\n" +
+	"request_id\x18\x02 \x01(\v2\x10.kv.v1.RequestIdR\trequestId\x12,\n" +
+	"\x12max_response_bytes\x18\x10 \x01(\rR\x10maxResponseBytesJ\x04\b\x03\x10\x10\"\xf4\x02\n" +
 	"\vTxnResponse\x12\x1c\n" +
 	"\totherwise\x18\x01 \x01(\bR\totherwise\x12)\n" +
 	"\x06leaves\x18\x02 \x03(\v2\x11.kv.v1.LeafAnswerR\x06leaves\x12\x18\n" +
