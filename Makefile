@@ -483,6 +483,10 @@ kubernetes: linux-only build ## install, upgrade and scale the Helm chart on a r
 	helm lint --strict deploy/helm
 	$(GO) test -count=1 -v -timeout 60m ./tests/kubernetes -run '$(ONLY)' -kubernetes.run $(if $(DNSTTL),-kubernetes.dns-ttl $(DNSTTL))
 
+.PHONY: test-grpcurl
+test-grpcurl: ## scan and watch seven nodes with grpcurl, through kills and splits; needs grpcurl (GRPCURL=executable)
+	$(GO) test -count=1 -v ./tests/soak/contract -run Grpcurl -contract.grpcurl $(or $(GRPCURL),grpcurl)
+
 .PHONY: test-console
 test-console: build console-packages ## drive the web console in headless Chromium; installs Debian's if there is none (ONLY=pattern CHROMIUM=executable)
 	tests/console/install.sh

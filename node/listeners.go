@@ -87,6 +87,8 @@ func (n *Node) openServers(handlers *services, mux *portmux.Mux) *servers {
 		handlers.register(grpcmem.Registrar(server))
 		healthv1.RegisterHealthServer(server, n.health)
 	}
+	kvv1.RegisterKeyspaceServer(grpcmem.Registrar(s.clients), n.ports.Keyspace())
+	auth.RegisterReflection(s.clients)
 	healthv1.RegisterHealthServer(s.refused, n.health) // load balancers have no certificate
 	peerv1.RegisterPeerServer(s.peers, &handlers.peer)
 	peerv1.RegisterSnapshotsServer(s.peers, n.network.SnapshotService())

@@ -68,6 +68,7 @@ var ofService = map[string]Right{
 	healthv1.Health_ServiceDesc.ServiceName:      Anybody,
 	adminv1.Seeds_ServiceDesc.ServiceName:        RootOnly,
 	kvv1.KV_ServiceDesc.ServiceName:              Keys,
+	kvv1.Keyspace_ServiceDesc.ServiceName:        Keys,
 	kvv1.Ranges_ServiceDesc.ServiceName:          Keys,
 	kvv1.Snapshots_ServiceDesc.ServiceName:       Keys,
 	kvv1.Checks_ServiceDesc.ServiceName:          Keys,
@@ -90,6 +91,10 @@ var ofService = map[string]Right{
 	// A standby takes its users from the location, and its promotion stops another cluster.
 	adminv1.Standby_ServiceDesc.ServiceName: Grant,
 	peerv1.Standby_ServiceDesc.ServiceName:  Nodes,
+
+	// Reflection shows only the public definitions of the API, so every user may ask for it.
+	"grpc.reflection.v1.ServerReflection":      Keys,
+	"grpc.reflection.v1alpha.ServerReflection": Keys,
 
 	adminv1.DeleteJobs_ServiceDesc.ServiceName: Keys,
 	peerv1.DeleteJobs_ServiceDesc.ServiceName:  Nodes,

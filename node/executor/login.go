@@ -59,6 +59,12 @@ func (e *Executor) Authenticate(ctx context.Context, c Credentials) (context.Con
 	return context.WithValue(ctx, loginKey{}, l), nil
 }
 
+// Identified is Authenticate for a call that the guard of the gRPC port has admitted. That port closes
+// the connection of a certificate that is no longer valid.
+func Identified(ctx context.Context) context.Context {
+	return context.WithValue(ctx, loginKey{}, &login{})
+}
+
 // Authorize checks a permission that does not concern keys, such as access.View.
 func (e *Executor) Authorize(ctx context.Context, call string, right access.Right) error {
 	if err := e.checkLogin(ctx); err != nil {

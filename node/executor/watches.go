@@ -79,7 +79,7 @@ func (e *Executor) enterWatch(ctx context.Context, keys []client.Keys) (c *clien
 	default:
 		usage.RemoveWatches(1)
 		return nil, nil, e.NoteRefusedWatch(kverr.New(kverr.Overloaded,
-			"this node has reached its limit of %d watches over HTTP; use another node or raise --max-client-memory", cap(e.watches.running)))
+			"this node has reached its limit of %d watches over HTTP and kv.v1.Keyspace; use another node or raise --max-client-memory", cap(e.watches.running)))
 	}
 }
 

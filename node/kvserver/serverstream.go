@@ -26,11 +26,12 @@ const (
 	idleScanStream
 	holdStream
 	pacedScanStream
+	routedStream
 	numStreamKinds
 )
 
 func (k streamKind) String() string {
-	return [...]string{"scan", "watch", "Watches.Stream", "idle scan", "hold", "long scan"}[k]
+	return [...]string{"scan", "watch", "Watches.Stream", "idle scan", "hold", "long scan", "Keyspace"}[k]
 }
 
 // serverStream is one such call. What it sends comes from one goroutine, which the
@@ -87,9 +88,19 @@ func (s *Server) serveStream(rpc context.Context, kind streamKind, most int, sen
 	}
 }
 
+// ServeRouted runs a scan or watch that this node routes for its client. serve passes each Send to guard.
+func (s *Server) ServeRouted(ctx context.Context, serve func(ctx context.Context, guard func(send func() error) error) error) error {
+	return s.serveStream(ctx, routedStream, s.limits.MaxStreams, func(call *serverStream) error {
+		return serve(call.ctx, call.guardSend)
+	})
+}
+
 // stalledError is what a client is told that takes nothing for too long: a scan can
 // go on where it was, a watch must know that it was too slow.
 func (call *serverStream) stalledError() error {
+	if call.kind == routedStream {
+		return call.server.fault(kverr.Unavailable, "the client read nothing for %s; resume from the last cursor or position received", call.server.opts.StallTimeout)
+	}
 	if call.kind != scanStream {
 		return &kverr.Error{Kind: kverr.Overloaded, Node: string(call.server.opts.Self), RetryAfter: busyRetry,
 			Message: "the watch is too slow: the client read no changes for " + call.server.opts.StallTimeout.String()}
@@ -163,6 +174,10 @@ func (s *Server) redirectAnswer(err error, shard shardmap.ShardID, slot shardmap
 // slotsOf is the slots that a call names; there must be some.
 func slotsOf(arc *kvv1.Arc) (shardmap.Arc, error) {
 	from, to := arc.GetFrom(), arc.GetTo()
+	if from == 0 && to == 0 {
+		return shardmap.Arc{}, kverr.New(kverr.Invalid, "slots is not set; this call needs slots of shards that the node has, "+
+			"so use the service kv.v1.Keyspace to scan or watch a key range across all shards")
+	}
 	if from >= to || to > shardmap.Slots {
 		return shardmap.Arc{}, kverr.New(kverr.Invalid, "slot range [%d,%d) is empty or outside [0,%d)", from, to, shardmap.Slots)
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/ringfort/ringfort/node/httpapi"
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/keepalive"
+	"github.com/ringfort/ringfort/node/keyspaceapi"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/membership"
@@ -84,6 +85,7 @@ type Ports struct {
 	o Options
 
 	executor *executor.Executor
+	keyspace *keyspaceapi.Server
 	http     *httpapi.Server
 	console  *console.Console
 	redis    *resp.Server
@@ -94,8 +96,9 @@ type Ports struct {
 	waits    *blocking.Client
 	locks    *advisorylock.Locks // a node without ports hosts them too
 
-	directory *topology.Directory
-	sentinel  *sentinel.Monitor
+	shardClock *shardclock.Clock
+	directory  *topology.Directory
+	sentinel   *sentinel.Monitor
 
 	notPrimary chan error // from CheckRole to DropSubscribers
 }
@@ -115,18 +118,24 @@ func New(o Options) (p *Ports, err error) {
 		Purpose:         p.purpose,
 		ElectionTimeout: func() time.Duration { return o.Settings.Current().ElectionTimeout },
 	})
-	if len(o.Listeners.byName) > 0 {
-		p.executor, err = executor.New(executor.Options{
-			Self: o.Self.ID, Map: o.Maps.Map, Local: o.KV, Peers: o.Forwarder, Guard: o.Guard, Clock: o.Clock, Random: o.Random,
-			SyncTime: o.SyncTime,
-		})
-		if err == nil && cmp.Or(o.Config.RedisListen, o.Config.RedisClusterListen, o.Config.RedisSentinelListen) != "" {
-			p.broker = pubsub.New(pubsub.Options{Self: o.Self.ID, Map: o.Maps.Map, Dial: o.Pool.Fresh, Memory: p.executor.Memory(), Logger: o.Logger})
-			p.notifier = p.newNotifier()
-		}
+	p.executor, err = executor.New(executor.Options{
+		Self: o.Self.ID, Map: o.Maps.Map, Local: o.KV, Peers: o.Forwarder, Guard: o.Guard, Clock: o.Clock, Random: o.Random,
+		SyncTime: o.SyncTime,
+	})
+	if err != nil {
+		return nil, err
 	}
-	return p, err
+	p.shardClock = shardclock.New(o.Clock, p.ShardTime)
+	p.keyspace = keyspaceapi.New(p.executor, o.KV, p.shardClock.Now)
+	if cmp.Or(o.Config.RedisListen, o.Config.RedisClusterListen, o.Config.RedisSentinelListen) != "" {
+		p.broker = pubsub.New(pubsub.Options{Self: o.Self.ID, Map: o.Maps.Map, Dial: o.Pool.Fresh, Memory: p.executor.Memory(), Logger: o.Logger})
+		p.notifier = p.newNotifier()
+	}
+	return p, nil
 }
+
+// Keyspace returns the gRPC service for scans and watches across all shards.
+func (p *Ports) Keyspace() kvv1.KeyspaceServer { return p.keyspace }
 
 func (p *Ports) leaderOf(key []byte) shardmap.NodeID {
 	record, _ := p.o.Maps.Map().Lookup(shardmap.SlotOf(key))
@@ -144,7 +153,6 @@ func (p *Ports) tracked(name string) net.Listener {
 
 // Serve begins to accept clients. registerAdmin supplies the admin services that the console and CONFIG SET call.
 func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
-	shardClock := shardclock.New(p.o.Clock, p.ShardTime)
 	admin := &consoleAdmin{self: p.o.Self.ID, maps: p.o.Maps, guard: p.o.Guard, kv: p.o.KV, pool: p.o.Pool, methods: make(map[string]handler)}
 	registerAdmin(admin)
 	if l := p.tracked(httpPort); l != nil {
@@ -153,12 +161,12 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 		outside, _, _ := net.SplitHostPort(p.o.Listeners.httpAddress)
 		p.console = console.New(console.Options{
 			Admin: adminv1.NewAdminClient(admin), Settings: adminv1.NewSettingsClient(admin), Clients: adminv1.NewClientsClient(admin),
-			Gate: p.o.Gate, Executor: p.executor, ShardTime: shardClock.Now, Node: p.o.Self.Name, Reports: p.reports,
+			Gate: p.o.Gate, Executor: p.executor, ShardTime: p.shardClock.Now, Node: p.o.Self.Name, Reports: p.reports,
 		})
 		p.http = httpapi.Start(httpapi.Options{
 			Listener: l, TLS: p.o.Security.AdminTLS(), Executor: p.executor, Console: p.console, NotServing: p.o.Serving.Problem, NotReady: p.notReady, NotPrimary: p.o.Guard.NotPrimary, Logger: p.o.Logger,
 			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised), outside}, p.o.Config.HTTPAllowedHosts), Origins: p.o.Config.HTTPAllowedOrigins,
-			Owners: p.owners(), ShardTime: shardClock.Now,
+			Owners: p.owners(), ShardTime: p.shardClock.Now,
 		})
 	}
 	plain, cluster, sentinelPort := p.tracked(redisPort), p.tracked(redisClusterPort), p.tracked(redisSentinelPort)
@@ -172,7 +180,7 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 
 			Refusals: &p.refusals,
 			Plain:    plain, Cluster: cluster, TLS: p.o.Security.AdminTLS(), RequireAuth: p.o.Config.Identifies(), ParallelPipelines: p.parallelPipelines,
-			Executor: p.executor, ShardTime: shardClock.Now, Self: p.o.Self.ID, Version: p.o.Version, Seed: p.o.Clock.WallMicros(), Logger: p.o.Logger,
+			Executor: p.executor, ShardTime: p.shardClock.Now, Self: p.o.Self.ID, Version: p.o.Version, Seed: p.o.Clock.WallMicros(), Logger: p.o.Logger,
 			Broker: p.broker, Waits: p.waits, Locks: p.locks, SentinelPort: sentinelPort, NotPrimary: p.o.Guard.NotPrimary,
 			Directory: p.directory, Sentinel: p.sentinel, SystemMemory: p.o.Memory, MaxClients: p.o.Listeners.maxClients, RefusedClients: p.o.Listeners.refusedRedisClients,
 		})
@@ -208,9 +216,7 @@ func (p *Ports) notReady() string {
 // Shutdown lets requests finish until ctx ends.
 func (p *Ports) Shutdown(ctx context.Context) error {
 	defer p.queues.Close()
-	if p.executor == nil {
-		return nil
-	}
+	p.keyspace.Stop()
 	var running errgroup.Group
 	if p.http != nil {
 		running.Go(func() error { return p.http.Shutdown(ctx) })

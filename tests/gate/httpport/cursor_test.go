@@ -93,7 +93,7 @@ func TestDamagedAndForeignCursorsAreRefused(t *testing.T) {
 	}
 }
 
-func TestRR1NoMadeUpCursorIsAccepted(t *testing.T) {
+func TestRR1_NoMadeUpCursorIsAccepted(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) {
 		for _, key := range []string{"capital/france", "capital/japan/tokyo", "capital/peru"} {
 			a.put(key, "v")
