@@ -222,7 +222,7 @@ func (b *writeBatch) done(results []state.Result, shardVersion uint64, err error
 		b.tellRecord(b.group.Record())
 	}
 	if took := b.measure(); len(ops) > 0 {
-		b.report(&b.write.Timeline, took, writeOp(ops[0].Kind), ops[0].Key)
+		b.report(&b.write.Timeline, took, writeOp(ops[0].Kind), ops[0].Key, ops[0].Value)
 	}
 	b.observe(b, true)
 	clear(b.write.Ops) // the borrow is over; other batches of the frame may live on
@@ -274,7 +274,11 @@ func (b *readBatch) done(values []replica.Value, shardVersion uint64, err error)
 		b.tellRecord(b.read.Record)
 	}
 	b.settleClaims(values)
-	b.report(&b.read.Timeline, b.measure(), OpGet, keys[0])
+	var command []byte
+	if len(b.read.Commands) > 0 {
+		command = b.read.Commands[0]
+	}
+	b.report(&b.read.Timeline, b.measure(), OpGet, keys[0], command)
 	b.observe(b, false)
 	clear(keys)
 	clear(b.read.Commands)

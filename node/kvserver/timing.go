@@ -4,6 +4,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -42,6 +43,7 @@ type SlowRequest struct {
 	UnixMicros uint64 // when it was answered
 	Shard      shardmap.ShardID
 	Operation  string // of the first operation
+	Command    string // of the first operation, if it ran one on a collection
 	Key        []byte // of the first operation
 	Operations int
 	Error      kverr.Kind
@@ -71,8 +73,8 @@ func (b *batch) prepare(i int, op *kvv1.Operation) {
 	}
 }
 
-// report is called once the answers of the batch are final. op and key are those of its first operation.
-func (b *batch) report(line *replica.Timeline, took time.Duration, op Op, key []byte) {
+// report is called once the answers of the batch are final. op, key and value are those of its first operation.
+func (b *batch) report(line *replica.Timeline, took time.Duration, op Op, key, value []byte) {
 	slow := b.server.isSlow(took)
 	if !slow && !b.explained {
 		return
@@ -91,10 +93,21 @@ func (b *batch) report(line *replica.Timeline, took time.Duration, op Op, key []
 	}
 	if slow {
 		b.server.opts.SlowLog.Add(SlowRequest{
-			UnixMicros: b.server.opts.Clock.WallMicros(), Shard: b.shard, Operation: op.String(), Key: key,
+			UnixMicros: b.server.opts.Clock.WallMicros(), Shard: b.shard, Operation: op.String(), Command: commandName(op, value), Key: key,
 			Operations: len(b.answers), Error: firstError(b.answers), Timing: timing,
 		})
 	}
+}
+
+// commandName returns the name of the command in an operation's value. Other values are the user's data.
+func commandName(op Op, value []byte) string {
+	if op != OpCollection && op != OpGet {
+		return ""
+	}
+	if spec := collection.SpecOf(value); spec != nil {
+		return spec.Name
+	}
+	return ""
 }
 
 func firstError(answers []kvv1.Answer) kverr.Kind {
@@ -131,6 +144,7 @@ func (s *Server) reportRefused(refused []refusal, answers []kvv1.Answer, in requ
 			flush()
 			run = SlowRequest{
 				UnixMicros: s.opts.Clock.WallMicros(), Shard: rec.Shard, Operation: opOf(op.Kind).String(), Key: key, Error: kind, Timing: timing,
+				Command: commandName(opOf(op.Kind), op.Value),
 			}
 		}
 		run.Operations++

@@ -100,7 +100,7 @@ func Describe(head []byte) *kvv1.Collection {
 
 // NotAString is the error for a request that needs the value of a key which holds a collection.
 func NotAString(key []byte, c *kvv1.Collection) *kverr.Error {
-	return kverr.New(kverr.WrongType, "the key %.64q "+notAString, key, collection.Type(c.Type))
+	return kverr.New(kverr.WrongType, "the key %.64q "+notAString, database.Key(key), collection.Type(c.Type))
 }
 
 const notAString = "holds a Redis %v, not a string; read it through the Redis port"

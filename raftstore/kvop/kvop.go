@@ -404,16 +404,16 @@ func refusalText(r *state.Result, op *state.Op) string {
 	d := r.Detail
 	switch {
 	case r.Verdict == state.CondFailed && d != nil && !d.Found:
-		return fmt.Sprintf("not applied: the condition on %.64q does not hold: the key does not exist", op.Key)
+		return fmt.Sprintf("not applied: the condition on %.64q does not hold: the key does not exist", database.Key(op.Key))
 	case r.Verdict == state.CondFailed && d != nil:
-		return fmt.Sprintf("not applied: the condition on %.64q does not hold: its version is %d", op.Key, d.KeyVersion)
+		return fmt.Sprintf("not applied: the condition on %.64q does not hold: its version is %d", database.Key(op.Key), d.KeyVersion)
 	case op.Txn != nil && d != nil && d.Part > 0:
 		branch, leaves := "then", op.Txn.Then
 		if d.Else {
 			branch, leaves = "else", op.Txn.Else
 		}
 		if d.Part <= len(leaves) {
-			return fmt.Sprintf("not applied: operation %d of %q, on %.64q: %s", d.Part, branch, leaves[d.Part-1].Key, reason(r, &leaves[d.Part-1]))
+			return fmt.Sprintf("not applied: operation %d of %q, on %.64q: %s", d.Part, branch, database.Key(leaves[d.Part-1].Key), reason(r, &leaves[d.Part-1]))
 		}
 	}
 	return "not applied: " + reason(r, op)

@@ -1212,15 +1212,18 @@ type SlowRequest struct {
 	UnixUs uint64                 `protobuf:"varint,1,opt,name=unix_us,json=unixUs,proto3" json:"unix_us,omitempty"`
 	NodeId string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Shard  uint64                 `protobuf:"varint,3,opt,name=shard,proto3" json:"shard,omitempty"`
-	// Of the first operation: "get", "put", "delete", "add", "expire" or "txn".
+	// Of the first operation: "get", "put", "delete", "add", "expire", "txn" or "collection".
 	Operation string `protobuf:"bytes,4,opt,name=operation,proto3" json:"operation,omitempty"`
 	// Of the first operation. Empty if the caller may not read it.
 	Key        []byte `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	Operations uint32 `protobuf:"varint,6,opt,name=operations,proto3" json:"operations,omitempty"`
 	// The kind of error, in words; empty for success.
-	Error         string     `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
-	Timing        *v1.Timing `protobuf:"bytes,8,opt,name=timing,proto3" json:"timing,omitempty"`
-	NodeName      string     `protobuf:"bytes,9,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
+	Error    string     `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	Timing   *v1.Timing `protobuf:"bytes,8,opt,name=timing,proto3" json:"timing,omitempty"`
+	NodeName string     `protobuf:"bytes,9,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
+	// What the first operation ran on a collection, such as "hset" or "lrange". Empty for other
+	// operations, and up to 0.7.0.
+	Command       string `protobuf:"bytes,10,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1314,6 +1317,13 @@ func (x *SlowRequest) GetTiming() *v1.Timing {
 func (x *SlowRequest) GetNodeName() string {
 	if x != nil {
 		return x.NodeName
+	}
+	return ""
+}
+
+func (x *SlowRequest) GetCommand() string {
+	if x != nil {
+		return x.Command
 	}
 	return ""
 }
@@ -1415,7 +1425,7 @@ const file_admin_v1_traffic_proto_rawDesc = "" +
 	"\x14SlowRequestsResponse\x121\n" +
 	"\brequests\x18\x01 \x03(\v2\x15.admin.v1.SlowRequestR\brequests\x12!\n" +
 	"\fthreshold_us\x18\x02 \x01(\x04R\vthresholdUs\x12/\n" +
-	"\amissing\x18\x03 \x03(\v2\x15.admin.v1.MissingNodeR\amissing\"\xff\x01\n" +
+	"\amissing\x18\x03 \x03(\v2\x15.admin.v1.MissingNodeR\amissing\"\x99\x02\n" +
 	"\vSlowRequest\x12\x17\n" +
 	"\aunix_us\x18\x01 \x01(\x04R\x06unixUs\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -1427,7 +1437,9 @@ const file_admin_v1_traffic_proto_rawDesc = "" +
 	"operations\x12\x14\n" +
 	"\x05error\x18\a \x01(\tR\x05error\x12%\n" +
 	"\x06timing\x18\b \x01(\v2\r.kv.v1.TimingR\x06timing\x12\x1b\n" +
-	"\tnode_name\x18\t \x01(\tR\bnodeNameB3Z1github.com/ringfort/ringfort/api/admin/v1;adminv1b\x06proto3"
+	"\tnode_name\x18\t \x01(\tR\bnodeName\x12\x18\n" +
+	"\acommand\x18\n" +
+	" \x01(\tR\acommandB3Z1github.com/ringfort/ringfort/api/admin/v1;adminv1b\x06proto3"
 
 var (
 	file_admin_v1_traffic_proto_rawDescOnce sync.Once

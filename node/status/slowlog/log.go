@@ -74,7 +74,7 @@ func (l *Log) Newest(node shardmap.Node, limit uint32) []*adminv1.SlowRequest {
 	for _, r := range l.copyNewest(effectiveLimit(limit)) {
 		pb := &adminv1.SlowRequest{
 			UnixUs: r.UnixMicros, NodeId: string(node.ID), NodeName: node.Name, Shard: uint64(r.Shard),
-			Operation: r.Operation, Key: r.Key, Operations: uint32(r.Operations), Timing: r.Timing.Proto(),
+			Operation: r.Operation, Command: r.Command, Key: r.Key, Operations: uint32(r.Operations), Timing: r.Timing.Proto(),
 		}
 		if r.Error != kverr.None {
 			pb.Error = r.Error.String()

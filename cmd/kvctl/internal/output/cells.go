@@ -142,3 +142,18 @@ func WarningLines(warnings []health.Problem) (lines []string) {
 	}
 	return lines
 }
+
+// SplitKey returns a stored key as its clients know it, and what a table adds to name its database.
+func SplitKey(stored []byte) (key []byte, suffix string) {
+	db, key := database.Split(stored)
+	if db == 0 {
+		return key, ""
+	}
+	return key, " (database " + db.String() + ")"
+}
+
+// KeyCell returns a stored key for a table.
+func KeyCell(stored []byte) string {
+	key, suffix := SplitKey(stored)
+	return Coding{}.Printable(string(key)) + suffix
+}

@@ -86,7 +86,7 @@ func printAccess(out *output.Printer, held *adminv1.GetAccessResponse) error {
 		if user == "" {
 			user = "(nobody)"
 		}
-		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%d\t%s\t%s", user, r.GetRight(), output.Coding{}.Printable(string(r.GetKey())), r.GetCount(),
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%d\t%s\t%s", user, r.GetRight(), output.KeyCell(r.GetKey()), r.GetCount(),
 			last.Format(time.DateTime), r.GetNodeName()))
 	}
 	if out.WantsJSON() {

@@ -50,6 +50,8 @@ are never recorded.
 shard, operation, key, operations, error and stages, the last as for kvctl put --explain). key is
 null if it is hidden, and unlike in the table it is never shortened. hold_us is the part of QUEUE
 spent waiting for readers of a range, and check_us the part of QUORUM spent comparing ranges.
+Each request also has command (such as hset, or empty unless it ran on a collection), and the database
+and name under which clients know the key; key itself is the stored form, for --database all.
 
 Exit code 5 means that the requests of a node are missing; those of the others are still printed.
 Exit code 4 means that the queried node runs a version without this log.`,
@@ -106,19 +108,20 @@ func printSlowlog(out *output.Printer, c output.Coding, report *adminv1.SlowRequ
 func slowRow(c output.Coding, r *adminv1.SlowRequest) string {
 	t := r.GetTiming()
 	return output.Fields(time.UnixMicro(int64(r.GetUnixUs())).Format(time.DateTime), output.NodeLabel(r.GetNodeName(), r.GetNodeId()), r.GetShard(),
-		r.GetOperation(), r.GetOperations(), output.WaitOrDash(t.GetTotalUs()), output.WaitOrDash(t.GetQueueUs()), output.WaitOrDash(t.GetLeaseUs()),
+		cmp.Or(r.GetCommand(), r.GetOperation()), r.GetOperations(), output.WaitOrDash(t.GetTotalUs()), output.WaitOrDash(t.GetQueueUs()), output.WaitOrDash(t.GetLeaseUs()),
 		output.WaitOrDash(t.GetSyncUs()), output.WaitOrDash(t.GetQuorumUs()), output.WaitOrDash(t.GetApplyUs()), cmp.Or(r.GetError(), "ok"), slowKey(c, r.GetKey()))
 }
 
 // slowKey shows a key, which any client may have chosen, safely and on one line.
-func slowKey(c output.Coding, key []byte) string {
+func slowKey(c output.Coding, stored []byte) string {
+	key, suffix := output.SplitKey(stored)
 	switch {
 	case len(key) == 0:
 		return "(hidden)"
 	case len(key) > slowKeyBytes:
-		return fmt.Sprintf("%s… (%d bytes)", c.Printable(string(key[:slowKeyBytes])), len(key))
+		return fmt.Sprintf("%s… (%d bytes)%s", c.Printable(string(key[:slowKeyBytes])), len(key), suffix)
 	}
-	return c.Printable(string(key))
+	return c.Printable(string(key)) + suffix
 }
 
 func slowlogJSON(c output.Coding, report *adminv1.SlowRequestsResponse) output.Object {
@@ -133,11 +136,13 @@ func slowlogJSON(c output.Coding, report *adminv1.SlowRequestsResponse) output.O
 		stages := client.Stages{
 			Queue: us(t.GetQueueUs()), Lease: us(t.GetLeaseUs()), Sync: us(t.GetSyncUs()), Quorum: us(t.GetQuorumUs()), Apply: us(t.GetApplyUs()),
 		}
-		requests = append(requests, output.Object{
+		request := output.Object{
 			{"time", output.Instant(time.UnixMicro(int64(r.GetUnixUs())))}, {"node", r.GetNodeId()}, {"node_name", r.GetNodeName()},
 			{"shard", r.GetShard()}, {"operation", r.GetOperation()}, key, {"operations", r.GetOperations()},
 			{"error", r.GetError()}, {"stages", output.StagesJSON(stages)}, {"hold_us", t.GetHoldUs()}, {"check_us", t.GetCheckUs()},
-		})
+			{"command", r.GetCommand()},
+		}
+		requests = append(requests, append(request, keyNameJSON(c, r.GetKey())...))
 	}
 	return output.Object{{"threshold_us", report.GetThresholdUs()}, {"complete", len(report.GetMissing()) == 0}, {"requests", requests}}
 }

@@ -35,6 +35,7 @@ func TestSlowlogCommand(t *testing.T) {
 		{NodeName: "n1", Key: []byte(strings.Repeat("k", 4096))},
 	}}
 	ranged := &adminv1.SlowRequestsResponse{Requests: []*adminv1.SlowRequest{{Timing: &kvv1.Timing{QueueUs: 4, HoldUs: 2, QuorumUs: 5, CheckUs: 3}}}}
+	hash := &adminv1.SlowRequestsResponse{Requests: []*adminv1.SlowRequest{{Operation: "collection", Command: "hset", Key: []byte(storedCart)}}}
 	partial := &adminv1.SlowRequestsResponse{Requests: some.Requests, Missing: []*adminv1.MissingNode{{Name: "n2", Reason: "refused"}}}
 	for name, tc := range map[string]struct {
 		report *adminv1.SlowRequestsResponse
@@ -49,6 +50,8 @@ func TestSlowlogCommand(t *testing.T) {
 		"some":            {some, "table", exit.OK, []string{`"\x1b[2J\t\xff"`, "1.10 s", "150.00 ms", "outcome unknown  (hidden)", "k… (4096 bytes)"}},
 		"some in JSON":    {some, "json", exit.OK, []string{`"key_base64": "G1sySgn/"`, `"key": null`, `"total_us": 1250000`}},
 		"ranges in JSON":  {ranged, "json", exit.OK, []string{`"total_us": 9`, `"hold_us": 2`, `"check_us": 3`}},
+		"hash":            {hash, "table", exit.OK, []string{" hset ", " cart (database 7)"}},
+		"hash in JSON":    {hash, "json", exit.OK, []string{`"operation": "collection"`, `"key": "` + storedCart, `"command": "hset"`, `"database": 7`, `"name": "cart"`}},
 		"partial":         {partial, "table", exit.Unavailable, []string{"(hidden)", "n2 are not included: refused"}},
 		"partial in JSON": {partial, "json", exit.Unavailable, []string{`"complete": false`}},
 	} {

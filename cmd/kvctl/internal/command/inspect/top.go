@@ -50,7 +50,8 @@ json or in a pipe, the command prints one report.
 data_bytes, leader), nodes (name, id) and missing (name, id, reason). The entries of the first four
 lists also have reads_per_second and writes_per_second. key is null if you may not read it, and
 data_bytes and leader are null if they are unknown. All shards and nodes are listed, whatever
---limit says.
+--limit says. Each key also has the database and name under which clients know it; key itself is the
+stored form, for --database all.
 
 Exit code 5 means that a node did not report; the load on the others is still printed. Exit code 4
 means that the queried node runs a version that does not record traffic.`,

@@ -50,6 +50,9 @@ func (n busyNode) Traffic(context.Context, *adminv1.TrafficRequest) (*adminv1.Tr
 	return n.traffic, nil
 }
 
+// storedCart is the key cart of database 7.
+const storedCart = "~Kq7xZ4vW-db07alYG:cart"
+
 func trafficOn(keys ...string) *adminv1.TrafficResponse {
 	rate := &adminv1.Rate{Reads: 1200.44, Writes: 2.5}
 	r := &adminv1.TrafficResponse{
@@ -81,6 +84,8 @@ func TestTopAndLocate(t *testing.T) {
 		{partial, "top -o json", exit.Unavailable, []string{`"complete": false`, `"reason": "refused"`}},
 		{odd, "top", exit.OK, []string{`"\x1b[2J\xff" 777 3 1,200 2.5`, `"a\tb\n\u009b\u202e"`, "(not readable by you) 777", "kkk... 777"}},
 		{odd, "top -o json", exit.OK, []string{`"key_base64": "G1sySv8="`, `"key": null`}},
+		{trafficOn(storedCart), "top", exit.OK, []string{"WRITES/S cart (database 7) 777"}},
+		{trafficOn(storedCart), "top -o json", exit.OK, []string{`"key": "` + storedCart, `"database": 7`, `"name": "cart"`}},
 		{nil, "locate foo", exit.OK, []string{"ZONES 12182 3 n1 n1", "west"}},
 		{nil, "locate foo -o json", exit.OK, []string{`"node": "n1"`, `"zone": "west"`}},
 	} {

@@ -116,14 +116,15 @@ func topTable[T any](b *strings.Builder, header string, entries []T, limit int, 
 }
 
 // keyCell shows a key without control characters, and shortens a long one.
-func (r *topReport) keyCell(key []byte) string {
+func (r *topReport) keyCell(stored []byte) string {
+	key, suffix := output.SplitKey(stored)
 	switch {
 	case len(key) == 0:
 		return "(not readable by you)"
 	case len(key) > topKeyBytes:
-		return r.coding.Printable(string(key[:topKeyBytes])) + "..."
+		return r.coding.Printable(string(key[:topKeyBytes])) + "..." + suffix
 	}
-	return r.coding.Printable(string(key))
+	return r.coding.Printable(string(key)) + suffix
 }
 
 func rateCells(r *adminv1.Rate) string {
@@ -156,7 +157,8 @@ func (r *topReport) json() output.Object {
 		if len(k.GetKey()) == 0 {
 			key.Value = nil
 		}
-		keys = append(keys, withRate(output.Object{key, {"slot", k.GetSlot()}, {"shard", k.GetShard()}}, k.GetRate()))
+		hot := withRate(output.Object{key, {"slot", k.GetSlot()}, {"shard", k.GetShard()}}, k.GetRate())
+		keys = append(keys, append(hot, keyNameJSON(r.coding, k.GetKey())...))
 	}
 	for _, s := range r.traffic.GetSlots() {
 		slots = append(slots, withRate(output.Object{{"slot", s.GetSlot()}, {"shard", s.GetShard()}}, s.GetRate()))
