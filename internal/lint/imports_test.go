@@ -63,7 +63,7 @@ var directions = map[string][]string{
 	"node/kvserver":        {"node/readsnapshots", "node/rangecheck", "raftstore/holds", "node/leadersearch", "node/userlimit", "node/watchhub", "raftstore/lease", "raftstore/locks", "raftstore/txn", "raftstore/replica", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/executor":        {"node/leadersearch", "node/userlimit", "node", "node/kvserver", "client", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/resp":            {"node/leadersearch", "node/peers", "node/blocking", "node/userlimit", "node", "node/kvserver", "node/executor", "client", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
-	"node/console":         {"node/userlimit", "node", "node/executor", "client", "cluster/events", "cluster/health", "shardmap", "api", "api/wire", "internal"},
+	"node/console":         {"node/userlimit", "node", "node/executor", "node/resp", "client", "cluster/events", "cluster/health", "shardmap", "api", "api/wire", "internal"},
 	"node/keepalive":       {"node/leadersearch", "raftstore/ephemeral", "raftstore/kvop", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"node/rangeread":       {"node/userlimit", "node", "node/executor", "client", "shardmap", "api", "internal"},
 	"node/keyspaceapi":     {"node/rangeread", "node", "node/executor", "client", "api", "api/wire", "internal"},

@@ -8,22 +8,14 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file has the pages that read keys.
+// This file has the page that shows one key.
 
-const (
-	keysPerPage = 50
-	// pageValueBytes ends a page of large values early, since a scan reads each of them whole.
-	pageValueBytes = 8 << 20
-	// readTimeout lets a page say that a shard is unavailable before the script gives up on the node.
-	readTimeout = 3 * time.Second
-)
+// readTimeout lets a page say that a shard is unavailable before the script gives up on the node.
+const readTimeout = 3 * time.Second
 
 // entry describes a key that exists.
 type entry struct {
@@ -32,115 +24,6 @@ type entry struct {
 	TTL           time.Duration
 	Ephemeral     bool
 	Collection    *client.Collection // nil for a string
-}
-
-type keyRow struct {
-	entry
-	Key, Preview string
-	Binary       bool
-	Name, URL    string // the name leaves out the folder that the page shows
-	Folder       bool
-}
-
-type keyList struct {
-	freshness
-	Prefix       string
-	Flat         bool // it lists all keys with the prefix instead of folders
-	Trail, Views []link
-	Denied       bool
-	Readable     []link // the user's prefixes, if the page cannot list this one
-	Rows         []keyRow
-	Pages        []link
-	WatchURL     string
-}
-
-func dataPage(r *request) (page, error) {
-	list := &keyList{Prefix: parseKey(r.param("prefix")), Flat: r.param("view") == "flat"}
-	list.Views = []link{{"Folders", r.with("view", "", "after", ""), !list.Flat}, {"Flat", r.with("view", "flat", "after", ""), list.Flat}}
-	if !list.Flat {
-		list.Trail = r.db.trail(list.Prefix)
-	}
-	list.WatchURL = r.db.watchURL("prefix", list.Prefix)
-	if r.param("after") != "" {
-		list.Pages = append(list.Pages, link{Label: "First", URL: r.with("after", "")})
-	}
-	p := page{template: "data", Title: "Data", Data: list}
-	if list.Prefix == "" {
-		if list.Readable = r.readablePrefixes(); len(list.Readable) > 0 {
-			return p, nil
-		}
-	}
-	// The page stays usable after a refusal, because the user may be allowed to read another prefix.
-	if list.Err = list.scan(r); list.Err != nil {
-		list.Rows, list.Denied, p.status = nil, kverr.KindOf(list.Err) == kverr.Denied, readStatus(list.Err)
-	}
-	if list.Denied {
-		list.Readable = r.readablePrefixes()
-	}
-	return p, nil
-}
-
-// readablePrefixes returns nothing if the user may read all keys or none.
-func (r *request) readablePrefixes() (links []link) {
-	for _, prefix := range r.opts.Gate.ReadablePrefixes(access.From(r.ctx), database.Number(r.db)) {
-		links = append(links, link{Label: formatKey(prefix), URL: r.db.folderURL(prefix)})
-	}
-	return links
-}
-
-// Count describes the rows. It covers only this page, because a total would have to visit every key.
-func (l *keyList) Count() string {
-	folders := 0
-	for _, row := range l.Rows {
-		if row.Folder {
-			folders++
-		}
-	}
-	switch keys := len(l.Rows) - folders; {
-	case folders == 0:
-		return plural(keys, "key")
-	case keys == 0:
-		return plural(folders, "folder")
-	default:
-		return plural(folders, "folder") + " and " + plural(keys, "key")
-	}
-}
-
-func (l *keyList) scan(r *request) error {
-	ctx, cancel := context.WithTimeout(r.ctx, readTimeout)
-	defer cancel()
-	read, separator := 0, folderSeparator
-	if l.Flat {
-		separator = ""
-	}
-	for item, err := range r.opts.Executor.List(ctx, l.Prefix, separator, client.AnyType(), client.StartAfter(r.param("after")), client.Limit(keysPerPage+1)) {
-		if err != nil {
-			return err
-		}
-		if len(l.Rows) == keysPerPage || read >= pageValueBytes {
-			l.Pages = append(l.Pages, link{Label: "Next", URL: r.with("after", l.Rows[len(l.Rows)-1].Key)})
-			break
-		}
-		if err := r.chargeText(2*len(item.Key) + previewBytes); err != nil { // the key is also in its link
-			return err
-		}
-		l.Rows, read = append(l.Rows, l.row(r, item)), read+len(item.Value)
-	}
-	return nil
-}
-
-func (l *keyList) row(r *request, item client.Entry) keyRow {
-	row := keyRow{Key: item.Key, Name: item.Key, Folder: item.IsPrefix}
-	if name := item.Key[len(folderOf(l.Prefix)):]; !l.Flat && name != "" {
-		row.Name = name
-	}
-	if row.Folder {
-		row.URL = r.db.folderURL(item.Key)
-		return row
-	}
-	row.URL, row.entry = r.db.KeyURL(item.Key), entry{uint64(len(item.Value)), item.Version, item.Expires, r.remaining(item.Expires), item.Ephemeral, item.Collection}
-	row.Preview, row.Binary = preview(item.Value)
-	return row
 }
 
 // readStatus returns the status of a page whose read has failed. An outage is not the page's failure (UI4).

@@ -44,20 +44,19 @@ func (s keySpace) URL(path string, pairs ...string) string {
 // KeyURL returns the page of a key.
 func (s keySpace) KeyURL(key string) string { return s.URL("/ui/data/key", "key", key) }
 
-func (s keySpace) folderURL(prefix string) string {
-	if prefix == "" {
-		return s.URL("/ui/data")
-	}
-	return s.URL("/ui/data", "prefix", formatKey(prefix))
-}
-
 // watchURL returns the stream of the changes of a key or a prefix.
 func (s keySpace) watchURL(param, value string) string {
 	return s.URL("/v1/watch", "any_type", "true", param, value)
 }
 
-// storedKeyURL returns the page of a key that the cluster's diagnostics name.
-func storedKeyURL(stored string) string {
+// namedKey is a key as its clients know it.
+type namedKey struct {
+	Database keySpace
+	Name     string
+}
+
+// splitKey takes a stored key, which is how the cluster's diagnostics name one.
+func splitKey(stored string) namedKey {
 	db, key := database.Split(stored)
-	return keySpace(db).KeyURL(key)
+	return namedKey{keySpace(db), key}
 }

@@ -32,6 +32,7 @@ type figures struct {
 	settings  cached[*adminv1.ListSettingsResponse]
 	clients   cached[*adminv1.ListClientsResponse]
 	addresses cached[addressBook]
+	occupancy cached[occupancy]
 }
 
 // clusterState is a diagnosis, with the last figures of the nodes that did not answer.
@@ -79,6 +80,9 @@ func (f *figures) init(opts Options) {
 	})
 	f.clients.init(time.Second, now, func(ctx context.Context, _ *adminv1.ListClientsResponse) (*adminv1.ListClientsResponse, error) {
 		return opts.Clients.ListClients(ctx, &adminv1.ListClientsRequest{})
+	})
+	f.occupancy.init(liveRefresh, now, func(ctx context.Context, _ occupancy) (occupancy, error) {
+		return findOccupancy(ctx, opts.Executor)
 	})
 	f.addresses.init(liveRefresh, now, func(ctx context.Context, before addressBook) (addressBook, error) {
 		return newAddressBook(opts.Executor.Map().Nodes(), opts.Reports(ctx), before), nil

@@ -15,7 +15,7 @@ import (
 // formats are the functions of the templates.
 var formats = template.FuncMap{
 	"bytes": humanize.IBytes, "rate": formatRate, "micros": formatMicros, "span": formatSpan, "count": formatCount,
-	"key": formatKey, "storedKeyURL": storedKeyURL, "sentence": sentence, "prose": prose, "plural": plural, "meter": newMeter,
+	"key": formatKey, "splitKey": splitKey, "sentence": sentence, "prose": prose, "plural": plural, "meter": newMeter,
 	"iso": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 }
 

@@ -41,10 +41,11 @@ export async function launch(cluster) {
   /**
    * @param {TestContext} t
    * @param {string} path relative to /ui/, like the argument of page.goto
+   * @param {...string} others the nodes beside n1 that the test will visit
    */
-  return async (t, path) => {
+  return async (t, path, ...others) => {
     const page = await profile.newPage();
-    supervise(t, page, new URL(cluster.console).origin);
+    supervise(t, page, ["n1", ...others].map((name) => new URL(cluster.consoleOf(name)).origin));
     await page.goto(path);
     return page;
   };
@@ -55,9 +56,9 @@ export async function launch(cluster) {
  * policy, had a script error, lacked a static file or sent a request to another origin.
  * @param {TestContext} t
  * @param {Page} page
- * @param {string} origin
+ * @param {string[]} origins
  */
-function supervise(t, page, origin) {
+function supervise(t, page, origins) {
   /** @type {Set<string>} */
   const problems = new Set();
   page.on("pageerror", (error) => problems.add(`script error: ${error.message}`));
@@ -68,7 +69,7 @@ function supervise(t, page, origin) {
     }
   });
   page.on("request", (request) => {
-    if (new URL(request.url()).origin !== origin) {
+    if (!origins.includes(new URL(request.url()).origin)) {
       problems.add(`request to ${request.url()}`);
     }
   });

@@ -107,6 +107,11 @@ export class Cluster {
 
   /** The address of the console on n1. */
   get console() {
-    return `${this.#scheme}://${this.#node("n1").http_address}/ui/`;
+    return this.consoleOf("n1");
+  }
+
+  /** @param {string} name */
+  consoleOf(name) {
+    return `${this.#scheme}://${this.#node(name).http_address}/ui/`;
   }
 }

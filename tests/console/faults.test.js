@@ -74,4 +74,25 @@ describe("a cluster that loses its nodes", () => {
     await shows(page.locator('[data-node="n3"]'), "Serving");
     assert.ok(await alert.isHidden());
   });
+
+  test("a link leads from a killed node to the same page on another", async (t) => {
+    await cluster.up();
+    await cluster.kvctl("get", "greeting");
+    const path = `${keyPath("key", "greeting")}&as=text`; // this page does not refresh
+    const nodes = await open(t, "nodes", "n3");
+    await shows(nodes.locator("#addresses tr:not(.stale)"), new URL(cluster.consoleOf("n3")).host);
+    const page = await open(t, path, "n2");
+    await page.setViewportSize({ width: 390, height: 844 });
+
+    cluster.kill("n1");
+    await nodes.locator("#offline").getByRole("link", { name: "n3" }).click();
+    await nodes.waitForURL(`${cluster.consoleOf("n3")}nodes`);
+    await shows(nodes.locator('[data-node="n1"]'), "Unreachable");
+
+    await cluster.kvctl("get", "greeting"); // waits for a new leader
+    await page.locator("#offline").getByRole("link", { name: "n2" }).click();
+    await page.waitForURL(cluster.consoleOf("n2") + path);
+    await shows(page.locator("#header"), "Node n2");
+    await shows(page.locator("#value"), "hello");
+  });
 });

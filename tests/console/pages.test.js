@@ -176,6 +176,32 @@ describe("a healthy cluster", { concurrency: 3 }, () => {
     await shows(resources.locator(".watches"), /[1-9]/);
   });
 
+  test("Redis keys are browsed by separator and by pattern", async (t) => {
+    for (const key of ["sess:1", "sess:2", "sess:2:cart", "user.name"]) {
+      await cluster.kvctl("put", "--database", "7", key, "v");
+    }
+    const page = await open(t, "data?database=7");
+    const rows = page.locator("#keys tbody th");
+    /**
+     * @param {string} label
+     * @param {string} text
+     * @param {string} button
+     */
+    const submit = async (label, text, button) => {
+      await page.getByLabel(label).fill(text);
+      await Promise.all([page.waitForEvent("load"), page.getByRole("button", { name: button }).click()]);
+      return rows.allTextContents();
+    };
+    assert.deepEqual(await rows.allTextContents(), ["sess:", "user.name"]);
+    await shows(page.locator("#count"), "4 keys in all");
+    assert.deepEqual(await submit("Separator", ".", "Browse"), ["sess:1", "sess:2", "sess:2:cart", "user."]);
+    assert.deepEqual(await submit("Prefix or pattern", "sess:*", "Browse"), ["sess:1", "sess:2", "sess:2:cart"]);
+    await shows(page.locator("#pattern"), "taken as the pattern");
+    assert.deepEqual(await submit("Prefix or pattern", "*:[2-9]", "Search"), ["sess:2"]);
+    await page.getByRole("link", { name: "sess:2" }).click();
+    await shows(page.locator("h1"), "Database 7 / sess:2");
+  });
+
   test("a phone shows values without scrolling", async (t) => {
     await cluster.kvctl("put", "phone/greeting", "hello");
     const page = await open(t, "data?prefix=phone/");
@@ -205,7 +231,7 @@ describe("a healthy cluster", { concurrency: 3 }, () => {
 
     const paths = [
       ...["./", "nodes", "shards", "shards/1", "shards/2", "traffic", "events", "clients", "backups", "settings", "missing"],
-      ...["data?prefix=wide/", "data/new", keyPath("key", key), keyPath("edit", key), keyPath("delete", key)],
+      ...["data?prefix=wide/", `data?prefix=${key}*`, "data?prefix=w?de*&search=1", "data/new", keyPath("key", key), keyPath("edit", key), keyPath("delete", key)],
       ...["actions", "actions/split?shard=2", "actions/merge?shard=2", `actions/move?shard=2&from=${node}`],
       ...[`actions/drain?node=${node}`, `actions/undrain?node=${node}`],
     ];
