@@ -72,7 +72,7 @@ func TestADeleteThatIsTooLargeIsRefusedOrDivided(t *testing.T) {
 		s.want("DBSIZE", "4")
 		c.set(setting, "on")
 		for _, request := range requests {
-			s.want("MSET k0 v k1 v k2 v", "OK", request, "3", "SET k0 later", "OK", "MGET k0 k1 other", `["later" (nil) "v"]`)
+			s.want("MSET k1 v k2 v", "OK", "SET k0 v", "OK", request, "3", "SET k0 later", "OK", "MGET k0 k1 other", `["later" (nil) "v"]`)
 		}
 		s.want("MULTI", "OK", requests["size of a request"], "QUEUED", "EXEC", "TOOLARGE", "EXISTS k0", "1")
 		s.want("EXISTS "+manyKeys("k", resp.MaxArgs), "TOOLARGE a request other than DEL")
