@@ -149,6 +149,9 @@ func manualPages(t *testing.T, tree fs.FS) []string {
 	t.Helper()
 	pages := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "internal/README.md", "tests/README.md"}
 	err := fs.WalkDir(tree, "docs", func(name string, _ fs.DirEntry, err error) error {
+		if path.Base(name) == "node_modules" {
+			return fs.SkipDir
+		}
 		if path.Ext(name) == ".md" {
 			pages = append(pages, name)
 		}

@@ -27,6 +27,9 @@ func TestTheDocumentationShowsRealCommands(t *testing.T) {
 		if filepath.Base(name) == "adr" { // ADRs also discuss commands that were rejected
 			return fs.SkipDir
 		}
+		if filepath.Base(name) == "node_modules" {
+			return fs.SkipDir
+		}
 		if filepath.Ext(name) == ".md" {
 			pages = append(pages, name)
 		}
