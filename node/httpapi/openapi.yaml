@@ -43,7 +43,18 @@ paths:
       operationId: head
       summary: Read the version, size and expiration time of a value
       parameters: *readParameters
-      responses: *readResponses
+      responses: &headResponses
+        "200":
+          description: The key exists. Content-Length is the size of its value.
+          headers: &valueHeaders
+            ETag: {$ref: "#/components/headers/ETag"}
+            Ringfort-Expires: {$ref: "#/components/headers/Expires"}
+            Ringfort-Ephemeral: {$ref: "#/components/headers/Ephemeral"}
+            Ringfort-Session: {$ref: "#/components/headers/Session"}
+        "304": {$ref: "#/components/responses/NotModified"}
+        "404": {description: The key does not exist.}
+        "412": {description: A condition does not hold.}
+        default: {$ref: "#/components/responses/HeadProblem"}
     put:
       operationId: put
       summary: Write a value
@@ -113,7 +124,7 @@ paths:
       operationId: headByQuery
       summary: Read the version, size and expiration time of a value
       parameters: *readParameters
-      responses: *readResponses
+      responses: *headResponses
     put:
       operationId: putByQuery
       summary: Write a value
@@ -192,14 +203,16 @@ paths:
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - name: cursor
           in: query
-          description: The cursor of the previous page. Repeat the other parameters with it.
+          description: >-
+            The cursor of the previous page. Repeat the other parameters with it. Omit it for the first
+            page, because a cursor that no page has issued is refused with 400.
           schema: {type: string}
         - $ref: "#/components/parameters/Consistent"
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/MaxAge"
         - $ref: "#/components/parameters/Snapshot"
-      responses: &scanResponses
+      responses:
         "200":
           description: A page.
           headers:
@@ -213,7 +226,13 @@ paths:
       operationId: headScan
       summary: Get only the headers of a page
       parameters: *scanParameters
-      responses: *scanResponses
+      responses:
+        "200":
+          description: A page could be read.
+          headers:
+            Ringfort-Session: {$ref: "#/components/headers/Session"}
+        "400": {$ref: "#/components/responses/HeadProblem"}
+        default: {$ref: "#/components/responses/HeadProblem"}
     delete:
       operationId: deleteRange
       summary: Delete the selected keys, one by one
@@ -279,11 +298,11 @@ paths:
         - name: key
           in: query
           description: Selects one key, in addition to the other selections. It may be repeated.
-          schema: {oneOf: [{type: string}, {type: array, items: {type: string}}]}
+          schema: {oneOf: [{type: string}, {type: array, minItems: 1, items: {type: string}}]}
         - name: prefix
           in: query
           description: Selects the keys with this prefix, within from and to. It may be repeated.
-          schema: {oneOf: [{type: string}, {type: array, items: {type: string}}]}
+          schema: {oneOf: [{type: string}, {type: array, minItems: 1, items: {type: string}}]}
         - $ref: "#/components/parameters/From"
         - $ref: "#/components/parameters/To"
       responses:
@@ -357,7 +376,7 @@ paths:
             schema: {$ref: "#/components/schemas/Txn"}
       responses:
         "200":
-          description: One of the branches was applied.
+          description: One of the branches was applied. If a comparison was false, succeeded is false.
           headers:
             Ringfort-Session: {$ref: "#/components/headers/Session"}
           content:
@@ -376,14 +395,14 @@ paths:
       parameters:
         - name: key
           in: query
-          description: Selects one key. It may be repeated, up to 256 times.
-          schema: {oneOf: [{type: string}, {type: array, items: {type: string}}]}
+          description: Selects one key. It may be repeated, up to 256 times. An empty list is no selection.
+          schema: {oneOf: [{type: string}, {type: array, minItems: 1, items: {type: string}}]}
         - name: prefix
           in: query
           description: |
             Selects the keys with this prefix. It may be repeated, up to 256 times. Without a selection,
             all keys are selected.
-          schema: {oneOf: [{type: string}, {type: array, items: {type: string}}]}
+          schema: {oneOf: [{type: string}, {type: array, minItems: 1, items: {type: string}}]}
         - $ref: "#/components/parameters/From"
         - $ref: "#/components/parameters/To"
         - $ref: "#/components/parameters/KeysOnly"
@@ -428,7 +447,6 @@ paths:
           content:
             text/event-stream:
               schema: {$ref: "#/components/schemas/EventData"}
-              x-envelope: {$ref: "#/components/schemas/Event"}
         "410":
           description: The changes after the position are no longer retained (compacted).
           content: *problem
@@ -439,7 +457,7 @@ paths:
       operationId: describe
       summary: Get this file
       security: []
-      responses: &describeResponses
+      responses:
         "200":
           description: This file.
           content:
@@ -451,14 +469,17 @@ paths:
       operationId: headDescription
       summary: Get only the headers of this file
       security: []
-      responses: *describeResponses
+      responses: &statusOnly
+        "200": {description: A GET would succeed.}
+        "400": {$ref: "#/components/responses/HeadProblem"}
+        default: {$ref: "#/components/responses/HeadProblem"}
 
   /healthz:
     get:
       operationId: live
       summary: Check that the process responds
       security: []
-      responses: &liveResponses
+      responses:
         "200": {$ref: "#/components/responses/OK"}
         "400": {$ref: "#/components/responses/Invalid"}
         default: {$ref: "#/components/responses/Problem"}
@@ -466,7 +487,7 @@ paths:
       operationId: headLive
       summary: Check that the process responds
       security: []
-      responses: *liveResponses
+      responses: *statusOnly
 
   /readyz:
     get:
@@ -475,7 +496,7 @@ paths:
       security: []
       parameters:
         - $ref: "#/components/parameters/Serving"
-      responses: &readyResponses
+      responses:
         "200": {$ref: "#/components/responses/OK"}
         "400": {$ref: "#/components/responses/Invalid"}
         "503":
@@ -488,7 +509,7 @@ paths:
       security: []
       parameters:
         - $ref: "#/components/parameters/Serving"
-      responses: *readyResponses
+      responses: *statusOnly
 
   /primary:
     get:
@@ -497,7 +518,7 @@ paths:
       security: []
       parameters:
         - $ref: "#/components/parameters/Serving"
-      responses: &primaryResponses
+      responses:
         "200": {$ref: "#/components/responses/OK"}
         "400": {$ref: "#/components/responses/Invalid"}
         "503":
@@ -510,7 +531,7 @@ paths:
       security: []
       parameters:
         - $ref: "#/components/parameters/Serving"
-      responses: *primaryResponses
+      responses: *statusOnly
 
 components:
   securitySchemes:
@@ -532,7 +553,9 @@ components:
       name: key
       in: path
       required: true
-      description: The rest of the path, percent-decoded once. It may contain slashes and any bytes.
+      description: >-
+        The rest of the path, percent-decoded once. It may contain slashes, escaped or not, and any bytes.
+        Most clients cannot send the keys . and .. in a path; the operations that end in ByQuery can.
       schema: {type: string, minLength: 1}
     KeyInQuery:
       name: key
@@ -596,7 +619,9 @@ components:
     IfMatch:
       name: If-Match
       in: header
-      description: An ETag that the key must have, or * if it must exist.
+      description: >-
+        An ETag that the key must have, or * if it must exist. An ETag includes its double quotes, so add
+        them to a version from a JSON response.
       schema: {type: string}
     IfNoneMatch:
       name: If-None-Match
@@ -626,15 +651,14 @@ components:
       description: The session token, a decimal number. Keep the highest.
       required: true
       schema: {type: string, pattern: "^[0-9]+$"}
+    RetryAfter:
+      description: With 429 and 503, the seconds to wait before trying this node again.
+      schema: {type: string, pattern: "^[0-9]+$"}
 
   responses:
     Value:
       description: The value.
-      headers: &valueHeaders
-        ETag: {$ref: "#/components/headers/ETag"}
-        Ringfort-Expires: {$ref: "#/components/headers/Expires"}
-        Ringfort-Ephemeral: {$ref: "#/components/headers/Ephemeral"}
-        Ringfort-Session: {$ref: "#/components/headers/Session"}
+      headers: *valueHeaders
       content:
         application/octet-stream:
           schema: {$ref: "#/components/schemas/Bytes"}
@@ -669,6 +693,10 @@ components:
       content: *problem
     ConditionFailed:
       description: A condition does not hold (condition-failed).
+      headers:
+        ETag:
+          description: The version that the key has instead. Of a lock, that is the holder's, so do not use it.
+          schema: {type: string, pattern: '^"[1-9][0-9]*"$'}
       content: *problem
     BadNumber:
       description: The value is not a 64-bit integer (not-a-number, wrong-type), or the sum is not (overflow).
@@ -682,7 +710,11 @@ components:
         host-not-allowed, cross-origin), 408 (too-slow), 409 (wrong-type, changed), 410 (compacted,
         snapshot-gone), 413 (too-large), 415 (unsupported-encoding), 422 (idempotency-key-reused),
         429 (overloaded), 500 (internal), 503 (unavailable, not-primary) or 507 (no-space).
+      headers:
+        Retry-After: {$ref: "#/components/headers/RetryAfter"}
       content: *problem
+    HeadProblem:
+      description: The status of the problem that a GET would return. There is no body.
 
   schemas:
     Version: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
@@ -742,7 +774,10 @@ components:
       type: object
       required: [value, version]
       properties:
-        value: {type: integer, format: int64}
+        value:
+          type: integer
+          format: int64
+          description: JavaScript rounds it beyond 2^53. A read of the key returns the exact digits.
         version: {$ref: "#/components/schemas/Version"}
     Renewal:
       type: object
@@ -799,11 +834,13 @@ components:
       allOf:
         - $ref: "#/components/schemas/ChangeSet"
         - type: object
+          required: [event]
           properties:
             event: {type: string, enum: [change]}
     ProgressData:
       description: It opens the stream and repeats every 10 seconds.
       type: object
+      required: [event]
       properties:
         event: {type: string, enum: [progress]}
         stalled: {type: string, description: Why a shard has been unavailable for some seconds.}
@@ -812,11 +849,13 @@ components:
       allOf:
         - $ref: "#/components/schemas/Problem"
         - type: object
+          required: [event]
           properties:
             event: {type: string, enum: [problem]}
     EndData:
       description: It ends a stream with until=now that is complete.
       type: object
+      required: [event]
       properties:
         event: {type: string, enum: [end]}
     Event:
@@ -914,8 +953,8 @@ components:
         value: {type: string}
         value_base64: {type: string, contentEncoding: base64}
         value_hex: {type: string, contentEncoding: base16}
-        absent: {type: boolean}
-        present: {type: boolean}
+        absent: {type: boolean, description: "If true, the key must not exist. False does not mean present."}
+        present: {type: boolean, description: "If true, the key must exist. False does not mean absent."}
         prefix: {type: string}
         prefix_base64: {type: string, contentEncoding: base64}
         prefix_hex: {type: string, contentEncoding: base16}
@@ -963,7 +1002,7 @@ components:
         op: {$ref: "#/components/schemas/OpName"}
         key: {type: string}
         key_base64: {type: string, contentEncoding: base64}
-        number: {type: integer, format: int64}
+        number: {type: integer, format: int64, description: The sum of an add. JavaScript rounds it beyond 2^53.}
         found: {type: boolean}
         value: {type: string}
         value_base64: {type: string, contentEncoding: base64}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the nginx configuration and the generated client of docs/develop/http.md against a
-# local cluster, and lints the OpenAPI file. It installs the npm packages in a temporary directory.
+# Runs the nginx configuration of docs/develop/http.md against a local cluster, and lints the OpenAPI
+# file. It installs the linter in a temporary directory. make test-examples runs the page's other code.
 #
 #	make build && tests/httpdocs/check.sh bin
 #
@@ -72,14 +72,10 @@ want 'status 403' -H 'Origin: http://other.example' "${form[@]}" "$proxy/ui/data
 careless=127.0.0.1:$((first + 91))
 want 'proxy_set_header Host' -H "Origin: http://$careless" "${form[@]}" "$careless/ui/data/new"
 
-echo '{"type": "module"}' >package.json
-npm install --silent --no-audit --no-fund --ignore-scripts \
-	@redocly/cli@2.83.0 openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5.9.3
+echo '{}' >package.json
+npm install --silent --no-audit --no-fund --ignore-scripts @redocly/cli@2.83.0
 curl --silent --fail --noproxy '*' --remote-name "$proxy/v1/openapi.yaml"
+# No route returns a whole event, but programs use its released type.
+echo '{openapi.yaml: {no-unused-components: ["#/components/schemas/Event"]}}' >.redocly.lint-ignore.yaml
 npx --no-install redocly lint --extends recommended-strict openapi.yaml
-npx --no-install openapi-typescript openapi.yaml -o ringfort.d.ts
-block docs/develop/http.md ts 1 | sed "s/127.0.0.1:7601/$proxy/" >example.ts
-npx --no-install tsc --strict --module nodenext --target es2022 example.ts
-[ "$(node example.js)" = "$(printf 'Brasília\ngreeting Brasília')" ] || { echo "FAIL: the generated client" >&2; exit 1; }
-want 'Brasília status 200' "$node/v1/kv/greeting"
 echo PASS

@@ -75,6 +75,25 @@ func TestOpenAPIListsExactlyTheRoutes(t *testing.T) {
 	}
 }
 
+// A generated client would promise a body that never arrives. checkResponse compares a HEAD response
+// with the description of GET, so the two must otherwise agree.
+func TestOpenAPIDescribesHeadAsGetWithoutABody(t *testing.T) {
+	for path, item := range at(spec(), "paths") {
+		head := at(item, "head", "responses")
+		for status, described := range head {
+			if at(described)["content"] != nil {
+				t.Errorf("HEAD %s has a body with status %s", path, status)
+			}
+			if at(item, "get", "responses", status) == nil {
+				t.Errorf("GET %s lacks the status %s of HEAD", path, status)
+			}
+		}
+		if diff := gocmp.Diff(at(item, "get", "responses", "200", "headers"), at(head, "200", "headers")); head != nil && diff != "" {
+			t.Errorf("headers of %s, -GET +HEAD:\n%s", path, diff)
+		}
+	}
+}
+
 func TestOpenAPIIsServed(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) {
 		a.do("GET", "/v1/openapi.yaml", "").wantBody(string(httpapi.OpenAPI))
@@ -144,7 +163,11 @@ func describedResponse(r response) object {
 	if strings.HasPrefix(path, "/v1/snapshots/") {
 		path = "/v1/snapshots/{snapshot}"
 	}
-	responses := at(spec(), "paths", path, strings.ToLower(r.Request.Method), "responses")
+	method := strings.ToLower(r.Request.Method)
+	if method == "head" { // it has the status and the headers of a GET
+		method = "get"
+	}
+	responses := at(spec(), "paths", path, method, "responses")
 	status := strconv.Itoa(r.StatusCode)
 	switch {
 	case responses == nil && r.StatusCode >= 400:
