@@ -59,7 +59,7 @@ comma := ,
 HELP_RUN     := build cluster cluster-down clean
 HELP_CHECK   := test test-gate test-all lint race verify soak
 HELP_FAULTS  := sim fault fault-network fuzz mutants upgrade
-HELP_SUITES  := test-redis redis-clients redis-apps redis-backlogs test-console kubernetes
+HELP_SUITES  := test-redis redis-clients redis-apps redis-backlogs test-console test-examples kubernetes
 HELP_MEASURE := bench bench-peers bench-scale bench-large bench-stalls bench-bullmq growth
 HELP_RELEASE := generate manifest cross dist dist-check
 HELP_MAIN    := $(HELP_RUN) $(HELP_CHECK) $(HELP_FAULTS) $(HELP_SUITES) $(HELP_MEASURE) $(HELP_RELEASE)
@@ -499,6 +499,23 @@ lint-console: console-packages ## type-check the JavaScript of the web console a
 .PHONY: console-packages
 console-packages:
 	cd tests/console && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci; }
+
+EXAMPLES := docs/examples/typescript
+
+.PHONY: test-examples
+test-examples: build tests/httpdocs/generated ## run the TypeScript examples through failovers, and the code of the HTTP page (ONLY=pattern FIRST_PORT=free)
+	cd tests/httpdocs && node --import tsx --test --test-concurrency=1 --test-reporter=spec $(if $(ONLY),--test-name-pattern='$(ONLY)') *.test.ts
+
+.PHONY: lint-examples
+lint-examples: tests/httpdocs/generated ## generate, lint and type-check the TypeScript examples and their tests
+	cd $(EXAMPLES) && npm run --silent check
+	cd tests/httpdocs && ../../$(EXAMPLES)/node_modules/.bin/biome ci && node_modules/.bin/tsc
+
+$(EXAMPLES)/generated: api/kv/v1/*.proto $(EXAMPLES)/buf.gen.yaml
+tests/httpdocs/generated: docs/develop/http.md tests/httpdocs/extract.ts $(EXAMPLES)/generated
+$(EXAMPLES)/generated tests/httpdocs/generated: %/generated: %/package.json %/package-lock.json node/httpapi/openapi.yaml
+	cd $* && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --ignore-scripts; }
+	cd $* && { npm run --silent generate && touch generated || { rm -rf generated; exit 1; }; }
 
 .PHONY: alerts-check
 alerts-check: ## test deploy/alerts.yaml (needs promtool, which comes with Prometheus)

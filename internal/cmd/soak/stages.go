@@ -53,6 +53,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		once("race-server", "race-server"),
 		once("txn-model", "txn-model"),
 		once("console", "test-console"),
+		once("examples", "test-examples"),
 		seeded("redis", 1, "redis-clients COMMANDS=50000", 1),
 		once("redis-apps", "redis-apps redis-apps-faults ONLY=./Ringfort JOBS=1000 ROUNDS=1"),
 		once("secure", "secure"),
