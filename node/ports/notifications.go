@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/config"
@@ -47,11 +48,13 @@ func (p *Ports) mayRead(login context.Context, storedKey []byte) bool {
 // setNotifications changes the setting for the user of ctx, as kvctl settings set would.
 func (p *Ports) setNotifications(ctx context.Context, admin grpc.ClientConnInterface, letters string) error {
 	classes, err := config.ParseNotifications(letters)
-	switch {
+	switch m := p.o.Maps.Map(); {
 	case err != nil:
 		return kverr.New(kverr.Invalid, "CONFIG SET cannot change %s: %w", config.Notifications, err)
 	case classes == "" && p.notifier.Classes() == "": // this has never needed a quorum or a cluster version
 		return nil
+	case m != nil && !feature.Notifications.EnabledAt(m.Level()): // an older leader would not know the setting
+		return feature.Notifications.Refusal(kverr.Conflict)
 	case slices.Contains(p.o.Config.IgnoreClusterSettings, config.Notifications):
 		return kverr.New(kverr.Conflict, "this node has %s in --ignore-cluster-settings; restart it without that", config.Notifications)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -77,6 +78,9 @@ func TestNotificationsAreAClusterSetting(t *testing.T) {
 func TestNotificationsNeedTheirClusterVersion(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.NotificationLevel - 1 }}, func(t *testing.T, c *cluster) {
 		c.connect(plainPort, 0).want(setClasses+"Ex", "ERR cluster version 8 is required for keyspace notifications", setClasses, "OK")
+		if _, err := c.SetSetting(t.Context(), "notify-keyspace-events", "Ex"); kverr.KindOf(err) != kverr.Conflict {
+			t.Errorf("the setting was changed with %v", err)
+		}
 	})
 }
 
@@ -115,6 +119,7 @@ func TestNotificationsOfEachWayToLoseAKey(t *testing.T) {
 			"SET k v; EXPIREAT k 1":                {expired},
 			"SET k v; RENAME k other":              {deleted},
 			"SET k v; MOVE k 1":                    {deleted},
+			"BITOP OR k none":                      {deleted},
 			"SET k v; FLUSHDB":                     {deleted},
 			"SET k v PX 1; wait; SET k w":          {expired},
 			"SET k v PX 1; wait; DEL k":            {expired},

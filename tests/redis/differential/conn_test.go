@@ -60,7 +60,7 @@ func readReply(in *bufio.Reader) (reply, error) {
 	}
 	r := reply{raw: line, text: line[1 : len(line)-2]}
 	n, err := strconv.Atoi(r.text)
-	if !strings.Contains("$=*~%", line[:1]) || n < 0 {
+	if !strings.Contains("$=*~%>", line[:1]) || n < 0 {
 		return r, nil
 	}
 	if err != nil {
