@@ -80,7 +80,9 @@ describe("a cluster that loses its nodes", () => {
     await cluster.kvctl("get", "greeting");
     const path = `${keyPath("key", "greeting")}&as=text`; // this page does not refresh
     const nodes = await open(t, "nodes", "n3");
-    await shows(nodes.locator("#addresses tr:not(.stale)"), new URL(cluster.consoleOf("n3")).host);
+    for (const name of ["n2", "n3"]) {
+      await shows(nodes.locator("#addresses tr:not(.stale)"), new URL(cluster.consoleOf(name)).host);
+    }
     const page = await open(t, path, "n2");
     await page.setViewportSize({ width: 390, height: 844 });
 
