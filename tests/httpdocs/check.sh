@@ -41,7 +41,9 @@ read -r node second third < <(kvctl local status --dir "$dir/cluster" -o json | 
 : "${third:?kvctl local status did not list three HTTP addresses}"
 proxy=127.0.0.1:$((first + 90))
 
-block docs/develop/http.md nginx 2 >subpath.conf
+# The page describes a subpath as two changes to its example.
+block docs/develop/http.md nginx 1 | sed -n '/location \//,/}/p' |
+	sed 's|location /|&ringfort/v1/|; s|http://ringfort|&/v1/|' >subpath.conf
 {
 	# As root, nginx would look up the group nobody, which Debian does not have.
 	if [ "$(id -u)" = 0 ]; then echo "user $(id -un) $(id -gn);"; fi
