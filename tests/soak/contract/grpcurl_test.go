@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/tests/harness"
@@ -100,17 +101,18 @@ func TestGrpcurlScansAndWatchesThroughOneAddress(t *testing.T) {
 	}
 	g.token = strings.TrimSpace(c.Must(0, "user", "token", "reader").Stdout)
 
-	writer := c.Client()
+	credentials, err := c.Credentials()
+	harness.Check(t, err)
+	writer := c.Client(client.WithTransportCredentials(credentials), client.WithTimeout(time.Minute))
 	var written []string
-	write := func() {
+	write := func() error {
 		key := fmt.Sprintf("order/%06d", len(written))
-		if _, err := writer.Put(t.Context(), key, []byte("v")); err != nil {
-			t.Error(err)
-		}
 		written = append(written, key)
+		_, err := writer.Put(t.Context(), key, []byte("v"))
+		return err
 	}
 	for range 1500 {
-		write()
+		harness.Check(t, write())
 	}
 	scanned, position, problems := g.scan("order/")
 	if !slices.Equal(scanned, written) || problems != "" {
@@ -134,7 +136,10 @@ func TestGrpcurlScansAndWatchesThroughOneAddress(t *testing.T) {
 	watcher.Go(func() { w.run(watching) })
 	writers.Go(func() {
 		for writing.Err() == nil {
-			write()
+			if err := write(); err != nil {
+				t.Error(err)
+				return
+			}
 		}
 	})
 
