@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"math"
 	"net/http"
@@ -27,6 +28,11 @@ const (
 
 var errNoKey = notFound.errorf("the key does not exist")
 
+// listingAdvice is for users who expect a path to list the keys below it, as in Consul.
+const listingAdvice = "; to list the keys with a prefix, use GET /v1/kv?prefix=PREFIX"
+
+var errNoFolder = notFound.errorf("the key does not exist%s", listingAdvice)
+
 func (x *exchange) get() error {
 	c, err := x.query.consistency()
 	if err != nil {
@@ -36,6 +42,9 @@ func (x *exchange) get() error {
 	if err != nil {
 		return err
 	}
+	if len(x.key) == 0 {
+		return invalid.errorf("the key is empty%s", listingAdvice)
+	}
 	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: x.key, Level: c.level, MinVersion: c.session, MaxAgeUs: micros(c.maxAge)}
 	if len(noneMatch.versions) > 0 {
 		op.IfNotVersion = noneMatch.versions[0]
@@ -43,6 +52,9 @@ func (x *exchange) get() error {
 	a, err := x.read(op)
 	if err != nil {
 		return err
+	}
+	if !a.Found && bytes.HasSuffix(x.key, []byte("/")) {
+		return errNoFolder
 	}
 	if !a.Found {
 		return errNoKey

@@ -19,6 +19,12 @@ import (
 // query holds the parameters of a request.
 type query map[string]string
 
+// foreignParams has advice for the parameters of other stores.
+var foreignParams = map[string]string{
+	"recurse": "; to list or delete the keys with a prefix, use /v1/kv?prefix=PREFIX",
+	"keys":    listingAdvice + "&keys_only",
+}
+
 // parseQuery refuses malformed, unknown and repeated parameters (H4). Of a parameter that may be
 // repeated, the query holds the first value.
 func parseQuery(raw string, accepted []string, repeatable ...string) (query, error) {
@@ -30,7 +36,7 @@ func parseQuery(raw string, accepted []string, repeatable ...string) (query, err
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		switch {
 		case !slices.Contains(accepted, name):
-			return nil, invalid.errorf("unknown parameter %.64q; this route accepts %s", name, cmp.Or(strings.Join(accepted, ", "), "none"))
+			return nil, invalid.errorf("unknown parameter %.64q; this route accepts %s%s", name, cmp.Or(strings.Join(accepted, ", "), "none"), foreignParams[name])
 		case len(values[name]) > 1 && !slices.Contains(repeatable, name):
 			return nil, invalid.errorf("the parameter %s is repeated", name)
 		}

@@ -94,3 +94,13 @@ func TestAWatchContinuesAScan(t *testing.T) {
 		}
 	})
 }
+
+func TestOtherWaysToListPointToPrefix(t *testing.T) {
+	withNode(t, func(t *testing.T, a *caller) {
+		a.put("dir/a", "v")
+		a.get("dir/").wantAdvice(404, "not-found", "/v1/kv?prefix=")
+		for _, target := range []string{"/v1/kv/", "/v1/kv/dir?recurse", "/v1/kv/dir/?keys"} {
+			a.do("GET", target, "").wantAdvice(400, "invalid", "/v1/kv?prefix=")
+		}
+	})
+}
