@@ -413,7 +413,7 @@ func checkKey(key []byte) error {
 func sameSlot(slot shardmap.Slot, key, other []byte) error {
 	if o := shardmap.SlotOf(other); o != slot {
 		return kverr.New(kverr.CrossSlot, "keys %.64q (slot %d) and %.64q (slot %d) do not share a slot; "+
-			"give them the same hash tag, as in {tag}key, or set cross_slot to true", key, slot, other, o)
+			"give them the same hash tag, as in {tag}key, or set cross_slot to true", database.Key(key), slot, database.Key(other), o)
 	}
 	return nil
 }

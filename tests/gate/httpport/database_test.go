@@ -9,6 +9,13 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
+func TestACrossSlotErrorNamesTheKeysOfTheDatabase(t *testing.T) {
+	withNode(t, func(t *testing.T, a *caller) {
+		body := `{"then": [{"op": "del", "key": "a"}, {"op": "del", "key": "b"}]}`
+		a.do("POST", "/v1/txn?database=7", body).wantAdvice(400, "cross-slot", `keys "a" (slot 15495) and "b"`)
+	})
+}
+
 func TestDB3_AParameterSelectsTheDatabase(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) {
 		alias := string(database.Number(1).Store([]byte("k")))
