@@ -49,7 +49,7 @@ func (s *eventStream) Progress(position client.Token, stall error) error {
 func (*eventStream) Estimate(key string, value []byte) int { return encodedSize(key, value) }
 
 // Encode implements rangeread.Output.
-func (s *eventStream) Encode(changes client.Changes) (size int, send func() error) {
+func (s *eventStream) Encode(_ client.Token, changes client.Changes) (size int, send func() error) {
 	id := changes.Token
 	if s.request.PeriodicPositions {
 		id = client.Token{}

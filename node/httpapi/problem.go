@@ -114,6 +114,7 @@ func problemOf(err error) *problem {
 	if e, ok := errors.AsType[*rangeread.CollectionError](err); ok {
 		// As an event's id, the position would make an EventSource skip the collection by itself.
 		p.ResumeAfter = e.ResumeAfter.String()
+		p.Detail += "; over HTTP, that position is in resume_after"
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		p.RetainedSince = e.RetainedSince.UTC()

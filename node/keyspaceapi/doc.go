@@ -4,7 +4,7 @@
 // # Invariants
 //
 //   - KS1 No response exceeds 4 MiB, unless a single item or change does.
-//   - KS2 A fragment of an event has no position, so a client that resumes misses no part of a write.
+//   - KS2 A fragment has the position before its write, so a client that resumes misses no part of that.
 //
 // # Goroutines and locks
 //

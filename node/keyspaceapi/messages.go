@@ -69,14 +69,14 @@ func encodeChange(e client.Event) *kvv1.Change {
 }
 
 // encodeChanges returns one event, or the fragments of one that is too large, and their total size (KS1, KS2).
-func encodeChanges(changes client.Changes) (events []*kvv1.KeyspaceEvent, total int) {
+func encodeChanges(before client.Token, changes client.Changes) (events []*kvv1.KeyspaceEvent, total int) {
 	var event *kvv1.KeyspaceEvent
 	room := 0
 	for _, e := range changes.Events {
 		change := encodeChange(e)
 		size := sizeOf(change)
 		if size > room {
-			event = newFragment(changes)
+			event = newEvent(changes)
 			events = append(events, event)
 			room = maxContentBytes
 		}
@@ -84,16 +84,19 @@ func encodeChanges(changes client.Changes) (events []*kvv1.KeyspaceEvent, total 
 		room -= size
 		total += size
 	}
-	if event != nil {
-		event.Fragment = false
-		event.Position = changes.Token.String()
+	for i, event := range events {
+		position := changes.Token
+		if event.Fragment = i < len(events)-1; event.Fragment {
+			position = before
+		}
+		event.Position = position.String()
 		total += len(event.Position)
 	}
 	return events, total
 }
 
-func newFragment(changes client.Changes) *kvv1.KeyspaceEvent {
-	event := &kvv1.KeyspaceEvent{Version: changes.Version, Fragment: true}
+func newEvent(changes client.Changes) *kvv1.KeyspaceEvent {
+	event := &kvv1.KeyspaceEvent{Version: changes.Version}
 	if changes.TxnSlots > 0 {
 		event.TxnId = changes.TxnID[:]
 		event.TxnSlots = uint32(changes.TxnSlots)

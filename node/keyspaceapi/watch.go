@@ -85,8 +85,8 @@ func (o output) Progress(position client.Token, stall error) error {
 
 func (output) Estimate(key string, value []byte) int { return itemOverhead + len(key) + len(value) }
 
-func (o output) Encode(changes client.Changes) (size int, send func() error) {
-	events, size := encodeChanges(changes)
+func (o output) Encode(before client.Token, changes client.Changes) (size int, send func() error) {
+	events, size := encodeChanges(before, changes)
 	return size, func() error {
 		for _, event := range events {
 			if err := o.send(event); err != nil {

@@ -54,8 +54,8 @@ type Output interface {
 	// Estimate returns about how many bytes a key and its value take, so that there is no need to encode
 	// what does not fit in memory.
 	Estimate(key string, value []byte) int
-	// Encode returns the size of some changes, and a function that sends them.
-	Encode(client.Changes) (size int, send func() error)
+	// Encode returns the size of the changes that follow a position, and a function that sends them.
+	Encode(before client.Token, changes client.Changes) (size int, send func() error)
 }
 
 // CollectionError ends a watch that cannot show a collection.
@@ -248,7 +248,7 @@ func (s *stream) forward(n notice) error {
 			return s.awaitMemory(n.Changes, err)
 		}
 	}
-	size, send := s.out.Encode(n.Changes)
+	size, send := s.out.Encode(s.position, n.Changes)
 	if err := s.memory.Cover(size); err != nil {
 		return s.awaitMemory(n.Changes, err)
 	}

@@ -27,9 +27,9 @@ var keyspace = []Mutant{
 		Suite: []string{"keyspace"},
 	},
 	{
-		Name:  "keyspace-fragment-has-a-position",
+		Name:  "keyspace-fragment-skips-the-rest",
 		Bug:   "A client that resumes after a fragment misses the rest of the transaction (KS2).",
-		Edits: []Edit{{File: "node/keyspaceapi/messages.go", Old: "Fragment: true}", New: "Fragment: true, Position: changes.Token.String()}"}},
+		Edits: []Edit{{File: "node/keyspaceapi/messages.go", Old: "position = before", New: ""}},
 		Suite: []string{"keyspace"},
 	},
 	{

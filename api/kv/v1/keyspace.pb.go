@@ -369,10 +369,10 @@ type KeyspaceEvent struct {
 	Changes []*Change              `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
 	// The version that the changes gave their keys. Versions of different shards are not comparable.
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	// Resumes the watch after this event, on any node. Only a fragment has none.
+	// Resumes the watch after this event, on any node. A fragment repeats the position before its write.
 	Position string `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
 	// The changes did not fit in one message, and the next event continues them. Collect the fragments
-	// until an event has a position: a watch that is resumed before that sends them all again.
+	// until an event is not one: a watch that is resumed before that sends them all again.
 	Fragment bool `protobuf:"varint,4,opt,name=fragment,proto3" json:"fragment,omitempty"`
 	// Says why a shard has been unavailable for some seconds. The watch continues. After a minute, it ends
 	// with UNAVAILABLE.

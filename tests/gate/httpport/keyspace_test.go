@@ -241,10 +241,11 @@ func TestKS1_NoMessageExceedsTheDefaultLimit(t *testing.T) {
 		g.putAll(numbered("{t}%d", 7), strings.Repeat("x", 1<<20))
 		var shapes []string
 		for _, e := range g.replay(&kvv1.KeyspaceWatchRequest{Prefix: []byte("{t}"), Position: start}) {
-			shapes = append(shapes, fmt.Sprint(len(e.Changes), e.Fragment, e.Position != ""))
+			resumed := g.replay(&kvv1.KeyspaceWatchRequest{Prefix: []byte("{t}"), Position: e.Position})
+			shapes = append(shapes, fmt.Sprint(len(e.Changes), e.Fragment, len(resumed)))
 		}
-		if want := []string{"3 true false", "3 true false", "1 false true"}; !slices.Equal(shapes, want) { // KS2
-			t.Errorf("the changes, fragment and position of the events are %q, want %q", shapes, want)
+		if want := []string{"3 true 3", "3 true 3", "1 false 0"}; !slices.Equal(shapes, want) { // KS2
+			t.Errorf("the changes, the fragment flag and the events after the position are %q, want %q", shapes, want)
 		}
 
 		txn := &kvv1.Txn{Then: []*kvv1.Leaf{{Kind: kvv1.OperationKind_OPERATION_KIND_ADD, Key: []byte("{t}n"), Delta: 1}}}
