@@ -93,10 +93,17 @@ func (s Scan) snapshotSum() string {
 	return checksum(s.Snapshot)
 }
 
-// verifyCursor refuses an unmarked cursor once no node issues those, unless it names a selected key or
-// child that exists. That lets a scan which began during the upgrade continue, but not a made-up word (RR1).
+// cursorMayBeAWord reports whether the cursor could be a word such as "null". A word has no checksum,
+// which even the position in an unmarked cursor has, and does not decode to a key with the prefix.
+func (s Scan) cursorMayBeAWord() bool {
+	hasPrefix := s.Prefix != "" && strings.HasPrefix(s.Cursor.after, s.Prefix)
+	return s.Cursor.unmarked && s.Cursor.first.IsZero() && !hasPrefix
+}
+
+// verifyCursor refuses a cursor that may be a word once no node issues those, unless it names a selected key
+// or child that exists. That lets a scan which began during the upgrade continue, but not a made-up word (RR1).
 func (s Scan) verifyCursor(ctx context.Context, e *executor.Executor) error {
-	if !s.Cursor.unmarked {
+	if !s.cursorMayBeAWord() {
 		return nil
 	}
 	if err := e.AuthorizeScan(ctx, s.Keys); err != nil {

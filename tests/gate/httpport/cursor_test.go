@@ -151,6 +151,14 @@ func TestAScanContinuesAcrossTheEndOfAnUpgrade(t *testing.T) {
 		if slices.ContainsFunc(cursors, func(cursor string) bool { return strings.HasPrefix(cursor, "c1.") }) {
 			t.Fatalf("older nodes cannot read %q", cursors)
 		}
+		for _, key := range []string{"queue/1", "queue/2"} {
+			a.put(key, "v")
+		}
+		// These scans delete what they have read. Their cursors cannot be made-up words.
+		draining := make(map[string]string)
+		for _, query := range []string{"limit=1&prefix=queue/", "limit=1&from=queue/&consistent", "limit=1&from=queue/&consistency=any"} {
+			draining[query] = a.page(query).Cursor
+		}
 		const afterDeletedKey = "YS8y"
 		if p := a.page("limit=1&cursor=" + afterDeletedKey); p.Items[0].Key != "b" {
 			t.Errorf("during the upgrade, the page is %+v", p)
@@ -168,6 +176,13 @@ func TestAScanContinuesAcrossTheEndOfAnUpgrade(t *testing.T) {
 				t.Errorf("%s: after the upgrade, the page is %+v", query, p)
 			}
 		}
+		a.do("DELETE", "/v1/kv/queue/1", "")
+		for query, cursor := range draining {
+			if p := a.page(query + "&cursor=" + cursor); p.Items[0].Key != "queue/2" {
+				t.Errorf("%s: after the deleted key, the page is %+v", query, p)
+			}
+		}
+		a.do("GET", "/v1/kv?prefix=queue/&cursor="+afterDeletedKey, "").wantProblem(400, "invalid")
 		a.do("GET", "/v1/kv?cursor="+afterDeletedKey, "").wantAdvice(400, "invalid", "omit it to get the first page")
 	})
 }
