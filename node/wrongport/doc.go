@@ -11,5 +11,6 @@
 // # Goroutines and bounds
 //
 // The answer is given in the server's own call of Read, so the port's limits on connections and its
-// deadlines apply. It also ends after answerTimeout, and covers at most maxPieces of input.
+// deadlines apply, except during handshakeDelay. It also ends after answerTimeout, and covers at most
+// maxPieces of input.
 package wrongport

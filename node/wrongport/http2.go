@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
@@ -23,11 +24,16 @@ const (
 	headerTableBytes = 4 << 10
 )
 
+// handshakeDelay lets a gRPC client with several addresses choose another one. It tries the next address
+// every 250 ms, and keeps the first that completes the handshake.
+const handshakeDelay = 700 * time.Millisecond
+
 // answerHTTP2 completes the handshake and fails every call, since gRPC shows no text from a failed handshake.
 func answerHTTP2(in io.Reader, out io.Writer, line string) error {
 	if _, err := io.CopyN(io.Discard, in, int64(len(http2.ClientPreface))); err != nil {
 		return err
 	}
+	time.Sleep(handshakeDelay)
 	frames := http2.NewFramer(out, in)
 	frames.SetMaxReadFrameSize(maxFrameBytes)
 	frames.MaxHeaderListSize, frames.ReadMetaHeaders = maxFrameBytes, hpack.NewDecoder(headerTableBytes, nil)

@@ -13,6 +13,12 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
 	"google.golang.org/grpc/test/bufconn"
 
 	_ "github.com/ringfort/ringfort/internal/racebubble"
@@ -116,6 +122,35 @@ func TestAnHTTP2RequestDoesNotSeemToSucceed(t *testing.T) {
 		defer response.Body.Close()
 		if body, _ := io.ReadAll(response.Body); response.StatusCode != 505 || !strings.Contains(string(body), "use HTTP/1.1") {
 			t.Errorf("got %s: %q", response.Status, body)
+		}
+	})
+}
+
+func TestAGeneratedClientPrefersALaterAddressToWrongPorts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		right, wrong := bufconn.Listen(1<<20), bufconn.Listen(1<<20)
+		server, web := grpc.NewServer(), &http.Server{}
+		healthv1.RegisterHealthServer(server, health.NewServer())
+		go server.Serve(right)
+		defer server.Stop()
+		go web.Serve(signpost.Listen(wrong, "test", HTTP))
+		defer web.Shutdown(t.Context())
+
+		addresses := manual.NewBuilderWithScheme("list")
+		addresses.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: "wrong"}, {Addr: "also wrong"}, {Addr: "right"}}})
+		dial := func(ctx context.Context, address string) (net.Conn, error) {
+			if address == "right" {
+				return right.DialContext(ctx)
+			}
+			return wrong.DialContext(ctx)
+		}
+		conn, err := grpc.NewClient("list:///", grpc.WithResolvers(addresses), grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if _, err := healthv1.NewHealthClient(conn).Check(t.Context(), &healthv1.HealthCheckRequest{}); err != nil {
+			t.Error(err)
 		}
 	})
 }
