@@ -93,10 +93,13 @@ func (s Scan) snapshotSum() string {
 	return checksum(s.Snapshot)
 }
 
+// tellingPrefixBytes is the length at which a word matches a prefix as rarely as it matches a checksum.
+const tellingPrefixBytes = 4
+
 // cursorMayBeAWord reports whether the cursor could be a word such as "null". A word has no checksum,
 // which even the position in an unmarked cursor has, and does not decode to a key with the prefix.
 func (s Scan) cursorMayBeAWord() bool {
-	hasPrefix := s.Prefix != "" && strings.HasPrefix(s.Cursor.after, s.Prefix)
+	hasPrefix := len(s.Prefix) >= tellingPrefixBytes && strings.HasPrefix(s.Cursor.after, s.Prefix)
 	return s.Cursor.unmarked && s.Cursor.first.IsZero() && !hasPrefix
 }
 

@@ -114,6 +114,7 @@ func TestRR1_NoMadeUpCursorIsAccepted(t *testing.T) {
 			refuse("prefix=capital/", word)
 			refuse("", word)
 		}
+		refuse("prefix=6", "None") // it decodes to a key with this prefix
 		const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.~\n"
 		random := nodetest.Rand(1)
 		for n := 0; n < 10_000; {
