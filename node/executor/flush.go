@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -52,7 +53,9 @@ func (f *Flush) Run(slots []shardmap.Arc) (deleted uint64, err error) {
 // would then keep its old data. If the snapshot cannot be read, the result is unfinished, but no error.
 func (f *Flush) deleteSnapshot(slots []shardmap.Arc) (deleted uint64, finished bool, err error) {
 	snapshot := f.executor.Snapshot(f.token)
-	deleted, err = f.executor.deleteKeys(f.ctx, func(yield func(string, error) bool) {
+	// A key may have gone long ago, and watches would report an unconditional delete as a second removal.
+	d := &rangeDelete{Executor: f.executor, condition: kvv1.Condition_CONDITION_PRESENT}
+	deleted, err = d.deleteAll(f.ctx, func(yield func(string, error) bool) {
 		for _, arc := range slots {
 			for item, err := range snapshot.Scan(f.ctx, client.All().InSlots(arc), client.KeysOnly()) {
 				if err != nil || !yield(item.Key, nil) {

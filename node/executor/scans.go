@@ -156,7 +156,11 @@ func (e *Executor) enterSpareScan() bool {
 }
 
 func (e *Executor) deleteKeys(ctx context.Context, keys iter.Seq2[string, error]) (deleted uint64, err error) {
-	d := &rangeDelete{Executor: e}
+	return (&rangeDelete{Executor: e}).deleteAll(ctx, keys)
+}
+
+// deleteAll is run with an error that tells whether keys may be gone (X4).
+func (d *rangeDelete) deleteAll(ctx context.Context, keys iter.Seq2[string, error]) (deleted uint64, err error) {
 	if err = d.run(ctx, keys); err != nil && (d.deleted > 0 || d.inDoubt) {
 		err = partlyDeleted(err)
 	}
@@ -170,9 +174,10 @@ func partlyDeleted(cause error) error {
 // rangeDelete deletes what one scan finds.
 type rangeDelete struct {
 	*Executor
-	batch   []*kvv1.Operation
-	deleted uint64
-	inDoubt bool // a delete that was not acknowledged may have been applied
+	condition kvv1.Condition // of each delete; a key that fails it is skipped
+	batch     []*kvv1.Operation
+	deleted   uint64
+	inDoubt   bool // a delete that was not acknowledged may have been applied
 }
 
 func (d *rangeDelete) run(ctx context.Context, keys iter.Seq2[string, error]) error {
@@ -181,7 +186,7 @@ func (d *rangeDelete) run(ctx context.Context, keys iter.Seq2[string, error]) er
 		if err != nil {
 			return cmp.Or(d.flush(ctx), asRangeDelete(err)) // the keys found so far may be in shards that work
 		}
-		d.batch = append(d.batch, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: db.Store([]byte(key))})
+		d.batch = append(d.batch, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: db.Store([]byte(key)), Condition: d.condition})
 		if len(d.batch) == deleteBatch {
 			if err := d.flush(ctx); err != nil {
 				return err
@@ -207,6 +212,9 @@ func (d *rangeDelete) flush(ctx context.Context) (err error) {
 	for _, a := range d.Do(ctx, d.batch, Mode{}) {
 		if a.Error == nil {
 			d.deleted++
+			continue
+		}
+		if kindOf(a) == kverr.CondFailed {
 			continue
 		}
 		d.inDoubt = d.inDoubt || kindOf(a) == kverr.OutcomeUnknown

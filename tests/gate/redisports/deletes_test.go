@@ -128,3 +128,40 @@ func TestAnAsyncFlushEmptiesWhatItCovers(t *testing.T) {
 		})
 	}
 }
+
+// startHeldFlush begins a FLUSHDB ASYNC that is held up before it has reached the keys that begin with a tilde.
+func (c *cluster) startHeldFlush(s *session) (wait func()) {
+	c.lead(low, 0)
+	c.lead(high, 1)
+	s.addAll("MSET", formatted(low+"old%d v", 1100))
+	s.want("SET "+low+"leased v", "OK")
+	c.leaseAndFallSilent(low + "leased")
+	wait = c.connect(plainPort, 0).start("FLUSHDB ASYNC", "OK")
+	time.Sleep(200 * time.Millisecond)
+	return wait
+}
+
+func TestAnAsyncFlushThatLosesItsSnapshotStillEmptiesTheDatabase(t *testing.T) {
+	withSingleReplicas(t, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 2)
+		s.addAll("MSET", formatted("~"+high+strings.Repeat("k", 2000)+"%d v", 4000)) // more pages than a scan reads ahead
+		flushed := c.startHeldFlush(s)
+		s.want("SET ~~"+high+" new", "OK") // without a change, the current keys would stand in for the snapshot
+		c.Servers[1].Crash(0, nodetest.Rand(1))
+		nodetest.StartNodes(t, c.Servers[1])
+		flushed()
+		s.want("DBSIZE", "0")
+	})
+}
+
+func TestKN1_AnAsyncFlushDoesNotAnnounceAKeyThatIsAlreadyGone(t *testing.T) {
+	withCluster(t, nodetest.Options{}, func(t *testing.T, c *cluster) {
+		const key = "~" + high
+		w, s := c.notifying("Kg"), c.subscriber(2, "__keyspace@0__:"+key)
+		w.want("SET "+key+" v", "OK")
+		flushed := c.startHeldFlush(w)
+		w.want("DEL "+key, "1")
+		flushed()
+		s.wantNotified(message("__keyspace@0__:"+key, "del"))
+	})
+}
