@@ -35,6 +35,8 @@ class Database:
     """One database of either server. Replies are raw, so both are compared byte for byte."""
 
     def __init__(self, url: str, number: int = 0) -> None:
+        if "db" in redis.connection.parse_url(url):  # it would take precedence, and hide the other databases
+            raise ValueError("a URL names a database; remove its ending, such as /0, because all databases are read")
         self.number = number
         self.client: Any = redis.Redis.from_url(url, db=number, socket_timeout=60)
         self.client.response_callbacks.clear()
@@ -231,7 +233,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("command", choices=commands)
     parser.add_argument("source", help="URL of the Redis server, without a database: redis://HOST:PORT")
-    parser.add_argument("target", help="URL of a plain Redis port of Ringfort")
+    parser.add_argument("target", help="URL of a plain Redis port of Ringfort, also without a database")
     args = parser.parse_args()
     problems = 0
     try:

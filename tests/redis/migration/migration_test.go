@@ -234,6 +234,7 @@ func TestTheCheckOfTheCopyFindsEachDifference(t *testing.T) {
 	m.send(m.source, sample()...)
 	m.send(m.target, sample()...)
 	m.run(m.verify, 0, "compared 458 keys")
+	m.run(strings.ReplaceAll(m.verify, "$SOURCE", "$SOURCE/0"), 2, "a URL names a database")
 	m.send(m.target, "DEL key:1", "SET key:2 w", "SET extra v", "PERSIST session", "HSET hash 449 w", "LSET list 449 w", "SREM set 449",
 		"ZADD zset 0.2 449", "XACK stream workers 1-1000")
 	m.run(m.verify, 1, "'key:1': it is missing", "'extra': it exists only", "'session': its TTL", "\n9 problems")
