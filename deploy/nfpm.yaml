@@ -22,5 +22,6 @@ contents:
   - {src: "${FILES}/grafana.json", dst: /usr/share/ringfort/grafana.json, expand: true}
   - {src: "${FILES}/compose.yaml", dst: /usr/share/ringfort/compose.yaml, expand: true}
   - {src: "${FILES}/haproxy.cfg", dst: /usr/share/ringfort/haproxy.cfg, expand: true}
+  - {src: "${FILES}/redis-migrate.py", dst: /usr/share/ringfort/redis-migrate.py, expand: true}
   - {src: "${FILES}/LICENSE", dst: /usr/share/doc/ringfort/copyright, expand: true}
   - {src: "${FILES}/THIRD-PARTY-LICENSES", dst: /usr/share/doc/ringfort/THIRD-PARTY-LICENSES, expand: true}

@@ -116,13 +116,14 @@ func TestTheDebianPackageIsWhole(t *testing.T) {
 	run(t, nil, filepath.Join(dir, "usr/bin/kvnode"), "config", "check", "--config", filepath.Join(dir, "etc/ringfort/kvnode.yaml"))
 	run(t, nil, "bash", "-n", filepath.Join(dir, "usr/share/bash-completion/completions/kvctl"))
 	run(t, nil, "sh", "-n", "../postinstall.sh")
-	for _, name := range []string{"alerts.yaml", "grafana.json"} {
+	for _, name := range []string{"alerts.yaml", "grafana.json", "redis-migrate.py"} {
 		run(t, nil, "cmp", filepath.Join("..", name), filepath.Join(dir, "usr/share/ringfort", name))
 	}
 }
 
 func TestTheArchiveIsWhole(t *testing.T) {
 	dir := unpackedArchive(t, made, host)
+	run(t, nil, "cmp", "../redis-migrate.py", filepath.Join(dir, "redis-migrate.py"))
 	for _, program := range []string{"kvnode", "kvctl"} {
 		if out := run(t, nil, filepath.Join(dir, program), "--version"); !strings.Contains(out, version) {
 			t.Errorf("%s says %q, not %s", program, out, version)

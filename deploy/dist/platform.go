@@ -17,7 +17,10 @@ type platform struct {
 func parsePlatform(pair string) (platform, error) {
 	p := platform{
 		programs: []string{"kvnode", "kvctl"},
-		extras:   []string{"LICENSE", "deploy/kvnode.yaml", "deploy/alerts.yaml", "deploy/grafana.json", "deploy/compose.yaml", "deploy/haproxy.cfg"},
+		extras: []string{
+			"LICENSE", "deploy/kvnode.yaml", "deploy/alerts.yaml", "deploy/grafana.json", "deploy/compose.yaml", "deploy/haproxy.cfg",
+			"deploy/redis-migrate.py",
+		},
 	}
 	switch p.os, p.arch, _ = strings.Cut(pair, "/"); {
 	case p.arch == "":
