@@ -35,9 +35,7 @@ func (p *Ports) SettleSetting(ctx context.Context, name string) {
 	if name != config.Notifications || p.notifier == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout) // an impatient caller must not drop subscribers
-	defer cancel()
-	p.notifier.Settle(ctx)
+	p.notifier.Settle(ctx, settleTimeout)
 }
 
 // mayRead ignores the cluster's role, so that a lease that lapses briefly cannot hide a notification.
@@ -53,7 +51,10 @@ func (p *Ports) setNotifications(ctx context.Context, admin grpc.ClientConnInter
 		return kverr.New(kverr.Invalid, "CONFIG SET cannot change %s: %w", config.Notifications, err)
 	case classes == "" && p.notifier.Classes() == "": // this has never needed a quorum or a cluster version
 		return nil
-	case m != nil && !feature.Notifications.EnabledAt(m.Level()): // an older leader would not know the setting
+	case m == nil:
+		return kverr.New(kverr.NotInitialized,
+			"this node does not belong to a cluster yet: wait until it has joined one, or form a new cluster with kvctl cluster init")
+	case !feature.Notifications.EnabledAt(m.Level()): // an older leader would not know the setting
 		return feature.Notifications.Refusal(kverr.Conflict)
 	case slices.Contains(p.o.Config.IgnoreClusterSettings, config.Notifications):
 		return kverr.New(kverr.Conflict, "this node has %s in --ignore-cluster-settings; restart it without that", config.Notifications)

@@ -15,6 +15,12 @@ var notifications = []Mutant{
 		Suite: []string{"notifications"},
 	},
 	{
+		Name:  "notifications-miss-the-setting",
+		Bug:   "A node that learns late of the setting keeps its subscribers (KN1).",
+		Edits: []Edit{{File: "node/resp/notify/notifier.go", Old: "n.abandon(w, errLate)", New: ""}},
+		Suite: []string{"notifications"},
+	},
+	{
 		Name:  "notifications-hide-a-gap",
 		Bug:   "Subscribers stay connected although their watch has failed (KN1).",
 		Edits: []Edit{{File: "node/resp/notify/notifier.go", Old: "for l := range n.listeners {", New: "for l := range map[*Listener]bool{} {"}},

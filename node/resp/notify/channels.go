@@ -29,6 +29,11 @@ func (c Classes) has(anyOf string) bool { return strings.ContainsAny(string(c), 
 
 func (c Classes) on() bool { return c.has("KE") && c.has("gx") }
 
+// exceeds reports whether c has a class that other lacks.
+func (c Classes) exceeds(other Classes) bool {
+	return strings.ContainsFunc(string(c), func(class rune) bool { return !other.has(string(class)) })
+}
+
 func channel(prefix string, db database.Number, name string) string {
 	return prefix + db.String() + "__:" + name
 }

@@ -7,8 +7,7 @@
 // # Invariants
 //
 //   - KN1 A subscription gets each later event once, and those of one key in order, or its connection is
-//     dropped. "Later" begins when it is confirmed, or when turning notifications on returns, if its node
-//     is reachable then.
+//     dropped. "Later" begins when it is confirmed, or when turning notifications on returns.
 //   - KN2 A subscriber learns only of keys that it may read. Package resp provides this.
 //   - KN3 A node has one watch while notifications are on and it has a listener, and otherwise none. Writes
 //     never do anything for notifications.

@@ -17,6 +17,12 @@ import (
 // resumePause keeps a watch that fails at once from spinning.
 const resumePause = time.Second
 
+// settleWait is for how long Settle may follow a change of the classes. It exceeds the time in which the node
+// that has made the change tells and asks all others.
+const settleWait = 5 * time.Second
+
+var errLate = errors.New("this node has learned too late that notifications were turned on")
+
 var errNotStarted = kverr.New(kverr.Unavailable,
 	"keyspace notifications could not start, because this node cannot watch every shard; see kvctl cluster status, and try again")
 
@@ -38,7 +44,8 @@ type Notifier struct {
 
 	mu        sync.Mutex
 	listeners map[*Listener]struct{}
-	current   *watch // nil while none is needed
+	current   *watch  // nil while none is needed
+	applied   Classes // by the last Refresh
 }
 
 // watch is one unbroken sequence of events.
@@ -46,6 +53,7 @@ type watch struct {
 	ctx         context.Context // ends when the watch is no longer the current one
 	cancel      context.CancelFunc
 	established chan struct{} // closed once it has a position in every shard
+	unsettled   *time.Timer   // set from a new class until Settle, under the notifier's mutex
 }
 
 // Listener is a connection that may get notifications.
@@ -56,7 +64,7 @@ type Listener struct {
 
 // New returns a notifier without listeners.
 func New(opts Options) *Notifier {
-	return &Notifier{opts: opts, listeners: make(map[*Listener]struct{})}
+	return &Notifier{opts: opts, listeners: make(map[*Listener]struct{}), applied: opts.Classes()}
 }
 
 // Classes returns the current setting.
@@ -88,11 +96,17 @@ func (l *Listener) Close() {
 // Close waits for the watch to end. It must follow that of all listeners.
 func (n *Notifier) Close() { n.running.Wait() }
 
-// Refresh applies a change of the classes. It does not wait for other nodes.
+// Refresh applies a change of the classes. It does not wait for other nodes. If a class is new, the listeners
+// are dropped unless Settle follows, because the change may have been acknowledged without this node (KN1).
 func (n *Notifier) Refresh() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	before := n.applied
+	n.applied = n.Classes()
 	n.refreshLocked()
+	if w := n.current; w != nil && w.unsettled == nil && n.applied.exceeds(before) {
+		w.unsettled = time.AfterFunc(settleWait, func() { n.abandon(w, errLate) })
+	}
 }
 
 func (n *Notifier) refreshLocked() {
@@ -104,6 +118,7 @@ func (n *Notifier) refreshLocked() {
 		n.running.Go(func() { n.abandon(w, n.follow(w)) })
 	case !needed && n.current != nil:
 		n.current.cancel()
+		n.current.settleLocked()
 		n.current = nil
 	}
 }
@@ -117,10 +132,29 @@ func (n *Notifier) Await(ctx context.Context) error {
 }
 
 // Settle is Await for the listeners that subscribed while notifications were off. They cannot be given an
-// error, so they are dropped when ctx ends.
-func (n *Notifier) Settle(ctx context.Context) {
-	if w := n.pending(ctx); w != nil {
-		n.abandon(w, errNotStarted)
+// error, so they are dropped after the timeout. asker is the context of the node that has changed the classes.
+// If it has ended, that node has not waited for this one.
+func (n *Notifier) Settle(asker context.Context, timeout time.Duration) {
+	n.mu.Lock()
+	w := n.current
+	changed := w != nil && w.unsettled != nil // a change that arrives later is not the asker's
+	n.mu.Unlock()
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(asker), timeout) // an impatient caller must not drop subscribers
+	defer cancel()
+	if slow := n.pending(ctx); slow != nil {
+		n.abandon(slow, errNotStarted)
+	} else if changed && asker.Err() == nil {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		w.settleLocked()
+	}
+}
+
+func (w *watch) settleLocked() {
+	if w.unsettled != nil {
+		w.unsettled.Stop()
+		w.unsettled = nil
 	}
 }
 

@@ -111,6 +111,29 @@ func TestKN1_TurningNotificationsOnWaitsForTheWatches(t *testing.T) {
 	})
 }
 
+// The outage is too short for pub/sub to disconnect anybody.
+func TestKN1_ANodeThatMissesTheSettingDropsItsSubscribers(t *testing.T) {
+	for _, before := range []string{"", "Ex"} {
+		withCluster(t, nodetest.Options{Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
+			c.lead(low, 0)
+			c.LeadBy(t, shardmap.SystemShard, c.Servers[0])
+			w, timely, late := c.notifying(before), c.subscriber(1, deletions).tally(), c.subscriber(2, deletions).tally()
+			c.Network.CutBoth(0, 2)
+			c.Network.CutBoth(1, 2)
+			w.want("SET "+low+" v", "OK", setClasses+"Egx", "OK", "DEL "+low, "1")
+			c.Network.HealBoth(0, 2)
+			c.Network.HealBoth(1, 2)
+			time.Sleep(10 * time.Second)
+			if keys, _, disconnected := late.read(); keys == 0 && !disconnected {
+				t.Errorf("after %q, a subscriber has missed an event, and is still connected", before)
+			}
+			if keys, _, disconnected := timely.read(); keys != 1 || disconnected {
+				t.Errorf("after %q, the subscriber on a healthy node heard of %d keys; disconnected: %t", before, keys, disconnected)
+			}
+		})
+	}
+}
+
 // withSingleReplicas runs a test in which only the second node has the shard of the key high.
 func withSingleReplicas(t *testing.T, test func(t *testing.T, c *cluster)) {
 	withCluster(t, nodetest.Options{ReplicationFactor: 1}, func(t *testing.T, c *cluster) {

@@ -84,6 +84,16 @@ func TestNotificationsNeedTheirClusterVersion(t *testing.T) {
 	})
 }
 
+func TestNotificationsNeedACluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{Cluster: nodetest.New(t, withPorts(nodetest.Options{Nodes: 1})), t: t}
+		nodetest.StartNodes(t, c.Servers...)
+		if reply := c.connect(plainPort, 0).do(setClasses + "Ex"); !strings.Contains(reply.Text, "kvctl cluster init") {
+			t.Errorf("got %v", reply)
+		}
+	})
+}
+
 func TestNotificationsNameTheirDatabaseAndKey(t *testing.T) {
 	withCluster(t, nodetest.Options{}, func(t *testing.T, c *cluster) {
 		w, s := c.notifying("KEgx"), c.connect(clusterPort, 1)
