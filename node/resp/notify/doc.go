@@ -14,6 +14,6 @@
 //
 // # Goroutines and locks
 //
-// The watch has one goroutine, for which [Notifier.Close] waits. The notifier's mutex is taken before those
-// of package pubsub.
+// The watch has one goroutine, for which [Notifier.Close] waits, and may have a timer. The notifier's mutex
+// is taken before those of package pubsub.
 package notify

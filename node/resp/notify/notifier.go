@@ -132,19 +132,19 @@ func (n *Notifier) Await(ctx context.Context) error {
 }
 
 // Settle is Await for the listeners that subscribed while notifications were off. They cannot be given an
-// error, so they are dropped after the timeout. asker is the context of the node that has changed the classes.
-// If it has ended, that node has not waited for this one.
-func (n *Notifier) Settle(asker context.Context, timeout time.Duration) {
+// error, so they are dropped after the timeout. call is the context of the request from the node that has
+// changed the classes. If it has ended, that node has not waited for this one.
+func (n *Notifier) Settle(call context.Context, timeout time.Duration) {
 	n.mu.Lock()
 	w := n.current
-	changed := w != nil && w.unsettled != nil // a change that arrives later is not the asker's
+	changed := w != nil && w.unsettled != nil // a change that arrives later is not that of the call
 	n.mu.Unlock()
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(asker), timeout) // an impatient caller must not drop subscribers
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(call), timeout) // an impatient caller must not drop subscribers
 	defer cancel()
 	if slow := n.pending(ctx); slow != nil {
 		n.abandon(slow, errNotStarted)
-	} else if changed && asker.Err() == nil {
+	} else if changed && call.Err() == nil {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		w.settleLocked()
