@@ -1,6 +1,8 @@
 package keyspaceapi
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -27,6 +29,9 @@ func (s *Server) Watch(r *kvv1.KeyspaceWatchRequest, rpc kvv1.Keyspace_WatchServ
 			return c.guard(func() error { return rpc.Send(event) })
 		}}
 		position, err := watch.Run(c.ctx, s.executor, out, c.memory, s.stopping.Done())
+		if errors.Is(err, client.ErrBadToken) {
+			return fmt.Errorf("%w; position must come from a scan or watch of the same keys in this cluster", err)
+		}
 		if err != nil {
 			return err
 		}
@@ -36,11 +41,14 @@ func (s *Server) Watch(r *kvv1.KeyspaceWatchRequest, rpc kvv1.Keyspace_WatchServ
 
 func parseWatch(r *kvv1.KeyspaceWatchRequest, now func() time.Time) (w rangeread.Watch, err error) {
 	keys := rangeread.Select(string(r.Prefix), string(r.From), string(r.To))
-	if len(r.Key) > 0 {
+	if r.Key != nil {
 		keys = client.Key(string(r.Key))
 	}
 	w = rangeread.Watch{Keys: []client.Keys{keys}, KeysOnly: r.KeysOnly, AnyType: true, Previous: r.Previous, UntilNow: r.UntilNow}
-	if len(r.Key) > 0 && len(r.Prefix)+len(r.From)+len(r.To) > 0 {
+	if r.Key != nil && len(r.Key) == 0 {
+		return w, invalid("key is empty; omit it to watch a prefix, a range or all keys")
+	}
+	if r.Key != nil && len(r.Prefix)+len(r.From)+len(r.To) > 0 {
 		return w, invalid("key cannot be combined with prefix, from or to")
 	}
 	if r.UntilNow && r.Position == "" && r.SinceUs == 0 {

@@ -50,7 +50,8 @@ type KeyspaceScanRequest struct {
 	// keys_only, a collection ends the scan with ERROR_KIND_WRONG_TYPE.
 	AnyType bool `protobuf:"varint,9,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	// All pages show one moment. A cursor carries that moment for a minute, and five minutes in all. After
-	// that, the scan fails with ERROR_KIND_CONFLICT or ERROR_KIND_COMPACTED unless its keys are unchanged.
+	// that, or if a node fails that holds a part of it, the scan fails with ERROR_KIND_CONFLICT or
+	// ERROR_KIND_COMPACTED unless its remaining keys are unchanged.
 	Consistent bool `protobuf:"varint,10,opt,name=consistent,proto3" json:"consistent,omitempty"`
 	// READ_LEVEL_SESSION is served as READ_LEVEL_LINEARIZABLE. No page is older than the first one.
 	Level ReadLevel `protobuf:"varint,11,opt,name=level,proto3,enum=kv.v1.ReadLevel" json:"level,omitempty"`
@@ -245,7 +246,8 @@ type KeyspaceWatchRequest struct {
 	Prefix []byte                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	From   []byte                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
 	To     []byte                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
-	Key    []byte                 `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	// It is optional so that an empty key is refused, and does not select all keys.
+	Key []byte `protobuf:"bytes,4,opt,name=key,proto3,oneof" json:"key,omitempty"`
 	// Starts after this position of an event or a scan. If the changes since then are no longer retained,
 	// the call ends with ERROR_KIND_COMPACTED; scan again, and watch from the new position.
 	Position string `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
@@ -488,19 +490,20 @@ const file_kv_v1_keyspace_proto_rawDesc = "" +
 	"\fKeyspacePage\x12%\n" +
 	"\x05items\x18\x01 \x03(\v2\x0f.kv.v1.ScanItemR\x05items\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1a\n" +
-	"\bposition\x18\x03 \x01(\tR\bposition\"\x9a\x02\n" +
+	"\bposition\x18\x03 \x01(\tR\bposition\"\xa7\x02\n" +
 	"\x14KeyspaceWatchRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x0e\n" +
-	"\x02to\x18\x03 \x01(\fR\x02to\x12\x10\n" +
-	"\x03key\x18\x04 \x01(\fR\x03key\x12\x1a\n" +
+	"\x02to\x18\x03 \x01(\fR\x02to\x12\x15\n" +
+	"\x03key\x18\x04 \x01(\fH\x00R\x03key\x88\x01\x01\x12\x1a\n" +
 	"\bposition\x18\x05 \x01(\tR\bposition\x12\x19\n" +
 	"\bsince_us\x18\x06 \x01(\x04R\asinceUs\x12\x1b\n" +
 	"\tuntil_now\x18\a \x01(\bR\buntilNow\x12'\n" +
 	"\x05kinds\x18\b \x03(\x0e2\x11.kv.v1.ChangeKindR\x05kinds\x12\x1b\n" +
 	"\tkeys_only\x18\t \x01(\bR\bkeysOnly\x12\x1a\n" +
 	"\bprevious\x18\n" +
-	" \x01(\bR\bprevious\"\xd8\x01\n" +
+	" \x01(\bR\bpreviousB\x06\n" +
+	"\x04_key\"\xd8\x01\n" +
 	"\rKeyspaceEvent\x12'\n" +
 	"\achanges\x18\x01 \x03(\v2\r.kv.v1.ChangeR\achanges\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +
@@ -558,6 +561,7 @@ func file_kv_v1_keyspace_proto_init() {
 		return
 	}
 	file_kv_v1_kv_proto_init()
+	file_kv_v1_keyspace_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

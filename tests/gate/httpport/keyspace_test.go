@@ -294,12 +294,15 @@ func TestGRPCErrorsNameTheField(t *testing.T) {
 			_, err := receiveAll(g.keyspace.Scan(ctx, r))
 			wantStatus(t, err, codes.InvalidArgument, words)
 		}
+		ofOneSlot := g.scan(&kvv1.KeyspaceScanRequest{Prefix: []byte("{tag}")})[0].Position
 		for words, r := range map[string]*kvv1.KeyspaceWatchRequest{
-			"position":   {Position: "null"},
-			"key cannot": {Key: k, Prefix: k},
-			"until_now":  {UntilNow: true},
-			"since_us":   {SinceUs: uint64(time.Now().UnixMilli())},
-			"kinds":      {Kinds: []kvv1.ChangeKind{0}},
+			"key is empty":     {Key: []byte{}},
+			"of the same keys": {Position: ofOneSlot},
+			"position":         {Position: "null"},
+			"key cannot":       {Key: k, Prefix: k},
+			"until_now":        {UntilNow: true},
+			"since_us":         {SinceUs: uint64(time.Now().UnixMilli())},
+			"kinds":            {Kinds: []kvv1.ChangeKind{0}},
 		} {
 			_, err := receiveAll(g.keyspace.Watch(ctx, r))
 			wantStatus(t, err, codes.InvalidArgument, words)
