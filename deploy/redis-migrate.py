@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Check a Redis server before it is copied to Ringfort, or verify the copy.
+"""Check a Redis server before it is copied to Ringfort, verify the copy, or repair it.
 
-Both commands only read, in small pages. They exit with 1 if they find a problem, and with 2 if they
-cannot finish. docs/redis/migrate.md has the whole procedure.
+check and verify only read, in small pages. repair also changes the keys of the target that differ from
+the stopped source. They exit with 1 if a problem remains, and with 2 if they cannot finish.
+docs/redis/migrate.md has the whole procedure.
 """
 
 from __future__ import annotations
@@ -15,20 +16,33 @@ from typing import Any, NamedTuple
 import redis
 
 PAGE = 200
+PIECE_BYTES = 1 << 20
 # A copied TTL is late by the time that its command has waited in the copying program.
 TTL_TOLERANCE_MS = 60_000
 SCANS = {"hash": "HSCAN", "set": "SSCAN", "zset": "ZSCAN"}
+ADDS = {"hash": "HSET", "set": "SADD", "zset": "ZADD", "list": "RPUSH"}
+PARTS = {"hash": "field", "set": "member", "zset": "member", "list": "element", "stream": "entry"}
 TYPES = {"string", "list", "stream", *SCANS}
-# Only replicas and the copying program send these.
-REPLICATION = {"psync", "replconf", "sync"}
+# Replicas, the copying program and this script send these.
+OWN_COMMANDS = {"psync", "replconf", "sync", "object|encoding"}
+# The cut-over writes this key, and the clean-up deletes its copy.
+MARKER = "moved:1"
 
 Element = tuple[bytes, ...]
+# The parts of a key, each by its kind and its name or index.
+Contents = dict[tuple[str, Any], Any]
 
 
 class Key(NamedTuple):
     name: bytes
     type: str  # "none" if it does not exist
     ttl_ms: int  # negative if it has none
+
+
+class Difference(NamedTuple):
+    key: Key  # as it is in the source
+    text: str
+    only_ttl: bool = False
 
 
 class Database:
@@ -85,21 +99,34 @@ class Database:
                 if following is not None:
                     positions[key] = following
 
-    def contents(self, keys: list[Key]) -> dict[bytes, Any]:
+    def groups(self, stream: bytes) -> list[dict[bytes, Any]]:
+        return [dict(pairs(group)) for group in self.call("XINFO", "GROUPS", stream)]
+
+    def contents(self, keys: list[Key]) -> dict[bytes, Contents]:
         """Return the data of keys in a form that is equal on both servers."""
-        found: dict[bytes, list[Any]] = {key.name: [] for key in keys}
+        found: dict[bytes, Contents] = {key.name: {} for key in keys}
         for key, element in self.elements(keys):
-            found[key.name].append((element[0], float(element[1])) if key.type == "zset" else element)
+            parts = found[key.name]
+            if key.type == "string":
+                parts["value", None] = element[0]
+            elif key.type == "list":
+                parts["element", len(parts)] = element[0]
+            else:
+                parts[PARTS[key.type], element[0]] = float(element[1]) if key.type == "zset" else element[1:]
         streams = [key.name for key in keys if key.type == "stream"]
         for name, groups in zip(streams, self.call_all(("XINFO", "GROUPS", name) for name in streams)):
             for group in groups or []:
                 fields = dict(pairs(group))
-                found[name].append([fields[field] for field in (b"name", b"pending", b"last-delivered-id")])
-        return {key.name: set(found[key.name]) if key.type in SCANS else found[key.name] for key in keys}
+                state = f"{fields[b'pending']} pending entries and the last ID {fields[b'last-delivered-id'].decode()}"
+                found[name]["group", fields[b"name"]] = state
+        return found
 
     def about(self, key: Key, problem: str) -> str:
-        shown = repr(key.name[:100])[1:]  # without control characters
-        return f"database {self.number}, key {shown}: {problem}"
+        return f"database {self.number}, key {show(key.name)}: {problem}"
+
+
+def show(name: bytes) -> str:
+    return repr(name[:100])[1:]  # without control characters
 
 
 def pairs(items: list[Any]) -> list[Any]:
@@ -135,16 +162,23 @@ def note(text: str) -> None:
 
 
 def read_limits(target: Database) -> dict[str, int]:
+    if target.info("cluster").get("cluster_enabled") == "1":
+        raise ValueError("the target is a cluster port; use the plain port of a Ringfort node (--redis-listen)")
     limits = {name: int(value) for name, value in target.info("limits").items()}
     if not limits:
         raise ValueError("the target reports no limits; it must be the plain port of a current Ringfort node")
     return limits
 
 
+def target_databases(url: str, limits: dict[str, int]) -> list[int]:
+    """Return the databases of the target that have keys."""
+    return [number for number in range(limits["databases"]) if Database(url, number).call("RANDOMKEY") is not None]
+
+
 def check_commands(source: Database, target: Database) -> Iterator[str]:
     supported = {name.decode() for name in target.call("COMMAND", "LIST")}
     used = {name.removeprefix("cmdstat_") for name in source.info("commandstats")}
-    for name in sorted(used - supported - REPLICATION):
+    for name in sorted(used - supported - OWN_COMMANDS):
         [description] = source.call("COMMAND", "INFO", name)
         if description and b"write" in description[2]:
             yield f"command {name.upper()}: Ringfort does not have it, and it would stop the copy"
@@ -172,7 +206,15 @@ def check_keys(db: Database, keys: list[Key], limits: dict[str, int]) -> Iterato
         if start == b"HYLL":
             yield db.about(key, "it is a HyperLogLog, which Ringfort does not support")
 
+    # RedisShake writes the scores of this encoding with %f.
+    zsets = [key for key in keys if key.type == "zset"]
+    encodings = db.call_all(("OBJECT", "ENCODING", key.name) for key in zsets)
+    at_risk = {key for key, encoding in zip(zsets, encodings) if encoding == b"skiplist"}
+
     for key, element in db.elements(key for key in keys if key.type != "string"):
+        if key in at_risk and float(f"{float(element[1]):f}") != float(element[1]):
+            at_risk.remove(key)
+            note(db.about(key, f"RedisShake will round scores such as {float(element[1])}, so the cut-over needs a repair"))
         size = sum(map(len, element))
         if size > limits["max_element_bytes"]:
             yield db.about(key, f"an element has {size} bytes, and the limit is {limits['max_element_bytes']}")
@@ -184,11 +226,11 @@ def check(source_url: str, target_url: str) -> Iterator[str]:
     source, target = Database(source_url), Database(target_url)
     limits = read_limits(target)
     yield from check_commands(source, target)
+    for number in target_databases(target_url, limits):
+        yield f"database {number}: the target is not empty, so the copy would be mixed with its keys"
     for number in source.used_databases():
         if number >= limits["databases"]:
             yield f"database {number}: Ringfort has only {limits['databases']} databases"
-        elif Database(target_url, number).call("RANDOMKEY") is not None:
-            yield f"database {number}: the target is not empty, so the copy would be mixed with its keys"
         db = Database(source_url, number)
         for keys in db.pages():
             yield from check_keys(db, keys, limits)
@@ -201,7 +243,23 @@ def same_ttl(original: Key, copy: Key, longest_ms: int) -> bool:
     return abs(min(original.ttl_ms, capped) - min(copy.ttl_ms, capped)) <= TTL_TOLERANCE_MS
 
 
-def verify_database(source: Database, target: Database, longest_ms: int) -> Iterator[str]:
+def first_difference(wanted: Contents, found: Contents) -> str:
+    part = next(part for parts in (wanted, found) for part in parts if wanted.get(part) != found.get(part))
+    kind, name = part
+    what = "its value" if name is None else f"{kind} {show(name) if isinstance(name, bytes) else name}"
+    if part not in found:
+        return f"{what} is missing in the copy"
+    if part not in wanted:
+        return f"{what} exists only in the copy"
+    original, copy = wanted[part], found[part]
+    if isinstance(original, float):
+        return f"{what} has the score {original}, but {copy} in the copy"
+    if isinstance(original, str):
+        return f"{what} has {original}, but {copy} in the copy"
+    return f"{what} differs in the copy"  # values may be secret
+
+
+def differences(source: Database, target: Database, longest_ms: int) -> Iterator[Difference]:
     compared = 0
     for originals in source.pages():
         originals = [key for key in originals if key.type != "none"]
@@ -211,25 +269,119 @@ def verify_database(source: Database, target: Database, longest_ms: int) -> Iter
         for original, copy in zip(originals, copies):
             if original.type == copy.type and wanted[original.name] == found[copy.name]:
                 if not same_ttl(original, copy, longest_ms):
-                    yield source.about(original, f"its TTL is {original.ttl_ms} ms, but {copy.ttl_ms} ms in the copy")
-            elif source.call("EXISTS", original.name):  # otherwise it has just expired
-                yield source.about(original, "it is missing in the copy" if copy.type == "none" else "its copy differs")
+                    yield Difference(original, f"its TTL is {original.ttl_ms} ms, but {copy.ttl_ms} ms in the copy", True)
+            elif not source.call("EXISTS", original.name):
+                continue  # it has just expired
+            elif copy.type == "none":
+                yield Difference(original, "it is missing in the copy")
+            elif copy.type != original.type:
+                yield Difference(original, f"it is a {original.type}, but a {copy.type} in the copy")
+            else:
+                yield Difference(original, first_difference(wanted[original.name], found[copy.name]))
     for copies in target.pages():
         for original, copy in zip(source.describe([key.name for key in copies]), copies):
             expires_late = 0 <= copy.ttl_ms < TTL_TOLERANCE_MS
             if original.type == "none" and copy.type != "none" and not expires_late:
-                yield target.about(copy, "it exists only in the copy")
+                yield Difference(original, "it exists only in the copy")
     print(f"database {source.number}: compared {compared} keys")
 
 
+def compare(source_url: str, target_url: str) -> Iterator[tuple[Database, Database, Difference]]:
+    limits = read_limits(Database(target_url))
+    for number in sorted({*Database(source_url).used_databases(), *target_databases(target_url, limits)}):
+        source, target = Database(source_url, number), Database(target_url, number)
+        for difference in differences(source, target, 1000 * limits["max_ttl_seconds"]):
+            yield source, target, difference
+
+
 def verify(source_url: str, target_url: str) -> Iterator[str]:
-    longest_ms = 1000 * read_limits(Database(target_url))["max_ttl_seconds"]
-    for number in Database(source_url).used_databases():
-        yield from verify_database(Database(source_url, number), Database(target_url, number), longest_ms)
+    for source, _, difference in compare(source_url, target_url):
+        yield source.about(difference.key, difference.text)
+
+
+def pieces(source: Database, key: Key) -> Iterator[list[Element]]:
+    """Yield the elements of a key in pieces that each fit one write."""
+    piece: list[Element] = []
+    piece_bytes = 0
+    for _, element in source.elements([key]):
+        size = sum(map(len, element))
+        if piece and (len(piece) == PAGE or piece_bytes + size > PIECE_BYTES):
+            yield piece
+            piece, piece_bytes = [], 0
+        piece.append(element)
+        piece_bytes += size
+    if piece:
+        yield piece
+
+
+def write_piece(target: Database, key: Key, piece: list[Element]) -> None:
+    if key.type == "string":
+        target.call("SET", key.name, piece[0][0])
+    elif key.type == "stream":
+        target.call_all(("XADD", key.name, *entry) for entry in piece)
+    else:
+        step = -1 if key.type == "zset" else 1  # ZADD takes the score first
+        target.call(ADDS[key.type], key.name, *(word for element in piece for word in element[::step]))
+
+
+def copy_stream_state(source: Database, target: Database, stream: bytes) -> None:
+    """Copy the last ID, the groups and their pending entries."""
+    # This creates the stream if it has no entries.
+    target.call("XGROUP", "CREATE", stream, "repair", 0, "MKSTREAM")
+    target.call("XGROUP", "DESTROY", stream, "repair")
+    target.call("XSETID", stream, dict(pairs(source.call("XINFO", "STREAM", stream)))[b"last-generated-id"])
+    for group in source.groups(stream):
+        name, start = group[b"name"], b"-"
+        target.call("XGROUP", "CREATE", stream, name, group[b"last-delivered-id"])
+        while pending := source.call("XPENDING", stream, name, start, "+", PAGE):
+            target.call_all(
+                ("XCLAIM", stream, name, consumer, 0, entry_id, "IDLE", idle_ms, "RETRYCOUNT", deliveries, "FORCE", "JUSTID")
+                for entry_id, consumer, idle_ms, deliveries in pending
+            )
+            start = b"(" + pending[-1][0]
+
+
+def copy_data(source: Database, target: Database, key: Key) -> None:
+    target.call("UNLINK", key.name)
+    for piece in pieces(source, key):
+        write_piece(target, key, piece)
+    if key.type == "stream":
+        copy_stream_state(source, target, key.name)
+
+
+def copy_ttl(source: Database, target: Database, key: Key) -> None:
+    ttl_ms = source.call("PTTL", key.name)
+    if ttl_ms == -1:
+        target.call("PERSIST", key.name)
+    else:
+        target.call("PEXPIRE", key.name, max(ttl_ms, 0))  # 0 deletes a key that has expired meanwhile
+
+
+def require_cut_over(source: Database, target: Database) -> None:
+    """Refuse to repair while the source changes, and above all once the applications use the target."""
+    read_limits(target)
+    if source.call("CONFIG", "GET", "min-replicas-to-write")[1:] != [b"99"]:
+        raise ValueError("the source still accepts writes; begin the cut-over first")
+    marker = source.call("GET", MARKER)
+    if marker is None or marker != target.call("GET", MARKER):
+        raise ValueError(f"the target lacks the marker {MARKER}; a repair is safe only between its arrival and the clean-up")
+
+
+def repair(source_url: str, target_url: str) -> Iterator[str]:
+    require_cut_over(Database(source_url), Database(target_url))
+    for source, target, (key, text, only_ttl) in compare(source_url, target_url):
+        print("repairing:", source.about(key, text))
+        try:
+            if not only_ttl:
+                copy_data(source, target, key)
+            copy_ttl(source, target, key)
+        except redis.ResponseError as error:
+            yield source.about(key, f"its repair failed: {error}")
+    yield from verify(source_url, target_url)
 
 
 def main() -> int:
-    commands = {"check": check, "verify": verify}
+    commands = {"check": check, "verify": verify, "repair": repair}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("command", choices=commands)
     parser.add_argument("source", help="URL of the Redis server, without a database: redis://HOST:PORT")

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,16 +31,16 @@ var (
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // page has the shell blocks of the manual's page.
-type page struct{ addresses, check, settings, copy, cutOver, verify, cleanUp, goBack string }
+type page struct{ addresses, check, settings, copy, cutOver, verify, repair, cleanUp, goBack string }
 
 func readPage(t *testing.T) page {
 	text, err := os.ReadFile("../../../docs/redis/migrate.md")
 	harness.Check(t, err)
 	b := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1)
-	if len(b) != 8 {
-		t.Fatalf("the page has %d shell blocks, and this test knows 8", len(b))
+	if len(b) != 9 {
+		t.Fatalf("the page has %d shell blocks, and this test knows 9", len(b))
 	}
-	return page{b[0][1], b[1][1], b[2][1], b[3][1], b[4][1], b[5][1], b[6][1], b[7][1]}
+	return page{b[0][1], b[1][1], b[2][1], b[3][1], b[4][1], b[5][1], b[6][1], b[7][1], b[8][1]}
 }
 
 // move is a Redis server, an empty cluster, and a working directory as the page expects it.
@@ -47,6 +48,7 @@ type move struct {
 	page
 	t              *testing.T
 	source, target *redis.Client
+	clusterPort    string
 	dir            string
 	env            []string
 }
@@ -55,6 +57,7 @@ func newMove(t *testing.T) *move {
 	c := testbed.StartRingfortWith(t, local.Config{Nodes: 3, FirstPort: *firstPort})
 	source, target := startSource(t), c.PlainPorts()[0]
 	m := &move{page: readPage(t), t: t, dir: t.TempDir(), source: connect(t, source, 0), target: connect(t, target, 0)}
+	m.clusterPort = c.Nodes[0].RedisClusterAddress
 	script, err := filepath.Abs("../../../deploy/redis-migrate.py")
 	harness.Check(t, err)
 	for name, path := range map[string]string{"redis-migrate.py": script, "python3": *python, "kvctl": harness.Program(t, "kvctl")} {
@@ -237,5 +240,65 @@ func TestTheCheckOfTheCopyFindsEachDifference(t *testing.T) {
 	m.run(strings.ReplaceAll(m.verify, "$SOURCE", "$SOURCE/0"), 2, "a URL names a database")
 	m.send(m.target, "DEL key:1", "SET key:2 w", "SET extra v", "PERSIST session", "HSET hash 449 w", "LSET list 449 w", "SREM set 449",
 		"ZADD zset 0.2 449", "XACK stream workers 1-1000")
-	m.run(m.verify, 1, "'key:1': it is missing", "'extra': it exists only", "'session': its TTL", "\n9 problems")
+	m.send(m.target, "DEL key:3", "RPUSH key:3 v", "EXPIRE key:4 3600")
+	m.send(connect(t, m.target.Options().Addr, 7), "SET stray v")
+	m.run(m.verify, 1, "'key:1': it is missing", "'extra': it exists only", "'session': its TTL", "'key:2': its value differs",
+		"'hash': field '449' differs", "'list': element 449 differs", "'set': member '449' is missing", "'key:3': it is a string, but a list",
+		"member '449' has the score 0.1, but 0.2", "group 'workers' has 3 pending", "database 7, key 'stray'", "\n12 problems")
+
+	m.run(m.repair, 2, "still accepts writes")
+	m.send(m.source, "XGROUP CREATE empty g 0 MKSTREAM", "XADD emptied 5-5 f v", "XDEL emptied 5-5", "HSET brief f v", "EXPIRE brief 3600",
+		"XREADGROUP GROUP workers b COUNT 300 STREAMS stream >", "SET binary\x00\xff\r\n new", "SET forever new KEEPTTL")
+	for range 20 { // more than one request may have
+		m.send(m.source, "RPUSH wide "+strings.Repeat("x", 1<<20))
+	}
+	m.send(m.source, "MSET moved:1 1 moved:2 1", "CONFIG SET min-replicas-to-write 99")
+	m.run(m.repair, 2, "lacks the marker")
+	m.send(m.target, "MSET moved:1 1 moved:2 1")
+	m.run(m.repair, 0, "\n0 problems")
+	if id, err := m.target.Do(t.Context(), "XADD", "emptied", "5-*", "f", "v").Text(); id != "5-6" {
+		t.Errorf("the repaired stream continues with %q, want 5-6: %v", id, err)
+	}
+	if pending, err := m.target.XPending(t.Context(), "stream", "workers").Result(); err != nil || pending.Consumers["b"] != 300 {
+		t.Errorf("the repaired group has %+v, want 300 entries of b: %v", pending, err)
+	}
+
+	m.send(m.source, "CONFIG SET min-replicas-to-write 0", "XDEL stream 1-1000", "CONFIG SET min-replicas-to-write 99")
+	m.run(m.repair, 1, "problem: database 0, key 'stream': group 'workers' has 303 pending", "\n1 problems")
+
+	m.run(m.cleanUp, 0)
+	m.send(m.target, "SET new v")
+	m.run(m.repair, 2, "lacks the marker")
+	harness.Check(t, m.target.Get(t.Context(), "new").Err())
+}
+
+func TestTheRepairRestoresRoundedScores(t *testing.T) {
+	m := newMove(t)
+	lines := []string{"ZADD small 0.1234567 a", "ZADD times 1799040314.1234567 first", "EXPIRE times 3600"}
+	for i := range 450 {
+		lines = append(lines, fmt.Sprintf("ZADD tiny %de-9 m%d", i, 999-i), fmt.Sprintf("ZADD times %d m%d", i, i))
+	}
+	m.send(m.source, lines...)
+	m.run(m.check, 0, "'tiny': RedisShake will round", "'times': RedisShake will round scores such as 1799040314.1234567")
+	m.run(m.settings, 0)
+	stop := m.startCopy()
+	m.send(m.source, "ZPOPMIN tiny 10")
+	m.run(m.cutOver, 0)
+	stop()
+	m.run(m.verify, 1, "member 'first' has the score 1799040314.1234567, but 1799040314.123457", "\n2 problems")
+	m.run(m.repair, 0)
+	for _, key := range []string{"small", "times", "tiny"} {
+		want := m.source.ZRangeWithScores(t.Context(), key, 0, -1).Val()
+		if got := m.target.ZRangeWithScores(t.Context(), key, 0, -1).Val(); len(want) == 0 || !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", key, got, want)
+		}
+	}
+}
+
+func TestTheCheckLooksAtTheWholeTarget(t *testing.T) {
+	m := newMove(t)
+	m.send(connect(t, m.source.Options().Addr, 5), "SET k v")
+	m.run(strings.ReplaceAll(m.check, "$TARGET", m.clusterPort), 2, "use the plain port")
+	m.send(connect(t, m.target.Options().Addr, 7), "SET stray v")
+	m.run(m.check, 1, "database 7: the target is not empty")
 }
