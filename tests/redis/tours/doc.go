@@ -3,4 +3,7 @@
 //
 // Three things differ from a user's run. The programs are built already, make test is left out, and the
 // cluster has other ports, which replace the default ones in each command.
+//
+// It also runs the commands with which the Redis guide deletes many keys, and checks that every redis-cli
+// of the manual names a port.
 package tours
