@@ -94,6 +94,32 @@ test("a holder that has lost the lock leaves its successor alone", options, asyn
   }
 });
 
+test("the lock script fails with a message unless it has released the lock", options, async (t) => {
+  t.after(() => fetch(`${url}/v1/kv/lock`, { method: "DELETE" }));
+  const takeOver = 'command curl -q -s -X PUT -d successor "$URL/v1/kv/lock"';
+  const script = `exec 2>&1\n${lock}echo "exit $?"`;
+  for (const habit of HABITS) {
+    await fetch(`${url}/v1/kv/lock`, { method: "DELETE" });
+    assert.match(await shell(script, habit), /exit 0\n$/, JSON.stringify(habit));
+    for (const step of ['echo "lock renewed"', 'echo "lock acquired"']) {
+      await fetch(`${url}/v1/kv/lock`, { method: "DELETE" });
+      const output = await shell(script.replace(step, takeOver), habit);
+      assert.match(output, /lock lost.*\nexit 1\n$/, JSON.stringify(habit));
+      assert.equal(await (await fetch(`${url}/v1/kv/lock`)).text(), "successor");
+    }
+  }
+});
+
+test("the scan example does not start again without a cursor", options, async () => {
+  await put("h1", "v");
+  await put("h2", "v");
+  const script = block("limit=1&cursor=");
+  const first = await shell(script);
+  assert.equal(first.match(/"items"/g)?.length, 1);
+  assert.match(await shell(`CURSOR=${JSON.parse(first).cursor}\n${script}`), /"h1".*"h2"/s);
+  assert.match(await (await fetch(`${url}/v1/kv?from=h&limit=1&cursor=`)).text(), /"h1"/);
+});
+
 test("without an ETag, the lock script sends no further write", options, async (t) => {
   for (const status of [204, 424, 502]) {
     const stub = await startStub(t, status);
