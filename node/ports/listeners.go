@@ -99,6 +99,8 @@ func (ls *Listeners) listener(name string) net.Listener {
 		return nil
 	case name == httpPort:
 		return ls.signpost.Listen(l, "HTTP", wrongport.HTTP)
+	case name == redisSentinelPort:
+		return ls.signpost.Listen(l, "Sentinel", wrongport.Redis)
 	default:
 		return ls.signpost.Listen(l, "Redis", wrongport.Redis)
 	}

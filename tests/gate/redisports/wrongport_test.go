@@ -98,6 +98,14 @@ func TestTheWrongPortNamesTheRightOne(t *testing.T) {
 	})
 }
 
+func TestTheSentinelPortNamesItself(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Configure: withSentinelPort}, func(t *testing.T, c *cluster) {
+		_, grpcPort, _ := net.SplitHostPort(c.Servers[0].Address())
+		c.wantLine(c.grpcError(sentinelPort.of(0)), "this is the Sentinel port; for gRPC, use port "+grpcPort)
+		c.wantLine(c.httpError(sentinelPort.of(0), "/"), "this is the Sentinel port; the HTTP port is off, so start the node with --http-listen")
+	})
+}
+
 func TestTheWrongPortNamesTheSettingOrTheAdvertisedPort(t *testing.T) {
 	mapped := func(_ int, c *config.Config) { c.AdvertiseRedis = "secret.test:16379" }
 	withCluster(t, nodetest.Options{Nodes: 1, Configure: mapped}, func(t *testing.T, c *cluster) {
