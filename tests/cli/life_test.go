@@ -134,6 +134,9 @@ func TestJoin(t *testing.T) {
 	if !strings.Contains(up.Stdout, "n4") {
 		t.Fatalf("%v", up)
 	}
+	if !strings.Contains(up.Stderr, "HTTP and Redis clients can use any other") {
+		t.Errorf("the other nodes' ports are not listed: %v", up)
+	}
 	must(t, 0, "put", "joined", "yes")
 	s := status(t)
 	if len(s.Nodes) != 4 || s.Nodes[3].Name != "n4" || s.Nodes[3].Replicas != 0 || s.Nodes[3].Note == "" {

@@ -132,10 +132,12 @@ endpoints  %s
 data       %s (kept until: %s)
 try        kvctl put hello world%s
            kvctl get hello%s
-%s%sstop       %s
+%sstop       %s
 `, report.Shards, report.Took.Seconds(), strings.Join(report.Endpoints(), ","), report.Dir,
-		advice.LocalCommand(f.dir, "down --wipe"), endpoints, endpoints, clientPortExamples(nodes, c.Certs()), otherNodes(nodes),
-		advice.LocalCommand(f.dir, "down"))
+		advice.LocalCommand(f.dir, "down --wipe"), endpoints, endpoints, clientPortExamples(nodes, c.Certs()), advice.LocalCommand(f.dir, "down"))
+	if others := otherNodes(nodes); others != "" { // scripts look for addresses in the standard output
+		env.Out.Note("%s", others)
+	}
 	switch {
 	case env.Getenv(config.EnvEndpoints) != "":
 		env.Out.Note("warning: %s is set and takes precedence over this cluster's context", config.EnvEndpoints)
@@ -175,9 +177,9 @@ func otherNodes(nodes []local.NodeStatus) string {
 	if len(nodes) < 2 || all == "" {
 		return ""
 	}
-	lines := "failover   if that node is down, these clients can use any other:\n"
+	lines := "failover   if a node is down, HTTP and Redis clients can use any other:\n"
 	for line := range strings.Lines(all) {
 		lines += "           " + line
 	}
-	return lines
+	return strings.TrimSuffix(lines, "\n")
 }
