@@ -59,6 +59,9 @@ func same(t *testing.T, name string, part, whole protoreflect.Message) {
 			same(t, name, part.Get(f).Message(), whole)
 			continue
 		}
+		if f.Name() == "max_response_bytes" { // the handler applies it to the response
+			continue
+		}
 		w := whole.Descriptor().Fields().ByName(f.Name())
 		switch {
 		case w == nil:
