@@ -217,7 +217,7 @@ func (n *Node) buildStandby(s *services) {
 // buildStatus comes last, because the status describes all other components.
 func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
 	s.admin.Reporter = status.NewReporter(status.Sources{
-		Self: n.self, Config: &n.cfg, Version: n.deps.Version, NewestLevel: n.deps.NewestLevel, Memory: n.deps.Memory, CPUQuota: n.deps.CPUQuota,
+		Self: n.self, Config: &n.cfg, Version: n.deps.Version, NewestLevel: n.deps.NewestLevel, Memory: n.deps.Memory, CPUQuota: n.deps.cpuQuota,
 		AdminAddress: start.adminAddr, StartedAt: start.at, Restarted: start.restarted,
 		Dir: n.dir, Settings: n.settings, Maps: n.maps, Agent: n.agent, Replicas: n.local, Store: n.Store(), KV: n.kv,
 		Gate: n.gate, Guard: n.guard, Security: n.security, Network: n.network, Mux: mux, Ports: n.ports,

@@ -56,8 +56,9 @@ type Deps struct {
 	OpenFiles uint64
 	// Memory is how many bytes the process may use; 0 is no limit.
 	Memory uint64
-	// CPUQuota is how many cores the process's container may keep busy; 0 is no limit.
-	CPUQuota float64
+	// CPUQuota returns how many cores the process's container may keep busy now. If it is nil or
+	// returns 0, there is no limit.
+	CPUQuota func() float64
 	// Usage returns the CPU time and the resident memory of the process; nil if they are unknown.
 	Usage func() (cpu time.Duration, memory uint64)
 	// Backups gives access to backup locations. Without it, the node cannot run a schedule.

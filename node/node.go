@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/controlplane"
+	"github.com/ringfort/ringfort/node/cpuload"
 	"github.com/ringfort/ringfort/node/forward"
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/kvserver"
@@ -61,6 +62,7 @@ type Node struct {
 	addresses *peers.AddressTable
 	changed   *wake.Broadcast // this node's membership, or the system shard's leader
 	pace      slownode.Meter
+	cpu       *cpuload.Meter
 	slowNodes slownode.Board
 	serving   serving.Monitor
 
@@ -112,6 +114,7 @@ func New(cfg config.Config, deps Deps) (*Node, error) {
 		addresses: new(peers.AddressTable),
 		changed:   new(wake.Broadcast),
 	}
+	n.cpu = cpuload.New(n.deps.cpuTime, n.deps.availableCores)
 	n.gate = auth.NewGate(cfg.Identifies(), n.maps, n.now, n.log)
 	var err error
 	if n.security, err = loadCertificates(&cfg, &deps, n.gate.Tokens); err != nil {

@@ -263,7 +263,7 @@ func machine(l *log) node.Deps {
 		OpenFiles: openFiles(),
 		Memory:    availableMemory(memlimit.FromCgroup, memlimit.FromSystem),
 		Usage:     func() (time.Duration, uint64) { return platform.CPUTime(), platform.ResidentMemory() },
-		CPUQuota:  platform.CPUQuota(os.DirFS("/")),
+		CPUQuota:  func() float64 { return platform.CPUQuota(os.DirFS("/")) },
 		Backups:   backupjob.ProcessEnvironment(os.Getenv, availableMemory(memlimit.FromCgroup, memlimit.FromSystem)),
 		LogLevel:  l.level,
 		Version:   version.Get().Version,

@@ -141,7 +141,7 @@ func (s *Server) deps(l *life) node.Deps {
 		logger = logger.With("node", s.Name)
 	}
 	return node.Deps{
-		OpenFiles: s.cluster.options.OpenFiles, CPUQuota: c.options.CPUQuota, Usage: c.options.Usage,
+		OpenFiles: s.cluster.options.OpenFiles, CPUQuota: func() float64 { return c.options.CPUQuota }, Usage: c.options.Usage,
 		FS: s.openDisk(), Clock: s.clock, Random: s.random, Logger: logger, Intercept: intercept, Version: "test", Failpoints: points,
 		LogLevel:    c.options.LogLevel,
 		NewestLevel: level, Audit: audit, Backups: c.options.Backups(s.Index),

@@ -49,12 +49,12 @@ type Sources struct {
 	Self         shardmap.Node
 	Config       *config.Config
 	Version      string
-	NewestLevel  int           // the highest cluster version that this node supports
-	AdminAddress string        // empty without an admin listener
-	StartedAt    time.Duration // by Clock.Mono
-	Restarted    bool          // the node was a member of a cluster when it started
-	Memory       uint64        // what the process may use, or 0
-	CPUQuota     float64       // in cores, or 0
+	NewestLevel  int            // the highest cluster version that this node supports
+	AdminAddress string         // empty without an admin listener
+	StartedAt    time.Duration  // by Clock.Mono
+	Restarted    bool           // the node was a member of a cluster when it started
+	Memory       uint64         // what the process may use, or 0
+	CPUQuota     func() float64 // in cores, or 0
 
 	Dir           *identity.Dir
 	Settings      *settings.Live

@@ -20,7 +20,7 @@ func (rep *Reporter) usage() *adminv1.NodeUsage {
 	if rep.o.Usage != nil {
 		cpu, memory := rep.o.Usage()
 		u.CpuCores, u.CpuLimit = rep.cpu.observe(cpu, rep.o.Clock.Mono()-rep.o.StartedAt), uint32(runtime.GOMAXPROCS(0))
-		u.MemoryBytes, u.MemoryLimitBytes, u.CpuQuota = memory, rep.o.Memory, rep.o.CPUQuota
+		u.MemoryBytes, u.MemoryLimitBytes, u.CpuQuota = memory, rep.o.Memory, rep.o.CPUQuota()
 	}
 	return u
 }
