@@ -19,7 +19,7 @@ import (
 const (
 	// DefaultShards is the least that a cluster gets by default. Larger clusters get two per node.
 	DefaultShards            = 6
-	MaxShards                = 1024
+	MaxShards                = placement.MaxShards
 	DefaultReplicationFactor = 3
 	MaxReplicationFactor     = 7
 	// MaxNodes is how many nodes may found a cluster together; more join later.

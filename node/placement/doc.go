@@ -24,4 +24,6 @@
 //   - PM9: a restart, a drain or the replacement of a node never causes a split and then a merge.
 //   - PM10: copysets never cost a zone, and a repair does not wait for a node of the right set. At
 //     rest, each replica of a data shard is in its shard's set or on a node that is in no set.
+//   - PM11: a reshard ends at the slot ranges of a new cluster, and freezes no slot twice.
+//   - PM12: a reshard merges no shards that would be split again for their size or a table.
 package placement
