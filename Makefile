@@ -426,7 +426,7 @@ bench-ranges: ## benchmark consistent scans and ranges in transactions on three 
 	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -run 'TestRangeRates/($(ONLY))' -contract.bench-rounds $(or $(ROUNDS),3) $(DURATION:%=-contract.bench-duration %)
 
 .PHONY: bench-peers
-bench-peers: linux-only build peers-tool bin/etcd ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|txn|prefixes|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
+bench-peers: linux-only build peers-tool bin/etcd ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|turns|txn|prefixes|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
 	$(if $(CLIENTS),$(error CLIENTS=256 is now SHAPES=256/1, callers and client objects))
 	cd tests/peers && $(GO) build -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
 	bin/peers $(strip $(SUITE) $(DELAY:%=-delay %) $(SHAPES:%=-shapes %) $(LOADS:%=-loads %) $(PARTS:%=-parts %) $(KEYS:%=-keys %) \

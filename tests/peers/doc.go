@@ -10,6 +10,7 @@
 //	peers large [flags]        bulk operations and requests on millions of keys
 //	peers ephemeral [flags]    ephemeral keys of many clients through faults
 //	peers scale [flags]        throughput by cluster size, with an equal CPU quota for each server
+//	peers turns [flags]        builds and layouts side by side, in many short turns
 //	peers idle [flags]         the CPU time of an idle node, with all variants running at once
 //	peers stalls [flags]       what a killed, paused or slow leader costs clients, beside etcd
 //	peers stability [flags]    elections and failed calls without a fault, beside the last release
@@ -120,7 +121,20 @@
 //
 // The scale command runs one size at a time, beside a control of independent three-node clusters with
 // about as many nodes in all. The control is under load all at once, and counts as its number of
-// clusters. The quotas begin when rebalancing has ended. docs/reference/scaling.md describes the loads.
+// clusters. Each server starts with its quota. docs/reference/scaling.md describes the loads.
+//
+// With -together, there is no control. All variants and systems of a size run at once, and take turns.
+// The turns command is the same without quotas, and with more and shorter turns. Client objects
+// last through all turns. In each turn, the callers run without a break through the warm-up and the
+// measurement, which counts the requests that finish in it. Rates and CPU times are compared within
+// each round, and the table has the median and the range of these ratios.
+//
+// A quota is the limit only while the busiest node uses nearly all of it and the machine has idle
+// time. The table shows both. If they are low, add callers or lower -cores.
+//
+// A variant with reshard=N runs kvctl cluster reshard N --wait before it is measured, with its quotas
+// and under a load of transfers among all keys. With -advice, the load first runs until the status
+// recommends that command. The run fails if a transfer fails or the total of the accounts changes.
 //
 // # Stalls
 //

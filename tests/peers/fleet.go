@@ -43,6 +43,7 @@ type contender struct {
 	name, version, binary string
 	keys                  int
 	floor                 bool
+	reshard               int // see variant
 	start                 func(context.Context, setup) (system, error)
 
 	system system

@@ -80,13 +80,19 @@ func (d *deployment) connect(ctx context.Context) (store, error) {
 	return ringfortStore{c}, err
 }
 
+// kvctlCommand ignores the user's own configuration, and is killed when ctx ends.
+func kvctlCommand(ctx context.Context, kvctl, dir string, endpoints []string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, kvctl, args...)
+	cmd.Env = []string{"RINGFORT_ENDPOINTS=" + strings.Join(endpoints, ","), "RINGFORT_CONFIG=" + filepath.Join(dir, "kvctl.json")}
+	harness.EndWithParent(cmd)
+	return cmd
+}
+
 // run runs kvctl, and kills it when ctx ends.
 func (d *deployment) run(ctx context.Context, stdin io.Reader, stdout io.Writer, args ...string) error {
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, d.kvctl, args...)
-	cmd.Env = []string{"RINGFORT_ENDPOINTS=" + strings.Join(d.endpoints, ","), "RINGFORT_CONFIG=" + filepath.Join(d.dir, "kvctl.json")}
+	cmd := kvctlCommand(ctx, d.kvctl, d.dir, d.endpoints, args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, &stderr
-	harness.EndWithParent(cmd)
 	if err := cmd.Start(); err != nil {
 		return err
 	}

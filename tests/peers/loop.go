@@ -95,8 +95,8 @@ func (c *contender) connectAll(ctx context.Context, clients int) (stores []store
 	return stores, nil
 }
 
-// measureWith is measure for clients that are connected.
-func (o *options) measureWith(ctx context.Context, s system, stores []store, j job) (result, error) {
+// callersOf spreads the callers of a job over the client objects.
+func (o *options) callersOf(stores []store, j job) []caller {
 	callers := make([]caller, j.shape.callers)
 	for i := range callers {
 		callers[i] = caller{
@@ -104,6 +104,12 @@ func (o *options) measureWith(ctx context.Context, s system, stores []store, j j
 			workload.NewValues(j.seed, i), make([]byte, o.ValueSize), j.operation,
 		}
 	}
+	return callers
+}
+
+// measureWith is measure for clients that are connected.
+func (o *options) measureWith(ctx context.Context, s system, stores []store, j job) (result, error) {
+	callers := o.callersOf(stores, j)
 	if _, _, err := drive(ctx, callers, o.Warmup, j.rate); err != nil {
 		return result{}, fmt.Errorf("warm up: %w", err)
 	}
@@ -173,13 +179,15 @@ func (c caller) do(ctx context.Context) (err error) {
 	return err
 }
 
+var errStalled = fmt.Errorf("no answer within %v", stallTimeout)
+
 // drive runs the callers for a duration, waits for their last operations and
 // returns the latencies by caller.
 func drive(ctx context.Context, callers []caller, duration time.Duration, rate float64) (took [][]time.Duration, unsent uint64, err error) {
 	// This is not a deadline, because some clients would send one with every call.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer time.AfterFunc(duration+stallTimeout, func() { cancel(fmt.Errorf("no answer within %v", stallTimeout)) }).Stop()
+	defer time.AfterFunc(duration+stallTimeout, func() { cancel(errStalled) }).Stop()
 
 	start := time.Now()
 	next := func(ctx context.Context) (time.Time, bool) {

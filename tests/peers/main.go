@@ -12,21 +12,23 @@ import (
 )
 
 var commands = map[string]func(ctx context.Context, args []string) error{
-	"compare":     runCompare,
-	"connections": runConnections,
-	"cache":       runCache,
-	"redis":       runRedisBenchmark,
-	"collections": runCollections,
-	"txn":         runTxn,
-	"prefixes":    runPrefixes,
-	"large":       runLarge,
-	"ephemeral":   runEphemeral,
-	"scale":       runScale,
-	"idle":        runIdle,
-	"stalls":      runStalls,
-	"stability":   runStability,
-	originCommand: runOriginReader,
-	echoCommand:   runEchoServer,
+	"compare":      runCompare,
+	"connections":  runConnections,
+	"cache":        runCache,
+	"redis":        runRedisBenchmark,
+	"collections":  runCollections,
+	"txn":          runTxn,
+	"prefixes":     runPrefixes,
+	"large":        runLarge,
+	"ephemeral":    runEphemeral,
+	"scale":        runScale,
+	"turns":        runShortTurns,
+	"idle":         runIdle,
+	"stalls":       runStalls,
+	"stability":    runStability,
+	originCommand:  runOriginReader,
+	limitedCommand: runLimited,
+	echoCommand:    runEchoServer,
 }
 
 func main() {
@@ -36,7 +38,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, large, ephemeral, scale, idle, stalls, stability", name)
+		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, large, ephemeral, scale, turns, idle, stalls, stability", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.

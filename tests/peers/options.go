@@ -35,6 +35,7 @@ type options struct {
 
 	firstPort int    // see setup
 	draws     uint64 // rounds so far; each has its own seed
+	reshards  bool   // the command accepts variants with Reshard
 
 	operations map[string]operation // the command's loads that are not gets and puts
 }
@@ -43,10 +44,13 @@ func (o *options) register(f *flag.FlagSet, loads string) {
 	f.StringVar(&o.Bin, "bin", "bin", "directory of the server programs; others are looked for on PATH")
 	f.StringVar(&o.JSON, "json", "", "`file` for the results of every round")
 	f.Func("ringfort", "a Ringfort `variant`, name=[path/to/kvnode][,shards=N][,keys=N][,--node-flag=value...]; may be repeated.\n"+
-		"With shards=N, automatic splits and merges are off", func(text string) error {
+		"With shards=N, automatic splits and merges are off. The commands scale and turns also accept reshard=N", func(text string) error {
 		v, err := parseVariant(text)
 		if slices.ContainsFunc(o.Variants, func(other variant) bool { return other.Name == v.Name }) {
 			return errors.New("the name is taken")
+		}
+		if v.Reshard > 0 && !o.reshards {
+			return errors.New("only the commands scale and turns accept reshard=N")
 		}
 		o.Variants = append(o.Variants, v)
 		return err
@@ -98,6 +102,10 @@ func listFlag[T any](f *flag.FlagSet, list *[]T, name, preset, usage string, par
 		}
 		return nil
 	}
+	if preset == "" {
+		f.Func(name, "a `list`: "+usage, set)
+		return
+	}
 	f.Func(name, fmt.Sprintf("a `list`: %s (default %s)", usage, preset), set)
 	if err := set(preset); err != nil {
 		panic(err)
@@ -144,6 +152,8 @@ type variant struct {
 	Shards int      `json:"shards,omitempty"`
 	Keys   int      `json:"keys,omitempty"`
 	Flags  []string `json:"flags,omitempty"`
+	// Reshard is the number of shards that the running cluster is brought to before it is measured.
+	Reshard int `json:"reshard,omitempty"`
 }
 
 func parseVariant(text string) (v variant, err error) {
@@ -156,12 +166,14 @@ func parseVariant(text string) (v variant, err error) {
 		switch name, value, _ := strings.Cut(part, "="); {
 		case name == "shards":
 			v.Shards, err = parseCount(value)
+		case name == "reshard":
+			v.Reshard, err = parseCount(value)
 		case name == "keys":
 			v.Keys, err = parseCount(value)
 		case strings.HasPrefix(name, "-"):
 			v.Flags = append(v.Flags, part)
 		default:
-			err = fmt.Errorf("%q is not shards=N, keys=N or a flag of kvnode", part)
+			err = fmt.Errorf("%q is not shards=N, reshard=N, keys=N or a flag of kvnode", part)
 		}
 		if err != nil {
 			break

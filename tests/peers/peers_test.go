@@ -13,8 +13,8 @@ import (
 )
 
 func TestParseVariant(t *testing.T) {
-	got, err := parseVariant("big=a/kvnode,shards=96,keys=10,--cache-size=1GiB")
-	if want := (variant{"big", "a/kvnode", 96, 10, []string{"--cache-size=1GiB"}}); err != nil || !reflect.DeepEqual(got, want) {
+	got, err := parseVariant("big=a/kvnode,shards=96,keys=10,reshard=1,--cache-size=1GiB")
+	if want := (variant{"big", "a/kvnode", 96, 10, []string{"--cache-size=1GiB"}, 1}); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
 	for _, text := range []string{"kvnode", "=kvnode", "a=,shards=0,keys=1", "a=,nodes=3"} {

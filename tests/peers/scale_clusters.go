@@ -63,46 +63,86 @@ func (c *clusters) ringforts() (all []*ringfort) {
 	return all
 }
 
-// fleetOf returns the control, which is of the last variant, and then the variants of one system.
-func (b *scaleBench) fleetOf(systemKind string, nodes int) ([]*contender, error) {
-	fleet := []*contender{nil}
-	for _, v := range b.variants() {
-		v.Flags = append([]string{"--election-timeout=" + throttledElectionTimeout.String()}, v.Flags...)
-		binary, version, err := v.find(b.Bin)
+// fleetOf returns the control, unless the systems run together, and then the variants of each system.
+func (b *scaleBench) fleetOf(kinds []string, nodes int) (fleet []*contender, _ error) {
+	variants := b.variants()
+	if !b.Together {
+		control, err := b.ringfortOf(variants[len(variants)-1], controlName, nodes)
 		if err != nil {
 			return nil, err
 		}
-		of := func(kind string, copies, formed, grown int) *contender {
-			if len(b.Variants) > 1 {
-				kind = v.Name + " " + kind
+		fleet = append(fleet, control)
+	}
+	for _, kind := range kinds {
+		if kind == "etcd" {
+			c, err := b.etcdOf(nodes)
+			if err != nil {
+				return nil, err
 			}
-			return &contender{name: fmt.Sprint(copies*grown, " ", kind), version: version, binary: binary, keys: b.Keys * grown,
-				start: b.starter(v.starter(formed), copies, grown)}
+			fleet = append(fleet, c)
+			continue
 		}
-		fleet[0] = of(controlName, (nodes+1)/controlNodes, controlNodes, controlNodes)
-		switch systemKind {
-		case "new":
-			fleet = append(fleet, of(systemKind, 1, nodes, nodes))
-		case "grown":
-			fleet = append(fleet, of(systemKind, 1, controlNodes, nodes))
+		for _, v := range variants {
+			c, err := b.ringfortOf(v, kind, nodes)
+			if err != nil {
+				return nil, err
+			}
+			fleet = append(fleet, c)
 		}
 	}
-	if systemKind != "etcd" {
-		return fleet, nil
+	return fleet, nil
+}
+
+func (b *scaleBench) ringfortOf(v variant, kind string, nodes int) (*contender, error) {
+	if b.Cores > 0 {
+		v.Flags = append([]string{"--election-timeout=" + throttledElectionTimeout.String()}, v.Flags...)
+	}
+	copies, formed := 1, controlNodes
+	switch kind {
+	case controlName:
+		copies, nodes = (nodes+1)/controlNodes, controlNodes
+	case "new":
+		formed = nodes
+	}
+	binary, version, err := v.find(b.Bin)
+	return &contender{name: b.nameOf(v, kind, copies*nodes), version: version, binary: binary, keys: b.Keys * nodes,
+		reshard: v.Reshard, start: b.starter(v.starter(formed), copies, nodes)}, err
+}
+
+func (b *scaleBench) nameOf(v variant, kind string, nodes int) string {
+	switch {
+	case b.Together && kind == "new":
+		return v.Name
+	case b.Together:
+		return v.Name + " " + kind
+	case len(b.Variants) > 1:
+		return fmt.Sprint(nodes, " ", v.Name, " ", kind)
+	}
+	return fmt.Sprint(nodes, " ", kind)
+}
+
+func (b *scaleBench) etcdOf(nodes int) (*contender, error) {
+	name, flags := "etcd", []string{"--log-level", "error"}
+	if !b.Together {
+		name = fmt.Sprint(nodes, " etcd")
+	}
+	if b.Cores > 0 {
+		flags = append(flags, "--election-timeout", fmt.Sprint(throttledElectionTimeout.Milliseconds()))
+	}
+	start := func(_ context.Context, s setup) (system, error) {
+		return startEtcdMembers(s, nodes, func(string) []string { return flags })
 	}
 	binary, version, err := find(b.Bin, "etcd")
-	start := func(_ context.Context, s setup) (system, error) {
-		return startEtcdMembers(s, nodes, func(string) []string {
-			return []string{"--log-level", "error", "--election-timeout", fmt.Sprint(throttledElectionTimeout.Milliseconds())}
-		})
-	}
-	return append(fleet, &contender{name: fmt.Sprint(nodes, " etcd"), version: versionNumber.FindString(version), binary: binary,
-		keys: b.Keys * nodes, start: b.starter(start, 1, nodes)}), err
+	return &contender{name: name, version: versionNumber.FindString(version), binary: binary, keys: b.Keys * nodes,
+		start: b.starter(start, 1, nodes)}, err
 }
 
 // starter returns the function that starts copies of a cluster, loads them and grows them to a size.
 func (b *scaleBench) starter(start func(context.Context, setup) (system, error), copies, nodes int) func(context.Context, setup) (system, error) {
-	return func(ctx context.Context, s setup) (system, error) {
+	return func(ctx context.Context, s setup) (_ system, err error) {
+		if s.binary, err = b.limited(s); err != nil {
+			return nil, err
+		}
 		c, dir := new(clusters), s.dir
 		for i := range copies {
 			s.dir = fmt.Sprintf("%s-%d", dir, i)
@@ -132,10 +172,10 @@ func (b *scaleBench) loadAndGrow(ctx context.Context, s system, nodes int) error
 	return s.(*ringfort).up(ctx, local.Config{Nodes: nodes})
 }
 
-// awaitRest waits until no shard or leader has moved for a while, and adds the layout to the version.
-func (b *scaleBench) awaitRest(ctx context.Context, c *contender, rest time.Duration) error {
+// awaitRest waits until no shard or leader has moved for a while, and describes the layout unless it is etcd's.
+func awaitRest(ctx context.Context, c *contender, rest time.Duration) (summary string, _ error) {
 	if c.err != nil {
-		return fmt.Errorf("%s: %w", c.name, c.err)
+		return "", fmt.Errorf("%s: %w", c.name, c.err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, restTimeout)
 	defer cancel()
@@ -145,21 +185,20 @@ func (b *scaleBench) awaitRest(ctx context.Context, c *contender, rest time.Dura
 		for _, r := range c.system.(*clusters).ringforts() {
 			status, err := adminv1.NewAdminClient(r.admins[0]).ClusterStatus(ctx, &adminv1.ClusterStatusRequest{})
 			if err != nil {
-				return fmt.Errorf("%s: %w", c.name, err)
+				return "", fmt.Errorf("%s: %w", c.name, err)
 			}
 			now = append(now, layoutOf(status))
 		}
 		switch {
 		case len(now) == 0:
-			return nil
+			return "", nil
 		case !slices.Equal(now, last):
 			last, changed = now, time.Now()
 		case time.Since(changed) >= rest:
-			c.version += ", " + now[0].summary
-			return nil
+			return now[0].summary, nil
 		}
 		if err := clock.Sleep(ctx, 2*time.Second); err != nil {
-			return fmt.Errorf("%s: wait until rebalancing has ended: %w", c.name, err)
+			return "", fmt.Errorf("%s: wait until rebalancing has ended: %w", c.name, err)
 		}
 	}
 }

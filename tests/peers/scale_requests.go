@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/ringfort/ringfort/client"
 )
@@ -18,20 +19,35 @@ import (
 type scaleRequest struct {
 	load
 	operation operation // nil for the load's gets and puts
+	hotKeys   int       // how many keys it uses; 0 for all
 	dial      dialer
 	redis     bool // etcd is left out
 }
 
 var scaleRequests = []scaleRequest{
 	{load: namedMix("get", "get")},
+	{load: namedMix("95/5", "95/5")},
+	{load: namedMix("hot-get", "get"), hotKeys: 1},
 	{load: ownKeys("list"), operation: listRandomPrefix},
 	{load: ownKeys("list-tag"), operation: listRandomTag},
 	{load: namedMix("put", "put")},
 	{load: ownKeys("commit"), operation: commitTwoKeys},
+	{load: ownKeys("transfer"), operation: transferBetweenAccounts},
+	{load: ownKeys("hot-transfer"), operation: transferBetweenAccounts, hotKeys: hotAccounts},
 	{load: ownKeys("range-txn"), operation: summarizeRandomPrefix},
 	{load: ownKeys("watch"), operation: changeWatchedKey, dial: dialWatcher},
 	{load: namedMix("redis", "50/50"), dial: dialPlainPort, redis: true},
 	{load: namedMix("redis-cluster", "50/50"), dial: dialClusterPorts, redis: true},
+}
+
+// narrow returns the fleet with only the keys that the request uses.
+func (r scaleRequest) narrow(fleet []*contender) (narrowed []*contender) {
+	for _, c := range fleet {
+		c = c.as(c.name)
+		c.keys = cmp.Or(r.hotKeys, c.keys)
+		narrowed = append(narrowed, c)
+	}
+	return narrowed
 }
 
 func namedMix(name, mix string) load {
@@ -57,6 +73,15 @@ func parseScaleRequest(name string) (scaleRequest, error) {
 		}
 	}
 	return scaleRequest{}, fmt.Errorf("%q is not one of %s", name, scaleRequestNames())
+}
+
+// transferBetweenAccounts has equally fresh reads in both systems.
+func transferBetweenAccounts(ctx context.Context, c caller) error {
+	update := updateInRingfort
+	if _, ok := c.store.(etcdStore); ok {
+		update = updateInEtcd(concurrency.Serializable)
+	}
+	return c.transfer(ctx, update, func() {})
 }
 
 // taggedKey gives each ten keys one hash tag.

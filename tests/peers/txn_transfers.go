@@ -153,12 +153,17 @@ func transferJob(s shape, update updater) job {
 			return map[string]float64{attemptsPerCommit: float64(attempts.Load())}, nil
 		},
 		operation: func(ctx context.Context, c caller) error {
-			from, to := c.twoKeys(func(x, y string) bool { return x != y })
-			amount := balance(c.values.Fill(c.value[:balanceBytes]))
-			return update(ctx, c.store, from, to, func(x, y []byte) ([]byte, []byte) {
-				attempts.Add(1)
-				return credited(x, -amount), credited(y, amount)
-			})
+			return c.transfer(ctx, update, func() { attempts.Add(1) })
 		},
 	}
+}
+
+// transfer moves a random amount between two random accounts.
+func (c caller) transfer(ctx context.Context, update updater, attempted func()) error {
+	from, to := c.twoKeys(func(x, y string) bool { return x != y })
+	amount := balance(c.values.Fill(c.value[:balanceBytes]))
+	return update(ctx, c.store, from, to, func(x, y []byte) ([]byte, []byte) {
+		attempted()
+		return credited(x, -amount), credited(y, amount)
+	})
 }

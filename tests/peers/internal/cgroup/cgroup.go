@@ -34,17 +34,43 @@ func Own() (string, error) {
 	return cmp.Or(v1, v2), nil
 }
 
-// Limit creates a group below parent that may use so many cores in each period,
-// and moves the process into it. Call remove after the process has exited.
-func Limit(parent string, pid int, cores float64, period time.Duration) (remove func() error, err error) {
-	dir := filepath.Join(parent, fmt.Sprintf("ringfort-bench-%d-%d", os.Getpid(), pid))
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		return nil, err
+// Check reports whether this process can create groups with a quota below parent.
+func Check(parent string, cores float64, period time.Duration) error {
+	_, err := create(parent, os.Getpid(), cores, period)
+	return errors.Join(err, RemoveAll(parent))
+}
+
+// Enter moves this process into a new group below parent that may use so many
+// cores in each period. The process owner calls RemoveAll after this one has exited.
+func Enter(parent string, owner int, cores float64, period time.Duration) error {
+	dir, err := create(parent, owner, cores, period)
+	if err != nil {
+		return err
 	}
-	remove = func() error { return os.Remove(dir) }
+	return write(dir, "cgroup.procs", os.Getpid())
+}
+
+// RemoveAll removes the groups below parent that this process owns.
+func RemoveAll(parent string) error {
+	entries, err := os.ReadDir(parent)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), prefix(os.Getpid())) {
+			err = errors.Join(err, os.Remove(filepath.Join(parent, e.Name())))
+		}
+	}
+	return err
+}
+
+func prefix(owner int) string { return fmt.Sprintf("ringfort-bench-%d-", owner) }
+
+func create(parent string, owner int, cores float64, period time.Duration) (dir string, _ error) {
+	dir = filepath.Join(parent, fmt.Sprint(prefix(owner), os.Getpid()))
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return "", err
+	}
 	length := period.Microseconds()
 	quota := int64(cores * float64(length))
-	err = write(dir, "cpu.max", quota, length)
+	err := write(dir, "cpu.max", quota, length)
 	if errors.Is(err, os.ErrNotExist) { // version 1
 		if err = write(dir, "cpu.cfs_period_us", length); errors.Is(err, os.ErrNotExist) {
 			err = fmt.Errorf("%s does not give its children the cpu controller", parent)
@@ -52,13 +78,7 @@ func Limit(parent string, pid int, cores float64, period time.Duration) (remove 
 			err = write(dir, "cpu.cfs_quota_us", quota)
 		}
 	}
-	if err == nil {
-		err = write(dir, "cgroup.procs", pid)
-	}
-	if err != nil {
-		return nil, errors.Join(err, remove())
-	}
-	return remove, nil
+	return dir, err
 }
 
 // write sets a control file. It never creates one, so it fails outside a cgroup.
