@@ -114,6 +114,7 @@ func (n *Node) buildControlPlane(s *services) {
 	s.admin.Operations = &controlplane.Operations{
 		Self: n.self, Controller: n.controller, Cluster: cluster, Replicas: n.local, Client: client, Backups: n.backups, Catalog: n.replicas.Catalog,
 	}
+	s.resharding = controlplane.Resharding{Controller: n.controller}
 	s.admin.Recreator = &controlplane.Recreator{
 		Self: n.self, NewestLevel: n.deps.NewestLevel, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
 		Stored: n.Store().Inventory, Replicas: n.replicas, Client: client, Gate: n.gate, Controller: n.controller, Cluster: cluster,

@@ -33,6 +33,7 @@ type services struct {
 	admin       adminService
 	peer        peerService
 	settings    settings.Service
+	resharding  controlplane.Resharding
 	restores    cuts.RestoreService
 	history     purge.Service
 	deleteJobs  deletejob.Service
@@ -52,6 +53,7 @@ func (s *services) register(server grpc.ServiceRegistrar) {
 	adminv1.RegisterAdminServer(server, &s.admin)
 	adminv1.RegisterClientsServer(server, &s.admin)
 	adminv1.RegisterSettingsServer(server, s.settings)
+	adminv1.RegisterReshardingServer(server, s.resharding)
 	adminv1.RegisterRestoresServer(server, s.restores)
 	adminv1.RegisterHistoryServer(server, s.history)
 	adminv1.RegisterDeleteJobsServer(server, s.deleteJobs)

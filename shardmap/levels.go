@@ -113,6 +113,8 @@ const (
 	MarkedCursorLevel = 8
 	// NotificationLevel is needed to turn on keyspace notifications, which older nodes would not send.
 	NotificationLevel = 8
+	// ReshardLevel is needed to store the target of a reshard, which an older controller would ignore.
+	ReshardLevel = 8
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 8
 )

@@ -86,6 +86,8 @@ func (e Event) String() string {
 		text = "the backup schedule failed on " + e.Node + " and will be retried"
 	case "backup-recovered":
 		text = "the backup schedule works again"
+	case "reshard":
+		text = "reshard"
 	case "role":
 		text = "the role of the cluster has changed"
 	case "recreated":

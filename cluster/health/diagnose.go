@@ -58,6 +58,9 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	for _, job := range answer.GetDeleteJobs() {
 		status.DeleteJobs = append(status.DeleteJobs, DeleteJobOf(job))
 	}
+	if answer.GetReshard() != nil {
+		status.Reshard = ReshardOf(answer.GetReshard())
+	}
 	status.markLagging()
 	for _, p := range status.findProblems() {
 		if p.Severity = p.Code.Severity(); p.Severity == Warning {

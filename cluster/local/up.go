@@ -179,7 +179,7 @@ func (c *Cluster) loadOrNew(cfg Config) (*state, error) {
 			st.Factor = min(want, 3)
 		}
 	} else if cfg.Shards != 0 || cfg.ReplicationFactor != 0 { // both may have changed since they were stored
-		cfg.note("the cluster already exists, so its shards and replication factor are unchanged; see kvctl shard split and kvctl cluster replication-factor")
+		cfg.note("the cluster already exists, so its shards and replication factor are unchanged; see kvctl cluster reshard and kvctl cluster replication-factor")
 	}
 	for len(st.Nodes) < want {
 		st.Nodes = append(st.Nodes, &nodeState{Name: nodeName(len(st.Nodes))})

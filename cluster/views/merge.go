@@ -48,6 +48,7 @@ func merge(views []View) *adminv1.ClusterStatusResponse {
 		addReplicas(merged, v.Status)
 		merged.Backups = MergeBackups(merged, v.Status)
 		merged.Standby = MergeStandby(merged, v.Status)
+		merged.Reshard = MergeReshards(merged, v.Status)
 		merged.DeleteJobs = MergeDeleteJobs(merged, v.Status)
 	}
 	for _, v := range views {
@@ -148,6 +149,19 @@ func Summarize(s *adminv1.ShardSummary) {
 			s.Term = max(s.Term, r.GetTerm())
 		}
 	}
+}
+
+// MergeReshards returns the newest report of a running reshard, or nil. During a failover, two nodes
+// may have one.
+func MergeReshards[A interface {
+	GetReshard() *adminv1.ReshardProgress
+}](answers ...A) (newest *adminv1.ReshardProgress) {
+	for _, a := range answers {
+		if r := a.GetReshard(); r.GetTarget().GetId() > newest.GetTarget().GetId() {
+			newest = r
+		}
+	}
+	return newest
 }
 
 // MergeDeleteJobs returns each job once. During a failover, two nodes may report it.

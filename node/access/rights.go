@@ -129,6 +129,9 @@ var ofMethod = map[string]Right{
 	adminv1.Settings_ListSettings_FullMethodName: View,
 	adminv1.Settings_SetSetting_FullMethodName:   Operate,
 
+	adminv1.Resharding_Reshard_FullMethodName:       Operate,
+	adminv1.Resharding_ReshardStatus_FullMethodName: View,
+
 	adminv1.History_PurgeHistory_FullMethodName:   Operate,
 	adminv1.History_PurgeStatus_FullMethodName:    View,
 	adminv1.History_LeaderVersions_FullMethodName: Nodes,

@@ -26,6 +26,7 @@ const (
 
 	EventRecreated = "recreated" // a shard that had lost all replicas was replaced
 	EventFactor    = "factor"    // the replication factor was changed
+	EventReshard   = "reshard"   // a reshard has started or ended
 	EventSetting   = "setting"   // a cluster setting was changed or reset
 	EventPurged    = "purged"    // the change history was purged
 

@@ -46,6 +46,7 @@ func (c *Controller) reset() {
 	defer c.mu.Unlock()
 	c.later = make(map[shardmap.ShardID]time.Time)
 	c.looked, c.changes.due = false, nil
+	c.changes.reshard = nil
 }
 
 // Run runs the control loop until ctx ends. Whenever this node leads the system shard, the loop
@@ -127,6 +128,13 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	if view.Recorded, err = recordedMoves(system); err != nil {
 		return err
 	}
+	intent, intentErr := system.ShardIntent(ctx)
+	if intentErr == nil { // Repairs go on without it.
+		c.followReshard(intent.Reshard)
+	}
+	if view.Even && c.timers.reshard.advances() { // it would copy shards that are about to be merged
+		view.Even, waits = false, strings.TrimPrefix(waits+"; replicas are rebalanced after the reshard", "; ")
+	}
 	if view.Copysets, err = c.regroup(ctx, system, m, view); err != nil { // Repairs go on without them.
 		c.log.Warn("could not update the copysets, so replicas are not rebalanced", "error", err)
 		view.Even, waits = false, strings.TrimPrefix(waits+"; the copysets could not be updated, so replicas are not rebalanced", "; ")
@@ -156,7 +164,9 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	if c.avoidSlowNode(ctx, m, status); !system.Leads() {
 		return nil
 	}
-	err = c.resize(ctx, system, m, status, view, points, &plan)
+	if err = intentErr; err == nil {
+		err = c.resize(ctx, system, intent, m, status, view, points, &plan)
+	}
 	c.follow(ctx, system, plan)
 	c.forget(ctx, m, lost)
 	c.evenLeaders(ctx, m, status, view)

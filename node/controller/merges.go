@@ -31,6 +31,9 @@ func (c *Controller) Merge(ctx context.Context, shard, right shardmap.ShardID, d
 		}
 	}
 	err = c.command(ctx, kindMerge, func(ctx context.Context, system catalog.Catalog) (err error) {
+		if err := refuseWhileResharding(ctx, system, kindMerge); err != nil {
+			return err
+		}
 		var merged bool
 		if rec, merged, err = c.mergeShard(ctx, system, shard, right, dryRun, ""); merged {
 			c.wantShards(ctx, system, -1)

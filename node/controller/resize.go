@@ -41,6 +41,7 @@ type resizeTimers struct {
 	excess    time.Time // since when the cluster has had too many shards, or zero
 	merged    time.Time // when the last merge was started
 	filling   time.Time // when a split for a table was last due
+	reshard   reshardTimers
 }
 
 // passInterval returns the longest time until the next pass.
@@ -48,7 +49,18 @@ func (t *resizeTimers) passInterval(now time.Time) time.Duration {
 	if now.Sub(t.filling) < fillingFor {
 		return fillingInterval
 	}
+	if t.reshard.advances() {
+		return reshardPause
+	}
 	return controlInterval
+}
+
+// mayMerge reports whether the last merge was started long enough ago.
+func (t *resizeTimers) mayMerge() bool {
+	if t.reshard.advances() {
+		return time.Since(t.merged) >= reshardPause
+	}
+	return time.Since(t.merged) >= mergePause
 }
 
 // since returns for how long a condition has held, and keeps the time at which it began in began.
@@ -63,30 +75,54 @@ func since(began *time.Time, holds bool) time.Duration {
 	return time.Since(*began)
 }
 
-// resize starts the splits and merges that are due. While shards are split for new nodes, it takes
-// the rebalancing out of plan: a node that received a whole shard would have to give half of it away.
-func (c *Controller) resize(ctx context.Context, system catalog.Catalog, m *shardmap.Map, status *adminv1.ClusterStatusResponse,
-	view placement.View, points splitPoints, plan *placement.Plan) error {
-	intent, err := system.ShardIntent(ctx)
-	if err != nil {
-		return err
-	}
+// resize starts the splits and merges that are due.
+func (c *Controller) resize(ctx context.Context, system catalog.Catalog, intent catalog.ShardIntent, m *shardmap.Map,
+	status *adminv1.ClusterStatusResponse, view placement.View, points splitPoints, plan *placement.Plan) (err error) {
 	p := newPolicy(c.settings, &c.loads, intent, m, status, view)
 	if p.follows && intent.HeldUpTo > 0 { // from now on also if it shrinks again
 		if err := system.HoldShards(ctx, 0); err != nil {
 			return err
 		}
 	}
-	due := p.splitsForNodes()
-	if slices.ContainsFunc(due, func(ch change) bool { return p.whole[ch.left.Shard] && !c.postponed(ch.left.Shard) }) {
-		plan.Start = slices.DeleteFunc(slices.Clone(plan.Start), func(s placement.Step) bool { return s.Reason >= placement.Spread })
-	}
 	forTables := p.splitsForTables(c.askLeaders(ctx, p.filling(status)))
 	if len(forTables) > 0 {
 		c.timers.filling = time.Now()
 	}
+	var due []change
+	if runs(intent.Reshard) { // only the limits of a shard may work against it (PM11)
+		due, err = c.reshard(ctx, system, p, m, status, c.moving(*plan))
+		forSize := slices.DeleteFunc(p.splitsForLimits(points), func(ch change) bool {
+			return !tooLarge(ch.left, points[ch.left.Shard], uint64(c.settings.SplitBytes))
+		})
+		due = slices.Concat(due, forTables, forSize)
+	} else {
+		due = c.dueByRules(p, m, status, points, forTables, plan)
+	}
+	c.showChanges(due)
+	moving := c.moving(*plan)
+	for _, ch := range due {
+		if p.changeable(ch.left.Shard) && (ch.kind == kindSplit || !moving && p.changeable(ch.right.Shard)) {
+			c.startChange(ctx, system, ch)
+		}
+	}
+	return err
+}
+
+// moving reports whether merges must wait. They move replicas too, and must not take bandwidth from a repair.
+func (c *Controller) moving(plan placement.Plan) bool {
+	return len(plan.Start)+c.locks.count(kindMove) > 0
+}
+
+// dueByRules returns the splits and merges outside of a reshard. While shards are split for new nodes, it
+// takes the rebalancing out of plan: a node that received a whole shard would have to give half of it away.
+func (c *Controller) dueByRules(p *policy, m *shardmap.Map, status *adminv1.ClusterStatusResponse, points splitPoints,
+	forTables []change, plan *placement.Plan) []change {
+	due := p.splitsForNodes()
+	if slices.ContainsFunc(due, func(ch change) bool { return p.whole[ch.left.Shard] && !c.postponed(ch.left.Shard) }) {
+		plan.Start = slices.DeleteFunc(slices.Clone(plan.Start), func(s placement.Step) bool { return s.Reason >= placement.Spread })
+	}
 	due = slices.Concat(due, forTables, p.splitsForLimits(points))
-	if led, rests := c.atRest(m, status, view, *plan); rests && len(due) == 0 {
+	if led, rests := c.atRest(m, status, p.view, *plan); rests && len(due) == 0 {
 		due = p.splitsForBalance(led)
 	}
 	if since(&c.timers.excess, p.excess() > 0) >= excessFor && len(due) == 0 {
@@ -95,15 +131,7 @@ func (c *Controller) resize(ctx context.Context, system catalog.Catalog, m *shar
 	if points != nil && len(due) == 0 {
 		due = p.mergeBack(c.keptApart())
 	}
-	c.showChanges(due)
-	// A merge moves replicas too, and must not take bandwidth from a repair.
-	moving := len(plan.Start)+c.locks.count(kindMove) > 0
-	for _, ch := range due {
-		if p.changeable(ch.left.Shard) && (ch.kind == kindSplit || !moving) {
-			c.startChange(ctx, system, ch)
-		}
-	}
-	return nil
+	return due
 }
 
 // atRest returns the leaders if no replica or leader has had to move for restFor.
@@ -137,13 +165,13 @@ func (c *Controller) startChange(ctx context.Context, system catalog.Catalog, ch
 		c.start(ctx, kindSplit, func(ctx context.Context) error {
 			defer c.trackChange(ch)()
 			_, _, err := c.splitShard(ctx, system, ch.left.Shard, ch.at, ch.left.ArcEpoch, "; "+ch.why)
-			return err
+			return c.noteOutcome(ctx, ch, err)
 		}, ch.left.Shard)
-	case ch.kind == kindMerge && c.locks.count(kindMerge) == 0 && time.Since(c.timers.merged) >= mergePause:
+	case ch.kind == kindMerge && c.locks.count(kindMerge) == 0 && c.timers.mayMerge():
 		c.timers.merged = time.Now()
 		c.start(ctx, kindMerge, func(ctx context.Context) error {
 			defer c.trackChange(ch)()
-			return c.mergeAutomatically(ctx, system, ch)
+			return c.noteOutcome(ctx, ch, c.mergeAutomatically(ctx, system, ch))
 		}, ch.left.Shard, ch.right.Shard)
 	}
 }
@@ -162,6 +190,8 @@ func (c *Controller) mergeAutomatically(ctx context.Context, system catalog.Cata
 type changes struct {
 	due     []change
 	running map[shardmap.ShardID]change
+	failed  map[shardmap.ShardID]error // the last attempts, by their left shard
+	reshard *adminv1.ReshardProgress   // nil unless one is running
 }
 
 func (c *Controller) showChanges(due []change) {

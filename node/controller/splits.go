@@ -19,6 +19,9 @@ import (
 // Automatic merges do not undo the split.
 func (c *Controller) Split(ctx context.Context, shard shardmap.ShardID, at shardmap.Slot, arcEpoch uint64) (rec, child shardmap.Record, err error) {
 	err = c.command(ctx, kindSplit, func(ctx context.Context, system catalog.Catalog) error {
+		if err := refuseWhileResharding(ctx, system, kindSplit); err != nil {
+			return err
+		}
 		before, err := system.AppliedMap()
 		if err != nil {
 			return err

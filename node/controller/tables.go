@@ -17,7 +17,7 @@ import (
 
 const (
 	// splitPercent is how much of its room a table may use before its shard is split.
-	splitPercent = 50
+	splitPercent = placement.TableSplitPercent
 	// mergePercent is how full the tables of two neighbors may be together for an automatic merge.
 	mergePercent = 25
 	// inheritedFor outlasts the results that a shard had when it got its slot range.

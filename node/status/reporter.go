@@ -124,6 +124,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	resp.Pace = rep.pace(resp.Links)
 	resp.ClockOffsetUs = rep.clockCheck.Offset().Microseconds()
 	resp.Backups, resp.DeleteJobs, resp.Standby = rep.o.Backups.Status(), rep.o.DeleteJobs(), rep.o.Standby()
+	resp.Reshard = rep.o.Controller.RunningReshard()
 	if rep.o.Security != nil {
 		resp.Certificate = rep.certificate()
 	}

@@ -22,7 +22,7 @@ func combineAnswers(m *shardmap.Map, nodes []shardmap.Node, alive map[shardmap.N
 	resp := &adminv1.ClusterStatusResponse{
 		MapEpoch: m.Epoch(), ReplicationFactor: uint32(m.ReplicationFactor()), Level: uint32(m.Level()), Restoring: m.Restoring(),
 		Shards: summariseShards(m.Records(), answers), Backups: views.MergeBackups(answers...), DeleteJobs: views.MergeDeleteJobs(answers...),
-		Standby: views.MergeStandby(answers...),
+		Standby: views.MergeStandby(answers...), Reshard: views.MergeReshards(answers...),
 	}
 	canRegister, named := false, make(map[shardmap.NodeID]bool)
 	for i, rec := range m.Records() {

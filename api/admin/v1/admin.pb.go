@@ -2603,8 +2603,10 @@ type ClusterStatusResponse struct {
 	// Absent if there has never been a backup schedule.
 	Backups *BackupStatus `protobuf:"bytes,40,opt,name=backups,proto3" json:"backups,omitempty"`
 	// Those that are running.
-	DeleteJobs    []*DeleteJob   `protobuf:"bytes,96,rep,name=delete_jobs,json=deleteJobs,proto3" json:"delete_jobs,omitempty"`
-	Standby       *StandbyStatus `protobuf:"bytes,98,opt,name=standby,proto3" json:"standby,omitempty"`
+	DeleteJobs []*DeleteJob   `protobuf:"bytes,96,rep,name=delete_jobs,json=deleteJobs,proto3" json:"delete_jobs,omitempty"`
+	Standby    *StandbyStatus `protobuf:"bytes,98,opt,name=standby,proto3" json:"standby,omitempty"`
+	// Absent unless a reshard is running.
+	Reshard       *ReshardProgress `protobuf:"bytes,119,opt,name=reshard,proto3" json:"reshard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2705,6 +2707,13 @@ func (x *ClusterStatusResponse) GetDeleteJobs() []*DeleteJob {
 func (x *ClusterStatusResponse) GetStandby() *StandbyStatus {
 	if x != nil {
 		return x.Standby
+	}
+	return nil
+}
+
+func (x *ClusterStatusResponse) GetReshard() *ReshardProgress {
+	if x != nil {
+		return x.Reshard
 	}
 	return nil
 }
@@ -3963,7 +3972,9 @@ type NodeStatusResponse struct {
 	// It is 0 unless that is known to exceed a second.
 	ClockOffsetUs int64 `protobuf:"zigzag64,70,opt,name=clock_offset_us,json=clockOffsetUs,proto3" json:"clock_offset_us,omitempty"`
 	// Absent before release 0.7.0.
-	Pace          *NodePace `protobuf:"bytes,71,opt,name=pace,proto3" json:"pace,omitempty"`
+	Pace *NodePace `protobuf:"bytes,71,opt,name=pace,proto3" json:"pace,omitempty"`
+	// Absent unless the node leads the system shard and a reshard is running.
+	Reshard       *ReshardProgress `protobuf:"bytes,119,opt,name=reshard,proto3" json:"reshard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4218,6 +4229,13 @@ func (x *NodeStatusResponse) GetClockOffsetUs() int64 {
 func (x *NodeStatusResponse) GetPace() *NodePace {
 	if x != nil {
 		return x.Pace
+	}
+	return nil
+}
+
+func (x *NodeStatusResponse) GetReshard() *ReshardProgress {
+	if x != nil {
+		return x.Reshard
 	}
 	return nil
 }
@@ -6177,7 +6195,7 @@ var File_admin_v1_admin_proto protoreflect.FileDescriptor
 
 const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x16admin/v1/clients.proto\x1a\x12admin/v1/cut.proto\x1a\x19admin/v1/deletejobs.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x17admin/v1/setaside.proto\x1a\x16admin/v1/standby.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
+	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x16admin/v1/clients.proto\x1a\x12admin/v1/cut.proto\x1a\x19admin/v1/deletejobs.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x16admin/v1/reshard.proto\x1a\x17admin/v1/setaside.proto\x1a\x16admin/v1/standby.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
 	"\vAccessTable\x12(\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x14.admin.v1.AccessModeR\x04mode\x12*\n" +
 	"\x05users\x18\x02 \x03(\v2\x14.admin.v1.AccessUserR\x05users\x12*\n" +
@@ -6336,7 +6354,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x12replication_factor\x18\x03 \x01(\rR\x11replicationFactor\x12%\n" +
 	"\x05nodes\x18\x04 \x03(\v2\x0f.kv.v1.NodeInfoR\x05nodes\x12\x18\n" +
 	"\aresumed\x18\x05 \x01(\bR\aresumed\"\x16\n" +
-	"\x14ClusterStatusRequest\"\xae\x03\n" +
+	"\x14ClusterStatusRequest\"\xe3\x03\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -6349,7 +6367,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x124\n" +
 	"\vdelete_jobs\x18` \x03(\v2\x13.admin.v1.DeleteJobR\n" +
 	"deleteJobs\x121\n" +
-	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\"\xaf\n" +
+	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\x123\n" +
+	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\"\xaf\n" +
 	"\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
@@ -6488,7 +6507,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xb4\v\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xe9\v\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -6526,7 +6545,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x121\n" +
 	"\ahistory\x18= \x01(\v2\x17.admin.v1.HistoryStatusR\ahistory\x12&\n" +
 	"\x0fclock_offset_us\x18F \x01(\x12R\rclockOffsetUs\x12&\n" +
-	"\x04pace\x18G \x01(\v2\x12.admin.v1.NodePaceR\x04pace\x1aA\n" +
+	"\x04pace\x18G \x01(\v2\x12.admin.v1.NodePaceR\x04pace\x123\n" +
+	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x01\n" +
@@ -6873,27 +6893,28 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*BackupStatus)(nil),                 // 85: admin.v1.BackupStatus
 	(*DeleteJob)(nil),                    // 86: admin.v1.DeleteJob
 	(*StandbyStatus)(nil),                // 87: admin.v1.StandbyStatus
-	(*SetAsideReplica)(nil),              // 88: admin.v1.SetAsideReplica
-	(*TrafficRequest)(nil),               // 89: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 90: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 91: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 92: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 93: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 94: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 95: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 96: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 97: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 98: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 99: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 100: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 101: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 102: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 103: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 104: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 105: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 106: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 107: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 108: admin.v1.MarkRestoreResponse
+	(*ReshardProgress)(nil),              // 88: admin.v1.ReshardProgress
+	(*SetAsideReplica)(nil),              // 89: admin.v1.SetAsideReplica
+	(*TrafficRequest)(nil),               // 90: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 91: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 92: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 93: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 94: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 95: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 96: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 97: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 98: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 99: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 100: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 101: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 102: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 103: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 104: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 105: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 106: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 107: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 108: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 109: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -6927,117 +6948,119 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	85,  // 28: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
 	86,  // 29: admin.v1.ClusterStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
 	87,  // 30: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	84,  // 31: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	59,  // 32: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,   // 33: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	44,  // 34: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	44,  // 35: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
-	58,  // 36: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	79,  // 37: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	56,  // 38: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	55,  // 39: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	88,  // 40: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
-	54,  // 41: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
-	77,  // 42: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
-	2,   // 43: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	83,  // 44: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	46,  // 45: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	71,  // 46: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	47,  // 47: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	48,  // 48: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	51,  // 49: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	84,  // 50: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	46,  // 51: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	60,  // 52: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	59,  // 53: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	44,  // 54: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	58,  // 55: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	12,  // 56: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	71,  // 57: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	80,  // 58: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	56,  // 59: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	85,  // 60: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	86,  // 61: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	87,  // 62: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	55,  // 63: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	88,  // 64: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
-	54,  // 65: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
-	77,  // 66: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
-	57,  // 67: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 68: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	81,  // 69: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	71,  // 70: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	83,  // 71: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	78,  // 72: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
-	39,  // 73: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	41,  // 74: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	52,  // 75: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	49,  // 76: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	89,  // 77: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	90,  // 78: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	91,  // 79: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	92,  // 80: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	61,  // 81: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	63,  // 82: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	65,  // 83: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	67,  // 84: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	69,  // 85: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	73,  // 86: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	75,  // 87: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	33,  // 88: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	35,  // 89: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	37,  // 90: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	31,  // 91: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	19,  // 92: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	21,  // 93: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	23,  // 94: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	28,  // 95: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	16,  // 96: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	93,  // 97: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	94,  // 98: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	10,  // 99: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	13,  // 100: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	95,  // 101: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	96,  // 102: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	97,  // 103: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	98,  // 104: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	40,  // 105: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	42,  // 106: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	53,  // 107: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	50,  // 108: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	99,  // 109: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	100, // 110: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	101, // 111: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	102, // 112: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	62,  // 113: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	64,  // 114: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	66,  // 115: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	68,  // 116: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	70,  // 117: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	74,  // 118: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	76,  // 119: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	34,  // 120: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	36,  // 121: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	38,  // 122: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	32,  // 123: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	20,  // 124: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	22,  // 125: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	24,  // 126: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	29,  // 127: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	17,  // 128: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	103, // 129: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	104, // 130: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	11,  // 131: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	14,  // 132: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	105, // 133: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	106, // 134: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	107, // 135: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	108, // 136: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	105, // [105:137] is the sub-list for method output_type
-	73,  // [73:105] is the sub-list for method input_type
-	73,  // [73:73] is the sub-list for extension type_name
-	73,  // [73:73] is the sub-list for extension extendee
-	0,   // [0:73] is the sub-list for field type_name
+	88,  // 31: admin.v1.ClusterStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
+	84,  // 32: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	59,  // 33: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,   // 34: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	44,  // 35: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	44,  // 36: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
+	58,  // 37: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	79,  // 38: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	56,  // 39: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	55,  // 40: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	89,  // 41: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	54,  // 42: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
+	77,  // 43: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
+	2,   // 44: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	83,  // 45: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	46,  // 46: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	71,  // 47: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	47,  // 48: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	48,  // 49: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	51,  // 50: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	84,  // 51: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	46,  // 52: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	60,  // 53: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	59,  // 54: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	44,  // 55: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	58,  // 56: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	12,  // 57: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	71,  // 58: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	80,  // 59: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	56,  // 60: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	85,  // 61: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	86,  // 62: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	87,  // 63: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	55,  // 64: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	89,  // 65: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	54,  // 66: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
+	77,  // 67: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
+	88,  // 68: admin.v1.NodeStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
+	57,  // 69: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 70: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	81,  // 71: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	71,  // 72: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	83,  // 73: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	78,  // 74: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
+	39,  // 75: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	41,  // 76: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	52,  // 77: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	49,  // 78: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	90,  // 79: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	91,  // 80: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	92,  // 81: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	93,  // 82: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	61,  // 83: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	63,  // 84: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	65,  // 85: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	67,  // 86: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	69,  // 87: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	73,  // 88: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	75,  // 89: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	33,  // 90: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	35,  // 91: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	37,  // 92: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	31,  // 93: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 94: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 95: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 96: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	28,  // 97: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 98: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	94,  // 99: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	95,  // 100: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 101: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 102: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	96,  // 103: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	97,  // 104: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	98,  // 105: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	99,  // 106: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	40,  // 107: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	42,  // 108: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	53,  // 109: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	50,  // 110: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	100, // 111: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	101, // 112: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	102, // 113: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	103, // 114: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	62,  // 115: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	64,  // 116: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	66,  // 117: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	68,  // 118: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	70,  // 119: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	74,  // 120: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	76,  // 121: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	34,  // 122: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	36,  // 123: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	38,  // 124: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	32,  // 125: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 126: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 127: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 128: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	29,  // 129: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 130: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	104, // 131: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	105, // 132: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 133: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 134: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	106, // 135: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	107, // 136: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	108, // 137: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	109, // 138: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	107, // [107:139] is the sub-list for method output_type
+	75,  // [75:107] is the sub-list for method input_type
+	75,  // [75:75] is the sub-list for extension type_name
+	75,  // [75:75] is the sub-list for extension extendee
+	0,   // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -7051,6 +7074,7 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_deletejobs_proto_init()
 	file_admin_v1_lease_proto_init()
 	file_admin_v1_recovery_proto_init()
+	file_admin_v1_reshard_proto_init()
 	file_admin_v1_setaside_proto_init()
 	file_admin_v1_standby_proto_init()
 	file_admin_v1_traffic_proto_init()

@@ -79,12 +79,12 @@ set, commands that read or write keys give up after 2s if every endpoint refuses
 these commands have longer defaults:
 
   30s  import
-  1m   local, cluster init, node cordon*, shard recover, shard split*
+  1m   local, cluster init, cluster reshard*, node cordon*, shard recover, shard split*
   2m   node remove
   3m   shard recreate*
   5m   cluster verify
   1h   node drain*, node replace*, shard move*, shard merge*, shard rebuild*,
-       cluster replication-factor*
+       cluster replication-factor*, cluster reshard --wait*
   none node compact*
 
 For the commands marked with *, only the --timeout flag changes this limit; ` + config.EnvTimeout + `

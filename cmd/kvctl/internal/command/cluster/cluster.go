@@ -13,5 +13,5 @@ func Command(env *cmdenv.Env) *cobra.Command {
 		clusterInitCommand(env), clusterStatusCommand(env), clusterNodesCommand(env), clusterShardsCommand(env),
 		clusterVerifyCommand(env), clusterContextCommand(env), balanceLeadersCommand(env), moveLeaderCommand(env),
 		clusterUpgradeCommand(env), clusterPlanCommand(env), clusterEventsCommand(env), replicationFactorCommand(env),
-		clusterScaleCommand(env))
+		clusterScaleCommand(env), clusterReshardCommand(env))
 }

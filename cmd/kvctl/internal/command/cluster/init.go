@@ -40,7 +40,8 @@ it already exists. If init is interrupted, run it again to finish.
 
 Start with --shards 1 if every node will hold all the data, as in etcd, and most requests are
 writes or transactions. Keep the default if the cluster will grow, so that applications meet
-several shards from the start (docs/operate/sizing.md).
+several shards from the start (docs/operate/sizing.md). kvctl cluster reshard changes the
+number later.
 
 With --wait, the command waits until there are as many nodes as the replication factor, and
 succeeds if the cluster already exists, so a startup script can run it every time. It still exits
@@ -134,7 +135,7 @@ func clusterInit(ctx context.Context, env *cmdenv.Env, request *adminv1.InitRequ
 			return otherFactor(err, status.Factor, request.GetReplicationFactor())
 		case wait:
 			if shards := len(status.Shards) - 1; request.GetShards() != 0 && shards != int(request.GetShards()) {
-				env.Out.Note("warning: --shards has no effect on a formed cluster, which has %s; see kvctl shard split and merge", output.ShardCount(shards))
+				env.Out.Note("warning: --shards has no effect on a formed cluster, which has %s; see kvctl cluster reshard", output.ShardCount(shards))
 			}
 			keepNewCluster(env, status.ClusterID, output.Strings(status.Nodes, func(n health.Node) string { return n.Address }))
 			return env.Out.Println(fmt.Sprintf("cluster %s was already formed", status.ClusterID))

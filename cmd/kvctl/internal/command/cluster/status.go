@@ -103,6 +103,9 @@ func printStatus(out *output.Printer, s *health.Report) error {
 	if s.History != nil {
 		fmt.Fprintf(out.Stdout, "change history: %s\n", s.History)
 	}
+	if s.Reshard != nil {
+		fmt.Fprintf(out.Stdout, "resharding %s\n", s.Reshard)
+	}
 	for _, job := range s.DeleteJobs {
 		fmt.Fprintf(out.Stdout, "delete job %s\n", job)
 	}
