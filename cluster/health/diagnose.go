@@ -60,6 +60,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	}
 	if answer.GetReshard() != nil {
 		status.Reshard = ReshardOf(answer.GetReshard())
+		status.excuseMerges(answer.GetReshard().GetMergingShard())
 	}
 	status.markLagging()
 	for _, p := range status.findProblems() {

@@ -38,7 +38,7 @@ func (s *Report) markLagging() {
 		at := slices.IndexFunc(shard.Replicas, func(r Replica) bool {
 			return shard.Leader != nil && r.NodeID == shard.Leader.ID && r.State == "leader"
 		})
-		if at < 0 || !shard.Ready {
+		if at < 0 || !shard.Ready || shard.absorbed {
 			continue
 		}
 		leader, truncated := shard.Replicas[at], shard.truncatedTo()

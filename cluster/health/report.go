@@ -164,6 +164,7 @@ type Shard struct {
 	// HistoryReach is how far back its best replica has all changes, if that is known.
 	HistoryReach *float64 `json:"history_reach_s,omitempty"`
 
+	absorbed   bool   // a reshard has just merged it into its neighbor, which the map does not show yet
 	dataBytes  uint64 // of its largest replica; 0 if none has been measured
 	divergence *adminv1.Verification
 	diverged   []string // IDs of nodes with a diverged replica, which may no longer be a member

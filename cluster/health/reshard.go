@@ -2,10 +2,14 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 )
+
+// frozenForMerge begins the problem that the replicas of the right shard report during a merge.
+const frozenForMerge = "not serving requests: the shard is being merged"
 
 // Reshard is the progress of kvctl cluster reshard.
 type Reshard struct {
@@ -58,4 +62,22 @@ func (r *Reshard) String() string {
 		text += "; waiting: " + oneLine(r.Reason)
 	}
 	return text
+}
+
+// excuseMerges keeps the moment of each merge from making a reshard look like a failure. A shard that
+// stays frozen after the controller has given up is still a problem. The shards must be in slot order.
+func (s *Report) excuseMerges(merging uint64) {
+	for i := 1; i < len(s.Shards); i++ {
+		left, shard := s.Shards[i-1], &s.Shards[i]
+		if shard.System {
+			continue
+		}
+		// A merge raises the left epoch above both, and so may a split. Either reaches the map in a moment.
+		shard.absorbed = slices.ContainsFunc(left.Replicas, func(r Replica) bool { return r.arcEpoch > max(left.ArcEpoch, shard.ArcEpoch) })
+		for j := range shard.Replicas {
+			if r := &shard.Replicas[j]; (shard.absorbed || shard.ID == merging) && strings.HasPrefix(r.Problem, frozenForMerge) {
+				r.Problem = ""
+			}
+		}
+	}
 }

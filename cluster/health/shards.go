@@ -40,7 +40,7 @@ func (s *Report) Leaderless() string {
 
 // unservedIDs are the shards without a leader that serves.
 func (s *Report) unservedIDs() []uint64 {
-	return s.shardIDs(func(shard Shard) bool { return shard.Leader == nil || !shard.Ready })
+	return s.shardIDs(func(shard Shard) bool { return (shard.Leader == nil || !shard.Ready) && !shard.absorbed })
 }
 
 // unserved is the shards that nobody serves, as one problem, and what may be the

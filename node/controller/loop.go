@@ -132,7 +132,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	if intentErr == nil { // Repairs go on without it.
 		c.followReshard(intent.Reshard)
 	}
-	if view.Even && c.timers.reshard.advances() { // it would copy shards that are about to be merged
+	if view.Even && c.rebalancingWaits(intent.Reshard, m) {
 		view.Even, waits = false, strings.TrimPrefix(waits+"; replicas are rebalanced after the reshard", "; ")
 	}
 	if view.Copysets, err = c.regroup(ctx, system, m, view); err != nil { // Repairs go on without them.

@@ -108,6 +108,11 @@ func (c *Controller) followReshard(target *adminv1.ReshardTarget) {
 	c.changes.failed = nil
 }
 
+// rebalancingWaits reports whether rebalancing would copy shards that a reshard is about to change.
+func (c *Controller) rebalancingWaits(target *adminv1.ReshardTarget, m *shardmap.Map) bool {
+	return runs(target) && c.timers.reshard.advances() && !planReshard(target, m).Done()
+}
+
 // reshard returns the steps of the running reshard that may start, and ends it if none remains or all
 // have been refused for too long. moving says that replicas are being moved, which merges wait for.
 func (c *Controller) reshard(ctx context.Context, system catalog.Catalog, p *policy, m *shardmap.Map,
@@ -285,9 +290,18 @@ func (c *Controller) showReshard(progress *adminv1.ReshardProgress) {
 }
 
 // RunningReshard returns the progress that the latest pass has seen, without asking anyone. It is nil
-// unless this node leads the system shard and a reshard is running. The caller must not modify it.
+// unless this node leads the system shard and a reshard is running.
 func (c *Controller) RunningReshard() *adminv1.ReshardProgress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.changes.reshard
+	if c.changes.reshard == nil {
+		return nil
+	}
+	progress := proto.CloneOf(c.changes.reshard)
+	for _, ch := range c.changes.running {
+		if ch.kind == kindMerge {
+			progress.MergingShard = uint64(ch.right.Shard)
+		}
+	}
+	return progress
 }

@@ -22,7 +22,7 @@ import (
 // TestPM8_PM9_GrowthUnderFaults grows a cluster from three to eight or nine nodes and shrinks it again,
 // while nodes crash or are cut off in the middle of automatic splits, moves and merges.
 func TestPM8_PM9_GrowthUnderFaults(t *testing.T) {
-	eachSeed(t, func(t *testing.T, seed uint64) { newGrowth(t, seed).run(8 + int(seed%2)) })
+	eachSeed(t, func(t *testing.T, seed uint64) { newGrowth(t, seed, 3).run(8 + int(seed%2)) })
 }
 
 // strikesPerPhase is how many splits, moves, and later merges, a fault interrupts.
@@ -36,10 +36,10 @@ type growth struct {
 	strikes map[string]int // by the kind of change
 }
 
-func newGrowth(t *testing.T, seed uint64) *growth {
+func newGrowth(t *testing.T, seed uint64, nodes int) *growth {
 	g := &growth{t: t, rng: rand.New(rand.NewPCG(seed, 0x6407)), strikes: make(map[string]int)}
 	g.cluster = nodetest.Start(t, nodetest.Options{
-		Nodes: 3, Shards: 6, Seed: seed, Latency: 10 * time.Millisecond,
+		Nodes: nodes, Shards: 6, Seed: seed, Latency: 10 * time.Millisecond,
 		Configure: func(i int, c *config.Config) {
 			nodetest.WithPlacement(i, c)
 			c.SplitBytes = 64 << 30

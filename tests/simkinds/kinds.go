@@ -53,6 +53,7 @@ var kinds = []Kind{
 	{Name: "ranks", Tests: "TestCO7_RanksThroughAnUpgrade", Full: 1, Round: 4, Share: 1},
 	{Name: "readers", Tests: "TestRG7_RG8_RG9_ReadersSeeOneStateThroughStalls", Gate: 1, Full: 6, Round: 6, Share: 2},
 	{Name: "read-through", Tests: "TestRT3_ReadThroughUnderFaults", Gate: 1, Full: 6, Round: 10, Share: 1},
+	{Name: "reshards", Tests: "TestPM11_ReshardsUnderFaults", Full: 3, Round: 3, Share: 1},
 	{Name: "rollbacks", Tests: "TestDiskRollbacks", Gate: 1, Full: 25, Round: 10, Share: 1},
 	{Name: "scripts", Tests: "TestLR1_ScriptsOnStaleReplicas", Gate: 1, Full: 4, Round: 4, Share: 1},
 	{Name: "sentinel", Tests: "TestSN1_SentinelListenersAgree", Full: 2, Round: 4, Share: 1},

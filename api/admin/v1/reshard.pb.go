@@ -389,7 +389,9 @@ type ReshardProgress struct {
 	SplitsLeft uint32 `protobuf:"varint,3,opt,name=splits_left,json=splitsLeft,proto3" json:"splits_left,omitempty"`
 	MergesLeft uint32 `protobuf:"varint,4,opt,name=merges_left,json=mergesLeft,proto3" json:"merges_left,omitempty"`
 	// Why no step can be taken now, in words; empty while it advances.
-	Waits         string `protobuf:"bytes,5,opt,name=waits,proto3" json:"waits,omitempty"`
+	Waits string `protobuf:"bytes,5,opt,name=waits,proto3" json:"waits,omitempty"`
+	// The shard that the controller is merging into its left neighbor now, or 0. Set only in a status.
+	MergingShard  uint64 `protobuf:"varint,6,opt,name=merging_shard,json=mergingShard,proto3" json:"merging_shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -459,6 +461,13 @@ func (x *ReshardProgress) GetWaits() string {
 	return ""
 }
 
+func (x *ReshardProgress) GetMergingShard() uint64 {
+	if x != nil {
+		return x.MergingShard
+	}
+	return 0
+}
+
 var File_admin_v1_reshard_proto protoreflect.FileDescriptor
 
 const file_admin_v1_reshard_proto_rawDesc = "" +
@@ -482,7 +491,7 @@ const file_admin_v1_reshard_proto_rawDesc = "" +
 	"\x0fprevious_shards\x18\x04 \x01(\rR\x0epreviousShards\x12\x14\n" +
 	"\x05nodes\x18\x05 \x01(\rR\x05nodes\x12,\n" +
 	"\x05state\x18\x06 \x01(\x0e2\x16.admin.v1.ReshardStateR\x05state\x12\x18\n" +
-	"\afailure\x18\a \x01(\tR\afailure\"\xb2\x01\n" +
+	"\afailure\x18\a \x01(\tR\afailure\"\xd7\x01\n" +
 	"\x0fReshardProgress\x12/\n" +
 	"\x06target\x18\x01 \x01(\v2\x17.admin.v1.ReshardTargetR\x06target\x12\x16\n" +
 	"\x06shards\x18\x02 \x01(\rR\x06shards\x12\x1f\n" +
@@ -490,7 +499,8 @@ const file_admin_v1_reshard_proto_rawDesc = "" +
 	"splitsLeft\x12\x1f\n" +
 	"\vmerges_left\x18\x04 \x01(\rR\n" +
 	"mergesLeft\x12\x14\n" +
-	"\x05waits\x18\x05 \x01(\tR\x05waits*\x96\x01\n" +
+	"\x05waits\x18\x05 \x01(\tR\x05waits\x12#\n" +
+	"\rmerging_shard\x18\x06 \x01(\x04R\fmergingShard*\x96\x01\n" +
 	"\fReshardState\x12\x1d\n" +
 	"\x19RESHARD_STATE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15RESHARD_STATE_RUNNING\x10\x01\x12\x16\n" +

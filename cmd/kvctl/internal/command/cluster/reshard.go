@@ -118,6 +118,7 @@ func reshard(env *cmdenv.Env, cmd *cobra.Command, request *adminv1.ReshardReques
 			return err
 		}
 		progress = w.latest
+		noteMoves(cmd.Context(), env)
 	}
 	result := reshardResult{Reshard: health.ReshardOf(progress), DryRun: request.GetDryRun(), Warnings: append([]string{}, resp.GetWarnings()...)}
 	return env.Out.Result(result, result.describe())
@@ -139,6 +140,14 @@ func askReshard(env *cmdenv.Env, cmd *cobra.Command, request *adminv1.ReshardReq
 	}
 	status, err := admin.Call(ctx, env.SystemLeader(limit), admin.Conn.ReshardStatus, &adminv1.ReshardStatusRequest{})
 	return &adminv1.ReshardResponse{Progress: status.GetProgress()}, err
+}
+
+// noteMoves says if replicas are still to be moved. The reshard is done even if the plan is not available.
+func noteMoves(ctx context.Context, env *cmdenv.Env) {
+	plan, err := admin.Call(ctx, env.SystemLeader(admin.ProbeTimeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
+	if err == nil && len(plan.GetMoving())+len(plan.GetNext()) > 0 {
+		env.Out.Note("replicas are now being rebalanced; kvctl cluster plan --watch shows the moves")
+	}
 }
 
 func (r reshardResult) describe() string {
