@@ -44,7 +44,7 @@ func (c *Controller) Reshard(ctx context.Context, req *adminv1.ReshardRequest) (
 	}
 	target := latest // a repeated command interrupts nothing
 	if !runs(latest) || latest.GetAutomatic() != req.GetAutomatic() || !req.GetAutomatic() && latest.GetShards() != req.GetShards() {
-		if target, err = c.chooseTarget(ctx, system, req); err != nil {
+		if target, err = c.chooseTarget(ctx, req); err != nil {
 			return nil, err
 		}
 	}
@@ -53,10 +53,7 @@ func (c *Controller) Reshard(ctx context.Context, req *adminv1.ReshardRequest) (
 			return nil, err
 		}
 	}
-	m, err := system.AppliedMap()
-	if err != nil {
-		return nil, err
-	}
+	m := c.cluster.Map()
 	return &adminv1.ReshardResponse{Progress: progressOf(target, m), Warnings: reshardWarnings(target, m, c.cfg.Settings())}, nil
 }
 
@@ -73,11 +70,11 @@ func checkReshardRequest(req *adminv1.ReshardRequest) error {
 }
 
 // chooseTarget returns the target for a request, unless the data or the tables forbid it (PM12).
-func (c *Controller) chooseTarget(ctx context.Context, system catalog.Catalog, req *adminv1.ReshardRequest) (*adminv1.ReshardTarget, error) {
+func (c *Controller) chooseTarget(ctx context.Context, req *adminv1.ReshardRequest) (*adminv1.ReshardTarget, error) {
 	if c.cluster.Map().Restoring() != "" {
 		return nil, kverr.New(kverr.Conflict, "cannot reshard during a restore, because the size of the data is not known yet: finish or abandon the restore first")
 	}
-	m, shards, err := c.awaitContents(ctx, system)
+	m, shards, err := c.awaitContents(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -121,8 +118,12 @@ func describeExcess(c placement.Contents, splitBytes uint64) string {
 }
 
 // awaitContents returns what the data shards hold. It waits briefly for elections, splits and merges.
-func (c *Controller) awaitContents(ctx context.Context, system catalog.Catalog) (*shardmap.Map, []placement.Contents, error) {
+func (c *Controller) awaitContents(ctx context.Context) (*shardmap.Map, []placement.Contents, error) {
 	for end := time.Now().Add(queryTimeout); ; {
+		system, err := c.Lead() // the system shard may move away meanwhile
+		if err != nil {
+			return nil, nil, err
+		}
 		m, err := system.AppliedMap()
 		if err != nil {
 			return nil, nil, err

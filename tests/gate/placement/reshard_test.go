@@ -24,7 +24,12 @@ func startForReshard(t *testing.T, o nodetest.Options) *nodetest.Cluster {
 
 func mustReshard(t *testing.T, c *nodetest.Cluster, req *adminv1.ReshardRequest) *adminv1.ReshardResponse {
 	t.Helper()
-	resp, err := c.Reshard(t.Context(), req)
+	var resp *adminv1.ReshardResponse
+	var err error
+	nodetest.Await(t, "a controller answers", func() bool {
+		resp, err = c.Reshard(t.Context(), req)
+		return kverr.KindOf(err) != kverr.NotLeader
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
