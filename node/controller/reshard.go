@@ -22,8 +22,8 @@ import (
 const (
 	// reshardPause replaces mergePause and controlInterval while a reshard advances.
 	reshardPause = time.Second
-	// blameAfter is how long a reshard must wait for nodes before it says so. After each step, the status
-	// lags behind the map for a moment.
+	// blameAfter is how long a reshard must wait for replicas before it says so. After each step, their
+	// status lags behind the map for a moment.
 	blameAfter = 3 * time.Second
 	// stuckAfter is how long a reshard may wait for nodes before rebalancing resumes, which may be what
 	// those nodes need.
@@ -51,11 +51,12 @@ func (t reshardTimers) advances() bool { return t.id != 0 && !t.stuck() }
 type hindrance uint8
 
 const (
-	unhindered hindrance = iota // it can start, or is running
-	needsNodes                  // a node or a replica must recover first
-	overLimit                   // it must not start
-	wasRefused                  // its last attempt was refused, and it will be tried again
-	hasFailed                   // the same for any other error
+	unhindered    hindrance = iota // it can start, or is running
+	needsNodes                     // a node must take replicas again
+	needsReplicas                  // a replica must recover, finish its move or be measured
+	overLimit                      // it must not start
+	wasRefused                     // its last attempt was refused, and it will be tried again
+	hasFailed                      // the same for any other error
 )
 
 // reshardStep is a split or merge that the slot ranges allow now.
@@ -132,14 +133,14 @@ func (c *Controller) reshard(ctx context.Context, system catalog.Catalog, p *pol
 	count := make(map[hindrance]int)
 	for _, step := range steps {
 		count[step.hindrance]++
-		if step.hindrance != needsNodes && step.hindrance != overLimit {
+		if step.hindrance == unhindered || step.hindrance == wasRefused || step.hindrance == hasFailed {
 			due = append(due, step.change)
 		}
 	}
 	timers := &c.timers.reshard
-	waitsForNodes := idle && count[unhindered] == 0 && (count[needsNodes] > 0 || len(steps) == 0)
+	waitsForNodes := idle && count[unhindered] == 0 && (count[needsNodes]+count[needsReplicas] > 0 || len(steps) == 0)
 	switch waited := since(&timers.waiting, waitsForNodes); {
-	case !idle, waitsForNodes && waited < blameAfter:
+	case !idle, waitsForNodes && count[needsNodes] == 0 && waited < blameAfter:
 		progress.Waits = ""
 	case len(steps) > 0 && count[unhindered] == 0:
 		progress.Waits = steps[0].reason
@@ -213,7 +214,7 @@ func (p *policy) hindranceOf(ch change, m *shardmap.Map, status *adminv1.Cluster
 		}
 		_, measured := p.loads.size(rec)
 		if !p.whole[rec.Shard] || !measured || p.loads.tables[rec.Shard].arcEpoch != rec.ArcEpoch {
-			return needsNodes, fmt.Sprintf("shard %d has no leader, or a replica that is not running, is moving or differs", rec.Shard)
+			return needsReplicas, fmt.Sprintf("shard %d has no leader, or a replica that is not running, is moving or differs", rec.Shard)
 		}
 	}
 	if ch.kind == kindSplit {
