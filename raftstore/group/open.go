@@ -196,6 +196,7 @@ func (env *Env) raftConfig(g *Group) *raft.Config {
 func (g *Group) newCleanup() *cleanup.Replica {
 	return cleanup.New(cleanup.Env{
 		ID: g.shard, DB: g.engine.State(), Locks: g.Locks(), Propose: g.Propose, Stop: g.engine.Stopping(),
+		Deadlines: g.engine.State().Background(),
 		Shard: func() cleanup.Shard {
 			applied := g.applied.Current()
 			return cleanup.Shard{

@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
 	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 )
 
@@ -28,7 +29,7 @@ import (
 type View struct {
 	replica.ViewInfo
 	pin applied.Pin
-	it  *pebble.Iterator // guarded by pin
+	at  scan.Cursor // guarded by pin
 }
 
 // View opens a view of the shard that is as new as spec asks. It waits for that
@@ -41,10 +42,11 @@ func (g *Group) View(ctx context.Context, spec replica.ReadSpec) (*View, error) 
 	}
 	v := &View{ViewInfo: replica.ViewInfo{Served: served}}
 	err = g.env.Views.Open(&v.pin, g.shard, []*applied.Replica{g.applied}, func(iterators *applied.Iterators) (err error) {
-		if v.it, err = g.openRange(&v.ViewInfo); err != nil {
+		if iterators.Data, err = g.openRange(&v.ViewInfo); err != nil {
 			return err
 		}
-		iterators.Data = v.it
+		from, to := state.Span(v.Record.Arc)
+		v.at = iterators.Gaps.NewCursor(iterators.Data, from, to)
 		if checked.To != 0 && v.Record.Arc.To > checked.To { // TX5
 			return v.pin.Errorf(kverr.Unavailable, "it was merged while the read waited; try again")
 		}
@@ -63,7 +65,7 @@ func (v *View) Info() replica.ViewInfo { return v.ViewInfo }
 // position is that of the last use. While fn runs the view is not closed, so it
 // must not wait for anybody.
 func (v *View) Use(fn func(scan.Cursor) error) error {
-	return v.pin.Use(func() error { return fn(v.it) })
+	return v.pin.Use(func() error { return fn(v.at) })
 }
 
 // Close gives up what the view pins. It may be called again.

@@ -3,10 +3,9 @@ package scans
 import (
 	"sort"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/ringfort/ringfort/raftstore/group/applied/rowcache"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb/gaps"
 	"github.com/ringfort/ringfort/raftstore/storage/keyindex"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -36,26 +35,17 @@ func (r viewRows) Add(slot shardmap.Slot, key []byte, v state.Value) {
 	p.rows.AddSpare(p.index, key, v)
 }
 
-// dataCursor is an iterator as a scan.DataCursor.
-type dataCursor struct{ *pebble.Iterator }
-
-// Find skips the tables whose filters rule the key out, since a key is its own prefix.
-func (c dataCursor) Find(key []byte) bool { return c.SeekPrefixGE(key) }
-
-// indexCursor is an iterator over index entries as a scan.IndexCursor.
+// indexCursor is a cursor over index entries as a scan.IndexCursor.
 type indexCursor struct {
-	*pebble.Iterator
+	*gaps.Cursor
 	buf []byte
 }
 
-func (c *indexCursor) Key() []byte { return keyindex.UserKey(c.Iterator.Key()) }
-
-// Next seeks past the old versions of an entry, of which a key that is written often has many.
-func (c *indexCursor) Next() bool { return c.NextPrefix() }
+func (c *indexCursor) Key() []byte { return keyindex.UserKey(c.Cursor.Key()) }
 
 func (c *indexCursor) SeekGE(key []byte) bool {
 	c.buf = keyindex.Key(c.buf[:0], key)
-	return c.Iterator.SeekGE(c.buf)
+	return c.Cursor.SeekGE(c.buf)
 }
 
 func (c *indexCursor) SeekLT(key []byte) bool {
@@ -63,5 +53,5 @@ func (c *indexCursor) SeekLT(key []byte) bool {
 		return c.Last()
 	}
 	c.buf = keyindex.Key(c.buf[:0], key)
-	return c.Iterator.SeekLT(c.buf)
+	return c.Cursor.SeekLT(c.buf)
 }

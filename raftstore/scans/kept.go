@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
 	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/statedb/gaps"
 )
 
 // This file keeps the moment of a node view, so that further views can show it (RG6).
@@ -17,7 +18,8 @@ type kept struct {
 	service  *Service
 	pin      applied.Pin
 	snapshot *pebble.Snapshot // guarded by pin
-	excises  uint64           // that had ended before it was taken
+	gaps     *gaps.Shared
+	excises  uint64 // that had ended before it was taken
 	replicas []*applied.Replica
 	info     replica.NodeViewInfo
 	rows     viewRows
@@ -34,6 +36,7 @@ func (s *Service) keep(replicas []*applied.Replica) (*kept, *pebble.Iterator, re
 		k.excises = s.engine.State().ExciseMark()
 		k.snapshot = s.engine.State().NewSnapshot()
 		held.Snapshot = k.snapshot
+		k.gaps = held.Gaps.Share()
 		return nil
 	})
 	if err != nil {
@@ -79,6 +82,7 @@ func (k *kept) View(spec *replica.NodeReadSpec) (replica.NodeView, error) {
 	v.pin.Class = applied.Unlimited
 	err = k.service.opts.Views.Open(&v.pin, 0, k.replicas, func(iterators *applied.Iterators) (err error) {
 		v.iterators = iterators
+		iterators.Gaps = k.gaps.NewView() // GP1: the node's own gaps are newer than the snapshot
 		if iterators.Data, err = k.newIter(); err != nil {
 			return err
 		}

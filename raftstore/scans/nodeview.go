@@ -56,6 +56,7 @@ func (s *Service) NodeView(ctx context.Context, spec *replica.NodeReadSpec, usab
 			k, it, v.info.NotKept = s.keep(replicas)
 		}
 		if k != nil {
+			v.iterators.Gaps = k.gaps.NewView()
 			return it, nil
 		}
 		return s.engine.State().NewIter(nil)
@@ -201,24 +202,29 @@ func (sh *share) addTo(info *replica.NodeViewInfo, slots shardmap.Arc) {
 	info.Served = max(info.Served, sh.served)
 }
 
-// openCursorsLocked bounds the iterators, so that they do not step through deleted keys outside of what is read.
-func (v *NodeView) openCursorsLocked(keys *replica.KeyRange) (err error) {
-	parts := v.info.Parts
-	v.cursors.Data, v.cursors.Rows = dataCursor{v.iterators.Data}, &v.rows
-	if len(parts) == 0 {
+// openCursorsLocked limits the data to the view's slots, and the index to a range. A scan narrows the former.
+func (v *NodeView) openCursorsLocked(keys *replica.KeyRange) error {
+	parts, iterators := v.info.Parts, v.iterators
+	slots := shardmap.Arc{To: shardmap.SlotEnd}
+	if len(parts) > 0 {
+		slots = shardmap.Arc{From: parts[0].Slots.From, To: parts[len(parts)-1].Slots.To}
+	}
+	from, to := state.Span(slots)
+	v.cursors.Data, v.cursors.Rows = iterators.Gaps.NewCursor(iterators.Data, from, to), &v.rows
+	if !slices.ContainsFunc(parts, func(p scan.Part) bool { return p.Indexed }) {
 		return nil
 	}
-	slots := shardmap.Arc{From: parts[0].Slots.From, To: parts[len(parts)-1].Slots.To}
-	if slices.ContainsFunc(parts, func(p scan.Part) bool { return p.Indexed }) {
-		lower, upper := keyindex.Span(keys.From, keys.To)
-		v.iterators.Index, err = v.iterators.Data.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: lower, UpperBound: upper}})
-		v.cursors.Index = &indexCursor{Iterator: v.iterators.Index}
-		if db := v.engine.State(); db.Cold() {
-			v.cursors.Prefetch = db.Prefetch
-		}
+	lower, upper := keyindex.Span(keys.From, keys.To)
+	index, err := iterators.Data.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: lower, UpperBound: upper}})
+	if err != nil {
+		return err
 	}
-	v.iterators.Data.SetBounds(state.Span(slots))
-	return err
+	iterators.Index = index
+	v.cursors.Index = &indexCursor{Cursor: iterators.Gaps.NewCursor(index, lower, upper)}
+	if db := v.engine.State(); db.Cold() {
+		v.cursors.Prefetch = db.Prefetch
+	}
+	return nil
 }
 
 // markIndexedLocked marks the parts that the index covers, unless it cannot be read or there is only one slot.

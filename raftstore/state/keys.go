@@ -147,6 +147,9 @@ func SlotDataSpan(slot shardmap.Slot) (from, to []byte) {
 	return appendHeader(nil, slot, kindData), appendHeader(nil, slot, kindData+1)
 }
 
+// AppendDataEnd appends the end of SlotDataSpan to dst.
+func AppendDataEnd(dst []byte, slot shardmap.Slot) []byte { return appendHeader(dst, slot, kindData+1) }
+
 // RecordKey is where the shard whose arc begins at from keeps its record.
 func RecordKey(from shardmap.Slot) []byte { return ownKey(from, ownRecord) }
 

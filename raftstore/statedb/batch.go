@@ -31,7 +31,7 @@ func (db *DB) NewBatch() *Batch {
 	return &Batch{db: db, gaps: db.gaps.NewView(), batch: db.DB.NewBatch()}
 }
 
-// Set is Pebble's, but keeps the gaps valid. Pebble's other writes must not set records of collections.
+// Set is Pebble's, but keeps the gaps valid. Pebble's other writes must not set any key (GP1).
 func (db *DB) Set(key, value []byte, opts *pebble.WriteOptions) error {
 	view := db.gaps.NewView()
 	view.Set(key)
@@ -40,9 +40,7 @@ func (db *DB) Set(key, value []byte, opts *pebble.WriteOptions) error {
 
 // Set implements state.Writer.
 func (b *Batch) Set(k, v []byte) error {
-	if state.IsElement(k) {
-		b.gaps.Set(k)
-	}
+	b.gaps.Set(k)
 	if !state.IsHead(k, v) {
 		delete(b.heads, string(k))
 		return b.batch.Set(k, v, nil)
@@ -57,6 +55,7 @@ func (b *Batch) Set(k, v []byte) error {
 
 // SetString implements state.StringSetter.
 func (b *Batch) SetString(key, header, data []byte) error {
+	b.gaps.Set(key)
 	delete(b.heads, string(key))
 	op := b.batch.SetDeferred(len(key), len(header)+len(data))
 	copy(op.Key, key)
@@ -68,6 +67,8 @@ func (b *Batch) SetString(key, header, data []byte) error {
 // Delete implements state.Writer.
 func (b *Batch) Delete(k []byte) error {
 	if state.IsElement(k) {
+		b.gaps.DeleteCounted(k)
+	} else {
 		b.gaps.Delete(k)
 	}
 	delete(b.heads, string(k))

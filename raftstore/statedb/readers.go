@@ -130,7 +130,7 @@ func (r PointReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
 
 // Close ends the view.
 func (r PointReader) Close() error {
-	r.gaps.Close()
+	r.gaps.Publish()
 	return r.it.Close()
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb/gaps"
 )
 
 // This file implements state.Records. Pebble gets the bounds of each walk, because it would otherwise pass
@@ -39,8 +40,31 @@ func (r IterReader) Walk(from, to []byte, reverse bool, visit func(key, value []
 	return errors.Join(walk(it, reverse, visit), it.Close())
 }
 
-// PointsPassed returns how many records, tombstones and old versions the iterators of batches and point
-// readers have passed in collections.
+// BackgroundReader is a Reader of the database whose walks pass a long run of deleted keys only once.
+type BackgroundReader struct {
+	Reader
+	gaps *gaps.Cache
+}
+
+// Background returns a reader for jobs that return to the same spans again and again.
+func (db *DB) Background() BackgroundReader { return BackgroundReader{Read(db), db.gaps} }
+
+// Walk implements state.Records.
+func (r BackgroundReader) Walk(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
+	view := r.gaps.NewBackgroundView()
+	it, err := r.from.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
+	if err != nil {
+		return err
+	}
+	defer view.Publish()
+	return errors.Join(view.Walk(it, from, to, reverse, visit), it.Close())
+}
+
+// NewGapView returns the gaps for an iterator or a snapshot that is about to be opened.
+func (db *DB) NewGapView() gaps.View { return db.gaps.NewView() }
+
+// PointsPassed returns how many records, tombstones and old versions the iterators of background readers
+// have passed, and those of batches and point readers in collections.
 func (db *DB) PointsPassed() uint64 { return db.gaps.Points() }
 
 func walk(it *pebble.Iterator, reverse bool, visit func(key, value []byte) bool) error {

@@ -59,3 +59,36 @@ func TestGP1_EveryKindOfWriteSplitsAGap(t *testing.T) {
 		}
 	}
 }
+
+// Scans have gaps among all kinds of records, and some of those reach across slots.
+func TestGP1_EveryKindOfRecordSplitsAGap(t *testing.T) {
+	data, own, entry := []byte{0, 1, 0x10, 'k'}, []byte{0, 2, 0, 1}, []byte{0xf1, 'k'}
+	db := openOn(t, vfs.NewMem(), nil)
+	scan := func() (live int, jumps uint64) {
+		view := db.NewGapView()
+		defer view.Publish()
+		it, err := db.NewIter(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer it.Close()
+		c := view.NewCursor(it, []byte{0}, []byte{0xff})
+		for ok := c.First(); ok; ok = c.Next() {
+			live++
+		}
+		return live, view.Jumps()
+	}
+	for n := range byte(100) {
+		if err := db.Delete(elementKey(n), pebble.NoSync); err != nil {
+			t.Fatal(err)
+		}
+	}
+	scan()
+	b := db.NewBatch()
+	if err := errors.Join(b.SetString(data, nil, nil), b.Set(own, nil), b.Set(entry, nil), b.Commit(), b.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if live, jumps := scan(); live != 3 || jumps == 0 {
+		t.Errorf("the scan has found %d of 3 records, across %d gaps", live, jumps)
+	}
+}

@@ -23,13 +23,13 @@ var churn = []Mutant{
 	{
 		Name:  "gaps-hide-concurrent-writes",
 		Bug:   "A read skips an element that was committed just before it began (GP1).",
-		Edits: []Edit{{File: "raftstore/statedb/gaps/view.go", Old: "\tv.unseen = v.unseen.cutFrom(&v.gaps, nil)\n", New: ""}},
+		Edits: []Edit{{File: "raftstore/statedb/gaps/view.go", Old: "cut(&v.gaps, v.unseen, end)", New: "cut(&v.gaps, end, end)"}},
 		Suite: []string{"gaps"},
 	},
 	{
 		Name:  "stale-gaps-are-published",
 		Bug:   "A slow read publishes a gap into which an element has been written meanwhile (GP1).",
-		Edits: []Edit{{File: "raftstore/statedb/gaps/cache.go", Old: "\tv.start.cutFrom(&gaps, own)\n", New: ""}},
+		Edits: []Edit{{File: "raftstore/statedb/gaps/view.go", Old: "cut(&found, v.start, end)", New: "cut(&found, end, end)"}},
 		Suite: []string{"gaps"},
 	},
 	{
@@ -47,7 +47,7 @@ var churn = []Mutant{
 	{
 		Name:  "reads-pass-every-tombstone",
 		Bug:   "A collection becomes slower with each element that is deleted from it.",
-		Edits: []Edit{{File: "raftstore/statedb/gaps/view.go", Old: "minPoints = 2 * jumpPoints", New: "minPoints = 1 << 40"}},
+		Edits: []Edit{{File: "raftstore/statedb/gaps/view.go", Old: "return points >= minPoints && ", New: "return points >= 1<<40 && "}},
 		Suite: []string{"command-costs"},
 	},
 }

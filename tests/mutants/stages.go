@@ -94,6 +94,7 @@ var stages = []Stage{
 	{Name: "inline", Package: "./raftstore/state", Args: []string{"-run=Inline|^TestCO1"}, Limit: 2 * time.Minute},
 	{Name: "gaps", Package: "./raftstore/statedb/gaps", Args: []string{"-run=^Test"}, Limit: 2 * time.Minute},
 	{Name: "gap-writers", Package: "./raftstore/statedb", Args: []string{"-run=^TestGP1"}, Limit: 2 * time.Minute},
+	{Name: "scan-costs", Package: "./tests/gate/costs", Args: []string{"-run=Scan|Snapshot|Outbox|SlowDown"}, Limit: 2 * time.Minute},
 	{Name: "command-costs", Package: "./tests/gate/costs", Args: []string{"-run=^Test"}, Limit: 2 * time.Minute},
 	{Name: "admission", Package: "./raftstore/admission", Args: []string{"-run=^Test"}, Limit: 2 * time.Minute},
 	{Name: "critical-disks", Package: "./tests/gate/lifecycle", Args: []string{"-run=^TestAD[567]"}, Limit: 2 * time.Minute},

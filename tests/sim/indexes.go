@@ -13,13 +13,13 @@ import (
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/replica"
-	"github.com/ringfort/ringfort/raftstore/scans"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // indexChecker scans one view of a node twice, through the key index and by merging the slots, and
-// wants the same items (IX1). It looks often, because the next put of a key hides a missing entry.
+// wants the same items (IX1). It looks often, because the next put of a key hides a missing entry. A third
+// scan, which skips no gaps, must return them too (GP1).
 type indexChecker struct {
 	s       *scenario
 	rng     *rand.Rand
@@ -106,16 +106,20 @@ func (c *indexChecker) compare(srv *nodetest.Server) error {
 		merged[i].Indexed = false
 	}
 	spec := scan.Spec{Order: scan.ByKey, Reverse: c.rng.IntN(2) == 0, Locked: view.Info().Locked}
-	got, errIndexed := scanParts(view, spec, parts, len(parts)%2 == 0)
-	want, errMerged := scanParts(view, spec, merged, false)
-	if errIndexed != nil || errMerged != nil {
+	got, errIndexed := scanParts(view.Use, spec, parts, len(parts)%2 == 0)
+	want, errMerged := scanParts(view.Use, spec, merged, false)
+	plain, errPlain := scanParts(view.UsePlain, spec, merged, false)
+	jumps, errJumps := view.Jumps()
+	if errors.Join(errIndexed, errMerged, errPlain, errJumps) != nil {
 		return nil // likewise
 	}
-	for i := range max(len(got), len(want)) {
-		if i >= min(len(got), len(want)) || !reflect.DeepEqual(got[i], want[i]) {
-			return fmt.Errorf("IX1: item %d of a scan of %+v is %s through the index and %s in the slot merge", i, parts, itemAt(got, i), itemAt(want, i))
-		}
+	if i, differ := firstDifference(want, plain); differ {
+		return fmt.Errorf("GP1: item %d of a scan of %+v is %s across gaps and %s without them", i, parts, itemAt(want, i), itemAt(plain, i))
 	}
+	if i, differ := firstDifference(got, want); differ {
+		return fmt.Errorf("IX1 or GP1: item %d of a scan of %+v is %s through the index and %s in the slot merge", i, parts, itemAt(got, i), itemAt(want, i))
+	}
+	c.report.countIf(acrossGaps, jumps > 0)
 	c.tallies[srv.Index].count(c.report, &comparison{
 		past: past, node: n.Self().ID, records: records, parts: parts, locked: spec.Locked, items: got,
 		whole: !slices.ContainsFunc(view.Info().Refused, func(r replica.Refusal) bool { return r.Err != nil }),
@@ -130,8 +134,8 @@ func (c *indexChecker) drawArcs() []shardmap.Arc {
 	return []shardmap.Arc{{To: cut}, {From: cut, To: shardmap.Slots}}
 }
 
-func scanParts(view *scans.NodeView, spec scan.Spec, parts []scan.Part, cold bool) (items []scan.Item, err error) {
-	err = view.Use(func(cursors scan.NodeCursors) error {
+func scanParts(use func(func(scan.NodeCursors) error) error, spec scan.Spec, parts []scan.Part, cold bool) (items []scan.Item, err error) {
+	err = use(func(cursors scan.NodeCursors) error {
 		if cold { // the scan looks ahead in the index
 			cursors.Prefetch = func([][]byte) {}
 		}
@@ -143,6 +147,13 @@ func scanParts(view *scans.NodeView, spec scan.Spec, parts []scan.Part, cold boo
 		}
 	})
 	return items, err
+}
+
+func firstDifference(a, b []scan.Item) (i int, differ bool) {
+	for i < min(len(a), len(b)) && reflect.DeepEqual(a[i], b[i]) {
+		i++
+	}
+	return i, i < max(len(a), len(b))
 }
 
 func itemAt(items []scan.Item, i int) string {

@@ -21,6 +21,7 @@ const (
 
 	partlyIndexed circumstance = "partly indexed"
 	amidLocks     circumstance = "amid transactions" // which held keys of indexed parts
+	acrossGaps    circumstance = "across gaps"       // skipped a run of deleted keys that an earlier scan had found
 
 	// Each of these is the first comparison in which the index covered the whole node again.
 	afterCrash    circumstance = "after a crash"
@@ -36,7 +37,7 @@ const (
 	duringUpgrade circumstance = "during its build"   // the node's first index was incomplete
 )
 
-var circumstances = []circumstance{indexedScans, indexedKeys, expiringKeys, partlyIndexed, amidLocks,
+var circumstances = []circumstance{indexedScans, indexedKeys, expiringKeys, partlyIndexed, amidLocks, acrossGaps,
 	afterCrash, afterSnapshot, afterReturn, afterSplit, afterMerge, beforeUpgrade, duringUpgrade, afterUpgrade}
 
 func (r IndexReport) String() string {

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/statedb/gaps"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -43,8 +44,9 @@ type Pin struct {
 	mu struct {
 		sync.Mutex
 		Iterators
-		why  error // it is closed
-		used time.Time
+		why     error // it is closed
+		used    time.Time
+		counted uint64 // of the iterators' work
 	}
 }
 
@@ -53,6 +55,20 @@ type Iterators struct {
 	Data     *pebble.Iterator
 	Index    *pebble.Iterator // a clone of Data, or nil
 	Snapshot *pebble.Snapshot // of a Kept view
+	Gaps     gaps.View        // begun before the others were opened (GP1)
+}
+
+// work returns how often the iterators have sought, plus the records, tombstones and old versions that
+// they have passed.
+func (i *Iterators) work() (n uint64) {
+	for _, it := range [...]*pebble.Iterator{i.Data, i.Index} {
+		if it != nil {
+			stats := it.Stats()
+			seeks := stats.ForwardSeekCount[pebble.InterfaceCall] + stats.ReverseSeekCount[pebble.InterfaceCall]
+			n += uint64(seeks) + stats.InternalStats.PointCount
+		}
+	}
+	return n
 }
 
 // Errorf returns an error that names the view's shard, if it has one.
@@ -74,6 +90,10 @@ func (v *Pin) Use(fn func() error) error {
 	}
 	v.views.uses.Add(1)
 	err := fn()
+	work := v.mu.work()
+	v.views.work.Add(work - v.mu.counted)
+	v.mu.counted = work
+	v.mu.Gaps.Publish()
 	if e := v.mu.Data.Error(); e != nil {
 		v.views.engine.ReadFailed(e)
 		err = v.Errorf(kverr.Internal, "read: %w", e)

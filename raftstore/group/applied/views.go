@@ -22,6 +22,7 @@ type Views struct {
 	engine  *storage.Engine
 	logger  *slog.Logger
 	uses    atomic.Uint64
+	work    atomic.Uint64
 	refused atomic.Uint64
 	max     int
 	begun   chan<- struct{} // told of each that is opened
@@ -55,6 +56,7 @@ func (vs *Views) Open(v *Pin, shard shardmap.ShardID, replicas []*Replica, open 
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.mu.why == nil {
+		v.mu.Gaps = vs.engine.State().NewGapView()
 		if err := open(&v.mu.Iterators); err != nil {
 			v.endLocked(err)
 		}
@@ -67,6 +69,9 @@ func (vs *Views) Refused() uint64 { return vs.refused.Load() }
 
 // Uses returns how often views were read, which is about once for each page of a scan.
 func (vs *Views) Uses() uint64 { return vs.uses.Load() }
+
+// Work returns the seeks of all views, plus the records that they have passed, whether live or deleted.
+func (vs *Views) Work() uint64 { return vs.work.Load() }
 
 // Sweep closes views that were unused or open for too long.
 func (vs *Views) Sweep(now time.Time) {

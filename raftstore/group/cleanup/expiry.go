@@ -137,21 +137,20 @@ func (r *Replica) readDeadlines(arc shardmap.Arc) (err error) {
 // due reads up to limit entries of a slot's index that are due at now, and returns
 // the deadline of the first that is left, 0 if there is none.
 func (r *Replica) due(slot shardmap.Slot, now uint64, limit int) (ops []state.Op, next uint64, err error) {
+	var damage error
 	from, to := state.DeadlineSpan(slot)
-	it, err := r.env.DB.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
-	if err != nil {
-		return nil, 0, err
-	}
-	defer func() { err = errors.Join(err, it.Close()) }()
-	for ok := it.First(); ok; ok = it.Next() {
-		_, deadline, key, sound := state.ParseDeadlineKey(it.Key())
+	err = r.env.Deadlines.Walk(from, to, false, func(entry, _ []byte) bool {
+		_, deadline, key, sound := state.ParseDeadlineKey(entry)
 		if !sound {
-			return nil, 0, kverr.New(kverr.Internal, "shard %d: malformed key %x in the expiration index", r.env.ID, it.Key())
+			damage = kverr.New(kverr.Internal, "shard %d: malformed key %x in the expiration index", r.env.ID, entry)
+			return false
 		}
 		if deadline > now || len(ops) == limit {
-			return ops, deadline, nil
+			next = deadline
+			return false
 		}
 		ops = append(ops, state.Op{Kind: state.OpSweep, Key: append([]byte(nil), key...), Deadline: deadline})
-	}
-	return ops, 0, it.Error()
+		return true
+	})
+	return ops, next, errors.Join(err, damage)
 }

@@ -29,6 +29,7 @@ const (
 type Env struct {
 	ID         shardmap.ShardID
 	DB         pebble.Reader
+	Deadlines  state.Records // DB for the expiration index, whose runs of deleted entries it skips
 	Locks      *locks.Table
 	Shard      func() Shard
 	Propose    func(*replica.Write)

@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -39,7 +40,8 @@ func newTestShard(t *testing.T) *testShard {
 	t.Cleanup(func() { _ = db.Close() })
 	s := &testShard{DB: db, t: t, afterRead: func() {}}
 	s.Replica = New(Env{
-		ID: 2, DB: s, Locks: locks.NewMonitor(nil, nil).NewTable(nil), Propose: s.count, Stop: t.Context().Done(),
+		ID: 2, DB: s, Deadlines: statedb.Read(s),
+		Locks: locks.NewMonitor(nil, nil).NewTable(nil), Propose: s.count, Stop: t.Context().Done(),
 		Shard: func() Shard {
 			return Shard{Serving: t.Context().Err() == nil, Slots: shardmap.Arc{To: shardmap.Slots}, Time: 100}
 		},

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -51,7 +50,7 @@ func (a *indexAudit) due(s Shard) bool {
 // unindex takes one step of the audit, and proposes the removal of what it finds.
 func (r *Replica) unindex() (pause time.Duration, more bool) {
 	a, shard := &r.index, r.env.Shard()
-	step := indexStep{store: statedb.Read(r.env.DB), after: shard.Time, budget: liveReads}
+	step := indexStep{store: r.env.Deadlines, after: shard.Time, budget: liveReads}
 	if shard.Urgent {
 		step.budget = urgentRecords
 	}

@@ -27,6 +27,12 @@
 // the index than a merge costs, such as a long count, continues as a merge. So does a long scan with
 // small values, if it can borrow up to 64 MiB to hold them in the heads ([Scan.BorrowFrom]).
 //
+// # Deleted keys
+//
+// A scan tells a cursor that is a [Bounder] where each read ends. A read within one slot thus meets no
+// deleted key outside of its range. A pass over several slots does, on its way from one to the next, and
+// relies on the cursor to skip the runs that an earlier scan has passed (ADR 0121).
+//
 // # Memory
 //
 // By slot: the page. By key: the page and the heads, at most [HeadBytes] for all

@@ -52,6 +52,7 @@ func (s *Scan) takeElements(p *Page) error {
 	p.Count++
 	s.open, s.last = nil, append(s.last[:0], item.Key...)
 	s.cost.Seeks++
+	s.walk.(*pass).bound()
 	s.probe.at.SeekGE(x.dataKey) // where the walk has left it
 	return s.probe.at.Error()
 }
@@ -64,6 +65,9 @@ func (forward) Get([]byte) ([]byte, bool, error) { return nil, false, errors.Err
 func (f forward) Walk(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
 	if reverse {
 		return errors.ErrUnsupported
+	}
+	if f.bounder != nil {
+		f.bounder.Bound(from, to)
 	}
 	f.cost.Seeks++
 	for ok := f.at.SeekGE(from); ok && bytes.Compare(f.at.Key(), to) < 0; ok = f.at.Next() {

@@ -69,6 +69,7 @@ func (m *merge) item(i *Item, withValue bool) error {
 		i.Value = m.from.buf[m.found.to:m.found.end]
 		return nil
 	}
+	m.probe.bound(m.probe.parts.hull(), span{}) // The key is live, so narrower bounds would save nothing.
 	at, err := m.probe.seek(m.from.slot, m.last, false)
 	if err != nil {
 		return err
@@ -151,6 +152,7 @@ func (m *merge) trim() {
 // refill reads on in a slot whose keys are used up.
 func (m *merge) refill(h *head) (err error) {
 	in := m.spec.span().after(h.first(), m.spec.Reverse)
+	m.probe.bound(shardmap.Arc{From: h.slot, To: h.slot + 1}, in)
 	var at bool
 	if m.spec.Reverse {
 		at, err = m.probe.seek(h.slot, in.to, true)

@@ -134,6 +134,11 @@ func (ps parts) find(slot shardmap.Slot) *Part {
 	return &ps[i]
 }
 
+// hull returns the slots from the first part to the last.
+func (ps parts) hull() shardmap.Arc {
+	return shardmap.Arc{From: ps[0].Slots.From, To: ps[len(ps)-1].Slots.To}
+}
+
 func (ps parts) slots() (n int) {
 	for i := range ps {
 		n += ps[i].Slots.Len()

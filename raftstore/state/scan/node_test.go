@@ -18,7 +18,12 @@ var allSlots = shardmap.Arc{To: shardmap.Slots}
 
 var largePages = Bounds{Items: 1000, Bytes: 1 << 20, Steps: 1 << 20}
 
-func (l *list) Find(key []byte) bool { return l.SeekGE(key) && bytes.Equal(l.key, key) }
+func (l *list) Find(key []byte) bool {
+	lower, upper := l.lower, l.upper
+	defer func() { l.lower, l.upper = lower, upper }()
+	l.Bound(nil, nil)
+	return l.SeekGE(key) && bytes.Equal(l.key, key)
+}
 
 // keyList is an index.
 type keyList struct{ *list }

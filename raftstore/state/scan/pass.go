@@ -98,6 +98,7 @@ func (w *pass) enter() (err error) {
 		return nil
 	}
 	w.in, w.open, w.moved = in, true, true
+	w.bound()
 	if w.spec.Reverse && len(in.to) == 0 {
 		w.at, err = w.probe.seekEnd(w.slot)
 	} else if w.spec.Reverse {
@@ -107,6 +108,10 @@ func (w *pass) enter() (err error) {
 	}
 	return err
 }
+
+// bound must precede a seek. The bounds reach across the slots, because that lets one move skip any number
+// of empty ones.
+func (w *pass) bound() { w.probe.bound(w.slots, w.spec.span()) }
 
 // leave goes on with the next slot.
 func (w *pass) leave() {

@@ -184,6 +184,7 @@ func New(spec Spec, at Cursor) *Scan {
 func newScan(spec Spec, of parts, at Cursor) *Scan {
 	s := &Scan{spec: spec, left: spec.Limit, last: bytes.Clone(spec.After)}
 	s.probe = probe{at: at, cost: &s.cost, parts: of, locked: spec.Locked, db: database.All}
+	s.probe.bounder, _ = at.(Bounder)
 	if spec.Database != nil {
 		s.probe.db = *spec.Database
 	}
@@ -318,6 +319,9 @@ type probe struct {
 	locked map[string]bool
 	db     database.Number
 	buf    []byte
+
+	bounder Bounder // at, or nil
+	bounds  []byte  // the buffer of its bounds
 }
 
 // expired reports whether the key at the cursor, which has this value, is to be passed over.
@@ -338,7 +342,7 @@ func (p *probe) seek(slot shardmap.Slot, key []byte, reverse bool) (bool, error)
 // seekStored is seek for the stored key that consists of prefix and key.
 func (p *probe) seekStored(slot shardmap.Slot, prefix string, key []byte, reverse bool) bool {
 	p.cost.Seeks++
-	p.buf = append(append(state.DataKey(p.buf[:0], slot, nil), prefix...), key...)
+	p.buf = appendStored(p.buf[:0], slot, prefix, key)
 	if reverse {
 		return p.at.SeekLT(p.buf)
 	}

@@ -21,11 +21,17 @@ type pair struct{ key, value []byte }
 // list is a cursor over sorted pairs. Its keys and values are overwritten when it
 // moves, as a database's may be.
 type list struct {
-	pairs      []pair
-	at         int
-	key, value []byte
-	fail       error // what every move meets
-	seeks      int
+	pairs        []pair
+	at           int
+	key, value   []byte
+	fail         error // what every move meets
+	seeks        int
+	lower, upper []byte // nil without bounds
+}
+
+func (l *list) Bound(from, to []byte) {
+	l.to(len(l.pairs) + 1) // so that no step finds a key
+	l.lower, l.upper = from, to
 }
 
 func (l *list) to(at int) bool {
@@ -37,6 +43,9 @@ func (l *list) to(at int) bool {
 	}
 	l.at = at
 	if l.fail != nil || at < 0 || at >= len(l.pairs) {
+		return false
+	}
+	if l.upper != nil && !(span{l.lower, l.upper}).has(l.pairs[at].key) {
 		return false
 	}
 	l.key, l.value = bytes.Clone(l.pairs[at].key), bytes.Clone(l.pairs[at].value)

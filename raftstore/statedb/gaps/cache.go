@@ -1,6 +1,7 @@
 package gaps
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -12,65 +13,38 @@ const (
 	maxBytes = 8 << 20
 	// A gap outlives the compaction of its tombstones, and then only costs seeks. All gaps are therefore
 	// forgotten after freeJumps, plus one for each point that it took to find them. Finding them again
-	// thus adds about one step to each jump.
+	// thus adds about one step to each jump. A deletion that extends a gap makes up for an earlier jump, so
+	// that a busy queue keeps its gap.
 	freeJumps = 1 << 16
+	// Every key that is written is looked up among the gaps. While those exceed largeBytes, each
+	// bytesPerJump of edits therefore count as a jump, so that writers do not pay for them for ever.
+	largeBytes, bytesPerJump = 128 << 10, 1 << 10
 	// deletionSlots is how many recently deleted keys are counted.
 	deletionSlots = 1 << 12
 )
 
 // Cache holds the gaps of one database. It is safe for concurrent use.
 type Cache struct {
-	current   atomic.Pointer[version]
-	debt      atomic.Int64 // jumps less points; see freeJumps
+	current   atomic.Pointer[set] // immutable; it has no key that is live, or that an announced commit sets
+	journal   journal
+	settled   atomic.Uint64 // the position in the journal before which all commits have finished
+	debt      atomic.Int64  // jumps less points; see freeJumps
 	points    atomic.Uint64
 	deletions [deletionSlots]atomic.Uint64 // a key's hash, with a count in the lowest byte
 
-	mu       sync.Mutex // guards what follows, and the replacement of current
-	tail     *commit    // not announced yet
-	bypasses int
-}
-
-// version is an immutable state of the cache. Only the commits from unfinished on can have keys in its gaps.
-type version struct {
-	gaps       set
-	unfinished *commit
-}
-
-// commit is an entry in the list of announced writes. It is freed once no view can reach it.
-type commit struct {
-	edits    []edit
-	anyKey   bool                   // it may set keys that it does not list
-	next     atomic.Pointer[commit] // set when it is announced
-	finished bool                   // guarded by Cache.mu
-}
-
-// cutFrom takes the keys of the commits from this one on, except for one, out of some gaps. It returns the
-// end of the list.
-func (c *commit) cutFrom(gaps *set, except *commit) *commit {
-	for ; c.next.Load() != nil; c = c.next.Load() {
-		if c.anyKey {
-			*gaps = set{}
-		}
-		if c == except || gaps.empty() {
-			continue
-		}
-		for _, e := range c.edits {
-			if e.kind == keySet {
-				gaps.cut(e.span)
-			}
-		}
-	}
-	return c
+	mu         sync.Mutex // guards what follows, and the changes of current, journal and settled
+	unfinished []uint64   // the positions of commits, in ascending order
+	bypasses   int
 }
 
 // NewCache returns an empty cache.
 func NewCache() *Cache {
-	c := &Cache{tail: new(commit)}
-	c.current.Store(&version{unfinished: c.tail})
+	c := new(Cache)
+	c.Forget()
 	return c
 }
 
-// Points returns how many records, tombstones and old versions the iterators of all views have passed.
+// Points returns how many records, tombstones and old versions all walks and lookups have passed.
 func (c *Cache) Points() uint64 { return c.points.Load() }
 
 // Bypass runs a write that may set any key.
@@ -80,7 +54,7 @@ func (c *Cache) Bypass(write func() error) error {
 	return write()
 }
 
-// Forget drops all gaps, also those of open views.
+// Forget drops all gaps, and keeps the open views from publishing any.
 func (c *Cache) Forget() { c.forget(0) }
 
 // forget also adjusts the number of bypasses in progress.
@@ -88,38 +62,66 @@ func (c *Cache) forget(bypasses int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.bypasses += bypasses
-	c.tail.anyKey, c.tail.finished = true, true
-	c.announceLocked()
 	c.storeLocked(set{})
+	c.journal.restart()
+	c.settleLocked()
 }
 
-func (c *Cache) announce(edits []edit) *commit {
+// announce must be called before Pebble shows a commit. It returns the commit's position.
+func (c *Cache) announce(commit edits) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	announced := c.tail
-	announced.edits = edits
-	c.announceLocked()
-	return announced
-}
-
-func (c *Cache) announceLocked() {
-	next := new(commit)
-	c.tail.next.Store(next)
-	c.tail = next
-}
-
-// publish applies the edits of a view, and finishes its commit if it has one.
-func (c *Cache) publish(v *View, own *commit) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	gaps := c.current.Load().gaps
-	gaps.apply(v.edits)
-	v.start.cutFrom(&gaps, own)
-	c.debt.Add(-v.paid)
-	if own != nil {
-		own.finished = true
+	gaps, position := *c.current.Load(), c.journal.end.Load()
+	gaps.cutSets(commit)
+	jumps := (position%bytesPerJump + uint64(len(commit))) / bytesPerJump
+	if gaps.bytes > largeBytes && c.debt.Add(int64(jumps)) > freeJumps {
+		c.storeLocked(set{})
+	} else if gaps.owned {
+		c.storeLocked(gaps)
 	}
-	c.storeLocked(gaps)
+	c.unfinished = append(c.unfinished, position)
+	c.journal.append(commit)
+	return position
+}
+
+// finish ends the commit of a view, and publishes the gaps that it has found or extended.
+func (c *Cache) finish(v *View, position uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i := slices.Index(c.unfinished, position)
+	c.unfinished = slices.Delete(c.unfinished, i, i+1)
+	c.settleLocked()
+
+	gaps := *c.current.Load()
+	extended := gaps.grow(*v.edits)
+	if !gaps.owned {
+		return
+	}
+	after := position + uint64(len(*v.edits))
+	if c.journal.cut(&gaps, v.start, position) && c.journal.cut(&gaps, after, c.journal.end.Load()) {
+		c.debt.Add(-v.paid - min(extended, max(c.debt.Load(), 0)))
+		c.storeLocked(gaps)
+	}
+}
+
+// add publishes gaps that have none of the keys that were set before a position.
+func (c *Cache) add(found *set, position uint64, paid int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.journal.cut(found, position, c.journal.end.Load()) {
+		gaps := *c.current.Load()
+		gaps.addAll(found)
+		c.debt.Add(-paid)
+		c.storeLocked(gaps)
+	}
+}
+
+func (c *Cache) settleLocked() {
+	if len(c.unfinished) > 0 {
+		c.settled.Store(c.unfinished[0])
+	} else {
+		c.settled.Store(c.journal.end.Load())
+	}
 }
 
 func (c *Cache) storeLocked(gaps set) {
@@ -128,11 +130,7 @@ func (c *Cache) storeLocked(gaps set) {
 		c.debt.Store(0)
 	}
 	gaps.owned = false
-	unfinished := c.current.Load().unfinished
-	for unfinished.finished {
-		unfinished = unfinished.next.Load()
-	}
-	c.current.Store(&version{gaps, unfinished})
+	c.current.Store(&gaps)
 }
 
 func (c *Cache) chargeJump() {

@@ -53,7 +53,7 @@ func (b *testBatch) set(n int) {
 }
 
 func (b *testBatch) delete(n int) {
-	b.view.Delete(keyOf(n))
+	b.view.DeleteCounted(keyOf(n))
 	b.check(b.batch.Delete(keyOf(n), nil))
 }
 
@@ -81,7 +81,7 @@ func (d testDB) read(view *View, from pebble.Reader) reader {
 func (d testDB) newReader() reader { return d.read(new(d.cache.NewView()), d.DB) }
 
 func (r reader) close() {
-	r.view.Close()
+	r.view.Publish()
 	r.check(r.it.Close())
 }
 
@@ -163,7 +163,7 @@ func TestGP1_GapsHideNoLiveKey(t *testing.T) {
 		for round := 0; round < 60 && !t.Failed(); round++ {
 			d.change(random, 0, testKeys/2, func() { d.change(random, testKeys/2, testKeys, read) })
 			read()
-			withGaps += min(d.cache.current.Load().gaps.bytes, 1)
+			withGaps += min(d.cache.current.Load().bytes, 1)
 			if round == 20 {
 				d.check(d.Flush())
 			}
@@ -205,7 +205,7 @@ func withGap(t *testing.T) testDB {
 	r := d.newReader()
 	r.keys(0, 1e6, false, 1)
 	r.close()
-	if d.cache.current.Load().gaps.empty() {
+	if d.cache.current.Load().empty() {
 		t.Fatal("the walk found no gap")
 	}
 	return d
@@ -227,6 +227,21 @@ func TestGP1_GapsFromTheStartOfABypassAreNotKept(t *testing.T) {
 	}))
 }
 
+// Publish reads most of the journal before it takes the lock, and a commit may come in between.
+func TestGP1_AGapLosesTheKeysThatAreSetWhileItIsPublished(t *testing.T) {
+	d := open(t)
+	var found set
+	found.add(span{keyOf(0), keyOf(testKeys)})
+	position := d.cache.journal.end.Load()
+	b := d.begin()
+	b.set(7)
+	b.commit(func() {})
+	d.cache.add(&found, position, 0)
+	if view := d.cache.NewView(); view.Absent(keyOf(7)) || !view.Absent(keyOf(8)) {
+		t.Error("the gap was not split at the key")
+	}
+}
+
 func TestTheMemoryOfGapsIsBounded(t *testing.T) {
 	d := withGap(t)
 	b := d.begin()
@@ -234,8 +249,62 @@ func TestTheMemoryOfGapsIsBounded(t *testing.T) {
 		b.set(2 * n)
 	}
 	b.commit(func() {})
-	if now := d.cache.current.Load(); now.gaps.bytes > maxBytes || now.unfinished != d.cache.tail {
-		t.Errorf("the cache holds %d bytes of gaps, and a commit with %d keys", now.gaps.bytes, len(now.unfinished.edits))
+	if now := d.cache.current.Load(); now.bytes > maxBytes || len(d.cache.unfinished) > 0 {
+		t.Errorf("the cache holds %d bytes of gaps, and %d commits", now.bytes, len(d.cache.unfinished))
+	}
+}
+
+func TestAnOldViewDoesNotKeepTheJournalGrowing(t *testing.T) {
+	d := withGap(t)
+	r := d.newReader()
+	defer r.close()
+	for range 100 {
+		d.fillJournal(journalBytes / 40)
+	}
+	held := 0
+	for _, c := range *d.cache.journal.chunks.Load() {
+		held += len(c.data)
+	}
+	if held > journalBytes || held < journalBytes/2 {
+		t.Errorf("the journal holds %d bytes, want about %d", held, journalBytes)
+	}
+}
+
+// fillJournal announces a key that no test reads.
+func (d testDB) fillJournal(bytes int) {
+	view := d.cache.NewView()
+	view.Set(make([]byte, bytes))
+	d.check(view.Commit(func() error { return nil }))
+}
+
+func TestWritersDoNotPayForManyGapsForEver(t *testing.T) {
+	for count, wantKept := range map[int]bool{100: true, 2000: false} {
+		d := testDB{t: t, cache: withGaps(count)}
+		d.cache.debt.Store(freeJumps - 10)
+		for range 100 {
+			d.fillJournal(bytesPerJump / 4)
+		}
+		if kept := !d.cache.current.Load().empty(); kept != wantKept {
+			t.Errorf("%d gaps are kept: %t", count, kept)
+		}
+	}
+}
+
+func TestABusyQueueKeepsItsGap(t *testing.T) {
+	d := withGap(t)
+	d.cache.debt.Store(freeJumps - 10)
+	for n := testKeys; n < 2*testKeys; n++ {
+		for _, write := range []func(*testBatch, int){(*testBatch).set, (*testBatch).delete} {
+			b := d.begin()
+			write(b, n)
+			b.commit(func() {})
+		}
+		r := d.newReader()
+		r.keys(0, 1e6, false, 1)
+		r.close()
+		if passed := d.cache.Points() - testKeys; passed > 0 {
+			t.Fatalf("after %d messages, the walks have passed %d records", n-testKeys, passed)
+		}
 	}
 }
 
@@ -243,7 +312,7 @@ func TestGapsAreForgottenAfterManyJumps(t *testing.T) {
 	d := withGap(t)
 	r, jumps := d.newReader(), 0
 	defer r.close()
-	for ; !d.cache.current.Load().gaps.empty() && jumps < 2*freeJumps; jumps++ {
+	for ; !d.cache.current.Load().empty() && jumps < 2*freeJumps; jumps++ {
 		r.keys(0, 1, false, 1)
 	}
 	if want := freeJumps + testKeys + 1; jumps != want {

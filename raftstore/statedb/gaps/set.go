@@ -6,7 +6,7 @@ import (
 	"github.com/google/btree"
 )
 
-// span is the keys in [from, to). Its bytes are never modified.
+// span is the keys in [from, to). The bytes of those in a set are never modified.
 type span struct{ from, to []byte }
 
 // spanOf returns the span with only a copy of one key.
@@ -18,6 +18,22 @@ func spanOf(key []byte) span {
 func less(a, b []byte) bool { return bytes.Compare(a, b) < 0 }
 
 func (s span) empty() bool { return !less(s.from, s.to) }
+
+func (s span) clone() span { return span{bytes.Clone(s.from), bytes.Clone(s.to)} }
+
+// within returns the keys that are also in another span.
+func (s span) within(other span) span {
+	if less(s.from, other.from) {
+		s.from = other.from
+	}
+	if less(other.to, s.to) {
+		s.to = other.to
+	}
+	return s
+}
+
+// single reports whether the span has room for exactly one key.
+func (s span) single() bool { return s.endsWith(s.from) }
 
 // endsWith reports whether no key lies between a key and the end of the span.
 func (s span) endsWith(key []byte) bool {
@@ -122,40 +138,65 @@ func (s *set) add(gap span) {
 	s.insert(gap)
 }
 
-// cut takes the span of one key out of its gap.
-func (s *set) cut(key span) {
-	if gap, found := s.containing(key.from); found {
-		s.remove(gap)
-		s.insert(span{gap.from, key.from})
-		s.insert(span{key.to, gap.to})
+func (s *set) addAll(other *set) {
+	if !other.empty() {
+		other.tree.Ascend(func(gap span) bool {
+			s.add(gap)
+			return true
+		})
 	}
 }
 
-// edit is something that a view has learned about a span.
-type edit struct {
-	span
-	kind editKind
+// cut takes a key out of its gap.
+func (s *set) cut(key []byte) {
+	if gap, found := s.containing(key); found {
+		own := spanOf(key)
+		s.remove(gap)
+		s.insert(span{gap.from, own.from})
+		s.insert(span{own.to, gap.to})
+	}
 }
 
-type editKind uint8
-
-const (
-	keySet     editKind = iota
-	keyDeleted          // one tombstone only extends a gap
-	gapFound
-)
-
-func (s *set) apply(edits []edit) {
-	for _, e := range edits {
-		switch e.kind {
-		case keySet:
-			s.cut(e.span)
-		case keyDeleted:
-			if _, found := s.touching(e.span); found {
-				s.add(e.span)
-			}
-		case gapFound:
-			s.add(e.span)
+// cutSets applies only the edits that shrink gaps.
+func (s *set) cutSets(list edits) {
+	if s.empty() {
+		return
+	}
+	for e := range list.all() {
+		if e.kind == keySet {
+			s.cut(e.from)
 		}
 	}
+}
+
+func (s *set) apply(list edits) {
+	for e := range list.all() {
+		s.applyOne(e)
+	}
+}
+
+// grow is apply for a set that is not owned, and has had cutSets. It returns how many deletions have
+// extended a gap.
+func (s *set) grow(list edits) (extended int64) {
+	for e := range list.all() {
+		if (e.kind != keySet || s.owned) && s.applyOne(e) {
+			extended++
+		}
+	}
+	return extended
+}
+
+// applyOne reports whether a deletion has extended a gap.
+func (s *set) applyOne(e edit) (extended bool) {
+	switch e.kind {
+	case keySet:
+		s.cut(e.from)
+	case keyDeleted:
+		if _, extended = s.touching(e.span); extended {
+			s.add(spanOf(e.from))
+		}
+	case gapFound:
+		s.add(e.clone())
+	}
+	return extended
 }
