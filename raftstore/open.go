@@ -65,7 +65,7 @@ func Open(given Options) (*Store, error) {
 	s.engine.Space().Start()
 	o.Network.OnConfirm(s.env.Reads.AnswerTerms)
 	o.Network.OnReadIndex(s.env.Reads.ServeReadIndex)
-	o.Network.OnPoll(s.scans.AnswerPoll)
+	o.Network.OnPoll(s.env.Reads.AnswerPoll)
 	o.Network.OnEntries(s.takesEntries)
 	o.Network.OnAppend(s.admitAppend)
 	o.Network.OnSnapshot(s.admitSnapshot)
@@ -166,7 +166,7 @@ func (s *Store) buildServices() {
 		Groups: s.Groups, Restart: s.restartAfter, Network: o.Network, Election: s.env.Roles.Election, Logger: o.Logger,
 	})
 	s.scans = scans.New(s.engine, scans.Options{
-		Self: o.Self, Clock: o.Clock, Poll: o.Network.Poll, Views: s.views, Groups: s.Groups, Group: s.Group,
+		Self: o.Self, Clock: o.Clock, Polls: s.env.Reads.Polls(), Views: s.views, Groups: s.Groups, Group: s.Group,
 	})
 	s.sources = sources.New(s.engine, sources.Options{Group: s.Group, MayRun: s.refuseRetiredOrQuarantined, Logger: o.Logger})
 }

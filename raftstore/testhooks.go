@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/raftstore/group"
+	"github.com/ringfort/ringfort/raftstore/group/reads"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
@@ -50,6 +51,8 @@ func (h TestHooks) TakesEntries(group uint64, bytes int) (taken bool) {
 func (h TestHooks) Unregister(g *group.Group) bool { return h.s.unregister(g) }
 
 func (h TestHooks) Lifecycle() chan struct{} { return h.s.lifecycle }
+
+func (h TestHooks) Reads() *reads.Shared { return h.s.env.Reads }
 
 func (h TestHooks) Host() group.Host { return host{h.s} }
 

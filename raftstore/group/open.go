@@ -112,6 +112,7 @@ func assemble(env *Env, o *Options, machine *state.Machine) (*Group, *raftLog) {
 	g.cleanup = g.newCleanup()
 	g.reads = reads.New(env.Reads, reads.Parts{
 		Applied: g.applied, Role: g.role, Account: &g.admission.Reads, Batches: g.batches, Cleanup: g.cleanup, Served: &g.served,
+		ScanTime: func() uint64 { return g.writes.ScanTime() },
 	})
 	g.writes = writes.New(env.Writes, writes.Parts{
 		Applied: g.applied, Role: g.role, Reads: g.reads, Log: g.log, Admission: g.admission, Served: &g.served, Written: &g.written,

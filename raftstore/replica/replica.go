@@ -81,6 +81,11 @@ type ReadSpec struct {
 	// AnyReplica lets a replica that does not lead serve a Linearizable read. Those
 	// of other levels always may.
 	AnyReplica bool
+	// Spread lets a follower serve a Linearizable Read of plain values exactly as the leader would. The
+	// follower refuses it with NotLeader if a key is due, or if it cannot answer within MaxLag of
+	// learning the leader's index. It is not combined with AnyReplica.
+	Spread bool
+	MaxLag time.Duration
 	// Range, for a view, is the keys that will be read. A Linearizable one waits for the
 	// transactions that may write them.
 	Range *KeyRange

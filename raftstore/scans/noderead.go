@@ -87,7 +87,7 @@ func (s *Service) makeCurrent(ctx context.Context, spec *replica.NodeReadSpec, s
 	for i := range shares {
 		shares[i].group.Reads().NoteReader()
 		if sh := &shares[i]; sh.err == nil && !r.isNewEnough(sh) {
-			unproven, replicas = append(unproven, sh), append(replicas, (*polledGroup)(sh.group))
+			unproven, replicas = append(unproven, sh), append(replicas, sh.group.Reads().Polled())
 		}
 	}
 	if len(unproven) == 0 {
@@ -96,7 +96,7 @@ func (s *Service) makeCurrent(ctx context.Context, spec *replica.NodeReadSpec, s
 	// The leader of a single slot needs no poll, but shares a read round with the gets.
 	proofs, err := []readindex.Proof{{}}, error(nil)
 	if !isLoneLeader(shares) || spec.Slots[0].Len() > 1 {
-		proofs, err = s.polls.Prove(ctx, replicas)
+		proofs, err = s.opts.Polls.Prove(ctx, replicas)
 	}
 	if err == nil {
 		r.deadline = shareDeadline(ctx, shares)

@@ -13,21 +13,20 @@ import (
 type Options struct {
 	Self  shardmap.NodeID
 	Clock clock.Clock
-	Poll  readindex.SendPoll
+	Polls *readindex.Polls
 	Views *applied.Views
 	// Groups lists the running replicas, and Group finds one.
 	Groups func() []*group.Group
 	Group  func(shardmap.ShardID) (*group.Group, bool)
 }
 
-// Service opens the views of a node, and answers the polls of its peers. It is safe for concurrent use.
+// Service opens the views of a node. It is safe for concurrent use.
 type Service struct {
 	engine *storage.Engine
 	opts   Options
-	polls  *readindex.Polls
 }
 
 // New returns the service of a node.
 func New(engine *storage.Engine, o Options) *Service {
-	return &Service{engine: engine, opts: o, polls: readindex.NewPolls(o.Self, o.Poll, o.Clock)}
+	return &Service{engine: engine, opts: o}
 }

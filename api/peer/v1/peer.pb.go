@@ -4164,8 +4164,11 @@ type PollResult struct {
 	// The log index of the configuration that names the leader's current voters.
 	Configurations []uint64 `protobuf:"varint,4,rep,packed,name=configurations,proto3" json:"configurations,omitempty"`
 	ShardTimeUs    []uint64 `protobuf:"fixed64,5,rep,packed,name=shard_time_us,json=shardTimeUs,proto3" json:"shard_time_us,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The leader's shard time, by which keys are due for a get. Unlike shard_time_us, it does not wait for
+	// the entries in flight. A node of 0.7.0 or earlier sends none.
+	ClockUs       []uint64 `protobuf:"fixed64,6,rep,packed,name=clock_us,json=clockUs,proto3" json:"clock_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PollResult) Reset() {
@@ -4229,6 +4232,13 @@ func (x *PollResult) GetConfigurations() []uint64 {
 func (x *PollResult) GetShardTimeUs() []uint64 {
 	if x != nil {
 		return x.ShardTimeUs
+	}
+	return nil
+}
+
+func (x *PollResult) GetClockUs() []uint64 {
+	if x != nil {
+		return x.ClockUs
 	}
 	return nil
 }
@@ -6597,14 +6607,15 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x04Poll\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\x04R\x06groups\x12\x1a\n" +
 	"\breplicas\x18\x02 \x03(\x04R\breplicas\x12\x14\n" +
-	"\x05terms\x18\x03 \x03(\x04R\x05terms\"\xa1\x01\n" +
+	"\x05terms\x18\x03 \x03(\x04R\x05terms\"\xbc\x01\n" +
 	"\n" +
 	"PollResult\x12\x1b\n" +
 	"\tsame_term\x18\x01 \x03(\bR\bsameTerm\x12\x10\n" +
 	"\x03led\x18\x02 \x03(\rR\x03led\x12\x18\n" +
 	"\aindexes\x18\x03 \x03(\x04R\aindexes\x12&\n" +
 	"\x0econfigurations\x18\x04 \x03(\x04R\x0econfigurations\x12\"\n" +
-	"\rshard_time_us\x18\x05 \x03(\x06R\vshardTimeUs\"\xc0\x01\n" +
+	"\rshard_time_us\x18\x05 \x03(\x06R\vshardTimeUs\x12\x19\n" +
+	"\bclock_us\x18\x06 \x03(\x06R\aclockUs\"\xc0\x01\n" +
 	"\rSnapshotChunk\x12,\n" +
 	"\x05offer\x18\x01 \x01(\v2\x16.peer.v1.SnapshotOfferR\x05offer\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x10\n" +

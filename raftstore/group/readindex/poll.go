@@ -31,11 +31,14 @@ type tally struct {
 	settled             bool
 }
 
-// waiter is one call of Prove.
+// waiter is one call of Prove or Ask.
 type waiter struct {
 	tallies []int32
 	open    []int32 // the end of tallies, from the first that is not settled
 	settled chan struct{}
+
+	asker Asker       // nil for Prove
+	done  func(Proof) // of the asker, once the poll has begun
 }
 
 // questions are what one node is asked.
@@ -66,6 +69,11 @@ func (p *poll) add(replicas []Replica) *waiter {
 // prepare counts this node's own answers and returns the questions for the others.
 func (p *poll) prepare(self shardmap.NodeID, now time.Duration) (all []*questions) {
 	p.began = now
+	for _, w := range p.waiters {
+		if w.asker != nil {
+			w.done = w.asker.BeginPoll() // R3: before the replica's own term counts
+		}
+	}
 	for i := range p.tallies {
 		t := &p.tallies[i]
 		s, ok := t.replica.Standing()
@@ -75,6 +83,7 @@ func (p *poll) prepare(self shardmap.NodeID, now time.Duration) (all []*question
 		}
 		t.term, t.configuration, t.lead, t.own = s.Term, s.Configuration, s.Lead, s.Lead.Index != 0
 		t.leader = s.Leader
+		onlyLeader := !t.own && isMajorityWithLeader(self, &s)
 		for _, m := range s.Members {
 			if m.Role != shardmap.Voter {
 				continue
@@ -83,13 +92,31 @@ func (p *poll) prepare(self shardmap.NodeID, now time.Duration) (all []*question
 				t.yes++
 				continue
 			}
+			if onlyLeader && m.Node != s.Leader {
+				continue
+			}
 			t.asked++
 			all = p.ask(all, m, &s, int32(i))
 		}
 		t.settle()
 	}
-	p.wake()
+	p.tell(p.wake())
 	return all
+}
+
+// isMajorityWithLeader reports whether a follower needs no answer but that of its leader.
+func isMajorityWithLeader(self shardmap.NodeID, s *Standing) bool {
+	var voters, among int
+	for _, m := range s.Members {
+		if m.Role != shardmap.Voter {
+			continue
+		}
+		voters++
+		if m.Node == self || m.Node == s.Leader {
+			among++
+		}
+	}
+	return among > voters/2
 }
 
 // ask adds the question for one voter.
@@ -110,12 +137,18 @@ func (p *poll) ask(all []*questions, voter shardmap.Replica, s *Standing, tally 
 }
 
 // count takes in one node's answers, or nil if it gave none.
-func (p *poll) count(q *questions, result *peerv1.PollResult) {
+func (p *poll) count(q *questions, result *peerv1.PollResult) { p.tell(p.record(q, result)) }
+
+// record is count under the lock. It returns the askers that are to be told their proofs.
+func (p *poll) record(q *questions, result *peerv1.PollResult) []*waiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, question := range result.GetLed() {
 		if t := &p.tallies[q.tallies[question]]; !t.settled {
 			t.lead = Lead{Index: result.Indexes[i], Configuration: result.Configurations[i], ShardTime: result.ShardTimeUs[i]}
+			if i < len(result.ClockUs) {
+				t.lead.Clock = result.ClockUs[i]
+			}
 		}
 	}
 	for i, at := range q.tallies {
@@ -131,7 +164,7 @@ func (p *poll) count(q *questions, result *peerv1.PollResult) {
 			t.settled = true
 		}
 	}
-	p.wake()
+	return p.wake()
 }
 
 // hasQuorum reports whether the term has a leader, and a majority of the voters is still in it.
@@ -142,10 +175,10 @@ func (t *tally) proven() bool { return t.hasQuorum() && t.lead.Configuration == 
 
 func (t *tally) settle() { t.settled = t.hasQuorum() || t.asked == 0 }
 
-// wake releases the callers whose tallies are all settled.
-func (p *poll) wake() {
+// wake releases the callers whose tallies are all settled, and returns the askers among them.
+func (p *poll) wake() (askers []*waiter) {
 	if len(p.waiters) == 0 {
-		return
+		return nil
 	}
 	p.waiters = slices.DeleteFunc(p.waiters, func(w *waiter) bool {
 		for len(w.open) > 0 && p.tallies[w.open[0]].settled {
@@ -153,11 +186,22 @@ func (p *poll) wake() {
 		}
 		if len(w.open) == 0 {
 			close(w.settled)
+			if w.asker != nil {
+				askers = append(askers, w)
+			}
 		}
 		return len(w.open) == 0
 	})
 	if len(p.waiters) == 0 {
 		close(p.finished)
+	}
+	return askers
+}
+
+// tell gives askers their proofs. It runs without the lock, because their reads may be answered at once.
+func (p *poll) tell(askers []*waiter) {
+	for _, w := range askers {
+		w.done(p.proofs(w)[0])
 	}
 }
 
@@ -166,7 +210,7 @@ func (p *poll) proofs(w *waiter) []Proof {
 	proofs := make([]Proof, len(w.tallies))
 	for i, at := range w.tallies {
 		if t := &p.tallies[at]; t.proven() {
-			proofs[i] = Proof{Index: t.lead.Index, Term: t.term, ShardTime: t.lead.ShardTime, Own: t.own, Began: p.began}
+			proofs[i] = Proof{Index: t.lead.Index, Term: t.term, ShardTime: t.lead.ShardTime, Clock: t.lead.Clock, Own: t.own, Began: p.began}
 		}
 	}
 	return proofs

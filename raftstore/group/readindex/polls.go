@@ -2,6 +2,7 @@ package readindex
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"time"
 
@@ -25,6 +26,14 @@ type Replica interface {
 	Standing() (Standing, bool)
 }
 
+// Asker is a Replica whose readers cannot block in Prove.
+type Asker interface {
+	Replica
+	// BeginPoll fixes the readers that wait now (R3). Its result is called once with their proof, and
+	// must not block.
+	BeginPoll() func(Proof)
+}
+
 // Standing is what a replica contributes to a poll.
 type Standing struct {
 	Shard shardmap.ShardID
@@ -43,6 +52,7 @@ type Lead struct {
 	Index         uint64 // Raft's commit index
 	Configuration uint64 // log index of a configuration with the voters of its latest one
 	ShardTime     uint64
+	Clock         uint64 // shard time, even if entries with an earlier one are in flight; 0 from an earlier release
 }
 
 // Proof says how far a replica must have applied to show every write that was acknowledged before
@@ -50,6 +60,7 @@ type Lead struct {
 type Proof struct {
 	Index, Term uint64
 	ShardTime   uint64        // the leader's, when it named the index
+	Clock       uint64        // as in Lead
 	Own         bool          // this replica is the leader
 	Began       time.Duration // R4: on the clock of ages
 }
@@ -61,14 +72,16 @@ type SendPoll func(node shardmap.NodeID, poll *peerv1.Poll, limit time.Duration,
 // one message per peer (R5, ADR 0027). A replica asks the other voters whether they are in its term.
 // The one that leads the term adds its commit index, and the replica counts the majority.
 //
-// Callers that arrive during a poll share the next one. Polls has no goroutine of its own, and is safe
-// for concurrent use.
+// Callers that arrive during a poll share the next one. Polls is safe for concurrent use.
 type Polls struct {
 	self  shardmap.NodeID
 	send  SendPoll
 	clock clock.Clock
 
+	beginners sync.WaitGroup // the goroutines that begin polls for Ask
+
 	mu         sync.Mutex
+	closed     bool
 	next       *poll           // that callers join; nil if there is none yet
 	latest     <-chan struct{} // closed when the poll that began last has finished
 	unanswered map[shardmap.NodeID]int
@@ -99,10 +112,41 @@ func (ps *Polls) Prove(ctx context.Context, replicas []Replica) ([]Proof, error)
 	}
 }
 
+// Ask is Prove for one replica, but does not block. It does nothing after Close.
+func (ps *Polls) Ask(a Asker) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.closed {
+		return
+	}
+	p, w, previous := ps.joinLocked([]Replica{a})
+	w.asker = a
+	if previous == nil {
+		return
+	}
+	ps.beginners.Go(func() {
+		ps.awaitTurn(previous)
+		runtime.Gosched() // reads that have already arrived on other connections join this poll
+		ps.begin(p)
+	})
+}
+
+// Close waits until the polls that Ask has requested have begun.
+func (ps *Polls) Close() {
+	ps.mu.Lock()
+	ps.closed = true
+	ps.mu.Unlock()
+	ps.beginners.Wait()
+}
+
 // join adds a caller to the next poll. The first one gets the poll to wait for, and must then begin its own.
 func (ps *Polls) join(replicas []Replica) (p *poll, w *waiter, previous <-chan struct{}) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+	return ps.joinLocked(replicas)
+}
+
+func (ps *Polls) joinLocked(replicas []Replica) (p *poll, w *waiter, previous <-chan struct{}) {
 	if ps.next == nil {
 		ps.next, previous = newPoll(len(replicas)), ps.latest
 	}

@@ -16,7 +16,7 @@ func (r *fixedReplica) Standing() (Standing, bool) { return r.standing, true }
 
 // replicaAmong is a replica on node "a". Each letter is the node of a voter, or of a learner.
 func replicaAmong(voters, learners string) *fixedReplica {
-	r := &fixedReplica{Standing{Shard: 2, Term: 3, Configuration: 7}}
+	r := &fixedReplica{Standing{Shard: 2, Term: 3, Configuration: 7, Leader: "b"}}
 	for i, node := range voters + learners {
 		m := shardmap.Replica{ID: shardmap.ReplicaID(i + 1), Node: shardmap.NodeID(node), Role: shardmap.Voter}
 		if i >= len(voters) {

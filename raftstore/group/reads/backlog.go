@@ -18,6 +18,7 @@ type readBacklog struct {
 		sync.Mutex
 		open     map[*readCall]struct{}
 		pending  []*readCall // for the next ReadIndex round
+		polling  []*readCall // for the next poll
 		asking   []*readCall // for the next request to the leader
 		parked   []parkedReads
 		versions map[*readCall]*time.Timer // session reads that wait for their version
@@ -88,6 +89,53 @@ func (b *readBacklog) hasPending() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.mu.pending) > 0
+}
+
+// awaitPoll makes an admitted read wait for the next poll. The caller must ask for that poll if the read
+// is the first to wait for it.
+func (b *readBacklog) awaitPoll(c *readCall) (first bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if _, open := b.mu.open[c]; !open {
+		return false
+	}
+	b.mu.polling = append(b.mu.polling, c)
+	return len(b.mu.polling) == 1
+}
+
+// takePolling hands the waiting reads to a poll (R3: its readers are fixed now).
+func (b *readBacklog) takePolling() []*readCall {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	calls := b.mu.polling
+	b.mu.polling = nil
+	return calls
+}
+
+// notePolled records that a poll has proven an index for these reads, and what the leader's clock showed.
+func (b *readBacklog) notePolled(calls []*readCall, leaderClock uint64, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c := range calls {
+		c.asked = true
+		c.leaderClock = leaderClock
+		if c.Spread {
+			c.giveUpAt = now.Add(c.MaxLag)
+		}
+	}
+}
+
+// greatestMaxLag returns the greatest MaxLag among the chosen reads, and whether there are any.
+func (b *readBacklog) greatestMaxLag(chosen func(*readCall) bool) (limit time.Duration, found bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for c := range b.mu.open {
+		if chosen(c) {
+			limit = max(limit, c.MaxLag)
+			found = true
+		}
+	}
+	return limit, found
 }
 
 // awaitLeader has admitted reads go with the next request to the leader.

@@ -34,6 +34,11 @@ type readCall struct {
 	led bool
 	// asked: the leader's index proves it. Guarded likewise.
 	asked bool
+	// leaderClock is the shard time that the leader has given in a poll, or 0. Guarded likewise.
+	leaderClock uint64
+	// giveUpAt is when a follower sends a spread get on to the leader; zero until its poll has ended.
+	// Guarded by the backlog's lock.
+	giveUpAt time.Time
 	// index, if not nil, is told the round's index at once: it is a peer's question.
 	index func(uint64)
 	// age is how old the index was by which a BoundedStale read was let run without a

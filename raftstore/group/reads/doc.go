@@ -6,8 +6,9 @@
 // and otherwise by a worker from one view, which also has the shard's slot range. A leader lease
 // replaces the round.
 //
-// A follower asks the leader for that index instead, with one message per pair of nodes for all
-// waiting shards and reads.
+// A follower finds that index with a poll, in one round trip and with one message per pair of nodes for
+// all waiting shards and reads. If the poll proves nothing, the follower asks the leader to run a round.
+// A spread get, which the follower serves only to relieve the leader, is sent on to the leader instead.
 //
 // A session read is answered once its version is applied, and a bounded-stale read by the newest
 // known index. Both fall back to a round. A read of any age is answered at once.
@@ -19,4 +20,6 @@
 //   - R3: the readers of a round, or of a request to the leader, are fixed before its first message.
 //   - R4: the age of an index counts from before its round began, on a clock that keeps running
 //     while the machine is suspended.
+//   - R6: a follower answers a spread get only if none of its keys is due by the leader's clock.
+//   - R7: a follower keeps a spread get waiting for at most its MaxLag after the poll.
 package reads

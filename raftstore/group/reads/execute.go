@@ -60,6 +60,11 @@ func (rd *Reader) execute(calls []*readCall) {
 				continue
 			}
 		}
+		if err == nil && len(l.due) > 0 && !c.led { // R6: only the leader can remove the keys
+			answered = append(answered, c)
+			c.refuse(phaseBusy, rd.role.Unavailable())
+			continue
+		}
 		if err == nil && len(l.due) > 0 {
 			c.expensive = false // it returns to an ordinary worker
 			rd.expireThenRead(c, l.due)
@@ -78,6 +83,9 @@ func (rd *Reader) execute(calls []*readCall) {
 // dueFrom is the shard time from which a key's deadline has come for a read; 0
 // for one that shows what is applied, whatever the deadlines say.
 func (rd *Reader) dueFrom(c *readCall) uint64 {
+	if c.Spread && !c.led {
+		return c.spreadDueFrom()
+	}
 	if c.Level != replica.Linearizable || !c.led || c.repeated {
 		return 0
 	}

@@ -26,7 +26,7 @@ func (rd *Reader) read(c *readCall) {
 	if err == nil {
 		err = rd.role.ServesNobody()
 	}
-	if err == nil && c.Level == replica.Linearizable && !c.AnyReplica && !rd.takesAsLeader(c) {
+	if err == nil && c.Level == replica.Linearizable && !rd.takesAsLeader(c) && !rd.servesAsFollower(c) {
 		err = rd.role.Unavailable()
 	}
 	if err == nil {
@@ -88,11 +88,15 @@ func (rd *Reader) awaitReadIndex(c *readCall) {
 		rd.shared.rounds.Enqueue((*roundGroup)(rd))
 		return
 	}
-	if c.Level == replica.Linearizable && !c.AnyReplica { // its leadership is over
+	if c.Level == replica.Linearizable && !c.AnyReplica && !c.Spread { // its leadership is over
 		rd.drop(c, rd.role.Unavailable())
 		return
 	}
-	rd.askLeader(c)
+	if len(c.Keys) == 0 { // a barrier is rare, or follows a poll that has failed
+		rd.askLeader(c)
+		return
+	}
+	rd.awaitPoll(c)
 }
 
 // drop refuses an admitted read.
@@ -144,6 +148,8 @@ func (rd *Reader) answer(c *readCall, values []replica.Value, rec shardmap.Recor
 	c.LockedMeanwhile = c.WantLocks && rd.lockedMeanwhile(c, index)
 	if c.WantTime && (c.led || rd.role.Serves()) {
 		c.ShardTime = rd.role.ReachedTime().Base
+	} else if c.WantTime && c.Spread && c.leaderClock != 0 {
+		c.ShardTime = max(c.leaderClock, rd.role.ShardNow())
 	}
 	if c.Leased {
 		rd.shared.counters.readsLeased.Add(uint64(len(c.Keys)))

@@ -22,6 +22,8 @@ type Parts struct {
 	Batches *applybatch.Collector
 	Cleanup *cleanup.Replica
 	Served  *load.Sampler
+	// ScanTime returns the time by which a leader lets scans hide expired keys.
+	ScanTime func() uint64
 }
 
 // Reader serves the reads of one replica. It is safe for concurrent use.
@@ -35,6 +37,9 @@ type Reader struct {
 	cleanup *cleanup.Replica
 	served  *load.Sampler
 
+	scanTime func() uint64
+
+	lag       lagRecord
 	backlog   *readBacklog
 	readIndex atomic.Pointer[readIndex] // the newest found
 }
@@ -44,6 +49,7 @@ func New(s *Shared, p Parts) *Reader {
 	return &Reader{
 		shard: p.Applied.Shard(), shared: s, engine: s.Engine, applied: p.Applied, role: p.Role,
 		batches: p.Batches, cleanup: p.Cleanup, served: p.Served, backlog: newReadBacklog(p.Account),
+		scanTime: p.ScanTime,
 	}
 }
 
@@ -63,6 +69,7 @@ func (rd *Reader) RequestRound() {
 // Sweep refuses the reads whose deadline has passed, and retries those whose round or request was lost.
 func (rd *Reader) Sweep(now time.Time) {
 	rd.backlog.expire(now, rd.role.Unavailable)
+	rd.refuseLagging(now)
 	rd.RequestRound()
 	if rd.backlog.hasAsking() {
 		rd.askLeaderAgain()

@@ -27,6 +27,7 @@ type Shared struct {
 	Find func(shardmap.ShardID) (*Reader, bool)
 
 	rounds      *readindex.Rounds
+	polls       *readindex.Polls
 	indexClient *readIndexClient
 	workers     *readPool
 	slowWorkers *readPool // for expensive reads of collections
@@ -40,6 +41,7 @@ type Shared struct {
 // Start starts the rounds and the workers.
 func (s *Shared) Start(workers int) {
 	s.rounds = readindex.New(s.Network.Confirm, s.Clock)
+	s.polls = readindex.NewPolls(s.Self, s.Network.Poll, s.Clock)
 	s.workers = newReadPool(workers)
 	s.slowWorkers = newReadPool(max(workers/expensiveReadShare, 1))
 	s.indexClient = &readIndexClient{shared: s}
@@ -52,6 +54,7 @@ func (s *Shared) Sweep(now time.Time) { s.indexClient.sweep(now) }
 // Close stops the rounds and the workers. All readers must be closed.
 func (s *Shared) Close() {
 	s.rounds.Close()
+	s.polls.Close()
 	s.workers.close()
 	s.slowWorkers.close()
 }

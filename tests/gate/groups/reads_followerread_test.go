@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/reads"
 	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -122,7 +123,7 @@ func countIndexRequests(c *storetest.Cluster) *indexRequests {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	c.Seen = func(_, _ shardmap.NodeID, m *peerv1.Message) {
-		if q := m.GetReadIndex(); q != nil {
+		if q := m.GetPoll(); q != nil {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			f.sent++
@@ -178,10 +179,10 @@ func TestR3_ReadersShareIndexRequests(t *testing.T) {
 				t.Fatalf("%q, served %d, %v", storetest.ValuesOf(a), a.Served, a.Err)
 			}
 		}
-		// The first read left at once, alone; the rest of its burst and the second one
-		// came while it was outstanding.
-		if n, groups := seen.count(); n != 2 || groups != 3 {
-			t.Errorf("80 reads of two shards made %d requests for %d groups; want 2 and 3", n, groups)
+		// The first poll has one shard or both, depending on how much of the burst it has waited for.
+		// The second burst came while it was outstanding.
+		if n, groups := seen.count(); n != 2 || groups < 3 || groups > 4 {
+			t.Errorf("80 reads of two shards made %d requests for %d groups; want 2, for 3 or 4", n, groups)
 		}
 	})
 }
@@ -380,7 +381,7 @@ func TestP8_ALostQuestionDelaysNoOthers(t *testing.T) {
 		f := c.Follower(2)
 		lost := false
 		c.Lose(func(_, _ shardmap.NodeID, m *peerv1.Message) bool {
-			if m.GetReadIndex() == nil || lost {
+			if m.GetPoll() == nil || lost {
 				return false
 			}
 			lost = true
@@ -395,6 +396,55 @@ func TestP8_ALostQuestionDelaysNoOthers(t *testing.T) {
 		}
 		if a := <-first; a.Err != nil || time.Since(start) > reads.ReadIndexTimeout+2*raftstore.SweepEvery {
 			t.Errorf("the read whose question was lost: %v after %v", a.Err, time.Since(start))
+		}
+	})
+}
+
+// A follower whose polls fail still serves the reads that have asked for a follower, by a round of the leader.
+func TestAFollowerAsksForARoundIfItsPollFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.NewCluster(t, 3)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		storetest.MustPut(t, c.Leader(2), "a", "1")
+		c.Agree(2)
+		c.Known(2)
+		c.Lose(func(_, _ shardmap.NodeID, m *peerv1.Message) bool { return m.GetPoll() != nil })
+		mustAsk(t, c.Follower(2), fromAny, "a", "1", replica.ByFollower)
+		spread := replica.ReadSpec{Spread: true, MaxLag: time.Second}
+		if a := <-storetest.Ask(c.Follower(2), spread, "a", 2*time.Second); kverr.KindOf(a.Err) != kverr.NotLeader {
+			t.Errorf("a spread get without a proof got %q, %v; want NotLeader", storetest.ValuesOf(a), a.Err)
+		}
+	})
+}
+
+// A leader of 0.7.0 does not tell its clock, so its followers cannot know whether a key is due.
+func TestR6_WithoutTheLeadersClockAFollowerServesNoKeyWithATTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.NewCluster(t, 3)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		storetest.MustPut(t, c.Leader(2), "a", "1")
+		done := make(chan error)
+		c.Leader(2).Propose(&replica.Write{
+			Ops:      []state.Op{{Kind: state.OpPut, Key: []byte("session"), Expiry: state.ExpireAfter, TTL: uint64(time.Hour.Microseconds())}},
+			Deadline: time.Now().Add(time.Second),
+			Done:     func(_ []state.Result, _ uint64, err error) { done <- err },
+		})
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		c.Agree(2)
+		c.Known(2)
+		spread := replica.ReadSpec{Spread: true, MaxLag: time.Second}
+		mustAsk(t, c.Follower(2), spread, "session", "", replica.ByFollower)
+		c.Lose(func(_, _ shardmap.NodeID, m *peerv1.Message) bool {
+			if result := m.GetPollResult(); result != nil {
+				result.ClockUs = nil
+			}
+			return false
+		})
+		mustAsk(t, c.Follower(2), spread, "a", "1", replica.ByFollower)
+		if a := <-storetest.Ask(c.Follower(2), spread, "session", time.Second); kverr.KindOf(a.Err) != kverr.NotLeader {
+			t.Errorf("got %+v, want NotLeader", a)
 		}
 	})
 }

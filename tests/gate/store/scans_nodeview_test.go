@@ -86,8 +86,8 @@ func TestR5_EveryNodeViewShowsTheLastWriteAfterOnePoll(t *testing.T) {
 				t.Errorf("node %d: %+v, want version %d and the index", i, info, version)
 			}
 		}
-		if polls.Load() != 6 || others.Load() != 0 {
-			t.Errorf("three views took %d polls and %d other questions, want one poll per peer", polls.Load(), others.Load())
+		if polls.Load() != 4 || others.Load() != 0 {
+			t.Errorf("three views took %d polls and %d other questions, want two from the leader and one from each follower", polls.Load(), others.Load())
 		}
 	})
 }
@@ -118,7 +118,7 @@ func TestP2_ADeposedLeaderProvesNothingByAPoll(t *testing.T) {
 			t.Errorf("a node without a quorum served %+v", info)
 		}
 		next := c.Leader(2, self)
-		r := storetest.StoreOf(next).Scans().AnswerPoll(&peerv1.Poll{Groups: []uint64{2, 2}, Replicas: []uint64{uint64(next.Replica()), 99}, Terms: []uint64{term, next.Role().Raft().CurrentTerm()}})
+		r := storetest.StoreOf(next).TestHooks().Reads().AnswerPoll(&peerv1.Poll{Groups: []uint64{2, 2}, Replicas: []uint64{uint64(next.Replica()), 99}, Terms: []uint64{term, next.Role().Raft().CurrentTerm()}})
 		if r.SameTerm[0] || r.SameTerm[1] || len(r.Led) != 0 {
 			t.Errorf("a poll of an old term and of another replica got %v", r)
 		}

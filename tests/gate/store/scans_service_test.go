@@ -15,7 +15,7 @@ import (
 func TestANodeViewEndsWithItsReplica(t *testing.T) {
 	grouptest.Run(t, func(t *testing.T, r *grouptest.Replica) {
 		s := scans.New(r.Engine(), scans.Options{
-			Self: r.Node(), Clock: r.Env.Clock, Poll: r.Env.Network.Poll, Views: r.Env.Views, Groups: r.Groups, Group: r.Find,
+			Self: r.Node(), Clock: r.Env.Clock, Polls: r.Env.Reads.Polls(), Views: r.Env.Views, Groups: r.Groups, Group: r.Find,
 		})
 		version := r.Put("a", "1")
 		spec := &replica.NodeReadSpec{ReadSpec: replica.ReadSpec{Range: &replica.KeyRange{}}, Slots: []shardmap.Arc{r.Record().Arc}}
