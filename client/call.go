@@ -51,6 +51,7 @@ type call struct {
 	minVersion, knownVersion uint64
 	leasePrefix              *leasing.Prefix // not nil if the read asks for a cache lease
 	leaseResult              LeaseResult
+	spreadable               bool // a follower may serve it while the leader is busy
 
 	multiSlot bool // txn has keys in several slots; key is one of the lowest slot
 	readOnly  bool // txn changes nothing, so it needs no request id and is never in doubt
@@ -110,6 +111,8 @@ type attempt struct {
 	arcEpoch uint64
 	route    *route
 	leader   *leaderHint // the hint that it followed, if any
+	// busyLeader is set if the attempt was placed among this leader and its followers.
+	busyLeader *conn
 
 	stage      stage
 	relay      bool          // the leader is out of reach, so a follower should serve or forward it

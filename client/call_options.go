@@ -112,7 +112,7 @@ func Any() LevelOption {
 }
 
 // FromFollower prefers the shard's followers, in round-robin order, at any consistency
-// level. A follower serves a linearizable read by asking the leader for a read index. If no
+// level. A follower serves a linearizable read after one round trip to the leader. If no
 // follower can serve the read, the client falls back to the leader.
 func FromFollower() PlaceOption {
 	return paramOption(func(p *params) { p.setReplicas(replicaFollower) })

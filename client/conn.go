@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/client/internal/leasing"
+	"github.com/ringfort/ringfort/client/internal/spread"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -54,6 +55,7 @@ type conn struct {
 	ctx      context.Context // ends with the connection, never carries a call's
 	cancel   context.CancelFunc
 	health   *health.Record
+	load     spread.Node
 
 	// For readers without the lock; written under it.
 	phase   atomic.Int32

@@ -124,6 +124,7 @@ func (c heardConn) Read(p []byte) (int, error) {
 func (n *conn) noteHealth(f *kvv1.ServerFrame) {
 	now := n.client.now()
 	n.health.Heard(now)
+	n.load.Report(now, f.GetRequestRate(), f.GetBusy())
 	if h := f.GetHealth(); h != nil {
 		n.health.Report(now, h.Degraded, time.Duration(h.IdlePingIntervalMs)*time.Millisecond)
 	}

@@ -26,6 +26,7 @@ type driver struct {
 	waiting  int     // calls that wait to be tried again
 	runnable []*call // to be given to a connection now
 	batches  []batch // of dispatch
+	draw     float64 // of spreadFrom; 0 until it is needed
 
 	place func(succeeded bool) // gives up the place in the window of a lock; nil without one
 
@@ -86,6 +87,7 @@ func (d *driver) release(err *error) {
 	d.params = params{} // keep nothing of the caller's alive
 	*one = call{key: key, params: &d.params}
 	d.deadline = 0
+	d.draw = 0
 	d.client.drivers.Put(d)
 }
 
@@ -173,6 +175,7 @@ func (d *driver) dispatch(ctx context.Context) {
 				d.unreachable(c)
 				continue
 			}
+			n = d.spreadFrom(n, c, now)
 			c.unreachableSince = 0
 			c.try.owner, c.try.conn, c.live = d, n, true
 			d.batchFor(n).push(c)

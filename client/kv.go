@@ -71,6 +71,8 @@ var servedNames = [...]string{"unknown", "leader", "forward", "follower", "repli
 // Get reads a key. By default the read is linearizable: it reflects every write that was
 // acknowledged to any client before the call. If the key does not exist, Get returns
 // [ErrNotFound] and an Item without a value whose Served field is still valid.
+//
+// While the shard's leader is busy, a follower may serve the read with the same guarantees.
 func (c *Client) Get(ctx context.Context, key string, opts ...ReadOption) (item Item, err error) {
 	ctx, d := c.begin(ctx, verbGet, 1)
 	defer d.release(&err)
@@ -79,6 +81,7 @@ func (c *Client) Get(ctx context.Context, key string, opts ...ReadOption) (item 
 		opt.read(one.params)
 	}
 	one.fill(c, verbGet, key, one.command)
+	one.spreadable = true
 	if c.useCache(ctx, one.params) {
 		return c.getCached(ctx, d, one, key)
 	}
@@ -235,6 +238,7 @@ func (c *Client) TTL(ctx context.Context, key string, opts ...ReadOption) (r TTL
 		opt.read(one.params)
 	}
 	one.fill(c, verbTTL, key, nil)
+	one.spreadable = true
 	d.run(ctx)
 	if one.err != nil {
 		return TTLResult{}, one.err
@@ -288,6 +292,7 @@ func (c *Client) GetMany(ctx context.Context, keys []string, opts ...ReadOption)
 	for i, key := range keys {
 		calls[i].params = &asked
 		calls[i].fill(c, verbGet, key, nil)
+		calls[i].spreadable = true
 	}
 	ctx, t := c.trace(ctx, verbGet, len(keys))
 	defer t.end(calls, &err)

@@ -82,6 +82,10 @@ func (d *driver) handleResult(c *call) {
 	if try.event == eventAnswered && c.session != nil {
 		c.updateSession(d.client, try.answer)
 	}
+	if try.busyLeader != nil && d.settleSpread(c) {
+		d.retryNow(c)
+		return
+	}
 	if try.event == eventAnswered && try.answer.GetError() == nil {
 		if by := try.answer.GetServedBy(); by <= kvv1.ServedBy_SERVED_BY_LEADER {
 			try.route.served(try.conn)

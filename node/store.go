@@ -155,7 +155,9 @@ func (n *Node) leadershipChanged(shard shardmap.ShardID) {
 func (n *Node) tick(due time.Time, syncTime time.Duration) {
 	now := time.Now()
 	n.pace.Observe(now, slownode.Pace{Lateness: max(0, now.Sub(due)), Sync: syncTime})
-	n.cpu.Observe(now)
+	if n.cpu.Observe(now) {
+		n.kv.ObserveLoad(now, n.cpu.Share())
+	}
 	n.slowNodes.Expire(now)
 	n.network.Tick(now, raftstore.TickEvery)
 	n.checkServing(now)

@@ -33,6 +33,9 @@ type Mode struct {
 	// Redirect, if set, is asked before the operations of a shard are first forwarded. If it returns
 	// true, they are answered with NOT_LEADER and that leader instead. It may be called concurrently.
 	Redirect func(shardmap.LeaderHint) bool
+	// Spread lets a follower on this node serve plain gets, with the answers that the leader would give.
+	// It is not combined with Redirect.
+	Spread bool
 	// IdempotencyKey makes identical writes of one user with this key take effect once, through any
 	// node. A repeated call gets the first result. It is meant for calls with one operation.
 	IdempotencyKey string

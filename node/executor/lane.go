@@ -125,7 +125,7 @@ func (l *lane) attempt(ctx context.Context) error {
 	if kindOf(l.pending[0].last) == kverr.Overloaded && isWrite(l.ops[0]) && time.Until(until) < busyAttemptTime {
 		until = deadlineWithin(ctx, busyAttemptTime)
 	}
-	answers := l.opts.Local.ServeBatch(ctx, l.ops[:l.batch], until) // X1
+	answers := l.serveLocally(ctx, until) // X1
 	if l.redirects(answers) {
 		for _, p := range l.pending { // later batches must not overtake this one
 			l.answers[p.index] = answers[0]

@@ -106,7 +106,7 @@ func (q query) checkSnapshot(level kvv1.ReadLevel) error {
 // read runs a get on the request's snapshot, or else on the current data.
 func (x *exchange) read(op *kvv1.Operation) (*kvv1.Answer, error) {
 	if !x.query.has("snapshot") {
-		return x.do(op, executor.Mode{})
+		return x.do(op, executor.Mode{Spread: true})
 	}
 	item, err := x.executor.Snapshot(x.query["snapshot"]).Get(x.ctx, op.Key)
 	if err != nil {

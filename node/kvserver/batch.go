@@ -131,6 +131,9 @@ func (b *writeBatch) start(t *kvv1.Txn) {
 func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 	n := len(class.ops)
 	s.counters.reads.Add(uint64(n))
+	if class.spec.Spread && in.onStream() {
+		s.load.spreadGets.Add(uint64(n))
+	}
 	b := &readBatch{batch: s.newBatch(t, class.ops, in)}
 	b.read = replica.Read{ReadSpec: class.spec, Keys: make([][]byte, n), MaxBytes: s.limits.MaxInFlightBytes, Deadline: t.deadline, Done: b.done}
 	b.read.Timeline.Start, b.read.WantTime, b.read.OnlyCheap = in.arrived, in.caller.port, in.onlyCheap

@@ -53,7 +53,10 @@ func (s *Server) findLeader(ctx context.Context, at *attempt) *kvv1.Answer {
 	for {
 		changed := s.leaders.Changed() // before looking, so that no change is missed
 		setTimeLeft(ctx, at.op)
-		if at.answer = s.serveHere(ctx, at.op); at.answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_NOT_LEADER {
+		at.op.Spread = at.answer == nil && MaySpread(at.op) // a follower here gets one attempt
+		at.answer = s.serveHere(ctx, at.op)
+		at.op.Spread = false
+		if at.answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_NOT_LEADER {
 			s.forward(ctx, at)
 		}
 		if !mayBeElection(at.answer.Error) {

@@ -86,18 +86,18 @@ func (t *shardBatch) classify(reads []int32, in requestBatch) {
 	locks := t.group.Locks()
 	for _, index := range reads {
 		op := in.ops[index]
-		c := t.classOf(op, !in.ordered && locks.Busy() && len(locks.Writers(op.Key)) > 0)
+		c := t.classOf(op, in, !in.ordered && locks.Busy() && len(locks.Writers(op.Key)) > 0)
 		c.ops = append(c.ops, index)
 	}
 }
 
 // classOf is the class that a read joins. One that asks for less than its class is
 // served like the others (K2): at the newest version and the shortest age.
-func (t *shardBatch) classOf(op *kvv1.Operation, locked bool) *readClass {
-	want := specOf(op)
+func (t *shardBatch) classOf(op *kvv1.Operation, in requestBatch, locked bool) *readClass {
+	want := specOf(op, in)
 	for i := range t.classes {
 		c := &t.classes[i]
-		if c.spec.Level == want.Level && c.spec.AnyReplica == want.AnyReplica && c.locked == locked {
+		if c.spec.Level == want.Level && c.spec.AnyReplica == want.AnyReplica && c.spec.Spread == want.Spread && c.locked == locked {
 			c.spec.MinVersion = max(c.spec.MinVersion, want.MinVersion)
 			c.spec.MaxAge = min(c.spec.MaxAge, want.MaxAge)
 			return c
@@ -115,7 +115,10 @@ func (t *shardBatch) classOf(op *kvv1.Operation, locked bool) *readClass {
 }
 
 // specOf is what a get that passed check asks for.
-func specOf(op *kvv1.Operation) replica.ReadSpec {
+func specOf(op *kvv1.Operation, in requestBatch) replica.ReadSpec {
+	if op.Spread && MaySpread(op) {
+		return spreadSpec(in)
+	}
 	return readSpec(op.Level, op.MinVersion, op.MaxAgeUs, op.AnyReplica)
 }
 

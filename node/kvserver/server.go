@@ -33,6 +33,7 @@ type Server struct {
 	leaders          *leadersearch.Tracker
 	audience         *audience
 	counters         counters
+	load             nodeLoad
 	measures         measures
 	activity         bulk.Activity
 	observer         Observer // may be nil

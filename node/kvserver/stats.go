@@ -166,6 +166,7 @@ type Counters struct {
 	Frames           uint64 // client frames, unary calls included
 	Operations       uint64 // in them
 	Reads            uint64 // of those, handed to a local group
+	SpreadGets       uint64 // of those, sent by clients to relieve a leader
 	Writes           uint64 // of those, handed to a local group
 	Overloaded       uint64 // operations, calls and streams refused as Overloaded
 	Forwarded        uint64 // unary operations sent to another node
@@ -207,6 +208,7 @@ func (s *Server) Counters() Counters {
 	c, hub := &s.counters, s.hub.Stats()
 	return Counters{
 		Frames: c.frames.Load(), Operations: c.operations.Load(), Reads: c.reads.Load(), Writes: c.writes.Load(),
+		SpreadGets: s.load.spreadGets.Load(),
 		Overloaded: c.overloaded.Load(), Forwarded: c.forwarded.Load(), Stalled: c.stalled.Load(), ValuesDropped: c.valuesDropped.Load(),
 		RefusedForMemory: s.refusedForMemory.Load(), Evictions: s.memory.Evictions(), Streams: streams,
 		Scans: c.serverStreams[scanStream].Load(), ScansFailed: c.scansFailed.Load(), ScanItems: c.scanItems.Load(), ScanBytes: c.scanBytes.Load(),

@@ -297,6 +297,7 @@ func (st *stream) send(frame *kvv1.ServerFrame, l *outgoing, stall *time.Timer) 
 			n++
 		}
 		frame.Answers = rest[:n]
+		st.server.load.report(frame)
 		stall.Reset(st.server.opts.StallTimeout)
 		err := st.rpc.Send(frame)
 		stall.Stop()

@@ -243,6 +243,8 @@ var stages = []Stage{
 	{Name: "executor", Package: "./node/executor", Limit: time.Minute},
 	{Name: "redis-access", Package: "./tests/gate/redisports", Args: []string{"-run=PermissionMatrix|OpenConnections|OnEveryPort"}, Limit: 2 * time.Minute},
 	{Name: "blocking", Package: "./tests/gate/redisports", Args: []string{"-run=^TestBL|^TestX[56]"}, Limit: 2 * time.Minute},
+	{Name: "spread", Package: "./tests/gate/clients", Args: []string{"-run=^TestR[3567]_|Spread"}, Limit: 2 * time.Minute},
+	{Name: "spread-sim", Package: "./tests/sim", Args: []string{"-sim.kind=spread-gets", "-sim.n=6", "-sim.seed=1"}, Limit: 5 * time.Minute},
 	{Name: "sentinel", Package: "./node/resp/sentinel", Limit: time.Minute},
 	{Name: "notifications", Package: "./node/resp/notify", Also: []string{"./tests/gate/redisports"}, Args: []string{"-run=^TestKN"}, Limit: 2 * time.Minute},
 	{Name: "pubsub", Package: "./tests/gate/redisports", Args: []string{"-run=^TestPS|^TestPubSub|^TestChannels"}, Limit: 2 * time.Minute},

@@ -46,6 +46,8 @@ type Plan struct {
 	ApplyDelay time.Duration
 	// LeaderLeases starts the nodes with leader leases, see leasedReads.
 	LeaderLeases bool
+	// Spread makes all nodes busy, so that clients spread their gets; see spreadReads.
+	Spread bool
 	// Maintenance cordons and compacts nodes, see maintainer.
 	Maintenance bool
 	// Upgrade is when the cluster version is raised, or 0 if the cluster begins at the newest one.

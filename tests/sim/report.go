@@ -40,6 +40,7 @@ type Report struct {
 	Mirror                                 model.Report
 	Waits                                  Waits // of one plan with Liveness or directories
 	Index                                  IndexReport
+	Spread                                 SpreadReport
 	Cache                                  workload.CacheActivity
 	Queues                                 workload.QueueActivity
 	Ranges                                 workload.RangeActivity
@@ -59,6 +60,7 @@ func (s *scenario) report(ops []history.Op) Report {
 	}
 	s.crowd.report(&r)
 	s.leased.report(&r)
+	s.spread.report(&r)
 	r.Transfers, r.FactorChanges, r.SettingChanges = s.transfers, s.factors.done, s.settings.done
 	r.Cordons, r.Compactions = s.maintainer.cordons, s.maintainer.compactions
 	r.Splits, r.Backups, r.BankBackups = s.splitter.done, s.cutter.done, s.cutter.banks
@@ -120,6 +122,7 @@ func (r *Report) add(o Report) {
 	r.Moves += o.Moves
 	r.Consumed += o.Consumed
 	r.Compacted += o.Compacted
+	r.Spread.add(o.Spread)
 	r.LeasedReads += o.LeasedReads
 	r.DeposedLeasedReads += o.DeposedLeasedReads
 	r.SettingChanges += o.SettingChanges

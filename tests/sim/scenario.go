@@ -60,6 +60,7 @@ type scenario struct {
 	factors       *factorChanger
 	settings      *settingChanger
 	leased        *leasedReads
+	spread        *spreadReads
 	consumers     *consumers
 	secrets       *secrets
 	deleter       *deleter
@@ -102,6 +103,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s.cluster = nodetest.Start(t, nodetest.Options{
 		Nodes: p.Nodes, Shards: p.Shards, Seed: p.Seed, Logger: logger, NewestLevel: s.upgrader.newestLevel,
 		Intercept:  s.messageFaults.intercept,
+		Usage:      p.usage(),
 		Failpoints: func(i int) *failpoint.Set { return s.fails[i] },
 		WrapDisk:   func(i int, fs vfs.FS) vfs.FS { return s.disks[i].wrap(fs) },
 		Clock:      func(i int) clock.Clock { return s.clocks[i] },
@@ -144,6 +146,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s.secrets = &secrets{s: s}
 	s.deleter = &deleter{s: s}
 	s.leased = &leasedReads{s: s}
+	s.spread = &spreadReads{s: s}
 	s.factors = &factorChanger{s: s}
 	s.settings = &settingChanger{s: s}
 	s.merger = &merger{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0x3e19))}
@@ -181,7 +184,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	ops := s.work.history.Ops()
 	report := s.report(ops)
 	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report))
-	err = errors.Join(err, s.owners.finish(well), s.consumers.finish(well, ops, &report), s.secrets.finish(well), s.leased.stale)
+	err = errors.Join(err, s.owners.finish(well), s.consumers.finish(well, ops, &report), s.secrets.finish(well), s.leased.stale, s.spread.wrong)
 	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), p.checkShards(ops)), report.loud())
 }
 
@@ -234,6 +237,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 	workers.Go(func() { s.factors.run(quit) })
 	workers.Go(func() { s.settings.run(quit) })
 	workers.Go(func() { s.leased.run(quit) })
+	workers.Go(func() { s.spread.run(quit) })
 	workers.Go(func() { s.consumers.run(quit) })
 	if s.plan.Backups {
 		cl := s.work.Clients[0]

@@ -60,6 +60,7 @@ var kinds = []Kind{
 	{Name: "settings", Tests: "TestCS2_SettingChanges", Full: 2, Round: 3, Share: 1},
 	{Name: "skew", Tests: "TestClockSkew", Gate: 1, Full: 2, Round: 6, Share: 1},
 	{Name: "slow-followers", Tests: "TestFC.*", Full: 2, Round: 1, Share: 1},
+	{Name: "spread-gets", Tests: "TestR6_SpreadGetsUnderFaults", Gate: 1, Full: 8, Round: 8, Share: 2},
 	{Name: "standby-operators", Tests: "TestSB7_OperatorsAtRandom", Gate: 3, Full: 20, Round: 20, Share: 1},
 	{Name: "standby", Tests: "TestSB1_StandbyUnderFaults", Full: 2, Round: 6, Share: 1},
 	{Name: "storms", Tests: "TestStorms", Gate: 1, Full: 3, Round: 2, Share: 1},

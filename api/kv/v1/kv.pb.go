@@ -1271,7 +1271,12 @@ type ServerFrame struct {
 	// Sent when a cluster setting changes the limits that the hello announced.
 	SizeLimits *SizeLimits `protobuf:"bytes,30,opt,name=size_limits,json=sizeLimits,proto3" json:"size_limits,omitempty"`
 	// Sent with the hello, in response to a ping, and when it changes.
-	Health        *NodeHealth `protobuf:"bytes,31,opt,name=health,proto3" json:"health,omitempty"`
+	Health *NodeHealth `protobuf:"bytes,31,opt,name=health,proto3" json:"health,omitempty"`
+	// The operations per second that the node has recently been given, apart from gets with spread. A node
+	// with a much lower rate than a busy leader can relieve it. It is sent with every frame.
+	RequestRate uint32 `protobuf:"varint,32,opt,name=request_rate,json=requestRate,proto3" json:"request_rate,omitempty"`
+	// The node uses most of its CPU time, so clients should spread their gets. It is sent with every frame.
+	Busy          bool `protobuf:"varint,33,opt,name=busy,proto3" json:"busy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1367,6 +1372,20 @@ func (x *ServerFrame) GetHealth() *NodeHealth {
 		return x.Health
 	}
 	return nil
+}
+
+func (x *ServerFrame) GetRequestRate() uint32 {
+	if x != nil {
+		return x.RequestRate
+	}
+	return 0
+}
+
+func (x *ServerFrame) GetBusy() bool {
+	if x != nil {
+		return x.Busy
+	}
+	return false
 }
 
 // NodeHealth is what a node says about itself.
@@ -1694,6 +1713,10 @@ type Operation struct {
 	// On a stream: the client cannot reach the leader, so a follower should forward the operation
 	// instead of redirecting it. An older node ignores this.
 	Relay bool `protobuf:"varint,51,opt,name=relay,proto3" json:"relay,omitempty"`
+	// A follower may serve this linearizable get to relieve its leader. Unlike with any_replica, the answer
+	// is one that the leader could have given. The follower refuses with NOT_LEADER if the key has expired
+	// or if it lags, and so does an older node. It is ignored with a command or want_lease.
+	Spread bool `protobuf:"varint,52,opt,name=spread,proto3" json:"spread,omitempty"`
 	// Between nodes only: a pop has just freed the space for this transaction, so a low disk admits it as
 	// a move. An older node ignores this.
 	Prepaid bool `protobuf:"varint,43,opt,name=prepaid,proto3" json:"prepaid,omitempty"`
@@ -1941,6 +1964,13 @@ func (x *Operation) GetLeaseIfPresent() bool {
 func (x *Operation) GetRelay() bool {
 	if x != nil {
 		return x.Relay
+	}
+	return false
+}
+
+func (x *Operation) GetSpread() bool {
+	if x != nil {
+		return x.Spread
 	}
 	return false
 }
@@ -5841,7 +5871,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12*\n" +
 	"\x11newest_error_kind\x18\x05 \x01(\rR\x0fnewestErrorKind\x12%\n" +
 	"\x0elease_prefixes\x18\x06 \x03(\fR\rleasePrefixes\x12(\n" +
-	"\x10routes_on_demand\x18\a \x01(\bR\x0eroutesOnDemandJ\x04\b\b\x10\x10\"\x83\x03\n" +
+	"\x10routes_on_demand\x18\a \x01(\bR\x0eroutesOnDemandJ\x04\b\b\x10\x10\"\xba\x03\n" +
 	"\vServerFrame\x12(\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.kv.v1.ServerHelloR\x05hello\x12'\n" +
 	"\aanswers\x18\x02 \x03(\v2\r.kv.v1.AnswerR\aanswers\x12!\n" +
@@ -5853,7 +5883,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\flayout_epoch\x18\a \x01(\x04R\vlayoutEpoch\x122\n" +
 	"\vsize_limits\x18\x1e \x01(\v2\x11.kv.v1.SizeLimitsR\n" +
 	"sizeLimits\x12)\n" +
-	"\x06health\x18\x1f \x01(\v2\x11.kv.v1.NodeHealthR\x06healthJ\x04\b\b\x10\x10\"[\n" +
+	"\x06health\x18\x1f \x01(\v2\x11.kv.v1.NodeHealthR\x06health\x12!\n" +
+	"\frequest_rate\x18  \x01(\rR\vrequestRate\x12\x12\n" +
+	"\x04busy\x18! \x01(\bR\x04busyJ\x04\b\b\x10\x10\"[\n" +
 	"\n" +
 	"NodeHealth\x12\x1a\n" +
 	"\bdegraded\x18\x01 \x01(\bR\bdegraded\x121\n" +
@@ -5875,7 +5907,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"Collection\x12)\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x15.kv.v1.CollectionTypeR\x04type\x12\x1a\n" +
-	"\belements\x18\x02 \x01(\x04R\belements\"\x96\b\n" +
+	"\belements\x18\x02 \x01(\x04R\belements\"\xae\b\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
@@ -5916,7 +5948,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05owner\x18\x1b \x01(\fR\x05owner\x12\x19\n" +
 	"\bany_type\x18\x1c \x01(\bR\aanyType\x12(\n" +
 	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x12\x14\n" +
-	"\x05relay\x183 \x01(\bR\x05relay\x12\x18\n" +
+	"\x05relay\x183 \x01(\bR\x05relay\x12\x16\n" +
+	"\x06spread\x184 \x01(\bR\x06spread\x12\x18\n" +
 	"\aprepaid\x18+ \x01(\bR\aprepaid\x120\n" +
 	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12-\n" +
 	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservationJ\x04\b\x1d\x10)\"\xf8\x02\n" +

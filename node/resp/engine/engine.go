@@ -105,6 +105,13 @@ func (s *Session) do(ops []*kvv1.Operation, mode executor.Mode) []*kvv1.Answer {
 	return s.executor.Do(s.client.Context(), ops, mode)
 }
 
+// directMode is the mode of commands that need no view. On the cluster port, their client goes to the leader.
+func (s *Session) directMode() executor.Mode {
+	mode := s.redirecting
+	mode.Spread = mode.Redirect == nil
+	return mode
+}
+
 // forward is do for operations that are served wherever their leaders are.
 func (s *Session) forward(ops []*kvv1.Operation) []*kvv1.Answer { return s.do(ops, executor.Mode{}) }
 

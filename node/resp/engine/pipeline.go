@@ -198,7 +198,7 @@ func (s *Session) runTurn(commands []Command) (answered int) {
 			s.client.ReplyMemory.Release()
 		}
 		if squeezed && c.reads() {
-			c.answers = s.do(c.Plan.Ops, s.redirecting)
+			c.answers = s.do(c.Plan.Ops, s.directMode())
 		}
 		s.answer(c, s.resultOf(c), began)
 		c.answers = nil
@@ -287,7 +287,7 @@ func (s *Session) resultOf(c *Command) protocol.Value {
 // submit runs the operations of commands. The writes go first, so that each shard gets two batches at most.
 func (s *Session) submit(commands []Command) {
 	if len(commands) == 1 {
-		commands[0].answers = s.do(commands[0].Plan.Ops, s.redirecting)
+		commands[0].answers = s.do(commands[0].Plan.Ops, s.directMode())
 		return
 	}
 	inOrder := func(visit func(*Command)) {
@@ -301,6 +301,6 @@ func (s *Session) submit(commands []Command) {
 	}
 	ops := make([]*kvv1.Operation, 0, len(commands))
 	inOrder(func(c *Command) { ops = append(ops, c.Plan.Ops...) })
-	answers := s.do(ops, s.redirecting)
+	answers := s.do(ops, s.directMode())
 	inOrder(func(c *Command) { c.answers, answers = answers[:len(c.Plan.Ops)], answers[len(c.Plan.Ops):] })
 }

@@ -1,0 +1,114 @@
+package mutants
+
+var spreadGets = []Mutant{
+	{
+		Name: "polled-get-does-not-wait",
+		Bug:  "A follower answers a get without having applied the index that its poll has proven (rule R2).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/poll.go",
+			Old:  "rd.release(proof.Index, calls)",
+			New:  "rd.release(min(proof.Index, rd.applied.Current().Index), calls)",
+		}},
+		Suite: []string{"spread-sim"},
+	},
+	{
+		Name: "late-gets-share-a-poll",
+		Bug:  "A poll releases gets that arrived after it had been sent (rule R3).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/poll.go",
+			Old:  "\t\trd.NoteReadIndex(proof.Began, proof.Index)\n",
+			New:  "\t\trd.NoteReadIndex(proof.Began, proof.Index)\n\t\tcalls = append(calls, rd.backlog.takePolling()...)\n",
+		}},
+		Suite: []string{"spread"},
+	},
+	{
+		Name: "spread-get-needs-no-proof",
+		Bug:  "A follower whose poll has failed answers a spread get from what it has (rule R5).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/poll.go",
+			Old:  "\t\t\trd.lag.note(c.MaxLag, time.Now())\n\t\t\trd.drop(c, rd.role.Unavailable())\n",
+			New:  "\t\t\trd.release(0, []*readCall{c})\n",
+		}},
+		Suite: []string{"spread-sim"},
+	},
+	{
+		Name: "two-of-five-suffice",
+		Bug:  "A follower asks only its leader although the two are no majority (rule R5).",
+		Edits: []Edit{{
+			File: "raftstore/group/readindex/poll.go",
+			Old:  "return among > voters/2",
+			New:  "return among >= 2 && voters > 0",
+		}},
+		Suite: []string{"spread"},
+	},
+	{
+		Name: "follower-shows-a-due-key",
+		Bug:  "A spread get returns a key that has expired, which the leader would not (rule R6).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/execute.go",
+			Old:  "return c.spreadDueFrom()",
+			New:  "return 0",
+		}},
+		Suite: []string{"spread-sim"},
+	},
+	{
+		Name: "spread-get-uses-the-time-of-scans",
+		Bug:  "A spread get shows an expired key for as long as an entry is in flight (rule R6).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/poll.go",
+			Old:  "Clock: rd.role.ShardNow()}",
+			New:  "Clock: now}",
+		}},
+		Suite: []string{"spread"},
+	},
+	{
+		Name: "unknown-clock-is-zero",
+		Bug:  "A follower of an earlier release's leader takes no key for due (rule R6).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/spread.go",
+			Old:  "return math.MaxUint64",
+			New:  "return math.MaxUint64 & 1",
+		}},
+		Suite: []string{"rules"},
+	},
+	{
+		Name: "lagging-follower-keeps-gets",
+		Bug:  "A follower that applies nothing keeps spread gets until their deadline (rule R7).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/reader.go",
+			Old:  "\trd.refuseLagging(now)\n",
+			New:  "",
+		}},
+		Suite: []string{"spread"},
+	},
+	{
+		Name: "lag-is-forgotten",
+		Bug:  "Every get on a node whose replica lags first waits for that replica (rule R7).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/spread.go",
+			Old:  "c.Spread && !rd.lag.exceeds(c.MaxLag, time.Now())",
+			New:  "c.Spread",
+		}},
+		Suite: []string{"spread"},
+	},
+	{
+		Name: "busy-nodes-trade-gets",
+		Bug:  "Under a uniform load, every busy node passes gets to the others, which costs more in total.",
+		Edits: []Edit{{
+			File: "client/internal/spread/spread.go",
+			Old:  "n.rate.Load() < leader.rate.Load()/2",
+			New:  "leader.rate.Load() > 0",
+		}},
+		Suite: []string{"spread"},
+	},
+	{
+		Name: "updates-read-from-followers",
+		Bug:  "The reads of an Update are spread, so they are older and conflict more often.",
+		Edits: []Edit{{
+			File: "client/routes_spread.go",
+			Old:  "plain := c.spreadable && ",
+			New:  "plain := c.verb == verbGet && ",
+		}},
+		Suite: []string{"spread"},
+	},
+}
