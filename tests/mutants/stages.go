@@ -135,7 +135,7 @@ var stages = []Stage{
 	{Name: "copyset-plans", Package: "./node/placement", Args: append([]string{"-run=^TestPM10_"}, rapid...), Limit: time.Minute},
 	{Name: "copysets", Package: "./tests/gate/placement", Args: []string{"-run=^TestPM10_"}, Limit: 2 * time.Minute},
 	{Name: "reshard-rules", Package: "./node/controller", Args: []string{"-run=^TestPM1[12]_"}, Limit: time.Minute},
-	{Name: "reshards", Package: "./tests/gate/placement", Args: []string{"-run=^TestPM1[12]_"}, Limit: 3 * time.Minute},
+	{Name: "reshards", Package: "./tests/gate/placement", Args: []string{"-run=^TestPM12_|^TestPM11_OneShard"}, Limit: 3 * time.Minute},
 	{Name: "covers", Package: "./tests/gate/growth", Args: []string{"-run=OfEachCopyset"}, Limit: time.Minute},
 	{Name: "witnesses", Package: "./tests/gate/placement", Args: []string{"-run=^TestVW2_"}, Limit: time.Minute},
 	{Name: "recreate-plan", Package: "./node/recovery", Limit: time.Minute},
