@@ -40,6 +40,8 @@ type Report struct {
 	Standby    *Standby    `json:"standby,omitempty"`     // nil if the cluster has always been a primary
 	DeleteJobs []DeleteJob `json:"delete_jobs,omitempty"` // those that are running
 	Reshard    *Reshard    `json:"reshard,omitempty"`     // nil unless one is running
+
+	LayoutAdvice *LayoutAdvice `json:"layout_advice,omitempty"` // nil unless fewer shards would be much cheaper
 }
 
 // Shard returns the shard with the given ID, or nil.

@@ -50,6 +50,7 @@ func merge(views []View) *adminv1.ClusterStatusResponse {
 		merged.Standby = MergeStandby(merged, v.Status)
 		merged.Reshard = MergeReshards(merged, v.Status)
 		merged.DeleteJobs = MergeDeleteJobs(merged, v.Status)
+		merged.LayoutAdvice = MergeLayoutAdvice(merged, v.Status)
 	}
 	for _, v := range views {
 		addFailedRequests(merged, v)
@@ -174,4 +175,14 @@ func MergeDeleteJobs[A interface{ GetDeleteJobs() []*adminv1.DeleteJob }](answer
 		}
 	}
 	return merged
+}
+
+// MergeLayoutAdvice returns the advice of the controller, if one of the answers has it.
+func MergeLayoutAdvice[A interface{ GetLayoutAdvice() *adminv1.LayoutAdvice }](answers ...A) *adminv1.LayoutAdvice {
+	for _, a := range answers {
+		if advice := a.GetLayoutAdvice(); advice != nil {
+			return advice
+		}
+	}
+	return nil
 }

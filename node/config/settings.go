@@ -237,8 +237,8 @@ var settings = []setting{
 		live: func(c *Config) any { return c.SplitBytes }, shared: true},
 	{name: "split-load", value: "N", def: "10000",
 		help: "Split a shard whose sustained load exceeds both this many keys per second and 1.25 times one node's share of the " +
-			"cluster's load. Unless this is set, reads of a cluster's only shard count only while its leader uses over 70% of its " +
-			"CPU. 0 disables splitting by load.",
+			"cluster's load, if sampled requests predict a gain. Unless this is set, the leader's CPU or the shard's apply loop must " +
+			"also be over 70% busy. 0 disables splitting by load.",
 		set:  number(func(c *Config) *int { return &c.SplitLoad }),
 		live: func(c *Config) any { return c.SplitLoad }, shared: true},
 	{name: "snapshot-rate", value: "SIZE", def: "64MiB",

@@ -63,6 +63,8 @@ type Observer interface {
 	Status(ctx context.Context) *adminv1.ClusterStatusResponse
 	// Combine adds to a status what other nodes know about those that this node cannot reach.
 	Combine(ctx context.Context, own *adminv1.ClusterStatusResponse) *adminv1.ClusterStatusResponse
+	// SampleRequests returns a sample of the recent requests of each of the nodes that has one and responds.
+	SampleRequests(ctx context.Context, nodes []shardmap.Node) []*adminv1.RequestSample
 	// Alive returns the nodes that gossip considers alive.
 	Alive() []shardmap.NodeID
 	// Suspects returns the nodes whose replica differed from the majority at the last verification.

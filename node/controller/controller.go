@@ -91,6 +91,7 @@ type Controller struct {
 	waits       string // what the plan is waiting for
 	next, stuck []placement.Step
 	changes     changes
+	advice      advice
 }
 
 // New returns a controller. Nothing happens automatically until Run is called.

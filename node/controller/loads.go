@@ -5,6 +5,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -24,8 +25,8 @@ const (
 	// Below it, moving leaders balances the load, and more shards would only batch fewer writes into
 	// each Raft entry.
 	unfair = 1.25
-	// busyCPU is the share of its CPU above which a leader has no room for more reads.
-	busyCPU = 0.7
+	// busyShare is the share of its CPU, or of its apply loop's time, above which a leader is busy.
+	busyShare = 0.7
 )
 
 // loads tracks the size of each shard, and its load from samples taken sizeInterval apart. It weighs
@@ -37,6 +38,10 @@ type loads struct {
 	seen   map[shardmap.ShardID]totals // at the last sample
 	recent map[shardmap.ShardID]recentWork
 	tables tables
+	// requests and contents are for package layoutcost. contents is nil if some leader did not report at
+	// the last sample.
+	requests requestSamples
+	contents []placement.Contents
 	// partial is set if the recent load of some shard is unknown. No shard counts as busy then,
 	// because its share would seem too large. None counts as calm either, because each merge would
 	// leave the next sample incomplete as well.
@@ -86,14 +91,16 @@ func (b *bySlot) share(arc shardmap.Arc, little float64) float64 {
 type recentWork struct {
 	arcEpoch uint64
 	rates    []float64 // at most lasting values, the newest last
-	// pressing is like rates, but without the reads that the leader of the only shard had room for.
-	pressing []float64
+	// leaderBusy counts the latest consecutive samples in which the shard's leader was busy.
+	leaderBusy int
 }
 
 // totals counts the entries that every replica of a shard has applied and the keys that it has served.
 type totals struct {
 	entries, keys float64
-	reads         float64 // among the keys; older nodes report none
+	// applying is the time that the leader has spent in its apply loop.
+	applying time.Duration
+	leader   string
 	// A replica that leaves or does not respond takes its count with it.
 	memberEpoch uint64
 	replicas    int
@@ -133,11 +140,10 @@ func (l *loads) look(now time.Time, status *adminv1.ClusterStatusResponse) {
 		lately := recentWork{arcEpoch: rec.GetArcEpoch()}
 		if r, known := recent[shard]; known && r.arcEpoch == lately.arcEpoch && entryRate >= 0 && keyRate >= 0 { // no replica was restarted
 			lately.rates = append(r.rates[max(0, len(r.rates)+1-lasting):], keyRate)
-			pressing := keyRate
-			if arc.Len() == shardmap.Slots && hasSpareCPU(status, s.GetLeaderNode()) {
-				pressing -= max(0, is.reads-was.reads) / passed
+			applyBound := is.leader == was.leader && (is.applying-was.applying).Seconds() > busyShare*passed
+			if applyBound || !hasSpareCPU(status, is.leader) {
+				lately.leaderBusy = r.leaderBusy + 1
 			}
-			lately.pressing = append(r.pressing[max(0, len(r.pressing)+1-lasting):], pressing)
 		}
 		l.seen[shard], l.recent[shard] = is, lately
 		l.partial = l.partial || len(lately.rates) == 0
@@ -162,14 +168,13 @@ func totalsOf(s *adminv1.ShardSummary) totals {
 	t := totals{entries: float64(s.GetApplied()), memberEpoch: s.GetRecord().GetMemberEpoch(), replicas: len(s.GetReplicas())}
 	for _, r := range s.GetReplicas() {
 		t.keys += float64(r.GetServed())
-		if r.Written != nil {
-			t.reads += float64(r.GetServed()) - float64(r.GetWritten())
-		}
 	}
+	t.leader = s.GetLeaderNode()
+	t.applying = time.Duration(leaderReplica(s).GetApplyingUs()) * time.Microsecond
 	return t
 }
 
-// hasSpareCPU reports whether a node is known to use less than busyCPU of what it may.
+// hasSpareCPU reports whether a node is known to use less than busyShare of what it may.
 func hasSpareCPU(status *adminv1.ClusterStatusResponse, node string) bool {
 	return slices.ContainsFunc(status.GetNodes(), func(n *adminv1.NodeSummary) bool {
 		usage := n.GetUsage()
@@ -177,7 +182,7 @@ func hasSpareCPU(status *adminv1.ClusterStatusResponse, node string) bool {
 		if quota := usage.GetCpuQuota(); quota > 0 {
 			cores = min(cores, quota)
 		}
-		return n.GetNode().GetId() == node && usage.GetCpuCores() < busyCPU*cores
+		return n.GetNode().GetId() == node && usage.GetCpuCores() < busyShare*cores
 	})
 }
 
@@ -233,16 +238,31 @@ func (l *loads) tooBusy(limit, nodes int) map[shardmap.ShardID]float64 {
 	return busy
 }
 
-// dueForLoad returns the shards to split for their load, with their rates. The first split makes most
-// transactions cross shards, so by default reads do not cause it while the leader has room (ADR 0106).
+// dueForLoad returns the shards that are busy enough for a split, with their rates. The default limit
+// is far below what a large machine serves, so it applies only while the leader is busy (ADR 0120).
 func (l *loads) dueForLoad(cfg Settings, nodes int) map[shardmap.ShardID]float64 {
 	busy := l.tooBusy(cfg.SplitLoad, nodes)
 	for shard := range busy {
-		if cfg.DefaultSplitLoad && slices.Min(l.recent[shard].pressing) <= float64(cfg.SplitLoad) {
+		if cfg.DefaultSplitLoad && l.recent[shard].leaderBusy < lasting {
 			delete(busy, shard)
 		}
 	}
 	return busy
+}
+
+// idle reports whether no data shard is known to serve a key per second.
+func (l *loads) idle() bool {
+	for shard, r := range l.recent {
+		if shard != shardmap.SystemShard && len(r.rates) > 0 && r.rates[len(r.rates)-1] >= 1 {
+			return false
+		}
+	}
+	return true
+}
+
+// skewed reports whether some shard has had clearly more than its share of the load.
+func (l *loads) skewed(shards []placement.Sized) bool {
+	return slices.ContainsFunc(shards, func(s placement.Sized) bool { return l.leader(s.Record) > unfair*s.Share })
 }
 
 // calm reports whether a shard's load stays far enough below limit for it to be merged with another

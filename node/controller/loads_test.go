@@ -71,22 +71,21 @@ func TestShardsWeighByDataAndWork(t *testing.T) {
 	}
 }
 
-func TestReadsSplitTheOnlyShardOnlyIfItsLeaderIsBusy(t *testing.T) {
+func TestTheDefaultLimitOfLoadAppliesOnlyToABusyLeader(t *testing.T) {
 	spare := &adminv1.NodeUsage{CpuCores: 0.9, CpuLimit: 2}
 	for name, tc := range map[string]struct {
-		shards                 int
-		writes                 uint64 // of 30,000 keys per second
-		leader                 *adminv1.NodeUsage
-		explicit, older, split bool
+		shards        int
+		leader        *adminv1.NodeUsage
+		applying      time.Duration // in each minute
+		explicit, due bool
 	}{
-		"reads":          {shards: 1, writes: 9000, leader: spare},
-		"writes":         {shards: 1, writes: 11_000, leader: spare, split: true},
-		"busy leader":    {shards: 1, leader: &adminv1.NodeUsage{CpuCores: 1.5, CpuLimit: 2}, split: true},
-		"near its quota": {shards: 1, leader: &adminv1.NodeUsage{CpuCores: 0.9, CpuLimit: 2, CpuQuota: 1}, split: true},
-		"unknown usage":  {shards: 1, split: true},
-		"older leader":   {shards: 1, leader: spare, older: true, split: true},
-		"explicit limit": {shards: 1, leader: spare, explicit: true, split: true},
-		"two shards":     {shards: 2, leader: spare, split: true},
+		"spare CPU":       {shards: 1, leader: spare, applying: 40 * time.Second},
+		"two shards":      {shards: 2, leader: spare},
+		"busy apply loop": {shards: 1, leader: spare, applying: 45 * time.Second, due: true},
+		"busy CPU":        {shards: 1, leader: &adminv1.NodeUsage{CpuCores: 1.5, CpuLimit: 2}, due: true},
+		"near its quota":  {shards: 1, leader: &adminv1.NodeUsage{CpuCores: 0.9, CpuLimit: 2, CpuQuota: 1}, due: true},
+		"unknown usage":   {shards: 1, due: true},
+		"explicit limit":  {shards: 1, leader: spare, explicit: true, due: true},
 	} {
 		o := observe(3, tc.shards, 0)
 		o.status.Nodes[0].Usage, o.status.Nodes[1].Usage = tc.leader, spare
@@ -94,13 +93,11 @@ func TestReadsSplitTheOnlyShardOnlyIfItsLeaderIsBusy(t *testing.T) {
 		for minute := range uint64(lasting + 1) {
 			r := o.status.Shards[1].Replicas[0]
 			r.Served = minute * 60 * 30_000
-			if !tc.older {
-				r.Written = new(minute * 60 * tc.writes)
-			}
+			r.ApplyingUs = minute * uint64(tc.applying.Microseconds())
 			l.look(time.Unix(int64(60*minute), 0), o.status)
 		}
-		if due := l.dueForLoad(Settings{SplitLoad: 10_000, DefaultSplitLoad: !tc.explicit}, 3); (len(due) > 0) != tc.split {
-			t.Errorf("%s: the shards to split are %v", name, due)
+		if due := l.dueForLoad(Settings{SplitLoad: 10_000, DefaultSplitLoad: !tc.explicit}, 3); (len(due) > 0) != tc.due {
+			t.Errorf("%s: the busy shards are %v", name, due)
 		}
 	}
 }

@@ -47,6 +47,7 @@ func (c *Controller) reset() {
 	c.later = make(map[shardmap.ShardID]time.Time)
 	c.looked, c.changes.due = false, nil
 	c.changes.reshard = nil
+	c.advice = advice{}
 }
 
 // Run runs the control loop until ctx ends. Whenever this node leads the system shard, the loop

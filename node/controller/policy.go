@@ -109,6 +109,10 @@ func (p *policy) splitsForBalance(led []placement.Led) []change {
 	if !p.follows {
 		return nil
 	}
+	// LC3: the leaders are uneven only because they make room for a busy shard.
+	if p.loads.skewed(p.shards) && placement.EvenBySize(p.shards, p.open) {
+		return nil
+	}
 	return p.halve(placement.SplitsForBalance(p.view, p.shards, led), "the shards were too coarse to balance the nodes")
 }
 
@@ -125,16 +129,16 @@ func (p *policy) halve(shards []placement.Sized, why string) (splits []change) {
 
 // splitsForLimits returns the splits of shards that are too large or too busy, the largest first.
 func (p *policy) splitsForLimits(points splitPoints) (splits []change) {
-	busy := p.loads.dueForLoad(p.cfg, p.members)
+	var forLoad map[shardmap.Arc]change
+	if points != nil { // the load has just been sampled
+		forLoad = p.splitsForLoad()
+	}
 	for _, s := range p.shards {
 		switch point := points[s.Shard]; {
 		case tooLarge(s.Record, point, uint64(p.cfg.SplitBytes)):
 			splits = append(splits, change{kind: kindSplit, left: s.Record, why: fmt.Sprintf("the original shard had %d MiB", point.GetBytes()>>20)})
-		case busy[s.Shard] > 0 && point.GetLoadMiddle() != 0:
-			splits = append(splits, change{
-				kind: kindSplit, left: s.Record, at: shardmap.Slot(point.GetLoadMiddle()),
-				why: fmt.Sprintf("the original shard served %.0f keys per second", busy[s.Shard]),
-			})
+		case forLoad[s.Arc].kind == kindSplit:
+			splits = append(splits, forLoad[s.Arc])
 		}
 	}
 	slices.SortStableFunc(splits, func(a, b change) int {

@@ -14,7 +14,7 @@ import (
 // askAtOnce bounds the concurrent calls for sizes and for leadership transfers.
 const askAtOnce = 16
 
-// splitPoints holds the leaders' answers about the shards that may be too large or too busy.
+// splitPoints holds the leaders' answers about the shards that may be too large.
 type splitPoints map[shardmap.ShardID]*peerv1.PrepareSplitResponse
 
 // measure takes the sizes of the shards and their tables from the status. Once per sizeInterval it also
@@ -44,13 +44,10 @@ func (c *Controller) measure(ctx context.Context, m *shardmap.Map, status *admin
 		return nil
 	}
 	c.loads.look(time.Now(), status)
-	ask, busy := append(unreported, large...), c.loads.dueForLoad(c.settings, len(m.Nodes()))
-	for _, s := range status.GetShards() {
-		if busy[shardmap.ShardID(s.GetRecord().GetShard())] > 0 {
-			ask = append(ask, s)
-		}
-	}
-	points := c.askLeaders(ctx, ask)
+	c.sampleRequests(ctx, m, status)
+	c.loads.contents, _ = contentsOf(m, status) // the next sample tries again
+	c.advise(m)
+	points := c.askLeaders(ctx, append(unreported, large...))
 	for shard, point := range points {
 		if rec, _ := m.Shard(shard); rec.ArcEpoch == point.GetRecord().GetArcEpoch() {
 			c.loads.setSize(rec, point.GetBytes())

@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/slownode"
 	"github.com/ringfort/ringfort/node/status"
 	"github.com/ringfort/ringfort/node/verification"
@@ -51,6 +52,18 @@ func (o *Observer) Status(ctx context.Context) *adminv1.ClusterStatusResponse {
 // Combine implements controller.Observer.
 func (o *Observer) Combine(ctx context.Context, own *adminv1.ClusterStatusResponse) *adminv1.ClusterStatusResponse {
 	return o.Cluster.Combine(ctx, own)
+}
+
+// SampleRequests implements controller.Observer.
+func (o *Observer) SampleRequests(ctx context.Context, nodes []shardmap.Node) (samples []*adminv1.RequestSample) {
+	request := &adminv1.TrafficRequest{Local: true, Sample: true}
+	answers, _ := peers.AskAll(ctx, o.Cluster.Pool, nodes, adminv1.NewAdminClient, adminv1.AdminClient.Traffic, request)
+	for _, answer := range answers {
+		if answer.GetSample() != nil { // older nodes return their hot keys instead
+			samples = append(samples, answer.GetSample())
+		}
+	}
+	return samples
 }
 
 // CheckLinks implements raftstore.Options.CheckLinks.

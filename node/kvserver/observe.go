@@ -3,6 +3,7 @@ package kvserver
 import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -17,9 +18,12 @@ type Observer interface {
 	Failed()
 }
 
-// Keys gives access to the keys of a batch. A transaction is represented by one of its keys.
+// Keys gives access to the keys of a batch.
 type Keys interface {
+	// Key returns the key of an operation. A transaction is represented by one of its keys.
 	Key(i int) []byte
+	// Txn returns the transaction of an operation, or nil if it is none.
+	Txn(i int) *state.Txn
 }
 
 // Observe sets the observer. It must be called before the server takes requests.
@@ -38,6 +42,12 @@ func (b *writeBatch) Key(i int) []byte { return b.write.Ops[i].Key }
 
 // Key implements Keys.
 func (b *readBatch) Key(i int) []byte { return b.read.Keys[i] }
+
+// Txn implements Keys.
+func (b *writeBatch) Txn(i int) *state.Txn { return b.write.Ops[i].Txn }
+
+// Txn implements Keys.
+func (b *readBatch) Txn(int) *state.Txn { return nil }
 
 // observe reports each run of executed operations, which is usually the whole batch.
 func (b *batch) observe(keys Keys, write bool) {

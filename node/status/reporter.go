@@ -122,6 +122,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	resp.RefusedCommands = rep.o.Ports.Refusals().Repeated()
 	resp.Usage, resp.Restarted = rep.usage(), rep.o.Restarted
 	resp.Pace = rep.pace(resp.Links)
+	resp.LayoutAdvice = rep.o.Controller.LayoutAdvice()
 	resp.ClockOffsetUs = rep.clockCheck.Offset().Microseconds()
 	resp.Backups, resp.DeleteJobs, resp.Standby = rep.o.Backups.Status(), rep.o.DeleteJobs(), rep.o.Standby()
 	resp.Reshard = rep.o.Controller.RunningReshard()
@@ -231,6 +232,7 @@ func (rep *Reporter) replicaStatus(st group.Status, rec shardmap.Record, held lo
 		ArcEpoch: rec.ArcEpoch, MemberEpoch: rec.MemberEpoch, Served: st.Served, Locks: lockStatus(held),
 		CaughtUp: proto.Bool(st.CaughtUp), ReceivingSnapshot: st.Receiving,
 		Written: proto.Uint64(st.Written), EphemeralPercent: uint32(st.EphemeralPercent), RequestsPercent: uint32(st.RequestsPercent),
+		ApplyingUs: uint64(st.ApplyTime.Microseconds()),
 	}
 	if st.LogBytes >= 0 {
 		r.LogBytes = proto.Uint64(uint64(st.LogBytes))

@@ -30,6 +30,9 @@ func NewRecorder(self shardmap.NodeID, clk clock.Clock, kv *kvserver.Server, sto
 
 // Traffic implements adminv1.AdminServer.
 func (a *Activity) Traffic(ctx context.Context, req *adminv1.TrafficRequest) (*adminv1.TrafficResponse, error) {
+	if req.GetLocal() && req.GetSample() {
+		return &adminv1.TrafficResponse{Sample: a.o.Recorder.Requests()}, nil
+	}
 	var resp *adminv1.TrafficResponse
 	if req.GetLocal() {
 		resp = a.o.Recorder.Traffic(a.o.Maps.Map(), req.GetLimit())

@@ -43,6 +43,7 @@ func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	f.applying.Store(true)
 	defer f.applying.Store(false)
+	began := time.Now()
 	rest := logs
 	if f.shard != shardmap.SystemShard { // whose replicas are always being read by their nodes
 		rest = f.batches.Collect(logs)
@@ -73,6 +74,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		f.engine.HaltIfDead()
 		rest = rest[n:]
 	}
+	f.applyTime.Add(int64(time.Since(began)))
 	return make([]any, len(logs))
 }
 

@@ -48,6 +48,7 @@ type Group struct {
 	machine     *state.Machine // the apply loop's alone
 	batches     *applybatch.Collector
 	applying    atomic.Bool
+	applyTime   atomic.Int64 // in ns, since the replica started
 	changes     atomic.Pointer[changes.Buffer]
 	discarded   atomic.Uint64 // the time of the last state.Discard that this process has applied
 	discardTerm atomic.Uint64 // the term of that entry

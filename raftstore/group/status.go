@@ -57,6 +57,8 @@ type Status struct {
 	Served uint64
 	// Written is the part of Served that was written.
 	Written uint64
+	// ApplyTime is how long the apply loop has been busy since the replica started.
+	ApplyTime time.Duration
 	// EphemeralPercent and RequestsPercent are how full these two tables are.
 	EphemeralPercent, RequestsPercent int
 }
@@ -83,6 +85,7 @@ func (g *Group) Status() Status {
 	st.Restarts, st.LastRestart = g.restarts, g.lastRestart
 	st.Problem = g.problem()
 	st.Served, st.Written = g.served.Count(), g.written.Count()
+	st.ApplyTime = time.Duration(g.applyTime.Load())
 	st.EphemeralPercent, st.RequestsPercent = g.ephemeral.Percent(), v.RequestFill.Percent
 	return st
 }

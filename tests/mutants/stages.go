@@ -132,6 +132,8 @@ var stages = []Stage{
 	{Name: "operator", Package: "./cmd/kvctl/tests/gate/operator", Limit: 3 * time.Minute},
 	{Name: "diagnosis", Package: "./cluster/health", Limit: time.Minute},
 	{Name: "broken-links", Package: "./tests/gate/placement", Args: []string{"-run=^TestP11_.*(Link|EachOther|Reach)"}, Limit: time.Minute},
+	{Name: "layout-costs", Package: "./node/layoutcost", Limit: 5 * time.Minute},
+	{Name: "layout-decisions", Package: "./node/controller", Args: []string{"-run=Advice|ThatGains|BusyLeader|^TestLC3_"}, Limit: time.Minute},
 	{Name: "copyset-plans", Package: "./node/placement", Args: append([]string{"-run=^TestPM10_"}, rapid...), Limit: time.Minute},
 	{Name: "copysets", Package: "./tests/gate/placement", Args: []string{"-run=^TestPM10_"}, Limit: 2 * time.Minute},
 	{Name: "reshard-rules", Package: "./node/controller", Args: []string{"-run=^TestPM1[12]_"}, Limit: time.Minute},

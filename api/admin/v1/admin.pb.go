@@ -2606,7 +2606,9 @@ type ClusterStatusResponse struct {
 	DeleteJobs []*DeleteJob   `protobuf:"bytes,96,rep,name=delete_jobs,json=deleteJobs,proto3" json:"delete_jobs,omitempty"`
 	Standby    *StandbyStatus `protobuf:"bytes,98,opt,name=standby,proto3" json:"standby,omitempty"`
 	// Absent unless a reshard is running.
-	Reshard       *ReshardProgress `protobuf:"bytes,119,opt,name=reshard,proto3" json:"reshard,omitempty"`
+	Reshard *ReshardProgress `protobuf:"bytes,119,opt,name=reshard,proto3" json:"reshard,omitempty"`
+	// Absent unless fewer shards would be much cheaper.
+	LayoutAdvice  *LayoutAdvice `protobuf:"bytes,120,opt,name=layout_advice,json=layoutAdvice,proto3" json:"layout_advice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2714,6 +2716,13 @@ func (x *ClusterStatusResponse) GetStandby() *StandbyStatus {
 func (x *ClusterStatusResponse) GetReshard() *ReshardProgress {
 	if x != nil {
 		return x.Reshard
+	}
+	return nil
+}
+
+func (x *ClusterStatusResponse) GetLayoutAdvice() *LayoutAdvice {
+	if x != nil {
+		return x.LayoutAdvice
 	}
 	return nil
 }
@@ -3317,8 +3326,10 @@ type ReplicaStatus struct {
 	// How full the table of ephemeral keys and the request table are, in percent of the nearest limit.
 	EphemeralPercent uint32 `protobuf:"varint,30,opt,name=ephemeral_percent,json=ephemeralPercent,proto3" json:"ephemeral_percent,omitempty"`
 	RequestsPercent  uint32 `protobuf:"varint,31,opt,name=requests_percent,json=requestsPercent,proto3" json:"requests_percent,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The time that the replica has spent applying entries since its node started it.
+	ApplyingUs    uint64 `protobuf:"varint,32,opt,name=applying_us,json=applyingUs,proto3" json:"applying_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaStatus) Reset() {
@@ -3564,6 +3575,13 @@ func (x *ReplicaStatus) GetEphemeralPercent() uint32 {
 func (x *ReplicaStatus) GetRequestsPercent() uint32 {
 	if x != nil {
 		return x.RequestsPercent
+	}
+	return 0
+}
+
+func (x *ReplicaStatus) GetApplyingUs() uint64 {
+	if x != nil {
+		return x.ApplyingUs
 	}
 	return 0
 }
@@ -3974,7 +3992,9 @@ type NodeStatusResponse struct {
 	// Absent before release 0.7.0.
 	Pace *NodePace `protobuf:"bytes,71,opt,name=pace,proto3" json:"pace,omitempty"`
 	// Absent unless the node leads the system shard and a reshard is running.
-	Reshard       *ReshardProgress `protobuf:"bytes,119,opt,name=reshard,proto3" json:"reshard,omitempty"`
+	Reshard *ReshardProgress `protobuf:"bytes,119,opt,name=reshard,proto3" json:"reshard,omitempty"`
+	// Only the leader of the system shard reports it.
+	LayoutAdvice  *LayoutAdvice `protobuf:"bytes,120,opt,name=layout_advice,json=layoutAdvice,proto3" json:"layout_advice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4236,6 +4256,13 @@ func (x *NodeStatusResponse) GetPace() *NodePace {
 func (x *NodeStatusResponse) GetReshard() *ReshardProgress {
 	if x != nil {
 		return x.Reshard
+	}
+	return nil
+}
+
+func (x *NodeStatusResponse) GetLayoutAdvice() *LayoutAdvice {
+	if x != nil {
+		return x.LayoutAdvice
 	}
 	return nil
 }
@@ -6354,7 +6381,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x12replication_factor\x18\x03 \x01(\rR\x11replicationFactor\x12%\n" +
 	"\x05nodes\x18\x04 \x03(\v2\x0f.kv.v1.NodeInfoR\x05nodes\x12\x18\n" +
 	"\aresumed\x18\x05 \x01(\bR\aresumed\"\x16\n" +
-	"\x14ClusterStatusRequest\"\xe3\x03\n" +
+	"\x14ClusterStatusRequest\"\xa0\x04\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -6368,7 +6395,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vdelete_jobs\x18` \x03(\v2\x13.admin.v1.DeleteJobR\n" +
 	"deleteJobs\x121\n" +
 	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\x123\n" +
-	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\"\xaf\n" +
+	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\x12;\n" +
+	"\rlayout_advice\x18x \x01(\v2\x16.admin.v1.LayoutAdviceR\flayoutAdvice\"\xaf\n" +
 	"\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
@@ -6433,7 +6461,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\breplicas\x18\a \x03(\v2\x17.admin.v1.ReplicaStatusR\breplicas\x126\n" +
 	"\n" +
 	"divergence\x18\b \x01(\v2\x16.admin.v1.VerificationR\n" +
-	"divergence\"\xb5\b\n" +
+	"divergence\"\xd6\b\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x17\n" +
@@ -6472,7 +6500,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"history_us\x18\x1c \x01(\x04H\x03R\thistoryUs\x88\x01\x01\x12\x1d\n" +
 	"\awritten\x18\x1d \x01(\x04H\x04R\awritten\x88\x01\x01\x12+\n" +
 	"\x11ephemeral_percent\x18\x1e \x01(\rR\x10ephemeralPercent\x12)\n" +
-	"\x10requests_percent\x18\x1f \x01(\rR\x0frequestsPercentB\f\n" +
+	"\x10requests_percent\x18\x1f \x01(\rR\x0frequestsPercent\x12\x1f\n" +
+	"\vapplying_us\x18  \x01(\x04R\n" +
+	"applyingUsB\f\n" +
 	"\n" +
 	"_log_bytesB\f\n" +
 	"\n" +
@@ -6507,7 +6537,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xe9\v\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xa6\f\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -6546,7 +6576,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\ahistory\x18= \x01(\v2\x17.admin.v1.HistoryStatusR\ahistory\x12&\n" +
 	"\x0fclock_offset_us\x18F \x01(\x12R\rclockOffsetUs\x12&\n" +
 	"\x04pace\x18G \x01(\v2\x12.admin.v1.NodePaceR\x04pace\x123\n" +
-	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\x1aA\n" +
+	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\x12;\n" +
+	"\rlayout_advice\x18x \x01(\v2\x16.admin.v1.LayoutAdviceR\flayoutAdvice\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x01\n" +
@@ -6894,27 +6925,28 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*DeleteJob)(nil),                    // 86: admin.v1.DeleteJob
 	(*StandbyStatus)(nil),                // 87: admin.v1.StandbyStatus
 	(*ReshardProgress)(nil),              // 88: admin.v1.ReshardProgress
-	(*SetAsideReplica)(nil),              // 89: admin.v1.SetAsideReplica
-	(*TrafficRequest)(nil),               // 90: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 91: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 92: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 93: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 94: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 95: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 96: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 97: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 98: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 99: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 100: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 101: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 102: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 103: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 104: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 105: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 106: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 107: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 108: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 109: admin.v1.MarkRestoreResponse
+	(*LayoutAdvice)(nil),                 // 89: admin.v1.LayoutAdvice
+	(*SetAsideReplica)(nil),              // 90: admin.v1.SetAsideReplica
+	(*TrafficRequest)(nil),               // 91: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 92: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 93: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 94: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 95: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 96: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 97: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 98: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 99: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 100: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 101: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 102: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 103: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 104: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 105: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 106: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 107: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 108: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 109: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 110: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -6949,118 +6981,120 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	86,  // 29: admin.v1.ClusterStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
 	87,  // 30: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
 	88,  // 31: admin.v1.ClusterStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
-	84,  // 32: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	59,  // 33: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,   // 34: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	44,  // 35: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	44,  // 36: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
-	58,  // 37: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	79,  // 38: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	56,  // 39: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	55,  // 40: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	89,  // 41: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
-	54,  // 42: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
-	77,  // 43: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
-	2,   // 44: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	83,  // 45: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	46,  // 46: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	71,  // 47: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	47,  // 48: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	48,  // 49: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	51,  // 50: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	84,  // 51: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	46,  // 52: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	60,  // 53: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	59,  // 54: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	44,  // 55: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	58,  // 56: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	12,  // 57: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	71,  // 58: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	80,  // 59: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	56,  // 60: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	85,  // 61: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	86,  // 62: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	87,  // 63: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	55,  // 64: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	89,  // 65: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
-	54,  // 66: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
-	77,  // 67: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
-	88,  // 68: admin.v1.NodeStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
-	57,  // 69: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 70: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	81,  // 71: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	71,  // 72: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	83,  // 73: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	78,  // 74: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
-	39,  // 75: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	41,  // 76: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	52,  // 77: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	49,  // 78: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	90,  // 79: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	91,  // 80: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	92,  // 81: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	93,  // 82: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	61,  // 83: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	63,  // 84: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	65,  // 85: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	67,  // 86: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	69,  // 87: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	73,  // 88: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	75,  // 89: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	33,  // 90: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	35,  // 91: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	37,  // 92: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	31,  // 93: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	19,  // 94: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	21,  // 95: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	23,  // 96: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	28,  // 97: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	16,  // 98: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	94,  // 99: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	95,  // 100: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	10,  // 101: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	13,  // 102: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	96,  // 103: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	97,  // 104: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	98,  // 105: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	99,  // 106: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	40,  // 107: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	42,  // 108: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	53,  // 109: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	50,  // 110: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	100, // 111: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	101, // 112: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	102, // 113: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	103, // 114: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	62,  // 115: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	64,  // 116: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	66,  // 117: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	68,  // 118: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	70,  // 119: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	74,  // 120: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	76,  // 121: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	34,  // 122: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	36,  // 123: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	38,  // 124: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	32,  // 125: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	20,  // 126: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	22,  // 127: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	24,  // 128: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	29,  // 129: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	17,  // 130: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	104, // 131: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	105, // 132: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	11,  // 133: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	14,  // 134: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	106, // 135: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	107, // 136: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	108, // 137: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	109, // 138: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	107, // [107:139] is the sub-list for method output_type
-	75,  // [75:107] is the sub-list for method input_type
-	75,  // [75:75] is the sub-list for extension type_name
-	75,  // [75:75] is the sub-list for extension extendee
-	0,   // [0:75] is the sub-list for field type_name
+	89,  // 32: admin.v1.ClusterStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
+	84,  // 33: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	59,  // 34: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,   // 35: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	44,  // 36: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	44,  // 37: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
+	58,  // 38: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	79,  // 39: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	56,  // 40: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	55,  // 41: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	90,  // 42: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	54,  // 43: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
+	77,  // 44: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
+	2,   // 45: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	83,  // 46: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	46,  // 47: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	71,  // 48: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	47,  // 49: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	48,  // 50: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	51,  // 51: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	84,  // 52: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	46,  // 53: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	60,  // 54: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	59,  // 55: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	44,  // 56: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	58,  // 57: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	12,  // 58: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	71,  // 59: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	80,  // 60: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	56,  // 61: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	85,  // 62: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	86,  // 63: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	87,  // 64: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	55,  // 65: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	90,  // 66: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	54,  // 67: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
+	77,  // 68: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
+	88,  // 69: admin.v1.NodeStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
+	89,  // 70: admin.v1.NodeStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
+	57,  // 71: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 72: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	81,  // 73: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	71,  // 74: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	83,  // 75: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	78,  // 76: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
+	39,  // 77: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	41,  // 78: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	52,  // 79: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	49,  // 80: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	91,  // 81: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	92,  // 82: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	93,  // 83: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	94,  // 84: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	61,  // 85: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	63,  // 86: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	65,  // 87: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	67,  // 88: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	69,  // 89: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	73,  // 90: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	75,  // 91: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	33,  // 92: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	35,  // 93: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	37,  // 94: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	31,  // 95: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 96: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 97: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 98: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	28,  // 99: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 100: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	95,  // 101: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	96,  // 102: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 103: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 104: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	97,  // 105: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	98,  // 106: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	99,  // 107: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	100, // 108: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	40,  // 109: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	42,  // 110: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	53,  // 111: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	50,  // 112: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	101, // 113: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	102, // 114: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	103, // 115: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	104, // 116: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	62,  // 117: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	64,  // 118: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	66,  // 119: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	68,  // 120: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	70,  // 121: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	74,  // 122: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	76,  // 123: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	34,  // 124: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	36,  // 125: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	38,  // 126: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	32,  // 127: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 128: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 129: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 130: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	29,  // 131: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 132: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	105, // 133: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	106, // 134: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 135: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 136: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	107, // 137: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	108, // 138: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	109, // 139: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	110, // 140: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	109, // [109:141] is the sub-list for method output_type
+	77,  // [77:109] is the sub-list for method input_type
+	77,  // [77:77] is the sub-list for extension type_name
+	77,  // [77:77] is the sub-list for extension extendee
+	0,   // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }

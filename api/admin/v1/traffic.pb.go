@@ -145,7 +145,9 @@ type TrafficRequest struct {
 	// Report only what this node has served.
 	Local bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
 	// How many hot keys and hot slots to return; 0 means 20, and the maximum is 200.
-	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Return only TrafficResponse.sample. It requires local.
+	Sample        bool `protobuf:"varint,3,opt,name=sample,proto3" json:"sample,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +196,13 @@ func (x *TrafficRequest) GetLimit() uint32 {
 	return 0
 }
 
+func (x *TrafficRequest) GetSample() bool {
+	if x != nil {
+		return x.Sample
+	}
+	return false
+}
+
 // TrafficResponse is estimated from a sample of the requests of the last few seconds.
 type TrafficResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -207,8 +216,10 @@ type TrafficResponse struct {
 	// The time that the rates are averaged over.
 	WindowUs uint64 `protobuf:"varint,6,opt,name=window_us,json=windowUs,proto3" json:"window_us,omitempty"`
 	// How many different keys and slots the samples contain, summed over the nodes.
-	SampledKeys   uint32 `protobuf:"varint,7,opt,name=sampled_keys,json=sampledKeys,proto3" json:"sampled_keys,omitempty"`
-	SampledSlots  uint32 `protobuf:"varint,8,opt,name=sampled_slots,json=sampledSlots,proto3" json:"sampled_slots,omitempty"`
+	SampledKeys  uint32 `protobuf:"varint,7,opt,name=sampled_keys,json=sampledKeys,proto3" json:"sampled_keys,omitempty"`
+	SampledSlots uint32 `protobuf:"varint,8,opt,name=sampled_slots,json=sampledSlots,proto3" json:"sampled_slots,omitempty"`
+	// Absent unless it was requested, and before release 0.8.0.
+	Sample        *RequestSample `protobuf:"bytes,9,opt,name=sample,proto3" json:"sample,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -299,6 +310,237 @@ func (x *TrafficResponse) GetSampledSlots() uint32 {
 	return 0
 }
 
+func (x *TrafficResponse) GetSample() *RequestSample {
+	if x != nil {
+		return x.Sample
+	}
+	return nil
+}
+
+// RequestSample is a random sample of the requests that one node has served.
+type RequestSample struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// Those of earlier seconds first.
+	Requests      []*SampledRequest `protobuf:"bytes,2,rep,name=requests,proto3" json:"requests,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestSample) Reset() {
+	*x = RequestSample{}
+	mi := &file_admin_v1_traffic_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestSample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestSample) ProtoMessage() {}
+
+func (x *RequestSample) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_traffic_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestSample.ProtoReflect.Descriptor instead.
+func (*RequestSample) Descriptor() ([]byte, []int) {
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RequestSample) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *RequestSample) GetRequests() []*SampledRequest {
+	if x != nil {
+		return x.Requests
+	}
+	return nil
+}
+
+type SampledRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In ascending order. Only a transaction has several, and a large one lists only some.
+	Slots []uint32 `protobuf:"varint,1,rep,packed,name=slots,proto3" json:"slots,omitempty"`
+	Write bool     `protobuf:"varint,2,opt,name=write,proto3" json:"write,omitempty"`
+	// The requests per second that it stands for.
+	PerSecond     float64 `protobuf:"fixed64,3,opt,name=per_second,json=perSecond,proto3" json:"per_second,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SampledRequest) Reset() {
+	*x = SampledRequest{}
+	mi := &file_admin_v1_traffic_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SampledRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SampledRequest) ProtoMessage() {}
+
+func (x *SampledRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_traffic_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SampledRequest.ProtoReflect.Descriptor instead.
+func (*SampledRequest) Descriptor() ([]byte, []int) {
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SampledRequest) GetSlots() []uint32 {
+	if x != nil {
+		return x.Slots
+	}
+	return nil
+}
+
+func (x *SampledRequest) GetWrite() bool {
+	if x != nil {
+		return x.Write
+	}
+	return false
+}
+
+func (x *SampledRequest) GetPerSecond() float64 {
+	if x != nil {
+		return x.PerSecond
+	}
+	return 0
+}
+
+// LayoutAdvice says that recent requests would be much cheaper with fewer data shards. All figures are
+// estimates from a sample.
+type LayoutAdvice struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of data shards that is advised, and the present one.
+	Shards        uint32 `protobuf:"varint,1,opt,name=shards,proto3" json:"shards,omitempty"`
+	CurrentShards uint32 `protobuf:"varint,2,opt,name=current_shards,json=currentShards,proto3" json:"current_shards,omitempty"`
+	// How many times as many of these requests the cluster could serve.
+	Gain float64 `protobuf:"fixed64,3,opt,name=gain,proto3" json:"gain,omitempty"`
+	// The transactions that cross shards now, and how many of those still would.
+	CrossShardPerSecond float64 `protobuf:"fixed64,4,opt,name=cross_shard_per_second,json=crossShardPerSecond,proto3" json:"cross_shard_per_second,omitempty"`
+	RemainingPerSecond  float64 `protobuf:"fixed64,5,opt,name=remaining_per_second,json=remainingPerSecond,proto3" json:"remaining_per_second,omitempty"`
+	// The price: the factors by which the highest rates of uniform puts, and of uniform gets that the
+	// leaders serve, would change.
+	PutRatio float64 `protobuf:"fixed64,6,opt,name=put_ratio,json=putRatio,proto3" json:"put_ratio,omitempty"`
+	GetRatio float64 `protobuf:"fixed64,7,opt,name=get_ratio,json=getRatio,proto3" json:"get_ratio,omitempty"`
+	// The nodes that would hold no data shard.
+	IdleNodes     uint32 `protobuf:"varint,8,opt,name=idle_nodes,json=idleNodes,proto3" json:"idle_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LayoutAdvice) Reset() {
+	*x = LayoutAdvice{}
+	mi := &file_admin_v1_traffic_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LayoutAdvice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LayoutAdvice) ProtoMessage() {}
+
+func (x *LayoutAdvice) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_traffic_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LayoutAdvice.ProtoReflect.Descriptor instead.
+func (*LayoutAdvice) Descriptor() ([]byte, []int) {
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *LayoutAdvice) GetShards() uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return 0
+}
+
+func (x *LayoutAdvice) GetCurrentShards() uint32 {
+	if x != nil {
+		return x.CurrentShards
+	}
+	return 0
+}
+
+func (x *LayoutAdvice) GetGain() float64 {
+	if x != nil {
+		return x.Gain
+	}
+	return 0
+}
+
+func (x *LayoutAdvice) GetCrossShardPerSecond() float64 {
+	if x != nil {
+		return x.CrossShardPerSecond
+	}
+	return 0
+}
+
+func (x *LayoutAdvice) GetRemainingPerSecond() float64 {
+	if x != nil {
+		return x.RemainingPerSecond
+	}
+	return 0
+}
+
+func (x *LayoutAdvice) GetPutRatio() float64 {
+	if x != nil {
+		return x.PutRatio
+	}
+	return 0
+}
+
+func (x *LayoutAdvice) GetGetRatio() float64 {
+	if x != nil {
+		return x.GetRatio
+	}
+	return 0
+}
+
+func (x *LayoutAdvice) GetIdleNodes() uint32 {
+	if x != nil {
+		return x.IdleNodes
+	}
+	return 0
+}
+
 type ShardTraffic struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -309,7 +551,7 @@ type ShardTraffic struct {
 
 func (x *ShardTraffic) Reset() {
 	*x = ShardTraffic{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[4]
+	mi := &file_admin_v1_traffic_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +563,7 @@ func (x *ShardTraffic) String() string {
 func (*ShardTraffic) ProtoMessage() {}
 
 func (x *ShardTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[4]
+	mi := &file_admin_v1_traffic_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +576,7 @@ func (x *ShardTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardTraffic.ProtoReflect.Descriptor instead.
 func (*ShardTraffic) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{4}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ShardTraffic) GetShard() uint64 {
@@ -361,7 +603,7 @@ type NodeTraffic struct {
 
 func (x *NodeTraffic) Reset() {
 	*x = NodeTraffic{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[5]
+	mi := &file_admin_v1_traffic_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -373,7 +615,7 @@ func (x *NodeTraffic) String() string {
 func (*NodeTraffic) ProtoMessage() {}
 
 func (x *NodeTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[5]
+	mi := &file_admin_v1_traffic_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -386,7 +628,7 @@ func (x *NodeTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeTraffic.ProtoReflect.Descriptor instead.
 func (*NodeTraffic) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{5}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NodeTraffic) GetNodeId() string {
@@ -418,7 +660,7 @@ type HotKey struct {
 
 func (x *HotKey) Reset() {
 	*x = HotKey{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[6]
+	mi := &file_admin_v1_traffic_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -430,7 +672,7 @@ func (x *HotKey) String() string {
 func (*HotKey) ProtoMessage() {}
 
 func (x *HotKey) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[6]
+	mi := &file_admin_v1_traffic_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -443,7 +685,7 @@ func (x *HotKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotKey.ProtoReflect.Descriptor instead.
 func (*HotKey) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{6}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HotKey) GetKey() []byte {
@@ -494,7 +736,7 @@ type HotSlot struct {
 
 func (x *HotSlot) Reset() {
 	*x = HotSlot{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[7]
+	mi := &file_admin_v1_traffic_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +748,7 @@ func (x *HotSlot) String() string {
 func (*HotSlot) ProtoMessage() {}
 
 func (x *HotSlot) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[7]
+	mi := &file_admin_v1_traffic_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +761,7 @@ func (x *HotSlot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotSlot.ProtoReflect.Descriptor instead.
 func (*HotSlot) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{7}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *HotSlot) GetSlot() uint32 {
@@ -564,7 +806,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[8]
+	mi := &file_admin_v1_traffic_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +818,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[8]
+	mi := &file_admin_v1_traffic_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +831,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{8}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HistoryRequest) GetLocal() bool {
@@ -637,7 +879,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[9]
+	mi := &file_admin_v1_traffic_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +891,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[9]
+	mi := &file_admin_v1_traffic_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +904,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{9}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HistoryResponse) GetPoints() []*HistoryPoint {
@@ -744,7 +986,7 @@ type HistoryRun struct {
 
 func (x *HistoryRun) Reset() {
 	*x = HistoryRun{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[10]
+	mi := &file_admin_v1_traffic_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -756,7 +998,7 @@ func (x *HistoryRun) String() string {
 func (*HistoryRun) ProtoMessage() {}
 
 func (x *HistoryRun) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[10]
+	mi := &file_admin_v1_traffic_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -769,7 +1011,7 @@ func (x *HistoryRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRun.ProtoReflect.Descriptor instead.
 func (*HistoryRun) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{10}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HistoryRun) GetNodeId() string {
@@ -820,7 +1062,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[11]
+	mi := &file_admin_v1_traffic_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +1074,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[11]
+	mi := &file_admin_v1_traffic_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +1087,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{11}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryGap) GetNodeId() string {
@@ -897,7 +1139,7 @@ type HistoryPoint struct {
 
 func (x *HistoryPoint) Reset() {
 	*x = HistoryPoint{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[12]
+	mi := &file_admin_v1_traffic_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -909,7 +1151,7 @@ func (x *HistoryPoint) String() string {
 func (*HistoryPoint) ProtoMessage() {}
 
 func (x *HistoryPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[12]
+	mi := &file_admin_v1_traffic_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -922,7 +1164,7 @@ func (x *HistoryPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPoint.ProtoReflect.Descriptor instead.
 func (*HistoryPoint) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{12}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HistoryPoint) GetUnixUs() uint64 {
@@ -986,7 +1228,7 @@ type Latency struct {
 
 func (x *Latency) Reset() {
 	*x = Latency{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[13]
+	mi := &file_admin_v1_traffic_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1240,7 @@ func (x *Latency) String() string {
 func (*Latency) ProtoMessage() {}
 
 func (x *Latency) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[13]
+	mi := &file_admin_v1_traffic_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1253,7 @@ func (x *Latency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Latency.ProtoReflect.Descriptor instead.
 func (*Latency) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{13}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Latency) GetP50Us() uint64 {
@@ -1048,7 +1290,7 @@ type HeatColumn struct {
 
 func (x *HeatColumn) Reset() {
 	*x = HeatColumn{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[14]
+	mi := &file_admin_v1_traffic_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +1302,7 @@ func (x *HeatColumn) String() string {
 func (*HeatColumn) ProtoMessage() {}
 
 func (x *HeatColumn) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[14]
+	mi := &file_admin_v1_traffic_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +1315,7 @@ func (x *HeatColumn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatColumn.ProtoReflect.Descriptor instead.
 func (*HeatColumn) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{14}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HeatColumn) GetUnixUs() uint64 {
@@ -1102,7 +1344,7 @@ type SlowRequestsRequest struct {
 
 func (x *SlowRequestsRequest) Reset() {
 	*x = SlowRequestsRequest{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[15]
+	mi := &file_admin_v1_traffic_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1114,7 +1356,7 @@ func (x *SlowRequestsRequest) String() string {
 func (*SlowRequestsRequest) ProtoMessage() {}
 
 func (x *SlowRequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[15]
+	mi := &file_admin_v1_traffic_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1127,7 +1369,7 @@ func (x *SlowRequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowRequestsRequest.ProtoReflect.Descriptor instead.
 func (*SlowRequestsRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{15}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SlowRequestsRequest) GetLocal() bool {
@@ -1157,7 +1399,7 @@ type SlowRequestsResponse struct {
 
 func (x *SlowRequestsResponse) Reset() {
 	*x = SlowRequestsResponse{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[16]
+	mi := &file_admin_v1_traffic_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1169,7 +1411,7 @@ func (x *SlowRequestsResponse) String() string {
 func (*SlowRequestsResponse) ProtoMessage() {}
 
 func (x *SlowRequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[16]
+	mi := &file_admin_v1_traffic_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1182,7 +1424,7 @@ func (x *SlowRequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowRequestsResponse.ProtoReflect.Descriptor instead.
 func (*SlowRequestsResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{16}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SlowRequestsResponse) GetRequests() []*SlowRequest {
@@ -1230,7 +1472,7 @@ type SlowRequest struct {
 
 func (x *SlowRequest) Reset() {
 	*x = SlowRequest{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[17]
+	mi := &file_admin_v1_traffic_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1484,7 @@ func (x *SlowRequest) String() string {
 func (*SlowRequest) ProtoMessage() {}
 
 func (x *SlowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[17]
+	mi := &file_admin_v1_traffic_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1497,7 @@ func (x *SlowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowRequest.ProtoReflect.Descriptor instead.
 func (*SlowRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{17}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SlowRequest) GetUnixUs() uint64 {
@@ -1339,10 +1581,11 @@ const file_admin_v1_traffic_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"4\n" +
 	"\x04Rate\x12\x14\n" +
 	"\x05reads\x18\x01 \x01(\x01R\x05reads\x12\x16\n" +
-	"\x06writes\x18\x02 \x01(\x01R\x06writes\"<\n" +
+	"\x06writes\x18\x02 \x01(\x01R\x06writes\"T\n" +
 	"\x0eTrafficRequest\x12\x14\n" +
 	"\x05local\x18\x01 \x01(\bR\x05local\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\rR\x05limit\"\xd3\x02\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x16\n" +
+	"\x06sample\x18\x03 \x01(\bR\x06sample\"\x84\x03\n" +
 	"\x0fTrafficResponse\x12.\n" +
 	"\x06shards\x18\x01 \x03(\v2\x16.admin.v1.ShardTrafficR\x06shards\x12$\n" +
 	"\x04keys\x18\x02 \x03(\v2\x10.admin.v1.HotKeyR\x04keys\x12'\n" +
@@ -1351,7 +1594,26 @@ const file_admin_v1_traffic_proto_rawDesc = "" +
 	"\amissing\x18\x05 \x03(\v2\x15.admin.v1.MissingNodeR\amissing\x12\x1b\n" +
 	"\twindow_us\x18\x06 \x01(\x04R\bwindowUs\x12!\n" +
 	"\fsampled_keys\x18\a \x01(\rR\vsampledKeys\x12#\n" +
-	"\rsampled_slots\x18\b \x01(\rR\fsampledSlots\"H\n" +
+	"\rsampled_slots\x18\b \x01(\rR\fsampledSlots\x12/\n" +
+	"\x06sample\x18\t \x01(\v2\x17.admin.v1.RequestSampleR\x06sample\"^\n" +
+	"\rRequestSample\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x124\n" +
+	"\brequests\x18\x02 \x03(\v2\x18.admin.v1.SampledRequestR\brequests\"[\n" +
+	"\x0eSampledRequest\x12\x14\n" +
+	"\x05slots\x18\x01 \x03(\rR\x05slots\x12\x14\n" +
+	"\x05write\x18\x02 \x01(\bR\x05write\x12\x1d\n" +
+	"\n" +
+	"per_second\x18\x03 \x01(\x01R\tperSecond\"\xa1\x02\n" +
+	"\fLayoutAdvice\x12\x16\n" +
+	"\x06shards\x18\x01 \x01(\rR\x06shards\x12%\n" +
+	"\x0ecurrent_shards\x18\x02 \x01(\rR\rcurrentShards\x12\x12\n" +
+	"\x04gain\x18\x03 \x01(\x01R\x04gain\x123\n" +
+	"\x16cross_shard_per_second\x18\x04 \x01(\x01R\x13crossShardPerSecond\x120\n" +
+	"\x14remaining_per_second\x18\x05 \x01(\x01R\x12remainingPerSecond\x12\x1b\n" +
+	"\tput_ratio\x18\x06 \x01(\x01R\bputRatio\x12\x1b\n" +
+	"\tget_ratio\x18\a \x01(\x01R\bgetRatio\x12\x1d\n" +
+	"\n" +
+	"idle_nodes\x18\b \x01(\rR\tidleNodes\"H\n" +
 	"\fShardTraffic\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\"\n" +
 	"\x04rate\x18\x02 \x01(\v2\x0e.admin.v1.RateR\x04rate\"J\n" +
@@ -1453,59 +1715,64 @@ func file_admin_v1_traffic_proto_rawDescGZIP() []byte {
 	return file_admin_v1_traffic_proto_rawDescData
 }
 
-var file_admin_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_admin_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_admin_v1_traffic_proto_goTypes = []any{
 	(*MissingNode)(nil),          // 0: admin.v1.MissingNode
 	(*Rate)(nil),                 // 1: admin.v1.Rate
 	(*TrafficRequest)(nil),       // 2: admin.v1.TrafficRequest
 	(*TrafficResponse)(nil),      // 3: admin.v1.TrafficResponse
-	(*ShardTraffic)(nil),         // 4: admin.v1.ShardTraffic
-	(*NodeTraffic)(nil),          // 5: admin.v1.NodeTraffic
-	(*HotKey)(nil),               // 6: admin.v1.HotKey
-	(*HotSlot)(nil),              // 7: admin.v1.HotSlot
-	(*HistoryRequest)(nil),       // 8: admin.v1.HistoryRequest
-	(*HistoryResponse)(nil),      // 9: admin.v1.HistoryResponse
-	(*HistoryRun)(nil),           // 10: admin.v1.HistoryRun
-	(*HistoryGap)(nil),           // 11: admin.v1.HistoryGap
-	(*HistoryPoint)(nil),         // 12: admin.v1.HistoryPoint
-	(*Latency)(nil),              // 13: admin.v1.Latency
-	(*HeatColumn)(nil),           // 14: admin.v1.HeatColumn
-	(*SlowRequestsRequest)(nil),  // 15: admin.v1.SlowRequestsRequest
-	(*SlowRequestsResponse)(nil), // 16: admin.v1.SlowRequestsResponse
-	(*SlowRequest)(nil),          // 17: admin.v1.SlowRequest
-	nil,                          // 18: admin.v1.Latency.BucketsEntry
-	(*v1.Timing)(nil),            // 19: kv.v1.Timing
+	(*RequestSample)(nil),        // 4: admin.v1.RequestSample
+	(*SampledRequest)(nil),       // 5: admin.v1.SampledRequest
+	(*LayoutAdvice)(nil),         // 6: admin.v1.LayoutAdvice
+	(*ShardTraffic)(nil),         // 7: admin.v1.ShardTraffic
+	(*NodeTraffic)(nil),          // 8: admin.v1.NodeTraffic
+	(*HotKey)(nil),               // 9: admin.v1.HotKey
+	(*HotSlot)(nil),              // 10: admin.v1.HotSlot
+	(*HistoryRequest)(nil),       // 11: admin.v1.HistoryRequest
+	(*HistoryResponse)(nil),      // 12: admin.v1.HistoryResponse
+	(*HistoryRun)(nil),           // 13: admin.v1.HistoryRun
+	(*HistoryGap)(nil),           // 14: admin.v1.HistoryGap
+	(*HistoryPoint)(nil),         // 15: admin.v1.HistoryPoint
+	(*Latency)(nil),              // 16: admin.v1.Latency
+	(*HeatColumn)(nil),           // 17: admin.v1.HeatColumn
+	(*SlowRequestsRequest)(nil),  // 18: admin.v1.SlowRequestsRequest
+	(*SlowRequestsResponse)(nil), // 19: admin.v1.SlowRequestsResponse
+	(*SlowRequest)(nil),          // 20: admin.v1.SlowRequest
+	nil,                          // 21: admin.v1.Latency.BucketsEntry
+	(*v1.Timing)(nil),            // 22: kv.v1.Timing
 }
 var file_admin_v1_traffic_proto_depIdxs = []int32{
-	4,  // 0: admin.v1.TrafficResponse.shards:type_name -> admin.v1.ShardTraffic
-	6,  // 1: admin.v1.TrafficResponse.keys:type_name -> admin.v1.HotKey
-	7,  // 2: admin.v1.TrafficResponse.slots:type_name -> admin.v1.HotSlot
-	5,  // 3: admin.v1.TrafficResponse.nodes:type_name -> admin.v1.NodeTraffic
+	7,  // 0: admin.v1.TrafficResponse.shards:type_name -> admin.v1.ShardTraffic
+	9,  // 1: admin.v1.TrafficResponse.keys:type_name -> admin.v1.HotKey
+	10, // 2: admin.v1.TrafficResponse.slots:type_name -> admin.v1.HotSlot
+	8,  // 3: admin.v1.TrafficResponse.nodes:type_name -> admin.v1.NodeTraffic
 	0,  // 4: admin.v1.TrafficResponse.missing:type_name -> admin.v1.MissingNode
-	1,  // 5: admin.v1.ShardTraffic.rate:type_name -> admin.v1.Rate
-	1,  // 6: admin.v1.NodeTraffic.rate:type_name -> admin.v1.Rate
-	1,  // 7: admin.v1.HotKey.rate:type_name -> admin.v1.Rate
-	1,  // 8: admin.v1.HotSlot.rate:type_name -> admin.v1.Rate
-	10, // 9: admin.v1.HistoryRequest.copies:type_name -> admin.v1.HistoryRun
-	12, // 10: admin.v1.HistoryResponse.points:type_name -> admin.v1.HistoryPoint
-	14, // 11: admin.v1.HistoryResponse.heat:type_name -> admin.v1.HeatColumn
-	0,  // 12: admin.v1.HistoryResponse.missing:type_name -> admin.v1.MissingNode
-	10, // 13: admin.v1.HistoryResponse.run:type_name -> admin.v1.HistoryRun
-	10, // 14: admin.v1.HistoryResponse.copied:type_name -> admin.v1.HistoryRun
-	9,  // 15: admin.v1.HistoryResponse.copies:type_name -> admin.v1.HistoryResponse
-	11, // 16: admin.v1.HistoryResponse.gaps:type_name -> admin.v1.HistoryGap
-	1,  // 17: admin.v1.HistoryPoint.rate:type_name -> admin.v1.Rate
-	13, // 18: admin.v1.HistoryPoint.read_latency:type_name -> admin.v1.Latency
-	13, // 19: admin.v1.HistoryPoint.write_latency:type_name -> admin.v1.Latency
-	18, // 20: admin.v1.Latency.buckets:type_name -> admin.v1.Latency.BucketsEntry
-	17, // 21: admin.v1.SlowRequestsResponse.requests:type_name -> admin.v1.SlowRequest
-	0,  // 22: admin.v1.SlowRequestsResponse.missing:type_name -> admin.v1.MissingNode
-	19, // 23: admin.v1.SlowRequest.timing:type_name -> kv.v1.Timing
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	4,  // 5: admin.v1.TrafficResponse.sample:type_name -> admin.v1.RequestSample
+	5,  // 6: admin.v1.RequestSample.requests:type_name -> admin.v1.SampledRequest
+	1,  // 7: admin.v1.ShardTraffic.rate:type_name -> admin.v1.Rate
+	1,  // 8: admin.v1.NodeTraffic.rate:type_name -> admin.v1.Rate
+	1,  // 9: admin.v1.HotKey.rate:type_name -> admin.v1.Rate
+	1,  // 10: admin.v1.HotSlot.rate:type_name -> admin.v1.Rate
+	13, // 11: admin.v1.HistoryRequest.copies:type_name -> admin.v1.HistoryRun
+	15, // 12: admin.v1.HistoryResponse.points:type_name -> admin.v1.HistoryPoint
+	17, // 13: admin.v1.HistoryResponse.heat:type_name -> admin.v1.HeatColumn
+	0,  // 14: admin.v1.HistoryResponse.missing:type_name -> admin.v1.MissingNode
+	13, // 15: admin.v1.HistoryResponse.run:type_name -> admin.v1.HistoryRun
+	13, // 16: admin.v1.HistoryResponse.copied:type_name -> admin.v1.HistoryRun
+	12, // 17: admin.v1.HistoryResponse.copies:type_name -> admin.v1.HistoryResponse
+	14, // 18: admin.v1.HistoryResponse.gaps:type_name -> admin.v1.HistoryGap
+	1,  // 19: admin.v1.HistoryPoint.rate:type_name -> admin.v1.Rate
+	16, // 20: admin.v1.HistoryPoint.read_latency:type_name -> admin.v1.Latency
+	16, // 21: admin.v1.HistoryPoint.write_latency:type_name -> admin.v1.Latency
+	21, // 22: admin.v1.Latency.buckets:type_name -> admin.v1.Latency.BucketsEntry
+	20, // 23: admin.v1.SlowRequestsResponse.requests:type_name -> admin.v1.SlowRequest
+	0,  // 24: admin.v1.SlowRequestsResponse.missing:type_name -> admin.v1.MissingNode
+	22, // 25: admin.v1.SlowRequest.timing:type_name -> kv.v1.Timing
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_traffic_proto_init() }
@@ -1519,7 +1786,7 @@ func file_admin_v1_traffic_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_traffic_proto_rawDesc), len(file_admin_v1_traffic_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -6,12 +6,15 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 type keyList [][]byte
 
 func (l *keyList) Key(i int) []byte { return (*l)[i] }
+
+func (*keyList) Txn(int) *state.Txn { return nil }
 
 // BenchmarkServed is the whole cost of recording one key, including its share of closing the periods.
 func BenchmarkServed(b *testing.B) {

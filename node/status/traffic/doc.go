@@ -7,6 +7,9 @@
 // adds it to the history. After a second without traffic it stops its timer until the next request, and
 // the intervals in between are filled in when somebody reads them.
 //
+// A few of each period's picks are also kept with the slots of their transactions. The controller
+// estimates the cost of a layout from those.
+//
 // A [Replicator] makes the history outlive its process. The nodes form a ring, and after each interval
 // every node fetches the new points of its two neighbors, so its cost does not depend on the size of the
 // cluster. A history belongs to a run, which is one process of a node. The cluster's history counts each

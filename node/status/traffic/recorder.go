@@ -49,9 +49,10 @@ type shardCounter struct{ reads, writes atomic.Uint64 }
 
 // period is the traffic of one second. It does not change once it is closed.
 type period struct {
-	second int64
-	shards map[shardmap.ShardID]load
-	sample sample
+	second   int64
+	shards   map[shardmap.ShardID]load
+	sample   sample
+	requests []request
 }
 
 // NewRecorder returns a recorder whose history begins now.
@@ -155,7 +156,7 @@ func (r *Recorder) closePeriod() {
 		p.shards[shard.(shardmap.ShardID)] = l
 		served.add(l)
 	}
-	p.sample = r.sampler.restart(served.total())
+	p.sample, p.requests = r.sampler.restart(served.total())
 	totals := r.opts.Totals()
 	if served.total() == 0 && totals == r.totals {
 		return

@@ -14,6 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/clock"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 // testClock counts how often it is read, and can be set.
@@ -61,6 +62,8 @@ func (n *testNode) locked(f func()) {
 type numbered func(i int) string
 
 func (keys numbered) Key(i int) []byte { return []byte(keys(i)) }
+
+func (numbered) Txn(int) *state.Txn { return nil }
 
 // read has shard 2 serve a rate of keys for some seconds, in batches.
 func (n *testNode) read(seconds, rate int, keys numbered) {

@@ -65,6 +65,7 @@ type sampler struct {
 	left      int // picks until the stride doubles
 	nameBytes int
 	keys      sample
+	requests  reservoir
 }
 
 func newSampler(random rand.Source) *sampler {
@@ -85,6 +86,7 @@ func (s *sampler) offer(keys kvserver.Keys, from, to int, write bool) {
 		next = int64(from) + s.gap()
 	}
 	for ; next < int64(to); next += 1 + s.gap() {
+		s.requests.offer(s.random, keys, int(next), write, s.stride)
 		s.pick(keys.Key(int(next)), write)
 	}
 	s.skip.Store(next - int64(to))
@@ -122,13 +124,13 @@ func (s *sampler) pick(key []byte, write bool) {
 	}
 }
 
-// restart returns the sample, and begins a new one for a period with the expected number of keys.
-func (s *sampler) restart(expected float64) sample {
+// restart returns the samples, and begins new ones for a period with the expected number of keys.
+func (s *sampler) restart(expected float64) (sample, []request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	taken := s.keys
 	s.keys, s.nameBytes = make(sample, len(taken)), 0
 	s.stride, s.left = max(1, expected/samplesPerPeriod), samplesPerPeriod*5/4
 	s.skip.Store(s.gap())
-	return taken
+	return taken, s.requests.take()
 }

@@ -41,6 +41,30 @@ func statusFixture() *adminv1.ClusterStatusResponse {
 	}
 }
 
+func TestStatusShowsTheAdvice(t *testing.T) {
+	answer := statusFixture()
+	answer.LayoutAdvice = &adminv1.LayoutAdvice{Shards: 1, CurrentShards: 6, Gain: 1.99, CrossShardPerSecond: 412, PutRatio: 0.78, GetRatio: 0.52}
+	for format, want := range map[string]string{
+		"table": `
+advice: 1 shard instead of 6 would allow about 2.0 times this load, as 412 transactions per second cross shards
+  price: the highest rate of plain puts would fall by about 20%
+  price: the highest rate of gets would fall by up to 50%, unless followers serve them
+  price: a failover would pause all keys, and a lost quorum would stop them all
+  command: kvctl cluster reshard 1
+`,
+		"json": `"layout_advice": {
+    "shards": 1,
+    "current_shards": 6,
+    "gain": 1.99,`,
+	} {
+		var out bytes.Buffer
+		err := printStatus(&output.Printer{Stdout: &out, Format: format}, admin.Diagnose(answer))
+		if err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("%s: the error is %v, and the output should have %q:\n%s", format, err, want, &out)
+		}
+	}
+}
+
 func TestStatusTable(t *testing.T) {
 	var out bytes.Buffer
 	p := &output.Printer{Stdout: &out, Format: "table"}

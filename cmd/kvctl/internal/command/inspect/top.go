@@ -41,7 +41,8 @@ func TopCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `Show the hot keys and slots, and the keys that each shard and node reads and writes per second,
 averaged over the last 10 seconds. The rates of keys and slots are estimated from a sample, and
 only those that stand out are listed. The command needs the view permission, and shows the name of
-a key only if you may read that key.
+a key only if you may read that key. If fewer shards would make recent transactions much cheaper,
+the report starts with that advice.
 
 On a terminal the view refreshes every few seconds until you press Ctrl-C. With --once, with -o
 json or in a pipe, the command prints one report.
@@ -51,7 +52,7 @@ data_bytes, leader), nodes (name, id) and missing (name, id, reason). The entrie
 lists also have reads_per_second and writes_per_second. key is null if you may not read it, and
 data_bytes and leader are null if they are unknown. All shards and nodes are listed, whatever
 --limit says. Each key also has the database and name under which clients know it; key itself is the
-stored form, for --database all.
+stored form, for --database all. layout_advice is as in kvctl cluster status.
 
 Exit code 5 means that a node did not report; the load on the others is still printed. Exit code 4
 means that the queried node runs a version that does not record traffic.`,

@@ -25,6 +25,7 @@ type topReport struct {
 	traffic *adminv1.TrafficResponse
 	shards  []rated[health.Shard]
 	nodes   []rated[health.NodeRef] // those that have reported
+	advice  *health.LayoutAdvice
 }
 
 // rated is a shard or a node with its load.
@@ -38,7 +39,7 @@ func busiestFirst[T any](a, b rated[T]) int {
 }
 
 func newTopReport(status *health.Report, traffic *adminv1.TrafficResponse, c output.Coding) *topReport {
-	r := &topReport{coding: c, traffic: traffic}
+	r := &topReport{coding: c, traffic: traffic, advice: status.LayoutAdvice}
 	rates := make(map[uint64]*adminv1.Rate)
 	for _, s := range traffic.GetShards() {
 		rates[s.GetShard()] = s.GetRate()
@@ -83,7 +84,7 @@ func (r *topReport) text(limit int) string {
 	if len(r.traffic.GetKeys())+len(r.traffic.GetSlots()) == 0 {
 		b.WriteString(" No key or slot stands out.")
 	}
-	b.WriteString("\n")
+	b.WriteString("\n" + output.AdviceLines(r.advice))
 	topTable(&b, "HOT KEY\tSLOT\tSHARD\tREADS/S\tWRITES/S", r.traffic.GetKeys(), limit, func(k *adminv1.HotKey) string {
 		return output.Fields(r.keyCell(k.GetKey()), k.GetSlot(), k.GetShard(), rateCells(k.GetRate()))
 	})
@@ -170,8 +171,12 @@ func (r *topReport) json() output.Object {
 		nodes = append(nodes, withRate(output.Object{{"name", n.of.Name}, {"id", n.of.ID}}, n.rate))
 	}
 	missing := r.traffic.GetMissing()
-	return output.Object{
+	report := output.Object{
 		{"window_s", r.windowSeconds()}, {"complete", len(missing) == 0},
 		{"keys", keys}, {"slots", slots}, {"shards", shards}, {"nodes", nodes}, output.MissingNodesJSON(missing),
 	}
+	if r.advice != nil {
+		report = append(report, output.Member{"layout_advice", r.advice})
+	}
+	return report
 }
