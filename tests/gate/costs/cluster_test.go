@@ -22,7 +22,11 @@ type cluster struct {
 func newCluster(t *testing.T, nodes int) *cluster {
 	c := &cluster{t: t, Cluster: nodetest.Start(t, nodetest.Options{
 		Nodes: nodes, WrapDisk: nodetest.BenchmarkDisk,
-		Tune: func(_ int, o *raftstore.Options) { o.MemTableBytes = 32 << 20 },
+		Tune: func(_ int, o *raftstore.Options) {
+			o.CacheBytes = 128 << 20  // the default
+			o.MemTableBytes = 1 << 30 // so that a million deletes cause no flush
+			o.FlushBytes, o.MaxLogBytes = 1<<30, 4<<30
+		},
 	})}
 	for _, s := range c.Servers {
 		snapshot := s.Node().Store().Engine().State().NewSnapshot() // no compaction drops a later tombstone

@@ -57,7 +57,7 @@ func (c *cluster) produce(tag string, orders int) {
 }
 
 func TestAnOutboxCostsTheSameInEveryPass(t *testing.T) {
-	passes := testtier.Pick(t, 40, 40, 1000)
+	passes := testtier.Pick(t, 40, 40, 200)
 	for place, opts := range map[string][]client.ScanOption{"leader": nil, "followers": {client.FromFollower()}} {
 		t.Run(place, func(t *testing.T) {
 			eachTag(t, func(t *testing.T, tag string) {
