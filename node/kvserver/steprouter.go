@@ -84,6 +84,7 @@ func (r stepRouter) send(ctx context.Context, shard shardmap.ShardID, node shard
 	defer done()
 	response, err := s.opts.Peers.ApplyStep(ctx, node, &peerv1.StepRequest{Step: state.EncodeStep(&op), RefuseOutdated: refusesOutdated(&op)})
 	if err == nil {
+		s.leaders.Responded(node)
 		return decodeStepResponse(response)
 	}
 	kind := kverr.OutcomeUnknown

@@ -45,12 +45,14 @@ func (s *Server) ServeStep(ctx context.Context, request *peerv1.StepRequest) *pe
 // applyStep applies a step on this node. A refusal says where to go instead.
 func (s *Server) applyStep(ctx context.Context, op state.Op) (res state.Result, refusal *kvv1.Answer) {
 	to := redirect{slot: op.StepSlot()}
-	var err error = kverr.New(kverr.NotLeader, "slot %d has no replica on this node", to.slot)
+	var err error
 	if group, here := s.opts.Shards.LocalFor(to.slot); here {
 		to.shard = group.Record().Shard
 		if res, err = (localShard{group, s.coordinator}).Apply(ctx, op); err == nil {
 			return res, nil
 		}
+	} else {
+		err = kverr.New(kverr.NotLeader, "slot %d has no replica on this node", to.slot)
 	}
 	to.answer = &kvv1.Answer{Error: s.failure(to.shard, err)}
 	s.fillRedirect(&to)

@@ -144,6 +144,9 @@ func (t *Tracker) investigate(target Target) (probes bool) {
 	if t.opts.Ask == nil || here && target.Blocking && leader.Node == target.Node {
 		return false
 	}
+	if here && t.hasJustResponded(target.Node) { // a probe could only show that it is not silent
+		return true
+	}
 	t.probe(target.Node, probeEvery)
 	if target.Shard != 0 && !here && t.inDoubt(t.learned(target.Shard).Node, target.Shard) {
 		for _, r := range t.opts.Replicas(target.Shard) {

@@ -73,6 +73,22 @@ func (t *Tracker) Leaderships(node shardmap.NodeID) []shardmap.LeaderHint {
 	return t.probes[node].leads
 }
 
+// Responded notes that a node has answered a call. That spares a busy node, whose calls are all slow, the
+// probes that would make it busier.
+func (t *Tracker) Responded(node shardmap.NodeID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.responded[node] = time.Now()
+}
+
+// hasJustResponded uses the age at which attempts are first looked at. A node that falls silent is
+// therefore probed as soon as if an attempt had begun with its last response.
+func (t *Tracker) hasJustResponded(node shardmap.NodeID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Since(t.responded[node]) < checkEvery/2
+}
+
 // unanswered returns the age of the probe that a node has not answered, if there is one.
 func (t *Tracker) unanswered(node shardmap.NodeID) (age time.Duration, pending bool) {
 	t.mu.Lock()

@@ -37,12 +37,13 @@ type Tracker struct {
 	hints   map[shardmap.ShardID]shardmap.LeaderHint // of all shards that there ever were
 	changed chan struct{}                            // closed and replaced at each new hint
 
-	mu       sync.Mutex
-	watches  map[*watch]struct{}
-	timedOut map[Target]time.Time // when an attempt has last run out of time
-	probes   map[shardmap.NodeID]*probe
-	looping  bool
-	resting  bool // the loop waits for longer than checkEvery
+	mu        sync.Mutex
+	watches   map[*watch]struct{}
+	timedOut  map[Target]time.Time // when an attempt has last run out of time
+	probes    map[shardmap.NodeID]*probe
+	responded map[shardmap.NodeID]time.Time // see Responded
+	looping   bool
+	resting   bool // the loop waits for longer than checkEvery
 }
 
 // NewTracker returns a tracker that must be closed.
@@ -59,6 +60,7 @@ func NewTracker(opts Options) *Tracker {
 	t := &Tracker{
 		opts: opts, wake: make(chan struct{}, 1), hints: make(map[shardmap.ShardID]shardmap.LeaderHint), changed: make(chan struct{}),
 		watches: make(map[*watch]struct{}), timedOut: make(map[Target]time.Time), probes: make(map[shardmap.NodeID]*probe),
+		responded: make(map[shardmap.NodeID]time.Time),
 	}
 	t.life, t.stop = context.WithCancel(context.Background())
 	return t

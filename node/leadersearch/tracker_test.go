@@ -103,6 +103,29 @@ func TestOnlyAttemptsThatRunOutOfTimeAreFollowedUp(t *testing.T) {
 	})
 }
 
+func TestHN2_ANodeIsProbedOnceItStopsAnsweringOtherCalls(t *testing.T) {
+	for _, hasReplica := range []bool{true, false} {
+		withRemote(t, func(t *testing.T, r *remote) {
+			r.opts.Local = func(shardmap.ShardID) (shardmap.LeaderHint, bool) { return shardmap.LeaderHint{}, hasReplica }
+			_, done := r.Attempt(t.Context(), Target{Node: "b", Shard: 2})
+			defer done()
+			for range 100 {
+				time.Sleep(checkEvery / 4)
+				r.Responded("b")
+			}
+			// Without a replica, only probes tell of an election.
+			if probed := r.asked.Load() > 0; probed == hasReplica {
+				t.Errorf("with a replica: %t; a node that responds was probed: %t", hasReplica, probed)
+			}
+			r.hung.Store("b", true)
+			time.Sleep(r.opts.ElectionTimeout()/2 + 3*checkEvery/2)
+			if hasReplica && !r.Silent("b") {
+				t.Error("a node that has stopped responding does not count as silent")
+			}
+		})
+	}
+}
+
 func TestHN2_CallResendsOnlyIfThatIsSafe(t *testing.T) {
 	for resend, want := range map[bool]string{false: "b", true: "bc"} {
 		withRemote(t, func(t *testing.T, r *remote) {

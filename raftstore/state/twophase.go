@@ -14,9 +14,14 @@ func (m *Machine) applyStep(b Batch, op *Op) (res Result, err error) {
 	if !m.owns(op) {
 		return Result{Verdict: WrongShard}, nil
 	}
-	s, out := op.Step, &StepResult{Arc: m.record.Arc}
+	s := op.Step
 	record := m.open.records[s.Attempt]
-	res = Result{Verdict: Applied, Detail: &Detail{Found: record != nil}}
+	both := &struct { // one allocation, since every replica makes it for every step
+		detail Detail
+		step   StepResult
+	}{Detail{Found: record != nil}, StepResult{Arc: m.record.Arc}}
+	out := &both.step
+	res = Result{Verdict: Applied, Detail: &both.detail}
 	switch {
 	case m.postpones(s):
 		res.Verdict = Busy

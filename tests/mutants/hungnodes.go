@@ -27,6 +27,12 @@ var hungNodes = []Mutant{
 		Suite: []string{"leader-tracker"},
 	},
 	{
+		Name:  "old-response-stops-probes",
+		Bug:   "A node that has once answered a step is never probed, so its silence goes unnoticed (HN2).",
+		Edits: []Edit{{File: "node/leadersearch/probe.go", Old: "time.Since(t.responded[node]) < checkEvery/2", New: "!t.responded[node].IsZero()"}},
+		Suite: []string{"leader-tracker"},
+	},
+	{
 		Name:  "control-call-is-always-resent",
 		Bug:   "A control call is sent again although it may have had an effect (HN2).",
 		Edits: []Edit{{File: "node/leadersearch/call.go", Old: "!r.Resend && !Leaderless(err)", New: "false"}},
