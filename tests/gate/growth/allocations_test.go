@@ -72,13 +72,14 @@ func (discardingFile) Write(p []byte) (int, error) { return len(p), nil }
 
 type allocations struct{ objects, bytes uint64 }
 
+const allocationRuns = 101
+
 // allocationsOf returns the median of many runs, which leaves out new memtables, growing buffers and
 // pools that the garbage collector has emptied.
 func (c *cluster) allocationsOf(run func() error) allocations {
-	const runs = 101
-	var objects, bytes [runs]uint64
+	var objects, bytes [allocationRuns]uint64
 	var before, after runtime.MemStats
-	for i := range runs {
+	for i := range allocationRuns {
 		runtime.ReadMemStats(&before)
 		err := run()
 		synctest.Wait() // for the follower that the quorum did not need
@@ -88,7 +89,7 @@ func (c *cluster) allocationsOf(run func() error) allocations {
 	}
 	slices.Sort(objects[:])
 	slices.Sort(bytes[:])
-	return allocations{objects[runs/2], bytes[runs/2]}
+	return allocations{objects[allocationRuns/2], bytes[allocationRuns/2]}
 }
 
 func errorOf[T any](_ T, err error) error { return err }

@@ -28,9 +28,9 @@ func TestStateRecordsPerEntry(t *testing.T) {
 		{"existing keys on a leader", 1, 4 * entries},
 		{"existing keys on a follower", entries, entries + 3},
 	} {
-		before := r.records()
+		before := recordsOf(r.db)
 		r.apply("user", entries, load.perBatch)
-		if got := r.records() - before; got != load.records || r.reads != 0 {
+		if got := recordsOf(r.db) - before; got != load.records || r.reads != 0 {
 			t.Errorf("%d puts of %s take %d records and %d reads, want %d and 0", entries, load.name, got, r.reads, load.records)
 		}
 	}
@@ -87,15 +87,11 @@ func (r *stateReplica) apply(prefix string, entries, perBatch int) {
 	}
 }
 
-// records returns Pebble's last sequence number, which rises by one with each record.
-func (r *stateReplica) records() (last int) {
-	r.must(r.db.Flush())
-	levels, err := r.db.SSTables()
-	r.must(err)
-	for _, table := range levels[0] {
-		last = max(last, int(table.LargestSeqNum))
-	}
-	return last
+// recordsOf returns Pebble's sequence number, which rises by one with each record. No snapshot may be open.
+func recordsOf(db *statedb.DB) int {
+	now := db.NewSnapshot()
+	defer now.Close()
+	return int(db.Metrics().Snapshots.EarliestSeqNum)
 }
 
 type countedReads struct {

@@ -19,6 +19,7 @@ type work struct {
 	syncs         uint64 // of any file or directory
 	confirmations uint64 // messages that ask a peer to confirm leadership for reads
 	peerBytes     uint64 // sent to other nodes, for any purpose
+	messages      uint64 // of the Raft transport, sent to other nodes
 	polls         uint64 // messages that ask a peer for read indexes
 	clientBytes   uint64 // in both directions
 }
@@ -27,7 +28,7 @@ func (w work) minus(earlier work) work {
 	return work{
 		w.served - earlier.served, w.entries - earlier.entries, w.syncs - earlier.syncs,
 		w.confirmations - earlier.confirmations, w.peerBytes - earlier.peerBytes,
-		w.polls - earlier.polls, w.clientBytes - earlier.clientBytes,
+		w.messages - earlier.messages, w.polls - earlier.polls, w.clientBytes - earlier.clientBytes,
 	}
 }
 
@@ -36,6 +37,7 @@ func (c *cluster) workOf(s *nodetest.Server) work {
 	w := work{
 		served: counters.WritesProposed + counters.ReadsByLeader, entries: counters.EntriesProposed,
 		syncs: meter.syncs.Load(), confirmations: meter.confirmations.Load(), polls: meter.polls.Load(),
+		messages:    meter.messages.Load(),
 		clientBytes: c.Network.Carried(s.Index, nodetest.Outside) + c.Network.Carried(nodetest.Outside, s.Index),
 	}
 	if w.syncs < counters.LogSyncs {
@@ -64,12 +66,13 @@ func (c *cluster) count(f func()) []work {
 }
 
 // meters count what the nodes' own counters do not. There is one for each node index.
-type meters [maxNodes]struct{ syncs, confirmations, polls atomic.Uint64 }
+type meters [maxNodes]struct{ syncs, confirmations, messages, polls atomic.Uint64 }
 
 func (m *meters) wrapDisk(node int, disk vfs.FS) vfs.FS { return countingDisk{disk, &m[node].syncs} }
 
 func (m *meters) intercept(node int) transport.Intercept {
 	return func(_ shardmap.NodeID, message *peerv1.Message, send func(*peerv1.Message)) {
+		m[node].messages.Add(1)
 		if len(message.GetConfirm().GetQuestions()) > 0 { // one without any only compares clocks
 			m[node].confirmations.Add(1)
 		}
