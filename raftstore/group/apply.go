@@ -43,11 +43,11 @@ func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	f.applying.Store(true)
 	defer f.applying.Store(false)
-	began := time.Now()
 	rest := logs
 	if f.shard != shardmap.SystemShard { // whose replicas are always being read by their nodes
 		rest = f.batches.Collect(logs)
 	}
+	began := time.Now() // after a follower's pause
 	if len(rest) > 0 {
 		last := rest[len(rest)-1]
 		f.writes.Proposals().NoteCommitted(last.Index)

@@ -68,6 +68,15 @@ func TestAB1_ABusyFollowerAppliesEntriesTogether(t *testing.T) {
 	})
 }
 
+func TestAFollowersPauseIsNoApplyTime(t *testing.T) {
+	withBusyShard(t, func(t *testing.T, s busyShard) {
+		time.Sleep(2 * applybatch.Interval)
+		if busy := s.follower.Status().ApplyTime; s.unapplied() > 0 || busy >= applybatch.Interval {
+			t.Errorf("the apply loop was busy for %s, and %d entries wait", busy, s.unapplied())
+		}
+	})
+}
+
 func TestAB2_ReadersEndAFollowersPause(t *testing.T) {
 	local := replica.ReadSpec{Level: replica.Any}
 	for name, read := range map[string]func(*testing.T, *group.Group) error{
