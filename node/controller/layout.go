@@ -80,6 +80,7 @@ func (p *policy) splitsForLoad() map[shardmap.Arc]change {
 	if len(rates) == 0 || p.loads.contents == nil {
 		return nil
 	}
+	cluster := describeCluster(p.loads.contents, p.cfg, p.members, p.view.Factor)
 	var busy []shardmap.Arc
 	records := make(map[shardmap.Arc]shardmap.Record)
 	for _, s := range p.shards {
@@ -87,9 +88,11 @@ func (p *policy) splitsForLoad() map[shardmap.Arc]change {
 			busy = append(busy, s.Arc)
 			records[s.Arc] = s.Record
 		}
+		if p.loads.recent[s.Shard].applyBound >= lasting {
+			cluster.ApplyBound = append(cluster.ApplyBound, s.Arc)
+		}
 	}
 	splits := make(map[shardmap.Arc]change)
-	cluster := describeCluster(p.loads.contents, p.cfg, p.members, p.view.Factor)
 	for _, s := range layoutcost.Splits(p.loads.requests.pooled(time.Now()), cluster, busy) {
 		rec := records[s.Arc]
 		splits[s.Arc] = change{

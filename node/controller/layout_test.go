@@ -26,6 +26,9 @@ type loaded struct {
 	perSecond float64
 	spread    bool // all nodes serve the requests
 	older     int  // nodes that have no sample
+
+	hotSlots int           // at the start of the first shard; every other request uses only these
+	applying time.Duration // by the first shard's leader, in each minute
 }
 
 func startLoaded(t *testing.T, o *observed) *loaded {
@@ -50,8 +53,12 @@ func (l *loaded) SampleRequests(_ context.Context, nodes []shardmap.Node) (sampl
 	random := rand.New(rand.NewPCG(uint64(time.Now().Unix()), 0))
 	for i := range size {
 		r := &adminv1.SampledRequest{Write: l.width > 0, PerSecond: l.perSecond / size}
+		slots := l.slots
+		if l.hotSlots > 0 && i%2 == 0 {
+			slots = l.hotSlots
+		}
 		for range max(1, l.width) {
-			r.Slots = append(r.Slots, uint32(random.IntN(l.slots)))
+			r.Slots = append(r.Slots, uint32(random.IntN(slots)))
 		}
 		slices.Sort(r.Slots)
 		r.Slots = slices.Compact(r.Slots)
@@ -70,6 +77,7 @@ func (l *loaded) run(minutes int) (splits []change) {
 	for range minutes {
 		time.Sleep(sizeInterval)
 		l.status.Shards[1].Replicas[0].Served += uint64(60 * l.perSecond)
+		l.status.Shards[1].Replicas[0].ApplyingUs += uint64(l.applying.Microseconds())
 		points := l.c.measure(l.t.Context(), l.Map(), l.status)
 		splits = newPolicy(l.cfg, &l.c.loads, l.intent, l.Map(), l.status, l.view).splitsForLimits(points)
 	}
@@ -161,6 +169,33 @@ func TestOnlyALoadThatGainsIsSplit(t *testing.T) {
 			l := startLoaded(t, observe(3, 1, 0))
 			l.cfg.SplitLoad = 500
 			tc.change(l)
+			if splits := l.run(lasting + 1); len(splits) != tc.splits {
+				t.Errorf("%s: the splits are %+v", name, splits)
+			}
+		})
+	}
+}
+
+// The first of six shards has over half of the writes. Since all nodes apply them, its node gains little
+// from a split, but the halves have an apply loop each.
+func TestAShardThatItsApplyLoopLimitsIsSplit(t *testing.T) {
+	for name, tc := range map[string]struct {
+		hotSlots, width int
+		applying        time.Duration
+		cores           float64 // of 16
+		splits          int
+	}{
+		"busy apply loop": {2000, 1, 55 * time.Second, 4, 1},
+		"busy CPU":        {2000, 1, 20 * time.Second, 15, 0},
+		"both busy":       {2000, 1, 55 * time.Second, 15, 0},
+		"one slot":        {1, 1, 55 * time.Second, 4, 0},
+		"commits":         {2000, 2, 55 * time.Second, 4, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := startLoaded(t, observe(3, 6, 0))
+			l.cfg.SplitLoad, l.cfg.DefaultSplitLoad = 500, true
+			l.hotSlots, l.width, l.applying = tc.hotSlots, tc.width, tc.applying
+			l.status.Nodes[0].Usage = &adminv1.NodeUsage{CpuCores: tc.cores, CpuLimit: 16}
 			if splits := l.run(lasting + 1); len(splits) != tc.splits {
 				t.Errorf("%s: the splits are %+v", name, splits)
 			}

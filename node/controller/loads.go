@@ -93,6 +93,8 @@ type recentWork struct {
 	rates    []float64 // at most lasting values, the newest last
 	// leaderBusy counts the latest consecutive samples in which the shard's leader was busy.
 	leaderBusy int
+	// applyBound counts those in which its apply loop was busy, although its node had spare CPU.
+	applyBound int
 }
 
 // totals counts the entries that every replica of a shard has applied and the keys that it has served.
@@ -140,9 +142,12 @@ func (l *loads) look(now time.Time, status *adminv1.ClusterStatusResponse) {
 		lately := recentWork{arcEpoch: rec.GetArcEpoch()}
 		if r, known := recent[shard]; known && r.arcEpoch == lately.arcEpoch && entryRate >= 0 && keyRate >= 0 { // no replica was restarted
 			lately.rates = append(r.rates[max(0, len(r.rates)+1-lasting):], keyRate)
-			applyBound := is.leader == was.leader && (is.applying-was.applying).Seconds() > busyShare*passed
-			if applyBound || !hasSpareCPU(status, is.leader) {
+			switch {
+			case !hasSpareCPU(status, is.leader):
 				lately.leaderBusy = r.leaderBusy + 1
+			case is.leader == was.leader && (is.applying-was.applying).Seconds() > busyShare*passed:
+				lately.leaderBusy = r.leaderBusy + 1
+				lately.applyBound = r.applyBound + 1
 			}
 		}
 		l.seen[shard], l.recent[shard] = is, lately

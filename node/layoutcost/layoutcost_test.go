@@ -222,6 +222,9 @@ func TestLC1_LC2_NoLoadMakesTheLayoutSwing(t *testing.T) {
 				c.Arcs = shardmap.Arcs(a.Shards)
 				merges++
 			} else {
+				if seed%2 == 0 {
+					c.ApplyBound = slices.Clone(c.Arcs)
+				}
 				for _, s := range Splits(sample, c, c.Arcs) {
 					i := slices.Index(c.Arcs, s.Arc)
 					c.Arcs = slices.Replace(c.Arcs, i, i+1, shardmap.Arc{From: s.Arc.From, To: s.At}, shardmap.Arc{From: s.At, To: s.Arc.To})

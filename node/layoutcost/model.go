@@ -38,6 +38,8 @@ type Request struct {
 type Cluster struct {
 	Arcs          []shardmap.Arc // in slot order, and without gaps
 	Nodes, Factor int
+	// ApplyBound has the shards whose limit is their apply loop, and not the CPU of their leader's node.
+	ApplyBound []shardmap.Arc
 	// Fewest returns the smallest number of equal shards, from atLeast on, that could hold the data. It
 	// returns 0 if there is none.
 	Fewest func(atLeast int) int

@@ -22,7 +22,8 @@ const (
 type Split struct {
 	Arc shardmap.Arc
 	At  shardmap.Slot // the first slot of the upper half
-	// Gain is the work of the leader's node, divided by that of the busier leader of the halves.
+	// Gain is the work of the leader's node, divided by that of the busier leader of the halves. For a
+	// shard in Cluster.ApplyBound, only its own work counts.
 	Gain float64
 }
 
@@ -30,6 +31,7 @@ type Split struct {
 // are made.
 func Splits(sample []Request, c Cluster, busy []shardmap.Arc) (splits []Split) {
 	m := newModel(sample, c, asSampled)
+	before := m.cost(c.Arcs)
 	for _, arc := range busy {
 		i := slices.Index(c.Arcs, arc)
 		if i < 0 || requestsIn(sample, arc) < minRequests {
@@ -41,8 +43,10 @@ func Splits(sample []Request, c Cluster, busy []shardmap.Arc) (splits []Split) {
 		}
 		next := c
 		next.Arcs = slices.Replace(slices.Clone(c.Arcs), i, i+1, shardmap.Arc{From: arc.From, To: at}, shardmap.Arc{From: at, To: arc.To})
-		before, after := m.cost(c.Arcs), m.cost(next.Arcs)
-		gain = before.ofLeader[i] / max(after.ofLeader[i], after.ofLeader[i+1])
+		after := m.cost(next.Arcs)
+		if !slices.Contains(c.ApplyBound, arc) {
+			gain = before.ofLeader[i] / max(after.ofLeader[i], after.ofLeader[i+1])
+		}
 		if gain < splitGain || after.busiest > placementNoise*before.busiest {
 			continue
 		}
@@ -51,6 +55,7 @@ func Splits(sample []Request, c Cluster, busy []shardmap.Arc) (splits []Split) {
 		}
 		splits = append(splits, Split{Arc: arc, At: at, Gain: gain})
 		c = next
+		before = after
 	}
 	return splits
 }
