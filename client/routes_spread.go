@@ -39,8 +39,7 @@ func (d *driver) spreadFrom(leader *conn, c *call, now instant) *conn {
 		return leader
 	}
 	if d.draw == 0 {
-		const steps = 1 << 20
-		d.draw = (float64(d.client.random.below(steps)) + 0.5) / steps
+		d.draw = d.client.topology.spreadDraws.Next(&leader.load, d.client.random.below, now)
 	}
 	c.try.busyLeader = leader
 	if i := spread.Choose(&leader.load, loads, d.draw, now); i >= 0 {
@@ -65,7 +64,7 @@ func (d *driver) settleSpread(c *call) (failed bool) {
 	if served {
 		try.conn.load.Answered(&try.busyLeader.load, now-try.at, now)
 	} else if failed {
-		try.conn.load.Refused(&try.busyLeader.load, now)
+		try.conn.load.Refused(&try.busyLeader.load, now-try.at, now)
 	}
 	return failed
 }

@@ -9,6 +9,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client/internal/health"
+	"github.com/ringfort/ringfort/client/internal/spread"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -29,6 +30,7 @@ type topology struct {
 	lost     chan struct{}                 // capacity 1: a connection has ended or failed
 
 	responses   health.ResponseTimes
+	spreadDraws spread.Draws
 	announced   atomic.Uint64 // the highest layout epoch that a node has announced
 	nextRefresh atomic.Int64  // instant; until then, refreshMap does nothing
 

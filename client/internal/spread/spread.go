@@ -18,6 +18,8 @@ const (
 
 	// slowFactor is the multiple of the leader's response time from which a follower is slow.
 	slowFactor = 3
+	// longStall is the response time from which a single slow answer makes a follower slow.
+	longStall = 100 * time.Millisecond
 	// outlierFactor bounds one sample as a multiple of the mean, so that it takes four slow answers in a
 	// row to make a follower slow.
 	outlierFactor = 4
@@ -60,24 +62,43 @@ func (n *Node) CanRelieve(leader *Node, now time.Duration) bool {
 
 // Answered records the response time of a get that was placed by Choose.
 func (n *Node) Answered(leader *Node, took, now time.Duration) {
+	// Concurrent gets wait for the same events, so one short stall would count as many slow answers.
+	if int64(now-took) >= n.sampledAt.Load() {
+		n.sample(leader, took, now)
+	}
+	n.skipIfStalled(leader, took, now)
+}
+
+// Refused records that a follower has not served a get. It counts like a very slow answer.
+func (n *Node) Refused(leader *Node, took, now time.Duration) {
+	if mean := n.meanBeside(leader, now); mean != 0 {
+		n.sample(leader, outlierFactor*mean, now)
+	}
+	n.skipIfStalled(leader, took, now)
+}
+
+func (n *Node) sample(leader *Node, took, now time.Duration) {
 	mean := n.meanBeside(leader, now)
 	if mean != 0 {
 		took = mean + (min(took, outlierFactor*mean)-mean)/meanWeight
 	}
-	usual := leader.mean(now)
-	if n != leader && usual != 0 && took > slowFactor*usual {
+	if n.isSlow(leader, took, now) {
 		n.skippedUntil.Store(int64(now + SkipFor))
-		took = (slowFactor - 1) * usual // two more slow answers will leave it out again
+		took = (slowFactor - 1) * leader.mean(now) // two more slow answers will leave it out again
 	}
 	n.responseTime.Store(max(int64(took), 1)) // concurrent callers may lose a sample, which does no harm
 	n.sampledAt.Store(int64(now))
 }
 
-// Refused records that a follower has not served a get. It counts like a very slow answer.
-func (n *Node) Refused(leader *Node, now time.Duration) {
-	if mean := n.meanBeside(leader, now); mean != 0 {
-		n.Answered(leader, outlierFactor*mean, now)
+func (n *Node) skipIfStalled(leader *Node, took, now time.Duration) {
+	if took > longStall && n.isSlow(leader, took, now) {
+		n.skippedUntil.Store(int64(now + SkipFor))
 	}
+}
+
+func (n *Node) isSlow(leader *Node, took, now time.Duration) bool {
+	usual := leader.mean(now)
+	return n != leader && usual != 0 && took > slowFactor*usual
 }
 
 // mean returns the node's response time, or 0 if there is no recent sample.

@@ -2,6 +2,7 @@ package spread
 
 import (
 	"math"
+	"math/rand/v2"
 	"testing"
 	"time"
 )
@@ -18,8 +19,8 @@ func busyLeader(responseTime time.Duration) *Node {
 func TestSharesAreInverseToResponseTimes(t *testing.T) {
 	leader := busyLeader(2 * time.Millisecond)
 	fast, unknown := new(Node), new(Node)
-	for range 100 {
-		fast.Answered(leader, time.Millisecond, start)
+	for i := range time.Duration(100) {
+		fast.Answered(leader, time.Millisecond, start+i*time.Millisecond)
 	}
 	const draws = 1000
 	chosen := make(map[int]float64)
@@ -34,20 +35,47 @@ func TestSharesAreInverseToResponseTimes(t *testing.T) {
 }
 
 func TestOnlyRepeatedTroubleLeavesAFollowerOut(t *testing.T) {
-	for name, trouble := range map[string]func(follower, leader *Node){
-		"slow answers": func(follower, leader *Node) { follower.Answered(leader, time.Second, start) },
-		"refusals":     func(follower, leader *Node) { follower.Refused(leader, start) },
+	for name, trouble := range map[string]func(follower, leader *Node, now time.Duration){
+		"slow answers": func(follower, leader *Node, now time.Duration) { follower.Answered(leader, longStall, now) },
+		"refusals":     func(follower, leader *Node, now time.Duration) { follower.Refused(leader, time.Millisecond, now) },
 	} {
 		leader, follower := busyLeader(time.Millisecond), new(Node)
+		now := start
 		for n := 1; n <= 4; n++ {
-			trouble(follower, leader)
-			if got := follower.CanRelieve(leader, start); got != (n < 4) {
+			now += time.Second
+			trouble(follower, leader, now)
+			if got := follower.CanRelieve(leader, now); got != (n < 4) {
 				t.Errorf("after %d %s, the follower is a candidate: %t", n, name, got)
 			}
 		}
-		if !follower.CanRelieve(leader, start+SkipFor) {
+		if !follower.CanRelieve(leader, now+SkipFor) {
 			t.Errorf("after %s, the follower is never tried again", name)
 		}
+	}
+}
+
+func TestOneStallLeavesAFollowerOutOnlyIfItIsLong(t *testing.T) {
+	for stall, wantCandidate := range map[time.Duration]bool{longStall / 2: true, 2 * longStall: false} {
+		leader, follower := busyLeader(time.Millisecond), new(Node)
+		now := start + time.Second
+		for range 100 { // concurrent gets
+			follower.Answered(leader, stall, now)
+		}
+		if got := follower.CanRelieve(leader, now); got != wantCandidate {
+			t.Errorf("after a stall of %v, the follower is a candidate: %t", stall, got)
+		}
+	}
+}
+
+func TestGetsThatBeginTogetherShareADraw(t *testing.T) {
+	var draws Draws
+	leader, random := busyLeader(10*time.Millisecond), rand.New(rand.NewPCG(1, 2))
+	first := draws.Next(leader, random.Uint64N, start)
+	if soon := draws.Next(leader, random.Uint64N, start+time.Millisecond); soon != first {
+		t.Errorf("a concurrent get drew %v instead of %v", soon, first)
+	}
+	if later := draws.Next(leader, random.Uint64N, start+10*time.Millisecond); later == first {
+		t.Error("the next get of the same caller has the same draw")
 	}
 }
 

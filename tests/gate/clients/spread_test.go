@@ -123,6 +123,17 @@ func hotKey(int) string { return "hot" }
 
 func anyKey(n int) string { return fmt.Sprint("key", n) }
 
+// keysInTurn loads the data shards exactly alike. At the rates of these tests, random keys would not.
+func (c *loadedCluster) keysInTurn() func(int) string {
+	var keys []string
+	for _, rec := range c.Servers[0].Node().Map().Records() {
+		if rec.Shard != shardmap.SystemShard {
+			keys = append(keys, c.KeyOf(rec.Shard))
+		}
+	}
+	return func(n int) string { return keys[n%len(keys)] }
+}
+
 // unaryThrough returns a function that gets a key through one node, without routing.
 func (c *loadedCluster) unaryThrough(s *nodetest.Server) func(key string) *kvv1.GetResponse {
 	conn := c.Conn(s.Index)
@@ -185,13 +196,16 @@ func TestGetsAreSpreadOnlyWhileThatHelps(t *testing.T) {
 		wantNone("with CPU time to spare", c.settled(hotKey))
 
 		c.percent.Store(100)
-		o := c.settled(hotKey)
+		c.settled(hotKey)
+		o := c.run(20*time.Second, hotKey) // all callers share each of about 1,000 draws
 		for _, s := range c.Servers {
 			if share := o.shareOf(s); share < 0.25 || share > 0.42 {
 				c.t.Errorf("%s served %.0f%% of the gets of a hot key, want a third", s.Name, 100*share)
 			}
 		}
-		wantNone("with equally busy nodes", c.settled(anyKey))
+		everyShard := c.keysInTurn()
+		c.run(time.Second, everyShard) // the nodes' rates become equal one after another
+		wantNone("with equally busy nodes", c.settled(everyShard))
 
 		c.percent.Store(40)
 		if o = c.settled(hotKey); o.byFollowers == 0 {
@@ -287,7 +301,7 @@ func TestR7_ClientsLeaveAFollowerThatIsInTrouble(t *testing.T) {
 				troubled := c.followers[0]
 				end := trouble(c, troubled)
 				first := c.run(time.Second, hotKey)
-				later := c.run(2*time.Second, hotKey)
+				later := c.run(4*time.Second, hotKey)
 				end()
 				c.t.Logf("the longest get took %v, and %d of %d were slow after the first second", first.longest, later.slow, later.all)
 				if first.longest > 700*time.Millisecond || later.slow > later.all/100 {
@@ -297,7 +311,8 @@ func TestR7_ClientsLeaveAFollowerThatIsInTrouble(t *testing.T) {
 					c.t.Errorf("the other follower served only %.0f%% of the gets", 100*share)
 				}
 				time.Sleep(time.Minute)
-				if o := c.settled(hotKey); o.shareOf(troubled) < 0.2 {
+				c.settled(hotKey)
+				if o := c.run(6*time.Second, hotKey); o.shareOf(troubled) < 0.2 {
 					c.t.Errorf("after its recovery, the follower served only %.0f%% of the gets", 100*o.shareOf(troubled))
 				}
 			})
