@@ -1,6 +1,8 @@
 package client
 
 import (
+	"time"
+
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client/internal/health"
 	"github.com/ringfort/ringfort/client/internal/spread"
@@ -8,9 +10,16 @@ import (
 
 // This file sends linearizable gets to followers while their leader is busy (ADR 0118).
 
+// spreadTimeLeft is the least time that a call must have to be spread. A follower in trouble can keep it
+// for about half a second, and the leader must still be able to answer afterwards (R7).
+const spreadTimeLeft = 750 * time.Millisecond
+
 // maySpread reports whether the next attempt of a call may go to a follower instead of the leader. Only
 // the first attempt may, so a follower delays a call at most once.
-func (c *call) maySpread() bool {
+func (c *call) maySpread(now instant) bool {
+	if c.deadline-now < spreadTimeLeft {
+		return false
+	}
 	plain := c.spreadable && len(c.value) == 0 && c.leasePrefix == nil && !c.try.relay
 	return plain && c.lastNode == nil && c.replicas == replicaLeader && c.level <= kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
 }
@@ -19,7 +28,7 @@ func (c *call) maySpread() bool {
 // draw, so the keys of a shard stay in one frame.
 func (d *driver) spreadFrom(leader *conn, c *call, now instant) *conn {
 	c.try.busyLeader = nil
-	if !leader.load.Busy(now) || !c.maySpread() || c.try.route == nil || c.try.route.likelyLeader() != leader {
+	if !leader.load.Busy(now) || !c.maySpread(now) || c.try.route == nil || c.try.route.likelyLeader() != leader {
 		return leader
 	}
 	var connRoom [8]*conn

@@ -92,6 +92,16 @@ var spreadGets = []Mutant{
 		Suite: []string{"spread"},
 	},
 	{
+		Name: "urgent-gets-are-spread",
+		Bug:  "A get with a short deadline times out at a follower that lags (rule R7).",
+		Edits: []Edit{{
+			File: "client/routes_spread.go",
+			Old:  "c.deadline-now < spreadTimeLeft",
+			New:  "c.deadline-now < 0",
+		}},
+		Suite: []string{"spread"},
+	},
+	{
 		Name: "busy-nodes-trade-gets",
 		Bug:  "Under a uniform load, every busy node passes gets to the others, which costs more in total.",
 		Edits: []Edit{{

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"runtime"
@@ -318,6 +319,28 @@ func TestR7_ClientsLeaveAFollowerThatIsInTrouble(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestR7_ALaggingFollowerFailsNoGetWithAShortDeadline(t *testing.T) {
+	withLoadedCluster(t, 3, 1, func(c *loadedCluster) {
+		c.percent.Store(100)
+		c.settled(hotKey)
+		c.followers[0].HangApply()
+		defer c.followers[0].Unhang()
+		c.kv.write("hot", "new")
+		const gets = 100
+		failed := 0
+		for range gets {
+			ctx, cancel := context.WithTimeout(c.t.Context(), 10*spreadRoundTrip)
+			if _, err := c.kv.Get(ctx, "hot"); err != nil {
+				failed++
+			}
+			cancel()
+		}
+		if failed > 0 {
+			c.t.Errorf("%d of %d gets failed, although the leader could have served them", failed, gets)
+		}
+	})
 }
 
 func TestR7_ANodeForwardsGetsWhileItsReplicaLags(t *testing.T) {
