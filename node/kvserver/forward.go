@@ -59,7 +59,9 @@ func (s *Server) findLeader(ctx context.Context, at *attempt) *kvv1.Answer {
 		if at.answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_NOT_LEADER {
 			s.forward(ctx, at)
 		}
-		if !mayBeElection(at.answer.Error) {
+		// The caller does not route, so it cannot follow a split that has overtaken the operation.
+		moved := at.answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_WRONG_SHARD
+		if !moved && !mayBeElection(at.answer.Error) {
 			return at.answer
 		}
 		select {
