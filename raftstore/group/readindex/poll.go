@@ -37,8 +37,8 @@ type waiter struct {
 	open    []int32 // the end of tallies, from the first that is not settled
 	settled chan struct{}
 
-	asker Asker       // nil for Prove
-	done  func(Proof) // of the asker, once the poll has begun
+	async AsyncReplica // nil for Prove
+	done  func(Proof)  // of that replica, once the poll has begun
 }
 
 // questions are what one node is asked.
@@ -70,8 +70,8 @@ func (p *poll) add(replicas []Replica) *waiter {
 func (p *poll) prepare(self shardmap.NodeID, now time.Duration) (all []*questions) {
 	p.began = now
 	for _, w := range p.waiters {
-		if w.asker != nil {
-			w.done = w.asker.BeginPoll() // R3: before the replica's own term counts
+		if w.async != nil {
+			w.done = w.async.BeginPoll() // R3: before the replica's own term counts
 		}
 	}
 	for i := range p.tallies {
@@ -139,7 +139,7 @@ func (p *poll) ask(all []*questions, voter shardmap.Replica, s *Standing, tally 
 // count takes in one node's answers, or nil if it gave none.
 func (p *poll) count(q *questions, result *peerv1.PollResult) { p.tell(p.record(q, result)) }
 
-// record is count under the lock. It returns the askers that are to be told their proofs.
+// record is count under the lock. It returns the calls of Ask that are to be told their proofs.
 func (p *poll) record(q *questions, result *peerv1.PollResult) []*waiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,8 +175,8 @@ func (t *tally) proven() bool { return t.hasQuorum() && t.lead.Configuration == 
 
 func (t *tally) settle() { t.settled = t.hasQuorum() || t.asked == 0 }
 
-// wake releases the callers whose tallies are all settled, and returns the askers among them.
-func (p *poll) wake() (askers []*waiter) {
+// wake releases the callers whose tallies are all settled, and returns the calls of Ask among them.
+func (p *poll) wake() (toTell []*waiter) {
 	if len(p.waiters) == 0 {
 		return nil
 	}
@@ -186,8 +186,8 @@ func (p *poll) wake() (askers []*waiter) {
 		}
 		if len(w.open) == 0 {
 			close(w.settled)
-			if w.asker != nil {
-				askers = append(askers, w)
+			if w.async != nil {
+				toTell = append(toTell, w)
 			}
 		}
 		return len(w.open) == 0
@@ -195,12 +195,12 @@ func (p *poll) wake() (askers []*waiter) {
 	if len(p.waiters) == 0 {
 		close(p.finished)
 	}
-	return askers
+	return toTell
 }
 
-// tell gives askers their proofs. It runs without the lock, because their reads may be answered at once.
-func (p *poll) tell(askers []*waiter) {
-	for _, w := range askers {
+// tell delivers the proofs for Ask. It runs without the lock, because reads may be answered at once.
+func (p *poll) tell(toTell []*waiter) {
+	for _, w := range toTell {
 		w.done(p.proofs(w)[0])
 	}
 }

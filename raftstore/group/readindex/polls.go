@@ -26,8 +26,8 @@ type Replica interface {
 	Standing() (Standing, bool)
 }
 
-// Asker is a Replica whose readers cannot block in Prove.
-type Asker interface {
+// AsyncReplica is a Replica whose readers cannot block in Prove.
+type AsyncReplica interface {
 	Replica
 	// BeginPoll fixes the readers that wait now (R3). Its result is called once with their proof, and
 	// must not block.
@@ -113,14 +113,14 @@ func (ps *Polls) Prove(ctx context.Context, replicas []Replica) ([]Proof, error)
 }
 
 // Ask is Prove for one replica, but does not block. It does nothing after Close.
-func (ps *Polls) Ask(a Asker) {
+func (ps *Polls) Ask(a AsyncReplica) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.closed {
 		return
 	}
 	p, w, previous := ps.joinLocked([]Replica{a})
-	w.asker = a
+	w.async = a
 	if previous == nil {
 		return
 	}

@@ -38,7 +38,7 @@ func (rd *Reader) awaitPoll(c *readCall) {
 	}
 }
 
-// BeginPoll implements readindex.Asker.
+// BeginPoll implements readindex.AsyncReplica.
 func (p *polledReader) BeginPoll() func(readindex.Proof) {
 	rd := (*Reader)(p)
 	calls := rd.backlog.takePolling()
