@@ -191,6 +191,32 @@ func TestGP1_CursorsAgreeWithTheModelAmidWrites(t *testing.T) {
 	}
 }
 
+// Publish reads most of the journal before it takes the lock, and the actors above cannot pause there.
+func TestGP1_APutJustBeforeAGapIsPublishedSplitsIt(t *testing.T) {
+	d := open(t)
+	for n := range testKeys {
+		d.check(d.Delete(keyOf(n), pebble.NoSync))
+	}
+	r := d.newReader()
+	r.keys(0, testKeys, false, testKeys)
+	d.check(r.it.Close())
+	var found set
+	found.apply(*r.view.edits)
+	checked := d.cache.journal.end.Load()
+
+	b := d.begin()
+	defer b.batch.Close()
+	b.set(testKeys / 2)
+	b.commit(func() {})
+	d.cache.add(&found, checked, 0)
+
+	r = d.newReader()
+	defer r.close()
+	if got := r.keys(0, testKeys, false, testKeys); len(got) != 1 || r.view.Jumps() == 0 {
+		t.Errorf("got %q after %d jumps, want one key among gaps", got, r.view.Jumps())
+	}
+}
+
 // One table has a key and the tombstones. The next one, with a second key, cannot be read.
 func TestGP1_AFailedReadFindsNoGap(t *testing.T) {
 	failing := &errorfs.Toggle{Injector: errorfs.ErrInjected.If(errorfs.Reads)}
