@@ -214,7 +214,7 @@ func (p *policy) hindranceOf(ch change, m *shardmap.Map, status *adminv1.Cluster
 		}
 		_, measured := p.loads.size(rec)
 		if !p.whole[rec.Shard] || !measured || p.loads.tables[rec.Shard].arcEpoch != rec.ArcEpoch {
-			return needsReplicas, fmt.Sprintf("shard %d has no leader, or a replica that is not running, is moving or differs", rec.Shard)
+			return needsReplicas, fmt.Sprintf("shard %d has no leader, or one of its replicas is not ready (see kvctl cluster status)", rec.Shard)
 		}
 	}
 	if ch.kind == kindSplit {

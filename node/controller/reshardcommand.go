@@ -230,6 +230,8 @@ func reshardWarnings(target *adminv1.ReshardTarget, m *shardmap.Map, cfg Setting
 		warnings = append(warnings, "with one shard, one node leads all writes, and a failover or a lost quorum affects all keys")
 	case n < nodes:
 		warnings = append(warnings, fmt.Sprintf("with %d shards, at most %[1]d of the %d nodes lead writes", n, nodes))
+	case n > placement.MostPerNode*nodes && !target.GetAutomatic():
+		warnings = append(warnings, fmt.Sprintf("with more than %d shards per node, fewer writes share a log entry, so each costs more", placement.MostPerNode))
 	}
 	if holders := n * m.ReplicationFactor(); holders < nodes {
 		warnings = append(warnings, fmt.Sprintf("only %d of the %d nodes will hold data", holders, nodes))

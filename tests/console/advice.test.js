@@ -46,7 +46,7 @@ test("transfers bring advice, which its command ends", async (t) => {
   assert.ok(await advice.evaluate((card) => card.scrollWidth <= card.clientWidth), "the advice overflows a narrow screen");
 
   const [, ...command] = (await advice.locator("code").innerText()).split(" ");
-  await cluster.kvctl(...command, "--wait");
+  await Promise.all([cluster.kvctl(...command, "--wait"), shows(page.locator("#reshard"), "Resharding from 6 to 1")]);
   await advice.waitFor({ state: "detached" });
   stop.abort();
   await load;

@@ -75,8 +75,8 @@ shard without a quorum is also listed as stuck, because its replicas cannot move
 stored; it is computed from the current nodes and replicas. For a running move, the command shows
 the data sent so far, the transfer rate and the estimated time remaining. If no move is left and
 nodes are short of disk space, it warns and says how much space or how many nodes are needed. Automatic
-splits and merges are listed on standard error, with their reasons. So are the copysets, if the
-cluster has any, except with --watch.
+splits and merges are listed on standard error, with their reasons. So are a running reshard,
+for which --watch also waits, and the copysets, if the cluster has any, except with --watch.
 
 -o json prints steps, waits, space_needed and shard_changes. Each step has shard, from, to, reason
 (finish, missing, lost, leave, spread, even, no_quorum, no_replicas) and state (running, next, stuck).
@@ -106,7 +106,7 @@ func clusterPlan(ctx context.Context, env *cmdenv.Env, watch bool) error {
 	}
 }
 
-// showPlan prints the plan once, and returns how many steps and splits it has.
+// showPlan prints the plan once, and returns how many steps, splits and reshards it has.
 func showPlan(ctx context.Context, env *cmdenv.Env, watch bool) (int, error) {
 	steps, plan, err := clusterops.AskPlan(ctx, env)
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kverr.Deadline) {
@@ -122,13 +122,17 @@ func showPlan(ctx context.Context, env *cmdenv.Env, watch bool) (int, error) {
 	steps = append(steps, lostSteps(status)...)
 	waits, changes := plan.GetWaits(), shardChanges(plan)
 	// Moves follow a split, so the plan is not finished before it.
-	splits := len(slices.DeleteFunc(slices.Clone(changes), func(c shardChange) bool { return c.Kind != "split" }))
+	pending := len(slices.DeleteFunc(slices.Clone(changes), func(c shardChange) bool { return c.Kind != "split" }))
+	if status.Reshard != nil { // nor before a reshard, whose steps are not listed while it waits
+		pending++
+		env.Out.Note("resharding %s", status.Reshard)
+	}
 	var spaceNeeded string
 	if !slices.ContainsFunc(steps, func(s clusterops.PlanStep) bool { return s.State != "stuck" }) { // moves may yet free the space
 		spaceNeeded = status.SpaceNeeded()
 	}
 	if env.Out.WantsJSON() {
-		return len(steps) + splits, env.Out.JSON(output.Object{
+		return len(steps) + pending, env.Out.JSON(output.Object{
 			{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}, {"shard_changes", changes}, {"copysets", copysets(plan)},
 		})
 	}
@@ -146,8 +150,8 @@ func showPlan(ctx context.Context, env *cmdenv.Env, watch bool) (int, error) {
 	for _, change := range changes {
 		env.Out.Note("%s", change)
 	}
-	if len(steps) == 0 && splits > 0 {
-		return splits, nil
+	if len(steps) == 0 && pending > 0 {
+		return pending, nil
 	}
 	if len(steps) == 0 {
 		return 0, env.Out.Println("nothing has to move")

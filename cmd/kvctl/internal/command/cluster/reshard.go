@@ -58,10 +58,11 @@ request results. A later reshard replaces a running one. A reshard waits for nod
 cordoned, and fails if its remaining steps are refused for 15 minutes. If --wait is interrupted, the
 reshard continues; run the command again to resume waiting.
 
--o json prints state (none, running, done, failed, canceled), target, automatic, previous, shards,
-splits_left, merges_left, reason, dry_run and warnings. Exit code 4 means that the number was refused
-or an upgrade has not been finished, or with --wait that the reshard has failed or was canceled or
-replaced. Exit code 6 means that it was still running after --timeout.`,
+-o json prints shards, dry_run and warnings. It describes the latest reshard with state (none, planned,
+running, done, failed, canceled), target, automatic, previous, splits_left, merges_left and reason.
+Exit code 4 means that the number was refused or an upgrade has not been finished, or with --wait that
+the reshard has failed or was canceled or replaced. Exit code 6 means that it was still running after
+--timeout.`,
 		Example: "  kvctl cluster reshard 1 --dry-run\n  kvctl cluster reshard 1 --wait\n  kvctl cluster reshard auto",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -121,6 +122,9 @@ func reshard(env *cmdenv.Env, cmd *cobra.Command, request *adminv1.ReshardReques
 		noteMoves(cmd.Context(), env)
 	}
 	result := reshardResult{Reshard: health.ReshardOf(progress), DryRun: request.GetDryRun(), Warnings: append([]string{}, resp.GetWarnings()...)}
+	if result.DryRun {
+		result.State = "planned"
+	}
 	return env.Out.Result(result, result.describe())
 }
 
@@ -132,7 +136,8 @@ func askReshard(env *cmdenv.Env, cmd *cobra.Command, request *adminv1.ReshardReq
 	if err := clusterops.NeedSystemQuorum(ctx, env.Cluster); err != nil {
 		return nil, err
 	}
-	if err := clusterops.RequireFeature(ctx, env.Cluster, feature.Reshard, feature.Reshard.Refusal(kverr.Conflict)); err != nil {
+	refusal := kverr.New(kverr.Conflict, "%s, once all nodes run release 0.8.0 or later", feature.Reshard.Requirement())
+	if err := clusterops.RequireFeature(ctx, env.Cluster, feature.Reshard, refusal); err != nil {
 		return nil, err
 	}
 	if request.GetShards() > 0 || request.GetAutomatic() || request.GetCancel() {
@@ -201,6 +206,7 @@ func (w *reshardWaiter) await(ctx context.Context, limit time.Duration) error {
 			w.told = state
 		}
 		if clock.Sleep(ctx, reshardPoll) != nil {
+			w.env.Out.Note("the reshard continues; kvctl cluster reshard --wait follows it, and --cancel ends it")
 			return kverr.New(kverr.Deadline, "the cluster is still resharding %s: %w", state, context.Cause(ctx))
 		}
 	}
