@@ -92,7 +92,7 @@ var stages = []Stage{
 	{Name: "databases", Package: "./tests/gate/clients", Args: []string{"-run=^TestDB"}, Limit: 2 * time.Minute},
 	{Name: "stored-growth", Package: "./raftstore/state", Args: []string{"-run=^Test(RS7|AD2|CO5)"}, Limit: 2 * time.Minute},
 	{Name: "inline", Package: "./raftstore/state", Args: []string{"-run=Inline|^TestCO1"}, Limit: 2 * time.Minute},
-	{Name: "gaps", Package: "./raftstore/statedb/gaps", Args: []string{"-run=^Test", "-skip=AmidWrites/^#([1-9].|...)$"}, Limit: 2 * time.Minute},
+	{Name: "gaps", Package: "./raftstore/statedb/gaps", Args: []string{"-run=^Test", "-test.skip=AmidWrites/^#([1-9].|...)$"}, Limit: 2 * time.Minute},
 	{Name: "gap-writers", Package: "./raftstore/statedb", Args: []string{"-run=^TestGP1"}, Limit: 2 * time.Minute},
 	{Name: "scan-costs", Package: "./tests/gate/costs", Args: []string{"-run=Scan|Snapshot|Outbox|SlowDown"}, Limit: 2 * time.Minute},
 	{Name: "command-costs", Package: "./tests/gate/costs", Args: []string{"-run=^Test"}, Limit: 2 * time.Minute},

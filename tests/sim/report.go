@@ -125,6 +125,7 @@ func (r *Report) add(o Report) {
 	r.Spread.add(o.Spread)
 	r.LeasedReads += o.LeasedReads
 	r.DeposedLeasedReads += o.DeposedLeasedReads
+	r.FactorChanges += o.FactorChanges
 	r.SettingChanges += o.SettingChanges
 	r.Transfers += o.Transfers
 	r.Splits += o.Splits
