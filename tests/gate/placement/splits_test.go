@@ -179,10 +179,18 @@ func TestBusyShardsAreSplit(t *testing.T) {
 				client.MustPut(key, key)
 			}
 		}
+		// A follower would serve a get itself, and no split would relieve it.
+		second := c.Client(t, 1)
+		atLeader := func(key string) nodetest.Client {
+			if rec, _ := c.Servers[0].Node().Map().Lookup(shardmap.SlotOf([]byte(key))); c.Leader(rec.Shard) == c.Servers[1] {
+				return second
+			}
+			return client
+		}
 		read := func(long time.Duration) {
 			for end := time.Now().Add(long); time.Now().Before(end); time.Sleep(time.Second) {
 				for _, key := range keys {
-					client.WantValue(key, key)
+					atLeader(key).WantValue(key, key)
 				}
 			}
 		}
