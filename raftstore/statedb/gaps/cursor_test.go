@@ -136,7 +136,7 @@ func (w *world) move(view *View, source pebble.Reader, model moment, pause func(
 // walk seeks, and then steps in a direction that sometimes changes.
 func (w *world) walk(c *Cursor, model *moment, from, to int) {
 	sought, reverse := w.random.IntN(testKeys+1), w.random.IntN(2) == 0
-	seek, step := c.SeekGE, c.Next
+	seek := c.SeekGE
 	if reverse {
 		seek = c.SeekLT
 	}
@@ -153,11 +153,11 @@ func (w *world) walk(c *Cursor, model *moment, from, to int) {
 			return
 		}
 		reverse = reverse != (w.random.IntN(10) == 0)
-		sought, step = want+1, c.Next
 		if reverse {
-			sought, step = want, c.Prev
+			sought, found = want, c.Prev()
+		} else {
+			sought, found = want+1, c.Next()
 		}
-		found = step()
 	}
 }
 
