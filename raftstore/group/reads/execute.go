@@ -72,7 +72,7 @@ func (rd *Reader) execute(calls []*readCall) {
 		}
 		answered = append(answered, c)
 		if err != nil {
-			c.refuse(phaseBusy, err)
+			c.refuse(phaseBusy, rd.refusalOf(c, err))
 			continue
 		}
 		rd.answer(c, values, l.view.Record, l.view.Position.Index, l.view.Position.LastVersion)

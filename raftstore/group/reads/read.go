@@ -37,7 +37,7 @@ func (rd *Reader) read(c *readCall) {
 		}
 	}
 	if err != nil {
-		c.refuse(phaseWaiting, err)
+		c.refuse(phaseWaiting, rd.refusalOf(c, err))
 		return
 	}
 	rd.batches.Suspend()

@@ -4,6 +4,8 @@ import (
 	"math"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // This file has the rules for spread gets, which a follower serves only to relieve its leader. Such a get
@@ -38,6 +40,15 @@ func (r *lagRecord) exceeds(limit time.Duration, now time.Time) bool {
 // servesAsFollower reports whether a replica that does not lead may take a linearizable read.
 func (rd *Reader) servesAsFollower(c *readCall) bool {
 	return c.AnyReplica || c.Spread && !rd.lag.exceeds(c.MaxLag, time.Now())
+}
+
+// refusalOf sends a spread get on to the leader if only this follower's queue or disk has failed it.
+func (rd *Reader) refusalOf(c *readCall, err error) error {
+	kind := kverr.KindOf(err)
+	if c.Spread && (kind == kverr.Overloaded || kind == kverr.Internal) && !rd.takesAsLeader(c) {
+		return rd.role.Unavailable()
+	}
+	return err
 }
 
 // refuseLagging sends the spread gets that have waited for too long on to the leader (R7).

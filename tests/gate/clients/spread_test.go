@@ -14,6 +14,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -339,6 +340,28 @@ func TestR7_ALaggingFollowerFailsNoGetWithAShortDeadline(t *testing.T) {
 		}
 		if failed > 0 {
 			c.t.Errorf("%d of %d gets failed, although the leader could have served them", failed, gets)
+		}
+	})
+}
+
+func TestR7_ANodeForwardsGetsWhileItsReplicaHasTooManyReads(t *testing.T) {
+	withLoadedCluster(t, 3, 1, func(c *loadedCluster) {
+		follower := c.followers[0]
+		follower.HangApply()
+		defer follower.Unhang()
+		c.kv.write("hot", "new")
+		rec, _ := follower.Node().Map().Lookup(shardmap.SlotOf([]byte("hot")))
+		g, _ := follower.Node().Store().Group(rec.Shard)
+		for full := new(atomic.Bool); !full.Load(); {
+			g.Get(&replica.Read{
+				ReadSpec: replica.ReadSpec{AnyReplica: true},
+				Deadline: time.Now().Add(time.Minute),
+				Keys:     [][]byte{[]byte("hot")},
+				Done:     func([]replica.Value, uint64, error) { full.Store(true) },
+			})
+		}
+		if response := c.unaryThrough(follower)("hot"); string(response.Value) != "new" {
+			c.t.Errorf("got %v", response)
 		}
 	})
 }
