@@ -70,13 +70,18 @@ type holding struct {
 	granted    bool // the current try began under it
 }
 
-// await requests a hold unless an earlier request still has its place, and waits for it.
-func (h *holding) await(ctx context.Context, c *Client, v verb, request func() *kvv1.HoldRequest) {
+// await requests a hold unless an earlier request still has its place, and waits for it. try is how long
+// the next try will probably take.
+func (h *holding) await(ctx context.Context, c *Client, v verb, try time.Duration, request func() *kvv1.HoldRequest) {
 	if h.rangeHold == nil {
 		h.rangeHold = c.requestHold(ctx, v, request())
 	}
 	deadline, _ := ctx.Deadline() // a try without the hold would mostly disturb those whose turn it is
-	h.granted = c.awaitHold(ctx, h.rangeHold, min(max(time.Until(deadline)/2, maxHoldWait), 5*maxHoldWait))
+	limit := min(max(time.Until(deadline)/2, maxHoldWait), 5*maxHoldWait)
+	if try > maxHold/2 { // a hold that begins during such a try can end before the next try does
+		limit = max(limit, min(time.Until(deadline)-2*try, 10*maxHoldWait))
+	}
+	h.granted = c.awaitHold(ctx, h.rangeHold, limit)
 }
 
 // releaseIfGranted follows a try. A request that is still waiting keeps its place.

@@ -126,7 +126,7 @@ func (all *openings) serve(ctx context.Context, o *sharedOpening) {
 	defer hold.release()
 	for failures := 0; ctx.Err() == nil; {
 		if failures >= failuresBeforeHold {
-			hold.await(ctx, o.client, o.verb, func() *kvv1.HoldRequest {
+			hold.await(ctx, o.client, o.verb, 0, func() *kvv1.HoldRequest {
 				req := o.client.holdRequest(o.verb, o.ranges, nil, "")
 				req.OnBehalfOf = o.key.user
 				return req

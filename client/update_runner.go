@@ -171,7 +171,7 @@ func (r *runner) noteConflict(key string) {
 
 // awaitHold takes the place of a pause.
 func (r *runner) awaitHold(ctx context.Context, reads []Keys) error {
-	r.hold.await(ctx, r.client, r.verb, func() *kvv1.HoldRequest {
+	r.hold.await(ctx, r.client, r.verb, r.lastRun, func() *kvv1.HoldRequest {
 		return r.client.holdRequest(r.verb, reads, r.writes, r.lastChanged)
 	})
 	return r.checkAlive(ctx)

@@ -250,3 +250,24 @@ func TestRG4_AWriterOfManyRangesKeepsItsTime(t *testing.T) {
 		}
 	})
 }
+
+// Holds of all lengths keep the slow function waiting for seconds. If it ran once more without its hold
+// meanwhile, and the hold began during that run, too little of the hold would be left for the next run.
+func TestRG5_ASlowUpdateDoesNotWasteItsHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		app := openApplication(t, startForTenants(t))
+		var callers sync.WaitGroup
+		end := time.Now().Add(time.Minute)
+		for n, work := range map[tenant]time.Duration{"a": 50 * time.Millisecond, "b": 200 * time.Millisecond, "c": 660 * time.Millisecond} {
+			defer n.keepWriting(app, 40*time.Millisecond)()
+			callers.Go(func() {
+				for time.Now().Before(end) {
+					if err := n.update(t.Context(), app, work, tenant.scan); err != nil {
+						t.Errorf("%s: %v", n, err)
+					}
+				}
+			})
+		}
+		callers.Wait()
+	})
+}
