@@ -96,7 +96,7 @@ func newStore(o Options) *Store {
 	s.health = s.newDetector()
 	s.views = applied.NewViews(s.engine, o.Logger, o.MaxViews, s.waitBegun)
 	s.inspector = verify.NewInspector(s.engine, verify.InspectorOptions{Groups: s.Groups, Quarantine: s.Quarantine, Logger: o.Logger})
-	s.cuts = cut.NewSet(s.engine, cut.Options{Name: o.Name, Groups: s.Groups})
+	s.cuts = cut.NewSet(s.engine, cut.Options{Name: o.Name, Groups: s.Groups, AfterRead: o.Hooks.AfterCutRead})
 	s.keeper = keeper.New(s.engine, keeper.Options{
 		Self: o.Self, Dir: o.Dir, FS: o.FS, Clock: o.Clock, Logger: o.Logger, Network: o.Network,
 		Groups: s.Groups, Group: s.Group, Views: s.views, Cuts: s.cuts,

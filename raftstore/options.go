@@ -188,6 +188,8 @@ type Hooks struct {
 	// block and must not call back into the store.
 	BeforeSync  func()
 	BeforeApply func(shardmap.ShardID)
+	// AfterCutRead is like them, but follows the read of a page for a backup or an export.
+	AfterCutRead func(bytes int)
 	// BatchDespiteReaders lets a follower pause again right after a read, so that tests with constant
 	// readers cover its batches.
 	BatchDespiteReaders bool

@@ -48,6 +48,9 @@ type Options struct {
 	Usage    func() (cpu time.Duration, memory uint64)
 	// Latency is how long bytes take in each direction of a connection.
 	Latency time.Duration
+	// Bandwidth is how many bytes per second each process can send, and also receive; 0 is unlimited. The
+	// processes are the nodes, each result of NewProcess, and all other clients together.
+	Bandwidth int
 	// Certs is a directory made by testcert.Dir for the hosts n1.test, n2.test and so on. With it the
 	// nodes require TLS, and Conn connects as Root.
 	Certs string
@@ -112,9 +115,10 @@ func New(tb testing.TB, o Options) *Cluster {
 		o.Clock = func(int) clock.Clock { return clock.NewVirtual() }
 	}
 	c := &Cluster{Network: newNetwork(o.Latency), tb: tb, options: o}
+	c.Network.bandwidth = o.Bandwidth
 	if o.Backups == nil {
-		c.options.Backups = func(int) backupjob.Environment {
-			return backupjob.Environment{Open: func(string) (backup.Storage, error) { return &c.Bucket, nil }}
+		c.options.Backups = func(index int) backupjob.Environment {
+			return backupjob.Environment{Open: func(string) (backup.Storage, error) { return c.Network.Location(index, &c.Bucket), nil }}
 		}
 	}
 	c.hub = newHub(c.Network)

@@ -47,7 +47,7 @@ func (n *Network) Forget(node int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for c := range n.conns {
-		if c.out.from == node || c.out.to == node && c.out.from != Outside {
+		if c.out.from == node || c.out.to == node && c.out.from > Outside {
 			c.forgotten = true
 		}
 	}

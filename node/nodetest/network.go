@@ -31,6 +31,10 @@ type Network struct {
 	changed func() // called after every change of what is cut
 	latency time.Duration
 
+	bandwidth  int          // see Options.Bandwidth
+	interfaces sync.Map     // of *networkInterface, by node or client
+	processes  atomic.Int64 // made by NewProcess
+
 	mu        sync.Mutex
 	listeners map[string]*listener // by address
 	redirects map[string]string    // the addresses that lead to the listener of another
@@ -105,7 +109,7 @@ func (n *Network) dialer(from int) func(context.Context, string) (net.Conn, erro
 		if err != nil {
 			return nil, fmt.Errorf("dial %s: %w", address, err)
 		}
-		c := newConn(withLatency(raw, n.latency), n, link{from, l.node})
+		c := newConn(n.withBandwidth(withLatency(raw, n.latency), link{from, l.node}), n, link{from, l.node})
 		if !n.admit(c) {
 			return nil, errors.Join(fmt.Errorf("dial %s: the node is fenced", address), c.Close())
 		}

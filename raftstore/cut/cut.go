@@ -94,6 +94,8 @@ type Set struct {
 type Options struct {
 	Name   string                // of the node, for errors
 	Groups func() []*group.Group // lists the running replicas
+	// AfterRead, unless it is nil, lets a test charge the time of a disk for a page. It may block.
+	AfterRead func(bytes int)
 }
 
 // NewSet returns a set without cuts.
@@ -335,6 +337,9 @@ func (cs *Set) Read(ctx context.Context, id ID, spec scan.Spec, b scan.Bounds) (
 	}
 	if c.touch() == nil {
 		return p, errCutOver
+	}
+	if cs.opts.AfterRead != nil {
+		defer func() { cs.opts.AfterRead(p.Bytes) }() // without the lock (M1)
 	}
 	c.mu.RLock()
 	defer c.mu.RUnlock()

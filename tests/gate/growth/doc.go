@@ -7,6 +7,7 @@
 // gRPC's framing, but not TLS or TCP. Gossip is the stand-in of node/nodetest and is not counted.
 //
 // The test of bulk operations also limits the throughput of each node's disk, and compares virtual times.
+// The tests that use withMachines limit the network bandwidth of each node and each client as well.
 //
 // BenchmarkUpdateBursts alone runs in real time.
 //

@@ -14,13 +14,14 @@ import (
 // diskRate is in bytes per second. It is scaled down with the data, so that it outweighs the latencies.
 const diskRate = 8 << 20
 
-// diskQueue is the time that a node's disk needs for the writes to all of its files.
+// diskQueue is the time that a node's disk needs for the writes to all of its files, and for the reads of
+// backups.
 type diskQueue struct {
 	mu     sync.Mutex
 	idleAt time.Time
 }
 
-// add queues a write, and returns how long it takes to finish.
+// add queues a read or a write, and returns how long it takes to finish.
 func (q *diskQueue) add(bytes int) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -41,6 +42,7 @@ func (d slowDisks) install(o *nodetest.Options) {
 	o.WrapDisk = func(node int, disk vfs.FS) vfs.FS { return slowDisk{disk, &d[node]} }
 	o.Tune = func(node int, o *raftstore.Options) {
 		o.Hooks.BeforeApply = func(shardmap.ShardID) { d[node].await() }
+		o.Hooks.AfterCutRead = func(bytes int) { time.Sleep(d[node].add(bytes)) }
 		o.Hooks.BeforeSync = func() {
 			d[node].await()
 			awaitSync()
