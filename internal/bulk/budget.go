@@ -13,6 +13,7 @@ const (
 	Restore Work = iota // or an import; kvctl paces these
 	Delete
 	Verify
+	Backup
 	kinds
 )
 
@@ -56,6 +57,7 @@ func NewBudget(clients *Activity, processors int) *Budget {
 		Restore: restoreShare,
 		Delete:  min(0.05*float64(processors), 0.3), // the node also follows the deletes of others
 		Verify:  min(float64(processors)/8, 1),      // it occupies one processor
+		Backup:  min(float64(processors)/8, 0.8),    // its ranges share that time, and would not pause at 1
 	}}
 }
 

@@ -93,6 +93,7 @@ var (
 	PrimaryLease   = row(shardmap.PrimaryLeaseLevel, "the lease of a primary and the check that a standby shares its location", "operate/disaster-recovery.md")
 	MarkedCursors  = row(shardmap.MarkedCursorLevel, "HTTP scan cursors with a checksum", "develop/http.md#scans")
 	Notifications  = row(shardmap.NotificationLevel, "keyspace notifications", "redis/notifications.md")
+	NodeBackups    = row(shardmap.NodeBackupLevel, "backups that all nodes write, and a rate for each node", "operate/backup.md")
 	Reshard        = row(shardmap.ReshardLevel, "changing the number of shards with one command", "operate/nodes.md#change-the-number-of-shards")
 	SharedVersions = row(shardmap.SharedVersionsLevel, "transactions whose number of ranges does not depend on the shards", "reference/limits.md#transactions")
 )

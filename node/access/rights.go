@@ -88,6 +88,10 @@ var ofService = map[string]Right{
 	adminv1.Backups_ServiceDesc.ServiceName:   Grant,
 	peerv1.BackupJobs_ServiceDesc.ServiceName: Nodes,
 
+	// So does a backup that the nodes write on request.
+	adminv1.NodeBackups_ServiceDesc.ServiceName: Grant,
+	peerv1.BackupTasks_ServiceDesc.ServiceName:  Nodes,
+
 	// A standby takes its users from the location, and its promotion stops another cluster.
 	adminv1.Standby_ServiceDesc.ServiceName: Grant,
 	peerv1.Standby_ServiceDesc.ServiceName:  Nodes,

@@ -42,6 +42,7 @@ func (e *Engine) SetThrottle(d Databases, keysRead, pagesRead uint64, paced bool
 	e.throttle.Set(givesWay(e.sampled, now, d.State, e.MemTableBytes()) && e.space.Level() == diskspace.OK && !paced)
 	e.idle.Store(isIdle(e.sampled, now))
 	e.budget.Report(bulk.Verify, writeLoad(e.sampled, now))
+	e.budget.Report(bulk.Backup, writeLoad(e.sampled, now))
 	e.sampled = now
 }
 

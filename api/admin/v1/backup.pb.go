@@ -126,8 +126,10 @@ type BackupSchedule struct {
 	Rate int64 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
 	// How often recorded changes are saved; 0 means every minute.
 	ChangesEveryUs int64 `protobuf:"varint,6,opt,name=changes_every_us,json=changesEveryUs,proto3" json:"changes_every_us,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The rate applies to each node separately. Below cluster version 8, it applies to the whole backup.
+	RatePerNode   bool `protobuf:"varint,7,opt,name=rate_per_node,json=ratePerNode,proto3" json:"rate_per_node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupSchedule) Reset() {
@@ -200,6 +202,13 @@ func (x *BackupSchedule) GetChangesEveryUs() int64 {
 		return x.ChangesEveryUs
 	}
 	return 0
+}
+
+func (x *BackupSchedule) GetRatePerNode() bool {
+	if x != nil {
+		return x.RatePerNode
+	}
+	return false
 }
 
 type SetBackupScheduleRequest struct {
@@ -418,7 +427,9 @@ type BackupProgress struct {
 	// The known gaps in the recorded changes, oldest first.
 	Gaps []*RecordingGap `protobuf:"bytes,7,rep,name=gaps,proto3" json:"gaps,omitempty"`
 	// The epoch of the latest role (kv.v1.Site) that the recorded changes show.
-	SiteEpoch     uint64 `protobuf:"varint,8,opt,name=site_epoch,json=siteEpoch,proto3" json:"site_epoch,omitempty"`
+	SiteEpoch uint64 `protobuf:"varint,8,opt,name=site_epoch,json=siteEpoch,proto3" json:"site_epoch,omitempty"`
+	// The bytes of keys and values that the backup in progress has read. Ignore it if there is none.
+	RunningBytes  int64 `protobuf:"varint,9,opt,name=running_bytes,json=runningBytes,proto3" json:"running_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -505,6 +516,13 @@ func (x *BackupProgress) GetGaps() []*RecordingGap {
 func (x *BackupProgress) GetSiteEpoch() uint64 {
 	if x != nil {
 		return x.SiteEpoch
+	}
+	return 0
+}
+
+func (x *BackupProgress) GetRunningBytes() int64 {
+	if x != nil {
+		return x.RunningBytes
 	}
 	return 0
 }
@@ -863,7 +881,7 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\x12ClusterTimeRequest\"F\n" +
 	"\x13ClusterTimeResponse\x12\x17\n" +
 	"\aunix_us\x18\x01 \x01(\x03R\x06unixUs\x12\x16\n" +
-	"\x06agreed\x18\x02 \x01(\bR\x06agreed\"\xbe\x01\n" +
+	"\x06agreed\x18\x02 \x01(\bR\x06agreed\"\xe2\x01\n" +
 	"\x0eBackupSchedule\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x19\n" +
 	"\bevery_us\x18\x02 \x01(\x03R\aeveryUs\x12\x17\n" +
@@ -872,7 +890,8 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"continuous\x18\x04 \x01(\bR\n" +
 	"continuous\x12\x12\n" +
 	"\x04rate\x18\x05 \x01(\x03R\x04rate\x12(\n" +
-	"\x10changes_every_us\x18\x06 \x01(\x03R\x0echangesEveryUs\"P\n" +
+	"\x10changes_every_us\x18\x06 \x01(\x03R\x0echangesEveryUs\x12\"\n" +
+	"\rrate_per_node\x18\a \x01(\bR\vratePerNode\"P\n" +
 	"\x18SetBackupScheduleRequest\x124\n" +
 	"\bschedule\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\bschedule\"W\n" +
 	"\x19SetBackupScheduleResponse\x12\x1c\n" +
@@ -882,7 +901,7 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\x06forget\x18\x01 \x01(\bR\x06forget\"\x7f\n" +
 	"\x1cRemoveBackupScheduleResponse\x122\n" +
 	"\aremoved\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\aremoved\x12+\n" +
-	"\x11watched_locations\x18\x02 \x03(\tR\x10watchedLocations\"\x97\x03\n" +
+	"\x11watched_locations\x18\x02 \x03(\tR\x10watchedLocations\"\xbc\x03\n" +
 	"\x0eBackupProgress\x12\x19\n" +
 	"\bsince_us\x18\x01 \x01(\x03R\asinceUs\x12-\n" +
 	"\x04last\x18\x02 \x01(\v2\x19.admin.v1.ScheduledBackupR\x04last\x12(\n" +
@@ -892,7 +911,8 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\bfailures\x18\x06 \x03(\v2&.admin.v1.BackupProgress.FailuresEntryR\bfailures\x12*\n" +
 	"\x04gaps\x18\a \x03(\v2\x16.admin.v1.RecordingGapR\x04gaps\x12\x1d\n" +
 	"\n" +
-	"site_epoch\x18\b \x01(\x04R\tsiteEpoch\x1a;\n" +
+	"site_epoch\x18\b \x01(\x04R\tsiteEpoch\x12#\n" +
+	"\rrunning_bytes\x18\t \x01(\x03R\frunningBytes\x1a;\n" +
 	"\rFailuresEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"<\n" +
