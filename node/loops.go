@@ -25,6 +25,7 @@ func (n *Node) startLoops(ctx context.Context, s *services) {
 		n.syncer.Compare,
 		n.syncer.Poll,
 		func(ctx context.Context) { n.syncer.Publish(ctx, n.applyMap, n.setServing) },
+		n.forgetDeparted,
 		n.replicas.Reconcile,
 		n.replicas.RetireUnnamed,
 		n.replicas.EnforceFences,

@@ -223,3 +223,6 @@ func (s *Store) groupsChangedLocked() {
 
 // Ephemeral returns the registry that takes the node's keep-alives.
 func (s *Store) Ephemeral() *ephemeral.Registry { return s.env.Ephemeral }
+
+// ForgetNodes drops what the store keeps about the nodes that have left the cluster.
+func (s *Store) ForgetNodes(gone func(shardmap.NodeID) bool) { s.env.Reads.ForgetNodes(gone) }

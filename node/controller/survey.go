@@ -44,6 +44,7 @@ func (c *Controller) surveyNodes(v *placement.View, m *shardmap.Map, status *adm
 		_, member := m.Node(id)
 		return !member // if it returns, it must not be declared dead immediately
 	})
+	maps.DeleteFunc(c.lost, func(id shardmap.NodeID, _ bool) bool { return c.silent[id].IsZero() })
 	for _, s := range status.GetNodes() {
 		node, member := m.Node(shardmap.NodeID(s.GetNode().GetId()))
 		if !member {

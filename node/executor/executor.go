@@ -102,3 +102,6 @@ func (e *Executor) Now() time.Time { return time.UnixMicro(int64(e.opts.Clock.Wa
 
 // Memory returns the node's memory for clients, to which a port charges its buffers.
 func (e *Executor) Memory() *clientmem.Pool { return e.opts.Local.Memory() }
+
+// ForgetShards drops what is kept for the shards that have left the map.
+func (e *Executor) ForgetShards(gone func(shardmap.ShardID) bool) { e.numbers.forget(gone) }

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"crypto/sha256"
 	"encoding/binary"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -77,6 +78,13 @@ func (n *numbers) setAside(b block) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	b.client.aside = true
+}
+
+// forget drops the client ids of the shards that are gone. Open blocks keep theirs, and none is used again.
+func (n *numbers) forget(gone func(shardmap.ShardID) bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	maps.DeleteFunc(n.clients, func(shard shardmap.ShardID, _ []*clientID) bool { return gone(shard) })
 }
 
 func (c *clientID) lowestOpen() uint64 {

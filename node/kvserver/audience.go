@@ -133,9 +133,20 @@ func (a *audience) leave(st *stream) {
 	delete(a.all, st)
 	delete(a.onDemand, st)
 	for shard := range st.follows {
-		if delete(a.followers[shard], st); len(a.followers[shard]) == 0 {
-			delete(a.followers, shard)
-		}
+		a.unfollowLocked(st, shard)
+	}
+}
+
+func (a *audience) unfollow(st *stream, shard shardmap.ShardID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.unfollowLocked(st, shard)
+}
+
+func (a *audience) unfollowLocked(st *stream, shard shardmap.ShardID) {
+	delete(a.followers[shard], st)
+	if len(a.followers[shard]) == 0 {
+		delete(a.followers, shard)
 	}
 }
 

@@ -24,18 +24,19 @@ import (
 
 // stream is one client's Stream call.
 type stream struct {
-	server  *Server
-	rpc     kvv1.KV_StreamServer
-	db      database.Number
-	outbox  outbox
-	caller  caller        // the reader's alone
-	owner   state.Owner   // likewise
-	routing routing       // the reader's alone
-	leases  *streamLeases // the reader's alone; nil if the client wants none
-	parked  parkedWrites
-	relays  atomic.Int32
-	follows map[shardmap.ShardID]bool // the reader's alone; nil unless the client wants routes on demand
-	blocked *clientmem.Wait           // runs while the reader waits for room
+	server   *Server
+	rpc      kvv1.KV_StreamServer
+	db       database.Number
+	outbox   outbox
+	caller   caller        // the reader's alone
+	owner    state.Owner   // likewise
+	routing  routing       // the reader's alone
+	leases   *streamLeases // the reader's alone; nil if the client wants none
+	parked   parkedWrites
+	relays   atomic.Int32
+	follows  map[shardmap.ShardID]bool // the reader's alone; nil unless the client wants routes on demand
+	forgotAt uint64                    // the reader's alone; the epoch of the map that forgetMergedShards has seen
+	blocked  *clientmem.Wait           // runs while the reader waits for room
 
 	over       chan struct{} // closed by end
 	once       sync.Once
@@ -168,6 +169,7 @@ func (st *stream) acceptHello(hello *kvv1.ClientHello) error {
 // serve submits one frame, in several batches when it is longer than one may be. It
 // returns false when the stream was over before all was admitted.
 func (st *stream) serve(frame *kvv1.ClientFrame) bool {
+	st.forgetMergedShards()
 	s := st.server
 	arrived := time.Now() // time left runs from here, whatever admission takes
 	if frame.Ping {

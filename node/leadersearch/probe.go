@@ -70,7 +70,10 @@ func (t *Tracker) Leaderships(node shardmap.NodeID) []shardmap.LeaderHint {
 	t.probe(node, refreshEvery)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.probes[node].leads
+	if p := t.probes[node]; p != nil { // ForgetNodes may have come in between.
+		return p.leads
+	}
+	return nil
 }
 
 // Responded notes that a node has answered a call. That spares a busy node, whose calls are all slow, the

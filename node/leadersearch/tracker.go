@@ -2,6 +2,8 @@ package leadersearch
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,8 +36,8 @@ type Tracker struct {
 	wake    chan struct{} // capacity 1: the watches need a look
 
 	hintsMu sync.Mutex
-	hints   map[shardmap.ShardID]shardmap.LeaderHint // of all shards that there ever were
-	changed chan struct{}                            // closed and replaced at each new hint
+	hints   map[shardmap.ShardID]shardmap.LeaderHint
+	changed chan struct{} // closed and replaced at each new hint
 
 	mu        sync.Mutex
 	watches   map[*watch]struct{}
@@ -72,6 +74,28 @@ func (t *Tracker) Close() {
 	t.stop()
 	t.mu.Unlock()
 	t.running.Wait()
+}
+
+// ForgetNodes drops the probes of the nodes that are gone.
+func (t *Tracker) ForgetNodes(gone func(shardmap.NodeID) bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.probes, func(node shardmap.NodeID, p *probe) bool { return !p.pending && gone(node) })
+	maps.DeleteFunc(t.responded, func(node shardmap.NodeID, _ time.Time) bool { return gone(node) })
+}
+
+// ForgetShards drops the hints for the shards that are gone. It calls gone without a lock.
+func (t *Tracker) ForgetShards(gone func(shardmap.ShardID) bool) {
+	t.hintsMu.Lock()
+	shards := slices.Collect(maps.Keys(t.hints))
+	t.hintsMu.Unlock()
+	for _, shard := range shards {
+		if gone(shard) {
+			t.hintsMu.Lock()
+			delete(t.hints, shard)
+			t.hintsMu.Unlock()
+		}
+	}
 }
 
 // Newer reports whether a says more than b: it names a node, in a later term. A term has one leader, so

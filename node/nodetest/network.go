@@ -30,6 +30,7 @@ const bufferBytes = 256 << 10
 type Network struct {
 	changed func() // called after every change of what is cut
 	latency time.Duration
+	dials   atomic.Uint64
 
 	bandwidth  int          // see Options.Bandwidth
 	interfaces sync.Map     // of *networkInterface, by node or client
@@ -90,6 +91,7 @@ func (n *Network) listen(node int, address string) net.Listener {
 // dialer opens connections as seen from one node, or from Outside.
 func (n *Network) dialer(from int) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, address string) (net.Conn, error) {
+		n.dials.Add(1)
 		n.mu.Lock()
 		l, refused := n.listeners[cmp.Or(n.redirects[address], address)], n.refused[from]
 		n.mu.Unlock()
@@ -116,6 +118,9 @@ func (n *Network) dialer(from int) func(context.Context, string) (net.Conn, erro
 		return c, nil
 	}
 }
+
+// Dials counts the attempts to connect, including those that failed.
+func (n *Network) Dials() uint64 { return n.dials.Load() }
 
 // Redirect makes new connections to an address reach another one, as an outdated DNS record does.
 // Redirecting an address to itself ends that.

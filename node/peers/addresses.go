@@ -62,3 +62,16 @@ func (t *AddressTable) Find(id shardmap.NodeID) (shardmap.Node, bool) {
 	}
 	return shardmap.Node{}, false
 }
+
+// Departed reports whether a node is neither in the shard map, nor in gossip, nor connected to this one.
+// The plan does not count, because it names the first nodes forever.
+func (t *AddressTable) Departed(id shardmap.NodeID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, entries := range t.bySource[:Plan] {
+		if _, known := entries[id]; known {
+			return false
+		}
+	}
+	return true
+}

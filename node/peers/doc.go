@@ -7,13 +7,14 @@
 // a restarted node is. All are hints; every RPC carries the cluster's id and the other
 // side checks it.
 //
-// The caller fills the AddressTable, closes the Pool after all its users, and never
-// closes a connection itself.
+// The caller fills the AddressTable, regularly calls Pool.ForgetNodes, closes the Pool after all
+// its users, and never closes a connection itself.
 //
 // At the bounds: connections are at most one per address known, and addresses
 // are bounded by gossip's view and the map. A node whose address changed gets a
 // new connection; what was under way on the old one fails. So does a node whose address has led to
 // somebody else. One goroutine per connection checks that, and Pool.Close waits for it.
 //
-// Locks: AddressTable.mu, Pool.mu and Outbox.mu are leaves; nothing is dialled under them.
+// Locks: AddressTable.mu and Outbox.mu are leaves, and Pool.mu comes before AddressTable.mu. Nothing is
+// dialed under them.
 package peers

@@ -228,6 +228,23 @@ func (p *Pool) open(address string, tried func(error)) (*grpc.ClientConn, error)
 	return conn, nil
 }
 
+// ForgetNodes closes the connections to the nodes that are gone, which gRPC would redial forever.
+func (p *Pool) ForgetNodes(gone func(shardmap.NodeID) bool) {
+	var forgotten []entry
+	p.mu.Lock()
+	for id, e := range p.conns {
+		if gone(id) {
+			forgotten = append(forgotten, e)
+			delete(p.conns, id)
+		}
+	}
+	p.mu.Unlock()
+	for _, e := range forgotten {
+		e.stop()
+		_ = e.conn.Close() // It fails only if it is closed already.
+	}
+}
+
 // Close closes all connections. What is under way on them fails.
 func (p *Pool) Close() {
 	p.mu.Lock()

@@ -272,3 +272,6 @@ func (p *Ports) PubSub() metrics.PubSub {
 	}
 	return metrics.PubSub(p.broker.Stats())
 }
+
+// ForgetShards drops what the ports keep for the shards that have left the map.
+func (p *Ports) ForgetShards(gone func(shardmap.ShardID) bool) { p.executor.ForgetShards(gone) }

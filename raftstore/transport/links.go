@@ -53,6 +53,19 @@ func (n *Network) KeepConnected(nodes []shardmap.NodeID) {
 	n.mu.kept = kept
 }
 
+// ForgetNodes ends the links to the nodes that are gone, as if their streams broke. A later message starts
+// a new link. gone is called under a lock, and must be false for the nodes that KeepConnected is given next.
+func (n *Network) ForgetNodes(gone func(shardmap.NodeID) bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for key, l := range n.mu.links {
+		if gone(key.node) {
+			delete(n.mu.links, key)
+			l.end()
+		}
+	}
+}
+
 // Links are the streams that KeepConnected asks for, by node.
 func (n *Network) Links() []Link {
 	var links []Link
@@ -216,3 +229,6 @@ func ReasonOf(err error) adminv1.LinkReason {
 
 // errNoAnswer marks a stream that was not open in time, for no reason that is known.
 var errNoAnswer = kverr.New(kverr.Unavailable, "the node did not respond within %s", openTimeout)
+
+// errDeparted is the cause for the calls of a link that ForgetNodes has ended.
+var errDeparted = errors.New("it has left the cluster")

@@ -27,6 +27,9 @@ type link struct {
 	node shardmap.NodeID
 	lane peerv1.Lane
 	out  *outbox
+	// life ends when the network closes or forgets the node.
+	life context.Context
+	end  context.CancelFunc
 	// wanted, of capacity 1, asks for a stream on behalf of calls that leave
 	// nothing in out: those that fail at once while there is none, and those
 	// whose message an Intercept has.
@@ -52,11 +55,12 @@ const (
 	linkUntried linkState = iota // nothing is known about the peer
 	linkUp                       // hellos were exchanged
 	linkDown                     // the stream broke or could not be opened
-	linkClosed                   // the network is closed
+	linkClosed                   // its life has ended
 )
 
 func newLink(n *Network, node shardmap.NodeID, lane peerv1.Lane) *link {
 	l := &link{net: n, node: node, lane: lane, wanted: make(chan struct{}, 1), woken: make(chan struct{}, 1)}
+	l.life, l.end = context.WithCancel(n.ctx)
 	if lane == peerv1.Lane_LANE_LOG {
 		l.out = newOutbox(logQueue, logQueueBytes)
 	} else {
@@ -205,8 +209,12 @@ func (l *link) down(why error) {
 
 // close fails everything, now and later.
 func (l *link) close() {
+	cause := errDown(l.node, errDeparted)
+	if l.net.ctx.Err() != nil {
+		cause = errNetworkClosed()
+	}
 	l.mu.Lock()
-	l.mu.state, l.mu.cause = linkClosed, errNetworkClosed()
+	l.mu.state, l.mu.cause = linkClosed, cause
 	l.out.close()
 	l.failLocked(l.mu.cause, func(*call) bool { return true })
 }
@@ -236,7 +244,7 @@ func (l *link) run() {
 	for l.awaitDemand() {
 		start := time.Now()
 		opened, err := l.runStream()
-		if l.net.ctx.Err() != nil {
+		if l.life.Err() != nil {
 			return
 		}
 		why := wire.ErrorFromStatus(err, wire.Unsent)
@@ -250,30 +258,30 @@ func (l *link) run() {
 		if warning.due(why, time.Now()) {
 			l.net.opts.Logger.Warn("no stream to peer", "peer", l.node, "lane", l.lane.String(), "err", why)
 		}
-		if !backoff.sleep(l.net.ctx, start) {
+		if !backoff.sleep(l.life, start) {
 			return
 		}
 	}
 }
 
-// awaitDemand waits for something to send, unless the link is kept; false when the
-// network closes.
+// awaitDemand waits for something to send, unless the link is kept; false when its
+// life ends.
 func (l *link) awaitDemand() bool {
 	for l.out.empty() && !l.keepOpen.Load() {
 		select {
 		case <-l.out.ready:
 		case <-l.wanted:
 			return true
-		case <-l.net.ctx.Done():
+		case <-l.life.Done():
 			return false
 		}
 	}
-	return l.net.ctx.Err() == nil
+	return l.life.Err() == nil
 }
 
 // runStream opens a stream and serves it until it breaks. opened: hellos were exchanged.
 func (l *link) runStream() (opened bool, err error) {
-	ctx, cancel := context.WithCancel(l.net.ctx)
+	ctx, cancel := context.WithCancel(l.life)
 	defer cancel()
 	stream, err := l.open(ctx, cancel)
 	if err != nil {
@@ -302,7 +310,7 @@ type outbound struct {
 func (l *link) open(ctx context.Context, cancel context.CancelFunc) (*outbound, error) {
 	late := time.AfterFunc(openTimeout, cancel)
 	stream, err := l.connect(ctx)
-	if !late.Stop() && l.net.ctx.Err() == nil {
+	if !late.Stop() && l.life.Err() == nil {
 		err = errNoAnswer // gRPC says that the context was cancelled
 	}
 	return stream, err

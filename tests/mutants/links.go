@@ -9,6 +9,12 @@ var links = []Mutant{
 		Suite: []string{"link-records"},
 	},
 	{
+		Name:  "removed-nodes-are-dialed",
+		Bug:   "A node keeps connecting to nodes that have died and been removed (P9).",
+		Edits: []Edit{{File: "node/departures.go", Old: "n.pool.ForgetNodes(nodeGone)", New: ""}},
+		Suite: []string{"departures"},
+	},
+	{
 		Name:  "large-packets-are-not-tested",
 		Bug:   "An MTU black hole is forgotten once its traffic has moved (LH1).",
 		Edits: []Edit{{File: "internal/linkhealth/record.go", Old: "r.echoWanted = true", New: ""}},

@@ -17,6 +17,7 @@ var stages = []Stage{
 	{Name: "deadlines", Package: "./tests/gate/groups", Args: []string{"-run=Deadline|Due|Clock|Sweep"}, Limit: 3 * time.Minute,
 		Also: []string{"./raftstore/group/role", "./tests/gate/store", "./raftstore/group/writes"}},
 	{Name: "stale-index", Package: "./tests/gate/groups", Args: []string{"-run=^TestRS8"}, Limit: time.Minute},
+	{Name: "departures", Package: "./tests/gate/lifecycle", Args: []string{"-run=^TestP9_ReplacedNodes"}, Limit: 3 * time.Minute},
 	{Name: "addresses", Package: "./tests/gate/lifecycle", Args: []string{"-run=LedToTheWrongNode"}, Limit: time.Minute},
 	{Name: "cleanup", Package: "./raftstore/group/cleanup", Args: rapid, Limit: time.Minute},
 	{Name: "clocks", Package: "./raftstore/group/readindex", Limit: time.Minute},

@@ -1,6 +1,7 @@
 package readindex
 
 import (
+	"maps"
 	"time"
 
 	"github.com/ringfort/ringfort/shardmap"
@@ -52,6 +53,10 @@ func (ds distances) observe(node shardmap.NodeID, sent time.Time, took time.Dura
 	d := ds[node]
 	d.Observe(sent, took)
 	ds[node] = d
+}
+
+func (ds distances) forget(gone func(shardmap.NodeID) bool) {
+	maps.DeleteFunc(ds, func(node shardmap.NodeID, _ Distance) bool { return gone(node) })
 }
 
 // farther returns the greater of d and the distance of a node.

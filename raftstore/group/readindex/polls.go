@@ -96,6 +96,13 @@ func NewPolls(self shardmap.NodeID, send SendPoll, clk clock.Clock) *Polls {
 	return &Polls{self: self, send: send, clock: clk, latest: finished, unanswered: make(map[shardmap.NodeID]int), distances: make(distances)}
 }
 
+// ForgetNodes drops the measured distances of the nodes that are gone.
+func (ps *Polls) ForgetNodes(gone func(shardmap.NodeID) bool) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.distances.forget(gone)
+}
+
 // Prove returns one proof per replica. It takes at most about Timeout, and does not wait for the
 // replicas that only other callers have named (P8). Its only error is that of ctx.
 func (ps *Polls) Prove(ctx context.Context, replicas []Replica) ([]Proof, error) {

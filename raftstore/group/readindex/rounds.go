@@ -13,6 +13,7 @@
 package readindex
 
 import (
+	"maps"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -119,6 +120,14 @@ func New(confirm Confirm, clk clock.Clock) *Rounds {
 func (r *Rounds) Close() {
 	close(r.closed)
 	r.loops.Wait()
+}
+
+// ForgetNodes drops the measured distances of the nodes that are gone.
+func (r *Rounds) ForgetNodes(gone func(shardmap.NodeID) bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.distances.forget(gone)
+	maps.DeleteFunc(r.mu.rtt, func(node shardmap.NodeID, _ time.Duration) bool { return gone(node) })
 }
 
 // Begun is how many rounds were begun.

@@ -1,6 +1,7 @@
 package reads
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -88,11 +89,20 @@ func (ic *readIndexClient) sweep(now time.Time) {
 	}
 }
 
+// forget keeps a node for as long as a reader or a request refers to it.
+func (ic *readIndexClient) forget(gone func(shardmap.NodeID) bool) {
+	ic.mu.Lock()
+	defer ic.mu.Unlock()
+	maps.DeleteFunc(ic.mu.nodes, func(node shardmap.NodeID, n *nodeRequests) bool {
+		return len(n.waiting) == 0 && n.outstanding == 0 && gone(node)
+	})
+}
+
 // send sends one request with all that wait.
 func (ic *readIndexClient) send(node shardmap.NodeID) {
 	ic.mu.Lock()
 	n := ic.mu.nodes[node]
-	if len(n.waiting) == 0 {
+	if n == nil || len(n.waiting) == 0 {
 		ic.mu.Unlock()
 		return
 	}

@@ -51,6 +51,13 @@ func (s *Shared) Start(workers int) {
 // Sweep sends the requests to leaders that have waited too long for earlier ones.
 func (s *Shared) Sweep(now time.Time) { s.indexClient.sweep(now) }
 
+// ForgetNodes drops what is kept about the nodes that are gone.
+func (s *Shared) ForgetNodes(gone func(shardmap.NodeID) bool) {
+	s.rounds.ForgetNodes(gone)
+	s.polls.ForgetNodes(gone)
+	s.indexClient.forget(gone)
+}
+
 // Close stops the rounds and the workers. All readers must be closed.
 func (s *Shared) Close() {
 	s.rounds.Close()
