@@ -40,8 +40,9 @@ func (w WatchFiles) Read(ctx context.Context, q watchhub.Query) (watchhub.Page, 
 	for i, r := range q.Ranges {
 		ranges[i] = history.Range(r)
 	}
-	page, err := w.files().Read(ctx, history.Query{Span: history.Span{Slots: q.Slots, After: q.After, UpTo: q.UpTo}, Ranges: ranges})
-	return watchhub.Page{Changes: page.Changes, UpTo: page.UpTo, Held: page.Held, Read: page.Read}, err
+	span := history.Span{Slots: q.Slots, After: q.After, UpTo: q.UpTo}
+	page, err := w.files().Read(ctx, history.Query{Span: span, Ranges: ranges, Around: q.Around})
+	return watchhub.Page{Changes: page.Changes, Slots: page.Slots, UpTo: page.UpTo, Held: page.Held, Read: page.Read}, err
 }
 
 // Purged implements watchhub.History.

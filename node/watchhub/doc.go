@@ -17,6 +17,7 @@
 //
 // A cursor whose position is not in the buffer gets pages of the [History] instead, with only its own
 // slots and keys. A stream has one page at a time, and all streams take turns in one paced pool.
+// The cursors that a watch has in one shard share their pages.
 //
 // # Invariants
 //

@@ -34,11 +34,14 @@ type Query struct {
 	Slots       shardmap.Arc
 	After, UpTo uint64
 	Ranges      []Range
+	// Around contains Slots, or is empty. A page also covers as much of it as needs no further read.
+	Around shardmap.Arc
 }
 
-// Page has the changes that a query selects up to version UpTo, in the order of their versions.
+// Page has the changes that a query selects in Slots up to version UpTo, in the order of their versions.
 type Page struct {
 	Changes []state.Change
+	Slots   shardmap.Arc
 	UpTo    uint64
 	// Held is the memory that Changes refers to, and Read is how many bytes were read for the page.
 	Held, Read int

@@ -3,6 +3,7 @@ package watchhub
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -14,13 +15,13 @@ const maxQueryRanges = 4096
 // time, which bounds its memory and its share of the read pool. The stream's lock guards it.
 type pager struct {
 	waiting []*cursor          // in the order of their turns
-	cancel  context.CancelFunc // not nil while the page of the first one is being read
-	holder  *cursor            // has received the current page
+	cancel  context.CancelFunc // not nil while a page is being read for some of them
+	holders []*cursor          // have received the current page
 	charged int                // for that page
 }
 
 // canTurn reports whether the pager has work, and is not waiting for a read.
-func (p *pager) canTurn() bool { return p.cancel == nil && (p.holder != nil || len(p.waiting) > 0) }
+func (p *pager) canTurn() bool { return p.cancel == nil && (len(p.holders) > 0 || len(p.waiting) > 0) }
 
 // awaitPageLocked is for a cursor whose position has left the change buffer.
 func (s *Stream) awaitPageLocked(c *cursor) {
@@ -32,25 +33,30 @@ func (s *Stream) awaitPageLocked(c *cursor) {
 // be empty, because its events share the memory of the page.
 func (s *Stream) turnPageLocked() {
 	p := &s.pager
-	if c := p.holder; c != nil && !c.inPage {
+	inPage := func(c *cursor) bool { return c.inPage }
+	if len(p.holders) > 0 && !slices.ContainsFunc(p.holders, inPage) {
 		s.memory.Adjust(-p.charged)
-		p.holder, p.charged = nil, 0
 		// A slow client disconnects whenever its buffer is full, perhaps always before the next
 		// heartbeat. Its shards without events would then start over each time.
-		s.markDueLocked(c.sub, max(c.sub.confirmed, c.version))
+		for _, c := range p.holders {
+			s.markDueLocked(c.sub, max(c.sub.confirmed, c.version))
+		}
+		p.holders, p.charged = nil, 0
 		s.reportNow = true
 	}
-	for p.holder == nil && p.cancel == nil && len(p.waiting) > 0 {
-		if c := p.waiting[0]; c.pieces == 0 {
+	for len(p.holders) == 0 && p.cancel == nil && len(p.waiting) > 0 {
+		if p.waiting[0].pieces == 0 {
 			s.abandonLocked(shift(&p.waiting), nil)
 		} else {
-			s.requestPageLocked(c)
+			s.requestPageLocked(p.nextSiblings())
 		}
 	}
 }
 
-func (s *Stream) requestPageLocked(c *cursor) {
-	q := Query{Slots: c.slots, After: c.version, UpTo: c.sub.feed.upTo.Load(), Ranges: rangesOf(c.watches)}
+// requestPageLocked reads the next page of the first of some siblings.
+func (s *Stream) requestPageLocked(group siblings) {
+	c := group[0].cursor
+	q := Query{Slots: c.slots, After: c.version, UpTo: c.sub.feed.upTo.Load(), Ranges: rangesOf(c.watches), Around: group.slots()}
 	ctx, cancel := context.WithCancel(s.hub.life)
 	s.pager.cancel = cancel
 	s.hub.running.Go(func() {
@@ -60,7 +66,7 @@ func (s *Stream) requestPageLocked(c *cursor) {
 			err = s.hub.explainGap(c, err)
 		}
 		// Only a running feed vouches for the files: its replica may have diverged or been cut off.
-		s.receivePage(page, cmp.Or(c.sub.feed.failure(), err))
+		s.receivePage(group.share(page), page, cmp.Or(c.sub.feed.failure(), err))
 	})
 }
 
@@ -74,8 +80,8 @@ func rangesOf(watches []*watch) (ranges []Range) {
 	return ranges
 }
 
-// receivePage lets the first waiting cursor continue with a page, or ends it.
-func (s *Stream) receivePage(page Page, err error) {
+// receivePage lets the siblings continue with their shares of a page, or ends the first of them.
+func (s *Stream) receivePage(served siblings, page Page, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -84,18 +90,25 @@ func (s *Stream) receivePage(page Page, err error) {
 	defer s.wakeLocked()
 	p := &s.pager
 	p.cancel = nil
-	c, charge := shift(&p.waiting), s.capCharge(page.Held)
+	charge := s.capCharge(page.Held)
 	if err == nil && charge > 0 && !s.memory.Hold(charge, 0) {
 		err = s.noMemory()
 	}
 	if err != nil {
-		s.abandonLocked(c, err)
+		failed := served[0].cursor
+		p.waiting = slices.DeleteFunc(p.waiting, func(c *cursor) bool { return c == failed })
+		s.abandonLocked(failed, err)
 		return
 	}
-	p.holder, p.charged = c, charge
-	c.inPage, c.takenUpTo = true, page.UpTo
-	if len(page.Changes) > 0 {
-		c.taken = [][]state.Change{page.Changes}
+	p.charged = charge
+	for _, share := range served {
+		c := share.cursor
+		c.inPage, c.takenUpTo = true, page.UpTo
+		if len(share.changes) > 0 {
+			c.taken = [][]state.Change{share.changes}
+		}
+		p.holders = append(p.holders, c)
+		s.behind = append(s.behind, c)
 	}
-	s.behind = append(s.behind, c)
+	p.waiting = slices.DeleteFunc(p.waiting, func(c *cursor) bool { return c.inPage })
 }

@@ -55,9 +55,12 @@ func (f *testFiles) Read(_ context.Context, q Query) (Page, error) {
 	}
 	f.node.mu.Lock()
 	defer f.node.mu.Unlock()
-	page := Page{UpTo: min(q.UpTo, q.After+versionsPerPage), Read: f.pageBytes}
+	page := Page{Slots: q.Around, UpTo: min(q.UpTo, q.After+versionsPerPage), Read: f.pageBytes}
+	if q.After%3 == 0 { // This file is from a time when the shard was split.
+		page.Slots = q.Slots
+	}
 	for _, c := range f.node.log {
-		wanted := q.Slots.Contains(shardmap.SlotOf(c.Key)) && Filter{Ranges: q.Ranges}.wants(string(c.Key), c.Kind)
+		wanted := page.Slots.Contains(shardmap.SlotOf(c.Key)) && Filter{Ranges: q.Ranges}.wants(string(c.Key), c.Kind)
 		if wanted && q.After < c.Version && c.Version <= page.UpTo {
 			page.Changes, page.Held = append(page.Changes, c), f.pageBytes
 		}

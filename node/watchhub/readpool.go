@@ -62,7 +62,9 @@ func (p *readPool) read(ctx context.Context, s *Stream, q Query) (Page, error) {
 	runtime.Gosched() // a timer jumps the run queue, whose length the pace needs to feel
 	for skips := 0; ; skips++ {
 		page, err := p.history.Read(ctx, q)
-		if err != nil || page.Read > 0 || page.UpTo == q.UpTo || skips == skipsPerTurn {
+		// The next file could cover slots for which this one has not vouched.
+		partial := page.Slots != q.Around
+		if err != nil || page.Read > 0 || page.UpTo == q.UpTo || skips == skipsPerTurn || partial {
 			p.pace.pay(recordBytes(page.Changes)+page.Read/scanDiscount, favored, due, time.Now())
 			return page, err
 		}

@@ -20,12 +20,15 @@ const readAttempts = 4
 type Query struct {
 	Span
 	Ranges []Range
+	// Around contains Slots, or is empty. A page also covers as much of it as its blocks do.
+	Around shardmap.Arc
 }
 
 // Page is the first part of the answer to a query.
 type Page struct {
-	// Changes are all that the query selects up to version UpTo, in the order of their versions.
+	// Changes are all that the query selects in Slots up to version UpTo, in the order of their versions.
 	Changes []state.Change
+	Slots   shardmap.Arc
 	UpTo    uint64
 	// Held is the memory that Changes refers to, and Read is how many bytes were read for the page.
 	Held, Read int
@@ -37,7 +40,7 @@ type Page struct {
 // Before its first page, a reader must have checked its position with Floor.
 func (s *Store) Read(ctx context.Context, q Query) (Page, error) {
 	if q.After >= q.UpTo {
-		return Page{UpTo: q.After}, nil
+		return Page{Slots: q.Slots, UpTo: q.After}, nil
 	}
 	keys := newKeySet(q.Ranges)
 	for attempt := 1; ; attempt++ {
@@ -45,6 +48,7 @@ func (s *Store) Read(ctx context.Context, q Query) (Page, error) {
 		if err != nil {
 			return Page{}, err
 		}
+		widen(sources, q.Around)
 		page, err := s.readPage(ctx, q.Span, keys, sources)
 		if err == nil {
 			return page, nil
@@ -77,6 +81,16 @@ func (s *Store) sources(span Span, keys keySet) ([]source, bool) {
 		rest.From = f.Slots.To
 	}
 	return sources, true
+}
+
+// widen extends the outer sources to the slots around them that their files have too.
+func widen(sources []source, around shardmap.Arc) {
+	if around.From == around.To {
+		return
+	}
+	first, last := &sources[0], &sources[len(sources)-1]
+	first.slots.From = max(first.Slots.From, around.From)
+	last.slots.To = min(last.Slots.To, around.To)
 }
 
 // awaitSources also finds the changes that are still queued.
@@ -112,6 +126,7 @@ func (s *Store) readPage(ctx context.Context, span Span, keys keySet, sources []
 		span.UpTo = min(span.UpTo, src.blocks[min(src.block, len(src.blocks)-1)].upTo)
 	}
 	page := Page{UpTo: span.UpTo}
+	page.Slots = shardmap.Arc{From: sources[0].slots.From, To: sources[len(sources)-1].slots.To}
 	for _, src := range sources {
 		if src.before(src.block).upTo >= span.UpTo {
 			continue

@@ -74,6 +74,8 @@ func TestHF1_ReadsAndCopiesAreExactAcrossSplitsAndMerges(t *testing.T) {
 				q := randomQuery(rng, last)
 				f.must(f.readAll(q))
 				f.must(peer.readAll(q))
+				q.Around = shardmap.Arc{From: q.Slots.From / 2, To: ring.To}
+				f.must(f.readAll(q))
 			}
 		})
 	}
@@ -104,7 +106,7 @@ func TestAQuietPrefixReadsOnlyItsOwnBlocks(t *testing.T) {
 	f.fill(Span{ring, 2001, 4000}, "app/rushed/")
 	for _, files := range []string{"open", "complete"} {
 		f.Sync()
-		f.must(f.readAll(Query{Span{ring, 0, 4000}, []Range{{"app/quiet/", "app/quiet0"}}}))
+		f.must(f.readAll(Query{Span: Span{ring, 0, 4000}, Ranges: []Range{{"app/quiet/", "app/quiet0"}}}))
 		if read := f.Stats().Read; read > blockBytes+frameBytes {
 			t.Errorf("read %d bytes of %s files for one change", read, files)
 		}

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"reflect"
@@ -101,7 +102,10 @@ func (f *fixture) readAll(q Query) error {
 		if !q.has(page.UpTo) || !slices.IsSortedFunc(page.Changes, byVersion) {
 			f.t.Fatalf("the page of %s ends at %d, or is out of order", q.Span, page.UpTo)
 		}
-		want := f.expected(Query{Span{q.Slots, q.After, page.UpTo}, q.Ranges})
+		if intersection(page.Slots, q.Slots) != q.Slots || intersection(page.Slots, cmp.Or(q.Around, q.Slots)) != page.Slots {
+			f.t.Fatalf("the page of %s in %s covers the slots %s", q.Span, q.Around, page.Slots)
+		}
+		want := f.expected(Query{Span: Span{page.Slots, q.After, page.UpTo}, Ranges: q.Ranges})
 		if slices.SortStableFunc(page.Changes, bySlot); !reflect.DeepEqual(page.Changes, want) {
 			f.t.Fatalf("the page of %s up to %d has %d changes, which are not the %d appended", q.Span, page.UpTo, len(page.Changes), len(want))
 		}

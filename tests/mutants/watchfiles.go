@@ -15,6 +15,18 @@ var watchFiles = []Mutant{
 		Suite: []string{"watchhub"},
 	},
 	{
+		Name:  "watch-shares-a-page-beyond-its-slots",
+		Bug:   "A piece skips the versions of a page that was read for other slots (WH1).",
+		Edits: []Edit{{File: "node/watchhub/siblings.go", Old: "advances := covered &&", New: "advances := (covered || true) &&"}},
+		Suite: []string{"watchhub"},
+	},
+	{
+		Name:  "watch-shares-a-page-that-it-has-passed",
+		Bug:   "A piece that is ahead of its sibling receives changes again (WH1).",
+		Edits: []Edit{{File: "node/watchhub/siblings.go", Old: " && page.Changes[i].Version > s.version", New: ""}},
+		Suite: []string{"watchhub"},
+	},
+	{
 		Name:  "watch-progress-passes-pages",
 		Bug:   "Progress ignores the watches that wait for a page (WH2).",
 		Edits: []Edit{{File: "node/watchhub/stream.go", Old: "slices.Concat(s.behind, s.pager.waiting)", New: "slices.Concat(s.behind)"}},

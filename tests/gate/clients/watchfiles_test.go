@@ -113,6 +113,31 @@ func TestP6_ATokenOutlivesAMergeWithABusyShard(t *testing.T) {
 	})
 }
 
+func TestAReplayAfterManyMergesReadsEachBlockAboutOnce(t *testing.T) {
+	const merges, putsPerStep = 16, 20
+	withSmallBuffers(t, 1, func(t *testing.T, c *nodetest.Cluster, app application) {
+		_, token := app.scan()
+		for i := range merges {
+			split, err := c.Split(t, &adminv1.SplitShardRequest{Shard: 2, At: uint32(500 + 400*i)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			app.putLarge(fmt.Sprintf("k/apart/%d/", i), putsPerStep)
+			_, err = c.Merge(t, &adminv1.MergeShardRequest{Shard: 2, Right: split.GetChild().GetShard()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			app.putLarge(fmt.Sprintf("k/merged/%d/", i), putsPerStep)
+		}
+		app.wantEachOnce(t.Context(), "k/", token, 2*merges*putsPerStep, func() {})
+		stats := c.Servers[0].Node().Store().Engine().History().Stats()
+		t.Logf("the replay read %d bytes of a history of %d", stats.Read, stats.Written)
+		if stats.Read > stats.Written*5/4 {
+			t.Error("the replay read blocks several times")
+		}
+	})
+}
+
 func TestP6_AConnectedWatchOutlivesASilentNode(t *testing.T) {
 	withSmallBuffers(t, 3, func(t *testing.T, c *nodetest.Cluster, app application) {
 		_, token := app.scan()
