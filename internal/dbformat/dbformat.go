@@ -18,6 +18,11 @@ import (
 // Pebble, as pebble.FormatNewest would be: the way back to the last release stays open.
 const Version = pebble.FormatValueSeparation
 
+// MaxManifestBytes is the size at which a database replaces its manifest, the log of its changes to
+// files. Pebble's default of 128 MiB is too much for a small disk, and slows a start. A database whose
+// list of files is longer waits until it has logged as much again.
+const MaxManifestBytes = 2 << 20
+
 // marker is the name under which Pebble keeps the version in a database's directory.
 const marker = "format-version"
 

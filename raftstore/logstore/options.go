@@ -128,8 +128,9 @@ func (d *DB) pebbleOptions() *pebble.Options {
 		FileCache: d.opts.FileCache,
 		// Pebble's default is its oldest format, in which a flipped byte silently ends
 		// the log; this one notices, from the second WAL on (see Open).
-		FormatMajorVersion: dbformat.Version,
-		MemTableSize:       d.opts.MemTableBytes,
+		FormatMajorVersion:  dbformat.Version,
+		MaxManifestFileSize: dbformat.MaxManifestBytes,
+		MemTableSize:        d.opts.MemTableBytes,
 		// Pebble keeps one more log than this for use again, each preallocated. A
 		// flush writes less than the log meanwhile, so two memtables take turns.
 		MemTableStopWritesThreshold: stopMemtables,

@@ -161,6 +161,7 @@ func (db *DB) pebbleOptions() *pebble.Options {
 		Cache:                       db.opts.Cache,
 		FileCache:                   db.opts.Tables,
 		FormatMajorVersion:          dbformat.Version,
+		MaxManifestFileSize:         dbformat.MaxManifestBytes,
 		DisableWAL:                  true,
 		MemTableSize:                db.opts.MemTableBytes,
 		MemTableStopWritesThreshold: StopMemTables,
