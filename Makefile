@@ -417,6 +417,10 @@ bin/kvctl:
 bench: ## micro-benchmarks of the hot path
 	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./tests/gate/groups ./client ./node/kvserver
 
+.PHONY: bench-age
+bench-age: build ## measure the CPU time of the backup commands on locations of 10 and 30 days (SHARDS=6 BEFORE=path/to/kvctl to compare the output)
+	$(GO) test -count=1 -v -timeout 30m ./cluster/backup -run '^TestKvctl' -age.kvctl $(CURDIR)/bin/kvctl $(SHARDS:%=-age.shards %) $(if $(BEFORE),-age.before $(abspath $(BEFORE)))
+
 .PHONY: bench-catchup
 bench-catchup: linux-only ## benchmark watches that read the history files (MIB=2048 DURATION=10s)
 	$(GO) test -count=1 -v -timeout 30m ./tests/soak/catchup -catchup.mib $(or $(MIB),2048) $(DURATION:%=-catchup.duration %)

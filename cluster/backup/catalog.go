@@ -1,20 +1,18 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"maps"
 	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 )
 
 const (
-	// How many objects are read concurrently. Manifests can be large, while segments are many.
-	manifestsAtOnce = 2
-	segmentsAtOnce  = 32
+	// segmentsAtOnce is how many small objects are read or deleted concurrently.
+	segmentsAtOnce = 32
 	// listTries is how often objects are listed if some disappear before they are read.
 	listTries = 10
 )
@@ -44,49 +42,99 @@ func OpenCatalog(ctx context.Context, from Storage) (*Catalog, error) {
 // refresh updates the catalog. Packs are listed last because they are written first: a concurrent
 // backup must not appear to lack them.
 func (c *Catalog) refresh(ctx context.Context) (err error) {
-	if c.manifests, err = loadAll(ctx, c.from, manifestPrefix, manifestsAtOnce, Load, c.manifests); err != nil {
+	if err := c.load(ctx, c.from); err != nil {
 		return err
 	}
-	if c.segments, err = loadAll(ctx, c.from, segmentPrefix, segmentsAtOnce, loadSegment, c.segments); err != nil {
+	c.packs, err = takeInventory(ctx, c.from)
+	return err
+}
+
+// refreshSince is refresh for the backups and segments from some time on, and their packs. The size of
+// the catalog then does not depend on how many backups are retained.
+func (c *Catalog) refreshSince(ctx context.Context, since time.Time) error {
+	if err := c.load(ctx, recent{c.from, since}); err != nil {
+		return err
+	}
+	return c.listNamedPacks(ctx)
+}
+
+func (c *Catalog) load(ctx context.Context, from Storage) (err error) {
+	if c.manifests, err = loadAll(ctx, from, manifestPrefix, Load, c.manifests); err != nil {
+		return err
+	}
+	if c.segments, err = loadAll(ctx, from, segmentPrefix, loadSegment, c.segments); err != nil {
 		return err
 	}
 	redate(c.manifests, c.segments)
-	c.packs, err = takeInventory(ctx, c.from)
+	return nil
+}
+
+// listNamedPacks takes an inventory of the packs that the catalog's manifests and segments name.
+func (c *Catalog) listNamedPacks(ctx context.Context) (err error) {
+	distinct := make(map[string]Pack)
+	add := func(packs []Pack) {
+		for _, p := range packs {
+			distinct[p.SHA256] = p
+		}
+	}
+	for _, m := range c.manifests {
+		if m.damage == nil {
+			add(m.value.packs())
+		}
+	}
+	for _, s := range c.segments {
+		if s.damage == nil {
+			add(s.value.Packs)
+		}
+	}
+	c.packs, err = inventoryOf(ctx, c.from, slices.Collect(maps.Values(distinct)))
 	return err
 }
 
 // loadAll loads the objects under a prefix, except for those that are unchanged since an earlier
 // call. If one disappears, it lists them again, because another may have replaced it.
-func loadAll[T any](ctx context.Context, from Storage, prefix string, atOnce int,
+func loadAll[T any](ctx context.Context, from Storage, prefix string,
 	load func(context.Context, Storage, string) (*T, error), earlier []loaded[T],
 ) ([]loaded[T], error) {
-	known := make(map[Object]*T, len(earlier))
-	for _, l := range earlier {
-		known[l.Object] = l.value
-	}
 	for try := 1; ; try++ {
 		objects, err := listOwn(ctx, from, prefix)
 		if err != nil {
 			return nil, err
 		}
-		all := make([]loaded[T], len(objects))
-		loading, ctx := errgroup.WithContext(ctx)
-		loading.SetLimit(atOnce)
-		for i, o := range slices.Backward(objects) { // the newest segment is the first to be replaced
-			if all[i] = (loaded[T]{Object: o, value: known[o]}); all[i].value != nil {
-				continue
-			}
-			loading.Go(func() (err error) {
-				if all[i].value, err = load(ctx, from, idOf(o.Name)); isDamage(err) {
-					all[i].damage, err = err, nil
-				}
-				return err
-			})
-		}
-		if err := loading.Wait(); !errors.Is(err, fs.ErrNotExist) || try == listTries {
+		all, err := loadEach(ctx, from, prefix, objects, load, earlier)
+		if !errors.Is(err, fs.ErrNotExist) || try == listTries {
 			return all, err
 		}
+		earlier = slices.Concat(earlier, all)
 	}
+}
+
+// readingSteps name the reads of each directory for Progress.
+var readingSteps = map[string]string{manifestPrefix: "reading backups", segmentPrefix: "reading change segments"}
+
+// loadEach is loadAll for one listing. After an error, it returns what it has read so far.
+func loadEach[T any](ctx context.Context, from Storage, prefix string, objects []Object,
+	load func(context.Context, Storage, string) (*T, error), earlier []loaded[T],
+) ([]loaded[T], error) {
+	known := make(map[Object]*T, len(earlier))
+	for _, l := range earlier {
+		known[l.Object] = cmp.Or(l.value, known[l.Object])
+	}
+	all := make([]loaded[T], len(objects))
+	var unread []*loaded[T]
+	for i, o := range slices.Backward(objects) { // the newest segment is the first to be replaced
+		all[i] = loaded[T]{Object: o, value: known[o]}
+		if all[i].value == nil {
+			unread = append(unread, &all[i])
+		}
+	}
+	size := func(l *loaded[T]) int64 { return l.Bytes }
+	return all, eachObject(ctx, readingSteps[prefix], unread, size, func(ctx context.Context, _ int, l *loaded[T]) (err error) {
+		if l.value, err = load(ctx, from, idOf(l.Name)); isDamage(err) {
+			l.damage, err = err, nil
+		}
+		return err
+	})
 }
 
 // Empty reports whether the location holds nothing that kvctl wrote.
@@ -112,13 +160,33 @@ func (c *Catalog) history(cluster string) *history {
 		}
 	}
 	for _, s := range c.segments {
-		if s.damage != nil {
-			h.damaged = append(h.damaged, damagedSegment{written(idOf(s.Name)), s.damage})
-		} else if s.value.ClusterID == cluster {
+		if s.damage == nil && s.value.ClusterID == cluster {
 			h.segments = append(h.segments, s.value)
 		}
 	}
+	var later error
+	for _, s := range slices.Backward(c.segments) {
+		if s.damage == nil {
+			continue
+		}
+		if at := written(idOf(s.Name)); !at.IsZero() { // an impossible date follows no backup
+			later = joinDamage(s.damage, later)
+			h.damaged = append(h.damaged, damagedSegment{at, later})
+		}
+	}
+	slices.Reverse(h.damaged)
 	return h
+}
+
+// surveys returns a function that makes one survey for each cluster that it is asked about.
+func (c *Catalog) surveys() func(cluster string) *survey {
+	made := make(map[string]*survey)
+	return func(cluster string) *survey {
+		if made[cluster] == nil {
+			made[cluster] = c.history(cluster).survey()
+		}
+		return made[cluster]
+	}
 }
 
 // Entry is the state of one backup.
@@ -140,40 +208,34 @@ type Entry struct {
 
 // Entries returns all backups, oldest first.
 func (c *Catalog) Entries() []Entry {
-	entries := make([]Entry, len(c.manifests))
+	entries, surveyOf := make([]Entry, len(c.manifests)), c.surveys()
 	for i, l := range c.manifests {
-		if entries[i] = (Entry{ID: idOf(l.Name), Problem: l.damage}); l.damage == nil {
-			entries[i] = c.Entry(l.value)
+		entries[i] = Entry{ID: idOf(l.Name), Problem: l.damage}
+		if m := l.value; l.damage == nil {
+			entries[i] = surveyOf(m.ClusterID).entry(m, c.fates[m.ClusterID])
 		}
 	}
 	return entries
 }
 
-// Entry returns the state of a backup.
+// Entry returns the state of a backup. It costs about as much as Entries.
 func (c *Catalog) Entry(m *Manifest) Entry {
 	h := c.history(m.ClusterID)
 	if i := slices.IndexFunc(h.backups, func(own *Manifest) bool { return own.ID == m.ID }); i >= 0 {
 		m = h.backups[i] // its time is corrected
 	}
-	fate := c.fates[m.ClusterID]
-	e := Entry{ID: m.ID, Manifest: m, Problem: h.problem(m), ChangesProblem: h.damage(m), Successor: fate.Successor}
-	if e.Problem != nil {
-		return e
-	}
-	q := h.after(m, time.Time{})
-	if until := fate.Limit(q.until); until.After(m.Time) {
-		e.Until = until
-	}
-	e.Gap = h.gapAfter(m, q)
-	return e
+	return h.survey().entry(m, c.fates[m.ClusterID])
 }
 
 // Packs returns the distinct packs of some backups and of the changes recorded after them.
 func (c *Catalog) Packs(of []Entry) []Pack {
-	distinct := make(map[string]Pack)
+	distinct, surveyOf := make(map[string]Pack), c.surveys()
 	for _, e := range of {
 		if m := e.Manifest; m != nil {
-			for _, p := range append(m.packs(), packsOf(c.history(m.ClusterID).recorded(m).steps)...) {
+			w := surveyOf(m.ClusterID).recorded
+			w.steps = nil // those that it shares with an earlier chain are there already
+			w.from(m)
+			for _, p := range append(m.packs(), packsOf(w.steps)...) {
 				distinct[p.SHA256] = p
 			}
 		}

@@ -75,9 +75,12 @@
 // usable. A time is restorable if segments with usable packs lead to it from a restorable backup
 // (history). Listing, verifying, pruning, following and restoring all use this definition.
 //
+// A survey applies it to all backups in one pass. A restore applies it to an excerpt of the segments, and an
+// audit to the newest backup, unless the others could change the result (ADR 0122).
+//
 // # Goroutines
 //
 // Create has one for each slot range that it reads at a time and up to two for each node, Restore one
 // for each stream and each write under way, Follow one for the watch, one for a mark and one for its auditor. Checking
-// and pruning have one for each slot directory in hand. All wait for theirs.
+// and pruning have one for each slot directory and each object in hand. All wait for theirs.
 package backup

@@ -64,7 +64,7 @@ func StampTime(ctx context.Context, in Storage) error { return in.Put(ctx, stamp
 
 // upTo returns the manifests or segments of a sorted listing that are from before t.
 func upTo(objects []Object, prefix string, t time.Time) []Object {
-	first := prefix + t.UTC().Format("20060102T150405.000")
+	first := nameBefore(prefix, t)
 	if i := slices.IndexFunc(objects, func(o Object) bool { return o.Name >= first }); i >= 0 {
 		return objects[:i]
 	}
@@ -133,23 +133,34 @@ func (e *expiry) checkReplacement(ctx context.Context, m *Manifest) error {
 // sweep removes the changes before the base, and the packs that nothing refers to. It fails if a
 // manifest is unreadable or disappears, because a backup may then need packs that seem unreferenced.
 func (e *expiry) sweep(ctx context.Context) error {
-	orphans, indexes := e.packs.listed, make(map[uint32][]Pack)
-	ids, err := IDs(ctx, e.in)
+	orphans, distinct := e.packs.listed, make(map[Pack]bool)
+	manifests, err := listOwn(ctx, e.in, manifestPrefix)
 	if err != nil {
 		return err
 	}
-	e.sweeper.known = ids
-	for _, id := range ids {
-		m, err := Load(ctx, e.in, id)
+	for _, o := range manifests {
+		e.sweeper.known = append(e.sweeper.known, idOf(o.Name))
+	}
+	var mu sync.Mutex
+	err = eachObject(ctx, "", manifests, sizeOfObject, func(ctx context.Context, _ int, o Object) error {
+		m, err := Load(ctx, e.in, idOf(o.Name))
 		if err != nil {
 			return err
 		}
+		mu.Lock()
+		defer mu.Unlock()
 		for _, p := range m.packs() {
-			if delete(orphans, p.name()); p.isIndex() && !slices.Contains(indexes[p.Slot], p) {
-				indexes[p.Slot] = append(indexes[p.Slot], p)
+			delete(orphans, p.name())
+			if p.isIndex() {
+				distinct[p] = true
 			}
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
+	indexes := indexesBySlot(slices.Collect(maps.Keys(distinct)))
 	if err := e.sweepSegments(ctx, orphans); err != nil {
 		return err
 	}
@@ -171,6 +182,7 @@ func (e *expiry) sweepSegments(ctx context.Context, orphans map[string]Object) e
 		return err
 	}
 	var mu sync.Mutex
+	var unreadable []Object
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(segmentsAtOnce)
 	for _, o := range segments {
@@ -185,7 +197,7 @@ func (e *expiry) sweepSegments(ctx context.Context, orphans map[string]Object) e
 			case isDamage(err):
 				mu.Lock()
 				defer mu.Unlock()
-				maps.DeleteFunc(orphans, func(_ string, pack Object) bool { return pack.mayBelongTo(o) })
+				unreadable = append(unreadable, o)
 				return nil
 			case err != nil:
 				return err
@@ -204,5 +216,7 @@ func (e *expiry) sweepSegments(ctx context.Context, orphans map[string]Object) e
 			return nil
 		})
 	}
-	return all.Wait()
+	err = all.Wait()
+	sparePacksOf(unreadable, orphans)
+	return err
 }

@@ -183,8 +183,8 @@ func TestARecentCatalogOmitsOlderObjects(t *testing.T) {
 		w.pass(time.Hour)
 		last := w.create(scheduled)
 		w.record()
-		c, err := OpenCatalog(w.Context(), recent{w.store, func() time.Time { return last.Time }})
-		if w.must(err); len(c.manifests) != 1 || len(c.segments) != 1 || c.Entry(last).Until.IsZero() {
+		c := &Catalog{from: w.store}
+		if w.must(c.refreshSince(w.Context(), last.Time)); len(c.manifests) != 1 || len(c.segments) != 1 || c.Entry(last).Until.IsZero() {
 			w.Errorf("%d manifests and %d segments, which reach %v", len(c.manifests), len(c.segments), c.Entry(last).Until)
 		}
 	})

@@ -54,6 +54,8 @@ type FollowOptions struct {
 	Schedule Schedule
 	// Site, unless nil, lets a standby follow the changes.
 	Site SiteFunc
+	// InDirectory says that the location is a directory, where a standby needs a list of the newest segments.
+	InDirectory bool
 	// AuditUnit replaces Every in the timing of audits if it is longer.
 	AuditUnit time.Duration
 	// Flushes asks for a segment now. Each channel is closed when every write that was acknowledged before
@@ -189,6 +191,7 @@ type follower struct {
 
 	reachedSite  SiteInfo // of the last mark that was reached
 	storedAccess uint64   // the version of the users and roles that the segments have
+	newest       newestSegments
 
 	raw       bytes.Buffer
 	pack      Pack // what raw will be, without name and length
@@ -479,6 +482,7 @@ func (f *follower) write(ctx context.Context) error {
 	if err := s.write(ctx, f.to, f.written); err != nil {
 		return writeError{fmt.Errorf("write a change segment: %w", err)}
 	}
+	f.addToNewest(ctx, s, idle != nil)
 	f.announce(s, audit)
 	f.continueAfter(s)
 	if s.Site != nil {

@@ -2,8 +2,9 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"slices"
+	"sort"
+	"strings"
 	"time"
 )
 
@@ -13,12 +14,14 @@ type history struct {
 	segments []*Segment  // oldest first
 	damaged  []damagedSegment
 	packs    *inventory
+
+	root *stretch // see stretches
 }
 
 // damagedSegment cannot be read, so it may belong to any cluster.
 type damagedSegment struct {
 	written time.Time
-	why     error
+	why     error // with those of all later ones
 }
 
 func loadHistory(ctx context.Context, from Storage, cluster string) (*history, error) {
@@ -27,6 +30,14 @@ func loadHistory(ctx context.Context, from Storage, cluster string) (*history, e
 		return nil, err
 	}
 	return c.history(cluster), nil
+}
+
+// stretches returns the summary of all segments, or nil if there are none.
+func (h *history) stretches() *stretch {
+	if h.root == nil {
+		h.root = newStretch(h.segments)
+	}
+	return h.root
 }
 
 // problem says why a backup is not restorable, or returns nil.
@@ -46,6 +57,8 @@ type chain struct {
 	last   string   // the id of the segment that has set until
 	sure   bool     // until is the time of the backup, or an agreed one
 	gap    *Segment // the first segment with changes that the chain does not reach; nil if there is none
+
+	skipped []*Segment // it could not use them when it came to them
 }
 
 // after returns the restorable chain that follows a backup. It ends as soon as it covers upTo,
@@ -54,18 +67,22 @@ func (h *history) after(m *Manifest, upTo time.Time) chain { return h.walk(m, up
 
 func (h *history) usable(s *Segment) bool { return h.packs.check(s.Packs...) == nil }
 
-// recorded returns the chain that would follow a backup if all packs were usable.
-func (h *history) recorded(m *Manifest) chain {
-	return h.walk(m, time.Time{}, func(*Segment) bool { return true })
-}
-
-// walk builds a chain from usable segments. They may overlap, since each change has a version, so
-// a later one can bridge a gap.
+// walk builds a chain from usable segments. A walker does that for many backups.
 func (h *history) walk(m *Manifest, upTo time.Time, usable func(*Segment) bool) chain {
 	q := chain{at: m.position(), moment: m.position(), until: m.Time, sure: true}
-	var skipped []*Segment
-	for _, s := range h.segments {
-		if !upTo.IsZero() && !q.until.Before(upTo) {
+	q.extend(m, h.segments, upTo, usable)
+	q.gap = q.gapAt(q.at)
+	return q
+}
+
+// covers reports whether a chain that reaches until may end, given that it is wanted up to some time or zero.
+func covers(until, upTo time.Time) bool { return !upTo.IsZero() && !until.Before(upTo) }
+
+// extend adds segments to the chain of m. They may overlap, since each change has a version, so a later one
+// can bridge a gap. It sets gap only if a later timeline ends the chain.
+func (q *chain) extend(m *Manifest, segments []*Segment, upTo time.Time, usable func(*Segment) bool) {
+	for _, s := range segments {
+		if covers(q.until, upTo) {
 			break
 		}
 		if s.Timeline > m.Timeline {
@@ -77,10 +94,10 @@ func (h *history) walk(m *Manifest, upTo time.Time, usable func(*Segment) bool) 
 		}
 		if to := positionOf(s.To); !to.within(q.at) {
 			if !positionOf(s.From).within(q.at) || !usable(s) {
-				skipped = append(skipped, s)
+				q.skipped = append(q.skipped, s)
 				continue
 			}
-			q.steps, q.at = append(q.steps, s), q.at.with(to)
+			q.steps, q.at = append(q.steps, s), q.at.with(to).compact()
 		}
 		if s.Moment == nil {
 			q.moment = q.at
@@ -91,10 +108,14 @@ func (h *history) walk(m *Manifest, upTo time.Time, usable func(*Segment) bool) 
 			q.until, q.last, q.sure = s.Until, s.ID, s.TimeAgreed
 		}
 	}
-	if i := slices.IndexFunc(skipped, func(s *Segment) bool { return !positionOf(s.To).within(q.at) }); i >= 0 {
-		q.gap = skipped[i]
+}
+
+// gapAt returns the gap among the segments that q has come to, given the position at which the chain ends.
+func (q *chain) gapAt(end position) *Segment {
+	if i := slices.IndexFunc(q.skipped, func(s *Segment) bool { return !positionOf(s.To).within(end) }); i >= 0 {
+		return q.skipped[i]
 	}
-	return q
+	return q.gap
 }
 
 // stepsTo returns the segments that restore a time which q covers. If only one clock says that it does,
@@ -138,71 +159,18 @@ func (h *history) lastSegment() *Segment {
 	return h.segments[len(h.segments)-1]
 }
 
-// damage names the missing and damaged objects among the changes that follow a backup.
-func (h *history) damage(m *Manifest) error {
-	q := h.recorded(m)
-	var missing error
-	if s := q.gap; s != nil && s.Previous != "" && !h.prunedUpTo(s) &&
-		!slices.ContainsFunc(h.segments, func(p *Segment) bool { return p.ID == s.Previous }) {
-		missing = &DamagedError{segmentPrefix + s.Previous + manifestSuffix, "is missing or damaged"}
-	}
-	return errors.Join(h.packs.check(packsOf(q.steps)...), missing, h.damagedSince(m.Time))
+// find returns the index of a segment.
+func (h *history) find(id string) (_ int, found bool) {
+	return slices.BinarySearchFunc(h.segments, id, func(s *Segment, id string) int { return strings.Compare(s.ID, id) })
 }
 
 func (h *history) damagedSince(t time.Time) error {
-	var all []error
-	for _, d := range h.damaged {
-		if !d.written.Before(t) {
-			all = append(all, d.why)
-		}
+	i := sort.Search(len(h.damaged), func(i int) bool { return !h.damaged[i].written.Before(t) })
+	if i == len(h.damaged) {
+		return nil
 	}
-	return errors.Join(all...)
-}
-
-// prunedUpTo reports whether Prune may have removed the predecessor of a segment. That is so if it
-// is the first one that a backup needs, or the one before that, which Follow was to resume from.
-func (h *history) prunedUpTo(s *Segment) bool {
-	later := h.segments[slices.Index(h.segments, s)+1:]
-	return slices.ContainsFunc(h.backups, func(m *Manifest) bool {
-		return positionOf(s.From).within(m.position()) && (!s.before(m) || len(later) == 0 || !later[0].before(m))
-	})
+	return h.damaged[i].why
 }
 
 // Interval is a range of time.
 type Interval struct{ From, To time.Time }
-
-// gapAfter returns the times between the end of m's chain and the next restorable backup, if the
-// recording has skipped them. To is zero without such a backup. The times before a recording began are
-// no gap, and neither are those that it has yet to reach.
-func (h *history) gapAfter(m *Manifest, q chain) Interval {
-	if q.gap == nil {
-		return Interval{}
-	}
-	begun := slices.ContainsFunc(h.segments, func(s *Segment) bool { return positionOf(s.From).within(q.at) })
-	if !begun && q.gap.Previous == "" {
-		return Interval{}
-	}
-	for _, next := range slices.Backward(h.backups) {
-		switch {
-		case !next.Time.After(m.Time) || h.problem(next) != nil:
-		case next.Time.After(q.until):
-			return Interval{q.until, next.Time}
-		default:
-			return Interval{}
-		}
-	}
-	return Interval{From: q.until}
-}
-
-// intervals returns the restorable ranges of time, merged and in order.
-func (h *history) intervals() (all []Interval) {
-	for _, m := range slices.Backward(h.restorable()) {
-		until := h.after(m, time.Time{}).until
-		if n := len(all); n == 0 || all[n-1].To.Before(m.Time) {
-			all = append(all, Interval{m.Time, until})
-		} else if until.After(all[n-1].To) {
-			all[n-1].To = until
-		}
-	}
-	return all
-}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // ownNames match the objects that kvctl writes under each prefix: manifests; segments; and packs,
@@ -21,9 +22,13 @@ var ownNames = map[string]*regexp.Regexp{
 // first, and for manifests too unless a clock was wrong.
 func listOwn(ctx context.Context, from Storage, prefix string) ([]Object, error) {
 	objects, err := from.List(ctx, prefix)
+	return ownObjects(prefix, objects), err
+}
+
+func ownObjects(prefix string, objects []Object) []Object {
 	objects = slices.DeleteFunc(objects, func(o Object) bool { return !ownNames[prefix].MatchString(strings.TrimPrefix(o.Name, prefix)) })
 	slices.SortFunc(objects, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
-	return objects, err
+	return objects
 }
 
 // idOf returns the id in the object name of a manifest or a segment.
@@ -40,11 +45,27 @@ type inventory struct {
 
 func takeInventory(ctx context.Context, from Storage) (*inventory, error) {
 	objects, err := listOwn(ctx, from, packPrefix)
+	return newInventory(objects), err
+}
+
+// inventoryOf is takeInventory for some packs only. All others count as missing.
+func inventoryOf(ctx context.Context, from Storage, packs []Pack) (*inventory, error) {
+	names := make(map[string]bool)
+	for _, p := range packs {
+		if !names[p.name()] && ownNames[packPrefix].MatchString(p.SHA256) {
+			names[p.name()] = true
+		}
+	}
+	objects, err := ListPart(ctx, from, packPrefix, Part{Names: names})
+	return newInventory(objects), err
+}
+
+func newInventory(objects []Object) *inventory {
 	v := &inventory{make(map[string]Object, len(objects)), make(map[string]error)}
 	for _, o := range objects {
 		v.listed[o.Name] = o
 	}
-	return v, err
+	return v
 }
 
 // check returns a *DamagedError for each pack that is known to be unusable.
@@ -68,21 +89,32 @@ func (v *inventory) check(packs ...Pack) error {
 // compare reads packs, each at most once, so that check also reports corruption. It only returns
 // errors of the storage.
 func (v *inventory) compare(ctx context.Context, from Storage, packs []Pack, progress func(int)) error {
+	var unread []Pack
+	queued := make(map[string]bool)
 	for _, p := range packs {
-		if _, done := v.read[p.name()]; !done && v.check(p) == nil {
-			_, err := p.load(ctx, from)
-			if err != nil && !isDamage(err) {
-				return err
-			}
-			v.read[p.name()] = err
+		if _, done := v.read[p.name()]; done || queued[p.SHA256] || v.check(p) != nil {
+			progress(int(p.Bytes))
+			continue
 		}
-		progress(int(p.Bytes))
+		queued[p.SHA256] = true
+		unread = append(unread, p)
 	}
-	return nil
+	var mu sync.Mutex
+	return eachObject(ctx, "", unread, func(p Pack) int64 { return p.Bytes }, func(ctx context.Context, _ int, p Pack) error {
+		_, err := p.load(ctx, from)
+		if err != nil && !isDamage(err) {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		v.read[p.name()] = err
+		progress(int(p.Bytes))
+		return nil
+	})
 }
 
 func verify(ctx context.Context, from Storage, packs []Pack, read bool, progress func(int)) error {
-	v, err := takeInventory(ctx, from)
+	v, err := inventoryOf(ctx, from, packs)
 	if err == nil && read {
 		err = v.compare(ctx, from, packs, progress)
 	}

@@ -93,6 +93,15 @@ func (m marked) Get(ctx context.Context, name string) ([]byte, error) {
 
 func (m marked) List(ctx context.Context, prefix string) ([]Object, error) {
 	objects, err := m.inner.List(ctx, prefix)
+	return m.confirmListing(ctx, objects, err)
+}
+
+func (m marked) ListPart(ctx context.Context, prefix string, part Part) ([]Object, error) {
+	objects, err := ListPart(ctx, m.inner, prefix, part)
+	return m.confirmListing(ctx, objects, err)
+}
+
+func (m marked) confirmListing(ctx context.Context, objects []Object, err error) ([]Object, error) {
 	if err == nil && len(objects) == 0 || errors.Is(err, fs.ErrNotExist) {
 		return nil, cmp.Or(m.confirm(ctx), err)
 	}

@@ -66,13 +66,26 @@ func (e *GapError) Unwrap() error { return e.Cause }
 // FindPast finds what is needed for the cluster of a backup as it was at a time. It starts from the
 // newest restorable backup whose changes reach that time.
 func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*Past, error) {
-	h, err := loadHistory(ctx, from, of.ClusterID)
+	c, cluster := &Catalog{from: from}, of.ClusterID
+	x, err := c.excerpt(ctx, cluster, nil, at)
 	if err != nil {
 		return nil, err
 	}
-	fate := h.fate(ctx, from, of.ClusterID, at)
+	if x != nil { // after a failure, other segments may help, or explain it
+		if p, err := x.findPast(ctx, from, cluster, x.withLast().fate(ctx, from, cluster, at), at); err == nil && p.Manifest == x.base {
+			return p, nil
+		}
+	}
+	if err := c.refresh(ctx); err != nil {
+		return nil, err
+	}
+	h := c.history(cluster)
+	return h.findPast(ctx, from, cluster, h.fate(ctx, from, cluster, at), at)
+}
+
+func (h *history) findPast(ctx context.Context, from Storage, cluster string, fate Fate, at time.Time) (*Past, error) {
 	if !at.Equal(Latest) && at.After(fate.Limit(at)) {
-		return nil, &ReplacedError{of.ClusterID, fate}
+		return nil, &ReplacedError{cluster, fate}
 	}
 	gap := &GapError{At: at}
 	var tried *Manifest
@@ -105,7 +118,7 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 				}
 				return &Past{Manifest: m, At: at, Until: q.until, Fate: fate, moment: q.moment, steps: h.stepsTo(m, q, at), floor: h.recordedBy(q, at)}, nil
 			}
-			gap.Before, gap.Cause = q.until, errors.Join(gap.Cause, h.damage(m))
+			gap.Before, gap.Cause = q.until, errors.Join(gap.Cause, h.survey().damage(m))
 			tried = m
 		}
 	}
@@ -115,12 +128,23 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 // Followed is a backup with all changes that follow it without a gap, and until when that is. The error is the
 // damage that keeps more from being there.
 func Followed(ctx context.Context, from Storage, m *Manifest) (p *Past, until time.Time, err error) {
-	h, err := loadHistory(ctx, from, m.ClusterID)
+	c := &Catalog{from: from}
+	x, err := c.excerpt(ctx, m.ClusterID, m, Latest)
 	if err != nil {
 		return nil, until, err
 	}
+	if x != nil && x.survey().recorded.from(m).gap == nil { // earlier segments can explain a gap
+		return x.followed(ctx, from, m)
+	}
+	if err := c.refresh(ctx); err != nil {
+		return nil, until, err
+	}
+	return c.history(m.ClusterID).followed(ctx, from, m)
+}
+
+func (h *history) followed(ctx context.Context, from Storage, m *Manifest) (p *Past, until time.Time, err error) {
 	q := h.after(m, time.Time{})
-	return &Past{Manifest: m, At: Latest, Until: q.until, Fate: h.fate(ctx, from, m.ClusterID, Latest), steps: q.steps}, q.until, h.damage(m)
+	return &Past{Manifest: m, At: Latest, Until: q.until, Fate: h.fate(ctx, from, m.ClusterID, Latest), steps: q.steps}, q.until, h.survey().damage(m)
 }
 
 // Spread returns how far beyond Until a restore of the latest time takes some shards. It exceeds the

@@ -3,6 +3,8 @@ package backup
 import (
 	"cmp"
 	"fmt"
+	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -50,24 +52,69 @@ func (p position) at(slot uint32) uint64 {
 	return 0
 }
 
-// common divides the slots so that p and q have one version each in every part.
-func (p position) common(q position) []span {
-	var ends []uint32
-	for _, s := range slices.Concat(p, q) {
-		ends = append(ends, s.from, s.to)
+// beside divides the slots so that p and q have one version each in every part. It yields each part with
+// the version of p, and the version of q.
+func (p position) beside(q position) iter.Seq2[span, uint64] {
+	return func(yield func(span, uint64) bool) {
+		p, q := p, q
+		for from := min(p.start(), q.start()); len(p)+len(q) > 0; {
+			own, other := p.first(from), q.first(from)
+			own.to = min(own.to, other.to)
+			if !yield(own, other.version) {
+				return
+			}
+			from = own.to
+			p, q = p.rest(from), q.rest(from)
+		}
 	}
-	slices.Sort(ends)
-	ends = slices.Compact(ends)
-	var parts []span
-	for i := 1; i < len(ends); i++ {
-		parts = append(parts, span{from: ends[i-1], to: ends[i]})
+}
+
+func (p position) start() uint32 {
+	if len(p) == 0 {
+		return math.MaxUint32
+	}
+	return p[0].from
+}
+
+// first returns the slots with one version that begin at a slot. No span may end before that slot.
+func (p position) first(from uint32) span {
+	if len(p) == 0 || p[0].from > from {
+		return span{from, p.start(), 0}
+	}
+	return span{from, p[0].to, p[0].version}
+}
+
+// rest drops the first span if it ends before a slot.
+func (p position) rest(from uint32) position {
+	if len(p) > 0 && p[0].to <= from {
+		return p[1:]
+	}
+	return p
+}
+
+// combine chooses a version for each part of beside.
+func (p position) combine(q position, choose func(own, other uint64) uint64) position {
+	parts := slices.Grow(position(nil), max(len(p), len(q)))
+	for part, other := range p.beside(q) {
+		part.version = choose(part.version, other)
+		parts = append(parts, part)
 	}
 	return parts
 }
 
+// common returns the parts of beside, without versions.
+func (p position) common(q position) []span {
+	return p.combine(q, func(_, _ uint64) uint64 { return 0 })
+}
+
 // within reports whether q is at least as far as p everywhere.
 func (p position) within(q position) bool {
-	return !slices.ContainsFunc(p.common(q), func(s span) bool { return p.at(s.from) > q.at(s.from) })
+	for part, other := range p.beside(q) {
+		if part.version > other {
+			return false
+		}
+	}
+	return true
 }
 
 // newest returns the highest version of any slot.
@@ -80,20 +127,12 @@ func (p position) newest() (version uint64) {
 
 // with is the farther one of two, slot by slot.
 func (p position) with(q position) position {
-	parts := p.common(q)
-	for i := range parts {
-		parts[i].version = max(p.at(parts[i].from), q.at(parts[i].from))
-	}
-	return parts
+	return p.combine(q, func(own, other uint64) uint64 { return max(own, other) })
 }
 
 // upTo is the nearer one of two, slot by slot.
 func (p position) upTo(q position) position {
-	parts := p.common(q)
-	for i := range parts {
-		parts[i].version = min(p.at(parts[i].from), q.at(parts[i].from))
-	}
-	return parts
+	return p.combine(q, func(own, other uint64) uint64 { return min(own, other) })
 }
 
 // compare is a total order in which p comes before every position that it is within.

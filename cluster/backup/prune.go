@@ -48,7 +48,7 @@ func PruneAt(ctx context.Context, in Storage, keep Keep, dry bool, now time.Time
 	}
 	// Packs go last, so that nothing refers to a removed one after an interruption or a failed delete.
 	plan.Backups = slices.DeleteFunc(plan.Backups, func(m *Manifest) bool { return !sweep.removeBackup(ctx, m) })
-	plan.Segments = slices.DeleteFunc(plan.Segments, func(s *Segment) bool { return !sweep.removeSegment(ctx, s) })
+	plan.Segments = removeEach(ctx, sweep.step("removing change segments"), plan.Segments, sweep.removeSegment)
 	var indexes map[uint32][]Pack
 	if plan.usesSlots {
 		indexes = indexesBySlot(c.indexesExcept(plan.Backups))
@@ -120,9 +120,10 @@ func planPrune(ctx context.Context, c *Catalog, keep Keep, now time.Time) (*Prun
 		left := h.without(gone)
 		plan.Backups = append(plan.Backups, gone...)
 		plan.Segments = append(plan.Segments, except(h.segments, left.segments)...)
-		plan.Lost[cluster] = subtract(h.intervals(), left.intervals())
-		for _, m := range except(left.backups, left.restorable()) {
-			plan.Unrestorable = append(plan.Unrestorable, c.Entry(m))
+		before, after := h.survey(), left.survey()
+		plan.Lost[cluster] = subtract(before.intervals(), after.intervals())
+		for _, m := range except(left.backups, after.restorable) {
+			plan.Unrestorable = append(plan.Unrestorable, before.entry(m, c.fates[cluster]))
 		}
 	}
 	if len(plan.Unrestorable) == len(c.manifests) {
@@ -134,8 +135,9 @@ func planPrune(ctx context.Context, c *Catalog, keep Keep, now time.Time) (*Prun
 
 // indexesExcept returns the indexes of all backups but some. No manifest may be damaged.
 func (c *Catalog) indexesExcept(some []*Manifest) (indexes []Pack) {
+	excluded := setOf(some)
 	for _, m := range c.manifests {
-		if m.value.indexed() && !slices.Contains(some, m.value) {
+		if m.value.indexed() && !excluded[m.value] {
 			indexes = append(indexes, m.value.packs()...)
 		}
 	}
@@ -174,30 +176,65 @@ func (h *history) without(gone []*Manifest) *history {
 	}
 	left := &history{backups: except(h.backups, gone), packs: h.packs}
 	kept := setOf(left.backups)
-	// While a recording catches up, some shards pass the next backup long before the others reach it.
-	lastNeeded := make(map[*Manifest]string)
-	var nextTime time.Time
+	needed := &neededSegments{segments: map[*Segment]bool{h.lastSegment(): true}, stretches: make(map[*stretch]bool)}
+	var next *Manifest
+	var toNext *walker
 	for _, m := range h.backups {
-		if kept[m] {
-			lastNeeded[m] = h.after(m, nextTime).last
+		if kept[m] && len(h.segments) > 0 {
+			n := need{m: m, at: m.position()}
+			if next != nil {
+				// While a recording catches up, some shards pass the next backup long before the others reach it.
+				n.next, n.last = next.position(), toNext.from(m).last
+			}
+			needed.add(h.stretches(), n)
 		}
-		if h.problem(m) == nil {
-			nextTime = m.Time
+		if restorable[m] {
+			next, toNext = m, h.walker(m.Time, h.usable)
 		}
 	}
-	left.segments = slices.DeleteFunc(slices.Clone(h.segments), func(s *Segment) bool {
-		var next *Manifest
-		for _, m := range h.backups {
-			if kept[m] && !s.before(m) && (next == nil || s.ID <= lastNeeded[m] || positionOf(s.From).within(next.position())) {
-				return false
-			}
-			if restorable[m] {
-				next = m
-			}
-		}
-		return s != h.lastSegment()
-	})
+	left.segments = slices.DeleteFunc(slices.Clone(h.segments), func(s *Segment) bool { return !needed.segments[s] })
 	return left
+}
+
+// need describes the segments that lead from a backup to the next restorable one.
+type need struct {
+	m    *Manifest
+	at   position // of m
+	next position // nil if there is no such backup
+	last string   // the segment with which the chain of m reaches its time
+}
+
+func (n need) includes(s *Segment) bool {
+	return !s.before(n.m) && (n.next == nil || s.ID <= n.last || positionOf(s.From).within(n.next))
+}
+
+// excludes reports true only if no segment of a stretch is included.
+func (n need) excludes(x *stretch) bool {
+	return x.before(n.m, n.at) || n.next != nil && x.segments[0].ID > n.last && x.beyond(n.next)
+}
+
+// neededSegments is the union of some needs.
+type neededSegments struct {
+	segments  map[*Segment]bool
+	stretches map[*stretch]bool // all of their segments are needed
+}
+
+func (u *neededSegments) add(x *stretch, n need) {
+	if u.stretches[x] || n.excludes(x) {
+		return
+	}
+	if x.halves != nil {
+		u.add(x.halves[0], n)
+		u.add(x.halves[1], n)
+		u.stretches[x] = u.stretches[x.halves[0]] && u.stretches[x.halves[1]]
+		return
+	}
+	whole := true
+	for _, s := range x.segments {
+		u.segments[s] = u.segments[s] || n.includes(s)
+		whole = whole && u.segments[s]
+	}
+	u.stretches[x] = whole
 }
 
 // orphans returns the packs that nothing refers to any more. It omits those written within an hour of an
@@ -222,13 +259,22 @@ func (p *Pruned) orphans(c *Catalog) map[string]Object {
 			keep(s.value.Packs)
 		}
 	}
-	maps.DeleteFunc(orphans, func(_ string, o Object) bool { return slices.ContainsFunc(unreadable, o.mayBelongTo) })
+	sparePacksOf(unreadable, orphans)
 	return orphans
 }
 
-// mayBelongTo reports whether an unreadable segment may refer to a pack.
-func (o Object) mayBelongTo(segment Object) bool {
-	return min(written(idOf(segment.Name)).Sub(o.Modified).Abs(), segment.Modified.Sub(o.Modified).Abs()) < time.Hour
+// sparePacksOf takes the packs that some unreadable segments may refer to out of orphans.
+func sparePacksOf(unreadable []Object, orphans map[string]Object) {
+	var times []time.Time
+	for _, segment := range unreadable {
+		times = append(times, written(idOf(segment.Name)), segment.Modified)
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	maps.DeleteFunc(orphans, func(_ string, pack Object) bool {
+		i, _ := slices.BinarySearchFunc(times, pack.Modified, time.Time.Compare)
+		nearest := times[max(0, i-1):min(i+1, len(times))]
+		return slices.ContainsFunc(nearest, func(t time.Time) bool { return t.Sub(pack.Modified).Abs() < time.Hour })
+	})
 }
 
 // subtract returns the parts of all that left does not cover. Both are in order, and each interval

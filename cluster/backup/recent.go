@@ -8,23 +8,22 @@ import (
 // segmentMargin allows for the difference between the clocks that name a backup and its segments.
 const segmentMargin = 10 * time.Minute
 
-// recent is a location whose listings omit the backups and segments from before some time. The size
-// of its Catalog does not depend on how many backups are retained.
+// recent is a location whose listings omit the backups and segments from before some time.
 type recent struct {
 	Storage
-	since func() time.Time
+	since time.Time
 }
 
-// List implements Storage.
+// List implements Storage, for manifests and segments.
 func (r recent) List(ctx context.Context, prefix string) ([]Object, error) {
-	since := r.since()
-	switch prefix {
-	case manifestPrefix:
-	case segmentPrefix:
+	since := r.since
+	if prefix == segmentPrefix {
 		since = since.Add(-segmentMargin)
-	default:
-		return r.Storage.List(ctx, prefix)
 	}
-	objects, err := listOwn(ctx, r.Storage, prefix)
-	return objects[len(upTo(objects, prefix, since)):], err
+	return ListPart(ctx, r.Storage, prefix, Part{After: nameBefore(prefix, since)})
+}
+
+// nameBefore returns a name that sorts just before those of the manifests or segments from a time on.
+func nameBefore(prefix string, t time.Time) string {
+	return prefix + t.UTC().Format("20060102T150405.000")
 }

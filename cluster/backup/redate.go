@@ -254,17 +254,20 @@ func loadListed(ctx context.Context, from Storage, o Object) (_ loaded[Manifest]
 }
 
 // outlines returns the listed backups oldest first. They lack their packs, so that they take little memory.
-func outlines(ctx context.Context, from Storage, listed []Object) (all []loaded[Manifest], _ error) {
-	for _, o := range listed {
+func outlines(ctx context.Context, from Storage, listed []Object) ([]loaded[Manifest], error) {
+	all := make([]loaded[Manifest], len(listed))
+	err := eachObject(ctx, readingSteps[manifestPrefix], listed, sizeOfObject, func(ctx context.Context, i int, o Object) error {
 		l, found, err := loadListed(ctx, from, o)
-		if err != nil {
-			return nil, err
-		}
 		if found {
 			l.value.dropContents()
-			all = append(all, l)
+			all[i] = l
 		}
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
+	all = slices.DeleteFunc(all, func(l loaded[Manifest]) bool { return l.Name == "" })
 	redate(all, nil)
 	return all, nil
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -22,20 +21,23 @@ func (f *follower) resume(ctx context.Context, cluster Cluster) error {
 	if err != nil {
 		return err
 	}
-	audited := f.to
-	create := func(ctx context.Context, o Options) (*Created, error) { return Create(ctx, cluster, f.to, o) }
-	if s := f.o.Schedule; s != nil {
-		newest := f.o.Now()
-		if earlier.newest != nil {
-			newest = earlier.newest.Time
-		}
-		audited, create = recent{f.to, func() time.Time { return cmp.Or(s.Latest(), newest) }}, s.Create
+	f.auditor = &auditor{
+		create: func(ctx context.Context, o Options) (*Created, error) { return Create(ctx, cluster, f.to, o) },
+		recent: &Catalog{from: f.to}, began: f.o.Now(),
+		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan error, 1),
 	}
-	catalog, err := OpenCatalog(ctx, audited)
+	if s := f.o.Schedule; s != nil {
+		f.auditor.create = s.Create
+	}
+	if earlier.newest != nil {
+		f.auditor.began = earlier.newest.Time
+	}
+	segments, err := listOwn(ctx, f.to, segmentPrefix)
 	if err != nil {
 		return err
 	}
-	last, err := findLastSegment(ctx, f.to, f.o.ClusterID)
+	f.newest.inLocation = len(segments)
+	last, err := lastSegmentAmong(ctx, f.to, segments, f.o.ClusterID)
 	if err != nil {
 		return err
 	}
@@ -43,12 +45,9 @@ func (f *follower) resume(ctx context.Context, cluster Cluster) error {
 	if f.o.keyring, err = newKeyring(ctx, f.to, f.o.Options, earlier, last.ToKey); err != nil {
 		return err
 	}
-	if h := catalog.history(f.o.ClusterID); f.o.keyring.explicit && h.retired(f.o.keyring.key.toKey) {
-		return &KeyConflictError{h.backups[0]}
-	}
-	f.auditor = &auditor{
-		create: create, catalog: catalog, o: f.o,
-		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan error, 1),
+	f.auditor.o = f.o
+	if err := f.auditor.checkKey(ctx); err != nil {
+		return err
 	}
 	f.continueAfter(last)
 	f.timeline = max(last.Timeline, earlier.timeline())

@@ -92,27 +92,35 @@ func (s *S3) List(ctx context.Context, prefix string) ([]Object, error) {
 
 // ListAtMost is like List, but fails with ErrTooManyObjects instead of exceeding a limit.
 func (s *S3) ListAtMost(ctx context.Context, prefix string, limit int) ([]Object, error) {
-	found, err := s.list(ctx, prefix, limit)
+	return s.listSorted(ctx, prefix, Part{}, limit)
+}
+
+func (s *S3) listSorted(ctx context.Context, prefix string, part Part, limit int) ([]Object, error) {
+	found, err := s.list(ctx, prefix, part, limit)
 	// A retrieved object keeps its storage class. Not every store can be asked about retrievals, so
 	// ask only when it matters.
 	if err == nil && slices.ContainsFunc(found, func(o Object) bool { return o.Archived }) {
-		found, err = s.list(ctx, prefix, limit, types.OptionalObjectAttributesRestoreStatus)
+		found, err = s.list(ctx, prefix, part, limit, types.OptionalObjectAttributesRestoreStatus)
 	}
 	slices.SortFunc(found, func(a, b Object) int { return strings.Compare(a.Name, b.Name) }) // directory buckets do not
 	return found, err
 }
 
-func (s *S3) list(ctx context.Context, prefix string, limit int, with ...types.OptionalObjectAttributes) (found []Object, err error) {
-	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{
-		Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix), OptionalObjectAttributes: with,
-	})
-	for pages.HasMorePages() {
+func (s *S3) list(ctx context.Context, prefix string, part Part, limit int, with ...types.OptionalObjectAttributes) (found []Object, err error) {
+	request := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix), OptionalObjectAttributes: with}
+	if part.After != "" && !s.isDirectoryBucket() { // those have no order
+		request.StartAfter = aws.String(s.prefix + part.After)
+	}
+	for pages := s3.NewListObjectsV2Paginator(s.client, request); pages.HasMorePages(); {
 		once, cancel := context.WithTimeout(ctx, objectTimeout)
 		page, err := pages.NextPage(once)
 		cancel()
 		if err != nil {
 			return nil, s.explain(err)
 		}
+		page.Contents = slices.DeleteFunc(page.Contents, func(o types.Object) bool {
+			return !part.has(strings.TrimPrefix(aws.ToString(o.Key), s.prefix))
+		})
 		if len(found)+len(page.Contents) > limit {
 			return nil, ErrTooManyObjects
 		}

@@ -29,6 +29,8 @@ type SiteInfo struct {
 	Competes bool `json:"competes,omitempty"`
 	// Acknowledges says that the cluster answers the probes of standbys.
 	Acknowledges bool `json:"acknowledges,omitempty"`
+	// ListsNewest says that the recording adds each segment to its list of the newest ones.
+	ListsNewest bool `json:"lists_newest,omitempty"`
 	// Lease is the one that the cluster has stored.
 	Lease Lease `json:"lease,omitzero"`
 	// These are as in a Fate. Restore is the latest one.
@@ -55,6 +57,7 @@ func (f *follower) describeSite(s *Segment, key recipients) error {
 	}
 	info.Final = info.Final && info.Epoch == f.reachedSite.Epoch
 	info.Epoch, info.Every = f.reachedSite.Epoch, f.o.Every
+	info.ListsNewest = f.listsNewest()
 	s.Site = &info
 	if info.AccessVersion == f.storedAccess {
 		return nil

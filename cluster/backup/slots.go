@@ -107,8 +107,10 @@ func (p *Pack) listed(ctx context.Context, from Storage) ([]Pack, error) {
 // indexesBySlot returns the distinct indexes among some packs.
 func indexesBySlot(packs []Pack) map[uint32][]Pack {
 	bySlot := make(map[uint32][]Pack)
+	seen := make(map[Pack]bool)
 	for _, p := range packs {
-		if p.isIndex() && !slices.Contains(bySlot[p.Slot], p) {
+		if p.isIndex() && !seen[p] {
+			seen[p] = true
 			bySlot[p.Slot] = append(bySlot[p.Slot], p)
 		}
 	}

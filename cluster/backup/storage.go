@@ -132,9 +132,13 @@ func (d Dir) ListAtMost(_ context.Context, prefix string, limit int) ([]Object, 
 		if err != nil {
 			return nil, err
 		}
-		found = append(found, Object{Name: prefix + e.Name(), Bytes: info.Size(), Modified: info.ModTime(), onDisk: true})
+		found = append(found, objectOnDisk(prefix+e.Name(), info))
 	}
 	return found, nil
+}
+
+func objectOnDisk(name string, info fs.FileInfo) Object {
+	return Object{Name: name, Bytes: info.Size(), Modified: info.ModTime(), onDisk: true}
 }
 
 // Delete implements Storage.

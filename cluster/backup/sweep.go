@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -38,7 +39,7 @@ type sweeper struct {
 
 	mu             sync.Mutex
 	retired        map[string]bool // by object name
-	retiredIndexes map[uint32][]Pack
+	retiredIndexes map[Pack]bool
 	space          Space
 	firstFailure   error
 	failed, streak int
@@ -46,7 +47,7 @@ type sweeper struct {
 }
 
 func newSweeper(in Storage, now time.Time) *sweeper {
-	return &sweeper{in: in, now: now, retired: make(map[string]bool), retiredIndexes: make(map[uint32][]Pack)}
+	return &sweeper{in: in, now: now, retired: make(map[string]bool), retiredIndexes: make(map[Pack]bool)}
 }
 
 // remove reports whether the object is gone.
@@ -79,6 +80,30 @@ func (s *sweeper) remove(ctx context.Context, name string) bool {
 	return false
 }
 
+// removeEach calls remove for several items at a time, and returns those that are gone, in their order.
+func removeEach[T any](ctx context.Context, step string, items []T, remove func(context.Context, T) bool) (removed []T) {
+	gone := make([]bool, len(items))
+	// No call fails. After the end of ctx they go on, so that the sweeper reports it.
+	_ = eachObject(context.WithoutCancel(ctx), step, items, noSize, func(_ context.Context, i int, item T) error {
+		gone[i] = remove(ctx, item)
+		return nil
+	})
+	for i, item := range items {
+		if gone[i] {
+			removed = append(removed, item)
+		}
+	}
+	return removed
+}
+
+// step returns the name under which some deletes show their progress. A dry run has none to show.
+func (s *sweeper) step(name string) string {
+	if s.dry {
+		return ""
+	}
+	return name
+}
+
 func (s *sweeper) hasGivenUp() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,8 +129,8 @@ func (s *sweeper) removeBackup(ctx context.Context, m *Manifest) bool {
 	defer s.mu.Unlock()
 	for _, p := range m.packs() {
 		s.retired[p.name()] = p.hasUniqueName()
-		if p.isIndex() && !slices.Contains(s.retiredIndexes[p.Slot], p) {
-			s.retiredIndexes[p.Slot] = append(s.retiredIndexes[p.Slot], p)
+		if p.isIndex() {
+			s.retiredIndexes[p] = true
 		}
 	}
 	return true
@@ -128,7 +153,10 @@ func (s *sweeper) removeSegment(ctx context.Context, segment *Segment) bool {
 // the remaining backups, which are nil without slot directories. It returns what it removed from packs/.
 func (s *sweeper) removePacks(ctx context.Context, orphans map[string]Object, indexes map[uint32][]Pack) (removed []string, err error) {
 	if indexes != nil { // first, because it reads the indexes among the orphans
-		err = eachSlot(ctx, allSlots(), func(ctx context.Context, slot uint32) error { return s.sweepSlot(ctx, slot, indexes[slot]) })
+		retired := indexesBySlot(slices.Collect(maps.Keys(s.retiredIndexes)))
+		err = eachSlot(ctx, allSlots(), func(ctx context.Context, slot uint32) error {
+			return s.sweepSlot(ctx, slot, indexes[slot], retired[slot])
+		})
 	}
 	removed, failure := s.removeOrphans(ctx, "", orphans, s.retired)
 	return removed, errors.Join(err, failure)
@@ -136,7 +164,7 @@ func (s *sweeper) removePacks(ctx context.Context, orphans map[string]Object, in
 
 // sweepSlot removes the packs in a slot directory that no remaining index lists. It does nothing if such
 // an index is unreadable, because its packs are unknown.
-func (s *sweeper) sweepSlot(ctx context.Context, slot uint32, remaining []Pack) error {
+func (s *sweeper) sweepSlot(ctx context.Context, slot uint32, remaining, retiredIndexes []Pack) error {
 	if s.hasGivenUp() {
 		return nil
 	}
@@ -157,7 +185,7 @@ func (s *sweeper) sweepSlot(ctx context.Context, slot uint32, remaining []Pack) 
 		}
 	}
 	retired := make(map[string]bool)
-	for _, index := range except(s.retiredIndexes[slot], remaining) {
+	for _, index := range except(retiredIndexes, remaining) {
 		packs, err := index.listed(ctx, s.in)
 		if err != nil && !isDamage(err) {
 			return err
@@ -176,16 +204,21 @@ func (s *sweeper) removeOrphans(ctx context.Context, dir string, orphans map[str
 	if err != nil {
 		return nil, err
 	}
+	var unused []Object
 	for _, o := range orphans {
-		due := o.Modified.Add(orphanAge)
-		unused := s.freeNow || !s.now.Before(due) || early[o.Name]
-		switch {
-		case !unused:
+		if due := o.Modified.Add(orphanAge); s.freeNow || !s.now.Before(due) || early[o.Name] {
+			unused = append(unused, o)
+		} else {
 			s.count(Space{Deferred: o.Bytes, DeferredUntil: due})
-		case s.remove(ctx, dir+o.Name):
-			s.count(Space{Bytes: o.Bytes})
-			removed = append(removed, o.Name)
 		}
+	}
+	step := ""
+	if dir == "" { // slot directories are swept concurrently
+		step = s.step("removing packs")
+	}
+	for _, o := range removeEach(ctx, step, unused, func(ctx context.Context, o Object) bool { return s.remove(ctx, dir+o.Name) }) {
+		s.count(Space{Bytes: o.Bytes})
+		removed = append(removed, o.Name)
 	}
 	slices.Sort(removed)
 	return removed, nil

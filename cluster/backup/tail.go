@@ -119,12 +119,13 @@ func (t *Tail) Begin(ctx context.Context, m *Manifest, now time.Time) (Cursor, e
 }
 
 // Next returns the advance over some new segments, or nil if there are none. Its files are checked and,
-// as far as they fit, kept in memory. Unless eager is set, it may wait for an advance that is worth its cost.
+// as far as they fit, kept in memory. Unless eager is set, it may wait for an advance that is worth its cost,
+// and may miss a segment for two intervals.
 func (t *Tail) Next(ctx context.Context, c Cursor, now time.Time, eager bool) (*Advance, error) {
 	if len(c.Held) > maxHeld {
 		return nil, fmt.Errorf("the changes of the last %d segments cannot be applied, because a shard of the primary was unavailable", len(c.Held))
 	}
-	found, err := t.files.poll(ctx, &c)
+	found, err := t.files.poll(ctx, &c, now, eager)
 	if err != nil {
 		return nil, err
 	}
@@ -141,6 +142,9 @@ func (t *Tail) Next(ctx context.Context, c Cursor, now time.Time, eager bool) (*
 	obstacle := t.acceptAll(a, found, t.check(ctx, &c, held, found.segments), now)
 	if obstacle != nil {
 		t.files.listed, a.More = nil, true
+		if t.files.hinted { // a segment of another writer may lead past it
+			return t.Next(ctx, c, now, true)
+		}
 	}
 	if !a.More {
 		t.idleAt = now
@@ -278,6 +282,7 @@ func (t *Tail) acceptSite(a *Advance, s *Segment) error {
 	if newest {
 		have.Settings, have.Every, a.To.Manual = s.Site.Settings, s.Site.Every, false
 		have.Acknowledges = s.Site.Acknowledges
+		have.ListsNewest = s.Site.ListsNewest
 		have.Lease = s.Site.Lease
 		have.Competes, have.Restore, have.Ended, have.Successor = s.Site.Competes, s.Site.Restore, s.Site.Ended, s.Site.Successor
 	}

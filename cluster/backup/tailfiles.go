@@ -26,6 +26,10 @@ type tailFiles struct {
 	Storage
 	listed   []string // the IDs of segments, in order
 	segments map[string]*Segment
+
+	hinted      bool      // listed is from the list of the newest segments, and not from the directory
+	last        string    // of the cursor at the last poll
+	confirmedAt time.Time // when the directory was last read, or the cursor has advanced
 }
 
 // polled is a cluster's next segments, preceded by a few that the cursor has passed.
@@ -37,9 +41,19 @@ type polled struct {
 }
 
 // poll lists again if an idle segment has just been replaced, which must not pass for the end of the recording.
-func (f *tailFiles) poll(ctx context.Context, c *Cursor) (polled, error) {
-	for range listTries {
-		found, err := f.pollOnce(ctx, c)
+// With thorough, it does not rely on the list of the newest segments.
+func (f *tailFiles) poll(ctx context.Context, c *Cursor, now time.Time, thorough bool) (polled, error) {
+	if f.last != "" && f.last != c.Last {
+		f.confirmedAt = now
+	}
+	f.last = c.Last
+	// A segment is written in each interval. If the list shows none, its writer may have stopped updating it.
+	mayHint := !thorough && c.Site.ListsNewest && now.Sub(f.confirmedAt).Abs() < 2*c.Site.Every
+	if f.hinted && !mayHint {
+		f.listed = nil
+	}
+	for try := range listTries {
+		found, err := f.pollOnce(ctx, c, now, mayHint && try == 0)
 		if err != nil || !found.more || slices.ContainsFunc(found.segments, func(s *Segment) bool { return s.ID > c.Last }) {
 			return found, err
 		}
@@ -47,12 +61,12 @@ func (f *tailFiles) poll(ctx context.Context, c *Cursor) (polled, error) {
 	return polled{}, errors.New("the listed segments keep disappearing before they can be read")
 }
 
-func (f *tailFiles) pollOnce(ctx context.Context, c *Cursor) (found polled, err error) {
+func (f *tailFiles) pollOnce(ctx context.Context, c *Cursor, now time.Time, mayHint bool) (found polled, err error) {
 	want := max(tailBatch, len(c.Held)) // each advance reads the held ones again
 	passed, _ := slices.BinarySearch(f.listed, c.Last)
 	found.more = len(f.listed)-passed > want+1 // a backlog is listed only once
 	if !found.more {
-		if err := f.list(ctx, c); err != nil {
+		if err := f.list(ctx, c, now, mayHint); err != nil {
 			return found, err
 		}
 		passed, _ = slices.BinarySearch(f.listed, c.Last)
@@ -93,12 +107,18 @@ func (f *tailFiles) pollOnce(ctx context.Context, c *Cursor) (found polled, err 
 	return found, nil
 }
 
-func (f *tailFiles) list(ctx context.Context, c *Cursor) error {
+func (f *tailFiles) list(ctx context.Context, c *Cursor, now time.Time, mayHint bool) error {
+	if mayHint {
+		if ids := newestSince(ctx, f.Storage, c); ids != nil {
+			f.listed, f.hinted = ids, true
+			return nil
+		}
+	}
 	names, err := NamesAfter(ctx, f.Storage, segmentPrefix, segmentPrefix+written(c.Last).Add(-tailOverlap).Format(segmentTime))
 	if err != nil {
 		return err
 	}
-	f.listed = nil
+	f.listed, f.hinted = nil, false
 	for _, name := range names {
 		if ownNames[segmentPrefix].MatchString(strings.TrimPrefix(name, segmentPrefix)) {
 			f.listed = append(f.listed, idOf(name))
@@ -108,6 +128,7 @@ func (f *tailFiles) list(ctx context.Context, c *Cursor) error {
 	if len(f.listed) == 0 && c.Site.Every != 0 { // an empty mount point must not pass for an idle primary
 		return errors.New("the location no longer has the recorded changes: check that it is mounted")
 	}
+	f.confirmedAt = now
 	return nil
 }
 

@@ -56,6 +56,7 @@ func (r *runner) follow(ctx context.Context) error {
 		Options: r.options(), ClusterID: m.ClusterID(), Now: r.now, Sync: r.clock.Sync, Schedule: r,
 		Every: r.segmentInterval(), AuditUnit: min(segmentEvery, micros(r.entry.GetSchedule().GetEveryUs())),
 		Site: r.site, Stored: r.noteSite, Flushes: r.flushes,
+		InDirectory: !strings.HasPrefix(r.entry.GetSchedule().GetLocation(), backup.S3Scheme),
 	})
 }
 

@@ -35,6 +35,12 @@ func (g guarded) List(ctx context.Context, prefix string) ([]backup.Object, erro
 	return fetch(ctx, g, g.inner.List, prefix)
 }
 
+func (g guarded) ListPart(ctx context.Context, prefix string, part backup.Part) ([]backup.Object, error) {
+	return fetch(ctx, g, func(ctx context.Context, prefix string) ([]backup.Object, error) {
+		return backup.ListPart(ctx, g.inner, prefix, part)
+	}, prefix)
+}
+
 func (g guarded) NamesAfter(ctx context.Context, prefix, after string) ([]string, error) {
 	return fetch(ctx, g, func(ctx context.Context, prefix string) ([]string, error) {
 		return backup.NamesAfter(ctx, g.inner, prefix, after)
@@ -56,6 +62,7 @@ func fetch[T any](ctx context.Context, g guarded, read func(context.Context, str
 type lister interface {
 	backup.Storage
 	backup.NameLister
+	backup.PartLister
 	backup.ExclusivePutter
 	ListAtMost(ctx context.Context, prefix string, limit int) ([]backup.Object, error)
 }
@@ -68,9 +75,19 @@ type limited struct {
 
 func (l limited) List(ctx context.Context, prefix string) ([]backup.Object, error) {
 	objects, err := l.ListAtMost(ctx, prefix, l.limit)
+	return objects, l.explain(prefix, err)
+}
+
+func (l limited) ListPart(ctx context.Context, prefix string, part backup.Part) ([]backup.Object, error) {
+	part.Limit = l.limit
+	objects, err := l.lister.ListPart(ctx, prefix, part)
+	return objects, l.explain(prefix, err)
+}
+
+func (l limited) explain(prefix string, err error) error {
 	if errors.Is(err, backup.ErrTooManyObjects) {
 		err = fmt.Errorf("%s has %w for this node's memory, which allows %d: choose a new location or run kvctl backup prune, "+
 			"and raise --every or lower --keep", prefix, err, l.limit)
 	}
-	return objects, err
+	return err
 }

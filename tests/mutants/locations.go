@@ -49,7 +49,6 @@ var locations = []Mutant{
 		Bug:  "Prune removes the changes that lead past a damaged backup.",
 		Edits: []Edit{
 			{File: "cluster/backup/prune.go", Old: "if restorable[m] {", New: "if true {"},
-			{File: "cluster/backup/prune.go", Old: "if h.problem(m) == nil {\n\t\t\tnextTime", New: "if true {\n\t\t\tnextTime"},
 		},
 		Suite: []string{"backup-model"},
 	},
@@ -64,6 +63,36 @@ var locations = []Mutant{
 		Bug:   "Follow keeps recording changes that cannot be restored.",
 		Edits: []Edit{{File: "cluster/backup/auditor.go", Old: "ok || err != nil", New: "ok || true"}},
 		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "chains-share-different-positions",
+		Bug:   "A backup is listed with the restorable times of another one (BS8).",
+		Edits: []Edit{{File: "cluster/backup/walker.go", Old: " && slices.Equal(known.from, at)", New: ""}},
+		Suite: []string{"old-locations"},
+	},
+	{
+		Name:  "chains-not-shared",
+		Bug:   "Listing costs backups times segments.",
+		Edits: []Edit{{File: "cluster/backup/walker.go", Old: "if shared && l.walked != nil {", New: "if shared && false {"}},
+		Suite: []string{"old-locations"},
+	},
+	{
+		Name:  "excerpt-trusts-wrong-clocks",
+		Bug:   "A restore skips the segments that would correct its time (BS9).",
+		Edits: []Edit{{File: "cluster/backup/excerpt.go", Old: "x.timesAreFinal(part.segments, w.later, at) && ", New: ""}},
+		Suite: []string{"old-locations"},
+	},
+	{
+		Name:  "promotion-trusts-newest-list",
+		Bug:   "A promotion misses the segments that the list of the newest ones lacks (SB5).",
+		Edits: []Edit{{File: "cluster/backup/tailfiles.go", Old: "!thorough && ", New: ""}},
+		Suite: []string{"old-locations"},
+	},
+	{
+		Name:  "standby-trusts-stale-list",
+		Bug:   "A standby stops when the list of the newest segments is no longer updated.",
+		Edits: []Edit{{File: "cluster/backup/tailfiles.go", Old: " && now.Sub(f.confirmedAt).Abs() < 2*c.Site.Every", New: ""}},
+		Suite: []string{"old-locations"},
 	},
 	{
 		Name:  "follow-keeps-old-key",

@@ -89,7 +89,7 @@ var schedules = []Mutant{
 	{
 		Name:  "prune-drops-late-changes",
 		Bug:   "Pruning removes the changes of a shard that caught up late (BS8).",
-		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "s.ID <= lastNeeded[m] || ", New: ""}},
+		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "s.ID <= n.last || ", New: ""}},
 		Suite: []string{"expiry"},
 	},
 	{

@@ -40,6 +40,7 @@ var stages = []Stage{
 	{Name: "keyindex", Package: "./raftstore/storage/keyindex", Limit: time.Minute},
 	{Name: "rowcache", Package: "./raftstore/group/applied/rowcache", Args: rapid, Limit: time.Minute},
 	{Name: "backup-model", Package: "./cluster/backup", Args: []string{"-run=ListedAsRestorable|TestPruneKeeps"}, Limit: 3 * time.Minute},
+	{Name: "old-locations", Package: "./cluster/backup", Args: []string{"-run=TestBS8_ASurvey|FromAnExcerpt|AStandbyPolls|CommandsCost|FollowKeepsAnOlder", "-trouble.runs=300"}, Limit: 3 * time.Minute},
 	{Name: "expiry", Package: "./cluster/backup", Args: []string{"-run=^TestBS"}, Limit: 2 * time.Minute},
 	{Name: "schedule", Package: "./node/backupjob", Args: []string{"-run=^TestBS"}, Limit: 2 * time.Minute,
 		Also: []string{"./tests/gate/backups"}},

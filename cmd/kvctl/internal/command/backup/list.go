@@ -97,11 +97,11 @@ func firstDamage(err error) string {
 	if err == nil {
 		return ""
 	}
-	objects := strings.Split(err.Error(), "\n")
-	if len(objects) == 1 {
-		return objects[0]
+	first, objects := backup.FirstDamage(err)
+	if objects == 1 {
+		return first
 	}
-	return fmt.Sprintf("%s (and %d more)", objects[0], len(objects)-1)
+	return fmt.Sprintf("%s (and %d more)", first, objects-1)
 }
 
 func noBackups(place string) error {
@@ -113,7 +113,7 @@ func listBackups(ctx context.Context, env *cmdenv.Env, place string) error {
 	if err != nil {
 		return err
 	}
-	catalog, err := backup.OpenCatalog(ctx, from)
+	catalog, err := backup.OpenCatalog(backups.WithProgress(ctx, env.Out), from)
 	if err != nil {
 		return err
 	}

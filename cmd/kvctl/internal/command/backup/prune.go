@@ -94,7 +94,7 @@ func pruneBackups(ctx context.Context, env *cmdenv.Env, place string, keep backu
 	if err != nil {
 		return err
 	}
-	done, err := backup.PruneAt(ctx, in, keep, dry, backups.LocalTime(env))
+	done, err := backup.PruneAt(backups.WithProgress(ctx, env.Out), in, keep, dry, backups.LocalTime(env))
 	if errors.Is(err, backup.ErrNone) {
 		return noBackups(place)
 	}

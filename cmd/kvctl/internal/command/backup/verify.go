@@ -50,6 +50,7 @@ By default the newest backup is verified, and other backups that are not restora
 }
 
 func verifyBackups(ctx context.Context, env *cmdenv.Env, f verifyBackupFlags) (err error) {
+	ctx = backups.WithProgress(ctx, env.Out)
 	var from backup.Storage
 	var only *backup.Manifest
 	if f.all {

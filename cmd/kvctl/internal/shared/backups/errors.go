@@ -34,6 +34,12 @@ func (s advising) List(ctx context.Context, prefix string) ([]backup.Object, err
 	return found, s.advise(err)
 }
 
+// ListPart implements backup.PartLister.
+func (s advising) ListPart(ctx context.Context, prefix string, part backup.Part) ([]backup.Object, error) {
+	found, err := backup.ListPart(ctx, s.Storage, prefix, part)
+	return found, s.advise(err)
+}
+
 // Delete implements backup.Storage.
 func (s advising) Delete(ctx context.Context, name string) error {
 	return s.advise(s.Storage.Delete(ctx, name))

@@ -50,6 +50,7 @@ func OpenSource(ctx context.Context, env *cmdenv.Env, f SourceFlags) (_ *Source,
 			return nil, err
 		}
 	}
+	ctx = backups.WithProgress(ctx, env.Out)
 	storage, m, err := backups.Find(ctx, env.Getenv, f.From, f.ID)
 	if err != nil {
 		return nil, err

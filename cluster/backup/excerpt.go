@@ -1,0 +1,151 @@
+package backup
+
+import (
+	"context"
+	"slices"
+	"sort"
+	"time"
+)
+
+// An excerpt is a history with all backups, but only the segments from one of them up to some time. A
+// restore uses it if the other segments cannot change the result, and otherwise reads them all (ADR 0122).
+type excerpt struct {
+	*history
+	base *Manifest
+	last *Segment // of the cluster, if that follows the excerpt
+}
+
+// window is a location whose listing has only the segments around a range of time.
+type window struct {
+	Storage
+	Interval
+	later []Object // those that the last listing has left out at its end
+}
+
+// List implements Storage, for segments. It adds one at each end, because their interval may exceed the margin.
+func (w *window) List(ctx context.Context, prefix string) ([]Object, error) {
+	all, err := listOwn(ctx, w.Storage, prefix)
+	index := func(t time.Time) int {
+		name := nameBefore(prefix, t)
+		return sort.Search(len(all), func(i int) bool { return all[i].Name > name })
+	}
+	start, end := max(0, index(w.From.Add(-segmentMargin))-1), len(all)
+	if !w.To.Equal(Latest) {
+		end = max(start, min(end, index(w.To.Add(segmentMargin))+1))
+	}
+	w.later = all[end:]
+	return all[start:end], err
+}
+
+// excerpt loads the segments from a backup up to a time. If base is nil, that is the newest backup which is not
+// later. It returns nil if an excerpt does not suffice. c keeps what was read, uncorrected, for its refresh.
+func (c *Catalog) excerpt(ctx context.Context, cluster string, base *Manifest, at time.Time) (_ *excerpt, err error) {
+	if c.manifests, err = loadAll(ctx, c.from, manifestPrefix, Load, nil); err != nil {
+		return nil, err
+	}
+	chosen := base != nil
+	if !chosen {
+		if base = c.corrected().history(cluster).newestBy(at); base == nil {
+			return nil, nil
+		}
+	}
+	w := &window{Storage: c.from, Interval: Interval{base.Time, at}}
+	if c.segments, err = loadAll(ctx, w, segmentPrefix, loadSegment, nil); err != nil {
+		return nil, err
+	}
+	part := c.corrected()
+	x := &excerpt{history: part.history(cluster), base: base}
+	if !chosen {
+		if x.base = x.newestBy(at); x.base == nil || x.base.ID != base.ID {
+			return nil, nil
+		}
+	}
+	if !x.beginsBeforeBase() || len(w.later) > 0 && !(x.timesAreFinal(part.segments, w.later, at) && x.describesRestores()) {
+		return nil, nil
+	}
+	if x.last, err = lastSegmentAmong(ctx, c.from, w.later, cluster); err != nil || !x.datesReplacement(ctx, c.from) {
+		return nil, err
+	}
+	err = part.listNamedPacks(ctx)
+	x.packs = part.packs
+	return x, err
+}
+
+// corrected returns a copy of the catalog's manifests and segments with their times corrected.
+func (c *Catalog) corrected() *Catalog {
+	fixed := &Catalog{from: c.from, manifests: copies(c.manifests), segments: copies(c.segments)}
+	redate(fixed.manifests, fixed.segments)
+	return fixed
+}
+
+func copies[T any](all []loaded[T]) []loaded[T] {
+	all = slices.Clone(all)
+	for i, l := range all {
+		if l.value != nil {
+			all[i].value = new(*l.value)
+		}
+	}
+	return all
+}
+
+// newestBy returns the newest backup that is not from after a time, or nil.
+func (h *history) newestBy(at time.Time) *Manifest {
+	if i := slices.IndexFunc(h.backups, func(m *Manifest) bool { return !m.Time.After(at) }); i >= 0 {
+		return h.backups[i]
+	}
+	return nil
+}
+
+// beginsBeforeBase reports whether earlier segments can add nothing to the base. No segment claims a time
+// after that in its name, and positions go back only with a new timeline, except in releases without Written.
+func (x *excerpt) beginsBeforeBase() bool {
+	if len(x.segments) == 0 || x.base.Time.Sub(timeInID(x.base.ID)).Abs() > time.Millisecond { // a clock was wrong
+		return false
+	}
+	first := x.segments[0]
+	return !first.Written.IsZero() && first.Timeline == x.base.Timeline && first.before(x.base) && !written(first.ID).After(x.base.Time)
+}
+
+// timesAreFinal reports whether no later segment can correct a time that matters. That takes a majority of
+// clocks, and a store that confirms them and has received nothing later at an earlier time (dateRecording).
+func (x *excerpt) timesAreFinal(segments []loaded[Segment], later []Object, at time.Time) bool {
+	byStore := Latest
+	for _, o := range later {
+		byStore = minTime(byStore, o.Modified)
+	}
+	for _, l := range slices.Backward(segments) {
+		byStore = minTime(byStore, l.Modified)
+		if s := l.value; s != nil && s.ClusterID == x.base.ClusterID {
+			if !s.TimeAgreed || l.Modified.Sub(s.Written) > storeApart || s.Written.Sub(byStore) > storeApart {
+				return false
+			}
+		}
+	}
+	// A correction lowers the time of a backup, but not below that of its last write.
+	return !slices.ContainsFunc(x.backups, func(m *Manifest) bool {
+		earlier := m.Time.Before(x.base.Time) && m.position().within(x.base.position())
+		return !m.TimeAgreed && !earlier && !minTime(m.Time, timeOfLast(m.position())).After(at)
+	})
+}
+
+// describesRestores reports whether a restore into the cluster during the excerpt would show in it.
+func (x *excerpt) describesRestores() bool {
+	return x.lastSegment().Site != nil || !slices.ContainsFunc(x.backups, func(m *Manifest) bool { return m.Scheduled })
+}
+
+// datesReplacement reports false if only the segments tell since when the cluster has had a successor.
+func (x *excerpt) datesReplacement(ctx context.Context, from Storage) bool {
+	if site := x.withLast().lastSegment().Site; site == nil || site.Successor == "" {
+		return true
+	}
+	n, err := readNotice(ctx, from, x.base.ClusterID)
+	return err == nil && !n.Time.IsZero()
+}
+
+// withLast returns a history that tells the cluster's fate.
+func (x *excerpt) withLast() *history {
+	if x.last == nil {
+		return x.history
+	}
+	return &history{backups: x.backups, segments: append(slices.Clone(x.segments), x.last)}
+}
