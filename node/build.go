@@ -137,10 +137,12 @@ func (n *Node) buildBackups(s *services) {
 		Cuts: snapshots, Status: s.admin.Collector.ClusterStatus, Pool: n.pool, Leaders: n.kv.Leaders(), Dial: n.security.Dialer(n.deps.Dial),
 		Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
 		RoleCheck: func() *adminv1.RoleCheck { return s.standby.RoleCheck() },
-		Clocks:    backupjob.Clocks{Live: n.ports.Live, Wall: n.wallClockOf, ShardTime: n.ports.ShardTime},
+		Audit:     n.guard.AuditRequest, Budget: n.Store().Engine().Budget(),
+		Clocks: backupjob.Clocks{Live: n.ports.Live, Wall: n.wallClockOf, ShardTime: n.ports.ShardTime},
 	})
 	snapshots.Clock, snapshots.Site, snapshots.NoteRestore = n.backups.Clock(), n.guard.Site, n.backups.NoteRestore
 	s.admin.Coordinator, s.backups = snapshots, n.backups.AdminService()
+	s.nodeBackups = n.backups.RequestService()
 	s.clock = n.backups.ClockService()
 	s.restores = cuts.RestoreService{Self: n.self.ID, Maps: n.maps, Pool: n.pool, Lead: n.controller.Lead, Activity: n.kv.Activity(), Budget: n.Store().Engine().Budget()}
 	s.seeds = &seeding.Service{

@@ -94,6 +94,7 @@ func (n *Node) openServers(handlers *services, mux *portmux.Mux) *servers {
 	peerv1.RegisterSnapshotsServer(s.peers, n.network.SnapshotService())
 	peerv1.RegisterHistoryServer(s.peers, n.Store().Keeper().Backfill().Service())
 	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
+	peerv1.RegisterBackupTasksServer(s.peers, n.backups.TaskService())
 	peerv1.RegisterDeleteJobsServer(s.peers, handlers.deleter)
 	peerv1.RegisterStandbyServer(s.peers, handlers.standby.PeerService())
 	peerv1.RegisterLinksServer(s.peers, peers.EchoService{})

@@ -43,6 +43,7 @@ type services struct {
 	setAside    recovery.SetAsideService
 	keepAlive   *keepalive.Service
 	backups     adminv1.BackupsServer
+	nodeBackups adminv1.NodeBackupsServer
 	clock       adminv1.ClockServer
 	seeds       adminv1.SeedsServer
 	results     *verification.Results
@@ -60,6 +61,7 @@ func (s *services) register(server grpc.ServiceRegistrar) {
 	adminv1.RegisterMaintenanceServer(server, s.maintenance)
 	adminv1.RegisterSetAsideServer(server, s.setAside)
 	adminv1.RegisterBackupsServer(server, s.backups)
+	adminv1.RegisterNodeBackupsServer(server, s.nodeBackups)
 	adminv1.RegisterStandbyServer(server, s.standby)
 	adminv1.RegisterClockServer(server, s.clock)
 	adminv1.RegisterSeedsServer(server, s.seeds)

@@ -5,15 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
+	"golang.org/x/sync/errgroup"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 )
 
 // Cluster is what is backed up. Safe for concurrent use.
@@ -36,6 +36,9 @@ const (
 	flatHeadroom = 3
 	// cutAge is how long nodes keep a cut.
 	cutAge = 24 * time.Hour
+	// One task checks or tidies slotsPerTask slots, or deletes receiptsPerTask receipts in packs/.
+	slotsPerTask    = 16
+	receiptsPerTask = 256
 )
 
 // errNeedsIndexes means that the data is far larger than the nodes estimated, because it compresses well.
@@ -45,6 +48,10 @@ var errNeedsIndexes = errors.New("the backup has too many packs for one manifest
 type Options struct {
 	// Rate bounds the bytes per second that are read from the cluster; 0 for no bound.
 	Rate int64
+	// RatePerNode applies Rate to each node separately, provided that there are Writers.
+	RatePerNode bool
+	// Writers is nil if all data passes through this process.
+	Writers *Writers
 	// ToKey lists the age public keys to encrypt for, separated by commas. The default is the
 	// ToKey of the cluster's newest backup.
 	ToKey string
@@ -54,8 +61,8 @@ type Options struct {
 	Note func(format string, args ...any)
 	// Progress hears of bytes that were read.
 	Progress func(int)
-	// Scheduled says that a node runs the backup. It reads fewer ranges at a time, salts its packs
-	// and allows Expire to remove it.
+	// Scheduled says that the cluster's schedule runs the backup. It salts its packs, allows Expire to
+	// remove it, and without Writers reads fewer ranges at a time.
 	Scheduled bool
 
 	packBytes             int      // another size of packs, for tests
@@ -96,8 +103,10 @@ type creation struct {
 	cluster Cluster
 	to      Storage
 	options Options
-	limit   *rate.Limiter
 	cut     *adminv1.CreateCutResponse
+	nodes   []*source
+
+	admitBytes int64 // as in a task
 
 	// Set by lookBack.
 	key     recipients
@@ -108,14 +117,14 @@ type creation struct {
 	root    *shelf
 
 	packs, written atomic.Int64
+
+	// Only for Writers.
+	fallbacks               chan struct{} // a semaphore for the tasks that no node has carried out
+	attempts, substitutions atomic.Uint64
 }
 
 // run takes a cut and stores it, while the nodes are told to keep their parts.
 func (c *creation) run(ctx context.Context) (*Created, error) {
-	c.limit = rate.NewLimiter(rate.Inf, 0)
-	if perSecond := c.options.Rate; perSecond > 0 {
-		c.limit = rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond, 1<<20)))
-	}
 	listed, err := c.to.List(ctx, packPrefix)
 	if err != nil {
 		return nil, err
@@ -132,8 +141,10 @@ func (c *creation) run(ctx context.Context) (*Created, error) {
 	var keeping sync.WaitGroup
 	defer keeping.Wait()
 	defer cancel(nil)
-	nodes := sourcesOf(c.cut)
-	for _, node := range nodes {
+	c.nodes = sourcesOf(c.cut)
+	c.fallbacks = make(chan struct{}, fewestRanges)
+	c.limitRate()
+	for _, node := range c.nodes {
 		keeping.Go(func() {
 			if err := c.keep(ctx, node); err != nil {
 				cancel(err)
@@ -142,7 +153,7 @@ func (c *creation) run(ctx context.Context) (*Created, error) {
 	}
 	m := &Manifest{Time: time.UnixMicro(int64(c.cut.GetUnixUs())).UTC(), ClusterID: c.cut.GetClusterId()}
 	if err = c.lookBack(ctx, listed, segments); err == nil {
-		m.Ranges, err = c.readAll(ctx, nodes)
+		m.Ranges, err = c.readAll(ctx)
 	}
 	if err != nil {
 		return nil, cmp.Or(context.Cause(ctx), err)
@@ -209,7 +220,7 @@ func (c *creation) lookBack(ctx context.Context, listed, segments []Object) erro
 	if m := earlier.newest; m != nil && m.ToKey == c.key.toKey {
 		c.before, before = m, m.packs()
 	}
-	c.root, c.indexes = newShelf(c.to, listed, before, receiptsOf(c.cut.GetClusterId(), c.key.toKey), now), indexesBySlot(before)
+	c.root, c.indexes = newShelf(listed, before, receiptsOf(c.cut.GetClusterId(), c.key.toKey), now), indexesBySlot(before)
 	return c.chooseFormat(ctx, earlier.newest)
 }
 
@@ -229,32 +240,11 @@ func (c *creation) chooseFormat(ctx context.Context, last *Manifest) error {
 			limit /= 2
 		}
 	}
-	if seconds := uint64(cutAge / time.Second); c.options.Rate > 0 && size/seconds > uint64(c.options.Rate) {
-		c.options.note("warning: the nodes keep a backup snapshot for %d hours, and reading all data in that time needs a --rate above %d MiB",
-			cutAge/time.Hour, size/seconds>>20+1)
-	}
+	c.warnOfLowRate(size)
 	if c.indexed = c.indexed || size > limit; !c.indexed {
 		return nil
 	}
 	return c.to.Put(ctx, slotsMarker, []byte(slotsReadme))
-}
-
-// shelfOf returns the shelf for the packs of a slot.
-func (c *creation) shelfOf(ctx context.Context, slot uint32) (*shelf, error) {
-	if !c.indexed {
-		return c.root, nil
-	}
-	var before []Pack
-	for _, index := range c.indexes[slot] {
-		packs, err := index.listed(ctx, c.to)
-		if err != nil && !isDamage(err) { // with damage, the packs are written again
-			return nil, err
-		}
-		before = append(before, packs...)
-	}
-	dir := dirOf(c.to, slot)
-	listed, err := dir.List(ctx, packPrefix)
-	return newShelf(dir, listed, before, c.root.receipts, c.root.now), err
 }
 
 // finish checks a backup whose ranges are stored, and writes its manifest.
@@ -273,16 +263,68 @@ func (c *creation) finish(ctx context.Context, m *Manifest) (err error) {
 	if m.Access, err = storeAccess(c.cut, c.key); err != nil {
 		return err
 	}
-	if err := errors.Join(m.covers(), m.Verify(ctx, c.to, false, func(int) {})); err != nil {
+	if err := errors.Join(m.covers(), c.verify(ctx, m)); err != nil {
 		return fmt.Errorf("the new backup failed verification: %w", err)
 	}
 	if err := m.write(ctx, c.to); err != nil || !c.key.encrypts() && !m.Salted {
 		return err
 	}
 	// The backup is good whatever fails from here on.
-	_ = dropReceipts(ctx, c.to, c.root.receipts)
-	_ = eachSlot(ctx, slices.Collect(maps.Keys(indexesBySlot(m.packs()))), func(ctx context.Context, slot uint32) error {
-		return dropReceipts(ctx, dirOf(c.to, slot), c.root.receipts)
-	})
+	_ = c.dropReceipts(ctx, m)
 	return nil
+}
+
+// verify fails unless the location has all packs of a manifest, whoever wrote them (BS11). The coordinator
+// lists packs/ itself, and tasks list the directories of the slots.
+func (c *creation) verify(ctx context.Context, m *Manifest) error {
+	if err := c.performAll(ctx, c.slotTasks(peerv1.BackupStep_BACKUP_STEP_CHECK, m)); err != nil {
+		return err
+	}
+	top, err := takeInventory(ctx, c.to)
+	if err != nil {
+		return err
+	}
+	return top.check(m.packs()...)
+}
+
+// dropReceipts deletes those that the manifest has replaced. There is one for each new pack.
+func (c *creation) dropReceipts(ctx context.Context, m *Manifest) error {
+	names, err := listReceipts(ctx, c.to, c.root.receipts)
+	tasks := c.slotTasks(peerv1.BackupStep_BACKUP_STEP_TIDY, m)
+	for some := range slices.Chunk(names, receiptsPerTask) {
+		task := c.newTask(peerv1.BackupStep_BACKUP_STEP_TIDY, nil)
+		task.Receipts = some
+		tasks = append(tasks, task)
+	}
+	return errors.Join(err, c.performAll(ctx, tasks))
+}
+
+// slotTasks returns tasks that together cover the indexes of a manifest.
+func (c *creation) slotTasks(step peerv1.BackupStep, m *Manifest) (tasks []*peerv1.BackupTask) {
+	if !c.indexed {
+		return nil
+	}
+	for some := range slices.Chunk(m.packs(), slotsPerTask) {
+		tasks = append(tasks, c.newTask(step, some))
+	}
+	return tasks
+}
+
+// performAll spreads tasks that need no snapshot over the nodes, and stops at the first failure.
+func (c *creation) performAll(ctx context.Context, tasks []*peerv1.BackupTask) error {
+	all, running := errgroup.WithContext(ctx)
+	all.SetLimit(slotsAtOnce)
+	if c.options.Writers != nil {
+		all.SetLimit(fewestRanges * len(c.nodes))
+	}
+	for i, task := range tasks {
+		if running.Err() != nil {
+			break
+		}
+		all.Go(func() error {
+			_, err := c.perform(running, c.nodes[i%len(c.nodes)], task)
+			return err
+		})
+	}
+	return cmp.Or(all.Wait(), context.Cause(ctx))
 }

@@ -16,6 +16,12 @@
 // Every command handles a few such directories at a time. Indexes are stored like packs, so
 // retention and the history of changes do not tell the two formats apart (ADR 0036).
 //
+// # Tasks
+//
+// Create coordinates: it takes the cut, divides the work into tasks and writes the manifest. An execution
+// carries out one task, in the same process or, with Writers, in the Worker of a node. It asks the
+// coordinator about the rate limit, the lease and the packs in packs/ (ADR 0123).
+//
 // # Changes
 //
 // Follow writes what a watch of all keys brings, as segments: each is a pack of messages of type kv.v1.ChangeSet, and an object that
@@ -82,5 +88,6 @@
 //
 // Create has one for each slot range that it reads at a time and up to two for each node, Restore one
 // for each stream and each write under way, Follow one for the watch, one for a mark and one for its auditor. Checking
-// and pruning have one for each slot directory and each object in hand. All wait for theirs.
+// and pruning have one for each slot directory and each object in hand. A Worker has one for each task, which
+// reports to the coordinator. All wait for theirs.
 package backup

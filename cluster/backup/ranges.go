@@ -3,23 +3,20 @@ package backup
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"math/bits"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -30,7 +27,7 @@ const (
 	rangesPerNode = 2
 	fewestRanges  = 4
 	nodesAtOnce   = 32
-	// A node that runs a backup shares its memory with clients.
+	// A node that reads all ranges itself shares its memory with clients.
 	scheduledNodesAtOnce = fewestRanges / rangesPerNode
 	// A range is read rangeTries times before the backup fails, with a growing pause in between.
 	rangeTries = 3
@@ -44,6 +41,20 @@ type source struct {
 	self     *adminv1.CutShard // without a shard
 	shards   []int             // positions in the cut
 	finished atomic.Bool
+	limit    *rate.Limiter // of reads; all nodes may share one
+
+	avoidedUntil atomic.Pointer[time.Time] // as a writer
+}
+
+func (s *source) avoided() bool {
+	until := s.avoidedUntil.Load()
+	return until != nil && time.Now().Before(*until)
+}
+
+// avoid keeps tasks from the node for a while, and reports whether that is news.
+func (s *source) avoid(d time.Duration) bool {
+	was := s.avoidedUntil.Swap(new(time.Now().Add(d)))
+	return was == nil || !time.Now().Before(*was)
 }
 
 func sourcesOf(cut *adminv1.CreateCutResponse) (sources []*source) {
@@ -72,23 +83,31 @@ func (c *creation) keep(ctx context.Context, node *source) error {
 	return nil
 }
 
+// rangesAtOnce is how many ranges are read from each node at a time.
+func (c *creation) rangesAtOnce() int { return max(rangesPerNode, fewestRanges/len(c.nodes)) }
+
 // readAll returns one Range for each shard of the cut.
-func (c *creation) readAll(ctx context.Context, nodes []*source) ([]Range, error) {
+func (c *creation) readAll(ctx context.Context) ([]Range, error) {
 	ranges := make([]Range, len(c.cut.GetShards()))
 	all, ctx := errgroup.WithContext(ctx)
-	if all.SetLimit(nodesAtOnce); c.options.Scheduled {
+	switch {
+	case c.options.Writers != nil: // each has its packs in its own memory
+	case c.options.Scheduled:
 		all.SetLimit(scheduledNodesAtOnce)
+	default:
+		all.SetLimit(nodesAtOnce)
 	}
-	for _, node := range nodes {
-		all.Go(func() error { return c.readNode(ctx, node, max(rangesPerNode, fewestRanges/len(nodes)), ranges) })
+	for _, node := range c.nodes {
+		all.Go(func() error { return c.readNode(ctx, node, ranges) })
 	}
 	return ranges, all.Wait()
 }
 
 // readNode reads a node's shards in order, so that it can release each one as early as possible.
-func (c *creation) readNode(ctx context.Context, node *source, atOnce int, into []Range) error {
+func (c *creation) readNode(ctx context.Context, node *source, into []Range) error {
 	readers, ctx := errgroup.WithContext(ctx)
-	readers.SetLimit(atOnce)
+	readers.SetLimit(c.rangesAtOnce())
+	plan := c.timetableOf(node)
 	for _, i := range node.shards {
 		shard := c.cut.GetShards()[i]
 		if r, ok := c.unchanged(shard); ok {
@@ -101,8 +120,9 @@ func (c *creation) readNode(ctx context.Context, node *source, atOnce int, into 
 		read := make([]Range, len(parts))
 		var finished atomic.Int32
 		for j, part := range parts {
+			due := plan.next(shard, part)
 			readers.Go(func() (err error) {
-				if read[j], err = c.readWithRetries(ctx, part); err != nil || int(finished.Add(1)) < len(parts) {
+				if read[j], err = c.readRange(ctx, node, part, due); err != nil || int(finished.Add(1)) < len(parts) {
 					return err
 				}
 				c.release(ctx, shard)
@@ -172,57 +192,67 @@ func join(shard *adminv1.CutShard, parts []Range) (Range, error) {
 	return whole, nil
 }
 
-// readWithRetries reads a range again if its node or the location was unavailable.
-func (c *creation) readWithRetries(ctx context.Context, part *adminv1.CutShard) (Range, error) {
+// readRange stores a range of a node. Its writer may yield to clients until it is due.
+func (c *creation) readRange(ctx context.Context, node *source, part *adminv1.CutShard, due time.Time) (Range, error) {
+	if ctx.Err() != nil {
+		return Range{}, context.Cause(ctx)
+	}
+	var earlier []Pack
+	for slot := part.GetFrom(); slot < part.GetTo() && c.indexed; slot++ {
+		earlier = append(earlier, c.indexes[slot]...)
+	}
+	task := c.newTask(peerv1.BackupStep_BACKUP_STEP_WRITE, earlier)
+	task.Range = part
+	task.YieldUs = time.Until(due).Microseconds()
+	result, err := c.perform(ctx, node, task)
+	if err != nil {
+		return Range{}, err
+	}
+	c.written.Add(result.Written)
+	if !c.indexed && c.packs.Add(int64(len(result.Range.Packs))) > c.options.maxFlatPacks() {
+		return Range{}, errNeedsIndexes
+	}
+	return result.Range, nil
+}
+
+func (c *creation) newTask(step peerv1.BackupStep, indexes []Pack) *peerv1.BackupTask {
+	encoded, _ := json.Marshal(indexes) // a Pack has only numbers and strings
+	return &peerv1.BackupTask{
+		ClusterId: c.cut.GetClusterId(), Step: step, ToKey: c.key.toKey, Indexes: encoded, Cut: c.cut.GetCut(), UnixUs: c.cut.GetUnixUs(),
+		Salt: c.salt, Indexed: c.indexed, PackBytes: int64(cmp.Or(c.options.packBytes, packBytes)), AdmitBytes: c.admitBytes,
+	}
+}
+
+// performHere carries out a task in this process. It reads a range again if its node or the location
+// was unavailable.
+func (c *creation) performHere(ctx context.Context, node *source, task *peerv1.BackupTask) (outcome, error) {
+	ask := func(ctx context.Context, q *peerv1.BackupQuestion) (*peerv1.BackupAnswer, error) {
+		return c.answer(ctx, node, q)
+	}
+	here := &execution{task: task, to: c.to, read: c.cluster.Read, ask: ask, progress: c.progress}
 	for try := 1; ctx.Err() == nil; try++ {
-		r, err := c.readRange(ctx, part)
-		if err == nil && !c.indexed && c.packs.Add(int64(len(r.Packs))) > c.options.maxFlatPacks() {
-			return r, errNeedsIndexes
-		}
-		if !errors.Is(err, kverr.Unavailable) || try == rangeTries || ctx.Err() != nil {
-			return r, err
+		result, err := here.run(ctx)
+		part := task.GetRange()
+		if part == nil || !errors.Is(err, kverr.Unavailable) || try == rangeTries || ctx.Err() != nil {
+			return result, err
 		}
 		c.options.note("reading slots %d to %d again: %v", part.GetFrom(), part.GetTo()-1, err)
 		_ = clock.Sleep(ctx, time.Duration(try)*rangePause) // the loop checks the context
 	}
-	return Range{}, context.Cause(ctx)
+	return outcome{}, context.Cause(ctx)
 }
 
-func (c *creation) readRange(ctx context.Context, part *adminv1.CutShard) (Range, error) {
-	z, err := newEncoder()
-	if err != nil {
-		return Range{}, err
+// answer serves a task whose range is on a node.
+func (c *creation) answer(ctx context.Context, node *source, q *peerv1.BackupQuestion) (*peerv1.BackupAnswer, error) {
+	if err := waitFor(ctx, node.limit, int(q.GetAdmitBytes())); err != nil {
+		return nil, err
 	}
-	defer z.Close()
-	w := &rangeWriter{
-		creation: c, done: Range{From: part.GetFrom(), To: part.GetTo()},
-		packer: newPacker(cmp.Or(c.options.packBytes, packBytes), c.key), encoder: z,
-	}
-	w.packer.salt = c.salt
-	for after := []byte(nil); ; {
-		page, err := c.cluster.Read(ctx, c.cut.GetCut(), part, after)
-		if err != nil {
-			return Range{}, err
-		}
-		w.done.EphemeralKeys += int64(page.GetEphemeralKeys())
-		size := 0
-		for _, record := range page.GetRecords() {
-			size += len(record.GetKey()) + len(record.GetValue())
-			if err := w.add(ctx, record); err != nil {
-				return Range{}, err
-			}
-		}
-		if c.options.Progress != nil {
-			c.options.Progress(size)
-		}
-		if page.GetDone() {
-			err := w.leaveShelf(ctx)
-			return w.done, err
-		}
-		after = page.GetLast()
-		if err := waitFor(ctx, c.limit, size); err != nil {
-			return Range{}, err
-		}
+	return c.root.answer(q), nil
+}
+
+func (c *creation) progress(bytes int) {
+	if c.options.Progress != nil {
+		c.options.Progress(bytes)
 	}
 }
 
@@ -236,89 +266,4 @@ func waitFor(ctx context.Context, limit *rate.Limiter, size int) error {
 		size -= n
 	}
 	return nil
-}
-
-// rangeWriter packs the records of one range.
-type rangeWriter struct {
-	*creation
-	packer  *packer
-	encoder *zstd.Encoder
-	done    Range
-
-	shelf *shelf // where packs go at present; nil before the first record
-	slot  uint32 // of the last record
-	open  []Pack // on that shelf
-}
-
-func (w *rangeWriter) add(ctx context.Context, record *adminv1.CutRecord) (err error) {
-	slot := uint32(shardmap.SlotOf(record.GetKey()))
-	if slot < max(w.slot, w.done.From) || slot >= w.done.To {
-		return kverr.New(kverr.Internal, "a node sent a key of slot %d while slots %d to %d were due", slot, max(w.slot, w.done.From), w.done.To-1)
-	}
-	if w.shelf == nil || w.indexed && slot != w.slot {
-		if err := w.leaveShelf(ctx); err != nil {
-			return err
-		}
-		if w.shelf, err = w.shelfOf(ctx, slot); err != nil {
-			return err
-		}
-	}
-	w.slot = slot
-	w.done.Largest.raise(sizesOf(record.GetKey(), record.GetValue()))
-	w.done.Extended = w.done.Extended || record.GetPage() || database.Prefixed(record.GetKey())
-	w.done.Extended5 = w.done.Extended5 || record.GetPage() && collection.RulesOfPatch(record.GetValue()) >= collection.Rules5
-	if isLaterPage(record) {
-		w.done.LaterPages++
-	}
-	if ends, err := w.packer.add(record); err != nil || !ends {
-		return err
-	}
-	return w.endPack(ctx)
-}
-
-func (w *rangeWriter) endPack(ctx context.Context) error {
-	if w.packer.pack.Records == 0 {
-		return nil
-	}
-	pack, data, err := w.packer.end(w.encoder, w.shelf.known)
-	if err != nil {
-		return fmt.Errorf("pack records: %w", err)
-	}
-	written, err := w.shelf.store(ctx, &pack, data, skippedFrame)
-	w.written.Add(written)
-	w.open = append(w.open, pack)
-	return err
-}
-
-// leaveShelf adds the packs on the present shelf to the range, or else the index that lists them.
-func (w *rangeWriter) leaveShelf(ctx context.Context) error {
-	if err := w.endPack(ctx); err != nil || len(w.open) == 0 {
-		return err
-	}
-	packs := w.open
-	if w.open = nil; !w.indexed {
-		w.done.Packs = append(w.done.Packs, packs...)
-		return nil
-	}
-	index, err := w.storeIndex(ctx, slotIndex{Slot: w.slot, Encrypted: w.key.encrypts(), Packs: packs})
-	w.done.Packs = append(w.done.Packs, index)
-	return err
-}
-
-// storeIndex writes an index unless an intact one lists the same packs.
-func (w *rangeWriter) storeIndex(ctx context.Context, x slotIndex) (Pack, error) {
-	if x.Salt = w.salt; x.Salt != "" { // its name does not reveal that it is the same
-		for _, earlier := range w.indexes[x.Slot] {
-			if packs, err := earlier.listed(ctx, w.to); err == nil && w.root.has(earlier) && slices.Equal(packs, x.Packs) {
-				return earlier, nil
-			}
-		}
-	}
-	index, data, err := x.encode()
-	if err != nil {
-		return index, err
-	}
-	written, err := w.root.store(ctx, &index, data, "\n")
-	w.written.Add(written)
-	return index, err
 }

@@ -2,7 +2,9 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 )
 
@@ -15,8 +17,8 @@ func receiptsOf(cluster, toKey string) string {
 	return packPrefix + sum([]byte(cluster + " " + toKey))[:2*sumInName] + "-"
 }
 
-func (s *shelf) receipt(p *Pack) string {
-	return fmt.Sprintf("%s%s-%s-%d", s.receipts, p.Of, p.SHA256, p.Bytes)
+func receiptName(prefix string, p *Pack) string {
+	return fmt.Sprintf("%s%s-%s-%d", prefix, p.Of, p.SHA256, p.Bytes)
 }
 
 // readReceipts finds the packs that they name, and that can be used.
@@ -27,7 +29,7 @@ func (s *shelf) readReceipts(listed []Object) {
 		if !ours || len(parts) != 3 {
 			continue
 		}
-		if p := (Pack{Of: parts[0], SHA256: parts[1], Bytes: s.there[packPrefix+parts[1]]}); s.receipt(&p) == o.Name {
+		if p := (Pack{Of: parts[0], SHA256: parts[1], Bytes: s.there[packPrefix+parts[1]]}); receiptName(s.receipts, &p) == o.Name {
 			s.same[p.Of] = p
 		}
 	}
@@ -44,13 +46,21 @@ func packsWithReceipts(objects map[string]Object) map[string]bool {
 	return packs
 }
 
-// dropReceipts removes those whose names begin with a prefix, once there is a manifest.
-func dropReceipts(ctx context.Context, in Storage, prefix string) error {
-	objects, err := in.List(ctx, packPrefix)
+// listReceipts returns the names of those that begin with a prefix.
+func listReceipts(ctx context.Context, in Storage, prefix string) (names []string, _ error) {
+	objects, err := listOwn(ctx, in, packPrefix)
 	for _, o := range objects {
-		if err == nil && strings.HasPrefix(o.Name, prefix) {
-			err = in.Delete(ctx, o.Name)
+		if strings.HasPrefix(o.Name, prefix) {
+			names = append(names, o.Name)
 		}
 	}
-	return err
+	return names, err
+}
+
+// dropReceipt accepts a missing one, which an earlier attempt may have deleted.
+func dropReceipt(ctx context.Context, in Storage, name string) error {
+	if err := in.Delete(ctx, name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }

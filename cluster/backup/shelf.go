@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 )
 
 const (
@@ -15,7 +17,6 @@ const (
 
 // shelf is one directory of packs, as a backup finds it. It is not changed by what the backup writes.
 type shelf struct {
-	to       Storage
 	now      time.Time            // of the backup
 	there    map[string]int64     // packs that need not be written, and their lengths
 	old      map[string]time.Time // the others, and when they were written
@@ -24,8 +25,8 @@ type shelf struct {
 }
 
 // newShelf sorts the listed objects. before are the packs that the previous backup has among them.
-func newShelf(to Storage, listed []Object, before []Pack, receipts string, now time.Time) *shelf {
-	s := &shelf{to: to, now: now, there: make(map[string]int64), old: make(map[string]time.Time), same: make(map[string]Pack), receipts: receipts}
+func newShelf(listed []Object, before []Pack, receipts string, now time.Time) *shelf {
+	s := &shelf{now: now, there: make(map[string]int64), old: make(map[string]time.Time), same: make(map[string]Pack), receipts: receipts}
 	named := make(map[string]bool)
 	for _, p := range before {
 		named[p.name()], s.same[p.Of] = true, p
@@ -46,10 +47,16 @@ func (s *shelf) has(p Pack) bool {
 	return found && bytes == p.Bytes
 }
 
-// known returns an encrypted pack with the given records, if the shelf has one.
-func (s *shelf) known(of string) (Pack, bool) {
-	same, found := s.same[of]
-	return same, found && s.has(same)
+// answer tells a task about one pack.
+func (s *shelf) answer(q *peerv1.BackupQuestion) *peerv1.BackupAnswer {
+	p := Pack{SHA256: q.GetSha256(), Bytes: q.GetBytes()}
+	if q.GetOf() != "" {
+		p = s.same[q.GetOf()]
+	}
+	if p.SHA256 == "" {
+		return &peerv1.BackupAnswer{}
+	}
+	return &peerv1.BackupAnswer{Usable: s.has(p), Sha256: p.SHA256, Bytes: p.Bytes, Doomed: s.doomed(&p)}
 }
 
 // doomed reports whether a Prune may have decided to remove the object of this name, also one whose clock
@@ -62,27 +69,52 @@ func (s *shelf) doomed(p *Pack) bool {
 // skippedFrame is an empty frame that zstd passes over. It gives a pack another name.
 const skippedFrame = "\x50\x2a\x4d\x18\x00\x00\x00\x00"
 
+// packDir is one directory of packs, as a task writes to it. Its shelf may be in another process.
+type packDir struct {
+	to       Storage
+	receipts string // how their names begin
+	ask      askFunc
+}
+
+// known returns an encrypted or salted pack with the given records, if the directory has one.
+func (d *packDir) known(ctx context.Context, of string) (Pack, bool, error) {
+	answer, err := d.ask(ctx, &peerv1.BackupQuestion{Of: of})
+	return Pack{SHA256: answer.GetSha256(), Bytes: answer.GetBytes()}, answer.GetUsable(), err
+}
+
+func (d *packDir) stateOf(ctx context.Context, p *Pack) (*peerv1.BackupAnswer, error) {
+	if p.hasUniqueName() { // no earlier backup has used it
+		return &peerv1.BackupAnswer{}, nil
+	}
+	return d.ask(ctx, &peerv1.BackupQuestion{Sha256: p.SHA256, Bytes: p.Bytes})
+}
+
 // store writes a pack unless it is there, and returns the bytes written. It may rename the pack by
 // appending padding, which must not change what the data means.
-func (s *shelf) store(ctx context.Context, pack *Pack, data []byte, padding string) (int64, error) {
-	for s.doomed(pack) { // never an encrypted one: its name is new
+func (d *packDir) store(ctx context.Context, pack *Pack, data []byte, padding string) (int64, error) {
+	state, err := d.stateOf(ctx, pack)
+	for err == nil && state.GetDoomed() {
 		data = append(data, padding...)
 		pack.SHA256, pack.Bytes = sum(data), int64(len(data))
+		state, err = d.stateOf(ctx, pack)
 	}
-	if s.has(*pack) {
+	if err != nil {
+		return 0, err
+	}
+	if state.GetUsable() {
 		if !pack.isIndex() {
 			return 0, nil
 		}
 		// A backup reads its indexes before it ends, so a corrupt one would fail every backup that reuses it.
-		if _, err := pack.load(ctx, s.to); !isDamage(err) {
+		if _, err := pack.load(ctx, d.to); !isDamage(err) {
 			return 0, err
 		}
 	}
-	if err := s.to.Put(ctx, pack.name(), data); err != nil {
+	if err := d.to.Put(ctx, pack.name(), data); err != nil {
 		return 0, fmt.Errorf("write %s: %w", pack.name(), err)
 	}
 	if pack.hasUniqueName() {
-		return pack.Bytes, s.to.Put(ctx, s.receipt(pack), nil)
+		return pack.Bytes, d.to.Put(ctx, receiptName(d.receipts, pack), nil)
 	}
 	return pack.Bytes, nil
 }

@@ -18,6 +18,8 @@ type Backups struct {
 	Keep       float64 `json:"keep_s"` // 0 if nothing is pruned
 	Continuous bool    `json:"continuous"`
 	Rate       int64   `json:"rate"` // in bytes per second; 0 is unlimited
+	// RatePerNode means that Rate applies to each node separately.
+	RatePerNode bool `json:"rate_per_node,omitempty"`
 	// ChangesEvery is 0 for the default.
 	ChangesEvery float64 `json:"changes_every_s,omitempty"`
 	// Lost means that a repair of the system shard has lost the schedule, so that it does not run.
@@ -30,6 +32,7 @@ type Backups struct {
 	Runner       *NodeRef    `json:"runner"` // null if no node runs the schedule
 	Last         *LastBackup `json:"last"`   // null if no restorable backup is known
 	RunningSince time.Time   `json:"running_since,omitzero"`
+	RunningBytes int64       `json:"running_bytes,omitempty"` // of keys and values, read so far
 	ChangesUntil time.Time   `json:"changes_until,omitzero"`
 	// Gaps are those in the retention period that the schedule has noticed, oldest first.
 	Gaps []RecordingGap `json:"gaps,omitempty"`
@@ -65,10 +68,13 @@ func (s *Report) backupsOf(status *adminv1.BackupStatus) *Backups {
 	b := &Backups{
 		Location: schedule.GetLocation(), Every: seconds(uint64(schedule.GetEveryUs())), Keep: seconds(uint64(schedule.GetKeepUs())),
 		Continuous: schedule.GetContinuous(), Rate: schedule.GetRate(), Lost: status.GetLost(), Gaps: gapsOf(status),
-		ChangesEvery: seconds(uint64(schedule.GetChangesEveryUs())),
-		Stopped:      status.GetSuccessor() != "", Lease: seconds(uint64(status.GetRoleCheck().GetLeaseUs())),
+		ChangesEvery: seconds(uint64(schedule.GetChangesEveryUs())), RatePerNode: schedule.GetRatePerNode(),
+		Stopped: status.GetSuccessor() != "", Lease: seconds(uint64(status.GetRoleCheck().GetLeaseUs())),
 		RunningSince: timeOrZero(progress.GetRunningSinceUs()), ChangesUntil: timeOrZero(progress.GetChangesUntilUs()),
 		Age: seconds(uint64(status.GetAgeUs())), MaxAge: seconds(uint64(status.GetMaxAgeUs())), Warnings: s.backupWarnings(status),
+	}
+	if !b.RunningSince.IsZero() {
+		b.RunningBytes = progress.GetRunningBytes()
 	}
 	if id := status.GetRunner(); id != "" {
 		b.Runner = new(s.node(id).NodeRef)

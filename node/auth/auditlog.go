@@ -124,6 +124,12 @@ func (g *Guard) auditRangeDelete(ctx context.Context, from, to []byte) {
 	}
 }
 
+// AuditRequest logs the arguments of an admitted stream, which the gate does not see. The call must be
+// refused if that fails.
+func (g *Guard) AuditRequest(ctx context.Context, method string, req proto.Message) error {
+	return g.audited(ctx, access.From(ctx), method, access.OfMethod(method), req, nil, nil)
+}
+
 // AuditCancel logs a request to cancel a delete job. A failure does not refuse it, since data is at stake.
 func (g *Guard) AuditCancel(ctx context.Context, req *adminv1.DeleteJobRequest) {
 	if g.o.Audit == nil {

@@ -43,8 +43,7 @@ func (s adminService) SetBackupSchedule(ctx context.Context, req *adminv1.SetBac
 		return nil, err
 	}
 	if next.Marker, err = s.mark(ctx, next.Schedule.GetLocation(), current); err != nil {
-		self, _ := s.j.o.Map().Node(s.j.o.Self)
-		return nil, refusal(next, []string{self.Name}, summary(err))
+		return nil, refusal(next, []string{s.j.name()}, summary(err))
 	}
 	unchecked, err := s.checkNodes(ctx, next)
 	if err != nil {

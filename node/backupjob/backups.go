@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 )
@@ -82,9 +83,10 @@ func (r *runner) Create(ctx context.Context, o backup.Options) (made *backup.Cre
 		return nil, err
 	}
 	began := r.o.Clock.Mono()
-	r.update(func(p *adminv1.BackupProgress) { p.RunningSinceUs = r.now().UnixMicro() })
+	r.update(func(p *adminv1.BackupProgress) { p.RunningSinceUs, p.RunningBytes = r.now().UnixMicro(), 0 })
 	defer r.update(func(p *adminv1.BackupProgress) { p.RunningSinceUs = 0 })
-	if made, err = backup.Create(ctx, r.cluster(), to, o); err != nil {
+	o.Progress = r.countRead
+	if made, err = r.createWithWriters(ctx, to, o); err != nil {
 		return nil, err
 	}
 	took := r.o.Clock.Mono() - began
@@ -93,6 +95,30 @@ func (r *runner) Create(ctx context.Context, o backup.Options) (made *backup.Cre
 	r.o.Logger.Info("created a scheduled backup", "id", made.ID, "records", last.Records, "written_bytes", made.Written, "took", took)
 	r.update(func(p *adminv1.BackupProgress) { p.Last = last })
 	return made, nil
+}
+
+// createWithWriters has the nodes write their own parts, unless some of them may be too old for that.
+func (r *runner) createWithWriters(ctx context.Context, to backup.Storage, o backup.Options) (*backup.Created, error) {
+	if feature.NodeBackups.EnabledAt(r.o.Map().Level()) {
+		marker, err := backup.MarkForWriters(ctx, to, r.o.Random)
+		if err != nil {
+			return nil, err
+		}
+		defer unmarkForWriters(ctx, to, marker)
+		schedule := r.entry.GetSchedule()
+		o.Writers = &backup.Writers{
+			Location: schedule.GetLocation(), Marker: marker, Connect: r.connectToWriter, Lease: r.leaseLeft,
+			YieldFor: micros(schedule.GetEveryUs()) / 2, // so that the next backup can start on time
+		}
+	}
+	return backup.Create(ctx, r.cluster(), to, o)
+}
+
+// countRead leaves it to the next renewal of the lease to store the progress.
+func (r *runner) countRead(bytes int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.progress.RunningBytes += int64(bytes)
 }
 
 // verifyLast forgets the last backup if it is no longer restorable, which makes the next one due.

@@ -78,7 +78,10 @@ func (j *Job) checkLocation(ctx context.Context, entry *peerv1.BackupJob, write 
 	if _, err := backup.IDs(ctx, to); err != nil {
 		return err
 	}
-	name := entry.GetMarker() + "." + string(j.o.Self)
+	return testWriting(ctx, to, entry.GetMarker()+"."+string(j.o.Self))
+}
+
+func testWriting(ctx context.Context, to backup.Storage, name string) error {
 	if err := to.Put(ctx, name, []byte("This file tests write access, and can be deleted.\n")); err != nil {
 		return err
 	}
@@ -89,17 +92,25 @@ func (j *Job) checkLocation(ctx context.Context, entry *peerv1.BackupJob, write 
 // openMarked opens the location of a schedule, provided that it is the one that the other nodes see
 // (BS5) and that this node would encrypt as they do.
 func (j *Job) openMarked(ctx context.Context, entry *peerv1.BackupJob) (backup.Storage, error) {
-	if err := backup.CheckPublicKey(j.o.ToKey); err != nil {
-		return nil, fmt.Errorf("%s: %w", EnvToKey, err)
-	}
-	if entry.GetEncrypted() && j.o.ToKey == "" {
-		return nil, fmt.Errorf("the schedule is encrypted, but %s is not set", EnvToKey)
+	if err := j.checkKey(entry); err != nil {
+		return nil, err
 	}
 	to, err := j.o.Location(entry.GetSchedule().GetLocation())
 	if err != nil {
 		return nil, err
 	}
 	return to, checkMarker(ctx, to, entry.GetMarker())
+}
+
+// checkKey fails if this node must not choose the key of a backup. The entry may be nil.
+func (j *Job) checkKey(entry *peerv1.BackupJob) error {
+	if err := backup.CheckPublicKey(j.o.ToKey); err != nil {
+		return fmt.Errorf("%s: %w", EnvToKey, err)
+	}
+	if entry.GetEncrypted() && j.o.ToKey == "" {
+		return fmt.Errorf("the schedule is encrypted, but %s is not set", EnvToKey)
+	}
+	return nil
 }
 
 var errNoMarker = errors.New("the location is not shared by all nodes, or was emptied")

@@ -1,4 +1,4 @@
-// Package backupjob runs a cluster's backup schedule.
+// Package backupjob runs a cluster's backup schedule, and the backups that nodes write on request.
 //
 // The schedule, its progress and the name of the node that runs it are one entry in the system shard.
 // Every node polls that entry and keeps a copy, from which it reports the age of the last backup and
@@ -7,6 +7,9 @@
 // The runner holds a lease, which it renews by rewriting the entry. Another node takes over when the
 // entry has not changed for a while by its own clock. The lease does not depend on who leads any
 // shard, so a long backup outlasts elections. ADR 0040 has the reasons.
+//
+// The runner, or the node that got a request, only coordinates a backup. Every node writes the shards that
+// it leads, and borrows the coordinator's lease for that (ADR 0123).
 //
 // Invariants:
 //
@@ -20,6 +23,8 @@
 //     segments in a bucket, a look within the last 30 seconds suffices.
 //   - BS6: rebuilding the system shard keeps the schedule.
 //   - BS7: a recording stores a position before its first backup, and resumes from the last stored one.
+//   - BS11: a node writes for a coordinator only where it finds the marker of that very backup.
 //
-// Job.Run owns all goroutines, except for a bounded number that a hung file system may block.
+// Job.Run and the handlers of calls own all goroutines, except for a bounded number that a hung file
+// system may block.
 package backupjob

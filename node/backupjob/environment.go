@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -70,35 +71,51 @@ func ProcessEnvironment(getenv func(string) string, memory uint64) Environment {
 	return Environment{Open: l.open, openSource: source.open, ToKey: strings.TrimSpace(getenv(EnvToKey)), KeyFile: getenv(EnvKeyFile), maxListed: l.maxListed}
 }
 
-// locations remembers the last location, and with it connections, credentials and blocked threads.
+// maxOpenLocations allows for the schedule, a request, and the earlier locations that a primary watches.
+const maxOpenLocations = 2 + MaxWatched
+
+// locations remembers the latest locations, and with them connections, credentials and blocked threads.
 type locations struct {
 	getenv    func(string) string
 	maxListed int
 
-	mu   sync.Mutex
-	name string
-	last backup.Storage
+	mu     sync.Mutex
+	latest []openLocation // the most recently used is last
 }
 
-func (l *locations) open(name string) (backup.Storage, error) {
+type openLocation struct {
+	name    string
+	storage backup.Storage
+}
+
+func (l *locations) open(name string) (_ backup.Storage, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	used := openLocation{name: name}
+	if i := slices.IndexFunc(l.latest, func(o openLocation) bool { return o.name == name }); i >= 0 {
+		used = l.latest[i]
+		l.latest = slices.Delete(l.latest, i, i+1)
+	} else if used.storage, err = l.connect(name); err != nil {
+		return nil, err
+	}
+	l.latest = append(l.latest, used)
+	l.latest = l.latest[max(0, len(l.latest)-maxOpenLocations):]
+	return used.storage, nil
+}
+
+func (l *locations) connect(name string) (backup.Storage, error) {
 	switch {
-	case l.last != nil && name == l.name:
 	case strings.HasPrefix(name, backup.S3Scheme):
 		bucket, err := backup.OpenS3(name, l.getenv, nil)
 		if err != nil {
 			return nil, fmt.Errorf("in the environment of kvnode: %w", err)
 		}
-		l.last = limited{bucket, l.maxListed}
+		return limited{bucket, l.maxListed}, nil
 	case filepath.IsAbs(name):
 		dir := directory{name, make(chan struct{}, maxFileOperations)}
-		l.last = guarded{limited{backup.Dir(name), l.maxListed}, dir.guard}
-	default:
-		return nil, errors.New("the path is not absolute on this node's operating system")
+		return guarded{limited{backup.Dir(name), l.maxListed}, dir.guard}, nil
 	}
-	l.name = name
-	return l.last, nil
+	return nil, errors.New("the path is not absolute on this node's operating system")
 }
 
 // directory protects a node from a location in its file system.

@@ -15,6 +15,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -29,9 +30,10 @@ type Controller interface {
 	RecordEvent(context.Context, catalog.Catalog, *adminv1.Event)
 }
 
-// Cuts takes and releases backup snapshots of the cluster.
+// Cuts takes and releases backup snapshots of the cluster, and reads those of this node.
 type Cuts interface {
 	CreateCut(context.Context, *adminv1.CreateCutRequest) (*adminv1.CreateCutResponse, error)
+	ReadCut(context.Context, *adminv1.ReadCutRequest) (*adminv1.ReadCutResponse, error)
 	EndCut(context.Context, *adminv1.EndCutRequest) (*adminv1.EndCutResponse, error)
 }
 
@@ -53,6 +55,8 @@ type Options struct {
 	Disk       Disk
 	Cuts       Cuts
 	Status     func(context.Context, *adminv1.ClusterStatusRequest) (*adminv1.ClusterStatusResponse, error)
+	Audit      func(ctx context.Context, method string, req proto.Message) error // logs the arguments of a stream
+	Budget     *bulk.Budget
 	Pool       *peers.Pool
 	Leaders    *leadersearch.Tracker
 	Dial       peers.Dialer // connects as a node
@@ -66,6 +70,7 @@ type Options struct {
 type Job struct {
 	o       Options
 	clock   *backup.Clock
+	worker  *backup.Worker
 	held    atomic.Pointer[peerv1.BackupJob] // the newest entry seen; never modified
 	lost    atomic.Pointer[loss]
 	checked atomic.Pointer[verdict]
@@ -92,6 +97,7 @@ func New(o Options) *Job {
 	j.held.Store(saved)
 	j.heldAt.Store(int64(o.Clock.Boot()))
 	j.clock = backup.NewClock(o.Clock, j.readClocks)
+	j.worker = j.newWorker()
 	return j
 }
 
@@ -192,6 +198,11 @@ func (j *Job) Status() *adminv1.BackupStatus {
 		status.Unusable = map[string]string{string(j.o.Self): summary(v.problem)}
 	}
 	return status
+}
+
+func (j *Job) name() string {
+	self, _ := j.o.Map().Node(j.o.Self)
+	return self.Name
 }
 
 func (j *Job) now() time.Time { return j.clock.Now() }

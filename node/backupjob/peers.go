@@ -9,6 +9,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -44,8 +45,12 @@ type peerService struct {
 }
 
 func (s peerService) admit(req *peerv1.BackupJobRequest) error {
-	if m := s.j.o.Map(); m == nil || m.ClusterID() != req.GetClusterId() {
-		return kverr.New(kverr.WrongCluster, "node %s does not serve cluster %s", s.j.o.Self.Short(), req.GetClusterId())
+	return s.j.checkCluster(req.GetClusterId())
+}
+
+func (j *Job) checkCluster(id string) error {
+	if m := j.o.Map(); m == nil || m.ClusterID() != id {
+		return kverr.New(kverr.WrongCluster, "node %s does not serve cluster %s", j.o.Self.Short(), id)
 	}
 	return nil
 }
@@ -89,8 +94,12 @@ func (s peerService) CheckBackupJob(ctx context.Context, req *peerv1.BackupJobRe
 	if err := s.admit(req); err != nil {
 		return nil, err
 	}
-	if err := s.j.checkLocation(ctx, req.GetJob(), true); err != nil {
-		return &peerv1.CheckBackupJobResponse{Problem: summary(err)}, nil
+	resp := &peerv1.CheckBackupJobResponse{}
+	if backup.CheckPublicKey(s.j.o.ToKey) == nil { // anything else may be a private key
+		resp.ToKey = s.j.o.ToKey
 	}
-	return &peerv1.CheckBackupJobResponse{ToKey: s.j.o.ToKey}, nil
+	if err := s.j.checkLocation(ctx, req.GetJob(), true); err != nil {
+		resp.Problem = summary(err)
+	}
+	return resp, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -85,10 +84,16 @@ func startRunner(ctx context.Context, j *Job, entry *peerv1.BackupJob, expires t
 }
 
 func (r *runner) checkLease() error {
-	if r.o.Clock.Boot() >= time.Duration(r.expires.Load()) {
-		return errLeaseExpired
+	_, err := r.leaseLeft()
+	return err
+}
+
+func (r *runner) leaseLeft() (time.Duration, error) {
+	left := time.Duration(r.expires.Load()) - r.o.Clock.Boot()
+	if left <= 0 {
+		return 0, errLeaseExpired
 	}
-	return nil
+	return left, nil
 }
 
 // open returns the location, which is usable only as long as the lease lasts (BS1) and the marker
@@ -97,10 +102,7 @@ func (r *runner) open(ctx context.Context) (backup.Storage, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, errNoResponse)
 	defer cancel()
 	to, err := r.openMarked(ctx, r.entry)
-	bucket := strings.HasPrefix(r.entry.GetSchedule().GetLocation(), backup.S3Scheme)
-	fenced := guarded{to, r.fence}
-	check := func(ctx context.Context) error { return checkMarker(ctx, fenced, r.entry.GetMarker()) }
-	return backup.Marked(fenced, bucket, check), err
+	return requireMarker(guarded{to, r.fence}, r.entry.GetSchedule().GetLocation(), r.entry.GetMarker()), err
 }
 
 // operationTimeout turns a hung file system into a failure, after which another node can take over.
@@ -110,6 +112,10 @@ func (r *runner) fence(ctx context.Context, operation func(context.Context) erro
 	if err := errors.Join(ctx.Err(), r.checkLease()); err != nil {
 		return err
 	}
+	return withOperationTimeout(ctx, operation)
+}
+
+func withOperationTimeout(ctx context.Context, operation func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	return operation(ctx)
@@ -117,7 +123,7 @@ func (r *runner) fence(ctx context.Context, operation func(context.Context) erro
 
 func (r *runner) options() backup.Options {
 	return backup.Options{
-		Scheduled: true, Rate: r.entry.GetSchedule().GetRate(), ToKey: r.o.ToKey,
+		Scheduled: true, Rate: r.entry.GetSchedule().GetRate(), RatePerNode: r.entry.GetSchedule().GetRatePerNode(), ToKey: r.o.ToKey,
 		Note: func(format string, args ...any) {
 			r.o.Logger.Info("backup schedule", "note", fmt.Sprintf(format, args...))
 		},

@@ -39,3 +39,20 @@ func addBackups(b *catalog, from Sources) {
 		"The node cannot take over the schedule. Check its mounts and its environment.",
 		func(s *adminv1.BackupStatus) float64 { return truth(len(s.GetUnusable()) > 0) })
 }
+
+// BackupRanges counts the slot ranges that a node has written for backups.
+type BackupRanges struct{ Read, Written, Failed int64 }
+
+func addBackupRanges(b *catalog, from Sources) {
+	s := section(b, "Writing backups", "The part that this node writes of scheduled and requested backups.",
+		one(from.Node, func(f NodeFacts) BackupRanges { return f.BackupRanges }))
+	s.counter("ringfort_backup_read_bytes_total", "Bytes of keys and values that this node has read to write them to a backup.",
+		"Its rate is this node's part of the backup's speed.",
+		func(r BackupRanges) float64 { return float64(r.Read) })
+	s.counter("ringfort_backup_written_bytes_total", "Bytes of new packs that this node has written to backup locations.",
+		"It rises when a slot range is complete.",
+		func(r BackupRanges) float64 { return float64(r.Written) })
+	s.counter("ringfort_backup_failed_ranges_total", "Slot ranges that this node could not write, and has left to other nodes.",
+		"The log of the coordinating node has the errors.",
+		func(r BackupRanges) float64 { return float64(r.Failed) })
+}

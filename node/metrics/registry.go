@@ -48,8 +48,9 @@ type NodeFacts struct {
 	Slow     slownode.Cause // why this node is marked as slow, if it is
 	Lateness float64        // of its timers, in seconds
 
-	Backups *adminv1.BackupStatus
-	Standby *adminv1.StandbyStatus
+	Backups      *adminv1.BackupStatus
+	BackupRanges BackupRanges
+	Standby      *adminv1.StandbyStatus
 
 	Links  []Link
 	Ports  []PortConnections
@@ -75,6 +76,7 @@ func newCatalog(from Sources) *catalog {
 	addSlowNode(b, from)
 	addLinks(b, from)
 	addBackups(b, from)
+	addBackupRanges(b, from)
 	addStandby(b, from)
 	addOperations(b, from)
 	addServer(b, from)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"google.golang.org/grpc"
+
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/views"
@@ -48,4 +50,22 @@ func (c *Cluster) Statuses() []*adminv1.NodeStatusResponse {
 		answers = append(answers, answer)
 	}
 	return answers
+}
+
+// RequestBackup has the node behind a connection coordinate a backup, and returns that with its notes.
+func RequestBackup(ctx context.Context, conn *grpc.ClientConn, req *adminv1.CreateBackupRequest) (_ *adminv1.CreatedBackup, notes []string, _ error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := adminv1.NewNodeBackupsClient(conn).CreateBackup(ctx, req)
+	for err == nil {
+		var resp *adminv1.CreateBackupResponse
+		resp, err = stream.Recv()
+		if resp.GetNote() != "" {
+			notes = append(notes, resp.GetNote())
+		}
+		if resp.GetBackup() != nil {
+			return resp.GetBackup(), notes, nil
+		}
+	}
+	return nil, notes, wire.ErrorFromStatus(err, wire.MaybeSent)
 }

@@ -28,6 +28,7 @@ func (rep *Reporter) facts() metrics.NodeFacts {
 	f.ClockOffset = rep.clockCheck.Offset().Seconds()
 	f.Slow, f.Lateness = rep.slowCause(), rep.o.Pace.Pace().Lateness.Seconds()
 	f.Backups, f.Standby = rep.o.Backups.Status(), rep.o.Standby()
+	f.BackupRanges = metrics.BackupRanges(rep.o.Backups.WorkerTotals())
 	moves := rep.o.Controller.Stats()
 	f.MovesDue, f.MovesStuck, f.MovedBytes, f.BytesDue = moves.MovesDue, moves.MovesStuck, moves.MovedBytes, moves.BytesDue
 	f.ShardsInconsistent, f.VerifiedAge = len(rep.o.Verifications.Divergences()), rep.o.Verifications.OldestAge(rep.o.Now())

@@ -65,7 +65,37 @@ var schedules = []Mutant{
 	{
 		Name:  "backup-marker-checked-once",
 		Bug:   "A runner keeps writing after its location has gone away (BS5).",
-		Edits: []Edit{{File: "node/backupjob/runner.go", Old: "checkMarker(ctx, fenced, r.entry.GetMarker())", New: "nil"}},
+		Edits: []Edit{{File: "node/backupjob/tasks.go", Old: "checkMarker(ctx, in, marker)", New: "nil"}},
+		Suite: []string{"schedule"},
+	},
+	{
+		Name:  "writer-outlasts-the-lease",
+		Bug:   "A delayed answer lets a node write after the runner's lease (BS1).",
+		Edits: []Edit{{File: "cluster/backup/worker.go", Old: "l.expires = asked +", New: "l.expires = max(asked, l.clock.Boot()) +"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "writers-share-a-salt",
+		Bug:   "A node that was given up writes packs and receipts under names that the backup uses (BS2).",
+		Edits: []Edit{{File: "cluster/backup/writers.go", Old: "if task.Salt != \"\" {", New: "if false {"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "coordinator-trusts-writers",
+		Bug:   "A manifest names packs that a node wrote to another place (BS11).",
+		Edits: []Edit{{File: "cluster/backup/create.go", Old: "return top.check(m.packs()...)", New: "return top.check()"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "slots-are-not-checked",
+		Bug:   "A manifest names an index whose slot lacks a pack (BS11).",
+		Edits: []Edit{{File: "cluster/backup/task.go", Old: "dir.damageAmong(packs, inside)", New: "dir.damageAmong(packs[:0], inside)"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "writer-accepts-a-copy",
+		Bug:   "A node writes its part to a copy of the location (BS11).",
+		Edits: []Edit{{File: "node/backupjob/tasks.go", Old: "\tif err := checkMarker(ctx, fenced, task.GetMarker()); err != nil {\n\t\treturn nil, err\n\t}\n\treturn requireMarker(fenced, task.GetLocation(), task.GetMarker()), nil", New: "\treturn fenced, ctx.Err()"}},
 		Suite: []string{"schedule"},
 	},
 	{

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
@@ -20,7 +22,7 @@ import (
 )
 
 // A continuous schedule runs under writes while its runner and the leader of the system shard are
-// killed, stopped and partitioned. No two nodes may upload at once, backups must resume during each
+// killed, stopped and partitioned. No uploads for two runners may overlap, backups must resume during each
 // fault, and each must restore all writes that were acknowledged before it. The clock of each
 // victim is wrong before and during its fault.
 func TestBS1_ScheduledBackupsUnderFaults(t *testing.T) {
@@ -38,7 +40,8 @@ type scheduledBackups struct {
 	bucket       nodetest.Bucket
 	skews        nodetest.Skews
 	down         atomic.Bool
-	uploads      [3]atomic.Int32 // in progress, by node
+	uploads      [3]atomic.Int32 // in progress, by their runner
+	runners      sync.Map        // by the name of a backup's marker, and by the stream of a writer that has read it
 	acknowledged []time.Time
 }
 
@@ -54,19 +57,34 @@ func (b *scheduledBackups) environment(node int) backupjob.Environment {
 		if b.down.Load() {
 			return kverr.New(kverr.Unavailable, "the store is down")
 		}
+		runner := b.runnerOf(ctx, node, name, put)
 		if !put || strings.HasPrefix(name, "schedule-") {
 			return nil
 		}
-		b.uploads[node].Add(1)
-		defer b.uploads[node].Add(-1)
+		b.uploads[runner].Add(1)
+		defer b.uploads[runner].Add(-1)
 		for other := range b.uploads {
-			if other != node && b.uploads[other].Load() > 0 {
-				b.t.Errorf("n%d writes %s while n%d uploads", node+1, name, other+1)
+			if other != runner && b.uploads[other].Load() > 0 {
+				b.t.Errorf("n%d writes %s for n%d during an upload for n%d", node+1, name, runner+1, other+1)
 			}
 		}
 		return clock.Sleep(ctx, time.Second)
 	}}
 	return backupjob.Environment{Open: func(string) (backup.Storage, error) { return store, nil }}
+}
+
+// runnerOf returns the node for which an operation is made. A writer works for the node whose marker it reads.
+func (b *scheduledBackups) runnerOf(ctx context.Context, node int, name string, put bool) int {
+	stream := grpc.ServerTransportStreamFromContext(ctx)
+	if backup.IsWriterMarker(name) && put {
+		b.runners.Store(name, node)
+	} else if runner, marked := b.runners.Load(name); marked && stream != nil {
+		b.runners.Store(stream, runner)
+	}
+	if runner, writing := b.runners.Load(stream); writing {
+		return runner.(int)
+	}
+	return node
 }
 
 func (b *scheduledBackups) run() {

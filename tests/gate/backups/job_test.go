@@ -66,7 +66,7 @@ func (c suspendedClock) Boot() time.Duration { return c.Clock.Boot() + time.Dura
 func inSite(t *testing.T, o nodetest.Options, test func(*site)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{T: t}
-		o.Shards, o.Backups = 1, s.environment
+		o.Shards, o.Backups = max(1, o.Shards), s.environment
 		o.Clock = func(i int) clock.Clock { return suspendedClock{s.skews.Clock(i), &s.nodes[i].suspended} }
 		s.Cluster = nodetest.Start(t, o)
 		kv, err := client.Open(t.Context(), s.Servers[0].Address(), client.WithDialer(s.Dial), client.WithClock(clock.NewVirtual()))
@@ -209,9 +209,11 @@ func TestBS1_ALongBackupOutlastsElectionsAndRepeatedCommands(t *testing.T) {
 
 func TestBS1_ASuspendedRunnerStartsNoFurtherOperation(t *testing.T) {
 	inSite(t, nodetest.Options{}, func(s *site) {
-		s.uploading.Store(new(func(node int) {
+		s.uploading.Store(new(func(int) {
 			time.Sleep(time.Second / 2) // between two renewals
-			s.nodes[node].suspended.Add(int64(time.Hour))
+			for i := range s.nodes {    // the writer and the runner may be different nodes
+				s.nodes[i].suspended.Add(int64(time.Hour))
+			}
 		}))
 		if s.set(every(time.Hour)); len(s.ids()) > 0 {
 			s.Fatal("a backup was finished after its lease had expired")

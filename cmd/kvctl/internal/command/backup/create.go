@@ -36,11 +36,24 @@ roles and profiles. AWS_REGION sets the region, and AWS_ENDPOINT_URL selects ano
 --to-key encrypts the backup for a public key from age-keygen. Only restore needs the private key.
 By default, a backup is encrypted for the same keys as the cluster's newest backup in DIR.
 
+All data passes through kvctl, unless you pass --on-nodes. Each node then writes its own part to DIR,
+which must be an absolute path that the nodes share or an S3 location. The nodes take credentials and
+keys from their own environment, as for a schedule, and the default rate applies to each of them
+separately. --on-nodes needs the grant permission.
+
 -o json prints the fields of kvctl backup list, and written_bytes.`,
-		Example: `  kvctl backup create --to /mnt/backups`,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return createBackup(cmd.Context(), env, flags) },
+		Example: `  kvctl backup create --to /mnt/backups
+  kvctl backup create --to s3://backups/shop --on-nodes`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !flags.onNodes {
+				return createBackup(cmd.Context(), env, flags)
+			}
+			flags.defaultRate = !cmd.Flags().Changed("rate")
+			return createOnNodes(cmd.Context(), env, flags)
+		},
 	}
 	flags.define(cmd)
+	cmd.Flags().BoolVar(&flags.onNodes, "on-nodes", false, "let every node write its own part to the location")
 	cmd.Flags().BoolVar(&flags.allowReplaced, "allow-replaced", false, "back up the outdated data of a cluster that its standby has replaced")
 	return cmd
 }
@@ -52,6 +65,8 @@ type backupFlags struct {
 	noEncryption  bool
 	newLocation   bool
 	allowReplaced bool
+	onNodes       bool
+	defaultRate   bool // --rate was not given
 }
 
 func (f *backupFlags) define(cmd *cobra.Command) {
@@ -112,14 +127,17 @@ func createBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags) error
 	if err != nil {
 		return fmt.Errorf("no backup was created: %w", encryptionError(err))
 	}
-	line := lineOf(made.Manifest)
+	return printCreated(env, lineOf(made.Manifest), made.Written, time.Since(began))
+}
+
+func printCreated(env *cmdenv.Env, line backupLine, written int64, took time.Duration) error {
 	if env.Out.Format == "json" {
-		line.Written = &made.Written
+		line.Written = &written
 		return env.Out.JSON(line)
 	}
-	fmt.Fprintln(env.Out.Stdout, made.ID)
+	fmt.Fprintln(env.Out.Stdout, line.ID)
 	env.Out.Note("%s records, %s of keys and values; wrote %s of new packs in %.1f s", humanize.Comma(line.Records),
-		humanize.IBytes(uint64(line.Bytes)), humanize.IBytes(uint64(made.Written)), time.Since(began).Seconds())
+		humanize.IBytes(uint64(line.Bytes)), humanize.IBytes(uint64(written)), took.Seconds())
 	keyspace.NoteEphemeral(env.Out, "the backup", line.EphemeralKeys)
 	return nil
 }

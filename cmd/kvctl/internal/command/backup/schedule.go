@@ -49,6 +49,9 @@ func setScheduleCommand(env *cmdenv.Env) *cobra.Command {
 takes over if that node fails. In a new location, the first backup starts at once. Otherwise the next
 one starts when it is due; kvctl backup schedule show reports it.
 
+Every node writes its own part of a backup. The default rate applies to each node separately, whereas
+a --rate that you pass limits all nodes together.
+
 LOCATION is s3://BUCKET/PATH, or the absolute path of a directory that all nodes share. The schedule
 is refused if a node cannot use it. The nodes take credentials from their own environment, using the
 same variables as kvctl backup create, and encrypt for the age public keys in RINGFORT_BACKUP_TO_KEY.
@@ -63,6 +66,7 @@ It needs the grant permission.`,
 			if err != nil {
 				return err
 			}
+			schedule.RatePerNode = !cmd.Flags().Changed("rate")
 			return setSchedule(cmd.Context(), env, schedule)
 		},
 	}
@@ -206,9 +210,15 @@ func describeSchedule(b *health.Backups, system *health.Shard) string {
 	if b.Rate > 0 {
 		rate = humanize.IBytes(uint64(b.Rate)) + "/s"
 	}
+	if b.RatePerNode {
+		rate += " per node"
+	}
 	if b.Runner != nil {
 		if runner = b.Runner.Label(); !b.RunningSince.IsZero() {
 			runner += ", backing up since " + b.RunningSince.Format(time.RFC3339)
+		}
+		if b.RunningBytes > 0 {
+			runner += " (" + humanize.IBytes(uint64(b.RunningBytes)) + " read)"
 		}
 	}
 	var unknown string

@@ -1,0 +1,478 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"filippo.io/age"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// crew is a cluster whose nodes have workers.
+type crew struct {
+	*testing.T
+	*spread
+	storage *directories
+	options Options
+	members []*member
+	serving sync.WaitGroup
+	traffic atomic.Int64 // bytes between the coordinator and the workers
+}
+
+// member is a node of a crew. Its fields are set before a backup.
+type member struct {
+	*crew
+	worker *Worker
+	sees   Storage                                    // in place of the crew's storage
+	before func(ctx context.Context, op string) error // is called with the verb and the name of each operation
+	mute   bool                                       // its messages are lost
+	delay  time.Duration                              // of the answers to it
+	pause  time.Duration                              // for clients, after each page
+	puts   atomic.Int64
+}
+
+// withCrew has two shards per node, each of which is two ranges. An indexed crew has 32 slots with keys.
+func withCrew(t *testing.T, nodes int, indexed bool, test func(*crew)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &crew{T: t, spread: newSpread(nodes, 2*nodes, 2*rangeBytes), storage: &directories{all: make(map[string]map[string]storedObject)}}
+		defer c.serving.Wait()
+		c.options = Options{packBytes: 4 << 10, Writers: &Writers{
+			Connect: func(_ context.Context, node string) (peerv1.BackupTasksClient, error) {
+				i, err := strconv.Atoi(node)
+				return c.members[i], err
+			},
+			Lease: func() (time.Duration, error) { return 15 * time.Second, nil },
+		}}
+		if indexed {
+			c.options.packBytes, c.options.flatBytes = 1, 10
+			c.fillSlots(4)
+		}
+		for range nodes {
+			m := &member{crew: c, sees: c.storage, before: func(context.Context, string) error { return nil }}
+			rest := func(ctx context.Context, _ time.Duration) { _ = clock.Sleep(ctx, m.pause) }
+			m.worker = NewWorker(WorkerOptions{Open: m.open, Read: c.Read, Rest: rest, Clock: clock.NewVirtual()})
+			c.members = append(c.members, m)
+		}
+		test(c)
+	})
+}
+
+func (c *crew) fillSlots(keysPerSlot int) {
+	clear(c.records)
+	for i := range 32 * keysPerSlot {
+		_ = c.Put(c.Context(), fmt.Sprintf("{%d}%d", i%32, i), []byte("secret"), 0) // it never fails
+	}
+}
+
+// backUp creates a backup, and compares it with the cluster.
+func (c *crew) backUp(to Storage, keys ...age.Identity) *Created {
+	c.Helper()
+	made := c.create(c.T, to, c.options)
+	got := newMemory(1)
+	if _, err := made.Restore(c.Context(), c.storage, keys, got, func(int) {}); err != nil {
+		c.Fatal(err)
+	}
+	same(c.T, got, c.memory)
+	return made
+}
+
+func (c *crew) wantNoBackup(err error) {
+	c.Helper()
+	if ids, _ := IDs(c.Context(), c.storage); err == nil || len(ids) > 0 {
+		c.Fatalf("got %v and the backups %v, want a failure", err, ids)
+	}
+}
+
+func (m *member) open(_ context.Context, _ *peerv1.BackupTask, permit func(context.Context) error) (Storage, error) {
+	return watched{m.sees, func(ctx context.Context, op string) error {
+		if err := permit(ctx); err != nil {
+			return err
+		}
+		if err := m.before(ctx, op); err != nil {
+			return err
+		}
+		if strings.HasPrefix(op, "put ") {
+			m.puts.Add(1)
+		}
+		return nil
+	}}, nil
+}
+
+// watched announces the writes, deletes and listings of a storage.
+type watched struct {
+	Storage
+	before func(ctx context.Context, op string) error
+}
+
+func (w watched) Put(ctx context.Context, name string, data []byte) error {
+	if err := w.before(ctx, "put "+name); err != nil {
+		return err
+	}
+	return w.Storage.Put(ctx, name, data)
+}
+
+func (w watched) Delete(ctx context.Context, name string) error {
+	if err := w.before(ctx, "delete "+name); err != nil {
+		return err
+	}
+	return w.Storage.Delete(ctx, name)
+}
+
+func (w watched) List(ctx context.Context, prefix string) ([]Object, error) {
+	if err := w.before(ctx, "list "+prefix); err != nil {
+		return nil, err
+	}
+	return w.Storage.List(ctx, prefix)
+}
+
+// taskPipe is a stream to a member.
+type taskPipe struct {
+	to        *member
+	ctx       context.Context
+	requests  chan *peerv1.RunBackupTaskRequest
+	responses chan *peerv1.RunBackupTaskResponse // closed after err is set
+	err       error
+}
+
+type coordinatorEnd struct {
+	grpc.ClientStream
+	*taskPipe
+}
+
+type workerEnd struct {
+	grpc.ServerStream
+	*taskPipe
+}
+
+func (m *member) RunBackupTask(ctx context.Context, _ ...grpc.CallOption) (peerv1.BackupTasks_RunBackupTaskClient, error) {
+	p := &taskPipe{to: m, ctx: ctx, requests: make(chan *peerv1.RunBackupTaskRequest, 1), responses: make(chan *peerv1.RunBackupTaskResponse)}
+	m.serving.Go(func() {
+		p.err = wire.StatusFromError(m.worker.Serve(workerEnd{taskPipe: p}))
+		if !m.mute {
+			close(p.responses)
+		}
+	})
+	return coordinatorEnd{taskPipe: p}, nil
+}
+
+func (e coordinatorEnd) Send(req *peerv1.RunBackupTaskRequest) error {
+	e.to.traffic.Add(int64(proto.Size(req)))
+	e.requests <- req
+	return nil
+}
+
+func (e coordinatorEnd) Recv() (*peerv1.RunBackupTaskResponse, error) {
+	select {
+	case resp, open := <-e.responses:
+		if !open && e.err == nil {
+			return nil, io.EOF
+		}
+		if !open {
+			return nil, e.err
+		}
+		e.to.traffic.Add(int64(proto.Size(resp)))
+		return resp, nil
+	case <-e.ctx.Done():
+		return nil, e.ctx.Err()
+	}
+}
+
+func (e workerEnd) Context() context.Context { return e.ctx }
+
+func (e workerEnd) Send(resp *peerv1.RunBackupTaskResponse) error {
+	if e.to.mute {
+		return nil
+	}
+	select {
+	case e.responses <- resp:
+		return nil
+	case <-e.ctx.Done():
+		return e.ctx.Err()
+	}
+}
+
+func (e workerEnd) Recv() (*peerv1.RunBackupTaskRequest, error) {
+	select {
+	case req := <-e.requests:
+		return req, clock.Sleep(e.ctx, e.to.delay)
+	case <-e.ctx.Done():
+		return nil, e.ctx.Err()
+	}
+}
+
+func inBothFormats(t *testing.T, nodes int, test func(*crew)) {
+	for _, indexed := range []bool{false, true} {
+		t.Run(fmt.Sprint("indexed=", indexed), func(t *testing.T) { withCrew(t, nodes, indexed, test) })
+	}
+}
+
+func TestWritersStoreWhatOneProcessWould(t *testing.T) {
+	inBothFormats(t, 3, func(c *crew) {
+		first := c.backUp(c.storage)
+		c.options.Writers = nil
+		c.version++ // so that every shard is read
+		second := c.backUp(c.storage)
+		if first.Written == 0 || second.Written != 0 || !slices.Equal(first.packs(), second.packs()) {
+			c.Errorf("the writers stored %d bytes, and one process %d more", first.Written, second.Written)
+		}
+	})
+}
+
+func TestWritersEncryptResumeAndReuse(t *testing.T) {
+	inBothFormats(t, 3, func(c *crew) {
+		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
+		key, _ := age.GenerateX25519Identity()
+		c.options.ToKey, c.options.Scheduled = key.Recipient().String(), true
+		_, err := Create(c.Context(), c, watched{c.storage, func(_ context.Context, op string) error {
+			if strings.HasPrefix(op, "put "+manifestPrefix) {
+				return errors.New("interrupted")
+			}
+			return nil
+		}}, c.options)
+		c.wantNoBackup(err)
+
+		coordinator := watched{c.storage, func(_ context.Context, op string) error {
+			if strings.Contains(op, packPrefix) && op != "list "+packPrefix {
+				c.Errorf("the coordinator does the work of the nodes: %s", op)
+			}
+			return nil
+		}}
+		resumed := c.backUp(coordinator, key)
+		var indexBytes int64
+		for _, p := range resumed.packs() {
+			if p.isIndex() {
+				indexBytes += p.Bytes
+			}
+		}
+		c.version++
+		if again := c.backUp(coordinator, key); resumed.Written != indexBytes || again.Written != 0 {
+			c.Errorf("the resumed backup wrote %d bytes, of which indexes need %d, and the next one %d", resumed.Written, indexBytes, again.Written)
+		}
+		for _, objects := range c.storage.all {
+			for name, o := range objects {
+				if strings.Contains(name, receiptsOf(resumed.ClusterID, resumed.ToKey)) {
+					c.Errorf("the receipt %s is left", name)
+				} else if strings.HasPrefix(string(o.data), "\x28\xb5\x2f\xfd") {
+					c.Errorf("%s is not encrypted", name)
+				}
+			}
+		}
+		for i, m := range c.members {
+			if totals := m.worker.Totals(); totals.Read == 0 || totals.Written == 0 || totals.Failed != 0 {
+				c.Errorf("node %d has the totals %+v", i, totals)
+			}
+		}
+	})
+}
+
+func TestOtherNodesTakeThePartOfOneThatFails(t *testing.T) {
+	broken := func(context.Context, string) error { return errors.New("not mounted") }
+	inBothFormats(t, 4, func(c *crew) {
+		var notes atomic.Int32
+		c.options.Note = func(string, ...any) { notes.Add(1) }
+		c.members[0].before = broken
+		c.members[1].mute = true
+		c.backUp(watched{c.storage, func(_ context.Context, op string) error {
+			if strings.HasPrefix(op, "put ") && strings.Contains(op, packPrefix) {
+				c.Errorf("the coordinator writes although two nodes can: %s", op)
+			}
+			return nil
+		}})
+		if failed := c.members[0].worker.Totals().Failed; notes.Load() != 2 || failed == 0 {
+			c.Errorf("got %d notes and %d failed ranges", notes.Load(), failed)
+		}
+	})
+	inBothFormats(t, 2, func(c *crew) {
+		c.members[0].before, c.members[1].before = broken, broken
+		c.backUp(c.storage)
+	})
+}
+
+func TestASlowLocationOnlyDelaysAWriter(t *testing.T) {
+	withCrew(t, 2, false, func(c *crew) {
+		c.options.packBytes = packBytes
+		c.options.Note = c.Errorf
+		c.members[0].before = func(ctx context.Context, _ string) error { return clock.Sleep(ctx, 3*writerSilence) }
+		c.backUp(c.storage)
+	})
+}
+
+func TestALowDiskEndsTheBackupWithItsOwnError(t *testing.T) {
+	withCrew(t, 3, false, func(c *crew) {
+		var reads atomic.Int32
+		c.fail = func(of *adminv1.CutShard) error {
+			switch {
+			case of.GetShard() != 2 || of.GetFrom() != 0:
+				return nil
+			case reads.Add(1) == 1:
+				return kverr.NoSpace
+			}
+			return kverr.Unavailable // the node has released the snapshot
+		}
+		if _, err := Create(c.Context(), c, c.storage, c.options); !errors.Is(err, kverr.NoSpace) {
+			c.Errorf("got %v, want the lack of space", err)
+		}
+	})
+}
+
+func TestBS11_NoManifestNamesAPackThatWentElsewhere(t *testing.T) {
+	inBothFormats(t, 3, func(c *crew) {
+		c.members[1].sees = &directories{all: make(map[string]map[string]storedObject)}
+		_, err := Create(c.Context(), c, c.storage, c.options)
+		c.wantNoBackup(err)
+	})
+}
+
+func TestBS11_NoManifestNamesAPackThatASlotHasLost(t *testing.T) {
+	withCrew(t, 3, true, func(c *crew) {
+		var once sync.Once
+		c.members[1].sees = writing{c.storage, func(name string, data []byte) error {
+			lost := false
+			if strings.HasPrefix(name, slotPrefix) {
+				once.Do(func() { lost = true })
+			}
+			if lost {
+				return nil
+			}
+			return c.storage.Put(c.Context(), name, data)
+		}}
+		_, err := Create(c.Context(), c, c.storage, c.options)
+		if c.wantNoBackup(err); !isDamage(err) {
+			c.Errorf("got %v, want the missing pack", err)
+		}
+	})
+}
+
+func TestBS1_AWriterStartsNothingAfterTheLease(t *testing.T) {
+	withCrew(t, 1, false, func(c *crew) {
+		expires := time.Now().Add(30 * time.Second)
+		c.options.Scheduled = true
+		c.options.Writers.Lease = func() (time.Duration, error) {
+			if left := time.Until(expires); left > 0 {
+				return left, nil
+			}
+			return 0, errors.New("expired")
+		}
+		m := c.members[0]
+		m.delay = 7 * time.Second
+		m.before = func(_ context.Context, op string) error {
+			if !time.Now().Before(expires) {
+				c.Errorf("%s starts %v after the lease", op, time.Since(expires))
+			}
+			return nil
+		}
+		_, err := Create(c.Context(), c, c.storage, c.options)
+		if c.wantNoBackup(err); m.puts.Load() == 0 {
+			c.Error("the writer never started")
+		}
+	})
+}
+
+func TestBS2_AWriterThatWasGivenUpUsesNoNameOfTheBackup(t *testing.T) {
+	withCrew(t, 2, false, func(c *crew) {
+		c.options.Scheduled = true
+		var pending sync.Map // the writes that may still arrive
+		c.members[0].before = func(_ context.Context, op string) error {
+			pending.Store(strings.TrimPrefix(op, "put "), true)
+			return kverr.Unavailable
+		}
+		for _, p := range c.backUp(c.storage).packs() {
+			if _, found := pending.Load(p.name()); found {
+				c.Errorf("the backup uses %s", p.name())
+			}
+		}
+	})
+}
+
+func TestTheRateLimitsAllWritersTogetherOrEach(t *testing.T) {
+	const nodes, perSecond = 4, 20 << 10
+	for _, perNode := range []bool{false, true} {
+		withCrew(t, nodes, false, func(c *crew) {
+			c.shards, c.shardBytes, c.options.packBytes = nodes, 0, packBytes
+			clear(c.records)
+			for rng := rand.New(rand.NewPCG(1, 2)); len(c.records) < 4000; {
+				_ = c.Put(c.Context(), fmt.Sprint(rng.Uint64()), make([]byte, 400), 0) // it never fails
+			}
+			c.options.Rate, c.options.RatePerNode = perSecond, perNode
+			began := time.Now()
+			_, data, _ := c.create(c.T, c.storage, c.options).Totals()
+			want := float64(data) / perSecond
+			if perNode {
+				want /= nodes
+			}
+			if took := time.Since(began).Seconds(); took < 0.8*want || took > 1.2*want {
+				c.Errorf("per node: %v; took %.0f s, want about %.0f", perNode, took, want)
+			}
+		})
+	}
+}
+
+func TestWritersYieldOnlyWhileTheyAreOnTime(t *testing.T) {
+	for allowed, want := range map[time.Duration]time.Duration{0: 0, time.Minute: time.Minute, 10 * time.Minute: 10 * time.Minute} {
+		withCrew(t, 2, false, func(c *crew) {
+			c.options.Writers.YieldFor = allowed
+			c.members[0].pause = time.Hour
+			began := time.Now()
+			c.backUp(c.storage)
+			if took := time.Since(began); took < want || took > want+5*time.Second {
+				c.Errorf("took %v when it could yield for %v", took, allowed)
+			}
+		})
+	}
+}
+
+// In the format of large clusters, the coordinator hears of slots but not of their packs.
+func TestTheCoordinatorsTrafficDoesNotGrowWithThePacks(t *testing.T) {
+	var traffic []int64
+	for _, packsPerSlot := range []int{2, 20} {
+		withCrew(t, 2, true, func(c *crew) {
+			c.options.Scheduled = true
+			c.fillSlots(packsPerSlot)
+			c.backUp(c.storage)
+			c.fillSlots(packsPerSlot)
+			c.traffic.Store(0)
+			c.backUp(c.storage)
+			traffic = append(traffic, c.traffic.Load()/32)
+		})
+	}
+	if t.Logf("bytes per slot: %v", traffic); traffic[1] > traffic[0]*11/10 || traffic[1] > 1500 {
+		t.Errorf("the traffic per slot rises from %d to %d bytes", traffic[0], traffic[1])
+	}
+}
+
+func TestOnlyOldMarkersOfOtherBackupsAreDeleted(t *testing.T) {
+	withCrew(t, 1, false, func(c *crew) {
+		random := rand.NewChaCha8([32]byte{})
+		var markers []string
+		for _, wait := range []time.Duration{orphanAge, time.Hour, 0} {
+			marker, err := MarkForWriters(c.Context(), c.storage, random)
+			if err != nil {
+				c.Fatal(err)
+			}
+			markers = append(markers, marker)
+			time.Sleep(wait)
+		}
+		UnmarkForWriters(c.Context(), c.storage, markers[2])
+		if left, _ := c.storage.List(c.Context(), writerMarkerPrefix); len(left) != 1 || left[0].Name != markers[1] {
+			c.Errorf("%v are left of %v", left, markers)
+		}
+	})
+}

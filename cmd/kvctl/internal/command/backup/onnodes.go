@@ -1,0 +1,144 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+const (
+	// coordinatorTries is how many nodes are asked, because a refusal may be due to one node's lost mount.
+	coordinatorTries = 3
+	// coordinatorSilence allows for the check of the location, which precedes the first response.
+	coordinatorSilence = time.Minute
+)
+
+var errCoordinatorSilent = kverr.New(kverr.Unavailable, "no response within %s", coordinatorSilence)
+
+// request validates the flags here too, so that a secret in the location never leaves this machine.
+func (f backupFlags) request(env *cmdenv.Env) (req *adminv1.CreateBackupRequest, err error) {
+	if len(f.keys) > 0 || f.noEncryption {
+		return nil, exit.Usagef("the nodes encrypt for their RINGFORT_BACKUP_TO_KEY, or else like the newest backup",
+			"--on-nodes cannot be combined with --to-key or --no-encryption")
+	}
+	if f.newLocation {
+		return nil, exit.Usagef("", "--on-nodes cannot be combined with --new-location, which concerns the directories of this machine")
+	}
+	if err := backup.CheckScheduleLocation(f.to); err != nil {
+		return nil, exit.Usagef("", "with --on-nodes, %w", err)
+	}
+	req = &adminv1.CreateBackupRequest{
+		Location: f.to, RatePerNode: f.defaultRate, AllowReplaced: f.allowReplaced, WaitUs: env.TimeoutOr(backups.SnapshotWait).Microseconds(),
+	}
+	req.Rate, err = backups.ParseRate(f.rate)
+	return req, err
+}
+
+func createOnNodes(ctx context.Context, env *cmdenv.Env, flags backupFlags) error {
+	req, err := flags.request(env)
+	if err != nil {
+		return err
+	}
+	bar := env.Out.NewBar("reading", -1, true)
+	began := time.Now()
+	call := &backupCall{env: env, req: req, progress: bar.Add}
+	err = call.run(ctx)
+	bar.Finish()
+	if err != nil {
+		return call.explain(err)
+	}
+	made := call.made
+	line := backupLine{
+		ID: made.GetId(), Time: time.UnixMicro(made.GetUnixUs()).UTC(), Cluster: made.GetClusterId(), Records: made.GetRecords(), Bytes: made.GetBytes(),
+		EphemeralKeys: made.GetEphemeralKeys(), Access: made.GetAccess(),
+	}
+	if made.GetToKey() == "" {
+		env.Out.Note("the backup is not encrypted, because the nodes have no RINGFORT_BACKUP_TO_KEY")
+	} else {
+		line.ToKeys = strings.Split(made.GetToKey(), ",")
+	}
+	return printCreated(env, line, made.GetWrittenBytes(), time.Since(began))
+}
+
+// backupCall has one node coordinate a backup.
+type backupCall struct {
+	env      *cmdenv.Env
+	req      *adminv1.CreateBackupRequest
+	progress func(int)
+
+	started bool // a node has accepted the request
+	made    *adminv1.CreatedBackup
+}
+
+// run returns the error of the node that has accepted the request, or else the first one.
+func (c *backupCall) run(ctx context.Context) error {
+	status, err := c.env.Cluster.Status(ctx)
+	if err != nil {
+		return err
+	}
+	var first error
+	tries := 0
+	for _, node := range status.Nodes {
+		if !node.Reachable || tries == coordinatorTries {
+			continue
+		}
+		tries++
+		err := c.env.Cluster.Node(node.Address, wire.MaybeSent)(ctx, c.follow)
+		anotherMayAccept := !admin.Reached(err) || errors.Is(err, kverr.Conflict)
+		if c.started || !anotherMayAccept {
+			return err
+		}
+		first = cmp.Or(first, err)
+	}
+	return cmp.Or[error](first, kverr.New(kverr.Unavailable, "no node of a formed cluster is reachable: see kvctl cluster status"))
+}
+
+// follow sends the request, and shows the responses until the backup is complete.
+func (c *backupCall) follow(ctx context.Context, conn admin.Conn) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(coordinatorSilence, func() { cancel(errCoordinatorSilent) })
+	defer silence.Stop()
+	stream, err := conn.CreateBackup(ctx, c.req)
+	if err != nil {
+		return err
+	}
+	for c.made == nil {
+		resp, err := stream.Recv()
+		if err != nil {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+		silence.Reset(coordinatorSilence)
+		c.started = true
+		c.made = resp.GetBackup()
+		c.progress(int(resp.GetReadBytes()))
+		if note := resp.GetNote(); note != "" {
+			c.env.Out.Note("%s", note)
+		}
+	}
+	return nil
+}
+
+func (c *backupCall) explain(err error) error {
+	switch {
+	case errors.Is(err, kverr.Format):
+		return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("this release of kvnode cannot write a backup on request: %w", err),
+			Hint: "upgrade the cluster, or omit --on-nodes"}
+	case errors.Is(err, kverr.OutcomeUnknown), errors.Is(err, errCoordinatorSilent):
+		return &exit.Error{Code: exit.Unavailable, Err: fmt.Errorf("lost the node that coordinates the backup: %w", err),
+			Hint: "repeat the command, which reuses the data already written; kvctl backup list shows whether the backup was finished"}
+	}
+	return fmt.Errorf("no backup was created: %w", err)
+}

@@ -1,0 +1,197 @@
+package backupjob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/platform"
+)
+
+const (
+	// requestYield is how long a requested backup may take because it yields to clients.
+	requestYield = 12 * time.Hour
+	// maxQueuedNotes bounds the notes for a caller that does not read them. The log has all.
+	maxQueuedNotes = 64
+	progressEvery  = time.Second / 4
+)
+
+// RequestService returns the service with which operators have the nodes write one backup.
+func (j *Job) RequestService() adminv1.NodeBackupsServer {
+	return requestService{j: j, running: make(chan struct{}, 1)}
+}
+
+type requestService struct {
+	adminv1.UnimplementedNodeBackupsServer
+	j       *Job
+	running chan struct{} // full during a request, whose listings take much memory
+}
+
+// CreateBackup implements adminv1.NodeBackupsServer.
+func (s requestService) CreateBackup(req *adminv1.CreateBackupRequest, stream adminv1.NodeBackups_CreateBackupServer) error {
+	if err := s.admit(stream.Context(), req); err != nil {
+		return err
+	}
+	select {
+	case s.running <- struct{}{}:
+		defer func() { <-s.running }()
+	default:
+		return kverr.New(kverr.Conflict, "node %s is already coordinating a requested backup: wait until that has ended", s.j.name())
+	}
+	r := &request{Job: s.j, req: req, stream: stream, notes: make(chan string, maxQueuedNotes)}
+	made, err := r.run(stream.Context())
+	switch {
+	case errors.Is(err, backup.ErrKeyNeeded):
+		return kverr.New(kverr.Invalid, "%w; set %s on all nodes, or choose another location", err, EnvToKey)
+	case platform.IsNoSpace(err):
+		return kverr.New(kverr.NoSpace, "%w; free up space in %s and retry, which reuses the data already written", err, req.GetLocation())
+	case err != nil:
+		return kverr.New(kverr.KindOf(err), "%s", summary(err))
+	}
+	s.j.o.Logger.Info("created a requested backup", "id", made.ID, "location", req.GetLocation(), "written_bytes", made.Written)
+	created := &adminv1.CreatedBackup{
+		Id: made.ID, UnixUs: made.Time.UnixMicro(), ClusterId: made.ClusterID, EphemeralKeys: made.EphemeralKeys(),
+		WrittenBytes: made.Written, ToKey: made.ToKey, Access: made.Access != nil,
+	}
+	created.Records, created.Bytes, _ = made.Totals()
+	return stream.Send(&adminv1.CreateBackupResponse{ReadBytes: r.read.Swap(0), Backup: created})
+}
+
+// admit validates a request, and only then audits it, because a refused location may hold a secret.
+func (s requestService) admit(ctx context.Context, req *adminv1.CreateBackupRequest) error {
+	m := s.j.o.Map()
+	if m == nil {
+		return kverr.New(kverr.NotInitialized, "node %s has not joined a cluster yet", s.j.o.Self.Short())
+	}
+	if err := feature.NodeBackups.Require(m.Level()); err != nil {
+		return err
+	}
+	if req.GetRate() < 0 {
+		return kverr.New(kverr.Invalid, "the rate (--rate) must not be negative")
+	}
+	if err := backup.CheckScheduleLocation(req.GetLocation()); err != nil {
+		return err
+	}
+	return s.j.o.Audit(ctx, adminv1.NodeBackups_CreateBackup_FullMethodName, req)
+}
+
+// request is a backup that this node coordinates for a caller. It needs no lease: it deletes nothing
+// that a backup uses, and it ends with the call.
+type request struct {
+	*Job
+	req    *adminv1.CreateBackupRequest
+	stream adminv1.NodeBackups_CreateBackupServer
+	notes  chan string
+	read   atomic.Int64 // bytes that the caller has not heard of
+}
+
+func (r *request) run(ctx context.Context) (*backup.Created, error) {
+	to, marker, err := r.open(ctx)
+	if err != nil {
+		return nil, kverr.New(kverr.Conflict, "node %s cannot back up to %s: %w", r.name(), r.req.GetLocation(), err)
+	}
+	defer unmarkForWriters(ctx, to, marker)
+	if err := r.checkNodes(ctx, marker); err != nil {
+		return nil, err
+	}
+	var reporting sync.WaitGroup
+	defer reporting.Wait()
+	finished := make(chan struct{})
+	defer close(finished)
+	reporting.Go(func() { r.keepReporting(finished) })
+	writers := &backup.Writers{
+		Location: r.req.GetLocation(), Marker: marker, Connect: r.connectToWriter, YieldFor: requestYield,
+		Lease: func() (time.Duration, error) { return leaseTime, nil },
+	}
+	return backup.Create(ctx, requestedCluster{r.cluster(), r}, to, backup.Options{
+		Writers: writers, Rate: r.req.GetRate(), RatePerNode: r.req.GetRatePerNode(), ToKey: r.o.ToKey, Note: r.note,
+		Progress: func(bytes int) { r.read.Add(int64(bytes)) },
+	})
+}
+
+// open leaves a marker in the location, and returns a storage that needs it. What the schedule knows
+// about the encryption and about its own location also applies to a request.
+func (r *request) open(ctx context.Context) (_ backup.Storage, marker string, _ error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, errNoResponse)
+	defer cancel()
+	entry := r.Held()
+	if err := r.checkKey(entry); err != nil {
+		return nil, "", err
+	}
+	to, err := r.o.Location(r.req.GetLocation())
+	if err != nil {
+		return nil, "", err
+	}
+	if entry.GetSchedule().GetLocation() == r.req.GetLocation() {
+		if err := checkMarker(ctx, to, entry.GetMarker()); err != nil {
+			return nil, "", err
+		}
+	}
+	marker, err = backup.MarkForWriters(ctx, to, r.o.Random)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = testWriting(ctx, to, "new-location"); err == nil { // only an object at the top creates a directory
+			marker, err = backup.MarkForWriters(ctx, to, r.o.Random)
+		}
+	}
+	return requireMarker(guarded{to, withOperationTimeout}, r.req.GetLocation(), marker), marker, err
+}
+
+// checkNodes refuses a location that most nodes do not share, since it is probably on this node's own disk.
+// It also refuses to decide between keys, because this node may be the one that is configured wrongly.
+func (r *request) checkNodes(ctx context.Context, marker string) error {
+	nodes := r.o.Map().Nodes()
+	entry := &peerv1.BackupJob{Schedule: &adminv1.BackupSchedule{Location: r.req.GetLocation()}, Marker: marker}
+	var able int
+	var unable []string
+	var reason string
+	for i, answer := range callAll(ctx, r.Job, nodes, checkTimeout+callTimeout, peerv1.BackupJobsClient.CheckBackupJob, entry) {
+		switch {
+		case answer == nil:
+		case answer.GetToKey() != "" && answer.GetToKey() != r.o.ToKey:
+			return kverr.New(kverr.Conflict, "%s differs between %s and %s: restart the nodes with the same value", EnvToKey, r.name(), nodes[i].Name)
+		case answer.GetProblem() != "":
+			unable = append(unable, nodes[i].Name)
+			reason = answer.GetProblem()
+		default:
+			able++
+		}
+	}
+	if len(unable) > 0 && able <= len(unable) {
+		return kverr.New(kverr.Conflict, "%s cannot back up to %s: %s", strings.Join(unable, ", "), r.req.GetLocation(), reason)
+	}
+	return ctx.Err()
+}
+
+func (r *request) note(format string, args ...any) {
+	text := summary(fmt.Errorf(format, args...))
+	r.o.Logger.Info("requested backup", "note", text)
+	select {
+	case r.notes <- text:
+	default:
+	}
+}
+
+// keepReporting sends the progress and the notes until the backup has finished.
+func (r *request) keepReporting(finished <-chan struct{}) {
+	for note := ""; r.stream.Send(&adminv1.CreateBackupResponse{ReadBytes: r.read.Swap(0), Note: note}) == nil; {
+		note = ""
+		select {
+		case note = <-r.notes:
+		case <-time.After(progressEvery):
+		case <-finished:
+			if len(r.notes) == 0 {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package backupjob
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/bulk"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file connects the nodes that write their parts of a backup with its coordinator (ADR 0123).
+
+// taskOperationTimeout is shorter than operationTimeout, because another node can take the task.
+const taskOperationTimeout = 5 * time.Minute
+
+var errTaskOperationTimeout = fmt.Errorf("the location did not respond within %s", taskOperationTimeout)
+
+func (j *Job) newWorker() *backup.Worker {
+	return backup.NewWorker(backup.WorkerOptions{
+		Open: j.openForTask, Read: j.readForTask, Rest: j.o.Budget.NewPacer(bulk.Backup, 1).Rest, Clock: j.o.Clock,
+	})
+}
+
+// WorkerTotals counts what this node has written for backups.
+func (j *Job) WorkerTotals() backup.WorkerTotals { return j.worker.Totals() }
+
+// TaskService returns the service for the coordinators of backups.
+func (j *Job) TaskService() peerv1.BackupTasksServer { return taskService{worker: j.worker} }
+
+type taskService struct {
+	peerv1.UnimplementedBackupTasksServer
+	worker *backup.Worker
+}
+
+// RunBackupTask implements peerv1.BackupTasksServer.
+func (s taskService) RunBackupTask(stream peerv1.BackupTasks_RunBackupTaskServer) error {
+	return s.worker.Serve(stream)
+}
+
+// openForTask returns the location, which is usable only as long as the coordinator's lease lasts (BS1)
+// and the backup's marker is there (BS11).
+func (j *Job) openForTask(ctx context.Context, task *peerv1.BackupTask, permit func(context.Context) error) (backup.Storage, error) {
+	if err := j.checkCluster(task.GetClusterId()); err != nil {
+		return nil, err
+	}
+	if err := backup.CheckScheduleLocation(task.GetLocation()); err != nil {
+		return nil, err
+	}
+	if !backup.IsWriterMarker(task.GetMarker()) {
+		return nil, kverr.New(kverr.Invalid, "%q is not the marker of a backup", task.GetMarker())
+	}
+	to, err := j.o.Location(task.GetLocation())
+	if err != nil {
+		return nil, err
+	}
+	fenced := guarded{to, func(ctx context.Context, operation func(context.Context) error) error {
+		if err := permit(ctx); err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeoutCause(ctx, taskOperationTimeout, errTaskOperationTimeout)
+		defer cancel()
+		return operation(ctx)
+	}}
+	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, errNoResponse)
+	defer cancel()
+	if err := checkMarker(ctx, fenced, task.GetMarker()); err != nil {
+		return nil, err
+	}
+	return requireMarker(fenced, task.GetLocation(), task.GetMarker()), nil
+}
+
+// requireMarker returns a storage that can be changed only while it has a marker.
+func requireMarker(in backup.Storage, location, marker string) backup.Storage {
+	check := func(ctx context.Context) error { return checkMarker(ctx, in, marker) }
+	return backup.Marked(in, strings.HasPrefix(location, backup.S3Scheme), check)
+}
+
+// readForTask reads this node's own snapshots without a connection.
+func (j *Job) readForTask(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {
+	if shardmap.NodeID(of.GetNodeId()) != j.o.Self {
+		return j.cluster().Read(ctx, cut, of, after)
+	}
+	return j.o.Cuts.ReadCut(ctx, &adminv1.ReadCutRequest{Cut: cut, Shard: of.GetShard(), From: of.GetFrom(), To: of.GetTo(), After: after, Extended: true})
+}
+
+func (j *Job) connectToWriter(ctx context.Context, node string) (peerv1.BackupTasksClient, error) {
+	conn, err := j.o.Pool.Conn(ctx, shardmap.NodeID(node))
+	return peerv1.NewBackupTasksClient(conn), err
+}
+
+// unmarkForWriters also runs after an interruption.
+func unmarkForWriters(ctx context.Context, in backup.Storage, marker string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	backup.UnmarkForWriters(ctx, in, marker)
+}
