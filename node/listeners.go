@@ -92,6 +92,7 @@ func (n *Node) openServers(handlers *services, mux *portmux.Mux) *servers {
 	healthv1.RegisterHealthServer(s.refused, n.health) // load balancers have no certificate
 	peerv1.RegisterPeerServer(s.peers, &handlers.peer)
 	peerv1.RegisterSnapshotsServer(s.peers, n.network.SnapshotService())
+	peerv1.RegisterHeadroomServer(s.peers, n.network.HeadroomService())
 	peerv1.RegisterHistoryServer(s.peers, n.Store().Keeper().Backfill().Service())
 	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
 	peerv1.RegisterBackupTasksServer(s.peers, n.backups.TaskService())

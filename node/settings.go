@@ -26,6 +26,9 @@ func (n *Node) subscribeToSettings() {
 		if now.SnapshotRate != before.SnapshotRate {
 			store.SetSnapshotRate(now.SnapshotRate)
 		}
+		if now.HasDefaultSnapshotRate() != before.HasDefaultSnapshotRate() {
+			store.SetElasticSnapshotRate(now.HasDefaultSnapshotRate())
+		}
 	})
 }
 

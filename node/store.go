@@ -75,6 +75,8 @@ func (n *Node) openStore(ctx context.Context) error {
 	if options.SnapshotBytesPerSecond = n.settings.Current().SnapshotRate; options.SnapshotBytesPerSecond == 0 {
 		options.SnapshotBytesPerSecond = -1
 	}
+	options.ElasticSnapshotRate = n.settings.Current().HasDefaultSnapshotRate()
+	options.ReplicationFactor = func() int { return n.maps.Map().ReplicationFactor() }
 	if n.deps.TuneStore != nil {
 		n.deps.TuneStore(&options)
 	}

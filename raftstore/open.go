@@ -54,6 +54,7 @@ func Open(given Options) (*Store, error) {
 		s.loops.Go(s.watchdog.Run)
 	}
 	s.loops.Go(s.every(sources.ExpireEvery, s.sources.Expire))
+	s.loops.Go(func() { s.sources.PaceRepairs(s.engine.Context()) })
 	s.loops.Go(s.runTicks)
 	// A transfer may end only when its group stops, so this is not one of the loops.
 	var yielded time.Time
@@ -91,6 +92,7 @@ func newStore(o Options) *Store {
 		CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, MaxOpenTables: o.MaxOpenTables, SyncPacing: o.SyncPacing,
 		LowSpaceBytes: o.LowSpaceBytes, BallastBytes: o.BallastBytes, FullDiskTimeout: o.FullDiskTimeout,
 		SnapshotBytesPerSecond: o.SnapshotBytesPerSecond, SnapshotFileBytes: o.SnapshotFileBytes,
+		AfterSnapshotRead: o.Hooks.AfterSnapshotRead, SnapshotPieceBytes: o.Hooks.SnapshotPieceBytes,
 		BeforeSync: o.Hooks.BeforeSync, UnlimitedMemTables: o.Hooks.UnlimitedMemTables, Failpoints: o.Hooks.Failpoints,
 	})
 	s.health = s.newDetector()
@@ -168,7 +170,12 @@ func (s *Store) buildServices() {
 	s.scans = scans.New(s.engine, scans.Options{
 		Self: o.Self, Clock: o.Clock, Polls: s.env.Reads.Polls(), Views: s.views, Groups: s.Groups, Group: s.Group,
 	})
-	s.sources = sources.New(s.engine, sources.Options{Group: s.Group, MayRun: s.refuseRetiredOrQuarantined, Logger: o.Logger})
+	s.sources = sources.New(s.engine, sources.Options{
+		Group: s.Group, MayRun: s.refuseRetiredOrQuarantined, Logger: o.Logger,
+		Self: o.Self, Clock: o.Clock, Network: o.Network, Groups: s.Groups, ReplicationFactor: o.ReplicationFactor,
+		Strained: func() bool { return s.admission.Flow.Budget() != 0 || s.admission.NearStall() },
+	})
+	s.SetElasticSnapshotRate(o.ElasticSnapshotRate)
 }
 
 // slotsWithData returns the slots of the running replicas, except those that await their first

@@ -145,6 +145,10 @@ type Options struct {
 	// SnapshotBytesPerSecond limits what is sent to followers that need a snapshot,
 	// each. Default 64 MiB/s; negative is no limit.
 	SnapshotBytesPerSecond int64
+	// ElasticSnapshotRate lets repairs exceed that limit as far as the clients' latency allows.
+	ElasticSnapshotRate bool
+	// ReplicationFactor returns how many copies each shard should have. By default no shard lacks one.
+	ReplicationFactor func() int
 	// SnapshotFileBytes is about how much of a snapshot an interruption can cost. Default 32 MiB.
 	SnapshotFileBytes int
 
@@ -190,6 +194,10 @@ type Hooks struct {
 	BeforeApply func(shardmap.ShardID)
 	// AfterCutRead is like them, but follows the read of a page for a backup or an export.
 	AfterCutRead func(bytes int)
+	// AfterSnapshotRead follows the read of a piece of a snapshot.
+	AfterSnapshotRead func(bytes int)
+	// SnapshotPieceBytes, unless it is 0, bounds those pieces, so that a test can scale them with the rate.
+	SnapshotPieceBytes int
 	// BatchDespiteReaders lets a follower pause again right after a read, so that tests with constant
 	// readers cover its batches.
 	BatchDespiteReaders bool
@@ -235,6 +243,9 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.LogBytesPerShard, 16<<20)
 	setDefault(&o.MaxLogBytes, 256<<20)
 	setDefault(&o.SnapshotBytesPerSecond, 64<<20)
+	if o.ReplicationFactor == nil {
+		o.ReplicationFactor = func() int { return 0 }
+	}
 	setDefault(&o.DiskStallTimeout, 2*time.Second)
 	setDefault(&o.DiskExitTimeout, 15*time.Second)
 	if o.FS == nil {

@@ -21,6 +21,9 @@ func (s *Store) SetSnapshotRate(bytesPerSecond int64) {
 	s.engine.SnapshotRate().SetRate(bytesPerSecond)
 }
 
+// SetElasticSnapshotRate replaces Options.ElasticSnapshotRate, also for transfers in progress.
+func (s *Store) SetElasticSnapshotRate(elastic bool) { s.engine.SnapshotRate().SetElastic(elastic) }
+
 // watchReserveBytes is what all replicas of a node together may hold for watches that retain changes.
 const watchReserveBytes = 64 << 20
 

@@ -109,6 +109,8 @@ const (
 	SharedVersionsLevel = 8
 	// PrimaryLeaseLevel is needed for the lease of a primary, and for standbys to expect an answer to their probes.
 	PrimaryLeaseLevel = 8
+	// FastRepairLevel is needed for the senders of snapshots to ask their peers how fast a repair may go.
+	FastRepairLevel = 8
 	// MarkedCursorLevel is needed for the HTTP port to issue cursors with a mark and a checksum.
 	MarkedCursorLevel = 8
 	// NotificationLevel is needed to turn on keyspace notifications, which older nodes would not send.

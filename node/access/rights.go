@@ -74,6 +74,7 @@ var ofService = map[string]Right{
 	kvv1.Checks_ServiceDesc.ServiceName:          Keys,
 	kvv1.Watches_ServiceDesc.ServiceName:         Keys,
 	kvv1.Ephemeral_ServiceDesc.ServiceName:       Keys,
+	peerv1.Headroom_ServiceDesc.ServiceName:      Nodes,
 	peerv1.Snapshots_ServiceDesc.ServiceName:     Nodes,
 	peerv1.History_ServiceDesc.ServiceName:       Nodes,
 	peerv1.Blocking_ServiceDesc.ServiceName:      Nodes,

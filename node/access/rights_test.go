@@ -14,7 +14,7 @@ import (
 // Every method of every service has a right.
 func TestA1_EveryMethodHasARight(t *testing.T) {
 	there := make(map[string]bool)
-	for _, service := range []grpc.ServiceDesc{kvv1.KV_ServiceDesc, kvv1.Keyspace_ServiceDesc, kvv1.Ranges_ServiceDesc, kvv1.Checks_ServiceDesc, kvv1.Snapshots_ServiceDesc, kvv1.Watches_ServiceDesc, adminv1.Admin_ServiceDesc, adminv1.Maintenance_ServiceDesc, adminv1.SetAside_ServiceDesc, adminv1.Resharding_ServiceDesc, adminv1.Clients_ServiceDesc, peerv1.Peer_ServiceDesc, peerv1.Snapshots_ServiceDesc, peerv1.History_ServiceDesc, healthv1.Health_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{kvv1.KV_ServiceDesc, kvv1.Keyspace_ServiceDesc, kvv1.Ranges_ServiceDesc, kvv1.Checks_ServiceDesc, kvv1.Snapshots_ServiceDesc, kvv1.Watches_ServiceDesc, adminv1.Admin_ServiceDesc, adminv1.Maintenance_ServiceDesc, adminv1.SetAside_ServiceDesc, adminv1.Resharding_ServiceDesc, adminv1.Clients_ServiceDesc, peerv1.Peer_ServiceDesc, peerv1.Snapshots_ServiceDesc, peerv1.Headroom_ServiceDesc, peerv1.History_ServiceDesc, healthv1.Health_ServiceDesc} {
 		for _, m := range service.Methods {
 			there["/"+service.ServiceName+"/"+m.MethodName] = true
 		}

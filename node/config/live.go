@@ -60,6 +60,14 @@ func (c *Config) HasDefaultSplitLoad() bool {
 	return !set && c.SplitLoad == byDefault
 }
 
+// HasDefaultSnapshotRate reports whether nobody has set SnapshotRate, not even to its default value.
+// Only then may repairs exceed it.
+func (c *Config) HasDefaultSnapshotRate() bool {
+	const byDefault = 64 << 20
+	_, set := c.LiveSources["snapshot-rate"]
+	return !set && c.SnapshotRate == byDefault
+}
+
 // Shared returns the settings that should be equal on all nodes, by flag name. If they differ,
 // the behavior of the cluster depends on which node leads.
 func (c *Config) Shared() map[string]string {

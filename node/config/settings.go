@@ -242,7 +242,8 @@ var settings = []setting{
 		set:  number(func(c *Config) *int { return &c.SplitLoad }),
 		live: func(c *Config) any { return c.SplitLoad }, shared: true},
 	{name: "snapshot-rate", value: "SIZE", def: "64MiB",
-		help: "Maximum bytes per second at which this node sends snapshots. 0 means no limit.",
+		help: "Maximum bytes per second at which this node sends snapshots. Unless this is set, a repair goes faster as long as " +
+			"clients keep about 80% of their rate. 0 means no limit.",
 		set:  size(func(c *Config) *int64 { return &c.SnapshotRate }),
 		live: func(c *Config) any { return c.SnapshotRate }},
 	{name: "low-space", value: "SIZE", def: "auto",

@@ -49,7 +49,7 @@ func (c *Controller) Plan(ctx context.Context) (*adminv1.PlacementPlanResponse, 
 func (c *Controller) progress(ctx context.Context, running []underWay) []*adminv1.PlacementStep {
 	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 	defer cancel()
-	return fanout.Map(fanout.AtOnce, running, func(r underWay) *adminv1.PlacementStep {
+	steps := fanout.Map(fanout.AtOnce, running, func(r underWay) *adminv1.PlacementStep {
 		step := stepToProto(r.Step)
 		step.ElapsedUs = uint64(time.Since(r.since).Microseconds())
 		if r.waits != "" { // the size of the history is unknown, so the total grows with what is sent
@@ -59,9 +59,27 @@ func (c *Controller) progress(ctx context.Context, running []underWay) []*adminv
 		rec, _ := c.cluster.Map().Shard(r.Shard)
 		if _, now, err := c.shards.ChangeMembers(ctx, rec, &peerv1.ChangeMembersRequest{}); err == nil {
 			step.SentBytes, step.TotalBytes = now.GetSentBytes(), max(now.GetSentBytes(), now.GetTotalBytes())
+			step.BytesPerSecond = now.GetBytesPerSecond()
 		}
 		return step
 	})
+	markQueued(running, steps)
+	return steps
+}
+
+// markQueued names the transfer that each step waits for. Transfers of one sender share its rate equally
+// unless a repair goes first, so one that is much slower than another is waiting for it.
+func markQueued(running []underWay, steps []*adminv1.PlacementStep) {
+	const muchSlower = 8
+	sending := func(s *adminv1.PlacementStep) bool { return s.GetSentBytes() < s.GetTotalBytes() }
+	for i, step := range steps {
+		for j, other := range steps {
+			shared := running[i].Sender != "" && running[i].Sender == running[j].Sender
+			if shared && sending(step) && sending(other) && other.GetBytesPerSecond() > muchSlower*step.GetBytesPerSecond() {
+				step.BehindShard = other.GetShard()
+			}
+		}
+	}
 }
 
 func stepsToProto(steps []placement.Step) (out []*adminv1.PlacementStep) {

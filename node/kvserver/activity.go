@@ -16,8 +16,16 @@ func isBulk(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, bulk.Header)) > 0
 }
 
-func (b *batch) recordActivity(took time.Duration) {
+func (b *batch) recordActivity(tally *bulk.Tally, took time.Duration) {
 	if !b.bulk {
 		b.server.activity.Record(b.arrived, took)
+		tally.Add(len(b.answers), took)
 	}
+}
+
+// recordPage notes a page of a scan or of a snapshot, which counts as one read.
+func (s *Server) recordPage(began time.Time) {
+	took := time.Since(began)
+	s.activity.Record(began, took)
+	s.activity.Reads.Add(1, took)
 }

@@ -315,7 +315,7 @@ func (b *writeBatch) measure() time.Duration {
 	}
 	took := m.took(&m.writes, b.arrived, len(b.answers), failed)
 	m.answered.Add(1)
-	b.recordActivity(took)
+	b.recordActivity(&b.server.activity.Writes, took)
 	return took
 }
 
@@ -327,7 +327,7 @@ func (b *readBatch) measure() time.Duration {
 	}
 	took := m.took(&m.reads, b.arrived, len(b.answers), b.failed[OpGet])
 	m.answered.Add(1)
-	b.recordActivity(took)
+	b.recordActivity(&b.server.activity.Reads, took)
 	return took
 }
 

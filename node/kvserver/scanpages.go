@@ -83,7 +83,7 @@ func (p *pager) next(size scan.Bounds) (page scan.Page, err error) {
 		})
 		if err != nil || page.Done || page.Count > 0 || len(page.Items) > 0 || time.Since(began) >= pageEvery {
 			if !p.call.bulk {
-				p.call.server.activity.Record(began, time.Since(began))
+				p.call.server.recordPage(began)
 			}
 			p.deferLastItem(&page)
 			return page, err

@@ -153,7 +153,7 @@ func (s *Server) readSnapshot(ctx context.Context, req *kvv1.SnapshotReadRequest
 		return nil
 	})
 	s.usage(ctx).Charge(userlimit.Cost{Requests: max(0, len(items)-1), Bytes: size})
-	s.activity.Record(began, time.Since(began))
+	s.recordPage(began)
 	return items, err
 }
 

@@ -249,6 +249,7 @@ type snapshots struct {
 	transport.Stats
 	views  int
 	staged uint64
+	limit  float64
 }
 
 func addSnapshots(b *catalog, from Sources) {
@@ -256,7 +257,7 @@ func addSnapshots(b *catalog, from Sources) {
 		"A replica receives a snapshot of its whole shard when it needs entries that are no longer in the leader's log. "+
 			"The leader counts the transfer, and the node that sends the data counts the bytes.",
 		one(from.Store, func(s *raftstore.Store) snapshots {
-			return snapshots{s.Snapshots(), s.SnapshotViews(), s.StagedBytes()}
+			return snapshots{s.Snapshots(), s.SnapshotViews(), s.StagedBytes(), s.Engine().SnapshotRate().Rate()}
 		}))
 	s.gauge("ringfort_snapshots_sending", "Snapshots being sent, including queued ones.",
 		"If it stays above 0, ringfort_snapshot_sent_bytes_total shows the progress.",
@@ -277,6 +278,9 @@ func addSnapshots(b *catalog, from Sources) {
 		func(t snapshots) float64 { return float64(t.SnapshotOffersRefused) })
 	s.counter("ringfort_snapshot_sent_bytes_total", "Snapshot bytes sent, including failed transfers.", "",
 		func(t snapshots) float64 { return float64(t.SnapshotBytesSent) })
+	s.gauge("ringfort_snapshot_rate_limit_bytes", "Bytes per second that this node may currently send of snapshots, or 0 if there is no limit.",
+		"It is snapshot-rate, or more during a repair. If it does not rise then, the setting is explicit or the clients need the machines.",
+		func(t snapshots) float64 { return t.limit })
 	s.counter("ringfort_snapshot_received_bytes_total", "Snapshot bytes received, including failed transfers.", "",
 		func(t snapshots) float64 { return float64(t.SnapshotBytesReceived) })
 	s.counter("ringfort_snapshot_resumed_bytes_total", "Snapshot bytes that this node already had when a transfer was resumed.", "",

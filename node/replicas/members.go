@@ -28,6 +28,7 @@ func (s *Service) ChangeMembers(ctx context.Context, req *peerv1.ChangeMembersRe
 		for _, r := range rec.Replicas {
 			if r.Role == shardmap.Learner || uint64(r.ID) == max(req.GetPromote(), req.GetAfter()) {
 				resp.SentBytes, resp.TotalBytes = g.SentTo(r)
+				resp.BytesPerSecond = g.RateTo(r)
 			}
 		}
 	}

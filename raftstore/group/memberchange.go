@@ -156,6 +156,23 @@ func (g *Group) Silent() (silent []shardmap.ReplicaID) {
 	return silent
 }
 
+// LacksCopy reports whether this replica leads, and fewer than so many voters answer and have the
+// shard's data.
+func (g *Group) LacksCopy(factor int) bool {
+	if g.role.Leadership() == nil {
+		return false
+	}
+	copies := 0
+	for _, r := range g.Record().Replicas {
+		p, known := g.role.Transport().FollowerProgress(transport.ServerID(r.Node, r.ID))
+		missing := known && (p.Snapshot || silentFor(p) > silentAfter)
+		if r.Role == shardmap.Voter && !missing {
+			copies++
+		}
+	}
+	return copies < factor
+}
+
 // silentFor is how long a member has not answered, since it was first sent something at most.
 func silentFor(p transport.Progress) time.Duration {
 	if p.LastContact.IsZero() {
@@ -169,6 +186,12 @@ func silentFor(p transport.Progress) time.Duration {
 func (g *Group) SentTo(member shardmap.Replica) (sent, total uint64) {
 	p, _ := g.role.Transport().FollowerProgress(transport.ServerID(member.Node, member.ID))
 	return p.SnapshotSent, p.SnapshotBytes
+}
+
+// RateTo is the recent bytes per second of that transfer, or 0 if they are unknown.
+func (g *Group) RateTo(member shardmap.Replica) uint64 {
+	p, _ := g.role.Transport().FollowerProgress(transport.ServerID(member.Node, member.ID))
+	return p.SnapshotRate
 }
 
 // awaitLearner waits until a learner has what is committed, twice in a row: the first

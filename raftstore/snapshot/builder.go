@@ -51,7 +51,7 @@ func (b *builder) Set(key, value []byte) error {
 		return nil
 	}
 	if b.table == nil {
-		b.pipe = newPipe(b.ctx, nil, b.source.opts.Throttle.NewJob(), b.in)
+		b.pipe = b.source.newPipe(b.ctx, new(transfer), b.in)
 		b.table, b.size = sstable.NewWriter(b.pipe, b.source.tables), 0
 	}
 	if err := b.table.Set(key, value); err != nil || b.pipe.failed.Load() {

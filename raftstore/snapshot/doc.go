@@ -45,11 +45,13 @@
 //   - SN6: an interrupted staging is continued only with files of the same view.
 //   - SN7: a leader adopts only a view whose last entry is in its log.
 //   - SN9: unused views and interrupted stagings are bounded and expire.
+//   - SN10: only a repair exceeds the rate, and only if that is elastic. It never gets less.
+//   - SN11: repairs go before other transfers, but every transfer keeps its receiver from giving up.
 //
 // # Goroutines and locks
 //
 // The package starts none, but for the one that each table writer of Pebble has
 // while it writes, and that has ended when Stream returns. Source, Views, Staging and
 // Store may be used from any goroutine; an Incoming belongs to one at
-// a time. Views, Staging and Store have one lock each, which is not held during I/O.
+// a time. Views, Staging, Store and Limiter have one lock each, which is not held during I/O.
 package snapshot

@@ -20,7 +20,7 @@ func yieldToSnapshot(t *testing.T, rate int64) {
 		ctx, cancel := context.WithTimeout(t.Context(), seconds*time.Second)
 		defer cancel()
 		go func() {
-			for l.wait(ctx, maxPiece) == nil {
+			for snapshot := l.begin(Route{}, 0); snapshot.wait(ctx, maxPiece) == nil; {
 			}
 		}()
 		sent := 0

@@ -28,8 +28,12 @@ type SourceOptions struct {
 	// FileBytes is about how much of keys and values goes into one table. Default
 	// 32 MiB.
 	FileBytes int
+	// PieceBytes is the most that a sink gets at a time. Default 256 KiB, which it must not exceed.
+	PieceBytes int
 	// Failpoints let a test crash the node between steps. Nil in production.
 	Failpoints *failpoint.Set
+	// AfterRead, unless it is nil, lets a test charge the time of a disk for a piece. It may block.
+	AfterRead func(bytes int)
 }
 
 // Source is what a node's snapshots are made of. Safe for concurrent use.
@@ -48,6 +52,9 @@ const bottom = 6
 func NewSource(o SourceOptions) *Source {
 	if o.FileBytes == 0 {
 		o.FileBytes = defaultFileBytes
+	}
+	if o.PieceBytes == 0 {
+		o.PieceBytes = maxPiece
 	}
 	full := o.Options.Clone() // without defaults an option may be nil that the database has
 	full.EnsureDefaults()
@@ -75,6 +82,7 @@ type ShardSnapshot struct {
 	conf     raft.Configuration
 	estimate uint64
 	built    builtFiles
+	route    Route // set by Views
 }
 
 // arcAttempts is how often Open follows an arc that changes while it looks.

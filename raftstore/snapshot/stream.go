@@ -119,8 +119,10 @@ func (v *ShardSnapshot) Stream(ctx context.Context, skip uint64, to Sink) error 
 		t.add(f.bytes, f.sum)
 		lower = f.next
 	}
+	transfer := v.source.opts.Limiter.begin(v.route, int64(v.estimate)-int64(t.bytes))
+	defer transfer.end()
 	for lower != nil {
-		p := newPipe(ctx, v.source.opts.Limiter, v.source.opts.Throttle.NewJob(), to)
+		p := v.source.newPipe(ctx, transfer, to)
 		if lower, err = v.writeTable(p, lower, upper); err != nil {
 			return errStream(uint64(v.record.Shard), err)
 		}
@@ -204,28 +206,31 @@ func (v *ShardSnapshot) fill(w *sstable.Writer, it *pebble.Iterator, p *pipe) er
 // pipe is the file that a table writer writes: it goes to the sink in pieces and
 // is nowhere kept. The writer calls it from one goroutine at a time.
 type pipe struct {
-	ctx     context.Context
-	limiter *Limiter
-	job     *throttle.Job
-	to      Sink
-	buf     []byte
-	bytes   uint64
-	sum     *xxhash.Digest
-	failed  atomic.Bool // err is set and will not change
-	err     error
+	ctx      context.Context
+	opts     *SourceOptions
+	transfer *transfer
+	job      *throttle.Job
+	to       Sink
+	buf      []byte
+	bytes    uint64
+	sum      *xxhash.Digest
+	failed   atomic.Bool // err is set and will not change
+	err      error
 }
 
 var _ objstorage.Writable = (*pipe)(nil)
 
-func newPipe(ctx context.Context, limiter *Limiter, job *throttle.Job, to Sink) *pipe {
-	return &pipe{ctx: ctx, limiter: limiter, job: job, to: to, buf: make([]byte, 0, limiter.pieceBytes()), sum: xxhash.New()}
+func (s *Source) newPipe(ctx context.Context, t *transfer, to Sink) *pipe {
+	p := &pipe{ctx: ctx, opts: &s.opts, transfer: t, job: s.opts.Throttle.NewJob(), to: to, sum: xxhash.New()}
+	p.buf = make([]byte, 0, p.pieceBytes())
+	return p
 }
+
+func (p *pipe) pieceBytes() int { return min(p.transfer.limiter.pieceBytes(), p.opts.PieceBytes) }
 
 // Write implements objstorage.Writable.
 func (p *pipe) Write(b []byte) error {
-	if !p.limiter.urgent() {
-		p.job.Step()
-	}
+	p.transfer.step(p.job)
 	for len(b) > 0 {
 		if p.failed.Load() {
 			return p.err
@@ -252,7 +257,10 @@ func (p *pipe) Finish() error {
 func (p *pipe) Abort() {}
 
 func (p *pipe) flush() {
-	err := p.limiter.wait(p.ctx, len(p.buf))
+	if p.opts.AfterRead != nil {
+		p.opts.AfterRead(len(p.buf))
+	}
+	err := p.transfer.wait(p.ctx, len(p.buf))
 	if p.ctx.Err() != nil {
 		err = context.Cause(p.ctx)
 	}
@@ -267,7 +275,7 @@ func (p *pipe) flush() {
 	}
 	p.bytes += uint64(len(p.buf))
 	p.buf = p.buf[:0]
-	if piece := p.limiter.pieceBytes(); piece != cap(p.buf) { // the rate has changed
+	if piece := p.pieceBytes(); piece != cap(p.buf) { // the rate has changed
 		p.buf = make([]byte, 0, piece)
 	}
 }

@@ -92,6 +92,7 @@ func (vs *Views) Open(route Route, open func() (*ShardSnapshot, error)) (View, e
 		return nil, err
 	}
 	vs.mu.opened++
+	snapshot.route = route
 	v := &view{views: vs, id: fmt.Sprintf("%x-%d", vs.nonce, vs.mu.opened), route: route, snapshot: snapshot, users: 1}
 	v.ctx, v.cancel = context.WithCancelCause(context.Background())
 	vs.mu.all = append(vs.mu.all, v)

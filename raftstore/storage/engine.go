@@ -50,6 +50,8 @@ type Options struct {
 
 	// These are zero in production.
 	BeforeSync         func()
+	SnapshotPieceBytes int
+	AfterSnapshotRead  func(bytes int)
 	UnlimitedMemTables bool
 	Failpoints         *failpoint.Set
 }
@@ -94,7 +96,8 @@ type Engine struct {
 // New returns an engine that has not touched the disk yet.
 func New(o Options) *Engine {
 	e := &Engine{opts: o, throttle: throttle.New(runtime.GOMAXPROCS(0)), died: make(chan struct{}), stopping: make(chan struct{})}
-	e.budget = bulk.NewBudget(cmp.Or(o.Clients, new(bulk.Activity)), runtime.GOMAXPROCS(0))
+	e.opts.Clients = cmp.Or(o.Clients, new(bulk.Activity))
+	e.budget = bulk.NewBudget(e.opts.Clients, runtime.GOMAXPROCS(0))
 	e.running, e.cancel = context.WithCancel(context.Background())
 	return e
 }
@@ -135,6 +138,9 @@ func (e *Engine) Throttle() *throttle.Throttle { return e.throttle }
 // Budget returns the time for background work. No write depends on that, so unlike Throttle it also applies
 // under heavy load.
 func (e *Engine) Budget() *bulk.Budget { return e.budget }
+
+// Clients returns what the node has served.
+func (e *Engine) Clients() *bulk.Activity { return e.opts.Clients }
 
 // AddAppliedBytes counts a batch that a replica writes to the state database.
 func (e *Engine) AddAppliedBytes(n uint64) { e.appliedBytes.Add(n) }

@@ -118,7 +118,7 @@ func (e *Engine) openSnapshots() (err error) {
 	e.snapshotRate = snapshot.NewLimiter(e.opts.SnapshotBytesPerSecond)
 	source := snapshot.SourceOptions{
 		DB: e.state.DB, Options: e.state.Options(), Limiter: e.snapshotRate, Throttle: e.throttle,
-		FileBytes: e.opts.SnapshotFileBytes, Failpoints: e.opts.Failpoints,
+		FileBytes: e.opts.SnapshotFileBytes, PieceBytes: e.opts.SnapshotPieceBytes, Failpoints: e.opts.Failpoints, AfterRead: e.opts.AfterSnapshotRead,
 	}
 	e.source, e.sending = snapshot.NewSource(source), snapshot.NewViews(e.opts.Nonce)
 	e.staging, err = snapshot.OpenStaging(snapshot.StagingOptions{

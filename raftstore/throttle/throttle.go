@@ -69,9 +69,17 @@ func (t *Throttle) NewJob() *Job { return &Job{throttle: t, rest: rest, since: t
 func (t *Throttle) NewSlowJob() *Job { return &Job{throttle: t, rest: 4 * rest, since: time.Now()} }
 
 // Step is called after each few KiB of work, and rests when it is time to.
-func (j *Job) Step() {
+func (j *Job) Step() { j.StepFaster(1) }
+
+// StepFaster is Step for a job that may work so many times its share of the time.
+func (j *Job) StepFaster(times float64) {
 	t := j.throttle
-	if t != nil && t.on.Load() && t.hurries.Load() == 0 && time.Since(j.since) >= t.slice {
+	if t == nil || !t.on.Load() || t.hurries.Load() != 0 {
+		return
+	}
+	worked := time.Since(j.since)
+	allowed := times * float64(t.slice) / float64(t.slice+rest) * float64(worked+rest)
+	if float64(worked) >= allowed {
 		time.Sleep(j.rest + t.turns.Reserve().Delay())
 		j.since = time.Now()
 	}

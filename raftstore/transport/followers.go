@@ -51,6 +51,7 @@ type follower struct {
 	matches   bool      // its log is known to match, so requests need no probe
 
 	announcement announcement
+	speed        snapshotSpeed
 }
 
 // Progress is what a leader's transport knows of one follower in its term.
@@ -72,6 +73,8 @@ type Progress struct {
 	// SnapshotSent is how much of the latest snapshot was sent, and SnapshotBytes how much that
 	// is in all, as it was estimated.
 	SnapshotSent, SnapshotBytes uint64
+	// SnapshotRate is the recent bytes per second of that transfer.
+	SnapshotRate uint64
 	// NoSpace: the follower's disk had no room for the last entries, or snapshot. It
 	// makes no progress until space is freed there.
 	NoSpace bool
@@ -301,12 +304,13 @@ func (f *follower) snapshotBegins(bytes uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.progress.SnapshotSent, f.progress.SnapshotBytes = 0, bytes
+	f.speed = snapshotSpeed{}
 }
 
 func (f *follower) snapshotSent(bytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.progress.SnapshotSent += uint64(bytes)
+	f.noteSentLocked(f.progress.SnapshotSent + uint64(bytes))
 }
 
 // appendAnswered notes an answer of the given term. If the follower accepted the append,

@@ -453,5 +453,5 @@ func (t *transfer) push(m *peerv1.SnapshotChunk) error {
 func (f *follower) snapshotKept(bytes uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.progress.SnapshotSent = max(f.progress.SnapshotSent, bytes)
+	f.noteSentLocked(bytes)
 }

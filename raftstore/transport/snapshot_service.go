@@ -16,6 +16,8 @@ type SnapshotHost interface {
 	OpenView(context.Context, *peerv1.ViewRequest) (SnapshotView, error)
 	// Staged describes the files that an interrupted transfer has left for a replica.
 	Staged(group uint64, replica shardmap.ReplicaID) *peerv1.StagedResponse
+	// Headroom describes the node to a peer that sends snapshots. It must not block.
+	Headroom() *peerv1.HeadroomResponse
 }
 
 // OnSnapshotViews sets who serves the SnapshotService. Until then it answers that it is busy.

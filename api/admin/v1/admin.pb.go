@@ -1689,9 +1689,13 @@ type PlacementStep struct {
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Of a step under way: for how long, what of the shard's data has been sent, and how much
 	// that will be, about.
-	ElapsedUs     uint64 `protobuf:"varint,5,opt,name=elapsed_us,json=elapsedUs,proto3" json:"elapsed_us,omitempty"`
-	SentBytes     uint64 `protobuf:"varint,6,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
-	TotalBytes    uint64 `protobuf:"varint,7,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	ElapsedUs  uint64 `protobuf:"varint,5,opt,name=elapsed_us,json=elapsedUs,proto3" json:"elapsed_us,omitempty"`
+	SentBytes  uint64 `protobuf:"varint,6,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
+	TotalBytes uint64 `protobuf:"varint,7,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	// The rate of the last few seconds; 0 if it is unknown, as always before release 0.8.0.
+	BytesPerSecond uint64 `protobuf:"varint,8,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	// The shard that the same node sends first, because it is being repaired; 0 if there is none.
+	BehindShard   uint64 `protobuf:"varint,9,opt,name=behind_shard,json=behindShard,proto3" json:"behind_shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1771,6 +1775,20 @@ func (x *PlacementStep) GetSentBytes() uint64 {
 func (x *PlacementStep) GetTotalBytes() uint64 {
 	if x != nil {
 		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *PlacementStep) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *PlacementStep) GetBehindShard() uint64 {
+	if x != nil {
+		return x.BehindShard
 	}
 	return 0
 }
@@ -6317,7 +6335,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05right\x18\x03 \x01(\x04R\x05right\x12\x16\n" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x18\n" +
-	"\arunning\x18\x05 \x01(\bR\arunning\"\xd2\x01\n" +
+	"\arunning\x18\x05 \x01(\bR\arunning\"\x9f\x02\n" +
 	"\rPlacementStep\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
 	"\tfrom_node\x18\x02 \x01(\tR\bfromNode\x12\x17\n" +
@@ -6328,7 +6346,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"sent_bytes\x18\x06 \x01(\x04R\tsentBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\a \x01(\x04R\n" +
-	"totalBytes\";\n" +
+	"totalBytes\x12(\n" +
+	"\x10bytes_per_second\x18\b \x01(\x04R\x0ebytesPerSecond\x12!\n" +
+	"\fbehind_shard\x18\t \x01(\x04R\vbehindShard\";\n" +
 	"\rEventsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x14\n" +
 	"\x05local\x18- \x01(\bR\x05local\"9\n" +

@@ -2183,10 +2183,12 @@ type ChangeMembersResponse struct {
 	Silent []uint64 `protobuf:"varint,2,rep,packed,name=silent,proto3" json:"silent,omitempty"`
 	// What was sent of the shard's data to the learner, or to the replica that was one until this
 	// call, and how much that is, about. Zero where another leader sent it.
-	SentBytes     uint64 `protobuf:"varint,3,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
-	TotalBytes    uint64 `protobuf:"varint,4,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SentBytes  uint64 `protobuf:"varint,3,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
+	TotalBytes uint64 `protobuf:"varint,4,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	// The rate of that transfer in the last few seconds; 0 if it is unknown.
+	BytesPerSecond uint64 `protobuf:"varint,5,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ChangeMembersResponse) Reset() {
@@ -2243,6 +2245,13 @@ func (x *ChangeMembersResponse) GetSentBytes() uint64 {
 func (x *ChangeMembersResponse) GetTotalBytes() uint64 {
 	if x != nil {
 		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *ChangeMembersResponse) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
 	}
 	return 0
 }
@@ -6441,14 +6450,15 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
 	"\tfrom_node\x18\x02 \x01(\tR\bfromNode\x12\x17\n" +
 	"\ato_node\x18\x03 \x01(\tR\x06toNode\x12'\n" +
-	"\x0fsnapshot_source\x18\x04 \x01(\tR\x0esnapshotSource\"\x9b\x01\n" +
+	"\x0fsnapshot_source\x18\x04 \x01(\tR\x0esnapshotSource\"\xc5\x01\n" +
 	"\x15ChangeMembersResponse\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x16\n" +
 	"\x06silent\x18\x02 \x03(\x04R\x06silent\x12\x1d\n" +
 	"\n" +
 	"sent_bytes\x18\x03 \x01(\x04R\tsentBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
-	"totalBytes\"\x94\x01\n" +
+	"totalBytes\x12(\n" +
+	"\x10bytes_per_second\x18\x05 \x01(\x04R\x0ebytesPerSecond\"\x94\x01\n" +
 	"\x13PlaceReplicaRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12*\n" +

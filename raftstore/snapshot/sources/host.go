@@ -8,12 +8,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -31,6 +33,16 @@ type Options struct {
 	// MayRun returns an error for a replica that is retired or quarantined.
 	MayRun func(shardmap.ShardID, shardmap.ReplicaID) error
 	Logger *slog.Logger
+
+	// The rest is only for the pace of repairs.
+	Self    shardmap.NodeID
+	Clock   clock.Clock
+	Network *transport.Network
+	Groups  func() []*group.Group
+	// ReplicationFactor returns how many copies each shard should have.
+	ReplicationFactor func() int
+	// Strained reports whether the node's databases are behind.
+	Strained func() bool
 }
 
 // Host keeps the views and stagings of transfers between their attempts. It implements

@@ -6,61 +6,104 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/placement"
-	"github.com/ringfort/ringfort/raftstore/transport"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 var repairNodes = flag.Int("growth.repair", 0, "nodes of the cluster that loses one; 0 skips the test")
 
-const (
-	// A cluster must run one repair at a time for every nodesPerRepair nodes, up to wantedRepairs.
-	// With two shards per node, a node has no more replicas than that.
-	nodesPerRepair = 5
-	wantedRepairs  = 6
-	// In a copyset, the two other nodes send two replicas each.
-	copysetRepairs = 4
-	// The data and the snapshot rate are both scaled down, so that a transfer still takes seconds.
-	repairShardBytes = 512 << 10
-	repairRate       = 64 << 10
-)
+// keptRate is the part of their rate that clients must keep during a repair.
+const keptRate = 0.7
 
-func TestRepairsRunConcurrently(t *testing.T) {
+// An explicit rate without copysets is what release 0.7.0 did at best.
+func TestRepairTime(t *testing.T) {
 	if *repairNodes == 0 {
 		t.Skip("needs -growth.repair")
 	}
-	t.Run("without copysets", func(t *testing.T) { loseNode(t, placement.NoCopysets, wantedRepairs) })
-	t.Run("with copysets", func(t *testing.T) { loseNode(t, placement.UseCopysets, copysetRepairs) })
+	for name, callers := range map[string]repairCallers{"idle": noCallers, "loaded": busySenders} {
+		t.Run(name, func(t *testing.T) {
+			run := func(name string, mode placement.CopysetMode, explicit bool) (r repairResult) {
+				t.Run(name, func(t *testing.T) {
+					r = loseNode(t, repairCase{nodes: *repairNodes, mode: mode, explicit: explicit, callers: callers, replicaTime: 8 * time.Second})
+				})
+				return r
+			}
+			spread := run("explicit rate without copysets", placement.NoCopysets, true)
+			limited := run("explicit rate with copysets", placement.UseCopysets, true)
+			fast := run("default", placement.UseCopysets, false)
+			if ideal := time.Duration(limited.replicas/2) * 8 * time.Second; limited.took > ideal+ideal/10 {
+				t.Errorf("two senders needed %v at their rate, want about %v", limited.took, ideal)
+			}
+			if spread.took > 0 && fast.took > spread.took*3/2 {
+				t.Errorf("the repair took %v, which is more than 1.5 times %v", fast.took, spread.took)
+			}
+			if fast.took > 0 && fast.kept < keptRate {
+				t.Errorf("the clients of one node kept only %.2f of their rate", fast.kept)
+			}
+		})
+	}
 }
 
-func loseNode(t *testing.T, mode placement.CopysetMode, atOnce int) {
-	const repairAfter = 10 * time.Second
-	configure := func(cfg *config.Config) {
-		cfg.RepairAfter, cfg.SnapshotRate, cfg.Copysets = repairAfter, repairRate, mode
-	}
-	withCluster(t, *repairNodes, *repairNodes**shardsPerNode, configure, func(c *cluster) {
-		c.settle(idlePeriod)
-		kv, size := c.client(), repairShardBytes*c.shards()/shardmap.Slots
-		c.fill(kv, size)
-		lost := c.typicalNode()
-		replicas := holdingOf(lost).replicas
-		lost.Crash(0, nil)
+// Six nodes form two copysets, so two nodes send three replicas each.
+func smallRepair() repairCase {
+	return repairCase{nodes: 6, mode: placement.UseCopysets, replicaTime: 3 * time.Second}
+}
 
-		began, most := time.Now(), 0
-		for c.mapsReplicaTo(lost) {
-			if time.Since(began) > 10*time.Minute {
-				c.t.Fatalf("%s still has replicas", lost.Name)
-			}
-			most = max(most, c.transfersDuring(time.Second))
+func TestSN10_ARepairExceedsOnlyTheDefaultRate(t *testing.T) {
+	small := smallRepair()
+	atRate := 3 * small.replicaTime
+	if r := loseNode(t, small); r.took > atRate*2/3 {
+		t.Errorf("the repair took %v, and would take %v at the default rate", r.took, atRate)
+	}
+	small.explicit = true
+	r := loseNode(t, small)
+	if r.took < atRate*9/10 || r.took > atRate*11/10 || r.speedup > 1 {
+		t.Errorf("with an explicit rate, the repair took %v at up to %.1f times that rate, want about %v", r.took, r.speedup, atRate)
+	}
+	if r.first > small.replicaTime*5/4 {
+		t.Errorf("the first copy was restored after %v, although it takes %v to send", r.first, small.replicaTime)
+	}
+}
+
+func TestSN10_AMoveKeepsTheDefaultRate(t *testing.T) {
+	small := smallRepair()
+	withRepairCluster(t, small, func(c *cluster, from *nodetest.Server) {
+		shard := c.shardsOn(from)[0].Shard
+		_, others := c.Holders(shard)
+		began := time.Now()
+		_, err := c.Move(c.t, shard, from, others[0])
+		c.must(err)
+		if took := time.Since(began); took < small.replicaTime*9/10 {
+			c.t.Errorf("the move took %v, want %v", took, small.replicaTime)
 		}
-		c.t.Logf("%d replicas were repaired in %s, up to %d at once", replicas, time.Since(began)-repairAfter, most)
-		if want := min(atOnce, *repairNodes/nodesPerRepair); most < want {
-			c.t.Errorf("at most %d repairs ran at once, want %d", most, want)
-		}
-		c.verify(kv, slotKeys(), size)
 	})
+}
+
+func TestARepairYieldsToClients(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
+	const slow = 4 * repairRate
+	for name, limit := range map[string]func(*repairCase){
+		"slow network":        func(r *repairCase) { r.network = slow },
+		"slow sending disks":  func(r *repairCase) { r.senderDisk = slow },
+		"slow receiver disks": func(r *repairCase) { r.otherDisk = slow },
+	} {
+		t.Run(name, func(t *testing.T) {
+			loaded := smallRepair()
+			loaded.callers = busyNodes
+			loaded.replicaTime = 4 * time.Second
+			limit(&loaded)
+			fast := loseNode(t, loaded)
+			loaded.explicit = true
+			floor := loseNode(t, loaded)
+			if fast.took > floor.took {
+				t.Errorf("the repair took %v, but only %v at the default rate", fast.took, floor.took)
+			}
+			if fast.kept < min(keptRate, floor.kept-0.1) {
+				t.Errorf("the clients of one node kept %.2f of their rate, and %.2f at the default rate", fast.kept, floor.kept)
+			}
+		})
+	}
 }
 
 // typicalNode returns a node with the median number of replicas, other than the first.
@@ -68,23 +111,4 @@ func (c *cluster) typicalNode() *nodetest.Server {
 	servers := c.Running()[1:]
 	slices.SortStableFunc(servers, func(a, b *nodetest.Server) int { return holdingOf(a).replicas - holdingOf(b).replicas })
 	return servers[len(servers)/2]
-}
-
-// transfersDuring waits for d and returns how many snapshots were being received throughout. It
-// leaves out nodes that received no bytes, since a transfer that waits for its turn repairs nothing.
-func (c *cluster) transfersDuring(d time.Duration) (transfers int) {
-	servers := c.Running()
-	var before []transport.Stats
-	for _, s := range servers {
-		before = append(before, s.Node().Store().Snapshots())
-	}
-	time.Sleep(d)
-	for i, s := range servers {
-		was, now := before[i], s.Node().Store().Snapshots()
-		if now.SnapshotBytesReceived > was.SnapshotBytesReceived {
-			ended := now.SnapshotsReceived - was.SnapshotsReceived + now.SnapshotReceivesFailed - was.SnapshotReceivesFailed
-			transfers += max(0, int(was.SnapshotsReceiving)-int(ended))
-		}
-	}
-	return transfers
 }

@@ -1,6 +1,8 @@
 package growth
 
 import (
+	"cmp"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,17 +17,24 @@ import (
 const diskRate = 8 << 20
 
 // diskQueue is the time that a node's disk needs for the writes to all of its files, and for the reads of
-// backups.
+// backups and snapshots.
 type diskQueue struct {
 	mu     sync.Mutex
+	rate   int // 0 means diskRate
 	idleAt time.Time
+}
+
+func (q *diskQueue) setRate(bytesPerSecond int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.rate = bytesPerSecond
 }
 
 // add queues a read or a write, and returns how long it takes to finish.
 func (q *diskQueue) add(bytes int) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	wait := max(0, time.Until(q.idleAt)) + time.Duration(bytes)*time.Second/diskRate
+	wait := max(0, time.Until(q.idleAt)) + time.Duration(bytes)*time.Second/time.Duration(cmp.Or(q.rate, diskRate))
 	q.idleAt = time.Now().Add(wait)
 	return wait
 }
@@ -43,6 +52,7 @@ func (d slowDisks) install(o *nodetest.Options) {
 	o.Tune = func(node int, o *raftstore.Options) {
 		o.Hooks.BeforeApply = func(shardmap.ShardID) { d[node].await() }
 		o.Hooks.AfterCutRead = func(bytes int) { time.Sleep(d[node].add(bytes)) }
+		o.Hooks.AfterSnapshotRead = o.Hooks.AfterCutRead
 		o.Hooks.BeforeSync = func() {
 			d[node].await()
 			awaitSync()
@@ -66,7 +76,38 @@ type slowDisk struct {
 }
 
 func (d slowDisk) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	return d.wrap(d.FS.Create(name, category))
+	f, err := d.wrap(d.FS.Create(name, category))
+	return d.staged(name, f, err)
+}
+
+func (d slowDisk) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	f, err := d.FS.Open(name, opts...)
+	return d.staged(name, f, err)
+}
+
+func (d slowDisk) staged(name string, f vfs.File, err error) (vfs.File, error) {
+	if err != nil || !strings.Contains(name, "/staging/") || !strings.HasSuffix(name, ".sst") {
+		return f, err
+	}
+	return stagedFile{f, d.queue}, nil
+}
+
+// stagedFile is a table of a snapshot. Its receiver waits for the disk when it writes the table and when it
+// reads it back. Pebble uses neither method.
+type stagedFile struct {
+	vfs.File
+	queue *diskQueue
+}
+
+func (f stagedFile) Write(p []byte) (int, error) {
+	defer f.queue.await()
+	return f.File.Write(p)
+}
+
+func (f stagedFile) Read(p []byte) (int, error) {
+	n, err := f.File.Read(p)
+	time.Sleep(f.queue.add(n))
+	return n, err
 }
 
 func (d slowDisk) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {

@@ -63,6 +63,7 @@ func TestCertificatesDecideWhoIsServed(t *testing.T) {
 
 		peerCalls := append(methods(peerv1.Peer_ServiceDesc), methods(peerv1.Snapshots_ServiceDesc)...)
 		peerCalls = append(peerCalls, methods(peerv1.History_ServiceDesc)...)
+		peerCalls = append(peerCalls, methods(peerv1.Headroom_ServiceDesc)...)
 		peerCalls = append(peerCalls, methods(peerv1.Links_ServiceDesc)...)
 		peerCalls = append(peerCalls, methods(peerv1.SlowNodes_ServiceDesc)...)
 		everything := append(methods(kvv1.KV_ServiceDesc), methods(adminv1.Admin_ServiceDesc)...)

@@ -80,7 +80,8 @@ for which --watch also waits, and the copysets, if the cluster has any, except w
 
 -o json prints steps, waits, space_needed and shard_changes. Each step has shard, from, to, reason
 (finish, missing, lost, leave, spread, even, no_quorum, no_replicas) and state (running, next, stuck).
-A running step may also have sent_bytes, total_bytes, bytes_per_second and seconds_left. The field
+A running step may also have sent_bytes, total_bytes, bytes_per_second and seconds_left. It has
+behind_shard instead of seconds_left while its sender repairs that shard first. The field
 waits explains why the replicas of an unreachable node are not being replaced yet. Each shard change
 has shard, kind (split, merge), state (running, next) and detail, and a merge also has right. With
 --watch, each plan is one line. The field copysets lists the nodes and shards of each set.`,

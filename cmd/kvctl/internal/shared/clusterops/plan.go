@@ -26,15 +26,20 @@ type PlanStep struct {
 	Total     uint64  `json:"total_bytes,omitempty"`
 	PerSecond float64 `json:"bytes_per_second,omitempty"`
 	Left      float64 `json:"seconds_left,omitempty"`
+	// Behind is the shard that the same node sends first. The time left is then unknown.
+	Behind uint64 `json:"behind_shard,omitempty"`
 }
 
-// measure notes how far a step is that has been under way for so long.
-func (s *PlanStep) measure(sent, total uint64, elapsed time.Duration) {
+// measure notes how far a running step is. Nodes of earlier releases do not report the recent rate.
+func (s *PlanStep) measure(told *adminv1.PlacementStep) {
+	sent, total, elapsed := told.GetSentBytes(), told.GetTotalBytes(), time.Duration(told.GetElapsedUs())*time.Microsecond
 	if total == 0 || elapsed <= 0 {
 		return
 	}
-	s.Sent, s.Total, s.PerSecond = sent, total, float64(sent)/elapsed.Seconds()
-	if sent > 0 {
+	s.Sent, s.Total = sent, total
+	s.PerSecond = cmp.Or(float64(told.GetBytesPerSecond()), float64(sent)/elapsed.Seconds())
+	s.Behind = told.GetBehindShard()
+	if sent > 0 && s.Behind == 0 {
 		s.Left = float64(total-sent) / s.PerSecond
 	}
 }
@@ -45,6 +50,9 @@ func (s *PlanStep) Progress() string {
 		return ""
 	}
 	text := fmt.Sprintf("%s of %s", humanize.IBytes(s.Sent), humanize.IBytes(s.Total))
+	if s.Behind != 0 {
+		return fmt.Sprintf("%s, after shard %d", text, s.Behind)
+	}
 	if s.Sent > 0 && s.Sent < s.Total { // beyond the estimate, the time left is unknown
 		text += fmt.Sprintf(", %s/s, %s left", humanize.IBytes(uint64(s.PerSecond)), time.Duration(s.Left*float64(time.Second)).Round(time.Second))
 	}
@@ -65,7 +73,7 @@ func AskPlan(ctx context.Context, env *cmdenv.Env) (steps []PlanStep, plan *admi
 	add := func(state string, told ...*adminv1.PlacementStep) {
 		for _, s := range told {
 			step := PlanStep{Shard: s.GetShard(), From: called(s.GetFromNode()), To: called(s.GetToNode()), Reason: s.GetReason(), State: state}
-			step.measure(s.GetSentBytes(), s.GetTotalBytes(), time.Duration(s.GetElapsedUs())*time.Microsecond)
+			step.measure(s)
 			steps = append(steps, step)
 		}
 	}
