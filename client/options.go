@@ -61,7 +61,8 @@ type config struct {
 	cacheMaxAge        time.Duration
 	leases             bool
 	leasePrefixes      []string
-	tracer             Tracer // nil: none
+	tracer             Tracer        // nil: none
+	writesUntil        func() uint64 // nil: no limit; see clienthooks.WithWritesUntil
 }
 
 func newConfig(opts []Option) (config, error) {

@@ -24,6 +24,7 @@ import (
 	"github.com/ringfort/ringfort/node/purge"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/replicas"
+	"github.com/ringfort/ringfort/node/restoresteps"
 	"github.com/ringfort/ringfort/node/seeding"
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/standby"
@@ -145,6 +146,7 @@ func (n *Node) buildBackups(s *services) {
 	s.nodeBackups = n.backups.RequestService()
 	s.clock = n.backups.ClockService()
 	s.restores = cuts.RestoreService{Self: n.self.ID, Maps: n.maps, Pool: n.pool, Lead: n.controller.Lead, Activity: n.kv.Activity(), Budget: n.Store().Engine().Budget()}
+	s.restoreSteps = restoresteps.New(restoresteps.Options{Map: n.maps.Map, Lead: n.controller.Lead, Clock: n.backups.Clock(), NoteRestore: n.backups.NoteRestore})
 	s.seeds = &seeding.Service{
 		Self: n.self, Map: n.maps.Map, Form: n.agent.InitSeeded, Replicas: n.Store(), Clock: n.deps.Clock, ClusterClock: n.backups.Clock(), Logger: n.log,
 	}
@@ -220,7 +222,8 @@ func (n *Node) buildStandby(s *services) {
 // buildStatus comes last, because the status describes all other components.
 func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
 	s.admin.Reporter = status.NewReporter(status.Sources{
-		Self: n.self, Config: &n.cfg, Version: n.deps.Version, NewestLevel: n.deps.NewestLevel, Memory: n.deps.Memory, CPUQuota: n.deps.cpuQuota,
+		SharedRestore: s.restoreSteps.Status,
+		Self:          n.self, Config: &n.cfg, Version: n.deps.Version, NewestLevel: n.deps.NewestLevel, Memory: n.deps.Memory, CPUQuota: n.deps.cpuQuota,
 		AdminAddress: start.adminAddr, StartedAt: start.at, Restarted: start.restarted,
 		Dir: n.dir, Settings: n.settings, Maps: n.maps, Agent: n.agent, Replicas: n.local, Store: n.Store(), KV: n.kv,
 		Gate: n.gate, Guard: n.guard, Security: n.security, Network: n.network, Mux: mux, Ports: n.ports,

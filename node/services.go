@@ -21,6 +21,7 @@ import (
 	"github.com/ringfort/ringfort/node/purge"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/replicas"
+	"github.com/ringfort/ringfort/node/restoresteps"
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/standby"
 	"github.com/ringfort/ringfort/node/status"
@@ -30,23 +31,24 @@ import (
 
 // services are the handlers of the node's gRPC services. They are complete before anything is served.
 type services struct {
-	admin       adminService
-	peer        peerService
-	settings    settings.Service
-	resharding  controlplane.Resharding
-	restores    cuts.RestoreService
-	history     purge.Service
-	deleteJobs  deletejob.Service
-	deleter     deletejob.PeerService
-	standby     *standby.Job
-	maintenance *maintenance.Service
-	setAside    recovery.SetAsideService
-	keepAlive   *keepalive.Service
-	backups     adminv1.BackupsServer
-	nodeBackups adminv1.NodeBackupsServer
-	clock       adminv1.ClockServer
-	seeds       adminv1.SeedsServer
-	results     *verification.Results
+	admin        adminService
+	peer         peerService
+	settings     settings.Service
+	resharding   controlplane.Resharding
+	restores     cuts.RestoreService
+	restoreSteps *restoresteps.Service
+	history      purge.Service
+	deleteJobs   deletejob.Service
+	deleter      deletejob.PeerService
+	standby      *standby.Job
+	maintenance  *maintenance.Service
+	setAside     recovery.SetAsideService
+	keepAlive    *keepalive.Service
+	backups      adminv1.BackupsServer
+	nodeBackups  adminv1.NodeBackupsServer
+	clock        adminv1.ClockServer
+	seeds        adminv1.SeedsServer
+	results      *verification.Results
 }
 
 // register adds the services that both clients and peers may call.
@@ -56,6 +58,7 @@ func (s *services) register(server grpc.ServiceRegistrar) {
 	adminv1.RegisterSettingsServer(server, s.settings)
 	adminv1.RegisterReshardingServer(server, s.resharding)
 	adminv1.RegisterRestoresServer(server, s.restores)
+	adminv1.RegisterSharedRestoresServer(server, s.restoreSteps)
 	adminv1.RegisterHistoryServer(server, s.history)
 	adminv1.RegisterDeleteJobsServer(server, s.deleteJobs)
 	adminv1.RegisterMaintenanceServer(server, s.maintenance)

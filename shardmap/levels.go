@@ -107,6 +107,8 @@ const (
 	TableSplitLevel = 7
 	// SharedVersionsLevel is needed for the ranges of a transaction to share one list of shard versions.
 	SharedVersionsLevel = 8
+	// SharedRestoreLevel is needed for several processes to share a restore, whose mark an older node would not protect.
+	SharedRestoreLevel = 8
 	// PrimaryLeaseLevel is needed for the lease of a primary, and for standbys to expect an answer to their probes.
 	PrimaryLeaseLevel = 8
 	// FastRepairLevel is needed for the senders of snapshots to ask their peers how fast a repair may go.

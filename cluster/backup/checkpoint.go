@@ -13,6 +13,14 @@ import (
 // blockSlots is the unit of a restore's progress. A checkpoint thus has at most 256 entries.
 const blockSlots = 64
 
+// MaxParts is how many processes can share a restore.
+const MaxParts = 64
+
+// PartEnd returns the end of part i of n, from 1. Parts have whole blocks, so that checkpoints cover them.
+func PartEnd(i, n int) shardmap.Slot {
+	return shardmap.Slot(i * (shardmap.Slots / blockSlots) / n * blockSlots)
+}
+
 // tally describes the keys that a restore has dealt with.
 type tally struct {
 	Records    int64 `json:"records,omitempty"` // these are as in Restored

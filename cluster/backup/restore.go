@@ -82,6 +82,16 @@ func (r *Restored) add(t tally) {
 	r.Present += t.present
 }
 
+// Include adds the counts of a restore of other slots.
+func (r *Restored) Include(other Restored) {
+	r.add(tally{
+		Records: other.Records, Expiring: other.Expiring, Due: other.Due, Incomplete: other.Incomplete,
+		existing: other.Existing, present: other.Present,
+	})
+	r.EphemeralWrites += other.EphemeralWrites
+	r.Txns.include(other.Txns)
+}
+
 // RestoreOptions control RestoreWith. Only Progress is required.
 type RestoreOptions struct {
 	Only Selection
@@ -92,7 +102,7 @@ type RestoreOptions struct {
 	// Share makes the restore yield to clients; see bulk.NewPacer.
 	Share func() float64
 
-	// The other options are for full restores into a ShardedTarget.
+	// The other options are for full restores, and their parts, into a ShardedTarget.
 
 	// Checkpoint is updated as the restore proceeds.
 	Checkpoint *Checkpoint
@@ -191,7 +201,7 @@ func newRestoring(ctx context.Context, from Storage, keys Keys, to Target, o Res
 	}
 	sharded, is := to.(ShardedTarget)
 	if is {
-		r.shards = sharded.Shards(ctx)
+		r.shards = slices.DeleteFunc(slices.Clone(sharded.Shards(ctx)), func(shard shardmap.Arc) bool { return !shard.Overlaps(orAllSlots(o.Only.Slots)) })
 	}
 	if !o.Seeded { // the versions of seeded keys are unknown
 		if r.checkpoint = o.Checkpoint; o.Resumed {

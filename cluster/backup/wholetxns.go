@@ -32,6 +32,14 @@ func (t *TxnReport) omit(version uint64) {
 	t.Omitted++
 }
 
+func (t *TxnReport) include(other TxnReport) {
+	if other.Omitted > 0 && (t.Omitted == 0 || other.Earliest.Before(t.Earliest)) {
+		t.Earliest = other.Earliest
+	}
+	t.Omitted += other.Omitted
+	t.Unchecked = t.Unchecked || other.Unchecked
+}
+
 // slotLimits has a version for each slot.
 type slotLimits []uint64
 

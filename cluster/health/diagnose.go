@@ -62,6 +62,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 		status.Reshard = ReshardOf(answer.GetReshard())
 		status.excuseMerges(answer.GetReshard().GetMergingShard())
 	}
+	status.SharedRestore = SharedRestoreOf(answer.GetSharedRestore())
 	status.LayoutAdvice = layoutAdviceOf(answer.GetLayoutAdvice())
 	status.markLagging()
 	for _, p := range status.findProblems() {

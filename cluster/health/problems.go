@@ -57,7 +57,9 @@ func (s *Report) away() (labels []string) {
 }
 
 func (s *Report) clusterProblems() (all []Problem) {
-	if backup, seeding := strings.CutSuffix(s.Restoring, seedmark.Suffix); seeding {
+	if backup, seeding := strings.CutSuffix(s.Restoring, seedmark.Suffix); backup != "" && s.SharedRestore != nil {
+		all = append(all, s.SharedRestore.problem(backup))
+	} else if seeding {
 		all = append(all, Problem{Code: RestoreIncomplete, What: "the restore of backup " + backup + " is incomplete", Hint: seedingHint})
 	} else if s.Restoring != "" {
 		all = append(all, Problem{

@@ -41,6 +41,8 @@ type Report struct {
 	DeleteJobs []DeleteJob `json:"delete_jobs,omitempty"` // those that are running
 	Reshard    *Reshard    `json:"reshard,omitempty"`     // nil unless one is running
 
+	SharedRestore *SharedRestore `json:"shared_restore,omitempty"` // nil unless several processes share a restore
+
 	LayoutAdvice *LayoutAdvice `json:"layout_advice,omitempty"` // nil unless fewer shards would be much cheaper
 }
 

@@ -1,6 +1,7 @@
 package seed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/seedmark"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -31,13 +33,15 @@ type Cluster interface {
 	OnNode(ctx context.Context, address string, do func(adminv1.SeedsClient) error) error
 }
 
-// Job seeds the shards of a cluster. All fields but Keys and TTLsAt are required.
+// Job seeds the shards of a cluster. All fields but Keys, Slots and TTLsAt are required.
 type Job struct {
 	Cluster   Cluster
 	Restoring string // the cluster's restore mark for this backup
 	Backup    *backup.Manifest
 	From      backup.Storage
 	Keys      backup.Keys
+	// Slots selects the shards that have any of them; zero selects all.
+	Slots shardmap.Arc
 	// TTLsAt gives keys the TTLs that they had left at that time, instead of their expiration times.
 	TTLsAt time.Time
 	// Timeout is how long a shard may make no progress.
@@ -50,7 +54,14 @@ type Job struct {
 	Tally *Tally
 }
 
-// Run returns when every shard has its first replica. It resumes an interrupted run.
+// SlotsOf returns the slots of a shard.
+func SlotsOf(shard health.Shard) shardmap.Arc {
+	return shardmap.Arc{From: shardmap.Slot(shard.From), To: shardmap.Slot(shard.To)}
+}
+
+func (j *Job) slots() shardmap.Arc { return cmp.Or(j.Slots, shardmap.Arc{To: shardmap.Slots}) }
+
+// Run returns when every selected shard has its first replica. It resumes an interrupted run.
 func (j *Job) Run(ctx context.Context) error {
 	status, err := j.Cluster.Status(ctx)
 	if err != nil {
@@ -61,7 +72,7 @@ func (j *Job) Run(ctx context.Context) error {
 	}
 	queues := make(map[string]chan health.Shard) // by node
 	for _, shard := range status.Shards {
-		if shard.System || !seedmark.MayAwait(status.Restoring, shard.ArcEpoch, shard.MemberEpoch) {
+		if shard.System || !SlotsOf(shard).Overlaps(j.slots()) || !seedmark.MayAwait(status.Restoring, shard.ArcEpoch, shard.MemberEpoch) {
 			continue
 		}
 		node := shard.Replicas[0].NodeID

@@ -25,12 +25,12 @@ type counts struct {
 	skipped                int64 // because they are not Seedable
 }
 
-// All returns the counts of the backup, or false if the run has not sent all its records.
-func (t *Tally) All() (backup.Restored, bool) {
+// All returns the counts of the job's slots, or false if the run has not sent all their records.
+func (t *Tally) All(slots shardmap.Arc) (backup.Restored, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.total
-	return backup.Restored{Records: c.records, Expiring: c.expiring, Due: c.due}, c.slots == shardmap.Slots && c.skipped == 0
+	return backup.Restored{Records: c.records, Expiring: c.expiring, Due: c.due}, c.slots == slots.Len() && c.skipped == 0
 }
 
 // add takes the counts of the attempt that has completed a shard.

@@ -65,7 +65,7 @@ func (u *upload) attempt(ctx context.Context, node adminv1.SeedsClient) (err err
 		}
 		return nil
 	})
-	if err == nil {
+	if own, all := SlotsOf(u.shard), u.slots(); err == nil && all.From <= own.From && own.To <= all.To {
 		u.Tally.add(u.counts)
 	}
 	return err

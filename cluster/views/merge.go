@@ -48,6 +48,7 @@ func merge(views []View) *adminv1.ClusterStatusResponse {
 		addReplicas(merged, v.Status)
 		merged.Backups = MergeBackups(merged, v.Status)
 		merged.Standby = MergeStandby(merged, v.Status)
+		merged.SharedRestore = MergeSharedRestores(merged, v.Status)
 		merged.Reshard = MergeReshards(merged, v.Status)
 		merged.DeleteJobs = MergeDeleteJobs(merged, v.Status)
 		merged.LayoutAdvice = MergeLayoutAdvice(merged, v.Status)
@@ -159,6 +160,18 @@ func MergeReshards[A interface {
 }](answers ...A) (newest *adminv1.ReshardProgress) {
 	for _, a := range answers {
 		if r := a.GetReshard(); r.GetTarget().GetId() > newest.GetTarget().GetId() {
+			newest = r
+		}
+	}
+	return newest
+}
+
+// MergeSharedRestores returns the newest report of an unfinished shared restore, or nil.
+func MergeSharedRestores[A interface {
+	GetSharedRestore() *adminv1.SharedRestore
+}](answers ...A) (newest *adminv1.SharedRestore) {
+	for _, a := range answers {
+		if r := a.GetSharedRestore(); r.GetId() > newest.GetId() {
 			newest = r
 		}
 	}

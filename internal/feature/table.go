@@ -92,6 +92,7 @@ var (
 var (
 	PrimaryLease   = row(shardmap.PrimaryLeaseLevel, "the lease of a primary and the check that a standby shares its location", "operate/disaster-recovery.md")
 	FastRepairs    = row(shardmap.FastRepairLevel, "repairs above the default snapshot rate", "operate/nodes.md#speed-of-repairs")
+	SharedRestores = row(shardmap.SharedRestoreLevel, "restores that several processes share", "operate/restore.md#share-a-restore-among-machines")
 	MarkedCursors  = row(shardmap.MarkedCursorLevel, "HTTP scan cursors with a checksum", "develop/http.md#scans")
 	Notifications  = row(shardmap.NotificationLevel, "keyspace notifications", "redis/notifications.md")
 	NodeBackups    = row(shardmap.NodeBackupLevel, "backups that all nodes write, and a rate for each node", "operate/backup.md")

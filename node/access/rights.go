@@ -161,6 +161,12 @@ var ofMethod = map[string]Right{
 	adminv1.Restores_LoadCheckpoint_FullMethodName: Backup,
 	adminv1.Restores_ClientActivity_FullMethodName: Keys, // whoever may import keys must be able to yield
 
+	adminv1.SharedRestores_GetSharedRestore_FullMethodName:     Backup,
+	adminv1.SharedRestores_BeginSharedRestore_FullMethodName:   Backup,
+	adminv1.SharedRestores_ClaimRestoreStep_FullMethodName:     Backup,
+	adminv1.SharedRestores_ReportRestoreStep_FullMethodName:    Backup,
+	adminv1.SharedRestores_AbandonSharedRestore_FullMethodName: Backup,
+
 	adminv1.Admin_CreateCut_FullMethodName:   Backup,
 	adminv1.Admin_ReadCut_FullMethodName:     Backup,
 	adminv1.Admin_EndCut_FullMethodName:      Backup,

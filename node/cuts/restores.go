@@ -7,6 +7,7 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/node/restoresteps"
 	"github.com/ringfort/ringfort/raftstore/replica"
 )
 
@@ -25,6 +26,9 @@ func (c *Coordinator) MarkRestore(ctx context.Context, req *adminv1.MarkRestoreR
 		return nil, kverr.New(kverr.Invalid, "%q is not a backup id", backup)
 	}
 	err = system.Change(ctx, registry.RestoringKey(), func(was replica.Value) ([]byte, error) {
+		if err := restoresteps.RefuseIfShared(ctx, system, was.Version); err != nil {
+			return nil, err
+		}
 		switch now := string(was.Data); {
 		case now != "" && now != backup:
 			return nil, kverr.New(kverr.Conflict, "the cluster has an unfinished restore of backup %s: complete it, or run kvctl backup abandon-restore", now)

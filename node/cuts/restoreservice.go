@@ -6,6 +6,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -44,19 +45,22 @@ func (s RestoreService) SaveCheckpoint(ctx context.Context, req *adminv1.SaveChe
 	if err := feature.Checkpoints.Require(s.Maps.Map().Level()); err != nil {
 		return nil, err
 	}
+	if req.GetPart() > backup.MaxParts {
+		return nil, kverr.New(kverr.Invalid, "a restore has at most %d parts", backup.MaxParts)
+	}
 	if size := len(req.GetCheckpoint()); size > maxCheckpointBytes {
 		return nil, kverr.New(kverr.Invalid, "the checkpoint has %d bytes, the limit is %d", size, maxCheckpointBytes)
 	}
-	return &adminv1.SaveCheckpointResponse{}, system.Write(ctx, []registry.Entry{{Key: registry.CheckpointKey(), Value: req.GetCheckpoint()}})
+	return &adminv1.SaveCheckpointResponse{}, system.Write(ctx, []registry.Entry{{Key: registry.CheckpointKey(req.GetPart()), Value: req.GetCheckpoint()}})
 }
 
 // LoadCheckpoint implements adminv1.RestoresServer.
-func (s RestoreService) LoadCheckpoint(ctx context.Context, _ *adminv1.LoadCheckpointRequest) (*adminv1.LoadCheckpointResponse, error) {
+func (s RestoreService) LoadCheckpoint(ctx context.Context, req *adminv1.LoadCheckpointRequest) (*adminv1.LoadCheckpointResponse, error) {
 	system, err := s.Lead()
 	if err != nil {
 		return nil, err
 	}
-	saved, err := system.Get(ctx, registry.CheckpointKey())
+	saved, err := system.Get(ctx, registry.CheckpointKey(req.GetPart()))
 	return &adminv1.LoadCheckpointResponse{Checkpoint: saved.Data}, err
 }
 

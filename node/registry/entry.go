@@ -127,8 +127,17 @@ func RestoringEntry(backup string) Entry {
 // RestoringKey is the key of that entry.
 func RestoringKey() []byte { return []byte(restoringKey) }
 
-// CheckpointKey is the key of the last restore's checkpoint. The map does not depend on it.
-func CheckpointKey() []byte { return []byte("restore-checkpoint") }
+// CheckpointKey is the key of the last restore's checkpoint, or of that of a part of a shared restore unless
+// part is 0. The map does not depend on it.
+func CheckpointKey(part uint32) []byte {
+	if part == 0 {
+		return []byte("restore-checkpoint")
+	}
+	return []byte("restore-checkpoint/" + strconv.Itoa(int(part)))
+}
+
+// SharedRestoreKey is the key of the last shared restore. The map does not depend on it.
+func SharedRestoreKey() []byte { return []byte("shared-restore") }
 
 // AccessEntry says who may do what.
 func AccessEntry(table *adminv1.AccessTable) Entry { return encode(accessKey, table) }

@@ -72,6 +72,7 @@ type Sources struct {
 	Controller    *controller.Controller
 	Backups       *backupjob.Job
 	Standby       func() *adminv1.StandbyStatus
+	SharedRestore func() *adminv1.SharedRestore
 	DeleteJobs    func() []*adminv1.DeleteJob
 	Verifications *verification.Results
 	Pace          *slownode.Meter
@@ -125,6 +126,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	resp.LayoutAdvice = rep.o.Controller.LayoutAdvice()
 	resp.ClockOffsetUs = rep.clockCheck.Offset().Microseconds()
 	resp.Backups, resp.DeleteJobs, resp.Standby = rep.o.Backups.Status(), rep.o.DeleteJobs(), rep.o.Standby()
+	resp.SharedRestore = rep.o.SharedRestore()
 	resp.Reshard = rep.o.Controller.RunningReshard()
 	if rep.o.Security != nil {
 		resp.Certificate = rep.certificate()

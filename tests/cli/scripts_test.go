@@ -201,5 +201,5 @@ func ageKeygen(ts *testscript.TestScript, _ bool, args []string) {
 	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	key, err := age.GenerateX25519Identity()
 	ts.Check(err)
-	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(key.String()+"\n"), 0o600))
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte("# public key: "+key.Recipient().String()+"\n"+key.String()+"\n"), 0o600))
 }

@@ -14,6 +14,36 @@ var restores = []Mutant{
 		Suite: []string{"restores"},
 	},
 	{
+		Name:  "shared-restore-unfenced",
+		Bug:   "A process that wakes up after a shared restore has ended overwrites the writes of applications.",
+		Edits: []Edit{{File: "cluster/sharedrestore/part.go", Old: "return uint64(p.lease.untilUs.Load())", New: "return math.MaxUint64"}},
+		Suite: []string{"shared-restore-faults"},
+	},
+	{
+		Name:  "shared-restore-takes-over-early",
+		Bug:   "A part is taken over while a shard with a slow clock still applies the writes of its last holder.",
+		Edits: []Edit{{File: "node/restoresteps/record.go", Old: ".Add(clockAllowance))", New: ")"}},
+		Suite: []string{"restore-steps"},
+	},
+	{
+		Name:  "shared-restore-finishes-early",
+		Bug:   "The users are restored and the mark is removed while another process still writes its part.",
+		Edits: []Edit{{File: "node/restoresteps/record.go", Old: "due = parts // BK10", New: "_ = parts"}},
+		Suite: []string{"restore-steps"},
+	},
+	{
+		Name:  "shared-restore-moves-on",
+		Bug:   "Each process restores the latest changes that it finds, so transactions between parts are divided.",
+		Edits: []Edit{{File: "cluster/backup/pin.go", Old: "\tp.steps = steps\n", New: "\tall, _, _ := Followed(ctx, from, m)\n\tp.steps = all.steps\n"}},
+		Suite: []string{"shared-restores"},
+	},
+	{
+		Name:  "shared-restore-ignores-lost-keys",
+		Bug:   "A shared restore succeeds although a finished part has lost keys.",
+		Edits: []Edit{{File: "cluster/sharedrestore/participant.go", Old: "err == nil && count < uint64(done.Records-done.Expiring)", New: "false && count < uint64(done.Records)"}},
+		Suite: []string{"shared-restores"},
+	},
+	{
 		Name: "restore-ignores-slots",
 		Bug:  "Restoring the slots of one shard overwrites newer keys of its neighbours.",
 		Edits: []Edit{{

@@ -23,14 +23,7 @@ import (
 // deleted. Its last attempt must outlast the loss of a node, and yield the original keys and their number.
 func TestBK7_RestoresResumeUnderFaults(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
-		r := &resumedRestore{}
-		r.scenario = &scenario{t: t, plan: Plan{Seed: seed, SplitPause: 4 * time.Second}, logger: slog.New(slog.DiscardHandler)}
-		r.rng = rand.New(rand.NewPCG(seed, 0))
-		r.cluster = nodetest.Start(t, nodetest.Options{Seed: seed, Shards: 3, Latency: time.Millisecond})
-		var err error
-		r.kv, err = client.Open(t.Context(), r.cluster.Servers[0].Address(), client.WithDialer(r.cluster.Dial),
-			client.WithTimeout(time.Minute), client.WithUnreachableTimeout(time.Minute))
-		r.must(err)
+		r := newResumedRestore(t, seed)
 		defer r.kv.Close()
 		r.record()
 		want := r.contents()
@@ -53,6 +46,18 @@ func TestBK7_RestoresResumeUnderFaults(t *testing.T) {
 type resumedRestore struct {
 	queueBackups
 	past *backup.Past
+}
+
+func newResumedRestore(t *testing.T, seed uint64) *resumedRestore {
+	r := &resumedRestore{}
+	r.scenario = &scenario{t: t, plan: Plan{Seed: seed, SplitPause: 4 * time.Second}, logger: slog.New(slog.DiscardHandler)}
+	r.rng = rand.New(rand.NewPCG(seed, 0))
+	r.cluster = nodetest.Start(t, nodetest.Options{Seed: seed, Shards: 3, Latency: time.Millisecond})
+	var err error
+	r.kv, err = client.Open(t.Context(), r.cluster.Servers[0].Address(), client.WithDialer(r.cluster.Dial),
+		client.WithTimeout(time.Minute), client.WithUnreachableTimeout(time.Minute))
+	r.must(err)
+	return r
 }
 
 // record makes a backup of strings and lists, and records changes to some of them.

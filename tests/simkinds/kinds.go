@@ -25,6 +25,7 @@ var kinds = []Kind{
 
 	{Name: "backups", Tests: "TestBS1_ScheduledBackupsUnderFaults", Gate: 1, Full: 3, Round: 5, Share: 1},
 	{Name: "backup-parts", Tests: "TestBS11_PartsOfBackupsUnderFaults", Gate: 1, Full: 10, Round: 10, Share: 1},
+	{Name: "sharedrestores", Tests: "TestBK9_SharedRestoresSurviveTheirProcesses", Gate: 1, Full: 3, Round: 5, Share: 1},
 	{Name: "checkpoints", Tests: "TestBK7_RestoresResumeUnderFaults", Gate: 1, Full: 3, Round: 5, Share: 1},
 	{Name: "clones", Tests: "TestClonedDirectories", Gate: 1, Full: 12, Round: 10, Share: 1},
 	{Name: "controllers", Tests: "TestWH8_AControllerNeverCreatesTooMany", Gate: 1, Full: 6, Round: 20, Share: 1},

@@ -26,7 +26,9 @@ const (
 type SaveCheckpointRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At most 64 KiB, in an encoding that is private to kvctl.
-	Checkpoint    []byte `protobuf:"bytes,1,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	Checkpoint []byte `protobuf:"bytes,1,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// The number of the part of a shared restore, from 1. Each part has its own checkpoint.
+	Part          uint32 `protobuf:"varint,2,opt,name=part,proto3" json:"part,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -68,6 +70,13 @@ func (x *SaveCheckpointRequest) GetCheckpoint() []byte {
 	return nil
 }
 
+func (x *SaveCheckpointRequest) GetPart() uint32 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
+}
+
 type SaveCheckpointResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -105,7 +114,9 @@ func (*SaveCheckpointResponse) Descriptor() ([]byte, []int) {
 }
 
 type LoadCheckpointRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SaveCheckpointRequest.
+	Part          uint32 `protobuf:"varint,1,opt,name=part,proto3" json:"part,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -138,6 +149,13 @@ func (x *LoadCheckpointRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use LoadCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*LoadCheckpointRequest) Descriptor() ([]byte, []int) {
 	return file_admin_v1_restores_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *LoadCheckpointRequest) GetPart() uint32 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
 }
 
 type LoadCheckpointResponse struct {
@@ -289,13 +307,15 @@ var File_admin_v1_restores_proto protoreflect.FileDescriptor
 
 const file_admin_v1_restores_proto_rawDesc = "" +
 	"\n" +
-	"\x17admin/v1/restores.proto\x12\badmin.v1\"7\n" +
+	"\x17admin/v1/restores.proto\x12\badmin.v1\"K\n" +
 	"\x15SaveCheckpointRequest\x12\x1e\n" +
 	"\n" +
 	"checkpoint\x18\x01 \x01(\fR\n" +
-	"checkpoint\"\x18\n" +
-	"\x16SaveCheckpointResponse\"\x17\n" +
-	"\x15LoadCheckpointRequest\"8\n" +
+	"checkpoint\x12\x12\n" +
+	"\x04part\x18\x02 \x01(\rR\x04part\"\x18\n" +
+	"\x16SaveCheckpointResponse\"+\n" +
+	"\x15LoadCheckpointRequest\x12\x12\n" +
+	"\x04part\x18\x01 \x01(\rR\x04part\"8\n" +
 	"\x16LoadCheckpointResponse\x12\x1e\n" +
 	"\n" +
 	"checkpoint\x18\x01 \x01(\fR\n" +

@@ -30,7 +30,7 @@ func TestBulkOperationsSpreadOverTheNodes(t *testing.T) {
 		t.Skip("needs -growth.bulk")
 	}
 	const maxRatio = 0.4
-	source := bulkBackup(t)
+	source := bulkBackup(t, 1)
 	operations := []struct {
 		name string
 		run  func(*cluster)
@@ -63,8 +63,8 @@ func TestBulkOperationsSpreadOverTheNodes(t *testing.T) {
 }
 
 // bulkBackup returns a location with one backup, whose shards match neither cluster's.
-func bulkBackup(t *testing.T) (location backup.Storage) {
-	withCluster(t, 1, 1, nil, func(c *cluster) {
+func bulkBackup(t *testing.T, shards int) (location backup.Storage) {
+	withCluster(t, 1, shards, nil, func(c *cluster) {
 		kv, pairs := c.client(), make([]client.KV, *bulkKeys)
 		for i := range pairs {
 			key := fmt.Sprintf("%s%x", bulkPrefix, valueOf(fmt.Sprint(i), 12))

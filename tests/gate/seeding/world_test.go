@@ -21,6 +21,7 @@ import (
 	"github.com/ringfort/ringfort/internal/seedmark"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -130,7 +131,7 @@ func (w *world) complete() {
 	w.t.Helper()
 	w.job.Tally = &seed.Tally{Now: time.Now}
 	harness.Check(w.t, w.job.Run(w.t.Context()))
-	if done, all := w.job.Tally.All(); all && done != (backup.Restored{Records: keys, Expiring: keys / 2}) {
+	if done, all := w.job.Tally.All(shardmap.Arc{To: shardmap.Slots}); all && done != (backup.Restored{Records: keys, Expiring: keys / 2}) {
 		w.t.Fatalf("the run claims to have sent everything, but has counted %+v", done)
 	}
 	w.AwaitReplicas(w.t, 3)

@@ -46,6 +46,7 @@ type Conn struct {
 	adminv1.RestoresClient
 	adminv1.SetAsideClient
 	adminv1.SettingsClient
+	adminv1.SharedRestoresClient
 	adminv1.StandbyClient
 	close func()
 }
@@ -74,7 +75,7 @@ func (c *Cluster) open(address string) (Conn, error) {
 		adminv1.NewHistoryClient(conn),
 		adminv1.NewMaintenanceClient(conn), adminv1.NewNodeBackupsClient(conn), adminv1.NewReshardingClient(conn),
 		adminv1.NewRestoresClient(conn), adminv1.NewSetAsideClient(conn), adminv1.NewSettingsClient(conn),
-		adminv1.NewStandbyClient(conn),
+		adminv1.NewSharedRestoresClient(conn), adminv1.NewStandbyClient(conn),
 		func() { conn.Close() },
 	}, nil
 }

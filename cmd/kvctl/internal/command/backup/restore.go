@@ -23,6 +23,11 @@ resume it, or abandon it with kvctl backup abandon-restore.
 
 All shards are written at once. Without --rate, the restore slows down while clients use the cluster.
 
+To share a full restore among several machines, run the same command with --parts on each. The first
+process fixes the backup and the time for all. Each takes a part of the slots, and then takes over
+from any process that has stopped. They all exit with 0 once the restore is complete. --rate is the
+limit for all parts together.
+
 A full restore also adds the backup's users, roles and token hashes, so that applications keep their
 credentials. It never replaces an existing user or role and never weakens the access mode. It
 likewise adds the cluster settings that the cluster has no value for. If a key or value exceeds the
@@ -51,6 +56,7 @@ state), records (keys written), due (expired keys), existing (keys kept by --if-
 and, with --at latest, until. If changes were left out to keep transactions whole, it adds omitted
 (their number) and went_back_us.`,
 		Example: `  kvctl backup restore --from /mnt/backups --at latest
+  kvctl backup restore --from /mnt/backups --at latest --parts 8
   kvctl backup restore --from /mnt/backups --id 20261223
   kvctl backup restore --from /mnt/backups --at 2026-12-23T09:30:00Z
   kvctl backup restore --from /mnt/backups --at -10m --prefix user/ --if-absent
@@ -76,7 +82,8 @@ func abandonRestoreCommand(env *cmdenv.Env) *cobra.Command {
 		Short:      "Abandon a restore that cannot be completed",
 		Long: `Abandon a full restore that cannot be completed, for example because its backup is damaged.
 Until then the cluster is reported as unhealthy, accepts no other backup and cannot be backed up.
-Stop kvctl backup restore first if it is still running.
+Stop kvctl backup restore first if it is still running. The processes of a restore with --parts stop
+by themselves, and this command waits until they can no longer write.
 
 --delete-keys deletes every key of the cluster, so that another backup can be restored.
 --keep-keys accepts the incomplete data as it is.

@@ -51,6 +51,7 @@ With --from, the cluster is loaded from a backup, with the same result as kvctl 
 faster. The command then returns when all shards are fully replicated, and --timeout limits only the
 time without progress. Repeat it to resume. If the cluster exists and has no unfinished restore, the
 exit code is 4, even with --wait. -o json adds restored, which has the output of a restore.
+With --parts, several machines share the work if you run the same command on each.
 
 The command saves the cluster's id in the context "` + initContext + `" and shows how to use it. It
 never modifies an existing context, whether that has this name or supplied the endpoints; it

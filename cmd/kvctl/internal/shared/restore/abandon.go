@@ -7,18 +7,20 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/sharedrestore"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/seedmark"
 )
 
 // Abandon ends an unfinished restore, and optionally deletes all keys.
 func Abandon(ctx context.Context, env *cmdenv.Env, deleteKeys bool) error {
-	mark, err := unfinishedRestore(ctx, env)
+	mark, shared, err := unfinishedRestore(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -30,24 +32,45 @@ func Abandon(ctx context.Context, env *cmdenv.Env, deleteKeys bool) error {
 			Hint: "repeat kvctl cluster init --from, or " + seedmark.StartOver}
 	}
 	var deleted uint64
-	if deleteKeys { // before the mark goes, so that an interruption leaves the cluster marked
-		err := env.WithDatabase(ctx, database.All, func(c *client.Client) (err error) {
+	cleanUp := func() error { // before the mark goes, so that an interruption leaves the cluster marked
+		if !deleteKeys {
+			return nil
+		}
+		return env.WithDatabase(ctx, database.All, func(c *client.Client) (err error) {
 			deleted, err = keyspace.DeleteRange(ctx, env.Out, c, client.All())
 			return err
 		})
-		if err != nil {
-			return err
-		}
 	}
-	if err := markRestore(ctx, env, mark, true); err != nil {
+	if shared != nil {
+		err = abandonShared(ctx, env, shared, cleanUp)
+	} else if err = cleanUp(); err == nil {
+		err = markRestore(ctx, env, mark, true)
+	}
+	if err != nil {
 		return err
 	}
 	return env.Out.Result(output.Object{{"abandoned", mark}, {"deleted", deleted}}, fmt.Sprintf("abandoned the restore of backup %s; %d keys were deleted", mark, deleted))
 }
 
-// unfinishedRestore returns the mark of the cluster's unfinished restore, or "". It asks the system
-// shard's leader, because another node may not have heard that the restore has ended.
-func unfinishedRestore(ctx context.Context, env *cmdenv.Env) (string, error) {
+func abandonShared(ctx context.Context, env *cmdenv.Env, shared *adminv1.SharedRestore, cleanUp func() error) error {
+	waiting := func() { env.Out.Note("waiting until the processes of the restore can no longer write") }
+	return sharedLeader(env).Abandon(ctx, shared.GetId(), waiting, func() error {
+		if p, err := planOf(shared); err != nil { // that must not keep the cluster marked
+			env.Out.Note("warning: check the size limits with kvctl settings list, because %v", err)
+		} else if err := putLimitsBack(ctx, env, p.Limits); err != nil {
+			return err
+		}
+		return cleanUp()
+	})
+}
+
+// unfinishedRestore returns the mark of the cluster's unfinished restore, or "", and the restore if it is shared.
+// It asks the system shard's leader, because another node may not have heard that the restore has ended.
+func unfinishedRestore(ctx context.Context, env *cmdenv.Env) (string, *adminv1.SharedRestore, error) {
 	status, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
-	return status.GetRestoring(), err
+	if err != nil || status.GetRestoring() == "" || !feature.SharedRestores.EnabledAt(int(status.GetLevel())) {
+		return status.GetRestoring(), nil, err
+	}
+	state, err := sharedLeader(env).Get(ctx)
+	return state.GetMark(), sharedrestore.Unfinished(state), err
 }

@@ -26,9 +26,13 @@ func keepCheckpoint(ctx context.Context, env *cmdenv.Env, source *Source, resume
 			env.Out.Note("warning: could not %s the checkpoint, so resuming takes longer: %v", verb, err)
 		}
 	}
+	var part uint32
+	if source.part != nil {
+		part = uint32(source.part.Number)
+	}
 	var saved []byte
 	if resumed {
-		answer, err := admin.Call(ctx, leader, admin.Conn.LoadCheckpoint, &adminv1.LoadCheckpointRequest{})
+		answer, err := admin.Call(ctx, leader, admin.Conn.LoadCheckpoint, &adminv1.LoadCheckpointRequest{Part: part})
 		warn("load", err)
 		saved = answer.GetCheckpoint()
 	}
@@ -40,7 +44,7 @@ func keepCheckpoint(ctx context.Context, env *cmdenv.Env, source *Source, resume
 	saving.Go(func() {
 		for clock.Sleep(ctx, checkpointEvery) == nil {
 			if next := checkpoint.Encode(); !bytes.Equal(next, saved) {
-				_, err := admin.Call(ctx, leader, admin.Conn.SaveCheckpoint, &adminv1.SaveCheckpointRequest{Checkpoint: next})
+				_, err := admin.Call(ctx, leader, admin.Conn.SaveCheckpoint, &adminv1.SaveCheckpointRequest{Checkpoint: next, Part: part})
 				if err == nil {
 					saved, failure = next, nil
 				} else if ctx.Err() == nil {

@@ -28,6 +28,7 @@ type Flags struct {
 	ifAbsent, noAccess, accessOnly bool
 	partialTxns, noSettings        bool
 	resumeTTLs                     bool
+	parts                          int
 }
 
 // Register defines all flags but --from.
@@ -62,12 +63,16 @@ func (f *Flags) RegisterFull(cmd *cobra.Command) {
 	flags.BoolVar(&f.noAccess, "no-access", false, "do not restore users, roles, tokens and the access mode")
 	flags.BoolVar(&f.noSettings, "no-settings", false, "do not restore the cluster settings or raise size limits")
 	flags.BoolVar(&f.partialTxns, "partial-txns", false, "restore every change up to --at, even if the rest of its transaction is missing")
+	flags.IntVar(&f.parts, "parts", 0, "share a full restore among up to this `number` of processes, which all run the same command")
 }
 
 // CheckNewCluster is Check for the flags of RegisterFull.
 func (f Flags) CheckNewCluster() error {
 	if f.From == "" && f != (Flags{}) {
 		return exit.Usagef("name the backup location with --from", "the flags for a restore need --from")
+	}
+	if err := f.checkParts(); err != nil {
+		return err
 	}
 	return f.checkPartialTxns()
 }
@@ -79,10 +84,26 @@ func (f Flags) Check(cmd *cobra.Command) error {
 			return err
 		}
 	}
+	for _, other := range []string{"access-only", "database", "prefix", "slots", "if-absent", "into-prefix", "into-database"} {
+		if f.parts != 0 && cmd.Flags().Changed(other) {
+			return exit.Usagef("to divide a restore into a live cluster, give each process other --slots and the same fixed --at or --id",
+				"--parts is for full restores, and cannot be used with --%s", other)
+		}
+	}
+	if err := f.checkParts(); err != nil {
+		return err
+	}
 	if f.skipped != "" && !f.ifAbsent {
 		return exit.Usagef("", "--skipped needs --if-absent")
 	}
 	return f.checkPartialTxns()
+}
+
+func (f Flags) checkParts() error {
+	if f.parts < 0 || f.parts > backup.MaxParts {
+		return exit.Usagef("use the number of machines that will run the command", "--parts must be from 1 to %d", backup.MaxParts)
+	}
+	return nil
 }
 
 func (f Flags) checkPartialTxns() error {
@@ -118,18 +139,23 @@ func (f Flags) selection() (only backup.Selection, err error) {
 }
 
 func (f Flags) open(ctx context.Context, env *cmdenv.Env) (*Source, error) {
-	rate, err := backups.ParseRate(f.rate)
-	if err != nil {
+	if _, err := backups.ParseRate(f.rate); err != nil { // before the location is read
 		return nil, err
 	}
 	source, err := OpenSource(ctx, env, f.SourceFlags)
 	if err != nil {
 		return nil, err
 	}
+	return source, f.configure(source)
+}
+
+// configure sets how a source is written.
+func (f Flags) configure(source *Source) (err error) {
 	source.Past.PartialTxns = f.partialTxns
-	source.rate, source.yields, source.resumeTTLs = rate, f.rate == "", f.resumeTTLs
+	source.yields, source.resumeTTLs = f.rate == "", f.resumeTTLs
 	if f.resumeTTLs {
 		source.Past.Now = source.time
 	}
-	return source, nil
+	source.rate, err = backups.ParseRate(f.rate)
+	return err
 }

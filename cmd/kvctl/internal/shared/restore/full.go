@@ -10,12 +10,14 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/sharedrestore"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 	"github.com/ringfort/ringfort/internal/seedmark"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func (s *Source) abandonHint() string {
@@ -27,16 +29,20 @@ func (s *Source) abandonHint() string {
 
 // restoreFull restores everything into an empty cluster, which is marked until that is complete.
 func restoreFull(ctx context.Context, env *cmdenv.Env, source *Source, f Flags) (done restoreResult, err error) {
-	mark, resumed, err := planRestore(ctx, env, source)
+	unfinished, shared, err := unfinishedRestore(ctx, env)
 	if err != nil {
 		return done, err
 	}
-	exceeded, err := exceededLimits(ctx, env, source, backup.Selection{})
+	if shared != nil {
+		return done, refuseUnshared(shared)
+	}
+	mark, err := planRestore(ctx, env, source, unfinished)
 	if err != nil {
 		return done, err
 	}
-	if len(exceeded) > 0 && f.noSettings {
-		return done, errLimitsTooLow(exceeded)
+	exceeded, err := limitsToRaise(ctx, env, source, f)
+	if err != nil {
+		return done, err
 	}
 	marked := false
 	err = withRaisedLimits(ctx, env, exceeded, func() (err error) {
@@ -47,14 +53,33 @@ func restoreFull(ctx context.Context, env *cmdenv.Env, source *Source, f Flags) 
 		if source.seeded {
 			done.Restored, err = seedAllKeys(ctx, env, source, mark)
 		} else {
-			done.Restored, err = writeAllKeys(ctx, env, source, resumed)
+			done.Restored, err = writeAllKeys(ctx, env, source, unfinished != "")
 		}
 		return err
 	})
 	if !marked {
 		return done, err
 	}
-	if err == nil && source.seeded {
+	if err == nil {
+		err = followKeys(ctx, env, source, f, &done)
+	}
+	if err != nil {
+		return done, source.explainPartial(err, source.pinned())
+	}
+	return done, markRestore(ctx, env, mark, true)
+}
+
+func refuseUnshared(shared *adminv1.SharedRestore) error {
+	p, err := planOf(shared)
+	if err != nil {
+		return err
+	}
+	return p.refuse("that needs --parts")
+}
+
+// followKeys does the rest of a full restore, once all keys are written.
+func followKeys(ctx context.Context, env *cmdenv.Env, source *Source, f Flags, done *restoreResult) (err error) {
+	if source.seeded {
 		err = awaitReplicas(ctx, env)
 	}
 	if err == nil && !f.noSettings {
@@ -63,19 +88,31 @@ func restoreFull(ctx context.Context, env *cmdenv.Env, source *Source, f Flags) 
 	if err == nil && !f.noAccess { // last, so that applications are refused until their data is complete
 		done.access, err = restoreAccessIfPossible(ctx, env, source)
 	}
+	return err
+}
+
+// explainPartial adds the next step to the error of a restore that has marked the cluster.
+func (s *Source) explainPartial(err error, retryFlags string) error {
 	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged {
-		return done, &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup was only partially restored: %w", err),
-			Hint: "replace the object with an intact copy and retry, or " + source.abandonHint()}
+		return &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup was only partially restored: %w", err),
+			Hint: "replace the object with an intact copy and retry, or " + s.abandonHint()}
+	}
+	if errors.Is(err, sharedrestore.ErrExcluded) {
+		return &exit.Error{Code: exit.Conflict, Err: err, Hint: "kvctl cluster status shows whether a restore is still unfinished"}
 	}
 	if err != nil {
-		return done, fmt.Errorf("the backup was only partially restored; retry with %s: %w", source.pinned(), err)
+		return fmt.Errorf("the backup was only partially restored; retry with %s: %w", retryFlags, err)
 	}
-	return done, markRestore(ctx, env, mark, true)
+	return nil
 }
 
 // writeAllKeys uses a new client, which therefore knows the current size limits.
 func writeAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, resumed bool) (done backup.Restored, err error) {
-	to, err := openRestoreTarget(ctx, env)
+	var fence []client.Option
+	if source.part != nil {
+		fence = append(fence, source.part.Fence())
+	}
+	to, err := openRestoreTarget(ctx, env, fence...)
 	if err != nil {
 		return done, err
 	}
@@ -83,32 +120,30 @@ func writeAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, resumed 
 	to.Resumed = resumed || source.seeded
 	checkpoint, stop := keepCheckpoint(ctx, env, source, resumed)
 	defer stop()
-	o := backup.RestoreOptions{Checkpoint: checkpoint, Resumed: resumed, Seeded: source.seeded}
+	o := backup.RestoreOptions{Only: backup.Selection{Slots: source.slots()}, Checkpoint: checkpoint, Resumed: resumed, Seeded: source.seeded}
 	_, bytes := source.Past.Stored()
-	if done, err = writeKeys(ctx, env, source, o, to, bytes); err != nil {
+	if done, err = writeKeys(ctx, env, source, o, to, source.shareOf(bytes)); err != nil {
 		return done, err
 	}
-	return done, checkKeyCount(ctx, to.Client, done)
+	return done, checkKeyCount(ctx, to.Client, source.slots(), done)
 }
 
-// planRestore returns the mark for the cluster, which must be empty unless it has a part of this source already.
-func planRestore(ctx context.Context, env *cmdenv.Env, source *Source) (mark string, resumed bool, err error) {
-	if mark, err = unfinishedRestore(ctx, env); err != nil {
-		return "", false, err
-	}
-	resumed, source.seeded = mark != "", seedmark.Is(mark)
+// planRestore returns the mark for the cluster, which must be empty unless the mark of its unfinished restore
+// says that it has a part of this source already.
+func planRestore(ctx context.Context, env *cmdenv.Env, source *Source, unfinished string) (mark string, err error) {
+	source.seeded = seedmark.Is(unfinished)
 	if source.seeded {
-		err = resumeSeeding(ctx, env.Out, source, mark)
-	} else if resumed {
-		err = resumeRestore(ctx, env.Out, source, mark)
+		err = resumeSeeding(ctx, env.Out, source, unfinished)
+	} else if unfinished != "" {
+		err = resumeRestore(ctx, env.Out, source, unfinished)
 	}
 	if err == nil {
 		err = source.Verify(ctx, backup.Selection{}, false)
 	}
-	if err == nil && !resumed {
-		mark, err = source.mark(), requireEmpty(ctx, env)
+	if err != nil || unfinished != "" {
+		return unfinished, err
 	}
-	return mark, resumed, err
+	return source.mark(), requireEmpty(ctx, env)
 }
 
 func requireEmpty(ctx context.Context, env *cmdenv.Env) error {
@@ -165,8 +200,8 @@ func resumeRestore(ctx context.Context, out *output.Printer, source *Source, mar
 }
 
 // checkKeyCount notices keys that were deleted during the restore, as kvctl backup abandon-restore does.
-func checkKeyCount(ctx context.Context, c *client.Client, done backup.Restored) error {
-	count, err := c.Count(ctx, client.All())
+func checkKeyCount(ctx context.Context, c *client.Client, slots shardmap.Arc, done backup.Restored) error {
+	count, err := c.Count(ctx, client.All().InSlots(slots))
 	if want := uint64(done.Records - done.Expiring); err == nil && count < want {
 		return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("%d keys without a TTL were written, but the cluster has only %d keys", want, count),
 			Hint: "stop the client that deletes keys until the restore is complete"}

@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestARestoreResumesOnlyTheSamePointInTime(t *testing.T) {
@@ -30,10 +31,10 @@ func TestARestoreNoticesKeysDeletedMeanwhile(t *testing.T) {
 	if _, err := c.Put(t.Context(), "left", nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := checkKeyCount(t.Context(), c, backup.Restored{Records: 2}); exit.Code(t.Context(), err) != exit.Conflict {
+	if err := checkKeyCount(t.Context(), c, shardmap.Arc{To: shardmap.Slots}, backup.Restored{Records: 2}); exit.Code(t.Context(), err) != exit.Conflict {
 		t.Errorf("one of two keys is left: %v", err)
 	}
-	if err := checkKeyCount(t.Context(), c, backup.Restored{Records: 2, Expiring: 1}); err != nil {
+	if err := checkKeyCount(t.Context(), c, shardmap.Arc{To: shardmap.Slots}, backup.Restored{Records: 2, Expiring: 1}); err != nil {
 		t.Errorf("the other key may have expired: %v", err)
 	}
 }

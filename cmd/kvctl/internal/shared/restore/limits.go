@@ -20,27 +20,27 @@ import (
 
 // sizeLimit is max-key-bytes or max-value-bytes in the target of a restore.
 type sizeLimit struct {
-	name     string
-	stored   string // the cluster setting, or empty
-	lowest   int    // among the nodes
-	required int
-	saved    string // the backup's setting, or empty
+	Name     string `json:"name"`
+	Stored   string `json:"stored"` // the cluster setting, or empty
+	Lowest   int    `json:"lowest"` // among the nodes
+	Required int    `json:"required"`
+	Saved    string `json:"saved"` // the backup's setting, or empty
 }
 
 // raised returns the limit for the duration of a restore. It stays if kvctl is killed, and a retry takes
 // it for the operator's choice, so the value that the restore would set in the end is preferred.
 func (l sizeLimit) raised() int {
-	if saved, err := strconv.Atoi(l.saved); err == nil && l.stored == "" {
-		return max(saved, l.required)
+	if saved, err := strconv.Atoi(l.Saved); err == nil && l.Stored == "" {
+		return max(saved, l.Required)
 	}
-	return l.required
+	return l.Required
 }
 
 func sizeLimitOf(s *adminv1.Setting) sizeLimit {
-	l := sizeLimit{name: s.GetName(), stored: s.GetClusterValue(), lowest: math.MaxInt}
+	l := sizeLimit{Name: s.GetName(), Stored: s.GetClusterValue(), Lowest: math.MaxInt}
 	for _, n := range s.GetNodes() {
 		if value, err := strconv.Atoi(n.GetValue()); err == nil {
-			l.lowest = min(l.lowest, value)
+			l.Lowest = min(l.Lowest, value)
 		}
 	}
 	return l
@@ -69,21 +69,30 @@ func exceededLimits(ctx context.Context, env *cmdenv.Env, source *Source, only b
 	if err != nil {
 		return nil, err
 	}
-	limits, rules := backup.Sizes{Key: key.lowest, Value: value.lowest}, collection.RulesAt(int(status.Level))
+	limits, rules := backup.Sizes{Key: key.Lowest, Value: value.Lowest}, collection.RulesAt(int(status.Level))
 	bar := env.Out.NewBar("checking", -1, true)
 	required, err := source.Past.RequiredLimits(ctx, source.storage, source.keys, only, limits, rules, bar.Add)
 	bar.Finish()
 	if err != nil {
 		return nil, backups.ExplainDamage(err)
 	}
-	key.required, value.required = required.Key, required.Value
+	key.Required, value.Required = required.Key, required.Value
 	for _, l := range []sizeLimit{key, value} {
-		if l.required > l.lowest {
-			l.saved = source.Past.Settings[l.name]
+		if l.Required > l.Lowest {
+			l.Saved = source.Past.Settings[l.Name]
 			exceeded = append(exceeded, l)
 		}
 	}
 	return exceeded, nil
+}
+
+// limitsToRaise is exceededLimits for a full restore.
+func limitsToRaise(ctx context.Context, env *cmdenv.Env, source *Source, f Flags) ([]sizeLimit, error) {
+	exceeded, err := exceededLimits(ctx, env, source, backup.Selection{})
+	if len(exceeded) > 0 && f.noSettings {
+		return nil, errLimitsTooLow(exceeded)
+	}
+	return exceeded, err
 }
 
 // RequireLimits checks the size limits of a live cluster. Raising them would also affect its applications.
@@ -92,9 +101,9 @@ func RequireLimits(ctx context.Context, env *cmdenv.Env, source *Source, only ba
 	if len(exceeded) == 0 {
 		return err
 	}
-	if l := exceeded[0]; l.name == "max-key-bytes" && only.Into != nil && len(only.Into.Prefix) > len(only.Prefix) {
+	if l := exceeded[0]; l.Name == "max-key-bytes" && only.Into != nil && len(only.Into.Prefix) > len(only.Prefix) {
 		return exit.Usagef("choose a shorter --into-prefix, use --into-database, or raise the limit with kvctl settings set",
-			"nothing was written: %s is %d, but the longest new name needs %d", l.name, l.lowest, l.required)
+			"nothing was written: %s is %d, but the longest new name needs %d", l.Name, l.Lowest, l.Required)
 	}
 	return errLimitsTooLow(exceeded)
 }
@@ -103,8 +112,8 @@ func RequireLimits(ctx context.Context, env *cmdenv.Env, source *Source, only ba
 func errLimitsTooLow(exceeded []sizeLimit) error {
 	var problems, commands []string
 	for _, l := range exceeded {
-		problems = append(problems, fmt.Sprintf("%s is %d, but the data needs %d", l.name, l.lowest, l.required))
-		commands = append(commands, fmt.Sprintf("kvctl settings set %s %d", l.name, l.required))
+		problems = append(problems, fmt.Sprintf("%s is %d, but the data needs %d", l.Name, l.Lowest, l.Required))
+		commands = append(commands, fmt.Sprintf("kvctl settings set %s %d", l.Name, l.Required))
 	}
 	return &exit.Error{
 		Code: exit.Usage, Err: fmt.Errorf("nothing was written: %s", strings.Join(problems, "; ")),
@@ -115,26 +124,64 @@ func errLimitsTooLow(exceeded []sizeLimit) error {
 // withRaisedLimits raises the limits while write runs, and puts them back even after an interruption.
 func withRaisedLimits(ctx context.Context, env *cmdenv.Env, exceeded []sizeLimit, write func() error) (err error) {
 	for _, l := range exceeded {
-		set, failure := clusterops.StoreSetting(ctx, env, &adminv1.SetSettingRequest{Name: l.name, Value: strconv.Itoa(l.raised())})
-		if settingRefused(ctx, failure) {
-			env.Out.Note("could not raise %s: %v", l.name, failure)
-			return errLimitsTooLow(exceeded)
-		} else if failure != nil {
-			return fmt.Errorf("raise %s: %w", l.name, failure)
+		stored, failure := raiseLimit(ctx, env, l, exceeded)
+		if stored {
+			defer func() { err = errors.Join(err, putLimitBack(context.WithoutCancel(ctx), env, l)) }()
 		}
-		defer func() { err = errors.Join(err, putLimitBack(context.WithoutCancel(ctx), env, l)) }()
-		if sizeLimitOf(set.GetSetting()).lowest < l.required { // clusterops.StoreSetting has named the node that ignores it
-			return errLimitsTooLow(exceeded)
+		if failure != nil {
+			return failure
 		}
-		env.Out.Note("raised %s from %d to %d until the keys are written; applications that write data of this size need it too",
-			l.name, l.lowest, l.raised())
 	}
 	return write()
 }
 
+// raiseLimit raises one of the exceeded limits, and reports whether it has changed the setting.
+func raiseLimit(ctx context.Context, env *cmdenv.Env, l sizeLimit, exceeded []sizeLimit) (stored bool, _ error) {
+	set, err := clusterops.StoreSetting(ctx, env, &adminv1.SetSettingRequest{Name: l.Name, Value: strconv.Itoa(l.raised())})
+	if settingRefused(ctx, err) {
+		env.Out.Note("could not raise %s: %v", l.Name, err)
+		return false, errLimitsTooLow(exceeded)
+	} else if err != nil {
+		return false, fmt.Errorf("raise %s: %w", l.Name, err)
+	}
+	if sizeLimitOf(set.GetSetting()).Lowest < l.Required { // clusterops.StoreSetting has named the node that ignores it
+		return true, errLimitsTooLow(exceeded)
+	}
+	env.Out.Note("raised %s from %d to %d until the keys are written; applications that write data of this size need it too",
+		l.Name, l.Lowest, l.raised())
+	return true, nil
+}
+
+// ensureLimits raises those limits of a shared restore that no other process has raised. Its end puts them back.
+func ensureLimits(ctx context.Context, env *cmdenv.Env, exceeded []sizeLimit) error {
+	for _, l := range exceeded {
+		report, err := clusterops.ListSettings(ctx, env, l.Name)
+		if err == nil && sizeLimitOf(report.GetSettings()[0]).Lowest < l.Required {
+			_, err = raiseLimit(ctx, env, l, exceeded)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// putLimitsBack undoes ensureLimits. A user who may not do that gets a warning, because a retry would not help.
+func putLimitsBack(ctx context.Context, env *cmdenv.Env, raised []sizeLimit) error {
+	for _, l := range raised {
+		err := putLimitBack(ctx, env, l)
+		if settingRefused(ctx, err) {
+			env.Out.Note("warning: %v", err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func putLimitBack(ctx context.Context, env *cmdenv.Env, l sizeLimit) error {
-	if _, err := clusterops.StoreSetting(ctx, env, &adminv1.SetSettingRequest{Name: l.name, Value: l.stored, Remove: l.stored == ""}); err != nil {
-		return fmt.Errorf("%s is still %d instead of %d: %w", l.name, l.raised(), l.lowest, err)
+	if _, err := clusterops.StoreSetting(ctx, env, &adminv1.SetSettingRequest{Name: l.Name, Value: l.Stored, Remove: l.Stored == ""}); err != nil {
+		return fmt.Errorf("%s is still %d instead of %d: %w", l.Name, l.raised(), l.Lowest, err)
 	}
 	return nil
 }

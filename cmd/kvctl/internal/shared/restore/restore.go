@@ -41,19 +41,12 @@ func Run(ctx context.Context, env *cmdenv.Env, f Flags) error {
 	if err != nil {
 		return err
 	}
-	source, err := f.open(ctx, env)
+	if f.parts > 0 {
+		return runShared(ctx, env, f)
+	}
+	source, err := f.openFor(ctx, env)
 	if err != nil {
 		return err
-	}
-	if source.Past.Extended() && !f.accessOnly {
-		if err := clusterops.RequireExtended(ctx, env); err != nil {
-			return err
-		}
-	}
-	if source.Past.Extended5() && !f.accessOnly {
-		if err := clusterops.RequireFeature(ctx, env.Cluster, feature.LargeCollections, errBackupLevel); err != nil {
-			return err
-		}
 	}
 	var done restoreResult
 	switch {
@@ -86,8 +79,36 @@ func Run(ctx context.Context, env *cmdenv.Env, f Flags) error {
 		return &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("all selected keys of %s have expired", source),
 			Hint: "--resume-ttls restores the keys that had not expired at that time"}
 	}
-	if summary := summarize(env.Out, source, done); env.Out.WantsJSON() {
-		return env.Out.JSON(summary)
+	return printSummary(env.Out, source, done)
+}
+
+func runShared(ctx context.Context, env *cmdenv.Env, f Flags) error {
+	source, done, err := restoreShared(ctx, env, f, func() (*Source, error) { return f.openFor(ctx, env) })
+	if err != nil {
+		return err
+	}
+	remindOfSchedule(ctx, env, source.Past.Manifest)
+	return printSummary(env.Out, source, done)
+}
+
+// openFor is open for a cluster that exists, and must have the features that the source needs.
+func (f Flags) openFor(ctx context.Context, env *cmdenv.Env) (*Source, error) {
+	source, err := f.open(ctx, env)
+	if err != nil || f.accessOnly {
+		return source, err
+	}
+	if source.Past.Extended() {
+		err = clusterops.RequireExtended(ctx, env)
+	}
+	if err == nil && source.Past.Extended5() {
+		err = clusterops.RequireFeature(ctx, env.Cluster, feature.LargeCollections, errBackupLevel)
+	}
+	return source, err
+}
+
+func printSummary(out *output.Printer, source *Source, done restoreResult) error {
+	if summary := summarize(out, source, done); out.WantsJSON() {
+		return out.JSON(summary)
 	}
 	return nil
 }
@@ -185,7 +206,9 @@ func retryAdvice(source *Source, only backup.Selection, skippedFile string) stri
 
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
 func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.RestoreOptions, to backup.Target, bytes int64) (backup.Restored, error) {
-	noteSource(ctx, env.Out, source)
+	if source.part == nil { // a shared restore reports once for all parts
+		noteSource(ctx, env.Out, source)
+	}
 	source.setClock(ctx, env)
 	deleting := clusterops.HasDeleteJobs(ctx, env)
 	o.Resumed = o.Resumed && !deleting // a job spares only the keys that are written again
@@ -194,6 +217,9 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 	stop := func() {}
 	if source.yields {
 		o.Share, stop = pacing.Start(ctx, env.Cluster, env.Out, bar)
+	}
+	if source.part != nil {
+		source.part.Pace(&o)
 	}
 	done, err := source.Past.RestoreWith(ctx, source.storage, source.keys, to, o)
 	stop()
@@ -208,27 +234,33 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 	if errors.Is(err, client.ErrTooLarge) {
 		return done, &exit.Error{Code: exit.Usage, Err: err, Hint: "run kvctl settings set max-value-bytes 8MiB (or max-key-bytes 4096), retry, and then lower the limit again"}
 	}
-	if err == nil {
-		if done.Incomplete > 0 {
-			env.Out.Note("warning: a restore or import had not finished %s at that time; such keys refuse commands until they are replaced or deleted",
-				english.Plural(int(done.Incomplete), "collection", ""))
-		}
-		noteTxns(env.Out, source, done.Txns)
-		keyspace.NoteEphemeral(env.Out, "the backup", source.Past.EphemeralKeys())
-		if n := done.EphemeralWrites; n > 0 {
-			env.Out.Note("the recorded changes leave out %s of ephemeral keys", english.Plural(int(n), "write", ""))
-		}
+	if err == nil && source.part == nil {
+		noteOmissions(env.Out, source, done)
 	}
 	return done, err
+}
+
+// noteOmissions says what the restored keys lack.
+func noteOmissions(out *output.Printer, source *Source, done backup.Restored) {
+	if done.Incomplete > 0 {
+		out.Note("warning: a restore or import had not finished %s at that time; such keys refuse commands until they are replaced or deleted",
+			english.Plural(int(done.Incomplete), "collection", ""))
+	}
+	noteTxns(out, source, done.Txns)
+	keyspace.NoteEphemeral(out, "the backup", source.Past.EphemeralKeys())
+	if n := done.EphemeralWrites; n > 0 {
+		out.Note("the recorded changes leave out %s of ephemeral keys", english.Plural(int(n), "write", ""))
+	}
 }
 
 func noteCounts(out *output.Printer, done backup.Restored, took time.Duration) {
 	out.Note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), took.Seconds(), humanize.Comma(done.Due))
 }
 
-func openRestoreTarget(ctx context.Context, env *cmdenv.Env) (to backup.ClusterTarget, err error) {
+func openRestoreTarget(ctx context.Context, env *cmdenv.Env, opts ...client.Option) (to backup.ClusterTarget, err error) {
 	to.Timeout = env.TimeoutOr(cmdenv.FailoverTimeout)
-	to.Client, err = env.OpenClient(ctx, database.All, client.WithTimeout(to.Timeout), client.WithUnreachableTimeout(to.Timeout), pacing.AsBulk())
+	opts = append(opts, client.WithTimeout(to.Timeout), client.WithUnreachableTimeout(to.Timeout), pacing.AsBulk())
+	to.Client, err = env.OpenClient(ctx, database.All, opts...)
 	return to, err
 }
 

@@ -16,10 +16,10 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/seedmark"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -48,10 +48,17 @@ func NewCluster(ctx context.Context, env *cmdenv.Env, f Flags, form func(*adminv
 	if err := form(request); err != nil {
 		return nil, err
 	}
-	done, err := restoreFull(ctx, env, source, f)
+	abandonHint := seedmark.StartOver
+	var done restoreResult
+	if f.parts > 0 {
+		source, done, err = restoreShared(ctx, env, f, func() (*Source, error) { return source, nil })
+	} else {
+		done, err = restoreFull(ctx, env, source, f)
+		abandonHint = source.abandonHint()
+	}
 	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged { // the cluster now accepts no other backup
 		return nil, &exit.Error{Code: exit.Unhealthy, Err: err,
-			Hint: "replace the object with an intact copy and retry; to use another backup, " + source.abandonHint()}
+			Hint: "replace the object with an intact copy and retry; to use another backup, " + abandonHint}
 	}
 	if err != nil {
 		return nil, err
@@ -78,7 +85,7 @@ func seedAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, mark stri
 	if err != nil {
 		return backup.Restored{}, err
 	}
-	done, all := tally.All()
+	done, all := tally.All(source.slots())
 	if all && !source.Past.HasChanges() {
 		err = confirmSeeds(ctx, env, source, done, time.Since(began))
 	} else {
@@ -96,24 +103,26 @@ func seedAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, mark stri
 
 // confirmSeeds takes the place of writeAllKeys if the seeds have left nothing to write.
 func confirmSeeds(ctx context.Context, env *cmdenv.Env, source *Source, done backup.Restored, took time.Duration) error {
-	noteSource(ctx, env.Out, source)
+	if source.part == nil {
+		noteSource(ctx, env.Out, source)
+		noteOmissions(env.Out, source, done)
+	}
 	noteCounts(env.Out, done, took)
-	keyspace.NoteEphemeral(env.Out, "the backup", source.Past.EphemeralKeys())
 	to, err := openRestoreTarget(ctx, env)
 	if err != nil {
 		return err
 	}
-	return errors.Join(checkKeyCount(ctx, to.Client, done), to.Client.Close())
+	return errors.Join(checkKeyCount(ctx, to.Client, source.slots(), done), to.Client.Close())
 }
 
 // seedShards loads the backup's strings into the shards that do not exist yet.
 func seedShards(ctx context.Context, env *cmdenv.Env, source *Source, mark string, tally *seed.Tally) error {
 	env.Out.Note("loading the shards from backup %s", source.Past.ID)
 	_, bytes, _ := source.Past.Totals()
-	bar := env.Out.NewBar("loading", bytes, true)
+	bar := env.Out.NewBar("loading", source.shareOf(bytes), true)
 	defer bar.Finish()
 	job := seed.Job{
-		Cluster: seededCluster{env}, Restoring: mark, Backup: source.Past.Manifest, From: source.storage, Keys: source.keys,
+		Cluster: seededCluster{env}, Restoring: mark, Backup: source.Past.Manifest, From: source.storage, Keys: source.keys, Slots: source.slots(),
 		Timeout: env.TimeoutOr(seedTimeout), Progress: bar.Add, Tally: tally,
 		Waiting: func(cause error) { env.Out.Note("still waiting, possibly for another kvctl: %v", cause) },
 	}
@@ -133,6 +142,20 @@ func (c seededCluster) Status(ctx context.Context) (*health.Report, error) {
 		return nil, err
 	}
 	return admin.Diagnose(answer), nil
+}
+
+// shards returns the slots of the data shards, in order.
+func (c seededCluster) shards(ctx context.Context) (all []shardmap.Arc, _ error) {
+	status, err := c.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, shard := range status.Shards {
+		if !shard.System {
+			all = append(all, seed.SlotsOf(shard))
+		}
+	}
+	return all, nil
 }
 
 func (c seededCluster) leader() admin.Route { return c.env.SystemLeader(c.env.TimeoutOr(seedTimeout)) }

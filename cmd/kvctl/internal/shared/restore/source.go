@@ -10,12 +10,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/sharedrestore"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/timeflag"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // SourceFlags choose the backup and the point in time to restore.
@@ -40,6 +42,32 @@ type Source struct {
 	seeded     bool  // as in backup.RestoreOptions
 	rate       int64 // likewise
 	yields     bool  // to the clients of the cluster
+
+	part *sharedrestore.Part // nil unless this process writes a part of a shared restore
+}
+
+// slots returns those that this process writes in a full restore.
+func (s *Source) slots() shardmap.Arc {
+	if s.part != nil {
+		return s.part.Slots
+	}
+	return shardmap.Arc{To: shardmap.Slots}
+}
+
+// shareOf estimates how many of the source's bytes are in those slots.
+func (s *Source) shareOf(bytes int64) int64 {
+	return int64(float64(bytes) * float64(s.slots().Len()) / shardmap.Slots)
+}
+
+func (s *Source) readKeys(file string) (err error) {
+	if file == "" {
+		return nil
+	}
+	s.keys, err = backup.ReadKeys(file)
+	if err != nil {
+		return exit.Usagef("", "--key-file: %w", err)
+	}
+	return nil
 }
 
 // OpenSource finds what the flags name. It contacts the cluster only for a relative time.
@@ -56,10 +84,8 @@ func OpenSource(ctx context.Context, env *cmdenv.Env, f SourceFlags) (_ *Source,
 		return nil, err
 	}
 	s := &Source{storage: storage, Past: &backup.Past{Manifest: m}}
-	if f.keyFile != "" {
-		if s.keys, err = backup.ReadKeys(f.keyFile); err != nil {
-			return nil, exit.Usagef("", "--key-file: %w", err)
-		}
+	if err := s.readKeys(f.keyFile); err != nil {
+		return nil, err
 	}
 	if f.at == "" {
 		s.Past.Fate = backup.FateOf(ctx, storage, m)

@@ -1,0 +1,187 @@
+package restore
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/dustin/go-humanize"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cluster/sharedrestore"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/internal/seedmark"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+var errSharingLevel = &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("--parts cannot be used; %s", feature.SharedRestores.Requirement())}
+
+func sharedLeader(env *cmdenv.Env) sharedrestore.Leader {
+	timeout := env.TimeoutOr(cmdenv.FailoverTimeout)
+	on := func(ctx context.Context, do func(context.Context, adminv1.SharedRestoresClient) error) error {
+		return env.SystemLeader(timeout)(ctx, func(ctx context.Context, conn admin.Conn) error { return do(ctx, conn) })
+	}
+	return sharedrestore.Leader{On: on, Timeout: timeout}
+}
+
+// restoreShared is restoreFull for one of several processes. It returns the source that they have agreed on.
+// Only if there is no plan yet does it call propose, for the source that its own flags name.
+func restoreShared(ctx context.Context, env *cmdenv.Env, f Flags, propose func() (*Source, error)) (*Source, restoreResult, error) {
+	state, err := findOrBegin(ctx, env, f, propose)
+	if err != nil {
+		return nil, restoreResult{}, err
+	}
+	p, err := planOf(state.GetRestore())
+	if err != nil {
+		return nil, restoreResult{}, err
+	}
+	source, err := p.open(ctx, env, f)
+	if err != nil {
+		return nil, restoreResult{}, err
+	}
+	source.seeded = seedmark.Is(state.GetMark())
+	noteSource(ctx, env.Out, source)
+	source.setClock(ctx, env)
+	s := &sharer{env: env, flags: f, plan: p, source: source, mark: state.GetMark()}
+	done, err := s.run(ctx, state.GetRestore().GetId())
+	return source, done, source.explainPartial(err, p.flags())
+}
+
+// findOrBegin returns the state of the cluster once it has a plan, whichever process has made it.
+func findOrBegin(ctx context.Context, env *cmdenv.Env, f Flags, propose func() (*Source, error)) (*adminv1.GetSharedRestoreResponse, error) {
+	if err := clusterops.RequireFeature(ctx, env.Cluster, feature.SharedRestores, errSharingLevel); err != nil {
+		return nil, err
+	}
+	before, err := sharedLeader(env).Get(ctx)
+	if err != nil || sharedrestore.Unfinished(before) != nil {
+		return before, err
+	}
+	failure := begin(ctx, env, f, before, propose)
+	after, err := sharedLeader(env).Get(ctx)
+	switch {
+	case err == nil && after.GetRestore().GetId() > before.GetMarkVersion(): // the keys of another process are no failure
+		return after, nil
+	case failure != nil:
+		return nil, failure
+	case err != nil:
+		return nil, err
+	}
+	return nil, &exit.Error{Code: exit.Conflict, Err: errors.New("another restore has begun or ended at the same time; nothing was written"),
+		Hint: "check kvctl cluster status, and retry"}
+}
+
+// begin checks the backup and the cluster as restoreFull does, and proposes a plan.
+func begin(ctx context.Context, env *cmdenv.Env, f Flags, state *adminv1.GetSharedRestoreResponse, propose func() (*Source, error)) error {
+	source, err := propose()
+	if err != nil {
+		return err
+	}
+	p := plan{Format: planFormat, Options: f.planOptions(), ID: f.ID, At: f.at}
+	request := &adminv1.BeginSharedRestoreRequest{MarkVersion: state.GetMarkVersion()}
+	request.Mark, err = planRestore(ctx, env, source, state.GetMark())
+	if err != nil {
+		return err
+	}
+	p.Limits, err = limitsToRaise(ctx, env, source, f)
+	if err != nil {
+		return err
+	}
+	p.Pin, err = source.Past.Pin(ctx, source.storage)
+	if err != nil {
+		return err
+	}
+	request.Plan, err = json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	var shards []shardmap.Arc
+	if source.seeded { // one process loads a whole shard
+		shards, err = seededCluster{env}.shards(ctx)
+		if err != nil {
+			return err
+		}
+	}
+	request.PartEnds = sharedrestore.Divide(f.parts, shards)
+	return sharedLeader(env).Begin(ctx, request)
+}
+
+// sharer carries out the steps that this process gets.
+type sharer struct {
+	env    *cmdenv.Env
+	flags  Flags
+	plan   *plan
+	source *Source
+	mark   string
+}
+
+// finished is the result of the last step.
+type finished struct {
+	Access   *restoredAccess   `json:"access"`
+	Settings map[string]string `json:"settings"`
+}
+
+func (s *sharer) run(ctx context.Context, id uint64) (done restoreResult, err error) {
+	host, _ := os.Hostname() // the name is unique without it
+	participant := sharedrestore.Participant{
+		Leader: sharedLeader(s.env), Name: fmt.Sprintf("%.200s:%d/%.8s", host, os.Getpid(), rand.Text()),
+		Restore: s.restorePart, Count: s.count, Finish: s.finish,
+		Waiting: func(r *adminv1.SharedRestore) {
+			s.env.Out.Note("waiting for other processes, and ready to take over from one that stops; %s", health.SharedRestoreOf(r))
+		},
+	}
+	result, err := participant.Run(ctx, id)
+	if err != nil {
+		return done, err
+	}
+	var last finished
+	if err := json.Unmarshal(result.Finished, &last); err != nil {
+		return done, fmt.Errorf("the restore is complete, but its result cannot be read: %w", err)
+	}
+	noteOmissions(s.env.Out, s.source, result.Restored)
+	s.env.Out.Note("the restore is complete: %s records in all parts; %s had expired and were skipped", humanize.Comma(result.Records), humanize.Comma(result.Due))
+	return restoreResult{Restored: result.Restored, access: last.Access, settings: last.Settings}, nil
+}
+
+func (s *sharer) restorePart(ctx context.Context, part *sharedrestore.Part) (backup.Restored, error) {
+	s.env.Out.Note("restoring part %d of %d, slots %d-%d", part.Number, part.Of, part.Slots.From, part.Slots.To-1)
+	if err := ensureLimits(ctx, s.env, s.plan.Limits); err != nil {
+		return backup.Restored{}, err
+	}
+	source := *s.source
+	source.part = part
+	if source.seeded {
+		return seedAllKeys(ctx, s.env, &source, s.mark)
+	}
+	return writeAllKeys(ctx, s.env, &source, part.Resumed)
+}
+
+func (s *sharer) count(ctx context.Context, slots shardmap.Arc) (uint64, error) {
+	to, err := openRestoreTarget(ctx, s.env)
+	if err != nil {
+		return 0, err
+	}
+	defer to.Client.Close() // it has written nothing
+	return to.Client.Count(ctx, client.All().InSlots(slots))
+}
+
+func (s *sharer) finish(ctx context.Context) ([]byte, error) {
+	s.env.Out.Note("all parts are done; completing the restore")
+	if err := putLimitsBack(ctx, s.env, s.plan.Limits); err != nil {
+		return nil, err
+	}
+	var done restoreResult
+	if err := followKeys(ctx, s.env, s.source, s.flags, &done); err != nil {
+		return nil, err
+	}
+	return json.Marshal(finished{Access: done.access, Settings: done.settings})
+}

@@ -1,0 +1,246 @@
+package commands
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// start runs kvctl in the background. Both functions wait for it, and return its outputs.
+func (s site) start(code int, args ...string) (wait, kill func() string) {
+	ctx, cancel := context.WithCancelCause(s.Context())
+	var running sync.WaitGroup
+	var stdout, stderr string
+	running.Go(func() { stdout, stderr = s.outputs(ctx, code, "", args...) })
+	wait = func() string {
+		running.Wait()
+		cancel(nil)
+		return stdout + stderr
+	}
+	return wait, func() string {
+		cancel(exit.ErrInterrupted)
+		return wait()
+	}
+}
+
+func (s site) wantIn(text string, wants ...string) {
+	s.Helper()
+	for _, want := range wants {
+		if !strings.Contains(text, want) {
+			s.Errorf("%q is missing from:\n%s", want, text)
+		}
+	}
+}
+
+func restoreArgs(dir, flags string) []string {
+	return append([]string{"backup", "restore", "--from", dir}, strings.Fields(flags)...)
+}
+
+// transfer keeps moving 1 between accounts in different slots, whose sum therefore stays 0.
+func (s site) transfer(accounts int) (stop func()) {
+	ctx, cancel := context.WithCancel(s.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for i := 0; clock.Sleep(ctx, 100*time.Millisecond) == nil; i++ {
+			from, to := fmt.Sprint("account", i%accounts), fmt.Sprint("account", (i+1+i/accounts%3)%accounts)
+			s.must(s.kv.Txn().Then(client.OpAdd(from, -int64(i)), client.OpAdd(to, int64(i))).Commit(s.Context(), client.CrossSlot()))
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// The second process starts when "latest" and "-7s" mean a later time, and after a newer backup.
+func TestBK8_AllProcessesRestoreTheSameTime(t *testing.T) {
+	const accounts = 16
+	synctest.Test(t, func(t *testing.T) {
+		source, dir := newSite(t, 3), t.TempDir()
+		source.load(exit.OK, numberedRecords(100))
+		defer source.follow(exit.OK, dir)()
+		defer source.transfer(accounts)()
+		for _, at := range []string{"latest", "-7s"} {
+			target, args := newSite(t, 2), restoreArgs(dir, "--parts 2 --rate 200 -o json --at "+at)
+			time.Sleep(8 * time.Second)
+			first, _ := target.start(exit.OK, args...)
+			time.Sleep(3 * time.Second)
+			source.kvctl("backup", "create", "--to", dir)
+			time.Sleep(time.Second)
+			second, notes := target.outputs(t.Context(), exit.OK, "", args...)
+			target.wantIn(notes, "restoring part 2 of 2", "the restore is complete: 116 records")
+			target.wantIn(first(), "restoring part 1 of 2", second)
+			sum := 0
+			for item, err := range target.kv.Scan(t.Context(), client.Prefix("account")) {
+				target.must(nil, err)
+				balance, err := strconv.Atoi(string(item.Value))
+				target.must(nil, err)
+				sum += balance
+			}
+			if sum != 0 {
+				t.Errorf("--at %s: the accounts add up to %d", at, sum)
+			}
+		}
+	})
+}
+
+func TestBK8_AProcessThatDiffersIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, target, dir, stale, other := newSite(t, 1), newSite(t, 1), t.TempDir(), t.TempDir(), t.TempDir()
+		source.load(exit.OK, numberedRecords(100))
+		source.kvctl("backup", "create", "--to", other)
+		time.Sleep(time.Second) // the next backup gets another ID
+		stop := source.follow(exit.OK, dir)
+		source.must(nil, os.CopyFS(stale, os.DirFS(dir)))
+		source.kvctl("put", "later", "")
+		stop()
+		target.wantStderr(exit.Usage, "--parts is for full restores", restoreArgs(dir, "--parts 2 --prefix k")...)
+		target.wantStderr(exit.Usage, "from 1 to 64", restoreArgs(dir, "--parts 65")...)
+		older := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.SharedRestoreLevel - 1 }})
+		older.wantStderr(exit.Conflict, "--parts cannot be used", restoreArgs(dir, "--parts 2")...)
+
+		_, kill := target.start(exit.Interrupted, restoreArgs(dir, "--at latest --parts 2 --rate 10")...)
+		time.Sleep(3 * time.Second)
+		for _, flags := range []string{
+			"--at latest", "--at latest --parts 3", "--parts 2", "--at -1s --parts 2", "--at latest --parts 2 --resume-ttls",
+			"--at latest --parts 2 --partial-txns", "--at latest --parts 2 --no-access", "--at latest --parts 2 --no-settings",
+		} {
+			target.wantStderr(exit.Conflict, "--at latest --parts 2, or run", restoreArgs(dir, flags)...)
+		}
+		target.wantStderr(exit.Conflict, "a backup that is not in", restoreArgs(other, "--at latest --parts 2")...)
+		target.wantStderr(exit.Conflict, "other recorded changes", restoreArgs(stale, "--at latest --parts 2")...)
+
+		// This is how an older kvctl begins, completes and abandons a restore.
+		var status struct{ Restoring string }
+		target.must(nil, json.Unmarshal([]byte(target.kvctl("cluster", "status", "-o", "json")), &status))
+		for _, done := range []bool{false, true} {
+			_, err := target.cluster.Client(t, 0).MarkRestore(t.Context(), &adminv1.MarkRestoreRequest{Backup: status.Restoring, Done: done})
+			target.wantIn(fmt.Sprint(err), "join them with --parts 2")
+		}
+		kill()
+		id, _, _ := strings.Cut(status.Restoring, "@")
+		target.kvctl(restoreArgs(dir, "--at latest --parts 2 --id "+id)...)
+		target.wantLines(source.kvctl("export"))
+	})
+}
+
+// The killed process has finished the keys of the first pack, so its successor does not need that.
+func TestBK10_AProcessTakesOverAndRestoresLostKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, target, dir := newSite(t, 8), newSite(t, 1), t.TempDir()
+		lines := numberedRecords(400) + `{"key":"{b}list","list":["x"]}` + "\n" + `{"db":3,"key":"{a}large","value":"` + strings.Repeat("v", 2000) + `"}` + "\n"
+		source.load(exit.OK, lines)
+		source.kvctl("settings", "set", "slow-request-threshold", "3s")
+		source.kvctl("backup", "create", "--to", dir)
+		target.kvctl("settings", "set", "max-value-bytes", "1024")
+		_, kill := target.start(exit.Interrupted, restoreArgs(dir, "--parts 2 --rate 100")...)
+		time.Sleep(25 * time.Second)
+		kill()
+		target.wantIn(target.run(t.Context(), exit.Unhealthy, "", "cluster", "status", "--check"),
+			"2 of 2 parts are missing: slots 0-8191 (held by ", "slots 8192-16383 (no process)", "--parts 2")
+
+		manifest, err := backup.Find(t.Context(), backup.Dir(dir), "")
+		target.must(nil, err)
+		pack := manifest.Ranges[0].Packs[0]
+		target.must(nil, os.WriteFile(filepath.Join(dir, "packs", pack.SHA256), make([]byte, pack.Bytes), 0o600))
+		second, _ := target.start(exit.Conflict, restoreArgs(dir, "--parts 2")...)
+		time.Sleep(5 * time.Second)
+		target.wantIn(target.run(t.Context(), exit.Unhealthy, "", "cluster", "status", "--check"), "1 of 2 parts are missing: slots 0-8191")
+		target.must(target.kv.DeleteRange(t.Context(), client.All().InSlots(shardmap.Arc{From: 9000, To: 10000}), nil))
+		target.wantIn(second(), "waiting for other processes", "had already written", "keys were deleted from 1 finished parts")
+
+		target.wantIn(target.kvctl(restoreArgs(dir, "--parts 2 -o json")...), `"records": 402`, `"slow-request-threshold": "3s"`)
+		target.wantLines(lines)
+		target.wantSetting("max-value-bytes", "1024")
+		target.kvctl("cluster", "status", "--check")
+	})
+}
+
+func TestBK9_AbandoningStopsAllProcesses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, target, dir, lines := newSite(t, 1), newSite(t, 2), t.TempDir(), numberedRecords(400)
+		source.load(exit.OK, lines)
+		source.kvctl("backup", "create", "--to", dir)
+		var processes []func() string
+		for range 3 { // one of them waits
+			wait, _ := target.start(exit.Conflict, restoreArgs(dir, "--parts 2 --rate 200")...)
+			processes = append(processes, wait)
+		}
+		time.Sleep(6 * time.Second)
+		target.kvctl("backup", "abandon-restore", "--delete-keys")
+		for _, wait := range processes {
+			target.wantIn(wait(), "the restore was abandoned")
+		}
+		target.wantLines("")
+		target.kvctl(restoreArgs(dir, "")...)
+		target.wantLines(lines)
+	})
+}
+
+func TestAnInterruptedRestoreCanBeSharedWithinItsRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, target, dir, lines := newSite(t, 1), newSite(t, 2), t.TempDir(), numberedRecords(400) // 4,000 bytes
+		source.load(exit.OK, lines)
+		source.kvctl("backup", "create", "--to", dir)
+		_, kill := target.start(exit.Interrupted, restoreArgs(dir, "--rate 200")...)
+		time.Sleep(2 * time.Second)
+		kill()
+		began := time.Now()
+		var processes []func() string
+		for range 4 {
+			wait, _ := target.start(exit.OK, restoreArgs(dir, "--parts 4 --rate 200")...)
+			processes = append(processes, wait)
+		}
+		for _, wait := range processes {
+			target.wantIn(wait(), "the restore is complete: 400 records")
+		}
+		if took := time.Since(began); took < 17*time.Second || took > 25*time.Second {
+			t.Errorf("the remaining 3,600 bytes took %s at 200 bytes per second", took)
+		}
+		target.wantLines(lines)
+	})
+}
+
+// With two shards and three parts, two processes need each shard.
+func TestSeveralProcessesFormACluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, dir := newSite(t, 2), t.TempDir()
+		source.load(exit.OK, numberedRecords(400)+`{"key":"{b}list","list":["x"]}`+"\n")
+		stop := source.follow(exit.OK, dir)
+		source.kvctl("del", "k0007")
+		stop()
+		for _, shards := range []string{"2", "7"} {
+			target := site{T: t, cluster: nodetest.New(t, nodetest.Options{Latency: time.Millisecond}), home: t.TempDir()}
+			for _, s := range target.cluster.Servers {
+				target.must(nil, s.Start())
+			}
+			time.Sleep(2 * time.Second)
+			var processes []func() string
+			for range 3 {
+				wait, _ := target.start(exit.OK, "cluster", "init", "--from", dir, "--at", "latest", "--parts", "3", "--shards", shards)
+				processes = append(processes, wait)
+			}
+			for _, wait := range processes {
+				target.wantIn(wait(), "restoring part", "the restore is complete: 400 records")
+			}
+			target.wantLines(source.kvctl("export"))
+			target.kvctl("cluster", "status", "--check")
+		}
+	})
+}

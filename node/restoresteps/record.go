@@ -1,0 +1,153 @@
+package restoresteps
+
+import (
+	"slices"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	// clockAllowance is how far the time of a shard may be behind that of the cluster without applying a
+	// write after its step has been claimed again.
+	clockAllowance = 5 * time.Second
+	maxLease       = 10 * time.Minute
+	maxHolderBytes = 300
+
+	running   = adminv1.SharedRestoreState_SHARED_RESTORE_STATE_RUNNING
+	complete  = adminv1.SharedRestoreState_SHARED_RESTORE_STATE_COMPLETE
+	abandoned = adminv1.SharedRestoreState_SHARED_RESTORE_STATE_ABANDONED
+)
+
+var errAbandoned = kverr.New(kverr.Conflict, "the restore was abandoned; if kvctl backup abandon-restore was interrupted, repeat it")
+
+// record is a shared restore at one moment. Its methods have the rules, and do no I/O.
+type record struct {
+	*adminv1.SharedRestore
+	now time.Time
+}
+
+// newSteps returns the steps for parts with these ends.
+func newSteps(ends []uint32, resumed bool) (steps []*adminv1.RestoreStep, _ error) {
+	if len(ends) > backup.MaxParts {
+		return nil, kverr.New(kverr.Invalid, "a restore can have at most %d parts, not %d", backup.MaxParts, len(ends))
+	}
+	from := uint32(0)
+	for _, to := range ends {
+		if to <= from {
+			return nil, kverr.New(kverr.Invalid, "the part of the restore that begins at slot %d is empty", from)
+		}
+		steps = append(steps, &adminv1.RestoreStep{FromSlot: from, ToSlot: to, Resumed: resumed})
+		from = to
+	}
+	if from != shardmap.Slots {
+		return nil, kverr.New(kverr.Invalid, "the parts of the restore cover %d slots instead of %d", from, shardmap.Slots)
+	}
+	return append(steps, &adminv1.RestoreStep{}), nil
+}
+
+// noteLeases marks the steps whose holders may still write (BK9).
+func (r record) noteLeases() {
+	for _, step := range r.GetSteps() {
+		step.Held = r.now.Before(time.UnixMicro(step.LeasedUntilUs).Add(clockAllowance))
+	}
+}
+
+func (r record) held() (n uint32) {
+	for _, step := range r.Steps {
+		if step.Held {
+			n++
+		}
+	}
+	return n
+}
+
+func (r record) last() int { return len(r.Steps) - 1 }
+
+// claim returns the index of the step that it has leased, or -1.
+func (r record) claim(holder string, leaseUs uint64) (int, error) {
+	if r.State == abandoned {
+		return -1, errAbandoned
+	}
+	if holder == "" || len(holder) > maxHolderBytes {
+		return -1, kverr.New(kverr.Invalid, "the name of the process must have 1 to %d bytes", maxHolderBytes)
+	}
+	due := r.Steps
+	if parts := r.Steps[:r.last()]; slices.ContainsFunc(parts, func(s *adminv1.RestoreStep) bool { return !s.Done }) {
+		due = parts // BK10
+	}
+	i := slices.IndexFunc(due, func(s *adminv1.RestoreStep) bool { return s.Held && s.Holder == holder }) // a repeated call
+	if i < 0 {
+		i = slices.IndexFunc(due, func(s *adminv1.RestoreStep) bool { return !s.Held && !s.Done })
+		if i < 0 {
+			return -1, nil
+		}
+		due[i].Resumed = due[i].Resumed || due[i].Holder != ""
+		due[i].Holder = holder
+	}
+	return i, r.renew(due[i], leaseUs)
+}
+
+func (r record) renew(step *adminv1.RestoreStep, leaseUs uint64) error {
+	if leaseUs == 0 || leaseUs > uint64(maxLease.Microseconds()) {
+		return kverr.New(kverr.Invalid, "the lease must be longer than 0 and at most %s", maxLease)
+	}
+	step.LeasedUntilUs = max(step.LeasedUntilUs, r.now.UnixMicro()+int64(leaseUs)) // a clock may go back
+	step.Held = true
+	return nil
+}
+
+// report renews or ends a lease. A lease that has run out is renewed too, unless the step was claimed since.
+func (r record) report(req *adminv1.ReportRestoreStepRequest) error {
+	if r.State == abandoned {
+		return errAbandoned
+	}
+	i := int(req.GetStep())
+	if i > r.last() || req.GetHolder() == "" {
+		return kverr.New(kverr.Invalid, "the report names no process, or the restore has no step %d", i)
+	}
+	step := r.Steps[i]
+	switch {
+	case step.Holder != req.GetHolder():
+		return kverr.New(kverr.Conflict, "the lease was not renewed in time, and %s has taken over the work", step.Holder)
+	case step.LeasedUntilUs == 0: // a repeated or delayed call, after the one that has ended the lease
+		return nil
+	case len(req.GetReopen()) > 0:
+		if err := r.reopen(i, req.GetReopen()); err != nil {
+			return err
+		}
+	case req.GetDone():
+		step.Done, step.Result = true, req.GetResult()
+		if i == r.last() {
+			r.State = complete
+		}
+	default:
+		return r.renew(step, req.GetLeaseUs())
+	}
+	step.LeasedUntilUs, step.Held = 0, false
+	return nil
+}
+
+func (r record) reopen(by int, parts []uint32) error {
+	if by != r.last() || int(slices.Max(parts)) >= r.last() {
+		return kverr.New(kverr.Invalid, "only the last step of a restore can reopen a part")
+	}
+	for _, i := range parts {
+		r.Steps[i].Done, r.Steps[i].Result = false, nil
+	}
+	return nil
+}
+
+func (r record) abandon(unmark bool) error {
+	if r.State == complete {
+		return kverr.New(kverr.Conflict, "the restore is complete; nothing was changed")
+	}
+	if unmark && r.held() > 0 {
+		return kverr.New(kverr.Conflict, "%d processes may still write keys of the restore; wait until their leases have ended", r.held())
+	}
+	r.State = abandoned
+	return nil
+}
