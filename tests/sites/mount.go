@@ -28,6 +28,8 @@ type Mount struct {
 	// SegmentsLeft, if it is positive, sets Down after so many more segments are written.
 	SegmentsLeft atomic.Int64
 	Requests     atomic.Int64
+	// SegmentListings counts the requests that list the segments.
+	SegmentListings atomic.Int64
 
 	missing sync.Map // when each name was not found
 }
@@ -76,6 +78,9 @@ func (m *Mount) Get(ctx context.Context, name string) ([]byte, error) {
 
 // List implements backup.Storage.
 func (m *Mount) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+	if prefix == "changes/" {
+		m.SegmentListings.Add(1)
+	}
 	if err := m.request(ctx, false); err != nil || m.Unmounted.Load() {
 		return nil, err
 	}

@@ -258,6 +258,31 @@ func TestAnIdlePairMakesFewRequests(t *testing.T) {
 }
 
 // The manual's figure comes from the soak's size, which is an hour of segments.
+func TestAStandbyOnAnOldDirectoryDoesNotListIt(t *testing.T) {
+	inPair(t, func(p *pair) {
+		for i := range 1000 { // only their number matters
+			p.must(p.location.Put(p.Context(), fmt.Sprintf("changes/19991231T000000.%06dZ-0123456789abcdef.json", i), nil))
+		}
+		p.connect()
+		for range 2 {
+			listings := p.b.mount.SegmentListings.Load()
+			for i := range 20 {
+				p.must(p.a.redis("INCR n"))
+				time.Sleep(time.Duration(i%4) * time.Second)
+			}
+			if n := p.b.mount.SegmentListings.Load() - listings; n > 0 {
+				p.Errorf("the standby has listed the segments %d times", n)
+			}
+			p.a.Servers[0].Crash(50, nodetest.Rand(1))
+			nodetest.StartNodes(p.T, p.a.Servers[0])
+			p.must(p.a.AwaitLeaders(p.Context()))
+			p.catchUp()
+		}
+		p.must(p.a.redis("INCR n"))
+		p.switchAndCompare()
+	})
+}
+
 func TestARestoreFetchesEachPackOnceAndAhead(t *testing.T) {
 	inPair(t, func(p *pair) {
 		segments := testtier.Pick(t, 200, 200, 3600)
