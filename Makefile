@@ -60,7 +60,7 @@ HELP_RUN     := build cluster cluster-down clean
 HELP_CHECK   := test test-gate test-all lint race verify soak
 HELP_FAULTS  := sim fault fault-network fuzz mutants upgrade
 HELP_SUITES  := test-redis redis-clients redis-apps redis-backlogs test-console test-examples kubernetes
-HELP_MEASURE := bench bench-peers bench-scale bench-large bench-stalls bench-bullmq growth
+HELP_MEASURE := bench bench-peers bench-scale bench-large bench-backups bench-stalls bench-bullmq growth
 HELP_RELEASE := generate manifest cross dist dist-check
 HELP_MAIN    := $(HELP_RUN) $(HELP_CHECK) $(HELP_FAULTS) $(HELP_SUITES) $(HELP_MEASURE) $(HELP_RELEASE)
 TARGETS       = $(shell sed -n 's/^.PHONY: //p' Makefile)
@@ -445,6 +445,11 @@ bench-large: linux-only build peers-tool bin/etcd ## benchmark restores, deletes
 bench-scale: linux-only build peers-tool bin/etcd ## measure throughput by cluster size, with an equal CPU quota for each node; needs root (NODES=3,6,9 LOADS=get,list SYSTEMS=new,grown,etcd ROUNDS=5 BEFORE=path/to/kvnode CHART=scaling.svg JSON=scaling.json ARGS=-h)
 	bin/peers scale $(strip $(NODES:%=-nodes %) $(LOADS:%=-loads %) $(SYSTEMS:%=-systems %) $(ROUNDS:%=-rounds %) \
 		$(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(CHART:%=-chart %) $(JSON:%=-json %)) $(ARGS)
+
+.PHONY: bench-backups
+bench-backups: linux-only build peers-tool ## measure backups to a directory and to SeaweedFS by cluster size, with an equal CPU quota for each node; needs root, and weed on the PATH (NODES=3,6 ROUNDS=3 ARGS=-h)
+	$(GO) test -count=1 -v -timeout 60m ./tests/seaweed -seaweed.command \
+		'$(CURDIR)/bin/peers backups -bin $(CURDIR)/bin -to directory,s3://drill/speed $(NODES:%=-nodes %) $(ROUNDS:%=-rounds %) $(ARGS)'
 
 .PHONY: bench-stalls
 bench-stalls: linux-only build peers-tool bin/etcd ## measure what a killed, paused or slow leader costs clients, beside etcd (FAULTS=kill,pause,restart,cut,slow-cpu,slow-disk PAUSES=50 SYSTEMS=etcd,ringfort ARGS=-h)

@@ -280,7 +280,7 @@ func (c *creation) verify(ctx context.Context, m *Manifest) error {
 	if err := c.performAll(ctx, c.slotTasks(peerv1.BackupStep_BACKUP_STEP_CHECK, m)); err != nil {
 		return err
 	}
-	top, err := takeInventory(ctx, c.to)
+	top, err := inventoryOf(ctx, c.to, m.packs())
 	if err != nil {
 		return err
 	}

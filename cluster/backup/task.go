@@ -61,7 +61,7 @@ func (e *execution) check(ctx context.Context, indexes []Pack) error {
 			return err
 		}
 		dir := dirOf(e.to, index.Slot)
-		inside, err := takeInventory(ctx, dir)
+		inside, err := inventoryOf(ctx, dir, packs)
 		if err != nil {
 			return err
 		}

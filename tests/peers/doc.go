@@ -11,6 +11,7 @@
 //	peers ephemeral [flags]    ephemeral keys of many clients through faults
 //	peers scale [flags]        throughput by cluster size, with an equal CPU quota for each server
 //	peers turns [flags]        builds and layouts side by side, in many short turns
+//	peers backups [flags]      the time of a backup by cluster size, with an equal CPU quota for each node
 //	peers idle [flags]         the CPU time of an idle node, with all variants running at once
 //	peers stalls [flags]       what a killed, paused or slow leader costs clients, beside etcd
 //	peers stability [flags]    elections and failed calls without a fault, beside the last release
@@ -135,6 +136,12 @@
 // A variant with reshard=N runs kvctl cluster reshard N --wait before it is measured, with its quotas
 // and under a load of transfers among all keys. With -advice, the load first runs until the status
 // recommends that command. The run fails if a transfer fails or the total of the accounts changes.
+//
+// # Backups
+//
+// The backups command loads the same keys into a cluster of each size, and then gives every node its
+// quota. The clusters take turns at kvctl backup create --on-nodes, each time to a new path. The time is
+// that of the whole command. kvctl and the S3 server have no quota.
 //
 // # Stalls
 //

@@ -23,6 +23,7 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"ephemeral":    runEphemeral,
 	"scale":        runScale,
 	"turns":        runShortTurns,
+	"backups":      runBackups,
 	"idle":         runIdle,
 	"stalls":       runStalls,
 	"stability":    runStability,
@@ -38,7 +39,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, large, ephemeral, scale, turns, idle, stalls, stability", name)
+		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, large, ephemeral, scale, turns, backups, idle, stalls, stability", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.

@@ -36,18 +36,27 @@ func Own() (string, error) {
 
 // Check reports whether this process can create groups with a quota below parent.
 func Check(parent string, cores float64, period time.Duration) error {
-	_, err := create(parent, os.Getpid(), cores, period)
+	_, err := create(parent, os.Getpid(), os.Getpid(), cores, period)
 	return errors.Join(err, RemoveAll(parent))
 }
 
 // Enter moves this process into a new group below parent that may use so many
 // cores in each period. The process owner calls RemoveAll after this one has exited.
 func Enter(parent string, owner int, cores float64, period time.Duration) error {
-	dir, err := create(parent, owner, cores, period)
+	return limit(parent, owner, os.Getpid(), cores, period)
+}
+
+// Move is Enter for another process, which this one owns.
+func Move(parent string, pid int, cores float64, period time.Duration) error {
+	return limit(parent, os.Getpid(), pid, cores, period)
+}
+
+func limit(parent string, owner, pid int, cores float64, period time.Duration) error {
+	dir, err := create(parent, owner, pid, cores, period)
 	if err != nil {
 		return err
 	}
-	return write(dir, "cgroup.procs", os.Getpid())
+	return write(dir, "cgroup.procs", pid)
 }
 
 // RemoveAll removes the groups below parent that this process owns.
@@ -63,8 +72,8 @@ func RemoveAll(parent string) error {
 
 func prefix(owner int) string { return fmt.Sprintf("ringfort-bench-%d-", owner) }
 
-func create(parent string, owner int, cores float64, period time.Duration) (dir string, _ error) {
-	dir = filepath.Join(parent, fmt.Sprint(prefix(owner), os.Getpid()))
+func create(parent string, owner, pid int, cores float64, period time.Duration) (dir string, _ error) {
+	dir = filepath.Join(parent, fmt.Sprint(prefix(owner), pid))
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return "", err
 	}
