@@ -99,6 +99,12 @@ var schedules = []Mutant{
 		Suite: []string{"schedule"},
 	},
 	{
+		Name:  "writers-ignore-clients",
+		Bug:   "Nodes write their parts of a backup at full speed beside busy clients.",
+		Edits: []Edit{{File: "cluster/backup/rangewriter.go", Old: "w.rest != nil && yielding.Err() == nil", New: "false"}},
+		Suite: []string{"backup-writers"},
+	},
+	{
 		Name:  "backup-precedes-recording",
 		Bug:   "A crash after the first backup loses the changes since (BS7).",
 		Edits: []Edit{{File: "node/backupjob/backups.go", Old: "r.Latest().IsZero()", New: "false"}},

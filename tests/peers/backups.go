@@ -38,7 +38,7 @@ func runBackups(ctx context.Context, args []string) (err error) {
 	for _, name := range []string{"bin", "json", "seed", "rounds", "settle"} {
 		f.Var(shared.Lookup(name).Value, name, shared.Lookup(name).Usage)
 	}
-	f.IntVar(&b.Keys, "keys", 200_000, "keys in each cluster")
+	f.IntVar(&b.Keys, "keys", 120_000, "keys in each cluster")
 	f.IntVar(&b.ValueSize, "value-size", 1024, "bytes of each value")
 	f.Float64Var(&b.Cores, "cores", 0.1, "CPU quota of each node")
 	f.DurationVar(&b.Period, "period", 20*time.Millisecond, "period of the quota")

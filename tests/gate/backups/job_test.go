@@ -38,6 +38,7 @@ type site struct {
 	delay  atomic.Int64 // of each pack
 	nodes  [4]struct {
 		key       string
+		hung      atomic.Bool // its packs never arrive
 		unmounted atomic.Bool
 		local     nodetest.Bucket // what it sees then
 		suspended atomic.Int64    // for how long it has been
@@ -92,6 +93,10 @@ func (s *site) environment(i int) backupjob.Environment {
 		}
 		if !put || !strings.HasPrefix(name, "packs/") {
 			return nil
+		}
+		if s.nodes[i].hung.Load() {
+			<-ctx.Done()
+			return ctx.Err()
 		}
 		if f := s.uploading.Load(); f != nil {
 			(*f)(i)

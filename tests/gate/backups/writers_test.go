@@ -17,7 +17,9 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -107,6 +109,51 @@ func TestBS11_ANodeWithACopyOfTheLocationLeavesItsPartToOthers(t *testing.T) {
 		s.wantComplete()
 		if now, _ := s.nodes[other].local.List(s.Context(), ""); len(s.ids()) != 2 || len(now) != len(copied) {
 			s.Errorf("got the backups %v, and the copy has %d objects instead of %d", s.ids(), len(now), len(copied))
+		}
+	})
+}
+
+func TestAHungLocationOnOneNodeDelaysABackupByMinutes(t *testing.T) {
+	slow := func(_ int, c *config.Config) { c.ElectionTimeout = 5 * time.Second }
+	inSpreadSite(t, nodetest.Options{Configure: slow}, func(s *site) {
+		s.nodes[1].hung.Store(true)
+		ctx, cancel := context.WithTimeout(s.Context(), 6*time.Minute)
+		defer cancel()
+		_, notes, err := s.request(ctx, 0, 0)
+		s.must(err)
+		if s.wantComplete(); len(notes) != 1 {
+			s.Errorf("got the notes %q", notes)
+		}
+	})
+}
+
+// Two shards take half a second each, at the same time. A busy node allows less than all the time for both.
+func TestWritersYieldToClients(t *testing.T) {
+	const pageTime = 500 * time.Millisecond
+	slowDisk := func(_ int, o *raftstore.Options) { o.Hooks.AfterCutRead = func(int) { time.Sleep(pageTime) } }
+	inSite(t, nodetest.Options{Nodes: 1, Shards: 2, Tune: slowDisk}, func(s *site) {
+		kv := s.Client(s.T, 0)
+		timeBackup := func() time.Duration {
+			kv.MustPut(s.KeyOf(2), "new")
+			kv.MustPut(s.KeyOf(3), "new")
+			time.Sleep(2 * time.Second)
+			began := time.Now()
+			_, _, err := s.request(s.Context(), 0, 0)
+			s.must(err)
+			return time.Since(began)
+		}
+		idle := timeBackup()
+		ctx, cancel := context.WithCancel(s.Context())
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		defer cancel()
+		reading.Go(func() {
+			for clock.Sleep(ctx, 3*time.Millisecond) == nil {
+				kv.WantValue("key", "value")
+			}
+		})
+		if busy := timeBackup(); busy < idle+pageTime {
+			s.Errorf("a backup takes %v beside clients, and %v without them", busy, idle)
 		}
 	})
 }

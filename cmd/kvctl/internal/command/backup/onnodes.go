@@ -57,7 +57,7 @@ func createOnNodes(ctx context.Context, env *cmdenv.Env, flags backupFlags) erro
 	err = call.run(ctx)
 	bar.Finish()
 	if err != nil {
-		return call.explain(err)
+		return explainOnNodes(ctx, err)
 	}
 	made := call.made
 	line := backupLine{
@@ -131,8 +131,10 @@ func (c *backupCall) follow(ctx context.Context, conn admin.Conn) error {
 	return nil
 }
 
-func (c *backupCall) explain(err error) error {
+func explainOnNodes(ctx context.Context, err error) error {
 	switch {
+	case ctx.Err() != nil:
+		return fmt.Errorf("the backup was not finished, and repeating the command reuses its data: %w", context.Cause(ctx))
 	case errors.Is(err, kverr.Format):
 		return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("this release of kvnode cannot write a backup on request: %w", err),
 			Hint: "upgrade the cluster, or omit --on-nodes"}
