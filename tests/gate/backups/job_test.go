@@ -213,7 +213,12 @@ func TestBS1_ALongBackupOutlastsElectionsAndRepeatedCommands(t *testing.T) {
 }
 
 func TestBS1_ASuspendedRunnerStartsNoFurtherOperation(t *testing.T) {
-	inSite(t, nodetest.Options{}, func(s *site) {
+	t.Run("alone", func(t *testing.T) { suspendRunner(t, shardmap.NodeBackupLevel-1) })
+	t.Run("with writers", func(t *testing.T) { suspendRunner(t, shardmap.NewestLevel) })
+}
+
+func suspendRunner(t *testing.T, level int) {
+	inSite(t, nodetest.Options{NewestLevel: func(int) int { return level }}, func(s *site) {
 		s.uploading.Store(new(func(int) {
 			time.Sleep(time.Second / 2) // between two renewals
 			for i := range s.nodes {    // the writer and the runner may be different nodes
