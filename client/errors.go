@@ -70,6 +70,10 @@ var (
 	// ErrNoSpace means that the disk of the shard's leader is full. Reads and some deletes
 	// still succeed. Puts are accepted again after space has been freed.
 	ErrNoSpace = errors.New("no space left on the leader's disk")
+	// ErrQuotaExceeded means that the write would add data under a prefix whose storage quota is
+	// used up. The error names the quota. Reads and deletes still succeed, and writes are
+	// accepted again some seconds after enough has been deleted. It also matches ErrNoSpace.
+	ErrQuotaExceeded error = noSpaceKind("quota exceeded")
 	// ErrInDoubt means that the write may or may not have been applied.
 	ErrInDoubt = errors.New("outcome unknown")
 	// ErrTimeout means that the call timed out. The error also matches
@@ -108,6 +112,14 @@ func (k invalidKind) Error() string { return string(k) }
 
 // Unwrap returns ErrInvalid.
 func (invalidKind) Unwrap() error { return ErrInvalid }
+
+// noSpaceKind is a sort of ErrNoSpace that does not blame a disk.
+type noSpaceKind string
+
+func (k noSpaceKind) Error() string { return string(k) }
+
+// Unwrap returns ErrNoSpace.
+func (noSpaceKind) Unwrap() error { return ErrNoSpace }
 
 // Error describes why a call failed. For a write, InDoubt is false only if the write was
 // definitely not applied and never will be.

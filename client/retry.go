@@ -268,6 +268,9 @@ func callError(c *call, kind, cause error) *Error {
 	if errors.Is(cause, wire.ErrReusedID) {
 		e.Kind = ErrReusedID
 	}
+	if kind == ErrNoSpace && errors.Is(cause, kverr.ErrQuotaExceeded) {
+		e.Kind = ErrQuotaExceeded
+	}
 	if kind == ErrCrossSlot && c.multiSlot { // a node of an earlier release cannot give the reason
 		e.Err = errTxnLevel
 	}

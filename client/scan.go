@@ -21,6 +21,7 @@ type scanConfig struct {
 	limit    uint64
 	count    bool
 	elements bool      // collections arrive as pages
+	sums     *summing  // nil unless nodes may send sums instead of elements
 	tree     hierarchy // of a List
 	report   *ScanReport
 	missing  func(shardmap.Arc, error) // of SkipUnavailable

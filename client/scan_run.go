@@ -126,7 +126,14 @@ func (s *scan) run(yield func(Item, error) bool) error {
 			return err
 		}
 	}
-	return s.eachSource(func(src *scanSource) error { return s.drain(src, yield) })
+	return s.eachSource(func(src *scanSource) error {
+		if s.sums.request() != nil {
+			if err := s.openWithOthers(src); err != nil {
+				return err
+			}
+		}
+		return s.drain(src, yield)
+	})
 }
 
 // countAhead is how many sources count at the same time as the one whose turn it is. Two for each node
@@ -136,14 +143,8 @@ func (s *scan) countAhead() int { return max(4, 2*len(*s.client.topology.all.Loa
 // countAll adds up the counts of all sources. The error is errStop if they reach the limit.
 func (s *scan) countAll() error {
 	return s.eachSource(func(src *scanSource) error {
-		if err := src.open(s.addNext); err != nil {
+		if err := s.openWithOthers(src); err != nil {
 			return err
-		}
-		// Start some sources ahead, so that they count at the same time.
-		for i := 0; i < min(s.countAhead(), len(s.pending)); i++ {
-			if err := s.pending[i].open(s.insertAfter(i)); err != nil {
-				return err
-			}
 		}
 		for !src.done {
 			n, err := src.receive(s.addNext)
@@ -157,6 +158,19 @@ func (s *scan) countAll() error {
 		}
 		return nil
 	})
+}
+
+// openWithOthers also starts some sources ahead, so that they count at the same time.
+func (s *scan) openWithOthers(src *scanSource) error {
+	if err := src.open(s.addNext); err != nil {
+		return err
+	}
+	for i := 0; i < min(s.countAhead(), len(s.pending)); i++ {
+		if err := s.pending[i].open(s.insertAfter(i)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // eachSource calls use for each source in the order of the slots, including those that are split

@@ -45,6 +45,7 @@ func (src *scanSource) request(r *route) *kvv1.ScanRequest {
 		Level: s.wireLevel(&s.client.topology), MinVersion: s.floor().most(src.arc), MaxAgeUs: s.maxAge, AnyReplica: s.replicas != replicaLeader || src.retry.probe.try.relay,
 		AnyType: true, // see checkTypes
 	}
+	req.Summing = s.sums.request()
 	if src.keepsPosition() {
 		req.Level, req.MinVersion, req.MaxAgeUs = kvv1.ReadLevel_READ_LEVEL_SESSION, max(req.MinVersion, src.version), 0
 	}
@@ -78,5 +79,6 @@ func (src *scanSource) receiveFromShard() (uint64, error) {
 	src.snapshotMoved = src.snapshotMoved || p.GetVersion() != src.version
 	src.served = Served{By: servedBy(p.GetServedBy()), Node: string(src.retry.probe.try.conn.name()), ShardVersion: p.GetVersion()}
 	src.accept(p)
+	s.sums.accept(p)
 	return p.GetCount(), nil
 }

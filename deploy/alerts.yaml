@@ -202,6 +202,25 @@ groups:
           description: Run kvctl clients, then fix the application or raise its limit with kvctl user set.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/access.md#see-who-uses-what
 
+      - alert: RingfortQuotaNearlyFull
+        expr: |
+          max by (job, database, prefix) (ringfort_quota_used_bytes / ringfort_quota_limit_bytes) >= 0.9
+          unless max by (job, database, prefix) (ringfort_quota_exceeded) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The prefix '{{ $labels.prefix }}' in database {{ $labels.database }} uses {{ $value | humanizePercentage }} of its quota."
+          description: Delete keys, or raise the limit with kvctl quota set before writes are refused.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#quota_nearly_full
+
+      - alert: RingfortQuotaExceeded
+        expr: max by (job, database, prefix) (max_over_time(ringfort_quota_exceeded[2m])) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes under the prefix '{{ $labels.prefix }}' in database {{ $labels.database }} are refused by its quota."
+          description: Delete keys, or raise the limit with kvctl quota set.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#quota_exceeded
+
       - alert: RingfortLeaseHolderDelaysWrites
         expr: increase(ringfort_lease_revocations_overdue_total[5m]) > 0
         for: 10m

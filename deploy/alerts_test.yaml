@@ -414,6 +414,62 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortQuotaNearlyFull fires when a prefix stays near its limit
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_quota_used_bytes{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '93x60'}
+      - {series: 'ringfort_quota_limit_bytes{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '100x60'}
+      - {series: 'ringfort_quota_exceeded{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '0x60'}
+      - {series: 'ringfort_quota_used_bytes{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '93x60'}
+      - {series: 'ringfort_quota_limit_bytes{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '100x60'}
+      - {series: 'ringfort_quota_exceeded{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortQuotaNearlyFull",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortQuotaNearlyFull is quiet when the usage is high only briefly
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_quota_used_bytes{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '60x20 95x2 60x37'}
+      - {series: 'ringfort_quota_limit_bytes{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '100x60'}
+      - {series: 'ringfort_quota_exceeded{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '0x60'}
+      - {series: 'ringfort_quota_used_bytes{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '60x20 95x2 60x37'}
+      - {series: 'ringfort_quota_limit_bytes{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '100x60'}
+      - {series: 'ringfort_quota_exceeded{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortQuotaNearlyFull",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortQuotaExceeded fires when writes are refused
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_quota_used_bytes{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '120x60'}
+      - {series: 'ringfort_quota_limit_bytes{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '100x60'}
+      - {series: 'ringfort_quota_exceeded{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '1x60'}
+      - {series: 'ringfort_quota_used_bytes{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '120x60'}
+      - {series: 'ringfort_quota_limit_bytes{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '100x60'}
+      - {series: 'ringfort_quota_exceeded{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortQuotaExceeded",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortQuotaExceeded is quiet when the prefix is only nearly full
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_quota_used_bytes{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '99x60'}
+      - {series: 'ringfort_quota_limit_bytes{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '100x60'}
+      - {series: 'ringfort_quota_exceeded{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '0x60'}
+      - {series: 'ringfort_quota_used_bytes{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '99x60'}
+      - {series: 'ringfort_quota_limit_bytes{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '100x60'}
+      - {series: 'ringfort_quota_exceeded{job="ringfort",instance="n2",database="0",prefix="app/"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortQuotaExceeded",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortLeaseHolderDelaysWrites fires when a client keeps answering late
     interval: 1m
     input_series:

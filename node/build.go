@@ -6,6 +6,8 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/controller"
@@ -22,6 +24,7 @@ import (
 	"github.com/ringfort/ringfort/node/portmux"
 	"github.com/ringfort/ringfort/node/ports"
 	"github.com/ringfort/ringfort/node/purge"
+	"github.com/ringfort/ringfort/node/quotas"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/restoresteps"
@@ -209,6 +212,22 @@ func (n *Node) buildDeleteJobs(s *services) {
 	})
 }
 
+// buildQuotas builds this node's part in storage quotas.
+func (n *Node) buildQuotas(s *services) error {
+	seed, err := nonce(n.deps.Random)
+	if err != nil {
+		return err
+	}
+	s.quotas = quotas.New(quotas.Options{
+		Self: n.self.ID, Map: n.maps.Map, NextMap: n.maps.Changed, Alive: n.alive, Meter: n.Store().NewUsageMeter(seed),
+		Enforce: n.kv.SetFullQuotas, Controller: n.controller, Logger: n.log,
+		Peer: func(id shardmap.NodeID) peerv1.QuotaUsageClient {
+			return peerv1.NewQuotaUsageClient(n.pool.To(id, peers.StatusTimeout, wire.Unsent))
+		},
+	})
+	return nil
+}
+
 // buildStandby builds this node's part in disaster recovery.
 func (n *Node) buildStandby(s *services) {
 	s.standby = standby.New(standby.Options{
@@ -228,7 +247,7 @@ func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
 		Dir: n.dir, Settings: n.settings, Maps: n.maps, Agent: n.agent, Replicas: n.local, Store: n.Store(), KV: n.kv,
 		Gate: n.gate, Guard: n.guard, Security: n.security, Network: n.network, Mux: mux, Ports: n.ports,
 		Controller: n.controller, Backups: n.backups, Verifications: s.results, DeleteJobs: s.deleter.Status, Standby: s.standby.Status,
-		Pace: &n.pace, SlowNodes: &n.slowNodes, Serving: &n.serving, GossipAnswered: n.gossip.Answered,
+		Quotas: s.quotas, Pace: &n.pace, SlowNodes: &n.slowNodes, Serving: &n.serving, GossipAnswered: n.gossip.Answered,
 		Lacking: n.replicas.Lacking, Members: n.gossip.Members, Usage: n.deps.Usage, Now: n.now, Clock: n.deps.Clock, Logger: n.log,
 	})
 	s.admin.Collector.Own = s.admin.Reporter.Status

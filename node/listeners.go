@@ -97,6 +97,7 @@ func (n *Node) openServers(handlers *services, mux *portmux.Mux) *servers {
 	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
 	peerv1.RegisterBackupTasksServer(s.peers, n.backups.TaskService())
 	peerv1.RegisterDeleteJobsServer(s.peers, handlers.deleter)
+	peerv1.RegisterQuotaUsageServer(s.peers, handlers.quotas)
 	peerv1.RegisterStandbyServer(s.peers, handlers.standby.PeerService())
 	peerv1.RegisterLinksServer(s.peers, peers.EchoService{})
 	peerv1.RegisterSlowNodesServer(s.peers, controlplane.SlowNodeService{Board: &n.slowNodes})

@@ -43,6 +43,7 @@ func (n *Node) startLoops(ctx context.Context, s *services) {
 		n.kv.Coordinator().Recover,
 		n.replicas.RequestDiscards,
 		func(ctx context.Context) { n.settings.Run(ctx, n.maps.Changed) },
+		s.quotas.Run,
 		n.backups.Run,
 		s.deleter.Run,
 		s.standby.Run,

@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/ports"
 	"github.com/ringfort/ringfort/node/purge"
+	"github.com/ringfort/ringfort/node/quotas"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/restoresteps"
@@ -34,6 +35,7 @@ type services struct {
 	admin        adminService
 	peer         peerService
 	settings     settings.Service
+	quotas       *quotas.Service
 	resharding   controlplane.Resharding
 	restores     cuts.RestoreService
 	restoreSteps *restoresteps.Service
@@ -56,6 +58,7 @@ func (s *services) register(server grpc.ServiceRegistrar) {
 	adminv1.RegisterAdminServer(server, &s.admin)
 	adminv1.RegisterClientsServer(server, &s.admin)
 	adminv1.RegisterSettingsServer(server, s.settings)
+	adminv1.RegisterQuotasServer(server, s.quotas)
 	adminv1.RegisterReshardingServer(server, s.resharding)
 	adminv1.RegisterRestoresServer(server, s.restores)
 	adminv1.RegisterSharedRestoresServer(server, s.restoreSteps)
@@ -76,6 +79,7 @@ func (s *services) registerForConsole(server grpc.ServiceRegistrar) {
 	adminv1.RegisterAdminServer(server, consoleService{&s.admin})
 	adminv1.RegisterClientsServer(server, &s.admin)
 	adminv1.RegisterSettingsServer(server, s.settings)
+	adminv1.RegisterQuotasServer(server, s.quotas)
 }
 
 // adminService joins the handlers of admin.v1.Admin and admin.v1.Clients. It embeds gRPC's Unsafe

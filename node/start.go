@@ -73,6 +73,9 @@ func (n *Node) start(ctx context.Context) (err error) {
 		return err
 	}
 	n.buildControlPlane(s)
+	if err := n.buildQuotas(s); err != nil {
+		return err
+	}
 	n.servingView = n.newServingView()
 
 	// Nothing fails from here on, and the servers close their own listeners.

@@ -119,6 +119,8 @@ const (
 	NotificationLevel = 8
 	// ReshardLevel is needed to store the target of a reshard, which an older controller would ignore.
 	ReshardLevel = 8
+	// QuotaLevel is needed to set a storage quota, which older nodes would neither measure nor enforce.
+	QuotaLevel = 8
 	// NodeBackupLevel is needed for nodes to write their own parts of a backup.
 	NodeBackupLevel = 8
 	// NewestLevel is the highest that this build knows.

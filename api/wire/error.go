@@ -33,6 +33,7 @@ func ErrorToProto(err error) *kvv1.Error {
 	pb := &kvv1.Error{Kind: kvv1.ErrorKind(kindOf(err)), Message: clean(err.Error(), maxMessage)}
 	pb.IncompleteCollection = errors.Is(err, ErrIncompleteCollection)
 	pb.LongReservation = errors.Is(err, kverr.ErrLongReservation)
+	pb.QuotaExceeded = errors.Is(err, kverr.ErrQuotaExceeded)
 	pb.ReusedId = errors.Is(err, ErrReusedID)
 	if o, ok := errors.AsType[*kverr.Outdated](err); ok {
 		pb.OutdatedCompare, pb.OutdatedAt = uint32(o.Compare), o.Version
@@ -89,6 +90,8 @@ func ErrorFromProto(pb *kvv1.Error) error {
 		cause = ErrIncompleteCollection
 	case pb.GetLongReservation():
 		cause = kverr.ErrLongReservation
+	case pb.GetQuotaExceeded():
+		cause = kverr.ErrQuotaExceeded
 	case pb.GetReusedId():
 		cause = ErrReusedID
 	case pb.GetOutdatedCompare() != 0:

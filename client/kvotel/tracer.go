@@ -132,6 +132,7 @@ var errorTypes = map[error]string{
 	client.ErrCompacted:       "compacted",
 	client.ErrUnavailable:     "unavailable",
 	client.ErrOverloaded:      "overloaded",
+	client.ErrQuotaExceeded:   "quota_exceeded",
 	client.ErrNoSpace:         "no_space",
 	client.ErrTimeout:         "timeout",
 	client.ErrCanceled:        "canceled",

@@ -47,3 +47,10 @@ func WithPatches() client.WatchOption { return clienthooks.WithPatches().(client
 // an encoded collection.Patch as its Value, which is Incomplete in all but the last. The pages are from one
 // snapshot: if the scan loses it, the collection starts again with a page that has Replace.
 func WithElements() client.ScanOption { return clienthooks.WithElements().(client.ScanOption) }
+
+// WithSums lets a scan with WithElements leave the adding up of sizes to the nodes. Each key then arrives
+// either as items, or in one call of add, which the loop's goroutine makes. The name is that of the key's
+// entry in a listing with this prefix and separator, and empty without a separator.
+func WithSums(prefix, separator string, add func(name string, keys, bytes uint64)) client.ScanOption {
+	return clienthooks.WithSums(separator, len(prefix), add).(client.ScanOption)
+}

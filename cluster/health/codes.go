@@ -63,6 +63,8 @@ const (
 	CertificateExpiring  Code = "certificate_expiring"
 	CertificateNotLoaded Code = "certificate_not_loaded"
 	LimitReached         Code = "limit_reached"
+	QuotaNearlyFull      Code = "quota_nearly_full"
+	QuotaExceeded        Code = "quota_exceeded"
 	WritesSlowed         Code = "writes_slowed"
 	SlowFollower         Code = "slow_follower"
 	HistoryFaulty        Code = "history_faulty"
@@ -97,6 +99,8 @@ const (
 func (c Code) Severity() Severity {
 	switch c {
 	case ZoneMissing, ZoneCapacity:
+		return Warning
+	case QuotaNearlyFull, QuotaExceeded:
 		return Warning
 	case LinkSlow, GossipBlocked:
 		return Warning

@@ -64,6 +64,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	}
 	status.SharedRestore = SharedRestoreOf(answer.GetSharedRestore())
 	status.LayoutAdvice = layoutAdviceOf(answer.GetLayoutAdvice())
+	status.quotas = answer.GetQuotas()
 	status.markLagging()
 	for _, p := range status.findProblems() {
 		if p.Severity = p.Code.Severity(); p.Severity == Warning {

@@ -44,6 +44,8 @@ type Report struct {
 	SharedRestore *SharedRestore `json:"shared_restore,omitempty"` // nil unless several processes share a restore
 
 	LayoutAdvice *LayoutAdvice `json:"layout_advice,omitempty"` // nil unless fewer shards would be much cheaper
+
+	quotas *adminv1.QuotaSummary
 }
 
 // Shard returns the shard with the given ID, or nil.

@@ -51,6 +51,7 @@ func merge(views []View) *adminv1.ClusterStatusResponse {
 		merged.SharedRestore = MergeSharedRestores(merged, v.Status)
 		merged.Reshard = MergeReshards(merged, v.Status)
 		merged.DeleteJobs = MergeDeleteJobs(merged, v.Status)
+		merged.Quotas = MergeQuotas(merged, v.Status)
 		merged.LayoutAdvice = MergeLayoutAdvice(merged, v.Status)
 	}
 	for _, v := range views {

@@ -33,6 +33,8 @@ var (
 	WithCommand func(command []byte) any
 	// WithElements returns a client.ScanOption that asks for the pages of collections.
 	WithElements func() any
+	// WithSums returns a client.ScanOption that lets nodes add up the sizes of keys instead of sending them.
+	WithSums func(separator string, prefixLength int, add func(name string, keys, bytes uint64)) any
 	// Fenced is client.ValueIs for the guard of a lock, whose transactions share a *fence.Window.
 	Fenced func(key string, value []byte, window any) any
 	// WithPatches returns a client.WatchOption that asks for the changed elements of collections.

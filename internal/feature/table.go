@@ -97,5 +97,6 @@ var (
 	Notifications  = row(shardmap.NotificationLevel, "keyspace notifications", "redis/notifications.md")
 	NodeBackups    = row(shardmap.NodeBackupLevel, "backups that all nodes write, and a rate for each node", "operate/backup.md")
 	Reshard        = row(shardmap.ReshardLevel, "changing the number of shards with one command", "operate/nodes.md#change-the-number-of-shards")
+	Quotas         = row(shardmap.QuotaLevel, "storage quotas", "operate/quotas.md")
 	SharedVersions = row(shardmap.SharedVersionsLevel, "transactions whose number of ranges does not depend on the shards", "reference/limits.md#transactions")
 )

@@ -105,6 +105,9 @@ type Error struct {
 // ErrLongReservation is the cause of an Overloaded error for a key whose reservation is being renewed.
 var ErrLongReservation = errors.New("a long Redis script or command has reserved a key until it ends; retry")
 
+// ErrQuotaExceeded is the cause of a NoSpace error for a write that a storage quota has refused.
+var ErrQuotaExceeded = errors.New("a storage quota is exceeded")
+
 // New returns an *Error with a formatted message; %w in the format becomes Err.
 func New(kind Kind, format string, args ...any) *Error {
 	wrapped := fmt.Errorf(format, args...)

@@ -23,7 +23,8 @@ type Options struct {
 	// Admin calls the admin service as the user of the context, with the audit log of gRPC. It finds
 	// the leader of the system shard for the calls that need it.
 	Admin adminv1.AdminClient
-	// Settings and Clients work like Admin.
+	// Settings, Quotas and Clients work like Admin.
+	Quotas   adminv1.QuotasClient
 	Settings adminv1.SettingsClient
 	Clients  adminv1.ClientsClient
 	Executor *executor.Executor
@@ -81,6 +82,7 @@ var routes = []route{
 	{"GET /ui/traffic", "Traffic", access.View, trafficPage},
 	{"GET /ui/events", "Events", access.View, eventsPage},
 	{"GET /ui/clients", "Clients", access.OfMethod(adminv1.Clients_ListClients_FullMethodName), clientsPage},
+	{"GET /ui/quotas", "Quotas", access.OfMethod(adminv1.Quotas_ListQuotas_FullMethodName), quotasPage},
 	{"GET /ui/backups", "Backups", access.OfMethod(adminv1.Admin_ClusterStatus_FullMethodName), backupsPage},
 	{"GET /ui/settings", "Settings", access.OfMethod(adminv1.Settings_ListSettings_FullMethodName), settingsPage},
 	{"GET /ui/data", "Data", access.Keys, dataPage},
@@ -141,6 +143,7 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, route route) {
 		user := access.From(ctx)
 		frame.User, frame.HasToken = user.Name(), user.Via() == "token"
 		frame.KeysOnly = !c.opts.Gate.Permits(user, access.View)
+		frame.MayGrant = c.opts.Gate.Permits(user, access.Grant)
 		if frame.KeysOnly && route.section == home {
 			http.Redirect(w, req, "/ui/data", http.StatusSeeOther)
 			return

@@ -40,7 +40,8 @@ type frame struct {
 	Database      keySpace
 	User          string
 	HasToken      bool
-	KeysOnly      bool        // the user may not view the cluster
+	KeysOnly      bool // the user may not view the cluster
+	MayGrant      bool
 	Elsewhere     []addresses // are in every page, because this node cannot be asked once it is gone
 }
 
@@ -54,7 +55,10 @@ func (f frame) Navigation() (links []link) {
 	if f.KeysOnly {
 		return []link{{"Data", "/ui/data", f.Section == "Data"}}
 	}
-	for _, section := range []string{"Overview", "Nodes", "Shards", "Traffic", "Clients", "Events", "Data", "Backups", "Settings", "Actions"} {
+	for _, section := range []string{"Overview", "Nodes", "Shards", "Traffic", "Clients", "Quotas", "Events", "Data", "Backups", "Settings", "Actions"} {
+		if section == "Quotas" && !f.MayGrant {
+			continue
+		}
 		links = append(links, link{section, "/ui/" + strings.TrimPrefix(strings.ToLower(section), "overview"), section == f.Section})
 	}
 	return links

@@ -709,7 +709,7 @@ components:
         The request was not applied: 400 (invalid, cross-slot), 401 (unauthenticated), 403 (denied,
         host-not-allowed, cross-origin), 408 (too-slow), 409 (wrong-type, changed), 410 (compacted,
         snapshot-gone), 413 (too-large), 415 (unsupported-encoding), 422 (idempotency-key-reused),
-        429 (overloaded), 500 (internal), 503 (unavailable, not-primary) or 507 (no-space).
+        429 (overloaded), 500 (internal), 503 (unavailable, not-primary) or 507 (no-space, quota-exceeded).
       headers:
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
       content: *problem
@@ -733,7 +733,7 @@ components:
           enum: [invalid, cross-slot, unauthenticated, denied, host-not-allowed, cross-origin,
             not-found, no-route, method-not-allowed, too-slow, not-a-number, overflow, wrong-type, compacted,
             condition-failed, too-large, unsupported-encoding, outcome-unknown, overloaded, internal,
-            unavailable, no-space, idempotency-key-reused, changed, not-primary, snapshot-gone]
+            unavailable, no-space, idempotency-key-reused, changed, not-primary, snapshot-gone, quota-exceeded]
         outcome:
           type: string
           enum: [not-applied, unknown]

@@ -36,6 +36,7 @@ var (
 	tooLarge            = class{http.StatusRequestEntityTooLarge, "too-large"}
 	unsupportedEncoding = class{http.StatusUnsupportedMediaType, "unsupported-encoding"}
 	reusedKey           = class{http.StatusUnprocessableEntity, "idempotency-key-reused"}
+	quotaExceeded       = class{http.StatusInsufficientStorage, "quota-exceeded"}
 	overloaded          = class{http.StatusTooManyRequests, "overloaded"}
 	unavailable         = class{http.StatusServiceUnavailable, "unavailable"}
 	internal            = class{http.StatusInternalServerError, "internal"}
@@ -105,6 +106,8 @@ func problemOf(err error) *problem {
 	c := cmp.Or(classOf[kverr.KindOf(err)], internal)
 	if errors.Is(err, wire.ErrReusedID) {
 		c = reusedKey
+	} else if errors.Is(err, kverr.ErrQuotaExceeded) {
+		c = quotaExceeded
 	} else if errors.Is(err, client.ErrChanged) {
 		c = changed
 	} else if errors.Is(err, client.ErrSnapshotGone) {

@@ -6,6 +6,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -51,6 +52,7 @@ func (s *Server) PushMap(m *shardmap.Map) {
 		return
 	}
 	p := publishedMap{Map: m, wire: wire.MapToProto(m)} // outside the lock, since it may take a while
+	delete(p.wire.Settings, prefixquota.Setting)        // it names the prefixes of other users
 	for _, rec := range m.Records() {
 		if _, here := rec.On(s.opts.Self); here {
 			p.local = append(p.local, rec.Shard)

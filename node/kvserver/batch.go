@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/holds"
 	"github.com/ringfort/ringfort/raftstore/kvop"
@@ -28,11 +29,12 @@ type batch struct {
 	arrived             time.Time
 	answers             []kvv1.Answer // one per operation, ids set
 	charge              int
-	failed              [numOps]int   // operations that were refused
-	bulk                bool          // as in caller
-	explained           bool          // some operation asked for its timing
-	leaseWait           time.Duration // how long a write has waited for cache leases
-	holdWait, checkTime time.Duration // see Timing
+	failed              [numOps]int       // operations that were refused
+	bulk                bool              // as in caller
+	explained           bool              // some operation asked for its timing
+	leaseWait           time.Duration     // how long a write has waited for cache leases
+	holdWait, checkTime time.Duration     // see Timing
+	fullQuotas          *prefixquota.Full // as in shardBatch
 }
 
 // writeBatch is one replica.Write and its answers.
@@ -108,6 +110,7 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 		b.prepare(i, op)
 		b.charge += requestBytes(op, in.estimate)
 	}
+	b.measureMoves()
 	if b.coordinated = kvop.SpansSlots(in.ops[writes[0]]); b.coordinated {
 		b.write.Deadline = in.deadline(in.ops[writes[0]])
 	} else if t.group.Leases().Active() || t.group.Locks().Busy() {
@@ -166,6 +169,7 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 func (s *Server) newBatch(t *shardBatch, ops []int32, in requestBatch) batch {
 	s.measures.batches.Add(1)
 	b := batch{server: s, responder: in.responder, shard: t.shard, quota: t.quota, arrived: in.arrived, answers: make([]kvv1.Answer, len(ops))}
+	b.fullQuotas = t.fullQuotas
 	b.arcEpoch, b.bulk = in.ops[ops[0]].ArcEpoch, in.caller.bulk
 	for _, index := range ops {
 		if in.ops[index].ArcEpoch != b.arcEpoch {

@@ -60,7 +60,7 @@ func (s *Server) coordinate(b *writeBatch, t *kvv1.Txn) {
 				a.Versions = append(a.Versions, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(v.Arc.From), To: uint32(v.Arc.To)}, Version: v.Version})
 			}
 			line.Confirmed = line.Offset(time.Now())
-			b.done([]state.Result{out.Result}, 0, b.withoutLateRetry(err))
+			b.done([]state.Result{out.Result}, 0, b.withoutLateRetry(b.blameQuota(&b.write.Ops[0], err)))
 		})
 	})
 }

@@ -69,7 +69,7 @@ func (s *Server) setError(a *kvv1.Answer, failure *kvv1.Error) {
 func (b *batch) verdict(r *state.Result, op *state.Op) *kvv1.Error {
 	e := kvop.Refusal(r, op)
 	e.Shard = uint64(b.shard)
-	return b.server.failure(b.shard, e)
+	return b.server.failure(b.shard, b.blameQuota(op, e))
 }
 
 func needsRedirect(e *kvv1.Error) bool {

@@ -6,6 +6,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -27,8 +28,9 @@ type shardBatch struct {
 	group         Group
 	record        shardmap.Record // as this node had applied it when the batch came
 	writes, reads []int32
-	charge        int       // of both
-	deadline      time.Time // the latest of its operations'
+	charge        int               // of both
+	deadline      time.Time         // the latest of its operations'
+	fullQuotas    *prefixquota.Full // when the batch came; nil if no storage quota was exceeded
 
 	// Counts of the first writes and reads: those that were admitted, and those of them
 	// that were given to the group.

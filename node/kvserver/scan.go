@@ -34,6 +34,9 @@ func (s *Server) scanSpec(ctx context.Context, r *kvv1.ScanRequest) (spec scan.S
 		Shard: shardmap.ShardID(r.GetShard()), From: r.GetFrom(), To: r.GetTo(), Reverse: r.GetReverse(), After: r.GetAfter(),
 		Limit: r.GetLimit(), KeysOnly: r.GetKeysOnly(), CountOnly: r.GetCountOnly(), Elements: r.GetElements(),
 	}
+	if by := r.GetSumming(); by != nil {
+		spec.Summing = &scan.Summing{Separator: by.GetSeparator(), PrefixLength: int(by.GetPrefixLength())}
+	}
 	if spec.Slots, err = slotsOf(r.GetSlots()); err != nil {
 		return spec, err
 	}
@@ -125,6 +128,9 @@ func scanPage(p *scan.Page, cost scan.Cost, counted bool) *kvv1.ScanPage {
 	page := &kvv1.ScanPage{Items: scanItems(p.Items), Last: p.Last, Done: p.Done, Seeks: cost.Seeks, Examined: cost.Examined}
 	if counted {
 		page.Count = p.Count
+	}
+	for _, sum := range p.Sums {
+		page.Sums = append(page.Sums, &kvv1.ScanSum{Name: []byte(sum.Name), Keys: sum.Keys, Bytes: sum.Bytes})
 	}
 	return page
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/internal/workers"
 	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/rangecheck"
@@ -41,6 +42,7 @@ type Server struct {
 	relays           atomic.Int32
 	refusedForMemory atomic.Uint64
 	refusedScan      atomic.Pointer[limitRefusal]
+	fullQuotas       atomic.Pointer[prefixquota.Full]
 	refusedWatch     atomic.Pointer[limitRefusal]
 	hub              *watchhub.Hub
 	holders          *lease.Registry

@@ -74,6 +74,8 @@ func (s *Server) groupByShard(ctx context.Context, p *routing, in requestBatch) 
 		t.add(i, op, in.estimate, deadline)
 	}
 	for i := range p.shards {
+		p.shards[i].fullQuotas = s.fullQuotas.Load()
+		refuseForQuotas(p, &p.shards[i], in)
 		refuseForSpace(p, &p.shards[i], in)
 	}
 }

@@ -56,6 +56,7 @@ type NodeFacts struct {
 	Ports  []PortConnections
 	PubSub PubSub
 	Users  []userlimit.Totals
+	Quotas []Quota
 }
 
 // Registry holds all metrics of one node, of the process and of the Go runtime.
@@ -83,6 +84,7 @@ func newCatalog(from Sources) *catalog {
 	addPorts(b, from)
 	addPubSub(b, from)
 	addUsers(b, from)
+	addQuotas(b, from)
 	addScans(b, from)
 	addWatches(b, from)
 	addLeases(b, from)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -51,7 +52,11 @@ func (t *task) finishPromotion(ctx context.Context) error {
 // addSettings takes the primary's value of each setting for which this cluster has none, as a restore does.
 func (t *task) addSettings(ctx context.Context) error {
 	for name, value := range t.Cursor.Site.Settings {
-		if _, err := config.Normalize(name, value); err != nil {
+		if name == prefixquota.Setting {
+			if err := t.addQuotas(ctx, value); err != nil {
+				return err
+			}
+		} else if _, err := config.Normalize(name, value); err != nil {
 			t.o.Logger.Warn("a setting of the old primary cannot be used", "error", err)
 		} else if t.o.Map().Settings()[name] == "" {
 			if _, err := t.system.SetSetting(ctx, name, value); err != nil {

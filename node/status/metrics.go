@@ -18,6 +18,11 @@ func (rep *Reporter) facts() metrics.NodeFacts {
 		Ports: append(rep.o.Ports.Connections(), grpcPort), Users: rep.o.Guard.Users().Limited(),
 		UptimeSeconds: (rep.o.Clock.Mono() - rep.o.StartedAt).Seconds(),
 	}
+	for _, u := range rep.o.Quotas.Usage() {
+		f.Quotas = append(f.Quotas, metrics.Quota{
+			Database: u.Database.String(), Prefix: u.Prefix, Limit: u.Limit, Used: u.Bytes, Incomplete: u.Incomplete, Exceeded: u.Refusing,
+		})
+	}
 	f.Links = rep.linkFacts(m)
 	f.PubSub = rep.o.Ports.PubSub()
 	if f.CertExpires = math.NaN(); rep.o.Security != nil {

@@ -25,6 +25,7 @@ import (
 	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/portmux"
 	"github.com/ringfort/ringfort/node/ports"
+	"github.com/ringfort/ringfort/node/quotas"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/node/security"
@@ -74,6 +75,7 @@ type Sources struct {
 	Standby       func() *adminv1.StandbyStatus
 	SharedRestore func() *adminv1.SharedRestore
 	DeleteJobs    func() []*adminv1.DeleteJob
+	Quotas        *quotas.Service
 	Verifications *verification.Results
 	Pace          *slownode.Meter
 	SlowNodes     *slownode.Board
@@ -127,6 +129,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	resp.ClockOffsetUs = rep.clockCheck.Offset().Microseconds()
 	resp.Backups, resp.DeleteJobs, resp.Standby = rep.o.Backups.Status(), rep.o.DeleteJobs(), rep.o.Standby()
 	resp.SharedRestore = rep.o.SharedRestore()
+	resp.Quotas = rep.o.Quotas.Summary()
 	resp.Reshard = rep.o.Controller.RunningReshard()
 	if rep.o.Security != nil {
 		resp.Certificate = rep.certificate()

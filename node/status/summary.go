@@ -24,6 +24,7 @@ func combineAnswers(m *shardmap.Map, nodes []shardmap.Node, alive map[shardmap.N
 		Shards: summariseShards(m.Records(), answers), Backups: views.MergeBackups(answers...), DeleteJobs: views.MergeDeleteJobs(answers...),
 		Standby: views.MergeStandby(answers...), Reshard: views.MergeReshards(answers...),
 		LayoutAdvice: views.MergeLayoutAdvice(answers...), SharedRestore: views.MergeSharedRestores(answers...),
+		Quotas: views.MergeQuotas(answers...),
 	}
 	canRegister, named := false, make(map[shardmap.NodeID]bool)
 	for i, rec := range m.Records() {

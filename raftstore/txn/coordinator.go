@@ -121,7 +121,7 @@ func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline
 func (c *Coordinator) RunChecked(ctx context.Context, home Shard, op state.Op, check RangeCheck, deadline time.Time, answer func(Outcome, error)) {
 	// Reservations are taken in slot order like locks, and a fallback would give them up.
 	reserves := op.Txn.Locking.Reservation != 0
-	parallel, measured := feature.FastCommits.EnabledAt(c.opts.Level()) && !reserves, false
+	parallel, measured := feature.FastCommits.EnabledAt(c.opts.Level()) && !reserves, op.Measured
 	var outdated *kverr.Outdated
 	for {
 		// A fallback has a new id, so that a late release of the first attempt's locks cannot end its own.

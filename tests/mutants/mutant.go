@@ -134,6 +134,7 @@ func All() []Mutant {
 		resumptions,
 		copysets,
 		reshards,
+		storageQuotas,
 		layouts,
 	)
 }

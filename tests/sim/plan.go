@@ -58,6 +58,8 @@ type Plan struct {
 	Purges bool
 	// DeleteJobs deletes ranges while they are written, see deleter.
 	DeleteJobs bool
+	// Quotas adds a writer that keeps reaching its storage quota, see tenant.
+	Quotas bool
 	// Liveness, unless nil, is a further phase in which progress is demanded.
 	Liveness *livenessPlan
 }

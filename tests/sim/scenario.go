@@ -64,6 +64,7 @@ type scenario struct {
 	consumers     *consumers
 	secrets       *secrets
 	deleter       *deleter
+	tenant        *tenant
 	mirrors       mirrors
 	loads         loads
 	owners        owners
@@ -145,6 +146,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s.consumers = &consumers{s: s}
 	s.secrets = &secrets{s: s}
 	s.deleter = &deleter{s: s}
+	s.tenant = &tenant{s: s}
 	s.leased = &leasedReads{s: s}
 	s.spread = &spreadReads{s: s}
 	s.factors = &factorChanger{s: s}
@@ -179,6 +181,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 		err = s.demandBusyRanges()
 	}
 	err = errors.Join(err, s.deleter.finish(err == nil))
+	err = errors.Join(err, s.tenant.finish(err == nil))
 	well := err == nil
 	err = errors.Join(err, s.mirrors.finish(well), s.upgrader.close(well))
 	ops := s.work.history.Ops()
@@ -244,7 +247,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 		workers.Go(func() { s.cutter.count(cl, quit) })
 		workers.Go(func() { s.cutter.run(quit) })
 	}
-	if err := errors.Join(s.startMirrors(&workers, quit), s.startLoads(&workers, quit), s.deleter.start(quit)); err != nil {
+	if err := errors.Join(s.startMirrors(&workers, quit), s.startLoads(&workers, quit), s.deleter.start(quit), s.tenant.start(quit)); err != nil {
 		close(quit)
 		return nil, err
 	}

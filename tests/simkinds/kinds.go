@@ -29,6 +29,7 @@ var kinds = []Kind{
 	{Name: "checkpoints", Tests: "TestBK7_RestoresResumeUnderFaults", Gate: 1, Full: 3, Round: 5, Share: 1},
 	{Name: "clones", Tests: "TestClonedDirectories", Gate: 1, Full: 12, Round: 10, Share: 1},
 	{Name: "controllers", Tests: "TestWH8_AControllerNeverCreatesTooMany", Gate: 1, Full: 6, Round: 20, Share: 1},
+	{Name: "quotas", Tests: "TestQU4_QU6_QuotasUnderFaults", Full: 2, Round: 10, Share: 1},
 	{Name: "delete-jobs", Tests: "TestDJ1_DJ2_DeleteJobsUnderFaults", Full: 2, Round: 10, Share: 1},
 	{Name: "directories", Tests: "TestRG3_DirectoriesUnderFaults", Gate: 1, Full: 6, Round: 12, Share: 3},
 	{Name: "ephemeral", Tests: "TestEphemeralKeysUnderFaults", Full: 2, Round: 3, Share: 1},

@@ -2627,6 +2627,8 @@ type ClusterStatusResponse struct {
 	Standby    *StandbyStatus `protobuf:"bytes,98,opt,name=standby,proto3" json:"standby,omitempty"`
 	// Absent unless a reshard is running.
 	Reshard *ReshardProgress `protobuf:"bytes,119,opt,name=reshard,proto3" json:"reshard,omitempty"`
+	// Absent if no storage quota needs attention.
+	Quotas *QuotaSummary `protobuf:"bytes,126,opt,name=quotas,proto3" json:"quotas,omitempty"`
 	// Absent unless fewer shards would be much cheaper.
 	LayoutAdvice  *LayoutAdvice `protobuf:"bytes,120,opt,name=layout_advice,json=layoutAdvice,proto3" json:"layout_advice,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2743,6 +2745,13 @@ func (x *ClusterStatusResponse) GetStandby() *StandbyStatus {
 func (x *ClusterStatusResponse) GetReshard() *ReshardProgress {
 	if x != nil {
 		return x.Reshard
+	}
+	return nil
+}
+
+func (x *ClusterStatusResponse) GetQuotas() *QuotaSummary {
+	if x != nil {
+		return x.Quotas
 	}
 	return nil
 }
@@ -4022,6 +4031,8 @@ type NodeStatusResponse struct {
 	SharedRestore *SharedRestore `protobuf:"bytes,124,opt,name=shared_restore,json=sharedRestore,proto3" json:"shared_restore,omitempty"`
 	// Absent unless the node leads the system shard and a reshard is running.
 	Reshard *ReshardProgress `protobuf:"bytes,119,opt,name=reshard,proto3" json:"reshard,omitempty"`
+	// Absent if no storage quota needs attention.
+	Quotas *QuotaSummary `protobuf:"bytes,126,opt,name=quotas,proto3" json:"quotas,omitempty"`
 	// Only the leader of the system shard reports it.
 	LayoutAdvice  *LayoutAdvice `protobuf:"bytes,120,opt,name=layout_advice,json=layoutAdvice,proto3" json:"layout_advice,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4292,6 +4303,13 @@ func (x *NodeStatusResponse) GetSharedRestore() *SharedRestore {
 func (x *NodeStatusResponse) GetReshard() *ReshardProgress {
 	if x != nil {
 		return x.Reshard
+	}
+	return nil
+}
+
+func (x *NodeStatusResponse) GetQuotas() *QuotaSummary {
+	if x != nil {
+		return x.Quotas
 	}
 	return nil
 }
@@ -6258,7 +6276,7 @@ var File_admin_v1_admin_proto protoreflect.FileDescriptor
 
 const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x16admin/v1/clients.proto\x1a\x12admin/v1/cut.proto\x1a\x19admin/v1/deletejobs.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x16admin/v1/reshard.proto\x1a\x17admin/v1/setaside.proto\x1a\x1dadmin/v1/sharedrestores.proto\x1a\x16admin/v1/standby.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
+	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x16admin/v1/clients.proto\x1a\x12admin/v1/cut.proto\x1a\x19admin/v1/deletejobs.proto\x1a\x14admin/v1/lease.proto\x1a\x15admin/v1/quotas.proto\x1a\x17admin/v1/recovery.proto\x1a\x16admin/v1/reshard.proto\x1a\x17admin/v1/setaside.proto\x1a\x1dadmin/v1/sharedrestores.proto\x1a\x16admin/v1/standby.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
 	"\vAccessTable\x12(\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x14.admin.v1.AccessModeR\x04mode\x12*\n" +
 	"\x05users\x18\x02 \x03(\v2\x14.admin.v1.AccessUserR\x05users\x12*\n" +
@@ -6419,7 +6437,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x12replication_factor\x18\x03 \x01(\rR\x11replicationFactor\x12%\n" +
 	"\x05nodes\x18\x04 \x03(\v2\x0f.kv.v1.NodeInfoR\x05nodes\x12\x18\n" +
 	"\aresumed\x18\x05 \x01(\bR\aresumed\"\x16\n" +
-	"\x14ClusterStatusRequest\"\xe0\x04\n" +
+	"\x14ClusterStatusRequest\"\x90\x05\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -6434,7 +6452,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vdelete_jobs\x18` \x03(\v2\x13.admin.v1.DeleteJobR\n" +
 	"deleteJobs\x121\n" +
 	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\x123\n" +
-	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\x12;\n" +
+	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\x12.\n" +
+	"\x06quotas\x18~ \x01(\v2\x16.admin.v1.QuotaSummaryR\x06quotas\x12;\n" +
 	"\rlayout_advice\x18x \x01(\v2\x16.admin.v1.LayoutAdviceR\flayoutAdvice\"\xaf\n" +
 	"\n" +
 	"\vNodeSummary\x12#\n" +
@@ -6576,7 +6595,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xe6\f\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x96\r\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -6616,7 +6635,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x0fclock_offset_us\x18F \x01(\x12R\rclockOffsetUs\x12&\n" +
 	"\x04pace\x18G \x01(\v2\x12.admin.v1.NodePaceR\x04pace\x12>\n" +
 	"\x0eshared_restore\x18| \x01(\v2\x17.admin.v1.SharedRestoreR\rsharedRestore\x123\n" +
-	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\x12;\n" +
+	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\x12.\n" +
+	"\x06quotas\x18~ \x01(\v2\x16.admin.v1.QuotaSummaryR\x06quotas\x12;\n" +
 	"\rlayout_advice\x18x \x01(\v2\x16.admin.v1.LayoutAdviceR\flayoutAdvice\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -6966,28 +6986,29 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*DeleteJob)(nil),                    // 87: admin.v1.DeleteJob
 	(*StandbyStatus)(nil),                // 88: admin.v1.StandbyStatus
 	(*ReshardProgress)(nil),              // 89: admin.v1.ReshardProgress
-	(*LayoutAdvice)(nil),                 // 90: admin.v1.LayoutAdvice
-	(*SetAsideReplica)(nil),              // 91: admin.v1.SetAsideReplica
-	(*TrafficRequest)(nil),               // 92: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 93: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 94: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 95: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 96: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 97: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 98: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 99: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 100: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 101: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 102: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 103: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 104: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 105: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 106: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 107: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 108: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 109: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 110: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 111: admin.v1.MarkRestoreResponse
+	(*QuotaSummary)(nil),                 // 90: admin.v1.QuotaSummary
+	(*LayoutAdvice)(nil),                 // 91: admin.v1.LayoutAdvice
+	(*SetAsideReplica)(nil),              // 92: admin.v1.SetAsideReplica
+	(*TrafficRequest)(nil),               // 93: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 94: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 95: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 96: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 97: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 98: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 99: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 100: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 101: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 102: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 103: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 104: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 105: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 106: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 107: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 108: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 109: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 110: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 111: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 112: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -7023,121 +7044,123 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	87,  // 30: admin.v1.ClusterStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
 	88,  // 31: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
 	89,  // 32: admin.v1.ClusterStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
-	90,  // 33: admin.v1.ClusterStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
-	84,  // 34: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	59,  // 35: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,   // 36: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	44,  // 37: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	44,  // 38: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
-	58,  // 39: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	79,  // 40: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	56,  // 41: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	55,  // 42: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	91,  // 43: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
-	54,  // 44: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
-	77,  // 45: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
-	2,   // 46: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	83,  // 47: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	46,  // 48: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	71,  // 49: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	47,  // 50: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	48,  // 51: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	51,  // 52: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	84,  // 53: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	46,  // 54: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	60,  // 55: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	59,  // 56: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	44,  // 57: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	58,  // 58: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	12,  // 59: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	71,  // 60: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	80,  // 61: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	56,  // 62: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	86,  // 63: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	87,  // 64: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	88,  // 65: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	55,  // 66: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	91,  // 67: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
-	54,  // 68: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
-	77,  // 69: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
-	85,  // 70: admin.v1.NodeStatusResponse.shared_restore:type_name -> admin.v1.SharedRestore
-	89,  // 71: admin.v1.NodeStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
-	90,  // 72: admin.v1.NodeStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
-	57,  // 73: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 74: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	81,  // 75: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	71,  // 76: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	83,  // 77: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	78,  // 78: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
-	39,  // 79: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	41,  // 80: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	52,  // 81: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	49,  // 82: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	92,  // 83: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	93,  // 84: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	94,  // 85: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	95,  // 86: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	61,  // 87: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	63,  // 88: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	65,  // 89: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	67,  // 90: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	69,  // 91: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	73,  // 92: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	75,  // 93: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	33,  // 94: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	35,  // 95: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	37,  // 96: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	31,  // 97: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	19,  // 98: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	21,  // 99: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	23,  // 100: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	28,  // 101: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	16,  // 102: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	96,  // 103: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	97,  // 104: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	10,  // 105: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	13,  // 106: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	98,  // 107: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	99,  // 108: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	100, // 109: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	101, // 110: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	40,  // 111: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	42,  // 112: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	53,  // 113: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	50,  // 114: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	102, // 115: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	103, // 116: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	104, // 117: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	105, // 118: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	62,  // 119: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	64,  // 120: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	66,  // 121: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	68,  // 122: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	70,  // 123: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	74,  // 124: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	76,  // 125: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	34,  // 126: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	36,  // 127: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	38,  // 128: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	32,  // 129: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	20,  // 130: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	22,  // 131: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	24,  // 132: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	29,  // 133: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	17,  // 134: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	106, // 135: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	107, // 136: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	11,  // 137: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	14,  // 138: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	108, // 139: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	109, // 140: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	110, // 141: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	111, // 142: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	111, // [111:143] is the sub-list for method output_type
-	79,  // [79:111] is the sub-list for method input_type
-	79,  // [79:79] is the sub-list for extension type_name
-	79,  // [79:79] is the sub-list for extension extendee
-	0,   // [0:79] is the sub-list for field type_name
+	90,  // 33: admin.v1.ClusterStatusResponse.quotas:type_name -> admin.v1.QuotaSummary
+	91,  // 34: admin.v1.ClusterStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
+	84,  // 35: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	59,  // 36: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,   // 37: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	44,  // 38: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	44,  // 39: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
+	58,  // 40: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	79,  // 41: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	56,  // 42: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	55,  // 43: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	92,  // 44: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	54,  // 45: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
+	77,  // 46: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
+	2,   // 47: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	83,  // 48: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	46,  // 49: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	71,  // 50: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	47,  // 51: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	48,  // 52: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	51,  // 53: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	84,  // 54: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	46,  // 55: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	60,  // 56: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	59,  // 57: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	44,  // 58: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	58,  // 59: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	12,  // 60: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	71,  // 61: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	80,  // 62: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	56,  // 63: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	86,  // 64: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	87,  // 65: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	88,  // 66: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	55,  // 67: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	92,  // 68: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	54,  // 69: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
+	77,  // 70: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
+	85,  // 71: admin.v1.NodeStatusResponse.shared_restore:type_name -> admin.v1.SharedRestore
+	89,  // 72: admin.v1.NodeStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
+	90,  // 73: admin.v1.NodeStatusResponse.quotas:type_name -> admin.v1.QuotaSummary
+	91,  // 74: admin.v1.NodeStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
+	57,  // 75: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 76: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	81,  // 77: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	71,  // 78: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	83,  // 79: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	78,  // 80: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
+	39,  // 81: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	41,  // 82: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	52,  // 83: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	49,  // 84: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	93,  // 85: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	94,  // 86: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	95,  // 87: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	96,  // 88: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	61,  // 89: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	63,  // 90: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	65,  // 91: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	67,  // 92: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	69,  // 93: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	73,  // 94: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	75,  // 95: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	33,  // 96: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	35,  // 97: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	37,  // 98: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	31,  // 99: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 100: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 101: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 102: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	28,  // 103: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 104: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	97,  // 105: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	98,  // 106: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 107: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 108: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	99,  // 109: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	100, // 110: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	101, // 111: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	102, // 112: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	40,  // 113: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	42,  // 114: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	53,  // 115: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	50,  // 116: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	103, // 117: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	104, // 118: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	105, // 119: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	106, // 120: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	62,  // 121: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	64,  // 122: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	66,  // 123: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	68,  // 124: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	70,  // 125: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	74,  // 126: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	76,  // 127: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	34,  // 128: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	36,  // 129: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	38,  // 130: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	32,  // 131: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 132: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 133: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 134: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	29,  // 135: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 136: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	107, // 137: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	108, // 138: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 139: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 140: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	109, // 141: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	110, // 142: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	111, // 143: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	112, // 144: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	113, // [113:145] is the sub-list for method output_type
+	81,  // [81:113] is the sub-list for method input_type
+	81,  // [81:81] is the sub-list for extension type_name
+	81,  // [81:81] is the sub-list for extension extendee
+	0,   // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -7150,6 +7173,7 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_cut_proto_init()
 	file_admin_v1_deletejobs_proto_init()
 	file_admin_v1_lease_proto_init()
+	file_admin_v1_quotas_proto_init()
 	file_admin_v1_recovery_proto_init()
 	file_admin_v1_reshard_proto_init()
 	file_admin_v1_setaside_proto_init()

@@ -544,7 +544,7 @@ const (
 	ErrorKind_ERROR_KIND_CLOSED          ErrorKind = 14
 	// Of admin calls: the thing exists, or is in the way. Of a transaction: see refuse_outdated.
 	ErrorKind_ERROR_KIND_CONFLICT ErrorKind = 15
-	// Not applied: the leader's disk is almost full, and takes no new values.
+	// Not applied: the leader's disk is almost full, and takes no new values, or see quota_exceeded.
 	// Reads and, for longer, deletes go on; retry_after_us says when to return.
 	ErrorKind_ERROR_KIND_NO_SPACE ErrorKind = 16
 	// Not applied: the condition did not hold; found and version are the key's.
@@ -2535,6 +2535,8 @@ type Error struct {
 	Floor uint64 `protobuf:"varint,78,opt,name=floor,proto3" json:"floor,omitempty"`
 	// With OVERLOADED: a Redis script or command that is still running has reserved a key.
 	LongReservation bool `protobuf:"varint,80,opt,name=long_reservation,json=longReservation,proto3" json:"long_reservation,omitempty"`
+	// With NO_SPACE: a storage quota, which the message names, has refused the write. No disk is full.
+	QuotaExceeded bool `protobuf:"varint,81,opt,name=quota_exceeded,json=quotaExceeded,proto3" json:"quota_exceeded,omitempty"`
 	// With CONFLICT, after refuse_outdated: a comparison that is false, counted from 1. It need not be the first.
 	OutdatedCompare uint32 `protobuf:"varint,90,opt,name=outdated_compare,json=outdatedCompare,proto3" json:"outdated_compare,omitempty"`
 	// With outdated_compare: a version of the key's shard that shows the change.
@@ -2639,6 +2641,13 @@ func (x *Error) GetFloor() uint64 {
 func (x *Error) GetLongReservation() bool {
 	if x != nil {
 		return x.LongReservation
+	}
+	return false
+}
+
+func (x *Error) GetQuotaExceeded() bool {
+	if x != nil {
+		return x.QuotaExceeded
 	}
 	return false
 }
@@ -4315,6 +4324,8 @@ type ScanRequest struct {
 	// Returns a collection as consecutive items with its pages as values, in a private encoding. It
 	// requires any_type, slot order and no limit. Only the final page advances ScanPage.last.
 	Elements bool `protobuf:"varint,70,opt,name=elements,proto3" json:"elements,omitempty"`
+	// With elements: pages have sums instead of items. Nodes before release 0.8.0 ignore this field.
+	Summing *ScanSumming `protobuf:"bytes,71,opt,name=summing,proto3" json:"summing,omitempty"`
 	// Without this, keys_only or count_only, a scan that finds a collection fails with WRONG_TYPE.
 	AnyType       bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4470,11 +4481,134 @@ func (x *ScanRequest) GetElements() bool {
 	return false
 }
 
+func (x *ScanRequest) GetSumming() *ScanSumming {
+	if x != nil {
+		return x.Summing
+	}
+	return nil
+}
+
 func (x *ScanRequest) GetAnyType() bool {
 	if x != nil {
 		return x.AnyType
 	}
 	return false
+}
+
+// ScanSumming says which keys share a sum. Without a separator, all do, and the sum has no name.
+// Otherwise the names are those of a listing; see NodeScanRequest.separator.
+type ScanSumming struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Separator     []byte                 `protobuf:"bytes,1,opt,name=separator,proto3" json:"separator,omitempty"`
+	PrefixLength  uint32                 `protobuf:"varint,2,opt,name=prefix_length,json=prefixLength,proto3" json:"prefix_length,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScanSumming) Reset() {
+	*x = ScanSumming{}
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScanSumming) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScanSumming) ProtoMessage() {}
+
+func (x *ScanSumming) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScanSumming.ProtoReflect.Descriptor instead.
+func (*ScanSumming) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *ScanSumming) GetSeparator() []byte {
+	if x != nil {
+		return x.Separator
+	}
+	return nil
+}
+
+func (x *ScanSumming) GetPrefixLength() uint32 {
+	if x != nil {
+		return x.PrefixLength
+	}
+	return 0
+}
+
+// ScanSum is the size of those keys with one name that a page covers. Other pages may have the same name.
+type ScanSum struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Keys  uint64                 `protobuf:"varint,2,opt,name=keys,proto3" json:"keys,omitempty"`
+	// Those of the keys, values and elements.
+	Bytes         uint64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScanSum) Reset() {
+	*x = ScanSum{}
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScanSum) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScanSum) ProtoMessage() {}
+
+func (x *ScanSum) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScanSum.ProtoReflect.Descriptor instead.
+func (*ScanSum) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *ScanSum) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *ScanSum) GetKeys() uint64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
+func (x *ScanSum) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
 }
 
 type ScanItem struct {
@@ -4494,7 +4628,7 @@ type ScanItem struct {
 
 func (x *ScanItem) Reset() {
 	*x = ScanItem{}
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4640,7 @@ func (x *ScanItem) String() string {
 func (*ScanItem) ProtoMessage() {}
 
 func (x *ScanItem) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4653,7 @@ func (x *ScanItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanItem.ProtoReflect.Descriptor instead.
 func (*ScanItem) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ScanItem) GetKey() []byte {
@@ -4591,15 +4725,17 @@ type ScanPage struct {
 	Done     bool     `protobuf:"varint,8,opt,name=done,proto3" json:"done,omitempty"`
 	ServedBy ServedBy `protobuf:"varint,9,opt,name=served_by,json=servedBy,proto3,enum=kv.v1.ServedBy" json:"served_by,omitempty"`
 	// The cost so far: positions sought, and keys looked at.
-	Seeks         uint64 `protobuf:"varint,10,opt,name=seeks,proto3" json:"seeks,omitempty"`
-	Examined      uint64 `protobuf:"varint,11,opt,name=examined,proto3" json:"examined,omitempty"`
+	Seeks    uint64 `protobuf:"varint,10,opt,name=seeks,proto3" json:"seeks,omitempty"`
+	Examined uint64 `protobuf:"varint,11,opt,name=examined,proto3" json:"examined,omitempty"`
+	// With ScanRequest.summing.
+	Sums          []*ScanSum `protobuf:"bytes,71,rep,name=sums,proto3" json:"sums,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ScanPage) Reset() {
 	*x = ScanPage{}
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4611,7 +4747,7 @@ func (x *ScanPage) String() string {
 func (*ScanPage) ProtoMessage() {}
 
 func (x *ScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4624,7 +4760,7 @@ func (x *ScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanPage.ProtoReflect.Descriptor instead.
 func (*ScanPage) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ScanPage) GetError() *Error {
@@ -4704,6 +4840,13 @@ func (x *ScanPage) GetExamined() uint64 {
 	return 0
 }
 
+func (x *ScanPage) GetSums() []*ScanSum {
+	if x != nil {
+		return x.Sums
+	}
+	return nil
+}
+
 type WatchRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Shard    uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -4732,7 +4875,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4744,7 +4887,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4757,7 +4900,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatchRequest) GetShard() uint64 {
@@ -4855,7 +4998,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4867,7 +5010,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4880,7 +5023,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Change) GetKind() ChangeKind {
@@ -4948,7 +5091,7 @@ type ChangeSet struct {
 
 func (x *ChangeSet) Reset() {
 	*x = ChangeSet{}
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4960,7 +5103,7 @@ func (x *ChangeSet) String() string {
 func (*ChangeSet) ProtoMessage() {}
 
 func (x *ChangeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4973,7 +5116,7 @@ func (x *ChangeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSet.ProtoReflect.Descriptor instead.
 func (*ChangeSet) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ChangeSet) GetVersion() uint64 {
@@ -5020,7 +5163,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5175,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5045,7 +5188,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WatchFrame) GetError() *Error {
@@ -5096,7 +5239,7 @@ type RequestId struct {
 
 func (x *RequestId) Reset() {
 	*x = RequestId{}
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5108,7 +5251,7 @@ func (x *RequestId) String() string {
 func (*RequestId) ProtoMessage() {}
 
 func (x *RequestId) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5121,7 +5264,7 @@ func (x *RequestId) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestId.ProtoReflect.Descriptor instead.
 func (*RequestId) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RequestId) GetClientId() []byte {
@@ -5163,7 +5306,7 @@ type Arc struct {
 
 func (x *Arc) Reset() {
 	*x = Arc{}
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5175,7 +5318,7 @@ func (x *Arc) String() string {
 func (*Arc) ProtoMessage() {}
 
 func (x *Arc) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5188,7 +5331,7 @@ func (x *Arc) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arc.ProtoReflect.Descriptor instead.
 func (*Arc) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Arc) GetFrom() uint32 {
@@ -5216,7 +5359,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5228,7 +5371,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5241,7 +5384,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -5279,7 +5422,7 @@ type ShardRecord struct {
 
 func (x *ShardRecord) Reset() {
 	*x = ShardRecord{}
-	mi := &file_kv_v1_kv_proto_msgTypes[43]
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5291,7 +5434,7 @@ func (x *ShardRecord) String() string {
 func (*ShardRecord) ProtoMessage() {}
 
 func (x *ShardRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[43]
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5304,7 +5447,7 @@ func (x *ShardRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRecord.ProtoReflect.Descriptor instead.
 func (*ShardRecord) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ShardRecord) GetShard() uint64 {
@@ -5353,7 +5496,7 @@ type LeaderHint struct {
 
 func (x *LeaderHint) Reset() {
 	*x = LeaderHint{}
-	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	mi := &file_kv_v1_kv_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5365,7 +5508,7 @@ func (x *LeaderHint) String() string {
 func (*LeaderHint) ProtoMessage() {}
 
 func (x *LeaderHint) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	mi := &file_kv_v1_kv_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5378,7 +5521,7 @@ func (x *LeaderHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderHint.ProtoReflect.Descriptor instead.
 func (*LeaderHint) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *LeaderHint) GetShard() uint64 {
@@ -5423,7 +5566,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	mi := &file_kv_v1_kv_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5435,7 +5578,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[45]
+	mi := &file_kv_v1_kv_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5448,7 +5591,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -5540,7 +5683,7 @@ type ShardMap struct {
 
 func (x *ShardMap) Reset() {
 	*x = ShardMap{}
-	mi := &file_kv_v1_kv_proto_msgTypes[46]
+	mi := &file_kv_v1_kv_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5552,7 +5695,7 @@ func (x *ShardMap) String() string {
 func (*ShardMap) ProtoMessage() {}
 
 func (x *ShardMap) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[46]
+	mi := &file_kv_v1_kv_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5565,7 +5708,7 @@ func (x *ShardMap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardMap.ProtoReflect.Descriptor instead.
 func (*ShardMap) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{46}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ShardMap) GetEpoch() uint64 {
@@ -5662,7 +5805,7 @@ type Site struct {
 
 func (x *Site) Reset() {
 	*x = Site{}
-	mi := &file_kv_v1_kv_proto_msgTypes[47]
+	mi := &file_kv_v1_kv_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5674,7 +5817,7 @@ func (x *Site) String() string {
 func (*Site) ProtoMessage() {}
 
 func (x *Site) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[47]
+	mi := &file_kv_v1_kv_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5687,7 +5830,7 @@ func (x *Site) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Site.ProtoReflect.Descriptor instead.
 func (*Site) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{47}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Site) GetRole() string {
@@ -5729,7 +5872,7 @@ type PurgeFloor struct {
 
 func (x *PurgeFloor) Reset() {
 	*x = PurgeFloor{}
-	mi := &file_kv_v1_kv_proto_msgTypes[48]
+	mi := &file_kv_v1_kv_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5741,7 +5884,7 @@ func (x *PurgeFloor) String() string {
 func (*PurgeFloor) ProtoMessage() {}
 
 func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[48]
+	mi := &file_kv_v1_kv_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5754,7 +5897,7 @@ func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeFloor.ProtoReflect.Descriptor instead.
 func (*PurgeFloor) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{48}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PurgeFloor) GetArc() *Arc {
@@ -5784,7 +5927,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_kv_v1_kv_proto_msgTypes[49]
+	mi := &file_kv_v1_kv_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5796,7 +5939,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[49]
+	mi := &file_kv_v1_kv_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5809,7 +5952,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{49}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Fence) GetShard() uint64 {
@@ -6003,7 +6146,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vnew_version\x18\t \x01(\bR\n" +
 	"newVersion\x12\x19\n" +
 	"\bany_type\x18\n" +
-	" \x01(\bR\aanyType\"\xac\x03\n" +
+	" \x01(\bR\aanyType\"\xd3\x03\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
@@ -6015,7 +6158,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x15incomplete_collection\x18L \x01(\bR\x14incompleteCollection\x12\x1b\n" +
 	"\treused_id\x18M \x01(\bR\breusedId\x12\x14\n" +
 	"\x05floor\x18N \x01(\x04R\x05floor\x12)\n" +
-	"\x10long_reservation\x18P \x01(\bR\x0flongReservation\x12)\n" +
+	"\x10long_reservation\x18P \x01(\bR\x0flongReservation\x12%\n" +
+	"\x0equota_exceeded\x18Q \x01(\bR\rquotaExceeded\x12)\n" +
 	"\x10outdated_compare\x18Z \x01(\rR\x0foutdatedCompare\x12\x1f\n" +
 	"\voutdated_at\x18[ \x01(\x04R\n" +
 	"outdatedAt\"\xa9\b\n" +
@@ -6190,7 +6334,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04part\x18\b \x01(\rR\x04part\x12-\n" +
 	"\bversions\x18\t \x03(\v2\x11.kv.v1.ArcVersionR\bversions\x12#\n" +
 	"\rversions_lost\x18\n" +
-	" \x01(\bR\fversionsLostJ\x04\b\v\x10\x10\"\x94\x04\n" +
+	" \x01(\bR\fversionsLostJ\x04\b\v\x10\x10\"\xc2\x04\n" +
 	"\vScanRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
 	"\tarc_epoch\x18\x02 \x01(\x04R\barcEpoch\x12 \n" +
@@ -6215,8 +6359,16 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"anyReplica\x12\x1d\n" +
 	"\n" +
 	"for_delete\x18\x10 \x01(\bR\tforDelete\x12\x1a\n" +
-	"\belements\x18F \x01(\bR\belements\x12\x19\n" +
-	"\bany_type\x18K \x01(\bR\aanyTypeJ\x04\b\x11\x10 \"\xd9\x01\n" +
+	"\belements\x18F \x01(\bR\belements\x12,\n" +
+	"\asumming\x18G \x01(\v2\x12.kv.v1.ScanSummingR\asumming\x12\x19\n" +
+	"\bany_type\x18K \x01(\bR\aanyTypeJ\x04\b\x11\x10 \"P\n" +
+	"\vScanSumming\x12\x1c\n" +
+	"\tseparator\x18\x01 \x01(\fR\tseparator\x12#\n" +
+	"\rprefix_length\x18\x02 \x01(\rR\fprefixLength\"G\n" +
+	"\aScanSum\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
+	"\x04keys\x18\x02 \x01(\x04R\x04keys\x12\x14\n" +
+	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"\xd9\x01\n" +
 	"\bScanItem\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
@@ -6227,7 +6379,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\tis_prefix\x18\x06 \x01(\bR\bisPrefix\x121\n" +
 	"\n" +
 	"collection\x18\a \x01(\v2\x11.kv.v1.CollectionR\n" +
-	"collection\"\xea\x02\n" +
+	"collection\"\x8e\x03\n" +
 	"\bScanPage\x12\"\n" +
 	"\x05error\x18\x01 \x01(\v2\f.kv.v1.ErrorR\x05error\x12*\n" +
 	"\x06record\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12)\n" +
@@ -6240,7 +6392,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\tserved_by\x18\t \x01(\x0e2\x0f.kv.v1.ServedByR\bservedBy\x12\x14\n" +
 	"\x05seeks\x18\n" +
 	" \x01(\x04R\x05seeks\x12\x1a\n" +
-	"\bexamined\x18\v \x01(\x04R\bexaminedJ\x04\b\f\x10\x10\"\xbb\x02\n" +
+	"\bexamined\x18\v \x01(\x04R\bexamined\x12\"\n" +
+	"\x04sums\x18G \x03(\v2\x0e.kv.v1.ScanSumR\x04sumsJ\x04\b\f\x10\x10\"\xbb\x02\n" +
 	"\fWatchRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
 	"\tarc_epoch\x18\x02 \x01(\x04R\barcEpoch\x12 \n" +
@@ -6480,7 +6633,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(LeaseResult)(0),       // 0: kv.v1.LeaseResult
 	(OperationKind)(0),     // 1: kv.v1.OperationKind
@@ -6528,23 +6681,25 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*TxnRequest)(nil),     // 43: kv.v1.TxnRequest
 	(*TxnResponse)(nil),    // 44: kv.v1.TxnResponse
 	(*ScanRequest)(nil),    // 45: kv.v1.ScanRequest
-	(*ScanItem)(nil),       // 46: kv.v1.ScanItem
-	(*ScanPage)(nil),       // 47: kv.v1.ScanPage
-	(*WatchRequest)(nil),   // 48: kv.v1.WatchRequest
-	(*Change)(nil),         // 49: kv.v1.Change
-	(*ChangeSet)(nil),      // 50: kv.v1.ChangeSet
-	(*WatchFrame)(nil),     // 51: kv.v1.WatchFrame
-	(*RequestId)(nil),      // 52: kv.v1.RequestId
-	(*Arc)(nil),            // 53: kv.v1.Arc
-	(*Replica)(nil),        // 54: kv.v1.Replica
-	(*ShardRecord)(nil),    // 55: kv.v1.ShardRecord
-	(*LeaderHint)(nil),     // 56: kv.v1.LeaderHint
-	(*NodeInfo)(nil),       // 57: kv.v1.NodeInfo
-	(*ShardMap)(nil),       // 58: kv.v1.ShardMap
-	(*Site)(nil),           // 59: kv.v1.Site
-	(*PurgeFloor)(nil),     // 60: kv.v1.PurgeFloor
-	(*Fence)(nil),          // 61: kv.v1.Fence
-	nil,                    // 62: kv.v1.ShardMap.SettingsEntry
+	(*ScanSumming)(nil),    // 46: kv.v1.ScanSumming
+	(*ScanSum)(nil),        // 47: kv.v1.ScanSum
+	(*ScanItem)(nil),       // 48: kv.v1.ScanItem
+	(*ScanPage)(nil),       // 49: kv.v1.ScanPage
+	(*WatchRequest)(nil),   // 50: kv.v1.WatchRequest
+	(*Change)(nil),         // 51: kv.v1.Change
+	(*ChangeSet)(nil),      // 52: kv.v1.ChangeSet
+	(*WatchFrame)(nil),     // 53: kv.v1.WatchFrame
+	(*RequestId)(nil),      // 54: kv.v1.RequestId
+	(*Arc)(nil),            // 55: kv.v1.Arc
+	(*Replica)(nil),        // 56: kv.v1.Replica
+	(*ShardRecord)(nil),    // 57: kv.v1.ShardRecord
+	(*LeaderHint)(nil),     // 58: kv.v1.LeaderHint
+	(*NodeInfo)(nil),       // 59: kv.v1.NodeInfo
+	(*ShardMap)(nil),       // 60: kv.v1.ShardMap
+	(*Site)(nil),           // 61: kv.v1.Site
+	(*PurgeFloor)(nil),     // 62: kv.v1.PurgeFloor
+	(*Fence)(nil),          // 63: kv.v1.Fence
+	nil,                    // 64: kv.v1.ShardMap.SettingsEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	15,  // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
@@ -6552,8 +6707,8 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	13,  // 2: kv.v1.ClientFrame.leases:type_name -> kv.v1.LeaseUpdate
 	19,  // 3: kv.v1.ServerFrame.hello:type_name -> kv.v1.ServerHello
 	29,  // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
-	58,  // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
-	56,  // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
+	60,  // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
+	58,  // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
 	14,  // 7: kv.v1.ServerFrame.leases:type_name -> kv.v1.LeaseNotice
 	18,  // 8: kv.v1.ServerFrame.size_limits:type_name -> kv.v1.SizeLimits
 	17,  // 9: kv.v1.ServerFrame.health:type_name -> kv.v1.NodeHealth
@@ -6567,10 +6722,10 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	27,  // 17: kv.v1.Txn.then:type_name -> kv.v1.Leaf
 	27,  // 18: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
 	23,  // 19: kv.v1.Txn.shared_versions:type_name -> kv.v1.SlotVersions
-	53,  // 20: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
+	55,  // 20: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
 	6,   // 21: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
 	26,  // 22: kv.v1.Compare.range:type_name -> kv.v1.KeyRange
-	53,  // 23: kv.v1.KeyRange.slots:type_name -> kv.v1.Arc
+	55,  // 23: kv.v1.KeyRange.slots:type_name -> kv.v1.Arc
 	24,  // 24: kv.v1.KeyRange.versions:type_name -> kv.v1.ArcVersion
 	1,   // 25: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
 	4,   // 26: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
@@ -6578,8 +6733,8 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	7,   // 28: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
 	28,  // 29: kv.v1.Answer.error:type_name -> kv.v1.Error
 	8,   // 30: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
-	55,  // 31: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
-	56,  // 32: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
+	57,  // 31: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
+	58,  // 32: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
 	31,  // 33: kv.v1.Answer.previous:type_name -> kv.v1.Previous
 	32,  // 34: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
 	0,   // 35: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
@@ -6591,77 +6746,79 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	5,   // 41: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
 	8,   // 42: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
 	20,  // 43: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
-	52,  // 44: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
+	54,  // 44: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
 	3,   // 45: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
 	4,   // 46: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
 	8,   // 47: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
 	31,  // 48: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
-	52,  // 49: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
+	54,  // 49: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
 	3,   // 50: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
 	8,   // 51: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
 	31,  // 52: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
-	52,  // 53: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
+	54,  // 53: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
 	8,   // 54: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
 	4,   // 55: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
-	52,  // 56: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
+	54,  // 56: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
 	8,   // 57: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
 	22,  // 58: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
-	52,  // 59: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
+	54,  // 59: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
 	32,  // 60: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
 	8,   // 61: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
 	24,  // 62: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
-	53,  // 63: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
+	55,  // 63: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
 	9,   // 64: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
 	5,   // 65: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
-	20,  // 66: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
-	28,  // 67: kv.v1.ScanPage.error:type_name -> kv.v1.Error
-	55,  // 68: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
-	56,  // 69: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
-	46,  // 70: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
-	8,   // 71: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
-	53,  // 72: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
-	10,  // 73: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
-	2,   // 74: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
-	31,  // 75: kv.v1.Change.previous:type_name -> kv.v1.Previous
-	49,  // 76: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	28,  // 77: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	55,  // 78: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	56,  // 79: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	50,  // 80: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	11,  // 81: kv.v1.Replica.role:type_name -> kv.v1.Role
-	53,  // 82: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	54,  // 83: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	55,  // 84: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	57,  // 85: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	61,  // 86: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	62,  // 87: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	60,  // 88: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
-	59,  // 89: kv.v1.ShardMap.site:type_name -> kv.v1.Site
-	53,  // 90: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
-	53,  // 91: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12,  // 92: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	33,  // 93: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	35,  // 94: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	37,  // 95: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	39,  // 96: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	41,  // 97: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	43,  // 98: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	45,  // 99: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	48,  // 100: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16,  // 101: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	34,  // 102: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	36,  // 103: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	38,  // 104: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	40,  // 105: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	42,  // 106: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	44,  // 107: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	47,  // 108: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	51,  // 109: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	101, // [101:110] is the sub-list for method output_type
-	92,  // [92:101] is the sub-list for method input_type
-	92,  // [92:92] is the sub-list for extension type_name
-	92,  // [92:92] is the sub-list for extension extendee
-	0,   // [0:92] is the sub-list for field type_name
+	46,  // 66: kv.v1.ScanRequest.summing:type_name -> kv.v1.ScanSumming
+	20,  // 67: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
+	28,  // 68: kv.v1.ScanPage.error:type_name -> kv.v1.Error
+	57,  // 69: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
+	58,  // 70: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
+	48,  // 71: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
+	8,   // 72: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
+	47,  // 73: kv.v1.ScanPage.sums:type_name -> kv.v1.ScanSum
+	55,  // 74: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
+	10,  // 75: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
+	2,   // 76: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
+	31,  // 77: kv.v1.Change.previous:type_name -> kv.v1.Previous
+	51,  // 78: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	28,  // 79: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	57,  // 80: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	58,  // 81: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	52,  // 82: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	11,  // 83: kv.v1.Replica.role:type_name -> kv.v1.Role
+	55,  // 84: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	56,  // 85: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	57,  // 86: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	59,  // 87: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	63,  // 88: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	64,  // 89: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	62,  // 90: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
+	61,  // 91: kv.v1.ShardMap.site:type_name -> kv.v1.Site
+	55,  // 92: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
+	55,  // 93: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12,  // 94: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	33,  // 95: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	35,  // 96: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	37,  // 97: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	39,  // 98: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	41,  // 99: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	43,  // 100: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	45,  // 101: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	50,  // 102: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16,  // 103: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	34,  // 104: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	36,  // 105: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	38,  // 106: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	40,  // 107: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	42,  // 108: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	44,  // 109: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	49,  // 110: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	53,  // 111: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	103, // [103:112] is the sub-list for method output_type
+	94,  // [94:103] is the sub-list for method input_type
+	94,  // [94:94] is the sub-list for extension type_name
+	94,  // [94:94] is the sub-list for extension extendee
+	0,   // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -6675,7 +6832,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   51,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

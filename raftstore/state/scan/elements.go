@@ -16,6 +16,7 @@ type expansion struct {
 	dataKey []byte
 	content *collection.Collection
 	next    []byte // the cursor of the next page
+	summed  int    // with Spec.Summing, the bytes of the earlier pages
 }
 
 // expand starts on the collection that the walk has found, and reports false for a string.
@@ -44,8 +45,12 @@ func (s *Scan) takeElements(p *Page) error {
 	}
 	page.Incomplete = page.Incomplete || next != nil
 	item := x.item
-	item.Page = page.Encode()
-	p.Items, p.Bytes = append(p.Items, item), p.Bytes+item.bytes()
+	if s.spec.Summing != nil {
+		s.sumElements(p, page.Elements, next == nil)
+	} else {
+		item.Page = page.Encode()
+		p.Items, p.Bytes = append(p.Items, item), p.Bytes+item.bytes()
+	}
 	if x.next, p.Within = next, next; next != nil {
 		return nil
 	}

@@ -57,6 +57,8 @@ type Spec struct {
 	// Incomplete. Within continues from Page.Within, in the same view.
 	Elements bool
 	Within   []byte
+	// Summing, with Elements, replaces the items with sums.
+	Summing *Summing
 	// Now is the shard time by which keys are due and passed over.
 	Now uint64
 	// Locked are keys that a transaction holds. They expire late, so they are never passed over.
@@ -79,6 +81,8 @@ func (s *Spec) Validate() error {
 		return kverr.New(kverr.Invalid, "the start of the range is after its end")
 	case s.Elements && (s.Order != BySlot || s.Limit != 0 || !s.wantsValues()):
 		return kverr.New(kverr.Invalid, "a scan with elements requires slot order, values and no limit")
+	case s.Summing != nil && (!s.Elements || len(s.Summing.Separator) > state.MaxKeyBytes || s.Summing.PrefixLength < 0):
+		return kverr.New(kverr.Invalid, "a scan with sums requires elements, and a separator of at most %d bytes", state.MaxKeyBytes)
 	case len(s.Separator) > 0 && s.Order != ByKey:
 		return kverr.New(kverr.Invalid, "a separator requires key order")
 	case len(s.Separator) > state.MaxKeyBytes || s.PrefixLength < 0 || s.PrefixLength > state.MaxKeyBytes:
@@ -111,6 +115,7 @@ const itemOverhead = 64
 // Page is the next part of a scan.
 type Page struct {
 	Items []Item // none with CountOnly
+	Sums  []Sum  // with Summing
 	Count uint64 // keys that the page covers and that are not due
 	Bytes int    // about what the items take
 	// Last is the last key that this and all earlier pages cover; Spec.After while
@@ -148,6 +153,9 @@ type Scan struct {
 	last  []byte // the last key covered; of its own memory once there is one
 	done  bool
 	room  []byte // for keys and values of items
+
+	sumOf  map[string]int // the index of each name in the sums of the page
+	summed int            // bytes of content that were read for the page
 
 	memory Memory // nil unless it may still borrow
 	loan   *loan  // nil unless the walk is a merge that holds values
@@ -212,12 +220,16 @@ func (s *Scan) Page(b Bounds) (Page, error) {
 		s.returnToIndex()
 	}
 	var p Page
+	s.summed = 0
 	end := s.cost.Seeks + s.cost.Examined + uint64(max(b.Steps, 1))
 	for !s.done {
 		if err := s.step(&p); err != nil {
 			return Page{}, err
 		}
 		if len(p.Items) >= max(b.Items, 1) || p.Bytes >= b.Bytes && len(p.Items) > 0 || s.cost.Seeks+s.cost.Examined >= end {
+			break
+		}
+		if len(p.Sums) >= max(b.Items, 1) || p.Bytes >= b.Bytes && len(p.Sums) > 0 || s.summed >= maxSummedBytes {
 			break
 		}
 	}
@@ -250,7 +262,9 @@ func (s *Scan) step(p *Page) error {
 			}
 		}
 		p.Count++
-		if !s.spec.CountOnly {
+		if s.spec.Summing != nil {
+			s.sumString(p, name)
+		} else if !s.spec.CountOnly {
 			if err := s.take(p, name, isChild); err != nil {
 				return err
 			}

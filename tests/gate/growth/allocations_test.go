@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -49,6 +50,30 @@ func TestAllocationsPerOperation(t *testing.T) {
 			if got.objects > op.limit.objects || got.bytes > op.limit.bytes {
 				t.Errorf("%s exceeds its limit of %+v", op.name, op.limit)
 			}
+		}
+	})
+}
+
+func TestQU3_QuotasAddNoAllocationsToAPut(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{t: t, Cluster: nodetest.Start(t, nodetest.Options{Shards: 1, Production: true, WrapDisk: discardHistory})}
+		kv, pairs := c.client(), make([]client.KV, 100)
+		for i := range pairs {
+			pairs[i] = client.KV{Key: fmt.Sprintf("tenant%d/key", i), Value: make([]byte, 256)}
+		}
+		put := func() error { return errorOf(kv.PutMany(t.Context(), pairs)) }
+		without := c.allocationsOf(put)
+		for i := range pairs {
+			if err := c.SetQuota(t.Context(), 0, fmt.Sprintf("tenant%d/", i), 1<<30); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(10 * time.Second)
+		with := c.allocationsOf(put)
+		t.Logf("a batch of 100 puts allocates %+v without quotas, and %+v with 100", without, with)
+		if with.objects > without.objects+20 { // one for each put would be 100
+			t.Error("that is more")
 		}
 	})
 }

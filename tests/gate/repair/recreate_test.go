@@ -177,6 +177,9 @@ func TestLostSystemShardIsRebuiltFromTheSurvivors(t *testing.T) {
 		if _, err := c.SetSetting(t.Context(), "split-load", "123456"); err != nil {
 			t.Fatal(err)
 		}
+		if err := c.SetQuota(t.Context(), 0, "k", 1000); err != nil {
+			t.Fatal(err)
+		}
 		time.Sleep(time.Second) // the surviving replica of shard 2 gets the last write
 		nodetest.LoseNodes(lost...)
 		c.RebuildSystem(t, func(i int) adminv1.AdminClient { return c.Client(t, i) })
@@ -202,6 +205,9 @@ func TestLostSystemShardIsRebuiltFromTheSurvivors(t *testing.T) {
 			}
 			if got, err := s.Setting(t.Context(), "split-load"); got.GetValue() != "123456" {
 				t.Errorf("%s lost the cluster setting: %v, %v", s.Name, got, err)
+			}
+			if got, err := s.Quotas(t.Context()); len(got) != 1 {
+				t.Errorf("%s lost the storage quota: %v", s.Name, err)
 			}
 		}
 		for _, s := range lost { // their last known leader of shard 2 is one of themselves

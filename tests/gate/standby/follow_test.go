@@ -304,10 +304,12 @@ func TestRevocationsAndSettingsArriveEncrypted(t *testing.T) {
 		nodetest.Restart(t, p.b.Servers[0])
 		p.connect()
 
+		p.must(p.b.SetQuota(t.Context(), 3, "", 300))
 		nodetest.StopNodes(t, p.b.Servers...) // idle segments replace each other meanwhile
 		p.a.Access.Users[0].Disabled = true
 		p.a.StoreAccess()
 		p.must(errorOf(p.a.SetSetting(t.Context(), "repair-after", "47m")))
+		p.must(errors.Join(p.a.SetQuota(t.Context(), 0, "a/", 100), p.a.SetQuota(t.Context(), 3, "", 200)))
 		time.Sleep(10 * time.Second)
 		nodetest.StartNodes(t, p.b.Servers...)
 		p.must(errorOf(p.promote(&adminv1.PromoteRequest{Force: true})))
@@ -316,6 +318,9 @@ func TestRevocationsAndSettingsArriveEncrypted(t *testing.T) {
 		got, err := adminv1.NewAdminClient(conn).GetAccess(t.Context(), &adminv1.GetAccessRequest{})
 		if settings := p.b.Servers[0].Node().Map().Settings(); err != nil || !proto.Equal(got.Table, p.a.Access) || settings["repair-after"] != "47m" {
 			t.Fatalf("the standby has %v and %v: %v", got, settings, err)
+		}
+		if quotas, err := p.b.Servers[0].Quotas(t.Context()); len(quotas) != 2 || quotas[0].Quota.LimitBytes != 100 || quotas[1].Quota.LimitBytes != 300 {
+			t.Fatalf("the standby has the quotas %v: %v", quotas, err)
 		}
 	})
 }

@@ -31,6 +31,7 @@ var matrix = []row{
 	{"GET /ui/traffic", "/ui/traffic", viewers},
 	{"GET /ui/events", "/ui/events", viewers},
 	{"GET /ui/clients", "/ui/clients", viewers},
+	{"GET /ui/quotas", "/ui/quotas", ""},
 	{"GET /ui/backups", "/ui/backups", viewers},
 	{"GET /ui/settings", "/ui/settings", viewers},
 	{"GET /ui/", missingPage, allUsers},

@@ -28,6 +28,20 @@ func TestSettingsShowWhatEachNodeUses(t *testing.T) {
 	})
 }
 
+func TestQuotasAreShownOnlyToWhoMayGrant(t *testing.T) {
+	withSecureCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster) {
+		const prefix = "<b>secret</b>/"
+		must(t, c.SetQuota(t.Context(), 0, prefix, 10))
+		c.Client(t, 0).MustPut(prefix+"k", "v")
+		time.Sleep(10 * time.Second)
+		c.withCertificate(nodetest.Root, 0).open("/ui/quotas").wantText("#quotas", prefix, "16 B of 10 B", "exceeded")
+		p := c.withToken("operator", 0).open("/ui/").wantText("main", "1 storage quota is exceeded")
+		if strings.Contains(p.text("main"), "secret") || strings.Contains(p.text("nav"), "Quotas") {
+			p.failf("want neither the prefix nor a link to the quotas")
+		}
+	})
+}
+
 func TestClientsShowLimitsAndRefusalsOnOtherNodes(t *testing.T) {
 	withSecureCluster(t, nodetest.Options{}, func(t *testing.T, c cluster) {
 		for _, user := range c.Access.Users {

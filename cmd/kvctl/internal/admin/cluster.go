@@ -42,6 +42,7 @@ type Conn struct {
 	adminv1.HistoryClient
 	adminv1.MaintenanceClient
 	adminv1.NodeBackupsClient
+	adminv1.QuotasClient
 	adminv1.ReshardingClient
 	adminv1.RestoresClient
 	adminv1.SetAsideClient
@@ -73,7 +74,7 @@ func (c *Cluster) open(address string) (Conn, error) {
 		adminv1.NewClockClient(conn), adminv1.NewSeedsClient(conn),
 		adminv1.NewAdminClient(conn), adminv1.NewBackupsClient(conn), adminv1.NewClientsClient(conn), adminv1.NewDeleteJobsClient(conn),
 		adminv1.NewHistoryClient(conn),
-		adminv1.NewMaintenanceClient(conn), adminv1.NewNodeBackupsClient(conn), adminv1.NewReshardingClient(conn),
+		adminv1.NewMaintenanceClient(conn), adminv1.NewNodeBackupsClient(conn), adminv1.NewQuotasClient(conn), adminv1.NewReshardingClient(conn),
 		adminv1.NewRestoresClient(conn), adminv1.NewSetAsideClient(conn), adminv1.NewSettingsClient(conn),
 		adminv1.NewSharedRestoresClient(conn), adminv1.NewStandbyClient(conn),
 		func() { conn.Close() },

@@ -71,6 +71,8 @@ func (a Advisor) Hint(err error) string {
 		return a.startHint(died)
 	case errors.As(err, &notReady):
 		return "check " + LocalCommand(a.LocalDir, "status") + " and " + LocalCommand(a.LocalDir, "logs")
+	case errors.Is(err, kverr.ErrQuotaExceeded):
+		return "kvctl quota list shows the usage, and kvctl ls --bytes PREFIX what takes the space"
 	case errors.Is(err, client.ErrNoSpace), errors.Is(err, kverr.NoSpace):
 		return "kvctl cluster status shows which nodes need disk space; kvctl cluster nodes shows the free space of each"
 	case len(a.Cluster.Target.Endpoints) > 0 && errors.Is(err, kverr.Overloaded):

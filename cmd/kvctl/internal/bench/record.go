@@ -71,6 +71,7 @@ var kinds = []struct {
 	{client.ErrTooLarge, "too_large"},
 	{client.ErrInvalid, "invalid"},
 	{client.ErrOverloaded, "overloaded"},
+	{client.ErrQuotaExceeded, "quota_exceeded"},
 	{client.ErrNoSpace, "no_space"},
 	{client.ErrUnavailable, "unavailable"},
 	{client.ErrExpired, "expired"},

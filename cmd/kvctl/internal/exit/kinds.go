@@ -22,6 +22,7 @@ var errorKinds = []struct {
 	{"wrong_type", []error{client.ErrWrongType, kverr.WrongType}},
 	{"overflow", []error{client.ErrOverflow, kverr.Overflow}},
 	{"compacted", []error{client.ErrCompacted, kverr.Compacted}},
+	{"quota_exceeded", []error{client.ErrQuotaExceeded, kverr.ErrQuotaExceeded}},
 	{"no_space", []error{client.ErrNoSpace, kverr.NoSpace}},
 	{"overloaded", []error{client.ErrOverloaded, kverr.Overloaded}},
 	{"not_initialized", []error{client.ErrNotInitialized, kverr.NotInitialized}},

@@ -59,7 +59,7 @@ is counted from a snapshot of its own.
 				var report client.ScanReport
 				var total size
 				if opts = append(opts, client.WithReport(&report)); f.bytes {
-					err = measure(cmd.Context(), c, keys, opts, func(_ string, s size) { total.add(s) })
+					err = measure(cmd.Context(), c, keys, "", "", opts, func(_ string, s size) { total.add(s) })
 				} else {
 					total.keys, err = c.Count(cmd.Context(), keys, opts...)
 				}

@@ -20,7 +20,8 @@ import (
 )
 
 const bytesHelp = `The bytes are those of keys, values and the elements of collections, before compression and
-replication. Measuring them transfers the data to kvctl, and takes about as long as an export.
+replication. The nodes read all of that data to add it up. Nodes before release 0.8.0 send it to
+kvctl instead, which takes about as long as an export.
 
 `
 
@@ -39,9 +40,12 @@ func checkBytesFlag(cmd *cobra.Command) error {
 	return cmdline.Exclusive(cmd, "bytes", "position")
 }
 
-// measure calls found once for each of the keys.
-func measure(ctx context.Context, c keyspace.Scanner, keys client.Keys, opts []client.ScanOption, found func(key string, s size)) error {
-	return sumPages(c.Scan(ctx, keys, append(slices.Clone(opts), collectionclient.WithElements())...), found)
+// measure passes each of the keys to found once, either by itself or as a part of its entry in a listing.
+func measure(ctx context.Context, c keyspace.Scanner, keys client.Keys, prefix, separator string, opts []client.ScanOption,
+	found func(name string, s size),
+) error {
+	sums := collectionclient.WithSums(prefix, separator, func(name string, keys, bytes uint64) { found(name, size{keys, bytes}) })
+	return sumPages(c.Scan(ctx, keys, append(slices.Clone(opts), collectionclient.WithElements(), sums)...), found)
 }
 
 func sumPages(items iter.Seq2[client.Item, error], found func(key string, s size)) error {
@@ -128,7 +132,7 @@ func (l sizedListing) printPage(ctx context.Context, c *client.Client, page []cl
 	if last.IsPrefix {
 		end = database.PrefixEnd(last.Key)
 	}
-	err := measure(ctx, c, client.Prefix(l.prefix).Within(first.Key, end), l.level, func(key string, s size) {
+	err := measure(ctx, c, client.Prefix(l.prefix).Within(first.Key, end), l.prefix, l.separator, l.level, func(key string, s size) {
 		_, below, _ := strings.Cut(key[len(l.prefix):], l.separator)
 		if sum, listed := sizes[key[:len(key)-len(below)]]; listed {
 			sum.add(s)

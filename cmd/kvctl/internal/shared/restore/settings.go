@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/internal/prefixquota"
 )
 
 // restoreSettings adds the saved settings that the cluster has no value for (ADR 0017), and returns
@@ -19,6 +20,12 @@ func restoreSettings(ctx context.Context, env *cmdenv.Env, saved map[string]stri
 	restored := make(map[string]string)
 	for _, name := range slices.Sorted(maps.Keys(saved)) {
 		value := saved[name]
+		if name == prefixquota.Setting {
+			if err := restoreQuotas(ctx, env, value); err != nil {
+				return restored, err
+			}
+			continue
+		}
 		switch stored, err := addSetting(ctx, env, name, value); {
 		case settingRefused(ctx, err):
 			env.Out.Note("warning: the backup sets %q to %q; use kvctl settings set, because this failed: %v", name, value, err)

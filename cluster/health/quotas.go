@@ -1,0 +1,52 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/dustin/go-humanize/english"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/prefixquota"
+)
+
+// QuotaOf returns the quota of a message, which may be invalid.
+func QuotaOf(pb *adminv1.Quota) prefixquota.Quota {
+	db := database.Number(min(pb.GetDatabase(), uint32(database.All)))
+	return prefixquota.Quota{Scope: prefixquota.Scope{Database: db, Prefix: string(pb.GetPrefix())}, Limit: pb.GetLimitBytes()}
+}
+
+// QuotaMessage is the inverse of QuotaOf.
+func QuotaMessage(q prefixquota.Quota) *adminv1.Quota {
+	return &adminv1.Quota{Database: uint32(q.Database), Prefix: []byte(q.Prefix), LimitBytes: q.Limit}
+}
+
+// QuotaState describes a quota in a word or two, for kvctl and the console.
+func QuotaState(u *adminv1.QuotaUsage) string {
+	q := QuotaOf(u.GetQuota())
+	switch {
+	case u.GetExceeded():
+		return "exceeded"
+	case u.GetIncomplete():
+		return "measuring"
+	case q.Exceeded(u.GetUsedBytes()):
+		return "suspended"
+	case q.NearlyFull(u.GetUsedBytes()):
+		return "nearly full"
+	}
+	return "ok"
+}
+
+func (s *Report) quotaProblems() (all []Problem) {
+	count := func(n uint32) string {
+		return english.Plural(int(n), "storage quota", "") + " " + english.PluralWord(int(n), "is", "are")
+	}
+	const hint = "kvctl quota list shows the prefixes; delete keys, or raise the limit (docs/operate/quotas.md)"
+	if n := s.quotas.GetExceeded(); n > 0 {
+		all = append(all, Problem{Code: QuotaExceeded, What: fmt.Sprintf("%s exceeded, so writes that add data there are refused", count(n)), Hint: hint})
+	}
+	if n := s.quotas.GetNearlyFull(); n > 0 {
+		all = append(all, Problem{Code: QuotaNearlyFull, What: fmt.Sprintf("%s at least 90 %% full", count(n)), Hint: hint})
+	}
+	return all
+}

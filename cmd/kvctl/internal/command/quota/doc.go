@@ -1,0 +1,2 @@
+// Package quota implements kvctl quota, which limits the storage of key prefixes.
+package quota

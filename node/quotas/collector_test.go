@@ -1,0 +1,84 @@
+package quotas
+
+import (
+	"testing"
+	"time"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/prefixquota"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+var quota = prefixquota.Quota{Scope: prefixquota.Scope{Prefix: "a/"}, Limit: 100}
+
+func replicaOf(from, to uint32, version, bytes uint64, traits ...string) *peerv1.ReplicaUsage {
+	r := &peerv1.ReplicaUsage{From: from, To: to, Version: version, UsedBytes: []uint64{bytes}, Incomplete: []bool{false}}
+	for _, trait := range traits {
+		r.Leads = r.Leads || trait == "leads"
+		r.Incomplete[0] = r.Incomplete[0] || trait == "counting"
+	}
+	return r
+}
+
+func TestQU6_EachSlotCountsOnce(t *testing.T) {
+	const half, all = shardmap.Slots / 2, shardmap.Slots
+	type replicas = []*peerv1.ReplicaUsage
+	for name, c := range map[string]struct {
+		replicas replicas
+		want     total
+	}{
+		"copies":           {replicas{replicaOf(0, all, 5, 10), replicaOf(0, all, 6, 11), replicaOf(0, all, 4, 12)}, total{11, true}},
+		"the leader":       {replicas{replicaOf(0, all, 5, 10, "leads"), replicaOf(0, all, 6, 11)}, total{10, true}},
+		"a former leader":  {replicas{replicaOf(0, all, 5, 10, "leads"), replicaOf(0, all, 6, 11, "leads")}, total{11, true}},
+		"a restart":        {replicas{replicaOf(0, all, 5, 1, "leads", "counting"), replicaOf(0, all, 5, 11)}, total{11, true}},
+		"all are counting": {replicas{replicaOf(0, all, 5, 1, "leads", "counting"), replicaOf(0, all, 5, 3, "counting")}, total{3, false}},
+		"a split":          {replicas{replicaOf(0, all, 5, 10), replicaOf(0, half, 6, 4), replicaOf(half, all, 6, 7)}, total{11, true}},
+		"half a split":     {replicas{replicaOf(0, all, 5, 10), replicaOf(half, all, 6, 7)}, total{7, false}},
+		"a merge":          {replicas{replicaOf(0, all, 7, 10), replicaOf(0, half, 6, 4), replicaOf(half, all, 6, 7)}, total{10, true}},
+		"a lost shard":     {replicas{replicaOf(0, half, 6, 4)}, total{4, false}},
+	} {
+		var col collector
+		now := time.Now()
+		for i, r := range c.replicas {
+			col.add(&peerv1.ExchangeUsageRequest{NodeId: string(rune('a' + i)), Quotas: []uint64{quota.ID()}, Replicas: replicas{r}}, now)
+		}
+		if got := col.addUp(now)[quota.ID()]; got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+		if got := col.addUp(now.Add(reportLife + time.Second)); len(got) > 0 {
+			t.Errorf("%s: the reports of silent nodes still add up to %v", name, got)
+		}
+	}
+}
+
+func TestQU7_OldMeasurementsStopRefusingWrites(t *testing.T) {
+	l := ledger{table: prefixquota.NewTable([]prefixquota.Quota{quota})}
+	now := time.Now()
+	for i, step := range []struct {
+		after   time.Duration
+		total   total
+		refuses bool
+	}{
+		{0, total{100, true}, false},
+		{time.Second, total{101, false}, true}, // a part is enough
+		{time.Second, total{150, true}, true},
+		{holdFor / 2, total{10, false}, true},
+		{holdFor / 2, total{10, false}, false},
+		{time.Second, total{150, true}, true},
+		{time.Second, total{99, true}, false},
+	} {
+		now = now.Add(step.after)
+		l.accept(totals{quota.ID(): step.total}, now)
+		if refuses := l.full() != nil; refuses != step.refuses {
+			t.Fatalf("step %d: refuses is %v", i, refuses)
+		}
+	}
+	l.accept(totals{quota.ID(): {2 << 30, true}}, now)
+	if len(l.full().FarExceeded.Quotas()) != 1 {
+		t.Error("moves are admitted without a limit")
+	}
+	l.suspended = true
+	if l.full() != nil {
+		t.Error("a full restore is refused")
+	}
+}

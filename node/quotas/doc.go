@@ -1,0 +1,16 @@
+// Package quotas decides which storage quotas are exceeded, and serves admin.v1.Quotas (ADR 0126).
+//
+// Every node measures its own replicas with a usage.Meter. It sends the results to the collector, which is
+// the first node of the shard map that answers, and gets the cluster's totals in return. From those and
+// the limits in its map, it tells its data service which quotas refuse writes. None of this needs the
+// system shard. Without quotas, nothing is measured or sent.
+//
+// # Invariants
+//
+//   - QU6: a total counts each slot at most once. If it lacks one, it is marked as incomplete.
+//   - QU7: a quota refuses writes only on the basis of measurements that are less than a minute old.
+//
+// # Goroutines and locks
+//
+// [Service.Run] runs in the caller's goroutine, and starts and awaits two more. Service.mu is a leaf.
+package quotas

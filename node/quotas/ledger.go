@@ -1,0 +1,78 @@
+package quotas
+
+import (
+	"time"
+
+	"github.com/ringfort/ringfort/internal/prefixquota"
+)
+
+// holdFor is how long a complete total outweighs lower, incomplete ones. It bridges a split or a change of
+// the collector. After it, slots that nobody measures count as empty, so that deletes always help (QU7).
+const holdFor = 30 * time.Second
+
+// Usage is a quota with what it uses.
+type Usage struct {
+	prefixquota.Quota
+	Bytes      uint64
+	Incomplete bool // some slots are not measured
+	Refusing   bool
+}
+
+// ledger is what one node knows about the quotas.
+type ledger struct {
+	table     prefixquota.Table
+	suspended bool // nothing is refused
+	totals    totals
+	held      map[uint64]heldTotal
+}
+
+// heldTotal is the last complete total of a quota.
+type heldTotal struct {
+	bytes uint64
+	at    time.Time
+}
+
+// accept takes the totals of an exchange.
+func (l *ledger) accept(received totals, now time.Time) {
+	current := make(totals)
+	held := make(map[uint64]heldTotal)
+	for _, q := range l.table.Quotas() {
+		id := q.ID()
+		t := received[id]
+		if last, has := l.held[id]; t.complete {
+			held[id] = heldTotal{t.bytes, now}
+		} else if has && now.Sub(last.at) < holdFor {
+			held[id] = last
+		}
+		current[id] = t
+	}
+	l.totals = current
+	l.held = held
+}
+
+func (l *ledger) usage() []Usage {
+	all := make([]Usage, len(l.table.Quotas()))
+	for i, q := range l.table.Quotas() {
+		id := q.ID()
+		bytes := max(l.totals[id].bytes, l.held[id].bytes)
+		all[i] = Usage{Quota: q, Bytes: bytes, Incomplete: !l.totals[id].complete, Refusing: q.Exceeded(bytes) && !l.suspended}
+	}
+	return all
+}
+
+// full returns nil if no quota refuses writes.
+func (l *ledger) full() *prefixquota.Full {
+	var exceeded, far []prefixquota.Quota
+	for _, u := range l.usage() {
+		if u.Refusing {
+			exceeded = append(exceeded, u.Quota)
+		}
+		if u.Refusing && u.FarExceeded(u.Bytes) {
+			far = append(far, u.Quota)
+		}
+	}
+	if len(exceeded) == 0 {
+		return nil
+	}
+	return &prefixquota.Full{Exceeded: prefixquota.NewTable(exceeded), FarExceeded: prefixquota.NewTable(far)}
+}
