@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 
@@ -19,6 +21,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/seedmark"
 	"github.com/ringfort/ringfort/shardmap"
@@ -67,7 +70,12 @@ func findOrBegin(ctx context.Context, env *cmdenv.Env, f Flags, propose func() (
 		return before, err
 	}
 	failure := begin(ctx, env, f, before, propose)
-	after, err := sharedLeader(env).Get(ctx)
+	var patience time.Duration
+	if failure != nil && seedmark.Is(before.GetMark()) && strings.HasPrefix(f.at, "-") {
+		// Another process may have formed the cluster for its reading of that time, and be about to store its plan.
+		patience = env.TimeoutOr(cmdenv.FailoverTimeout)
+	}
+	after, err := awaitPlan(ctx, env, before.GetMarkVersion(), patience)
 	switch {
 	case err == nil && after.GetRestore().GetId() > before.GetMarkVersion(): // the keys of another process are no failure
 		return after, nil
@@ -78,6 +86,19 @@ func findOrBegin(ctx context.Context, env *cmdenv.Env, f Flags, propose func() (
 	}
 	return nil, &exit.Error{Code: exit.Conflict, Err: errors.New("another restore has begun or ended at the same time; nothing was written"),
 		Hint: "check kvctl cluster status, and retry"}
+}
+
+// awaitPlan returns the state of the cluster when it has a plan that follows a version of the mark, or after a time.
+func awaitPlan(ctx context.Context, env *cmdenv.Env, markVersion uint64, patience time.Duration) (*adminv1.GetSharedRestoreResponse, error) {
+	for began := time.Now(); ; {
+		state, err := sharedLeader(env).Get(ctx)
+		if err != nil || state.GetRestore().GetId() > markVersion || time.Since(began) >= patience {
+			return state, err
+		}
+		if err := clock.Sleep(ctx, replicasPoll); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // begin checks the backup and the cluster as restoreFull does, and proposes a plan.

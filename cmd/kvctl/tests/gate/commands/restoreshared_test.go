@@ -217,15 +217,15 @@ func TestAnInterruptedRestoreCanBeSharedWithinItsRate(t *testing.T) {
 	})
 }
 
-// With two shards and three parts, two processes need each shard.
+// With two shards and three parts, two processes need each shard. A relative time differs between them.
 func TestSeveralProcessesFormACluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source, dir := newSite(t, 2), t.TempDir()
 		source.load(exit.OK, numberedRecords(400)+`{"key":"{b}list","list":["x"]}`+"\n")
-		stop := source.follow(exit.OK, dir)
+		defer source.follow(exit.OK, dir)()
 		source.kvctl("del", "k0007")
-		stop()
-		for _, shards := range []string{"2", "7"} {
+		time.Sleep(10 * time.Second)
+		for shards, at := range map[string]string{"2": "latest", "7": "-7s"} {
 			target := site{T: t, cluster: nodetest.New(t, nodetest.Options{Latency: time.Millisecond}), home: t.TempDir()}
 			for _, s := range target.cluster.Servers {
 				target.must(nil, s.Start())
@@ -233,11 +233,12 @@ func TestSeveralProcessesFormACluster(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			var processes []func() string
 			for range 3 {
-				wait, _ := target.start(exit.OK, "cluster", "init", "--from", dir, "--at", "latest", "--parts", "3", "--shards", shards)
+				wait, _ := target.start(exit.OK, "cluster", "init", "--from", dir, "--at", at, "--parts", "3", "--shards", shards)
+				time.Sleep(time.Millisecond)
 				processes = append(processes, wait)
 			}
 			for _, wait := range processes {
-				target.wantIn(wait(), "restoring part", "the restore is complete: 400 records")
+				target.wantIn(wait(), "the restore is complete: 400 records")
 			}
 			target.wantLines(source.kvctl("export"))
 			target.kvctl("cluster", "status", "--check")
