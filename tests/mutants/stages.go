@@ -47,7 +47,7 @@ var stages = []Stage{
 	{Name: "follow", Package: "./cmd/kvctl/tests/gate/commands", Args: []string{"-run=^TestBS(9|10)"}, Limit: 2 * time.Minute},
 	{Name: "schedule-sim", Package: "./tests/sim", Args: []string{"-sim.kind=backups"}, Limit: 2 * time.Minute},
 	{Name: "schedule-rebuild", Package: "./tests/gate/repair", Args: []string{"-run=^TestBS"}, Limit: 2 * time.Minute},
-	{Name: "backup-writers", Package: "./cluster/backup", Args: []string{"-run=^TestWriters"}, Limit: time.Minute},
+	{Name: "backup-writers", Package: "./cluster/backup", Args: []string{"-run=^Test(Writers|BS[12]_AWriter|BS11)"}, Limit: time.Minute},
 	{Name: "backup-ranges", Package: "./cluster/backup", Args: []string{"-run=^TestBK"}, Limit: time.Minute},
 	{Name: "verify-passes", Package: "./cluster/verify", Limit: time.Minute},
 	{Name: "verify-ranges", Package: "./raftstore/state", Args: []string{"-run=^TestVR1"}, Limit: time.Minute},
