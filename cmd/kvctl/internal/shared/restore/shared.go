@@ -70,12 +70,12 @@ func findOrBegin(ctx context.Context, env *cmdenv.Env, f Flags, propose func() (
 		return before, err
 	}
 	failure := begin(ctx, env, f, before, propose)
-	var patience time.Duration
+	var timeout time.Duration
 	if failure != nil && seedmark.Is(before.GetMark()) && strings.HasPrefix(f.at, "-") {
 		// Another process may have formed the cluster for its reading of that time, and be about to store its plan.
-		patience = env.TimeoutOr(cmdenv.FailoverTimeout)
+		timeout = env.TimeoutOr(cmdenv.FailoverTimeout)
 	}
-	after, err := awaitPlan(ctx, env, before.GetMarkVersion(), patience)
+	after, err := awaitPlan(ctx, env, before.GetMarkVersion(), timeout)
 	switch {
 	case err == nil && after.GetRestore().GetId() > before.GetMarkVersion(): // the keys of another process are no failure
 		return after, nil
@@ -89,10 +89,10 @@ func findOrBegin(ctx context.Context, env *cmdenv.Env, f Flags, propose func() (
 }
 
 // awaitPlan returns the state of the cluster when it has a plan that follows a version of the mark, or after a time.
-func awaitPlan(ctx context.Context, env *cmdenv.Env, markVersion uint64, patience time.Duration) (*adminv1.GetSharedRestoreResponse, error) {
+func awaitPlan(ctx context.Context, env *cmdenv.Env, markVersion uint64, timeout time.Duration) (*adminv1.GetSharedRestoreResponse, error) {
 	for began := time.Now(); ; {
 		state, err := sharedLeader(env).Get(ctx)
-		if err != nil || state.GetRestore().GetId() > markVersion || time.Since(began) >= patience {
+		if err != nil || state.GetRestore().GetId() > markVersion || time.Since(began) >= timeout {
 			return state, err
 		}
 		if err := clock.Sleep(ctx, replicasPoll); err != nil {
