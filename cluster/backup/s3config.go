@@ -81,6 +81,7 @@ func httpClient(dial DialFunc) aws.HTTPClient {
 	client := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
 		// Canceling an HTTP/2 request keeps its connection, so a dead one must be found before the retry.
 		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: stallTimeout / 2, PingTimeout: stallTimeout / 2}
+		t.MaxIdleConnsPerHost = 2 * segmentsAtOnce // with fewer, concurrent reads keep opening connections
 	})
 	if dial == nil {
 		return client
