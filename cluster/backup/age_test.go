@@ -284,7 +284,7 @@ func (c *continued) put(value string) {
 	j.grown = make(chan struct{})
 }
 
-func TestWritersReadOnlyTheNewestObjects(t *testing.T) {
+func TestFollowAndCreateReadOnlyTheNewestObjects(t *testing.T) {
 	eachManualSchedule(t, func(t *testing.T, s agedSchedule) {
 		s, age := testAge(t, s, 60)
 		c := continueAged(t, s, age)

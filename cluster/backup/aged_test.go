@@ -293,9 +293,11 @@ func (a *aging) record() {
 
 func (a *aging) backUp() {
 	a.backedUp = a.now
+	access, err := proto.Marshal(&adminv1.AccessTable{})
+	a.must(err)
 	m := &Manifest{
 		Format: flatFormat, Time: a.now.Add(a.skew + time.Millisecond), ClusterID: a.cluster,
-		Scheduled: !a.byKvctl, TimeAgreed: !a.unagreed, Timeline: a.timeline,
+		Scheduled: !a.byKvctl, TimeAgreed: !a.unagreed, Timeline: a.timeline, Access: &StoredAccess{access},
 	}
 	for shard, version := range a.versions {
 		record := &adminv1.CutRecord{Key: []byte(a.keys[shard]), Value: fmt.Append(nil, version), Version: version}

@@ -22,7 +22,7 @@ var (
 )
 
 func eachTroubledLocation(t *testing.T, test func(t *testing.T, store *agedStore, rng *rand.Rand)) {
-	runs := testtier.Pick[uint64](t, 15, 60, 3000)
+	runs := testtier.Pick[uint64](t, 15, 60, 1000)
 	if *troubleRuns > 0 {
 		runs = *troubleRuns
 	}

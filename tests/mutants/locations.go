@@ -74,7 +74,7 @@ var locations = []Mutant{
 		Name:  "chains-not-shared",
 		Bug:   "Listing costs backups times segments.",
 		Edits: []Edit{{File: "cluster/backup/walker.go", Old: "if shared && l.walked != nil {", New: "if shared && false {"}},
-		Suite: []string{"old-locations"},
+		Suite: []string{"old-costs"},
 	},
 	{
 		Name:  "excerpt-trusts-wrong-clocks",
