@@ -291,6 +291,10 @@ scale-saturation: linux-only ## saturate nodes whose data is 200 times their cac
 scale-move: ## move a large shard while its receiver, its leader and its sender are killed (SIZE=4GiB RATE=64MiB KEEP=directory to reuse the data)
 	$(SCALETEST) -run TestInterruptedMove
 
+.PHONY: scale-repair
+scale-repair: ## measure the time of repairs, and the rate and latency of clients meanwhile (SIZE=1GiB CALLERS=16,2,0 BEFORE=path/to/an/earlier/kvnode KEEP=directory to reuse the data)
+	$(SCALETEST) -run TestRepairUnderLoad $(if $(CALLERS),-scale.callers $(CALLERS)) $(if $(BEFORE),-scale.before $(abspath $(BEFORE)))
+
 .PHONY: growth
 growth: ## count the work of operations, growth, repairs and moves with up to 96 nodes on the virtual clock; needs 8 GiB of memory (ONLY=pattern NODES=3,6,9,12,48,96 RATE=10000 SEED=1)
 	$(GO) test -count=1 -v -cpu 1 -timeout 120m -run '$(ONLY)' ./tests/gate/growth -growth.costs $(or $(NODES),3$(comma)6$(comma)9$(comma)12$(comma)48$(comma)96) \

@@ -53,7 +53,7 @@ type repairResult struct {
 	replicas    int
 	first, took time.Duration // until one replica and until all of them were replaced
 	speedup     float64       // the highest of any node
-	kept        float64       // the lowest ratio of a caller's mean latency before and during the repair
+	kept        float64       // the least that a caller kept of its rate
 }
 
 // freeCompactions is a disk whose compactions take no time. Each rewrites all of so small a database, and would
@@ -146,11 +146,17 @@ func loseNode(t *testing.T, r repairCase) (result repairResult) {
 		}
 		result.took = time.Since(began)
 		result.kept = 1
+		slowdown := 1.0
 		for i, total := range totals(callers) {
-			result.kept = min(result.kept, meanLatency(before[i])/meanLatency(total.Since(before[i])))
+			was, is := meanLatency(before[i]), meanLatency(total.Since(before[i]))
+			pause := callers[i].pause.Seconds()
+			result.kept = min(result.kept, (pause+was)/(pause+is))
+			slowdown = max(slowdown, is/was)
 		}
-		c.t.Logf("%d replicas were repaired in %v, the first in %v; the limit rose to %.1f times the rate; clients kept %.2f",
-			result.replicas, result.took, result.first, result.speedup, result.kept)
+		c.t.Logf("%d replicas were repaired in %v, the first in %v; the limit rose to %.1f times the rate", result.replicas, result.took, result.first, result.speedup)
+		if len(callers) > 0 {
+			c.t.Logf("every caller kept at least %.2f of its rate, at up to %.2f times its mean latency", result.kept, slowdown)
+		}
 		if held := c.terms(shards) - terms; held > 0 {
 			c.t.Errorf("the repair caused %d elections", held)
 		}
@@ -191,8 +197,13 @@ func keysOf(shards []shardmap.Record) (keys []string) {
 	return keys
 }
 
+type repairCaller struct {
+	pause  time.Duration
+	served bulk.Tally
+}
+
 // startCallers gives each node a client that writes and reads a key of a shard that the node leads.
-func (c *cluster) startCallers(kind repairCallers, lost *nodetest.Server) (callers []*bulk.Tally, stop func()) {
+func (c *cluster) startCallers(kind repairCallers, lost *nodetest.Server) (callers []*repairCaller, stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
 	for _, s := range c.Running() {
@@ -201,11 +212,12 @@ func (c *cluster) startCallers(kind repairCallers, lost *nodetest.Server) (calle
 		if kind == noCallers || led < 0 {
 			continue
 		}
-		pause := 50 * time.Millisecond
+		caller := &repairCaller{pause: 50 * time.Millisecond}
 		if _, sends := shards[led].On(lost.Node().Self().ID); sends || kind == busyNodes {
-			pause = 0
+			caller.pause = 0
 		}
-		kv, key, served := c.clientOf(c.NewProcess()), "{"+slotKeys()[shards[led].Arc.From]+"}caller", new(bulk.Tally)
+		kv := c.clientOf(c.NewProcess())
+		key := "{" + slotKeys()[shards[led].Arc.From] + "}caller"
 		call := func() {
 			_, err := kv.Put(context.Background(), key, valueOf(key, valueBytes))
 			if err == nil {
@@ -217,13 +229,13 @@ func (c *cluster) startCallers(kind repairCallers, lost *nodetest.Server) (calle
 		}
 		running.Go(func() {
 			call() // it connects
-			for clock.Sleep(ctx, pause) == nil {
+			for clock.Sleep(ctx, caller.pause) == nil {
 				began := time.Now()
 				call()
-				served.Add(1, time.Since(began))
+				caller.served.Add(1, time.Since(began))
 			}
 		})
-		callers = append(callers, served)
+		callers = append(callers, caller)
 	}
 	return callers, func() {
 		cancel()
@@ -231,9 +243,9 @@ func (c *cluster) startCallers(kind repairCallers, lost *nodetest.Server) (calle
 	}
 }
 
-func totals(callers []*bulk.Tally) (all []bulk.Served) {
-	for _, served := range callers {
-		all = append(all, served.Total())
+func totals(callers []*repairCaller) (all []bulk.Served) {
+	for _, caller := range callers {
+		all = append(all, caller.served.Total())
 	}
 	return all
 }

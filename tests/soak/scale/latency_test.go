@@ -86,6 +86,10 @@ func partOf(l *workload.Load, name string, length time.Duration, has func(ended 
 			took = append(took, op.Return-op.Call)
 		}
 	}
+	return phaseOf(name, length, took)
+}
+
+func phaseOf(name string, length time.Duration, took []time.Duration) phase {
 	slices.Sort(took)
 	if len(took) == 0 {
 		return phase{name: name, length: length}

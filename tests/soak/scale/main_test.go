@@ -22,10 +22,10 @@ import (
 
 var (
 	wanted     = flag.Bool("scale.run", false, "run the tests, which take from minutes to an hour")
-	keep       = flag.String("scale.keep", "", "a directory in which the nodes' files stay; the saturation and move tests reuse the data there")
+	keep       = flag.String("scale.keep", "", "a directory in which the nodes' files stay; the saturation, move and repair tests reuse the data there")
 	rate       = flag.String("scale.rate", "64MiB", "--snapshot-rate of the nodes")
 	moreFlags  = flag.String("scale.flags", "", "further flags of the nodes")
-	size       = flag.String("scale.size", "", "size of the dataset (default: 256MiB for growth, 5GiB for saturation, 4GiB for the move)")
+	size       = flag.String("scale.size", "", "size of the dataset (default: 256MiB for growth, 5GiB for saturation, 4GiB for the move, 1GiB for repairs)")
 	valueBytes = flag.Int("scale.value", 1024, "bytes per value of the dataset, at least 8")
 )
 
