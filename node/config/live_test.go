@@ -113,3 +113,31 @@ func TestSplitLoadIsExplicitEvenAtItsDefaultValue(t *testing.T) {
 		t.Errorf("it is the default before it is set: %t, and after: %t (%v)", own.HasDefaultSplitLoad(), set.HasDefaultSplitLoad(), err)
 	}
 }
+
+func TestSN10_ASnapshotRateFromAnySourceIsExplicit(t *testing.T) {
+	explain := func(args []string, variable, file string) *Config {
+		c, _, err := Explain(append([]string{"--name", "n1", "--data-dir", "/data", "--config", "kvnode.yaml"}, args...), Sources{
+			Env:      func(name string) (string, bool) { return "64MiB", name == variable },
+			ReadFile: func(string) ([]byte, error) { return []byte("zone: a\n" + file), nil },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	own := explain(nil, "", "")
+	stored, err := own.Override(map[string]string{"snapshot-rate": "64MiB"})
+	if err != nil || !own.HasDefaultSnapshotRate() {
+		t.Fatalf("a rate that nobody has set is explicit (%v)", err)
+	}
+	for source, c := range map[Source]*Config{
+		FromCluster:     stored,
+		FromFlag:        explain([]string{"--snapshot-rate", "64MiB"}, "", ""),
+		FromEnvironment: explain(nil, "RINGFORT_NODE_SNAPSHOT_RATE", ""),
+		FromFile:        explain(nil, "", "snapshot-rate: 64MiB\n"),
+	} {
+		if c.HasDefaultSnapshotRate() {
+			t.Errorf("the rate from the source %q counts as the default", source)
+		}
+	}
+}

@@ -72,3 +72,21 @@ func TestASlowJobRestsLonger(t *testing.T) {
 		}
 	})
 }
+
+func TestAFasterJobGetsAMultipleOfItsShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := New(2)
+		th.Set(true)
+		for times, want := range map[float64]float64{1: 0.25, 2: 0.5, 3: 0.75, 4: 1, 32: 1} {
+			const step = 20 * time.Microsecond
+			job, began := th.NewJob(), time.Now()
+			for range 100 * time.Millisecond / step {
+				time.Sleep(step)
+				job.StepFaster(times)
+			}
+			if got := 0.1 / time.Since(began).Seconds(); math.Abs(got-want) > 0.02 {
+				t.Errorf("%v times as fast, a job kept %.2f processors busy, want %.2f", times, got, want)
+			}
+		}
+	})
+}

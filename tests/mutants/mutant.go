@@ -132,6 +132,7 @@ func All() []Mutant {
 		maintenance,
 		hungNodes,
 		resumptions,
+		repairRates,
 		copysets,
 		reshards,
 		storageQuotas,

@@ -156,6 +156,7 @@ var stages = []Stage{
 	{Name: "tables", Package: "./raftstore/pebblefix", Args: []string{"-run=TestABuffered|TestATable"}, Limit: time.Minute},
 	{Name: "logstore", Package: "./raftstore/logstore", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "snapshot", Package: "./raftstore/snapshot", Limit: 3 * time.Minute},
+	{Name: "headroom", Package: "./raftstore/snapshot/headroom", Limit: time.Minute},
 	{Name: "ephemeral", Package: "./raftstore/ephemeral", Limit: time.Minute},
 	{Name: "state", Package: "./raftstore/state", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "scan", Package: "./raftstore/state/scan", Args: rapid, Limit: 3 * time.Minute},

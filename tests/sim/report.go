@@ -32,6 +32,7 @@ type Report struct {
 	MergesRefused                          int // at the end, since clocks had been wrong
 	OffersRefused                          int // snapshots that nodes did not take on, in their last lives
 	ResumedBytes                           int // of snapshots, in the receivers' last lives
+	FastPieces                             int // of repairs, sent above the default rate
 	Consumed, Compacted                    int // changes that consumers received, and their watches that were compacted
 	Faults                                 map[fault.Kind]int
 	Messages                               map[string]int
@@ -65,6 +66,7 @@ func (s *scenario) report(ops []history.Op) Report {
 	r.Cordons, r.Compactions = s.maintainer.cordons, s.maintainer.compactions
 	r.Splits, r.Backups, r.BankBackups = s.splitter.done, s.cutter.done, s.cutter.banks
 	r.Purges = s.secrets.purges
+	r.FastPieces = int(s.fastPieces.Load())
 	r.Merges, r.MergesRefused = s.merger.done, s.merger.refused
 	for _, srv := range s.cluster.Servers {
 		if n := srv.Running(); n != nil {
@@ -136,6 +138,7 @@ func (r *Report) add(o Report) {
 	r.MergesRefused += o.MergesRefused
 	r.OffersRefused += o.OffersRefused
 	r.ResumedBytes += o.ResumedBytes
+	r.FastPieces += o.FastPieces
 	r.Unknown += o.Unknown
 	r.NotApplied += o.NotApplied
 	r.Mirror.Add(o.Mirror)

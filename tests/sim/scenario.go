@@ -25,6 +25,7 @@ import (
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/checker"
 	"github.com/ringfort/ringfort/tests/fault"
@@ -78,6 +79,8 @@ type scenario struct {
 	sequences     sync.WaitGroup // hunters
 	pending       []timed        // ends of faults and restarts, by time
 	logger        *slog.Logger
+
+	fastPieces atomic.Int64 // see notePiece
 }
 
 // timed is something to do at a time since the start.
@@ -113,6 +116,9 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 			if p.Ports || p.Liveness != nil {
 				openPorts(c)
 			}
+			if p.Storage.FastRepairs {
+				c.SnapshotRate = snapshot.DefaultRate
+			}
 			if i == p.Sluggish {
 				c.ElectionTimeout = 4 * time.Second
 			}
@@ -130,6 +136,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 			}
 			o.Hooks.UnlimitedMemTables = p.Liveness == nil // the liveness plans must avoid a write stall by themselves
 			o.Hooks.BatchDespiteReaders = p.Seed%2 == 1
+			o.Hooks.AfterSnapshotRead = func(int) { s.notePiece(i) }
 			p.Storage.tune(o)
 			p.Retention.tune(o)
 			hang := o.Hooks.BeforeApply

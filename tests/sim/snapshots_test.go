@@ -30,3 +30,22 @@ func TestInterruptedSnapshotsAreResumed(t *testing.T) {
 		}
 	})
 }
+
+// A follower that needs snapshots gets them above the default rate, while the connections of a sender break,
+// leaders change and a clock jumps (SN10, SN11).
+func TestFastRepairsSurviveFaults(t *testing.T) {
+	direct(t, func() Plan {
+		return Plan{Nodes: 3, Shards: 2, Clients: 2, Sluggish: -1, Length: 14 * time.Second,
+			Storage: storagePlan{TinyLogs: true, SlowSnapshots: true, FastRepairs: true, SnapshotRate: 768, SnapshotFileBytes: 512},
+			Steps: []fault.Step{
+				{At: 500 * time.Millisecond, Kind: fault.Isolate, Nodes: []int{1}, For: 5 * time.Second},
+				{At: 7 * time.Second, Kind: fault.ClockJump, Nodes: []int{0}, For: 2 * time.Second, Amount: -5},
+				{At: 8 * time.Second, Kind: fault.Reset, Nodes: []int{2}, For: 100 * time.Millisecond},
+				{At: 9 * time.Second, Kind: fault.Transfer, Nodes: []int{0}},
+			}}
+	}, func(t *testing.T, r Report) {
+		if r.FastPieces == 0 {
+			t.Errorf("no repair exceeded the rate; the faults were %v", r.Faults)
+		}
+	})
+}

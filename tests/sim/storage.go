@@ -22,6 +22,8 @@ type storagePlan struct {
 	SlowSnapshots bool
 	// SnapshotRate, unless 0, replaces the rate of slow snapshots.
 	SnapshotRate int64
+	// FastRepairs makes the rate of slow snapshots the default one, which repairs may exceed.
+	FastRepairs bool
 	// SnapshotFileBytes, unless 0, replaces the size of their files.
 	SnapshotFileBytes int
 	// Steps cut a node's power, or break its connections, at the next place of some kind
@@ -49,7 +51,7 @@ var (
 
 func newStoragePlan(seed uint64, p *Plan) storagePlan {
 	rng := rand.New(rand.NewPCG(seed, 0xd15c))
-	s := storagePlan{TinyLogs: rng.IntN(3) > 0, SlowSnapshots: seed%3 == 0}
+	s := storagePlan{TinyLogs: rng.IntN(3) > 0, SlowSnapshots: seed%3 == 0, FastRepairs: seed%9 == 0 || seed%9 == 3}
 	if !s.TinyLogs || rng.IntN(3) == 0 {
 		return s
 	}
@@ -92,8 +94,21 @@ func (p storagePlan) tune(o *raftstore.Options) {
 		o.MaxRetainedLogBytes = 1 << 30
 	}
 	if p.SlowSnapshots {
-		o.SnapshotBytesPerSecond = cmp.Or(p.SnapshotRate, 32<<10)
+		o.SnapshotBytesPerSecond = p.slowRate()
 		o.SnapshotFileBytes = cmp.Or(p.SnapshotFileBytes, 2<<10) // so that an interrupted transfer has files to resume from
+	}
+}
+
+func (p storagePlan) slowRate() int64 { return cmp.Or(p.SnapshotRate, 32<<10) }
+
+// notePiece counts a piece of a snapshot if its node may exceed the rate.
+func (s *scenario) notePiece(node int) {
+	n := s.cluster.Servers[node].Running()
+	if n == nil {
+		return
+	}
+	if limiter := n.Store().Engine().SnapshotRate(); limiter.Elastic() && limiter.Rate() > float64(s.plan.Storage.slowRate()) {
+		s.fastPieces.Add(1)
 	}
 }
 

@@ -36,9 +36,9 @@ func (c *clients) observe(past period, served bulk.Served) {
 		return
 	}
 	expected := c.rate.value() * seconds
-	c.byRate.adjust(past, (expected-count)/(expected+slackRequests))
+	c.byRate.adjust((expected - count) / (expected + slackRequests))
 	// Clients that have arrived since the baseline have none, so all of their waiting counts.
-	c.byLatency.adjust(past, (waited-count*c.latency.value())/(waited+slackCaller*seconds))
+	c.byLatency.adjust((waited - count*c.latency.value()) / (waited + slackCaller*seconds))
 }
 
 // baseline is the median of the last three measurements, which hides a single pause.

@@ -15,8 +15,8 @@ const (
 	// wholeLoss is the part of their rate that clients lose to a repair, on average.
 	wholeLoss = 0.2
 	// firstLoss is what they may lose beyond the baseline at the default rate, so that the rate can rise.
-	firstLoss = 0.05
-	// gain lets the rate rise from the default to its maximum in about four seconds, and fall to a fifth
+	firstLoss = 0.03
+	// gain lets the rate rise from the default to its maximum in about five seconds, and fall to a fifth
 	// in one window.
 	gain = 2
 )
@@ -51,11 +51,10 @@ func (g *Governor) Next(w Window, now time.Time, reports map[shardmap.NodeID]*Re
 		*g = Governor{nodes: make(map[shardmap.NodeID]*node), speedup: 1, approved: 1}
 	}
 	past := period{
-		length:    now.Sub(g.began),
-		speedup:   g.speedup,
-		baseline:  g.window.measuresBaseline() && w == g.window+1,
-		calm:      g.window.Calm(),
-		tolerated: wholeLoss - (wholeLoss-firstLoss)/g.speedup,
+		length:   now.Sub(g.began),
+		speedup:  g.speedup,
+		baseline: g.window.measuresBaseline() && w == g.window+1,
+		calm:     g.window.Calm(),
 	}
 	maps.DeleteFunc(g.nodes, func(id shardmap.NodeID, _ *node) bool {
 		_, asked := reports[id]
@@ -85,9 +84,6 @@ type period struct {
 	length         time.Duration
 	speedup        float64
 	calm, baseline bool
-	// tolerated is less than wholeLoss, because the baseline already includes the harm of the default
-	// rate. That is taken to be in proportion to the rate.
-	tolerated float64
 }
 
 func newNode(start limit) *node {
@@ -101,10 +97,10 @@ func (n *node) observe(past period, report *Report) limit {
 	n.last = report
 	switch {
 	case report == nil || report.Strained:
-		n.responsive.adjust(past, 1)
+		n.responsive.adjust(1)
 	case last != nil && report.follows(last):
 		if !past.calm {
-			n.responsive.adjust(past, 0)
+			n.responsive.adjust(0)
 		}
 		n.reads.observe(past, report.Reads.Since(last.Reads))
 		n.writes.observe(past, report.Writes.Since(last.Writes))
@@ -120,7 +116,9 @@ func (r *Report) follows(last *Report) bool {
 // limit is the speedup that one signal allows. It settles where the mean loss is the tolerated one.
 type limit float64
 
-func (l *limit) adjust(past period, loss float64) {
+func (l *limit) adjust(loss float64) {
+	// The baseline already includes the harm of the default rate, which is taken to be in proportion to the rate.
+	tolerated := wholeLoss - (wholeLoss-firstLoss)/float64(*l)
 	loss = max(loss, -wholeLoss) // one lucky window must not cause a leap
-	*l = min(max(*l*limit(math.Exp(gain*(past.tolerated-loss))), 1), MaxSpeedup)
+	*l = min(max(*l*limit(math.Exp(gain*(tolerated-loss))), 1), MaxSpeedup)
 }

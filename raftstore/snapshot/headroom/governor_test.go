@@ -76,7 +76,7 @@ func TestSN12_ClientsKeepTheirRate(t *testing.T) {
 		speedup, kept float64
 	}{
 		"no harm":                  {model{keeps: share(0)}, 25, 0.99},
-		"no harm, but noise":       {model{keeps: share(0), bystanders: 10, noise: 0.1}, 10, 0.99},
+		"no harm, but noise":       {model{keeps: share(0), bystanders: 10, noise: 0.2}, 10, 0.99},
 		"a large machine":          {model{keeps: share(0.03)}, 5, 0.75},
 		"a small machine":          {model{keeps: share(0.125)}, 1.4, 0.75},
 		"a sudden limit":           {model{keeps: knee}, 5, 0.75},

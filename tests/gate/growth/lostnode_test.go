@@ -34,7 +34,7 @@ type repairCallers int
 const (
 	noCallers repairCallers = iota
 	busySenders
-	busyNodes
+	busyReceivers
 )
 
 // repairCase is a cluster that loses a node.
@@ -44,6 +44,8 @@ type repairCase struct {
 	explicit    bool          // snapshot-rate is set to its default value
 	replicaTime time.Duration // for sending one replica at the default rate
 	callers     repairCallers
+	filled      int // how many of the node's shards hold data; 0 is all
+	version     int // of the cluster; 0 is the newest
 	// These are in bytes per second, and default to the machines of withMachines. The senders are the nodes
 	// that share a shard with the lost one.
 	network, senderDisk, otherDisk int
@@ -78,6 +80,7 @@ func withRepairCluster(t *testing.T, r repairCase, test func(c *cluster, filled 
 			cfg.RepairAfter = repairAfter
 			cfg.Copysets = r.mode
 		}
+		o.NewestLevel = func(int) int { return cmp.Or(r.version, shardmap.NewestLevel) }
 		tuneDisk := o.Tune
 		o.Tune = func(node int, o *raftstore.Options) {
 			tuneDisk(node, o)
@@ -92,8 +95,10 @@ func withRepairCluster(t *testing.T, r repairCase, test func(c *cluster, filled 
 		}
 		c.settle(idlePeriod)
 		kv, filled := c.client(), c.typicalNode()
-		keys := keysOf(c.shardsOn(filled))
-		size := int(r.replicaTime.Seconds()*repairRate) * len(c.shardsOn(filled)) / len(keys)
+		shards := c.shardsOn(filled)
+		shards = shards[:cmp.Or(r.filled, len(shards))]
+		keys := keysOf(shards)
+		size := int(r.replicaTime.Seconds()*repairRate) * len(shards) / len(keys)
 		for batch := range slices.Chunk(keys, 64) {
 			var pairs []client.KV
 			for _, key := range batch {
@@ -213,7 +218,7 @@ func (c *cluster) startCallers(kind repairCallers, lost *nodetest.Server) (calle
 			continue
 		}
 		caller := &repairCaller{pause: 50 * time.Millisecond}
-		if _, sends := shards[led].On(lost.Node().Self().ID); sends || kind == busyNodes {
+		if _, sends := shards[led].On(lost.Node().Self().ID); sends == (kind == busySenders) {
 			caller.pause = 0
 		}
 		kv := c.clientOf(c.NewProcess())

@@ -1,6 +1,7 @@
 package growth
 
 import (
+	"errors"
 	"flag"
 	"slices"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 var repairNodes = flag.Int("growth.repair", 0, "nodes of the cluster that loses one; 0 skips the test")
@@ -66,8 +68,34 @@ func TestSN10_ARepairExceedsOnlyTheDefaultRate(t *testing.T) {
 	}
 }
 
+func TestSN10_ARepairKeepsTheRateDuringAnUpgrade(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
+	small := smallRepair()
+	small.version = shardmap.FastRepairLevel - 1
+	if r := loseNode(t, small); r.speedup > 1 {
+		t.Errorf("the limit rose to %.1f times the rate", r.speedup)
+	}
+}
+
+func TestSN10_AQuarantinedReplicaIsRepairedFast(t *testing.T) {
+	testtier.Require(t, testtier.Gate)
+	small := smallRepair()
+	small.replicaTime = 20 * time.Second
+	small.filled = 1
+	withRepairCluster(t, small, func(c *cluster, damaged *nodetest.Server) {
+		shard, store := c.shardsOn(damaged)[0].Shard, damaged.Node().Store()
+		g, _ := store.Group(shard)
+		store.Quarantine(g, errors.New("damaged by the test"))
+		time.Sleep(small.replicaTime * 3 / 4)
+		if rec, _ := c.shardMap().Shard(shard); slices.ContainsFunc(rec.Replicas, func(r shardmap.Replica) bool { return r.ID == g.Replica() }) {
+			c.t.Errorf("the shard still has the quarantined replica: %v", rec.Replicas)
+		}
+	})
+}
+
 func TestSN10_AMoveKeepsTheDefaultRate(t *testing.T) {
 	small := smallRepair()
+	small.filled = 1
 	withRepairCluster(t, small, func(c *cluster, from *nodetest.Server) {
 		shard := c.shardsOn(from)[0].Shard
 		_, others := c.Holders(shard)
@@ -80,27 +108,25 @@ func TestSN10_AMoveKeepsTheDefaultRate(t *testing.T) {
 	})
 }
 
+// In each case, one resource has eight times the default rate, which the repair would use up.
 func TestARepairYieldsToClients(t *testing.T) {
 	testtier.Require(t, testtier.Soak)
-	const slow = 4 * repairRate
-	for name, limit := range map[string]func(*repairCase){
-		"slow network":        func(r *repairCase) { r.network = slow },
-		"slow sending disks":  func(r *repairCase) { r.senderDisk = slow },
-		"slow receiver disks": func(r *repairCase) { r.otherDisk = slow },
+	const slow = 8 * repairRate
+	for name, r := range map[string]repairCase{
+		"slow network":        {network: slow, callers: busySenders},
+		"slow sending disks":  {senderDisk: slow, callers: busySenders},
+		"slow receiver disks": {otherDisk: slow, callers: busyReceivers},
 	} {
 		t.Run(name, func(t *testing.T) {
-			loaded := smallRepair()
-			loaded.callers = busyNodes
-			loaded.replicaTime = 4 * time.Second
-			limit(&loaded)
-			fast := loseNode(t, loaded)
-			loaded.explicit = true
-			floor := loseNode(t, loaded)
-			if fast.took > floor.took {
-				t.Errorf("the repair took %v, but only %v at the default rate", fast.took, floor.took)
+			r.nodes = 6
+			r.mode = placement.UseCopysets
+			r.replicaTime = 5 * time.Second
+			got := loseNode(t, r)
+			if atRate := 3 * r.replicaTime; got.took > atRate {
+				t.Errorf("the repair took %v, but needs only %v at the default rate", got.took, atRate)
 			}
-			if fast.kept < min(keptRate, floor.kept-0.1) {
-				t.Errorf("the clients of one node kept %.2f of their rate, and %.2f at the default rate", fast.kept, floor.kept)
+			if got.kept < keptRate {
+				t.Errorf("the clients of one node kept only %.2f of their rate", got.kept)
 			}
 		})
 	}
