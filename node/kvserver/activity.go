@@ -16,10 +16,12 @@ func isBulk(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, bulk.Header)) > 0
 }
 
-func (b *batch) recordActivity(tally *bulk.Tally, took time.Duration) {
+// recordActivity leaves failures out of the tally. They may have waited for the very repair that would
+// yield to them.
+func (b *batch) recordActivity(tally *bulk.Tally, failed int, took time.Duration) {
 	if !b.bulk {
 		b.server.activity.Record(b.arrived, took)
-		tally.Add(len(b.answers), took)
+		tally.Add(len(b.answers)-failed, took)
 	}
 }
 

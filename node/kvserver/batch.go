@@ -319,7 +319,7 @@ func (b *writeBatch) measure() time.Duration {
 	}
 	took := m.took(&m.writes, b.arrived, len(b.answers), failed)
 	m.answered.Add(1)
-	b.recordActivity(&b.server.activity.Writes, took)
+	b.recordActivity(&b.server.activity.Writes, failed, took)
 	return took
 }
 
@@ -331,7 +331,7 @@ func (b *readBatch) measure() time.Duration {
 	}
 	took := m.took(&m.reads, b.arrived, len(b.answers), b.failed[OpGet])
 	m.answered.Add(1)
-	b.recordActivity(&b.server.activity.Reads, took)
+	b.recordActivity(&b.server.activity.Reads, b.failed[OpGet], took)
 	return took
 }
 

@@ -18,22 +18,26 @@ var repairNodes = flag.Int("growth.repair", 0, "nodes of the cluster that loses 
 // keptRate is the part of their rate that clients must keep during a repair.
 const keptRate = 0.7
 
-// An explicit rate without copysets is what release 0.7.0 did at best.
+// At cluster version 7, repairs work as in release 0.7.0.
 func TestRepairTime(t *testing.T) {
 	if *repairNodes == 0 {
 		t.Skip("needs -growth.repair")
 	}
 	for name, callers := range map[string]repairCallers{"idle": noCallers, "loaded": busySenders} {
 		t.Run(name, func(t *testing.T) {
-			run := func(name string, mode placement.CopysetMode, explicit bool) (r repairResult) {
-				t.Run(name, func(t *testing.T) {
-					r = loseNode(t, repairCase{nodes: *repairNodes, mode: mode, explicit: explicit, callers: callers, replicaTime: 8 * time.Second})
-				})
-				return r
+			run := func(name string, r repairCase) (result repairResult) {
+				r.nodes = *repairNodes
+				r.callers = callers
+				r.replicaTime = 8 * time.Second
+				t.Run(name, func(t *testing.T) { result = loseNode(t, r) })
+				return result
 			}
-			spread := run("explicit rate without copysets", placement.NoCopysets, true)
-			limited := run("explicit rate with copysets", placement.UseCopysets, true)
-			fast := run("default", placement.UseCopysets, false)
+			spread := run("version 7 without copysets", repairCase{mode: placement.NoCopysets, version: 7})
+			limited := run("explicit rate", repairCase{mode: placement.UseCopysets, explicit: true})
+			fast := run("default", repairCase{mode: placement.UseCopysets})
+			if spread.took > 12*time.Second {
+				t.Errorf("without copysets the repair took %v, so its transfers did not run at once", spread.took)
+			}
 			if ideal := time.Duration(limited.replicas/2) * 8 * time.Second; limited.took > ideal+ideal/10 {
 				t.Errorf("two senders needed %v at their rate, want about %v", limited.took, ideal)
 			}
