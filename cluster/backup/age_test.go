@@ -66,7 +66,7 @@ var wholeLocationCommands = []struct {
 	{"list", func(a *aging) {
 		for _, e := range a.open().Entries() {
 			if e.ChangesProblem != nil {
-				FirstDamage(e.ChangesProblem)
+				_, _ = FirstDamage(e.ChangesProblem)
 			}
 		}
 	}},

@@ -32,20 +32,28 @@ func (l *damageList) Error() string {
 	return text.String() + rest.Error()
 }
 
-func countDamage(err error) int {
-	if list, is := err.(*damageList); is {
+// joined is a damageList, or the result of errors.Join.
+type joined interface{ Unwrap() []error }
+
+func countDamage(err error) (objects int) {
+	switch list := err.(type) {
+	case *damageList:
 		return list.objects
+	case joined:
+		for _, err := range list.Unwrap() {
+			objects += countDamage(err)
+		}
+		return objects
 	}
-	return strings.Count(err.Error(), "\n") + 1
+	return 1
 }
 
-// FirstDamage returns the first line of a problem of an Entry, which names one object per line, and the
-// number of lines. It does not format the others.
-func FirstDamage(problem error) (first string, objects int) {
-	objects = countDamage(problem)
-	for list, more := problem.(*damageList); more; list, more = problem.(*damageList) {
-		problem = list.head
+// FirstDamage returns how many objects a problem of an Entry names, and the error of the first. It does not
+// format the others.
+func FirstDamage(problem error) (objects int, first error) {
+	first = problem
+	for list, more := first.(joined); more; list, more = first.(joined) {
+		first = list.Unwrap()[0]
 	}
-	first, _, _ = strings.Cut(problem.Error(), "\n")
-	return first, objects
+	return countDamage(problem), first
 }

@@ -133,7 +133,7 @@ func TestBS8_ASurveyAgreesWithAWalkForEachBackup(t *testing.T) {
 			}
 			if e.ChangesProblem != nil {
 				lines := strings.Split(e.ChangesProblem.Error(), "\n")
-				if first, n := FirstDamage(e.ChangesProblem); first != lines[0] || n != len(lines) || !isDamage(e.ChangesProblem) {
+				if n, first := FirstDamage(e.ChangesProblem); first.Error() != lines[0] || n != len(lines) || !isDamage(e.ChangesProblem) {
 					t.Fatalf("got %q of %d for %q", first, n, lines)
 				}
 			}

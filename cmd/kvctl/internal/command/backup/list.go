@@ -97,9 +97,9 @@ func firstDamage(err error) string {
 	if err == nil {
 		return ""
 	}
-	first, objects := backup.FirstDamage(err)
+	objects, first := backup.FirstDamage(err)
 	if objects == 1 {
-		return first
+		return first.Error()
 	}
 	return fmt.Sprintf("%s (and %d more)", first, objects-1)
 }
