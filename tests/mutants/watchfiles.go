@@ -15,13 +15,13 @@ var watchFiles = []Mutant{
 		Suite: []string{"watchhub"},
 	},
 	{
-		Name:  "watch-shares-a-page-beyond-its-slots",
+		Name:  "watch-shares-page-of-other-slots",
 		Bug:   "A piece skips the versions of a page that was read for other slots (WH1).",
 		Edits: []Edit{{File: "node/watchhub/siblings.go", Old: "advances := covered &&", New: "advances := (covered || true) &&"}},
 		Suite: []string{"watchhub"},
 	},
 	{
-		Name:  "watch-shares-a-page-that-it-has-passed",
+		Name:  "watch-shares-page-it-has-passed",
 		Bug:   "A piece that is ahead of its sibling receives changes again (WH1).",
 		Edits: []Edit{{File: "node/watchhub/siblings.go", Old: " && page.Changes[i].Version > s.version", New: ""}},
 		Suite: []string{"watchhub"},
