@@ -44,7 +44,7 @@ func (c *creation) limitRate() {
 // warnOfLowRate warns if the cut would expire before so many bytes are read.
 func (c *creation) warnOfLowRate(size uint64) {
 	needed := size / uint64(cutAge/time.Second)
-	if c.options.Rate > 0 && needed/uint64(len(c.nodes)/c.limitedTogether()) > uint64(c.options.Rate) {
+	if c.options.Rate > 0 && float64(needed)*float64(c.limitedTogether()) > float64(c.options.Rate)*float64(len(c.nodes)) {
 		c.options.note("warning: the nodes keep a backup snapshot for %d hours, and reading all data in that time needs a --rate above %d MiB",
 			cutAge/time.Hour, needed>>20+1)
 	}
