@@ -44,8 +44,14 @@ func addBackups(b *catalog, from Sources) {
 type BackupRanges struct{ Read, Written, Failed int64 }
 
 func addBackupRanges(b *catalog, from Sources) {
-	s := section(b, "Writing backups", "The part that this node writes of scheduled and requested backups.",
-		one(from.Node, func(f NodeFacts) BackupRanges { return f.BackupRanges }))
+	s := section(b, "Writing backups",
+		"A node reports its part of the backups while the cluster has a schedule, or once it has worked for a requested backup.",
+		func() []row[BackupRanges] {
+			if f, started := from.Node(); started && (f.Backups.GetSchedule() != nil || f.BackupRanges != BackupRanges{}) {
+				return []row[BackupRanges]{{value: f.BackupRanges}}
+			}
+			return nil
+		})
 	s.counter("ringfort_backup_read_bytes_total", "Bytes of keys and values that this node has read to write them to a backup.",
 		"Its rate is this node's part of the backup's speed.",
 		func(r BackupRanges) float64 { return float64(r.Read) })
