@@ -51,6 +51,7 @@ type Participant struct {
 type Result struct {
 	backup.Restored        // by all processes
 	Finished        []byte // from Participant.Finish
+	Finisher        string // the Name of the process that returned it
 }
 
 // Run takes steps of a restore until it is complete. It succeeds only then.
@@ -224,7 +225,8 @@ func restoredBy(step *adminv1.RestoreStep) (done backup.Restored, _ error) {
 
 func resultOf(restore *adminv1.SharedRestore) (Result, error) {
 	steps := restore.GetSteps()
-	all := Result{Finished: steps[len(steps)-1].GetResult()}
+	last := steps[len(steps)-1]
+	all := Result{Finished: last.GetResult(), Finisher: last.GetHolder()}
 	for _, step := range steps[:len(steps)-1] {
 		done, err := restoredBy(step)
 		if err != nil {

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -26,6 +28,9 @@ import (
 	"github.com/ringfort/ringfort/internal/seedmark"
 	"github.com/ringfort/ringfort/shardmap"
 )
+
+// beginAttempts bounds how often a plan is proposed again because the cluster got a mark without one.
+const beginAttempts = 3
 
 var errSharingLevel = &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("--parts cannot be used; %s", feature.SharedRestores.Requirement())}
 
@@ -69,6 +74,23 @@ func findOrBegin(ctx context.Context, env *cmdenv.Env, f Flags, propose func() (
 	if err != nil || sharedrestore.Unfinished(before) != nil {
 		return before, err
 	}
+	propose = sync.OnceValues(propose) // "latest" and "-10m" must keep their meaning
+	for range beginAttempts {
+		after, err := beginOrJoin(ctx, env, f, before, propose)
+		if err != nil || after.GetRestore().GetId() > before.GetMarkVersion() {
+			return after, err
+		}
+		if after.GetMark() == "" {
+			break
+		}
+		before = after // The leader may have failed between storing the mark and storing the plan.
+	}
+	return nil, &exit.Error{Code: exit.Conflict, Err: errors.New("another restore has begun or ended at the same time; nothing was written"),
+		Hint: "check kvctl cluster status, and retry"}
+}
+
+// beginOrJoin proposes a plan and returns the state that follows, which has no new plan if only the mark has changed.
+func beginOrJoin(ctx context.Context, env *cmdenv.Env, f Flags, before *adminv1.GetSharedRestoreResponse, propose func() (*Source, error)) (*adminv1.GetSharedRestoreResponse, error) {
 	failure := begin(ctx, env, f, before, propose)
 	var timeout time.Duration
 	if failure != nil && seedmark.Is(before.GetMark()) && strings.HasPrefix(f.at, "-") {
@@ -76,16 +98,10 @@ func findOrBegin(ctx context.Context, env *cmdenv.Env, f Flags, propose func() (
 		timeout = env.TimeoutOr(cmdenv.FailoverTimeout)
 	}
 	after, err := awaitPlan(ctx, env, before.GetMarkVersion(), timeout)
-	switch {
-	case err == nil && after.GetRestore().GetId() > before.GetMarkVersion(): // the keys of another process are no failure
+	if err == nil && after.GetRestore().GetId() > before.GetMarkVersion() { // the keys of another process are no failure
 		return after, nil
-	case failure != nil:
-		return nil, failure
-	case err != nil:
-		return nil, err
 	}
-	return nil, &exit.Error{Code: exit.Conflict, Err: errors.New("another restore has begun or ended at the same time; nothing was written"),
-		Hint: "check kvctl cluster status, and retry"}
+	return after, cmp.Or(failure, err)
 }
 
 // awaitPlan returns the state of the cluster when it has a plan that follows a version of the mark, or after a time.
@@ -168,9 +184,21 @@ func (s *sharer) run(ctx context.Context, id uint64) (done restoreResult, err er
 	if err := json.Unmarshal(result.Finished, &last); err != nil {
 		return done, fmt.Errorf("the restore is complete, but its result cannot be read: %w", err)
 	}
+	if result.Finisher != participant.Name {
+		s.noteOtherFinisher(result.Finisher, last)
+	}
 	noteOmissions(s.env.Out, s.source, result.Restored)
 	s.env.Out.Note("the restore is complete: %s records in all parts; %s had expired and were skipped", humanize.Comma(result.Records), humanize.Comma(result.Due))
 	return restoreResult{Restored: result.Restored, access: last.Access, settings: last.Settings}, nil
+}
+
+// noteOtherFinisher keeps a process from hiding what the last step has left undone. That step runs as the
+// user of whichever process takes it.
+func (s *sharer) noteOtherFinisher(name string, last finished) {
+	s.env.Out.Note("process %s has completed the restore; check its output for warnings about settings, quotas and users", name)
+	if last.Access == nil && !s.flags.noAccess {
+		s.env.Out.Note("warning: users and roles were not restored; the output of that process says why")
+	}
 }
 
 func (s *sharer) restorePart(ctx context.Context, part *sharedrestore.Part) (backup.Restored, error) {

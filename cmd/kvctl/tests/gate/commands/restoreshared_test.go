@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -214,6 +215,54 @@ func TestAnInterruptedRestoreCanBeSharedWithinItsRate(t *testing.T) {
 			t.Errorf("the remaining 3,600 bytes took %s at 200 bytes per second", took)
 		}
 		target.wantLines(lines)
+	})
+}
+
+// The leader of the system shard writes the mark and the plan in two steps.
+func TestASharedRestoreBeginsDespiteAFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, dir, lines := newSite(t, 1), t.TempDir(), numberedRecords(20)
+		source.load(exit.OK, lines)
+		source.kvctl("backup", "create", "--to", dir)
+		target := siteOf(t, nodetest.Options{Nodes: 3, Shards: 1, Latency: 10 * time.Millisecond})
+		leader := target.cluster.Servers[1]
+		target.cluster.LeadBy(t, shardmap.SystemShard, leader)
+		wait, _ := target.start(exit.OK, restoreArgs(dir, "--parts 2")...)
+		for leader.Node().Map().Restoring() == "" {
+			time.Sleep(time.Millisecond)
+		}
+		leader.Crash(0, nil)
+		wait()
+		target.wantLines(lines)
+	})
+}
+
+// removeUsersFrom makes the only backup of a directory like one of an early release.
+func (s site) removeUsersFrom(dir string) {
+	manifest, err := backup.Find(s.Context(), backup.Dir(dir), "")
+	s.must(nil, err)
+	files, err := filepath.Glob(filepath.Join(dir, "*", manifest.ID+"*"))
+	s.must(nil, err)
+	manifest.Access = nil
+	data, err := json.Marshal(manifest)
+	s.must(nil, err)
+	_, oldSum, _ := strings.Cut(manifest.ID, "-")
+	newSum := fmt.Sprintf("%x", sha256.Sum256(data))[:len(oldSum)]
+	s.must(nil, os.Remove(files[0]))
+	s.must(nil, os.WriteFile(strings.Replace(files[0], oldSum, newSum, 1), data, 0o600))
+}
+
+func TestEveryProcessWarnsIfUsersWereNotRestored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, target, dir := newSite(t, 1), newSite(t, 1), t.TempDir()
+		source.load(exit.OK, numberedRecords(100))
+		source.kvctl("backup", "create", "--to", dir)
+		source.removeUsersFrom(dir)
+		first, _ := target.start(exit.OK, restoreArgs(dir, "--parts 2 --rate 200")...)
+		second, _ := target.start(exit.OK, restoreArgs(dir, "--parts 2 --rate 200")...)
+		target.wantIn(first(), "warning: users and roles were not restored")
+		target.wantIn(second(), "warning: users and roles were not restored")
+		target.wantIn(first()+second(), "has completed the restore; check its output")
 	})
 }
 
