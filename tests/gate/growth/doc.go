@@ -8,6 +8,7 @@
 //
 // The test of bulk operations also limits the throughput of each node's disk, and compares virtual times.
 // The tests that use withMachines limit the network bandwidth of each node and each client as well.
+// So do the tests of repairs, in which the default snapshot rate is scaled down with the network.
 //
 // BenchmarkUpdateBursts alone runs in real time.
 //

@@ -126,7 +126,7 @@ func TestARepairYieldsToClients(t *testing.T) {
 			r.mode = placement.UseCopysets
 			r.replicaTime = 5 * time.Second
 			got := loseNode(t, r)
-			if atRate := 3 * r.replicaTime; got.took > atRate {
+			if atRate := 3 * r.replicaTime * 21 / 20; got.took > atRate { // with the keys and the table format
 				t.Errorf("the repair took %v, but needs only %v at the default rate", got.took, atRate)
 			}
 			if got.kept < keptRate {
