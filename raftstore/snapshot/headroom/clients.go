@@ -13,7 +13,7 @@ const (
 	slackCaller   = 0.1
 )
 
-// clients judges the reads or the writes of one node. Clients with a fixed rate show harm as latency.
+// clients rates the reads or the writes of one node. Clients with a fixed rate show harm as latency.
 // Those that wait for each response also send less, even if the delay is outside the node.
 type clients struct {
 	byLatency, byRate limit
