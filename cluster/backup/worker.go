@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -18,6 +20,8 @@ const (
 	// resultPiece is well below the size limit of a message.
 	resultPiece = 256 << 10
 )
+
+var errReadHangs = kverr.New(kverr.Unavailable, "a read of the backup snapshot did not finish within %s", pageTimeout)
 
 // WorkerOptions configure a Worker. All are required.
 type WorkerOptions struct {
@@ -66,29 +70,42 @@ func (w *Worker) Serve(stream peerv1.BackupTasks_RunBackupTaskServer) error {
 		return kverr.New(kverr.Invalid, "the first request must have the backup task")
 	}
 	link := &uplink{stream: stream, clock: w.o.Clock, sending: make(chan struct{}, 1)}
-	ctx, cancel := context.WithCancel(stream.Context())
+	ctx, cancel := context.WithCancelCause(stream.Context())
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
-	defer cancel()
+	defer cancel(nil)
 	reporting.Go(func() { link.keepReporting(ctx) })
-	result, err := w.perform(ctx, task, link)
+	result, err := w.perform(ctx, task, link, w.readOrElse(cancel))
 	if err != nil {
-		if ctx.Err() == nil && task.GetStep() == peerv1.BackupStep_BACKUP_STEP_WRITE {
+		if stream.Context().Err() == nil && task.GetStep() == peerv1.BackupStep_BACKUP_STEP_WRITE {
 			w.failed.Add(1)
 		}
-		return err
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	w.written.Add(result.Written)
 	return link.sendResult(result)
 }
 
-func (w *Worker) perform(ctx context.Context, task *peerv1.BackupTask, link *uplink) (outcome, error) {
+// readOrElse returns a Reader that gives its task up if a page takes too long. A read from a disk cannot be
+// interrupted, but the reports end, so the coordinator does not wait for it forever.
+func (w *Worker) readOrElse(giveUp context.CancelCauseFunc) Reader {
+	return func(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {
+		hung := time.AfterFunc(pageTimeout, func() { giveUp(errReadHangs) })
+		defer hung.Stop()
+		return w.o.Read(ctx, cut, of, after)
+	}
+}
+
+// perform occupies the node until ctx ends, and not until a read that hangs has returned.
+func (w *Worker) perform(ctx context.Context, task *peerv1.BackupTask, link *uplink, read Reader) (outcome, error) {
+	arrived := time.Now()
 	select {
 	case w.running <- struct{}{}:
-		defer func() { <-w.running }()
+		context.AfterFunc(ctx, func() { <-w.running })
 	case <-ctx.Done():
 		return outcome{}, ctx.Err()
 	}
+	task.YieldUs -= time.Since(arrived).Microseconds()
 	to, err := w.o.Open(ctx, task, link.permit)
 	if err != nil {
 		return outcome{}, err
@@ -97,7 +114,7 @@ func (w *Worker) perform(ctx context.Context, task *peerv1.BackupTask, link *upl
 		link.unreported.Add(int64(bytes))
 		w.read.Add(int64(bytes))
 	}
-	return (&execution{task: task, to: to, read: w.o.Read, ask: link.ask, progress: progress, rest: w.o.Rest}).run(ctx)
+	return (&execution{task: task, to: to, read: read, ask: link.ask, progress: progress, rest: w.o.Rest}).run(ctx)
 }
 
 // uplink is a task's connection to its coordinator. Only one goroutine may ask questions.

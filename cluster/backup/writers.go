@@ -41,18 +41,39 @@ type Writers struct {
 	YieldFor time.Duration
 }
 
+// errNoWriter means that no node has carried out a task, and that the coordinator still may.
+var errNoWriter = errors.New("no node has carried out the task")
+
 // perform has a task carried out: by its own node, by another one, or else in this process.
 func (c *creation) perform(ctx context.Context, own *source, task *peerv1.BackupTask) (outcome, error) {
 	if c.options.Writers == nil {
 		return c.performHere(ctx, own, task)
 	}
+	for created := time.Now(); ; {
+		result, err := c.offer(ctx, own, task, created)
+		if !errors.Is(err, errNoWriter) {
+			return result, err
+		}
+		select {
+		case c.fallbacks <- struct{}{}:
+			defer func() { <-c.fallbacks }()
+			return c.performHere(ctx, own, task)
+		case <-time.After(minAvoided): // a short outage must not leave the tasks of all nodes to this process
+		case <-ctx.Done():
+			return outcome{}, context.Cause(ctx)
+		}
+	}
+}
+
+// offer has one of a few nodes carry out a task.
+func (c *creation) offer(ctx context.Context, own *source, task *peerv1.BackupTask, created time.Time) (outcome, error) {
 	for try := range writerTries {
 		writer := c.chooseWriter(own)
 		if writer == nil {
 			break
 		}
 		began := time.Now()
-		result, err := c.delegate(ctx, writer, own, c.taskForWriter(task))
+		result, err := c.delegate(ctx, writer, own, c.taskForWriter(task, began.Sub(created)))
 		if err == nil {
 			return result, nil
 		}
@@ -66,13 +87,7 @@ func (c *creation) perform(ctx context.Context, own *source, task *peerv1.Backup
 			c.options.note("warning: the node at %s could not write a range, so other nodes take its part for a while: %v", writer.self.GetAddress(), err)
 		}
 	}
-	select {
-	case c.fallbacks <- struct{}{}:
-		defer func() { <-c.fallbacks }()
-	case <-ctx.Done():
-		return outcome{}, context.Cause(ctx)
-	}
-	return c.performHere(ctx, own, task)
+	return outcome{}, errNoWriter
 }
 
 // chooseWriter returns nil if all nodes have failed recently. Substitutes take turns. They read from the
@@ -95,8 +110,9 @@ func (c *creation) chooseWriter(own *source) *source {
 
 // taskForWriter gives each attempt a salt of its own. A node that was given up may still write, and none of
 // its late packs and receipts must have a name that the manifest uses (BS2).
-func (c *creation) taskForWriter(task *peerv1.BackupTask) *peerv1.BackupTask {
+func (c *creation) taskForWriter(task *peerv1.BackupTask, age time.Duration) *peerv1.BackupTask {
 	task = proto.CloneOf(task)
+	task.YieldUs -= age.Microseconds()
 	task.Location = c.options.Writers.Location
 	task.Marker = c.options.Writers.Marker
 	if task.Salt != "" {

@@ -306,6 +306,53 @@ func TestOtherNodesTakeThePartOfOneThatFails(t *testing.T) {
 	})
 }
 
+func TestWritersTakeBackTheTasksThatWaitForTheCoordinator(t *testing.T) {
+	withCrew(t, 12, false, func(c *crew) {
+		c.options.packBytes = packBytes // one pack for each range
+		recovered := time.Now().Add(10 * time.Second)
+		for _, m := range c.members {
+			m.before = func(context.Context, string) error {
+				if time.Now().Before(recovered) {
+					return kverr.Unavailable
+				}
+				return nil
+			}
+		}
+		var ranges atomic.Int32
+		c.backUp(watched{c.storage, func(ctx context.Context, op string) error {
+			if !strings.HasPrefix(op, "put "+packPrefix) {
+				return nil
+			}
+			ranges.Add(1)
+			return clock.Sleep(ctx, 3*minAvoided)
+		}})
+		if ranges.Load() != fewestRanges {
+			c.Errorf("the coordinator has written %d ranges after a short outage, want %d", ranges.Load(), fewestRanges)
+		}
+	})
+}
+
+// A read from a bad disk cannot be interrupted. There are more of them than the node has room for tasks.
+func TestWritersWhoseReadsHangAreGivenUp(t *testing.T) {
+	withCrew(t, 2, false, func(c *crew) {
+		released := make(chan struct{})
+		defer close(released)
+		c.members[0].worker.o.Read = func(context.Context, []byte, *adminv1.CutShard, []byte) (*adminv1.ReadCutResponse, error) {
+			<-released
+			return nil, kverr.Closed
+		}
+		for range fewestRanges {
+			c.version++
+			ctx, cancel := context.WithTimeout(c.Context(), 5*time.Minute)
+			_, err := Create(ctx, c, c.storage, c.options)
+			cancel()
+			if err != nil {
+				c.Fatal(err)
+			}
+		}
+	})
+}
+
 func TestASlowLocationOnlyDelaysAWriter(t *testing.T) {
 	withCrew(t, 2, false, func(c *crew) {
 		c.options.packBytes = packBytes
@@ -434,6 +481,30 @@ func TestWritersYieldOnlyWhileTheyAreOnTime(t *testing.T) {
 			c.backUp(c.storage)
 			if took := time.Since(began); took < want || took > want+5*time.Second {
 				c.Errorf("took %v when it could yield for %v", took, allowed)
+			}
+		})
+	}
+}
+
+func TestWritersDoNotYieldLongerForATaskThatHasWaited(t *testing.T) {
+	const allowed = time.Hour
+	for name, failAfter := range map[string]time.Duration{"for room": 0, "for another node": allowed / 2} {
+		withCrew(t, 6, false, func(c *crew) {
+			c.options.packBytes, c.options.Writers.YieldFor = packBytes, allowed
+			c.members[0].pause = 24 * time.Hour
+			for _, m := range c.members[1:] {
+				m.before = func(ctx context.Context, _ string) error {
+					_ = clock.Sleep(ctx, failAfter)
+					return kverr.Unavailable
+				}
+			}
+			if failAfter > 0 { // two nodes, so that no task waits for room
+				c.nodes, c.shards, c.shardBytes = 2, 2, 0
+			}
+			began := time.Now()
+			c.backUp(c.storage)
+			if took := time.Since(began); took > allowed+time.Minute {
+				c.Errorf("tasks have waited %s, and the backup took %v when it could yield for %v", name, took, allowed)
 			}
 		})
 	}

@@ -105,6 +105,18 @@ var schedules = []Mutant{
 		Suite: []string{"backup-writers"},
 	},
 	{
+		Name:  "writer-waits-for-a-hung-read",
+		Bug:   "A read that hangs on one node keeps a backup from ending.",
+		Edits: []Edit{{File: "cluster/backup/worker.go", Old: "giveUp(errReadHangs)", New: "_ = giveUp"}},
+		Suite: []string{"backup-writers"},
+	},
+	{
+		Name:  "substitute-yields-anew",
+		Bug:   "Each attempt at a range yields for the whole time, so a backup misses its deadline.",
+		Edits: []Edit{{File: "cluster/backup/writers.go", Old: "\ttask.YieldUs -= age.Microseconds()\n", New: ""}},
+		Suite: []string{"backup-writers"},
+	},
+	{
 		Name:  "backup-precedes-recording",
 		Bug:   "A crash after the first backup loses the changes since (BS7).",
 		Edits: []Edit{{File: "node/backupjob/backups.go", Old: "r.Latest().IsZero()", New: "false"}},
