@@ -26,6 +26,13 @@ func WithProgress(ctx context.Context, show Progress) context.Context {
 	return context.WithValue(ctx, progressKey{}, show)
 }
 
+type sharesKey struct{}
+
+// sharedBy returns a context in which so many concurrent calls of eachObject divide its limits.
+func sharedBy(ctx context.Context, calls int) context.Context {
+	return context.WithValue(ctx, sharesKey{}, calls)
+}
+
 // eachObject calls fn for several items at a time until it fails, because each call waits for a round trip to the
 // store. size returns the memory that a call needs. Unless what is empty, it names the step for Progress.
 func eachObject[T any](ctx context.Context, what string, items []T, size func(T) int64, fn func(ctx context.Context, i int, item T) error) error {
@@ -36,11 +43,14 @@ func eachObject[T any](ctx context.Context, what string, items []T, size func(T)
 		defer finish()
 	}
 	all, running := errgroup.WithContext(ctx)
-	all.SetLimit(segmentsAtOnce)
-	room := semaphore.NewWeighted(readingBytes)
+	shares, _ := ctx.Value(sharesKey{}).(int)
+	shares = max(1, shares)
+	all.SetLimit(max(1, segmentsAtOnce/shares))
+	capacity := int64(readingBytes / shares)
+	room := semaphore.NewWeighted(capacity)
 	var failed atomic.Bool
 	for i, item := range items {
-		bytes := min(max(0, size(item)), readingBytes)
+		bytes := min(max(0, size(item)), capacity)
 		_ = room.Acquire(context.Background(), bytes) // it cannot fail
 		// A directory ignores ctx. A short step still finishes, because Follow does its work after the end of ctx.
 		if failed.Load() || i >= longStep && ctx.Err() != nil {

@@ -22,7 +22,7 @@ const (
 	markerPrefix = slotPrefix + "about/"
 	slotsMarker  = markerPrefix + "README"
 	slotsReadme  = "These directories hold the packs of large Ringfort backups. Use kvctl backup prune to remove old ones.\n"
-	// slotsAtOnce are checked or pruned at a time, each with its listing and one pack in memory.
+	// slotsAtOnce are checked or pruned at a time, each with its listing and a pack or 1 MiB of them in memory.
 	slotsAtOnce = 16
 	// damageNamed is how many damaged packs of one index are reported.
 	damageNamed = 16
@@ -127,7 +127,7 @@ func allSlots() []uint32 {
 
 // eachSlot calls fn for a few slots at a time, until it fails.
 func eachSlot(ctx context.Context, slots []uint32, fn func(ctx context.Context, slot uint32) error) error {
-	all, running := errgroup.WithContext(ctx)
+	all, running := errgroup.WithContext(sharedBy(ctx, min(len(slots), slotsAtOnce)))
 	all.SetLimit(slotsAtOnce)
 	for _, slot := range slots {
 		if running.Err() != nil {

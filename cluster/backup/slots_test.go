@@ -224,6 +224,58 @@ func TestBK2_PruneRemovesOnlyOldPacksThatNoIndexLists(t *testing.T) {
 	})
 }
 
+// crowded counts the most reads and deletes that a storage has had at a time.
+type crowded struct {
+	Storage
+	mu            sync.Mutex
+	running, most int
+}
+
+func (c *crowded) count(delta int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running += delta
+	c.most = max(c.most, c.running)
+}
+
+func (c *crowded) wait() {
+	c.count(1)
+	time.Sleep(time.Millisecond)
+	c.count(-1)
+}
+
+func (c *crowded) Get(ctx context.Context, name string) ([]byte, error) {
+	c.wait()
+	return c.Storage.Get(ctx, name)
+}
+
+func (c *crowded) Delete(ctx context.Context, name string) error {
+	c.wait()
+	return c.Storage.Delete(ctx, name)
+}
+
+func TestSlotDirectoriesShareTheLimitOfRequests(t *testing.T) {
+	withLarge(t, func(l large) {
+		reads, deletes := &crowded{Storage: l.storage}, &crowded{Storage: l.storage}
+		first := l.backUp()
+		if err := first.Verify(l.Context(), reads, true, func(int) {}); err != nil {
+			l.Fatal(err)
+		}
+		time.Sleep(orphanAge)
+		for i := range largeSlots * keysPerSlot {
+			l.put(i, "second")
+		}
+		l.backUp()
+		done, err := Prune(l.Context(), deletes, Keep{Last: 1}, false)
+		if err != nil || done.Bytes == 0 {
+			l.Fatalf("got %+v, %v", done, err)
+		}
+		if reads.most > segmentsAtOnce || deletes.most > segmentsAtOnce {
+			l.Errorf("%d reads and %d deletes ran at a time, want at most %d", reads.most, deletes.most, segmentsAtOnce)
+		}
+	})
+}
+
 func TestBK2_ALargeBackupWithAMissingPackDisplacesNoOther(t *testing.T) {
 	withLarge(t, func(l large) {
 		l.backUp()
