@@ -19,7 +19,7 @@ type excerpt struct {
 type window struct {
 	Storage
 	Interval
-	later []Object // those that the last listing has left out at its end
+	earlier, later []Object // those that the last listing has left out
 }
 
 // List implements Storage, for segments. It adds one at each end, because their interval may exceed the margin.
@@ -33,7 +33,7 @@ func (w *window) List(ctx context.Context, prefix string) ([]Object, error) {
 	if !w.To.Equal(Latest) {
 		end = max(start, min(end, index(w.To.Add(segmentMargin))+1))
 	}
-	w.later = all[end:]
+	w.earlier, w.later = all[:start], all[end:]
 	return all[start:end], err
 }
 
@@ -60,7 +60,10 @@ func (c *Catalog) excerpt(ctx context.Context, cluster string, base *Manifest, a
 			return nil, nil
 		}
 	}
-	if !x.beginsBeforeBase() || len(w.later) > 0 && !(x.timesAreFinal(part.segments, w.later, at) && x.describesRestores()) {
+	if !x.beginsBeforeBase() || x.followsSlowWriter(part.segments, w.earlier) {
+		return nil, nil
+	}
+	if len(w.later) > 0 && !(x.timesAreFinal(part.segments, w.later, at) && x.describesRestores()) {
 		return nil, nil
 	}
 	if x.last, err = lastSegmentAmong(ctx, c.from, w.later, cluster); err != nil || !x.datesReplacement(ctx, c.from) {
@@ -104,6 +107,18 @@ func (x *excerpt) beginsBeforeBase() bool {
 	}
 	first := x.segments[0]
 	return !first.Written.IsZero() && first.Timeline == x.base.Timeline && first.before(x.base) && !written(first.ID).After(x.base.Time)
+}
+
+// followsSlowWriter reports whether the store has received an earlier segment after the first one of the
+// excerpt. A second recording with a slow clock gives such names to changes that the base lacks. The times of
+// a copy that was made after the base reveal nothing.
+func (x *excerpt) followsSlowWriter(segments []loaded[Segment], earlier []Object) bool {
+	first := slices.IndexFunc(segments, func(l loaded[Segment]) bool { return l.value == x.segments[0] })
+	stored := segments[first].Modified
+	if stored.Sub(x.base.Time) > segmentMargin {
+		return false
+	}
+	return slices.ContainsFunc(earlier, func(o Object) bool { return o.Modified.Sub(stored) > storeApart })
 }
 
 // timesAreFinal reports whether no later segment can correct a time that matters. That takes a majority of

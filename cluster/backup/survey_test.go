@@ -220,6 +220,26 @@ func TestBS9_ARestoreFromAnExcerptEqualsOneFromAllSegments(t *testing.T) {
 	}
 }
 
+// The kvctl of early releases names its segments by its own clock, and may record beside a schedule.
+func TestBS9_ARestoreFromAnExcerptHasTheChangesOfASecondRecordingWithASlowClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first := agedLocation(t, agedSchedule{every: day, changesEvery: time.Minute}, 2*time.Hour, 3)
+		first.backUp()
+		second := *first
+		second.byKvctl, second.unagreed = true, true
+		second.skew, second.last.ID = -45*time.Minute, ""
+		second.runFor(5 * time.Minute)
+		time.Sleep(5 * time.Minute)
+
+		p, err := FindPast(t.Context(), first.store, &Manifest{ClusterID: "c"}, Latest)
+		first.must(err)
+		restored := newMemory(1)
+		_, err = p.Restore(t.Context(), first.store, nil, restored, func(int) {})
+		first.must(err)
+		first.checkState(restored, second.now)
+	})
+}
+
 func TestPositionsAreComparedSlotBySlot(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	const slots = 12

@@ -83,6 +83,12 @@ var locations = []Mutant{
 		Suite: []string{"old-locations"},
 	},
 	{
+		Name:  "excerpt-misses-a-slow-writer",
+		Bug:   "A restore of the latest time lacks the changes of a second recording with a slow clock (BS9).",
+		Edits: []Edit{{File: "cluster/backup/excerpt.go", Old: " || x.followsSlowWriter(part.segments, w.earlier)", New: ""}},
+		Suite: []string{"old-locations"},
+	},
+	{
 		Name:  "promotion-trusts-newest-list",
 		Bug:   "A promotion misses the segments that the list of the newest ones lacks (SB5).",
 		Edits: []Edit{{File: "cluster/backup/tailfiles.go", Old: "!thorough && ", New: ""}},
