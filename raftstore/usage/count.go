@@ -75,6 +75,11 @@ func (m *Meter) counting(chosen func(*count) bool) map[*sample]bool {
 	return samples
 }
 
+// canAdvance is false while a count waits for a slot to get a new replica, or to be forgotten.
+func (m *Meter) canAdvance(c *count) bool {
+	return c.slot >= c.slots.To || !m.feeds.known[c.slot] || m.feeds.of(c.slot) != nil
+}
+
 // advanceCount takes a step of the count whose turn it is.
 func (m *Meter) advanceCount(ctx context.Context) error {
 	if len(m.counts) == 0 {
@@ -91,7 +96,7 @@ func (m *Meter) advanceCount(ctx context.Context) error {
 	}
 	m.counts = append(m.counts, c)
 	f := m.feeds.of(c.slot)
-	if f == nil { // the slot gets a new replica, or is forgotten
+	if f == nil {
 		return nil
 	}
 	return f.Read(ctx, func(at scan.Cursor, slots shardmap.Arc) error {

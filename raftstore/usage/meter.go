@@ -176,7 +176,7 @@ func (m *Meter) step(ctx context.Context) time.Duration {
 	if m.follow() {
 		pause = busyPoll
 	}
-	if len(m.counts) == 0 && len(m.backlog.round) == 0 {
+	if !slices.ContainsFunc(m.counts, m.canAdvance) && len(m.backlog.round) == 0 {
 		return pause
 	}
 	if !time.Now().Before(m.nextRead) {

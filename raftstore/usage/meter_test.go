@@ -297,6 +297,11 @@ func TestQU5_NothingIsReadWithoutChangesOrAfterASplit(t *testing.T) {
 		}
 
 		n.buffers = n.buffers[:1]
+		n.addQuota(0, "b/")
+		n.runFor(10 * time.Second)
+		if pause := n.step(t.Context()); pause != idlePoll {
+			t.Errorf("while a count waits for the replica that has left, the meter wakes after %v", pause)
+		}
 		n.runFor(time.Minute)
 		n.want(0)
 		if slot := slices.Max(slices.Collect(maps.Keys(n.samples[0].keys))).slot(); slot >= 5000 {

@@ -139,7 +139,7 @@ func TestQU1_EveryPortRefusesAndNamesTheQuota(t *testing.T) {
 func TestQU2_AnExceededQuotaAdmitsWhatDoesNotGrowIt(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, Shards: 4}, func(t *testing.T, c *cluster) {
 		kv, redis, large := c.client("app"), c.redisReplies(), strings.Repeat("x", 5000)
-		redis("RPUSH a/jobs 1 2 3 4 5 6", "RPUSH b/jobs 1 2 3", "SET a/s abc", "SET b/s abc", "HSET a/{t}h f v", "HSET b/{t}h f v")
+		redis("RPUSH a/jobs 1 2 3 4 5 6", "RPUSH b/jobs 1 2 3", "SET a/s abc", "SET b/s abc", "HSET a/{t}h f v", "HSET b/{t}h f v", "RPUSH a/tasks "+large)
 		c.exceed(kv)
 		for _, refused := range []string{
 			"SET a/s abd", "INCR a/n", "APPEND a/s more", "HSET a/{t}h g v", "RPUSH a/jobs 7", "XADD a/stream * f v", "MSET b/k v a/k v",
@@ -164,6 +164,11 @@ func TestQU2_AnExceededQuotaAdmitsWhatDoesNotGrowIt(t *testing.T) {
 					t.Errorf("%s: %v", admitted, reply)
 				}
 			}
+		}
+
+		redis("BRPOP a/tasks 1") // as Celery does, which would lose the task if it could not save it (AD8)
+		if r := redis("MULTI", "ZADD a/index 1 id", "HSET a/unacked id "+large, "EXEC"); r[3].Code() != "" {
+			t.Errorf("saving a popped task: %v", r[3])
 		}
 
 		// The commands of a pipeline commit together where they can.
