@@ -111,7 +111,7 @@ var schedules = []Mutant{
 		Suite: []string{"backup-writers"},
 	},
 	{
-		Name:  "substitute-yields-anew",
+		Name:  "substitute-yields-again",
 		Bug:   "Each attempt at a range yields for the whole time, so a backup misses its deadline.",
 		Edits: []Edit{{File: "cluster/backup/writers.go", Old: "\ttask.YieldUs -= age.Microseconds()\n", New: ""}},
 		Suite: []string{"backup-writers"},
