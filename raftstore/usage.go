@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/ringfort/ringfort/raftstore/group"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/raftstore/usage"
 	"github.com/ringfort/ringfort/shardmap"
@@ -29,7 +28,7 @@ func (s *Store) meteredReplicas() (replicas []usage.Replica) {
 type viewReader struct{ group *group.Group }
 
 func (r viewReader) read(ctx context.Context, fn func(scan.Cursor, shardmap.Arc) error) error {
-	view, err := r.group.View(ctx, replica.ReadSpec{Level: replica.Any})
+	view, err := r.group.BriefView(ctx)
 	if err != nil {
 		return err
 	}

@@ -36,11 +36,22 @@ type View struct {
 // until ctx ends, or for 10 s. Errors are those of a Read, and Overloaded when the
 // node has MaxViews open. The caller closes it.
 func (g *Group) View(ctx context.Context, spec replica.ReadSpec) (*View, error) {
+	return g.view(ctx, spec, applied.Limited)
+}
+
+// BriefView opens a view of what is applied, even if clients hold MaxViews. Its caller has one at a time,
+// and closes it within moments.
+func (g *Group) BriefView(ctx context.Context) (*View, error) {
+	return g.view(ctx, replica.ReadSpec{Level: replica.Any}, applied.Unlimited)
+}
+
+func (g *Group) view(ctx context.Context, spec replica.ReadSpec, class applied.Class) (*View, error) {
 	served, checked, err := g.reads.AwaitSlots(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
 	v := &View{ViewInfo: replica.ViewInfo{Served: served}}
+	v.pin.Class = class
 	err = g.env.Views.Open(&v.pin, g.shard, []*applied.Replica{g.applied}, func(iterators *applied.Iterators) (err error) {
 		if iterators.Data, err = g.openRange(&v.ViewInfo); err != nil {
 			return err
