@@ -22,8 +22,6 @@ const (
 
 	// retryAfter is about the time in which a deletion shows in the usage.
 	retryAfter = 2 * time.Second
-	// moveMargin is how far moves may take the usage above twice the limit.
-	moveMargin = 1 << 30
 )
 
 // Scope is the keys of one database that begin with a prefix.
@@ -83,9 +81,6 @@ func (q Quota) Exceeded(used uint64) bool { return used > q.Limit }
 
 // NearlyFull reports whether the status warns at this usage, although writes still succeed.
 func (q Quota) NearlyFull(used uint64) bool { return used >= q.Limit-q.Limit/10 && !q.Exceeded(used) }
-
-// FarExceeded reports whether even moves are refused. Each may add a little, so they need a limit too.
-func (q Quota) FarExceeded(used uint64) bool { return used > 2*q.Limit+moveMargin }
 
 // Percent returns the usage as a percentage of the limit, rounded down.
 func (q Quota) Percent(used uint64) uint64 { return uint64(100 * float64(used) / float64(q.Limit)) }

@@ -27,7 +27,7 @@ type Table struct {
 // Full lists the quotas that refuse writes.
 type Full struct {
 	Exceeded    Table
-	FarExceeded Table // a subset
+	FarExceeded Table // those of them that also refuse the moves that may add a little
 }
 
 // NewTable returns the table of some quotas. It keeps and sorts the slice.
@@ -82,8 +82,7 @@ func (t Table) Innermost(stored []byte) int {
 	})
 	// Every quota that covers the key also contains the last scope that does not sort after the key.
 	for i := after - 1; i != None; i = t.parents[i] {
-		q := &t.quotas[i]
-		if q.Database == db && len(key) >= len(q.Prefix) && q.Prefix == string(key[:len(q.Prefix)]) {
+		if t.Covers(i, stored) {
 			return i
 		}
 	}
@@ -92,6 +91,13 @@ func (t Table) Innermost(stored []byte) int {
 
 // Parent returns the index of the innermost other quota that contains the one at i, or None.
 func (t Table) Parent(i int) int { return t.parents[i] }
+
+// Covers reports whether the quota at i covers a stored key.
+func (t Table) Covers(i int, stored []byte) bool {
+	db, key := database.Split(stored)
+	q := &t.quotas[i]
+	return q.Database == db && len(key) >= len(q.Prefix) && q.Prefix == string(key[:len(q.Prefix)])
+}
 
 // Encode returns the value of Setting: one word for each quota, which is database:prefix:limit with the
 // prefix in base64. An empty table has the empty value.

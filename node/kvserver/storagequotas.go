@@ -75,13 +75,27 @@ func checkQuotas(full *prefixquota.Full, op *state.Op) (exceeded *prefixquota.Qu
 		return nil, false
 	}
 	exceeded = &table.Quotas()[hit]
+	farExceeded, hasAllowance := false, op.Prepaid
 	for leaf := range op.Leaves() {
-		staysInside := table.Innermost(leaf.Key) == hit && full.FarExceeded.Innermost(leaf.Key) == prefixquota.None
+		staysInside := table.Covers(hit, leaf.Key)
+		if mayAdd(leaf) {
+			staysInside = table.Innermost(leaf.Key) == hit
+			farExceeded = farExceeded || full.FarExceeded.Innermost(leaf.Key) != prefixquota.None
+		}
 		if !leaf.OnlyReads() && !staysInside {
 			return exceeded, false
 		}
+		hasAllowance = hasAllowance || mayTake(leaf)
+	}
+	if farExceeded && hasAllowance {
+		return exceeded, false
 	}
 	return exceeded, op.MayFit()
+}
+
+// mayTake reports whether the state machine may let an operation with this leaf add a little.
+func mayTake(leaf *state.Op) bool {
+	return leaf.Kind == state.OpDelete || leaf.Kind == state.OpCollection && collection.MayRemove(leaf.Value)
 }
 
 func mayAdd(leaf *state.Op) bool {

@@ -18,6 +18,9 @@ func TestQU1_QU2_WhatAnExceededQuotaAdmits(t *testing.T) {
 	full := &prefixquota.Full{Exceeded: quotas("a/", "a/inner/", "far/"), FarExceeded: quotas("far/")}
 	op := func(kind state.OpKind, key string) state.Op { return state.Op{Kind: kind, Key: []byte(key)} }
 	txn := func(leaves ...state.Op) state.Op { return state.Op{Kind: state.OpTxn, Txn: &state.Txn{Then: leaves}} }
+	savedJob := func(leaves ...state.Op) state.Op {
+		return state.Op{Kind: state.OpTxn, Txn: &state.Txn{Then: leaves}, Prepaid: true}
+	}
 	const put, del = state.OpPut, state.OpDelete
 	for name, c := range map[string]struct {
 		op    state.Op
@@ -38,6 +41,12 @@ func TestQU1_QU2_WhatAnExceededQuotaAdmits(t *testing.T) {
 		"move in":          {txn(op(del, "b/k"), op(put, "a/k")), "a/", false},
 		"move to an inner": {txn(op(put, "a/j"), op(del, "a/k"), op(put, "a/inner/k")), "a/", false},
 		"move far above":   {txn(op(del, "far/j"), op(put, "far/k")), "far/", false},
+
+		"move from an inner":    {txn(op(del, "a/inner/k"), op(put, "a/k")), "a/", true},
+		"move from an outer":    {txn(op(del, "a/k"), op(put, "a/inner/k")), "a/inner/", false},
+		"replacement far above": {state.Op{Kind: put, Key: []byte("far/k"), Condition: state.IfVersion}, "far/", true},
+		"saved job":             {savedJob(op(put, "a/k")), "a/", true},
+		"saved job far above":   {savedJob(op(put, "far/k")), "far/", false},
 	} {
 		exceeded, move := checkQuotas(full, &c.op)
 		got := ""

@@ -73,12 +73,39 @@ func TestQU7_OldMeasurementsStopRefusingWrites(t *testing.T) {
 			t.Fatalf("step %d: refuses is %v", i, refuses)
 		}
 	}
-	l.accept(totals{quota.ID(): {2 << 30, true}}, now)
-	if len(l.full().FarExceeded.Quotas()) != 1 {
-		t.Error("moves are admitted without a limit")
-	}
+	l.accept(totals{quota.ID(): {150, true}}, now)
 	l.suspended = true
 	if l.full() != nil {
 		t.Error("a full restore is refused")
+	}
+}
+
+func TestQU2_MovesAreLimitedByWhatTheyHaveAdded(t *testing.T) {
+	const gib = 1 << 30
+	var l ledger
+	now := time.Now()
+	for _, step := range []struct {
+		what        string
+		limit, used uint64
+		complete    bool
+		far         bool
+	}{
+		{"a backlog is being counted", gib, 2 * gib, false, false},
+		{"it is far above its new quota", gib, 10 * gib, true, false},
+		{"its workers add a little", gib, 12 * gib, true, false},
+		{"they add too much", gib, 22 * gib, true, true},
+		{"a shard does not report", gib, 5 * gib, false, true},
+		{"it reports again", gib, 22 * gib, true, true},
+		{"keys are deleted", gib, 3 * gib, true, false},
+		{"moves add too much again", gib, 8 * gib, true, true},
+		{"the quota is raised", 100 * gib, 50 * gib, true, false},
+		{"it is lowered", gib, 50 * gib, true, false},
+	} {
+		l.table = prefixquota.NewTable([]prefixquota.Quota{{Scope: quota.Scope, Limit: step.limit}})
+		l.accept(totals{quota.ID(): {step.used, step.complete}}, now)
+		full := l.full()
+		if far := full != nil && len(full.FarExceeded.Quotas()) > 0; far != step.far {
+			t.Errorf("%s: the refusal of moves is %v", step.what, far)
+		}
 	}
 }

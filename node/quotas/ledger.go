@@ -10,6 +10,11 @@ import (
 // the collector. After it, slots that nobody measures count as empty, so that deletes always help (QU7).
 const holdFor = 30 * time.Second
 
+// moveMargin is how far moves may take the usage above twice its lowest value since the quota was exceeded.
+// Each may add a little, so they need a limit too. It does not count from the quota itself, because workers
+// must be able to drain a backlog that is much larger than its new quota.
+const moveMargin = 1 << 30
+
 // Usage is a quota with what it uses.
 type Usage struct {
 	prefixquota.Quota
@@ -24,6 +29,7 @@ type ledger struct {
 	suspended bool // nothing is refused
 	totals    totals
 	held      map[uint64]heldTotal
+	lowest    map[uint64]uint64 // of the complete totals since each quota was exceeded
 }
 
 // heldTotal is the last complete total of a quota.
@@ -36,6 +42,7 @@ type heldTotal struct {
 func (l *ledger) accept(received totals, now time.Time) {
 	current := make(totals)
 	held := make(map[uint64]heldTotal)
+	lowest := make(map[uint64]uint64)
 	for _, q := range l.table.Quotas() {
 		id := q.ID()
 		t := received[id]
@@ -45,9 +52,17 @@ func (l *ledger) accept(received totals, now time.Time) {
 			held[id] = last
 		}
 		current[id] = t
+		least, known := l.lowest[id]
+		if t.complete && (!known || t.bytes < least) {
+			least = t.bytes
+		}
+		if q.Exceeded(least) {
+			lowest[id] = least
+		}
 	}
 	l.totals = current
 	l.held = held
+	l.lowest = lowest
 }
 
 func (l *ledger) usage() []Usage {
@@ -67,7 +82,7 @@ func (l *ledger) full() *prefixquota.Full {
 		if u.Refusing {
 			exceeded = append(exceeded, u.Quota)
 		}
-		if u.Refusing && u.FarExceeded(u.Bytes) {
+		if least, known := l.lowest[u.ID()]; known && u.Refusing && u.Bytes > 2*least+moveMargin {
 			far = append(far, u.Quota)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 // This file lets a worker save a popped job on a low disk. Its next pop gets the refusal instead, which loses
 // nothing. Without any, it would run the whole backlog while no result or subtask can be stored (ADR 0091).
 
-var errSavedOnLowDisk = protocol.Errorf("OOM no space left: disk space was low when this worker tried to save its last job, so no other was popped; " +
-	"kvctl cluster nodes shows the disks that need space")
+var errSavedOnLowDisk = protocol.Errorf("OOM no space left: disk space was low or a storage quota was exceeded when this worker tried to save " +
+	"its last job, so no other was popped; kvctl cluster status shows which")
 
 // popJob is block for BLPOP and BRPOP.
 func (w *waiter) popJob() protocol.Value {

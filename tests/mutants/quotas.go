@@ -27,6 +27,12 @@ var storageQuotas = []Mutant{
 		Suite: []string{"quota-totals"},
 	},
 	{
+		Name:  "quota-moves-without-end",
+		Bug:   "Moves that each add a little may grow a prefix without a limit (QU2).",
+		Edits: []Edit{{File: "node/quotas/ledger.go", Old: "t.complete && (!known || t.bytes < least) {", New: "t.complete && (!known || t.bytes != least) {"}},
+		Suite: []string{"quota-totals"},
+	},
+	{
 		Name:  "quota-holds-forever",
 		Bug:   "While a shard is down, a quota refuses writes however much is deleted (QU7).",
 		Edits: []Edit{{File: "node/quotas/ledger.go", Old: "has && now.Sub(last.at) < holdFor {", New: "has {"}},

@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
@@ -170,6 +171,9 @@ func TestQU2_AnExceededQuotaAdmitsWhatDoesNotGrowIt(t *testing.T) {
 		if r := redis("MULTI", "ZADD a/index 1 id", "HSET a/unacked id "+large, "EXEC"); r[3].Code() != "" {
 			t.Errorf("saving a popped task: %v", r[3])
 		}
+		if next := redis("BRPOP a/tasks 1")[0]; next.Code() != "OOM" || !strings.Contains(next.Text, "quota") {
+			t.Errorf("the next pop: %v", next)
+		}
 
 		// The commands of a pipeline commit together where they can.
 		var pipeline []string
@@ -308,6 +312,28 @@ func TestCollectionsAndDatabasesAreMeasuredLikeCountBytes(t *testing.T) {
 			if got, items := c.sizes(kv, "", separator, true); items > 0 || !maps.Equal(got, want) {
 				t.Errorf("with the separator %q, the nodes send %d items and %d sums, which differ from the %d of the items", separator, items, len(got), len(want))
 			}
+		}
+	})
+}
+
+func TestQU4_CollectionsAreMeasuredWhileScansHoldAllViews(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *cluster) {
+		c.must(c.SetQuota(t.Context(), 0, "a/", 1024))
+		time.Sleep(quotaDelay)
+		shard, _ := c.Servers[0].Node().Store().Group(2)
+		for {
+			view, err := shard.View(t.Context(), replica.ReadSpec{Level: replica.Any})
+			if errors.Is(err, kverr.Overloaded) {
+				break
+			}
+			c.must(err)
+			defer view.Close()
+		}
+		redis := c.redisReplies()
+		redis("RPUSH a/list " + strings.Repeat("x", 2000))
+		time.Sleep(quotaDelay)
+		if reply := redis("RPUSH a/list x")[0]; reply.Code() != "OOM" {
+			t.Errorf("a push above the quota: %v", reply)
 		}
 	})
 }
