@@ -73,6 +73,9 @@ func markQueued(running []underWay, steps []*adminv1.PlacementStep) {
 	const muchSlower = 8
 	sending := func(s *adminv1.PlacementStep) bool { return s.GetSentBytes() < s.GetTotalBytes() }
 	for i, step := range steps {
+		if step.GetBytesPerSecond() == 0 { // It has just begun, or its leader has an earlier release.
+			continue
+		}
 		for j, other := range steps {
 			shared := running[i].Sender != "" && running[i].Sender == running[j].Sender
 			if shared && sending(step) && sending(other) && other.GetBytesPerSecond() > muchSlower*step.GetBytesPerSecond() {

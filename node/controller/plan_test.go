@@ -16,6 +16,7 @@ func TestAStepNamesTheTransferThatItWaitsFor(t *testing.T) {
 		{"a", 50, 1000, 0}, {"a", 1, 2, 1}, // the second waits
 		{"b", 50, 20, 0}, {"b", 50, 30, 0}, // they share the rate
 		{"c", 100, 1000, 0}, {"c", 1, 2, 0}, // the first has been sent
+		{"d", 50, 1000, 0}, {"d", 50, 0, 0}, // the leader of the second is too old to report a rate
 	}
 	var running []underWay
 	var steps []*adminv1.PlacementStep
