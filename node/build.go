@@ -141,7 +141,7 @@ func (n *Node) buildBackups(s *services) {
 		Cuts: snapshots, Status: s.admin.Collector.ClusterStatus, Pool: n.pool, Leaders: n.kv.Leaders(), Dial: n.security.Dialer(n.deps.Dial),
 		Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
 		RoleCheck: func() *adminv1.RoleCheck { return s.standby.RoleCheck() },
-		Audit:     n.guard.AuditRequest, Budget: n.Store().Engine().Budget(),
+		Audit:     n.guard.AuditRequest, Budget: n.Store().Engine().Budget(), Urgent: n.Store().Cuts().BackupIsUrgent,
 		Clocks: backupjob.Clocks{Live: n.ports.Live, Wall: n.wallClockOf, ShardTime: n.ports.ShardTime},
 	})
 	snapshots.Clock, snapshots.Site, snapshots.NoteRestore = n.backups.Clock(), n.guard.Site, n.backups.NoteRestore

@@ -39,10 +39,16 @@ const (
 	// One task checks or tidies slotsPerTask slots, or deletes receiptsPerTask receipts in packs/.
 	slotsPerTask    = 16
 	receiptsPerTask = 256
+	// unseenTries is how often the nodes write a backup whose packs the coordinator then does not see. One lost
+	// pack must not leave a large cluster to one process.
+	unseenTries = 2
 )
 
 // errNeedsIndexes means that the data is far larger than the nodes estimated, because it compresses well.
 var errNeedsIndexes = errors.New("the backup has too many packs for one manifest")
+
+// errUnseen means that the coordinator's check has missed packs, although all writers have succeeded.
+var errUnseen = errors.New("the coordinating node does not see all packs that the other nodes have written")
 
 // Options of Create.
 type Options struct {
@@ -69,6 +75,7 @@ type Options struct {
 	rangeBytes, flatBytes uint64   // likewise
 	keyring               *keyring // set by Follow, whose backups and changes share their key
 	timeline              int      // likewise
+	alone                 bool     // Create has given up the Writers
 }
 
 // maxFlatPacks is how many packs a manifest may name itself. They fit in maxManifestBytes.
@@ -86,16 +93,39 @@ func (o Options) note(format string, args ...any) {
 type Created struct {
 	*Manifest
 	Written int64 // bytes of packs that the storage did not have
+	Alone   bool  // this process has written it in place of the Writers, because it did not see their packs
 }
 
 // Create backs a cluster up.
 func Create(ctx context.Context, cluster Cluster, to Storage, o Options) (*Created, error) {
-	made, err := (&creation{cluster: cluster, to: to, options: o}).run(ctx)
-	if errors.Is(err, errNeedsIndexes) {
-		o.note("%v; starting again in the format for large backups", err)
-		return (&creation{cluster: cluster, to: to, options: o, indexed: true}).run(ctx)
+	indexed, unseen := false, 0
+	for {
+		made, err := (&creation{cluster: cluster, to: to, options: o, indexed: indexed}).run(ctx)
+		switch {
+		case errors.Is(err, errNeedsIndexes):
+			o.note("%v; starting again in the format for large backups", err)
+			indexed = true
+		case errors.Is(err, errUnseen):
+			unseen++
+			o = o.afterUnseen(unseen, err)
+		default:
+			return made, err
+		}
 	}
-	return made, err
+}
+
+// afterUnseen returns the options for the next attempt, after so many have failed with errUnseen.
+func (o Options) afterUnseen(failures int, err error) Options {
+	if failures < unseenTries {
+		o.note("warning: starting again, because %v", err)
+		o.Writers = new(*o.Writers)
+		o.Writers.YieldFor = 0 // the first attempt may have used it up
+		return o
+	}
+	o.note("warning: %v, so it writes the backup alone, which is slower; the location's mount probably caches listings or uploads late", errUnseen)
+	o.Writers = nil
+	o.alone = true
+	return o
 }
 
 // creation is a backup under way.
@@ -161,7 +191,7 @@ func (c *creation) run(ctx context.Context) (*Created, error) {
 	if err := c.finish(ctx, m); err != nil {
 		return nil, err
 	}
-	return &Created{m, c.written.Load()}, nil
+	return &Created{Manifest: m, Written: c.written.Load(), Alone: c.options.alone}, nil
 }
 
 // chooseTimeline starts a timeline if the cluster has lost writes of its newest backup m, which may be nil,
@@ -263,7 +293,11 @@ func (c *creation) finish(ctx context.Context, m *Manifest) (err error) {
 	if m.Access, err = storeAccess(c.cut, c.key); err != nil {
 		return err
 	}
-	if err := errors.Join(m.covers(), c.verify(ctx, m)); err != nil {
+	switch err := errors.Join(m.covers(), c.verify(ctx, m)); {
+	case c.options.Writers != nil && isDamage(err):
+		example, _ := errors.AsType[*DamagedError](err) // there may be thousands
+		return fmt.Errorf("%w: %w", errUnseen, example)
+	case err != nil:
 		return fmt.Errorf("the new backup failed verification: %w", err)
 	}
 	if err := m.write(ctx, c.to); err != nil || !c.key.encrypts() && !m.Salted {

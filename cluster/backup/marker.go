@@ -31,29 +31,40 @@ func MarkDirectory(ctx context.Context, dir Storage) (Storage, error) {
 	}), nil
 }
 
+// WriterRecheck is how long a writer relies on a look at its marker in a bucket.
+const WriterRecheck = time.Second
+
 // Marked returns a location that can be changed only while check finds its marker (BS5).
 func Marked(location Storage, bucket bool, check func(context.Context) error) Storage {
-	return marked{location, bucket, check, new(atomic.Pointer[time.Time])}
+	return marked{inner: location, bucket: bucket, check: check, relaxed: segmentPrefix, recent: recheckAfter, found: new(atomic.Pointer[time.Time])}
+}
+
+// MarkedForWriter is Marked for the marker of one backup (BS11), which all nodes read.
+func MarkedForWriter(location Storage, bucket bool, check func(context.Context) error) Storage {
+	return marked{inner: location, bucket: bucket, check: check, recent: WriterRecheck, found: new(atomic.Pointer[time.Time])}
 }
 
 type marked struct {
-	inner  Storage
-	bucket bool
-	check  func(context.Context) error
-	found  *atomic.Pointer[time.Time] // when check last succeeded
+	inner   Storage
+	bucket  bool
+	check   func(context.Context) error
+	relaxed string // the prefix of the names for which a recent look suffices
+	recent  time.Duration
+	found   *atomic.Pointer[time.Time] // when the last successful check began
 }
 
 // admit looks for the marker before a change. A bucket cannot be unmounted, and charges for each request, so a
-// recent look suffices for its segments.
+// recent look may suffice there.
 func (m marked) admit(ctx context.Context, name string) error {
-	if at := m.found.Load(); m.bucket && strings.HasPrefix(name, segmentPrefix) && at != nil && time.Since(*at) < recheckAfter {
+	if at := m.found.Load(); m.bucket && strings.HasPrefix(name, m.relaxed) && at != nil && time.Since(*at) < m.recent {
 		return nil
 	}
+	began := time.Now()
 	if err := m.check(ctx); err != nil {
 		m.found.Store(nil)
 		return err
 	}
-	m.found.Store(new(time.Now()))
+	m.found.Store(&began)
 	return nil
 }
 

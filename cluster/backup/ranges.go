@@ -92,7 +92,7 @@ func (c *creation) readAll(ctx context.Context) ([]Range, error) {
 	all, ctx := errgroup.WithContext(ctx)
 	switch {
 	case c.options.Writers != nil: // each has its packs in its own memory
-	case c.options.Scheduled:
+	case c.options.Scheduled, c.options.alone:
 		all.SetLimit(scheduledNodesAtOnce)
 	default:
 		all.SetLimit(nodesAtOnce)

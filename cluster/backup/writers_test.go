@@ -383,8 +383,25 @@ func TestALowDiskEndsTheBackupWithItsOwnError(t *testing.T) {
 func TestBS11_NoManifestNamesAPackThatWentElsewhere(t *testing.T) {
 	inBothFormats(t, 3, func(c *crew) {
 		c.members[1].sees = &directories{all: make(map[string]map[string]storedObject)}
-		_, err := Create(c.Context(), c, c.storage, c.options)
-		c.wantNoBackup(err)
+		if !c.backUp(c.storage).Alone {
+			c.Error("the coordinator has not written the backup")
+		}
+	})
+}
+
+func TestBS11_ACoordinatorThatMissesItsOwnPacksFails(t *testing.T) {
+	inBothFormats(t, 2, func(c *crew) {
+		losing := writing{c.storage, func(name string, data []byte) error {
+			if strings.HasPrefix(name, packPrefix) {
+				return nil
+			}
+			return c.storage.Put(c.Context(), name, data)
+		}}
+		c.members[0].sees, c.members[1].sees = losing, losing
+		_, err := Create(c.Context(), c, losing, c.options)
+		if c.wantNoBackup(err); !isDamage(err) {
+			c.Errorf("got %v, want the missing packs", err)
+		}
 	})
 }
 
@@ -401,9 +418,8 @@ func TestBS11_NoManifestNamesAPackThatASlotHasLost(t *testing.T) {
 			}
 			return c.storage.Put(c.Context(), name, data)
 		}}
-		_, err := Create(c.Context(), c, c.storage, c.options)
-		if c.wantNoBackup(err); !isDamage(err) {
-			c.Errorf("got %v, want the missing pack", err)
+		if c.backUp(c.storage).Alone {
+			c.Error("one lost pack has left the backup to the coordinator")
 		}
 	})
 }

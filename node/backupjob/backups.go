@@ -1,10 +1,12 @@
 package backupjob
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"sync"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -20,7 +22,11 @@ const (
 	maxRetry = 5 * time.Minute
 	// verifyEvery is how often the last backup is checked while the next one is not due.
 	verifyEvery = time.Hour
+	// aloneFor is how many backups the runner writes alone after one whose writers' packs it did not see.
+	aloneFor = 10
 )
+
+var errOvertaken = errors.New("the recording of changes needs a newer backup")
 
 // backUp creates and verifies backups until ctx ends. Missed backups are not made up for.
 func (r *runner) backUp(ctx context.Context) {
@@ -36,7 +42,9 @@ func (r *runner) backUp(ctx context.Context) {
 			if pause(ctx, min(wait, verifyEvery), nil); wait > verifyEvery {
 				r.verifyLast(ctx)
 			}
-		} else if _, err := r.Create(ctx, r.options()); err != nil {
+		} else if _, err := r.create(ctx, r.options(), false); errors.Is(err, errOvertaken) {
+			r.awaitOtherBackup(ctx)
+		} else if err != nil {
 			if !errors.Is(err, kverr.Unavailable) && !errors.Is(err, errNoMarker) && !errors.Is(err, errNoResponse) {
 				wake.Up(r.pruning) // the location may be full, which every store reports differently
 			}
@@ -63,14 +71,84 @@ func (r *runner) since(unixMicros int64) time.Duration {
 	return micros(r.now().UnixMicro() - unixMicros).Abs()
 }
 
-// Create implements backup.Schedule.
-func (r *runner) Create(ctx context.Context, o backup.Options) (made *backup.Created, err error) {
-	select {
-	case r.creating <- struct{}{}:
-		defer func() { <-r.creating }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
+// Create implements backup.Schedule. The recording waits for this backup, so it is urgent.
+func (r *runner) Create(ctx context.Context, o backup.Options) (*backup.Created, error) {
+	return r.create(ctx, o, true)
+}
+
+// create runs one backup at a time. An urgent one does not yield to clients, and interrupts one that does.
+func (r *runner) create(ctx context.Context, o backup.Options, urgent bool) (*backup.Created, error) {
+	if err := r.takeTurn(ctx, urgent); err != nil {
+		return nil, err
 	}
+	defer func() { <-r.creating }()
+	yield := r.timeToYield()
+	if urgent || yield == 0 {
+		return r.attempt(ctx, o, 0)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel(nil)
+	watching.Go(func() {
+		select {
+		case <-r.overtaking:
+			cancel(errOvertaken)
+		case <-ctx.Done():
+		}
+	})
+	made, err := r.attempt(ctx, o, yield)
+	if err != nil {
+		return nil, cmp.Or(context.Cause(ctx), err)
+	}
+	return made, nil
+}
+
+// takeTurn fills r.creating unless it fails.
+func (r *runner) takeTurn(ctx context.Context, urgent bool) error {
+	var overtaking chan<- struct{}
+	if urgent {
+		overtaking = r.overtaking
+	}
+	for {
+		select {
+		case r.creating <- struct{}{}:
+			return nil
+		case overtaking <- struct{}{}:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// awaitOtherBackup waits for the backup that has interrupted the regular one, and usually replaces it.
+func (r *runner) awaitOtherBackup(ctx context.Context) {
+	pause(ctx, minRetry, nil) // so that it has its turn first
+	if r.takeTurn(ctx, false) == nil {
+		<-r.creating
+		wake.Up(r.pruning)
+	}
+}
+
+// timeToYield returns how long a regular backup that starts now may take because it yields to clients. It is to
+// end half an interval after it was due, so that the next one can start on time.
+func (r *runner) timeToYield() time.Duration {
+	p, _ := r.report()
+	if p.GetLast() == nil || p.GetFailures()[taskBackup] != "" || !r.usesWriters() {
+		return 0
+	}
+	every := micros(r.entry.GetSchedule().GetEveryUs())
+	late := max(0, r.since(p.GetLast().GetUnixUs())-every)
+	return max(0, every/2-late)
+}
+
+// usesWriters reports false if some nodes may be too old to write their parts, or if the runner would not see those.
+func (r *runner) usesWriters() bool {
+	return feature.NodeBackups.EnabledAt(r.o.Map().Level()) && r.aloneLeft == 0
+}
+
+// attempt creates a backup and records the result.
+func (r *runner) attempt(ctx context.Context, o backup.Options, yield time.Duration) (made *backup.Created, err error) {
 	defer func() {
 		if r.conclude(ctx, taskBackup, err); errors.Is(err, kverr.Unavailable) {
 			r.unavailable.Add(1)
@@ -86,7 +164,7 @@ func (r *runner) Create(ctx context.Context, o backup.Options) (made *backup.Cre
 	r.update(func(p *adminv1.BackupProgress) { p.RunningSinceUs, p.RunningBytes = r.now().UnixMicro(), 0 })
 	defer r.update(func(p *adminv1.BackupProgress) { p.RunningSinceUs = 0 })
 	o.Progress = r.countRead
-	if made, err = r.createWithWriters(ctx, to, o); err != nil {
+	if made, err = r.createWithWriters(ctx, to, o, yield); err != nil {
 		return nil, err
 	}
 	took := r.o.Clock.Mono() - began
@@ -97,21 +175,41 @@ func (r *runner) Create(ctx context.Context, o backup.Options) (made *backup.Cre
 	return made, nil
 }
 
-// createWithWriters has the nodes write their own parts, unless some of them may be too old for that.
-func (r *runner) createWithWriters(ctx context.Context, to backup.Storage, o backup.Options) (*backup.Created, error) {
-	if feature.NodeBackups.EnabledAt(r.o.Map().Level()) {
+// createWithWriters has the nodes write their own parts, if they can.
+func (r *runner) createWithWriters(ctx context.Context, to backup.Storage, o backup.Options, yield time.Duration) (*backup.Created, error) {
+	if r.usesWriters() {
 		marker, err := backup.MarkForWriters(ctx, to, r.o.Random)
 		if err != nil {
 			return nil, err
 		}
-		defer unmarkForWriters(ctx, to, marker)
-		schedule := r.entry.GetSchedule()
+		defer r.dismissWriters(ctx, to, marker)
 		o.Writers = &backup.Writers{
-			Location: schedule.GetLocation(), Marker: marker, Connect: r.connectToWriter, Lease: r.leaseLeft,
-			YieldFor: micros(schedule.GetEveryUs()) / 2, // so that the next backup can start on time
+			Location: r.entry.GetSchedule().GetLocation(), Marker: marker, Connect: r.connectToWriter, Lease: r.leaseLeft, YieldFor: yield,
 		}
 	}
-	return backup.Create(ctx, r.cluster(), to, o)
+	if r.aloneLeft > 0 {
+		r.aloneLeft--
+		r.warnOfWritingAlone()
+	}
+	made, err := backup.Create(ctx, r.cluster(), to, o)
+	if err == nil && made.Alone {
+		r.aloneLeft = aloneFor
+		r.warnOfWritingAlone()
+	}
+	return made, err
+}
+
+func (r *runner) warnOfWritingAlone() {
+	r.o.Logger.Warn("this node writes the scheduled backups alone, which is slower, because it did not see the packs of other nodes; "+
+		"check whether the location's mount caches listings or uploads late", "location", r.entry.GetSchedule().GetLocation(), "backups_left", r.aloneLeft)
+}
+
+// dismissWriters deletes their marker, and notes how long one that is cut off may take to notice (BS1).
+func (r *runner) dismissWriters(ctx context.Context, in backup.Storage, marker string) {
+	unmarkForWriters(ctx, in, marker)
+	if isBucket(r.entry.GetSchedule().GetLocation()) {
+		r.writersUntil = time.Now().Add(backup.WriterRecheck)
+	}
 }
 
 // countRead leaves it to the next renewal of the lease to store the progress.

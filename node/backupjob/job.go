@@ -57,6 +57,7 @@ type Options struct {
 	Status     func(context.Context, *adminv1.ClusterStatusRequest) (*adminv1.ClusterStatusResponse, error)
 	Audit      func(ctx context.Context, method string, req proto.Message) error // logs the arguments of a stream
 	Budget     *bulk.Budget
+	Urgent     func() bool // the backup that has a snapshot on this node must not yield to clients
 	Pool       *peers.Pool
 	Leaders    *leadersearch.Tracker
 	Dial       peers.Dialer // connects as a node

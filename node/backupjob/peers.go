@@ -27,7 +27,14 @@ func call[Response any](ctx context.Context, j *Job, node shardmap.NodeID, timeo
 
 // callAll returns the responses of nodes in order, with nil for each that did not answer.
 func callAll[Response any](ctx context.Context, j *Job, nodes []shardmap.Node, timeout time.Duration, m method[Response], entry *peerv1.BackupJob) []*Response {
-	responses, errs := fanout.Try(fanout.Bounded, nodes, func(node shardmap.Node) (*Response, error) {
+	return callLimited(ctx, j, fanout.Bounded, nodes, timeout, m, entry)
+}
+
+// callLimited is callAll with a limit on the calls in progress.
+func callLimited[Response any](ctx context.Context, j *Job, limit fanout.Limit, nodes []shardmap.Node, timeout time.Duration,
+	m method[Response], entry *peerv1.BackupJob,
+) []*Response {
+	responses, errs := fanout.Try(limit, nodes, func(node shardmap.Node) (*Response, error) {
 		return call(ctx, j, node.ID, timeout, m, entry)
 	})
 	if err := cmp.Or(errs...); err != nil {

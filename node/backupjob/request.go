@@ -13,6 +13,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/platform"
@@ -154,7 +155,9 @@ func (r *request) checkNodes(ctx context.Context, marker string) error {
 	var able int
 	var unable []string
 	var reason string
-	for i, answer := range callAll(ctx, r.Job, nodes, checkTimeout+callTimeout, peerv1.BackupJobsClient.CheckBackupJob, entry) {
+	// The timeouts of hung nodes must not add up, because the caller hears nothing until the check has ended.
+	answers := callLimited(ctx, r.Job, fanout.AtOnce, nodes, checkTimeout+callTimeout, peerv1.BackupJobsClient.CheckBackupJob, entry)
+	for i, answer := range answers {
 		switch {
 		case answer == nil:
 		case answer.GetToKey() != "" && answer.GetToKey() != r.o.ToKey:

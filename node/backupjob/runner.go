@@ -42,6 +42,12 @@ type runner struct {
 
 	// unavailable counts the backups in a row that have failed with an error of that kind.
 	unavailable atomic.Int32
+	// overtaking interrupts a backup that yields to clients. Only such a backup receives from it.
+	overtaking chan struct{}
+
+	// These belong to whoever has filled creating.
+	aloneLeft    int       // how many more backups the runner writes without the other nodes
+	writersUntil time.Time // until when the writers of the last backup may still rely on its marker
 
 	mu       sync.Mutex
 	progress *adminv1.BackupProgress
@@ -53,7 +59,7 @@ type runner struct {
 func startRunner(ctx context.Context, j *Job, entry *peerv1.BackupJob, expires time.Duration) *runner {
 	r := &runner{
 		Job: j, entry: entry, creating: make(chan struct{}, 1), pruning: make(chan struct{}, 1), started: make(chan struct{}, 1),
-		progress: proto.CloneOf(entry.GetProgress()), cut: entry.GetCut(), recordedAt: j.o.Clock.Mono(),
+		progress: proto.CloneOf(entry.GetProgress()), cut: entry.GetCut(), recordedAt: j.o.Clock.Mono(), overtaking: make(chan struct{}),
 	}
 	r.expires.Store(int64(expires))
 	forgetFuture(r.progress, j.now())
@@ -68,6 +74,7 @@ func startRunner(ctx context.Context, j *Job, entry *peerv1.BackupJob, expires t
 		defer time.AfterFunc(flushTime, abort).Stop()
 		cancel()
 		tasks.Wait()
+		time.Sleep(time.Until(r.writersUntil)) // a successor may start as soon as the lease is given up (BS1)
 	}
 	if entry.GetSchedule().GetContinuous() {
 		tasks.Go(func() { r.recordChanges(ctx) })

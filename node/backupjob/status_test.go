@@ -2,12 +2,30 @@ package backupjob
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/clock"
 )
+
+func TestALateBackupYieldsLess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := jobAmong(t, 1)
+		j.clock = backup.NewClock(clock.NewVirtual(), nil)
+		r := &runner{Job: j, entry: &peerv1.BackupJob{Schedule: &adminv1.BackupSchedule{EveryUs: time.Hour.Microseconds()}}}
+		for age, want := range map[time.Duration]time.Duration{time.Hour: 30 * time.Minute, 80 * time.Minute: 10 * time.Minute, 2 * time.Hour: 0} {
+			r.progress = &adminv1.BackupProgress{Last: &adminv1.ScheduledBackup{UnixUs: j.now().Add(-age).UnixMicro()}}
+			if got := r.timeToYield(); got != want {
+				t.Errorf("%v after the last backup, the next one may yield for %v, want %v", age, got, want)
+			}
+		}
+	})
+}
 
 func TestBS9_ARunnerDropsTheFutureTimesOfItsPredecessor(t *testing.T) {
 	const since, now, tomorrow = 1e6, 9e6, 9e10

@@ -22,9 +22,13 @@ const taskOperationTimeout = 5 * time.Minute
 var errTaskOperationTimeout = fmt.Errorf("the location did not respond within %s", taskOperationTimeout)
 
 func (j *Job) newWorker() *backup.Worker {
-	return backup.NewWorker(backup.WorkerOptions{
-		Open: j.openForTask, Read: j.readForTask, Rest: j.o.Budget.NewPacer(bulk.Backup, 1).Rest, Clock: j.o.Clock,
-	})
+	pacer := j.o.Budget.NewPacer(bulk.Backup, 1)
+	rest := func(ctx context.Context, worked time.Duration) {
+		if !j.o.Urgent() {
+			pacer.Rest(ctx, worked)
+		}
+	}
+	return backup.NewWorker(backup.WorkerOptions{Open: j.openForTask, Read: j.readForTask, Rest: rest, Clock: j.o.Clock})
 }
 
 // WorkerTotals counts what this node has written for backups.
@@ -72,14 +76,19 @@ func (j *Job) openForTask(ctx context.Context, task *peerv1.BackupTask, permit f
 	if err := checkMarker(ctx, fenced, task.GetMarker()); err != nil {
 		return nil, err
 	}
-	return requireMarker(fenced, task.GetLocation(), task.GetMarker()), nil
+	return backup.MarkedForWriter(fenced, isBucket(task.GetLocation()), markerCheck(fenced, task.GetMarker())), nil
 }
 
 // requireMarker returns a storage that can be changed only while it has a marker.
 func requireMarker(in backup.Storage, location, marker string) backup.Storage {
-	check := func(ctx context.Context) error { return checkMarker(ctx, in, marker) }
-	return backup.Marked(in, strings.HasPrefix(location, backup.S3Scheme), check)
+	return backup.Marked(in, isBucket(location), markerCheck(in, marker))
 }
+
+func markerCheck(in backup.Storage, marker string) func(context.Context) error {
+	return func(ctx context.Context) error { return checkMarker(ctx, in, marker) }
+}
+
+func isBucket(location string) bool { return strings.HasPrefix(location, backup.S3Scheme) }
 
 // readForTask reads this node's own snapshots without a connection.
 func (j *Job) readForTask(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {

@@ -66,6 +66,7 @@ type cut struct {
 	id        ID
 	purpose   Purpose
 	confirmed atomic.Bool
+	urgent    atomic.Bool // see Set.BackupIsUrgent
 	begun     time.Time
 	held      chan struct{} // closed when the writes have rested, or could not
 	// dropping is full while holds are dropped. That may wait for the disk, so mu is not held meanwhile.
@@ -164,6 +165,7 @@ func (cs *Set) admit(c *cut) (earlier *cut, _ error) {
 	case cs.mu.closed:
 		return nil, kverr.New(kverr.Closed, "raftstore: the store is stopped")
 	case rival != nil:
+		rival.urgent.Store(true)
 		return nil, kverr.New(kverr.Conflict, "a %[1]s of node %[2]s has been running since %[3]s: only one %[1]s can run at a time; an interrupted %[1]s expires within %[4]s",
 			c.purpose, cs.opts.Name, rival.begun.UTC().Format(time.RFC3339), cutIdle)
 	case backup != nil && !backup.confirmed.Load():
@@ -265,7 +267,26 @@ func (cs *Set) Keep(id ID) error {
 	if err == nil && c.touch() == nil {
 		err = errCutOver
 	}
+	if err == nil && cs.nearsLowSpace() { // too costly for each read
+		c.urgent.Store(true)
+	}
 	return err
+}
+
+// BackupIsUrgent reports whether the backup that has a cut here should finish as soon as it can: another
+// backup or a purge has had to wait for it, or the disk is running out of room for it.
+func (cs *Set) BackupIsUrgent() bool {
+	cs.mu.Lock()
+	c := cs.mu.now[ForBackup]
+	cs.mu.Unlock()
+	return c != nil && (c.urgent.Load() || cs.engine.Space().Level() > diskspace.OK)
+}
+
+// nearsLowSpace reports whether the retained tables have taken a fifth of the room above the low level.
+// That leaves a backup time to finish before lacksSpace ends it.
+func (cs *Set) nearsLowSpace() bool {
+	disk := cs.engine.Space().Status()
+	return disk.Known && disk.Free < disk.LowAt+4*cs.engine.State().Metrics().Table.ZombieSize
 }
 
 // lacksSpace reports whether the disk has no room for a cut. A backup is worth some of a low disk,
@@ -404,10 +425,12 @@ func (cs *Set) end(c *cut) {
 	}
 }
 
-// Precedes returns the purpose of a cut that can still read a state from before a purge.
+// Precedes returns the purpose of a cut that can still read a state from before a purge. That makes the
+// cut urgent.
 func (cs *Set) Precedes(floors shardmap.PurgeFloors) (_ Purpose, found bool) {
 	for _, c := range cs.all() {
 		if c.precedes(floors) {
+			c.urgent.Store(true)
 			return c.purpose, true
 		}
 	}

@@ -95,8 +95,20 @@ var schedules = []Mutant{
 	{
 		Name:  "writer-accepts-a-copy",
 		Bug:   "A node writes its part to a copy of the location (BS11).",
-		Edits: []Edit{{File: "node/backupjob/tasks.go", Old: "\tif err := checkMarker(ctx, fenced, task.GetMarker()); err != nil {\n\t\treturn nil, err\n\t}\n\treturn requireMarker(fenced, task.GetLocation(), task.GetMarker()), nil", New: "\treturn fenced, ctx.Err()"}},
+		Edits: []Edit{{File: "node/backupjob/tasks.go", Old: "\tif err := checkMarker(ctx, fenced, task.GetMarker()); err != nil {\n\t\treturn nil, err\n\t}\n\treturn backup.MarkedForWriter(fenced, isBucket(task.GetLocation()), markerCheck(fenced, task.GetMarker())), nil", New: "\treturn fenced, ctx.Err()"}},
 		Suite: []string{"schedule"},
+	},
+	{
+		Name:  "runner-leaves-before-its-writers",
+		Bug:   "A writer relies on its last look at a bucket after the runner has given up the lease (BS1).",
+		Edits: []Edit{{File: "node/backupjob/runner.go", Old: "time.Sleep(time.Until(r.writersUntil))", New: ""}},
+		Suite: []string{"schedule"},
+	},
+	{
+		Name:  "coordinator-never-writes-alone",
+		Bug:   "No backup to a mount that caches listings is ever finished.",
+		Edits: []Edit{{File: "cluster/backup/create.go", Old: "case c.options.Writers != nil && isDamage(err):", New: "case false:"}},
+		Suite: []string{"backup-writers"},
 	},
 	{
 		Name:  "writers-ignore-clients",

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -36,12 +37,14 @@ type site struct {
 	down   atomic.Bool
 	full   atomic.Bool  // no backup can be finished
 	delay  atomic.Int64 // of each pack
+	cached atomic.Bool  // a node lists only the packs that it has written itself
 	nodes  [4]struct {
 		key       string
 		hung      atomic.Bool // its packs never arrive
 		unmounted atomic.Bool
 		local     nodetest.Bucket // what it sees then
 		suspended atomic.Int64    // for how long it has been
+		wrote     sync.Map        // the names of its packs, while listings are cached
 	}
 	uploading atomic.Pointer[func(node int)] // is called before each pack
 	hanging   atomic.Pointer[operation]      // waits as long as it is stored here
@@ -107,8 +110,30 @@ func (s *site) environment(i int) backupjob.Environment {
 		if s.nodes[i].unmounted.Load() {
 			return &s.nodes[i].local, nil
 		}
+		if s.cached.Load() {
+			return nodetest.Intercepted{Storage: cachedMount{&s.shared, &s.nodes[i].wrote}, Before: before}, nil
+		}
 		return nodetest.Intercepted{Storage: &s.shared, Before: before}, nil
 	}}
+}
+
+// cachedMount does not list the packs that other nodes have written.
+type cachedMount struct {
+	backup.Storage
+	wrote *sync.Map
+}
+
+func (m cachedMount) Put(ctx context.Context, name string, data []byte) error {
+	m.wrote.Store(name, true)
+	return m.Storage.Put(ctx, name, data)
+}
+
+func (m cachedMount) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+	objects, err := m.Storage.List(ctx, prefix)
+	return slices.DeleteFunc(objects, func(o backup.Object) bool {
+		_, own := m.wrote.Load(o.Name)
+		return prefix == "packs/" && !own
+	}), err
 }
 
 func (s *site) must(err error) {

@@ -113,6 +113,56 @@ func TestBS11_ANodeWithACopyOfTheLocationLeavesItsPartToOthers(t *testing.T) {
 	})
 }
 
+func TestBS11_TheCoordinatorWritesAloneToAMountThatCachesListings(t *testing.T) {
+	inSpreadSite(t, nodetest.Options{}, func(s *site) {
+		s.cached.Store(true)
+		runner := s.set(every(10 * time.Second))
+		if status, _ := s.Backups(); len(s.ids()) != 1 {
+			s.Fatalf("got the backups %v and the status %v", s.ids(), status)
+		}
+		s.wantComplete()
+		uploaders := s.countUploaders()
+		s.spread()
+		time.Sleep(10 * time.Second)
+		if s.wantComplete(); len(s.ids()) != 2 || uploaders() != 1 {
+			s.Errorf("got the backups %v, and %d nodes have tried to write the last one", s.ids(), uploaders())
+		}
+
+		s.set(nil)
+		s.spread()
+		_, notes, err := s.request(s.Context(), runner.Index, 0)
+		s.must(err)
+		if s.wantComplete(); len(notes) == 0 || !strings.Contains(notes[len(notes)-1], "caches") {
+			s.Errorf("got the notes %q", notes)
+		}
+	})
+}
+
+// A writer that is cut off learns only from the marker that the runner has ended its lease early.
+func TestBS1_ARunnerOutlastsTheWritersLastLookAtABucket(t *testing.T) {
+	inSite(t, nodetest.Options{Nodes: 1}, func(s *site) {
+		s.delay.Store(int64(time.Hour))
+		schedule := every(time.Hour)
+		schedule.Location = "s3://bucket"
+		s.set(schedule)
+		first, _ := s.shared.List(s.Context(), "writers/")
+		schedule.EveryUs *= 2
+		s.must(s.ScheduleBackups(s.Context(), schedule))
+		const step = 10 * time.Millisecond
+		var without time.Duration
+		for range 300 {
+			if now, _ := s.shared.List(s.Context(), "writers/"); len(now) == 0 {
+				without += step
+			}
+			time.Sleep(step)
+		}
+		next, _ := s.shared.List(s.Context(), "writers/")
+		if len(first) != 1 || len(next) != 1 || without < time.Second-step {
+			s.Errorf("the marker %v follows %v after the deletion of %v", next, without, first)
+		}
+	})
+}
+
 func TestAHungLocationOnOneNodeDelaysABackupByMinutes(t *testing.T) {
 	slow := func(_ int, c *config.Config) { c.ElectionTimeout = 5 * time.Second }
 	inSpreadSite(t, nodetest.Options{Configure: slow}, func(s *site) {

@@ -211,6 +211,35 @@ func TestAD7_ABackupOfAFullDiskLastsUntilItRetainsMuch(t *testing.T) {
 	})
 }
 
+func TestABackupIsUrgentBeforeItsSnapshotMakesTheDiskLow(t *testing.T) {
+	onSmallDisks(t, 1, func(t *testing.T, c *smallDisks) {
+		const values = 16
+		store := c.Servers[0].Node().Store()
+		c.putRandom(values)
+		c.must(store.Engine().FlushWithin(t.Context()))
+		c.fill(nodetest.LowSpace+8<<20, diskspace.OK)
+		created, err := c.Cluster.Client(t, 0).CreateCut(t.Context(), &adminv1.CreateCutRequest{})
+		c.must(err)
+		urgent := func() bool {
+			c.must(store.Cuts().Keep(cut.ID(created.GetCut())))
+			return store.Cuts().BackupIsUrgent()
+		}
+		if urgent() {
+			t.Fatal("a backup that retains nothing is urgent")
+		}
+		for i := range values {
+			_, err := c.kv.Delete(t.Context(), fmt.Sprint(i))
+			c.must(err)
+		}
+		_, err = store.Compact(t.Context(), func(uint64, uint64) {})
+		c.must(err)
+		nodetest.Await(t, "the backup is urgent", urgent)
+		if space := store.Disk().Space; space.Level != diskspace.OK {
+			t.Errorf("the disk is low already: %+v", space)
+		}
+	})
+}
+
 func TestAD6_TheHistoryYieldsItsInodes(t *testing.T) {
 	onSmallDisks(t, 1, func(t *testing.T, c *smallDisks) {
 		store := c.Servers[0].Node().Store()

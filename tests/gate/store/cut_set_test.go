@@ -26,6 +26,9 @@ func TestACutPrecedesOnlyLaterPurgesUntilItIsReleased(t *testing.T) {
 		if precedes(earlier) || !precedes(later) {
 			t.Errorf("it precedes an earlier purge: %t, and a later one: %t", precedes(earlier), precedes(later))
 		}
+		if !cuts.BackupIsUrgent() {
+			t.Error("the purge waits for a backup that yields to clients")
+		}
 		if cuts.Release(id, r.Shard()); precedes(later) {
 			t.Error("a released shard still delays the purge")
 		}
