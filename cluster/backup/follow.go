@@ -455,6 +455,9 @@ func (f *follower) write(ctx context.Context) error {
 		s.Format += extension
 	}
 	idle := f.idle
+	if idle != nil && !sameQuotas(idle, s) { // the times that it covers keep their quotas
+		idle = nil
+	}
 	if f.raw.Len() > 0 {
 		idle = nil
 		data := f.z.EncodeAll(f.raw.Bytes(), nil)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sort"
@@ -57,6 +58,7 @@ type chain struct {
 	last   string   // the id of the segment that has set until
 	sure   bool     // until is the time of the backup, or an agreed one
 	gap    *Segment // the first segment with changes that the chain does not reach; nil if there is none
+	quotas *string  // those of the last segment that has advanced the chain and tells them
 
 	skipped []*Segment // it could not use them when it came to them
 }
@@ -92,12 +94,17 @@ func (q *chain) extend(m *Manifest, segments []*Segment, upTo time.Time, usable 
 		if s.Timeline < m.Timeline && s.before(m) {
 			continue
 		}
+		advances := s.Until.After(q.until) // a change of the quotas alone moves no position
 		if to := positionOf(s.To); !to.within(q.at) {
 			if !positionOf(s.From).within(q.at) || !usable(s) {
 				q.skipped = append(q.skipped, s)
 				continue
 			}
 			q.steps, q.at = append(q.steps, s), q.at.with(to).compact()
+			advances = true
+		}
+		if advances {
+			q.quotas = cmp.Or(s.quotas(), q.quotas)
 		}
 		if s.Moment == nil {
 			q.moment = q.at

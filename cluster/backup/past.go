@@ -28,6 +28,7 @@ type Past struct {
 	ceiling position // unless it is nil, later changes are left out
 	steps   []*Segment
 	floor   position // the changes up to it were made before At, whatever their versions say
+	quotas  *string  // as in a chain; nil for those of the backup
 }
 
 // GapError says that nobody knows what there was at a time.
@@ -116,7 +117,7 @@ func (h *history) findPast(ctx context.Context, from Storage, cluster string, fa
 				if err := h.packs.compare(ctx, from, packsOf(later), func(int) {}); err != nil {
 					return nil, err
 				}
-				return &Past{Manifest: m, At: at, Until: q.until, Fate: fate, moment: q.moment, steps: h.stepsTo(m, q, at), floor: h.recordedBy(q, at)}, nil
+				return &Past{Manifest: m, At: at, Until: q.until, Fate: fate, moment: q.moment, steps: h.stepsTo(m, q, at), floor: h.recordedBy(q, at), quotas: q.quotas}, nil
 			}
 			gap.Before, gap.Cause = q.until, errors.Join(gap.Cause, h.survey().damage(m))
 			tried = m
@@ -144,7 +145,7 @@ func Followed(ctx context.Context, from Storage, m *Manifest) (p *Past, until ti
 
 func (h *history) followed(ctx context.Context, from Storage, m *Manifest) (p *Past, until time.Time, err error) {
 	q := h.after(m, time.Time{})
-	return &Past{Manifest: m, At: Latest, Until: q.until, Fate: h.fate(ctx, from, m.ClusterID, Latest), steps: q.steps}, q.until, h.survey().damage(m)
+	return &Past{Manifest: m, At: Latest, Until: q.until, Fate: h.fate(ctx, from, m.ClusterID, Latest), steps: q.steps, quotas: q.quotas}, q.until, h.survey().damage(m)
 }
 
 // Spread returns how far beyond Until a restore of the latest time takes some shards. It exceeds the

@@ -20,6 +20,8 @@ type Pin struct {
 	Floor int    `json:"floor,omitempty"`
 	// Sum is the checksum of the IDs of all segments, each of which contains that of the segment.
 	Sum string `json:"sum,omitempty"`
+	// Quotas are copied, because their segment may have no changes, and then be replaced by a later one.
+	Quotas *string `json:"quotas,omitempty"`
 }
 
 // ErrPinned means that a location does not have the changes that a Pin names.
@@ -27,7 +29,7 @@ var ErrPinned = errors.New("the location has other recorded changes than the res
 
 // Pin names p. To restore the same as the other processes, its caller must use the result of Open too.
 func (p *Past) Pin(ctx context.Context, from Storage) (Pin, error) {
-	pin := Pin{Backup: p.ID, Until: p.Until, PartialTxns: p.PartialTxns, Fate: p.Fate}
+	pin := Pin{Backup: p.ID, Until: p.Until, PartialTxns: p.PartialTxns, Fate: p.Fate, Quotas: p.quotas}
 	pin.Fate.Unknown = nil
 	if !p.At.IsZero() {
 		pin.AtUs = p.At.UnixMicro()
@@ -58,7 +60,7 @@ func (pin Pin) At() time.Time {
 
 // Open returns the pinned Past of m, which must be the pin's backup.
 func (pin Pin) Open(ctx context.Context, from Storage, m *Manifest) (*Past, error) {
-	p := &Past{Manifest: m, At: pin.At(), Until: pin.Until, PartialTxns: pin.PartialTxns, Fate: pin.Fate}
+	p := &Past{Manifest: m, At: pin.At(), Until: pin.Until, PartialTxns: pin.PartialTxns, Fate: pin.Fate, quotas: pin.Quotas}
 	if pin.Last == "" {
 		return p, nil
 	}

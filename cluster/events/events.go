@@ -94,6 +94,8 @@ func (e Event) String() string {
 		text = fmt.Sprintf("shard %d was recreated on %s", e.Shard, e.Node)
 	case "setting":
 		text = "a cluster setting was changed"
+	case "quota":
+		return oneLine(e.Detail) // it is a whole sentence
 	case "factor":
 		text = "the replication factor was changed"
 	case "removed":
@@ -103,10 +105,12 @@ func (e Event) String() string {
 		text += ", " + humanize.IBytes(e.Bytes) + " sent"
 	}
 	if e.Detail != "" {
-		text += " (" + strings.NewReplacer("\n", "; ", "\t", " ").Replace(e.Detail) + ")"
+		text += " (" + oneLine(e.Detail) + ")"
 	}
 	return text
 }
+
+func oneLine(detail string) string { return strings.NewReplacer("\n", "; ", "\t", " ").Replace(detail) }
 
 func (e Event) route() string {
 	switch {

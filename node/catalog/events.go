@@ -28,6 +28,7 @@ const (
 	EventFactor    = "factor"    // the replication factor was changed
 	EventReshard   = "reshard"   // a reshard has started or ended
 	EventSetting   = "setting"   // a cluster setting was changed or reset
+	EventQuota     = "quota"     // a storage quota was set, changed or removed
 	EventPurged    = "purged"    // the change history was purged
 
 	EventBackupScheduled   = "backup-scheduled"   // the backup schedule was created or changed

@@ -82,7 +82,7 @@ func (s *Service) change(ctx context.Context, scope prefixquota.Scope, edit func
 	}
 	previous := before.Limit(scope)
 	if limit := after.Limit(scope); limit != previous {
-		event := &adminv1.Event{Kind: catalog.EventSetting, Detail: describeChange(ctx, previous, limit)}
+		event := &adminv1.Event{Kind: catalog.EventQuota, Detail: describeChange(ctx, previous, limit)}
 		s.opts.Controller.RecordEvent(context.WithoutCancel(ctx), system, event)
 	}
 	if err := system.Publish(ctx); err != nil {
@@ -93,15 +93,17 @@ func (s *Service) change(ctx context.Context, scope prefixquota.Scope, edit func
 
 // describeChange leaves out the prefix, because users who may read no key can see the events.
 func describeChange(ctx context.Context, previous, limit uint64) string {
-	size := func(bytes uint64) string {
-		if bytes == 0 {
-			return "not set"
-		}
-		return humanize.IBytes(bytes)
+	var detail string
+	switch {
+	case previous == 0:
+		detail = fmt.Sprintf("a storage quota of %s was set", humanize.IBytes(limit))
+	case limit == 0:
+		detail = fmt.Sprintf("a storage quota of %s was removed", humanize.IBytes(previous))
+	default:
+		detail = fmt.Sprintf("a storage quota was changed from %s to %s", humanize.IBytes(previous), humanize.IBytes(limit))
 	}
-	detail := fmt.Sprintf("a storage quota from %s to %s", size(previous), size(limit))
 	if user := access.From(ctx).Name(); user != "" {
-		detail += ", by " + user
+		detail += " by " + user
 	}
 	return detail
 }

@@ -83,7 +83,7 @@ func followKeys(ctx context.Context, env *cmdenv.Env, source *Source, f Flags, d
 		err = awaitReplicas(ctx, env)
 	}
 	if err == nil && !f.noSettings {
-		done.settings, err = restoreSettings(ctx, env, source.Past.Settings)
+		done.settings, err = restoreSettings(ctx, env, source.Past.SettingsToRestore())
 	}
 	if err == nil && !f.noAccess { // last, so that applications are refused until their data is complete
 		done.access, err = restoreAccessIfPossible(ctx, env, source)
