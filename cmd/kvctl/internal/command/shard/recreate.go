@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
@@ -130,7 +132,7 @@ func recreateShard(ctx context.Context, env *cmdenv.Env, f recreateFlags) error 
 		text += fmt.Sprintf("\nmissing keys in these slots would be restored from %s", source)
 	default:
 		if restored, err = restore.WriteLive(ctx, env, source, recreatedSlots(plan), true, ""); err != nil {
-			return fmt.Errorf("%s, but %w", text, err)
+			return explainQuota(fmt.Errorf("%s, but %w", text, err), f.shard)
 		}
 		text += fmt.Sprintf("\nrestored %d keys from %s", restored.Records, source)
 	}
@@ -149,6 +151,17 @@ func recreateShard(ctx context.Context, env *cmdenv.Env, f recreateFlags) error 
 		env.Out.Note("this was a dry run: add --yes to proceed")
 	}
 	return err
+}
+
+// explainQuota says how to complete a restore that a quota has stopped. Only the mark of a full restore
+// suspends quotas, and it would do so for all applications, and stop the backups of the cluster.
+func explainQuota(err error, shard uint64) error {
+	if !errors.Is(err, client.ErrQuotaExceeded) {
+		return err
+	}
+	return &exit.Error{Code: exit.NoSpace, Err: err, Hint: fmt.Sprintf("keys under other prefixes may be missing too: "+
+		"note the limit in kvctl quota list, lift it with kvctl quota remove, repeat this command with shard %d, "+
+		"and then put the limit back with kvctl quota set", shard)}
 }
 
 // askRecreate requests a dry run, or with the result of one, the recreation.
@@ -192,7 +205,7 @@ func verifiedSource(ctx context.Context, env *cmdenv.Env, f restore.SourceFlags,
 		return nil, &exit.Error{Code: exit.Conflict, Hint: "to use it anyway, add --id " + source.Past.ID,
 			Err: fmt.Errorf("backup %s belongs to cluster %s, but this is cluster %s", source.Past.ID, source.Past.ClusterID, status.ClusterID)}
 	}
-	source.Past.PartialTxns = true // the other shards keep their parts of a transaction
+	source.ForLostShard()
 	return source, source.Verify(ctx, only, true)
 }
 

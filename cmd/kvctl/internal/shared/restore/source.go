@@ -43,6 +43,8 @@ type Source struct {
 	rate       int64 // likewise
 	yields     bool  // to the clients of the cluster
 
+	lostShard bool // see ForLostShard
+
 	part *sharedrestore.Part // nil unless this process writes a part of a shared restore
 }
 
@@ -172,7 +174,18 @@ func (s *Source) mark() string {
 }
 
 // pinned returns flags that choose this source again, although "newest" and "-10m" move on.
-func (s *Source) pinned() string { return flagsOfMark(s.mark()) }
+func (s *Source) pinned() string {
+	if s.lostShard { // kvctl shard recreate has no flag for partial transactions
+		return flagsOfMark(markOf(s.Past.ID, s.Past.At))
+	}
+	return flagsOfMark(s.mark())
+}
+
+// ForLostShard restores partial transactions, because the other shards keep their parts of them.
+func (s *Source) ForLostShard() {
+	s.Past.PartialTxns = true
+	s.lostShard = true
+}
 
 // noteSource says what is restored, and warns if that leaves recorded changes out.
 func noteSource(ctx context.Context, out *output.Printer, s *Source) {
