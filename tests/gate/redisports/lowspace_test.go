@@ -106,6 +106,27 @@ func TestAD2_LowDisksAdmitWorkersAndRefuseProducers(t *testing.T) {
 	})
 }
 
+// Across slots, a rename is a copy and a delete, and only a lower bound of what it deletes counts.
+func TestAD2_LowDisksAdmitRenamesThatCopyLittle(t *testing.T) {
+	withFillableDisks(t, func(t *testing.T, c *cluster, fill func(int64)) {
+		s := c.connect(plainPort, 2)
+		s.wantCode("", "HSET "+low+"small f v", "HSET "+low+"page f "+strings.Repeat("v", 200_000))
+		for _, e := range formatted("%020d", 200) {
+			s.wantCode("", "RPUSH "+low+"list "+e, "SADD "+low+"set "+e, "HSET "+low+"hash "+e+" v", "ZADD "+low+"zset 1 "+e, "XADD "+low+"stream * f "+e)
+		}
+		s.addAll("SADD "+low+"many", formatted("%020d", 2000))
+		s.addAll("SADD "+low+"large", formatted("%020000d", 20))
+		fill(lowDisk)
+		for _, key := range []string{"small", "page", "list", "set", "hash", "zset", "stream"} {
+			s.wantCode("", "RENAME "+low+key+" "+lower+key, "RENAME "+lower+key+" "+high+key)
+		}
+		for _, key := range []string{"many", "large"} {
+			s.wantCode("OOM", "RENAME "+low+key+" "+lower+key, "RENAME "+low+key+" "+high+key)
+			s.wantCode("", "RENAME "+low+key+" "+low+"renamed"+key)
+		}
+	})
+}
+
 func TestElementsAboveALoweredLimitCanBeMoved(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *cluster) {
 		s, job := c.connect(plainPort, 0), strings.Repeat("j", 100_000)
