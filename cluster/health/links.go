@@ -80,10 +80,18 @@ func (s *Report) awayHint(n Node) string {
 		return hint
 	case n.Cordoned():
 		return n.maintenanceHint()
+	case n.draining:
+		return n.leavingHint() + "; to keep it instead, restart kvnode there and run kvctl node drain --cancel " + n.argument()
 	case slices.ContainsFunc(s.Nodes, s.mayHoldLostWrites): // kvctl local up would start those nodes too.
 		return "restart kvnode on " + n.Label() + ", or check its log and the network"
 	}
 	return "restart kvnode on the unreachable node, or check its log and the network; for a local cluster, run kvctl local up"
+}
+
+// leavingHint is for an unreachable node that is draining, which is how kvctl node replace marks it.
+func (n Node) leavingHint() string {
+	return n.Label() + " is being replaced or drained: kvctl cluster plan shows the moves of its replicas, and kvctl node replace " +
+		n.argument() + " waits for them and removes the node"
 }
 
 // blocked reports whether an unreachable node has gone on gossiping for longer than a dead one seems to.

@@ -37,6 +37,8 @@ func (s *Report) connectivity(n Node) []Problem {
 		hint := s.wayOut()
 		if n.Cordoned() {
 			hint = n.maintenanceHint() + "; if that directory is lost, run kvctl node uncordon " + n.argument()
+		} else if n.draining && !s.outvoted() {
+			hint = n.leavingHint()
 		}
 		return []Problem{{Code: NodeReplaced, What: what + ", and another node, " + heir + ", has its address", Hint: hint}}
 	}

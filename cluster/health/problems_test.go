@@ -3,6 +3,7 @@ package health
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 // With many shards the headline stays a line.
@@ -61,5 +62,20 @@ func TestTheWayOutOfLostDisks(t *testing.T) {
 	}
 	if len(problems) != 3 {
 		t.Errorf("%+v", problems)
+	}
+}
+
+func TestTheHintForANodeThatIsBeingReplaced(t *testing.T) {
+	for _, addressTaken := range []bool{false, true} {
+		r := healthy()
+		r.Nodes[2].Reachable = false
+		r.Nodes[2].Node.Draining = true
+		if addressTaken {
+			r.Nodes[3].Node.Address = r.Nodes[2].Node.Address
+		}
+		hints := strings.Join(Diagnose(r, time.Time{}).Hints(), "\n")
+		if !strings.Contains(hints, " is being replaced") || strings.Contains(hints, "restart kvnode on the unreachable node") {
+			t.Errorf("address taken: %t: %s", addressTaken, hints)
+		}
 	}
 }

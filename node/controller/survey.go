@@ -66,6 +66,7 @@ func (c *Controller) surveyNodes(v *placement.View, m *shardmap.Map, status *adm
 		case s.GetReachable() && !silent, node.Cordoned():
 		case !silent:
 			why = append(why, node.Name+" is unreachable, so its shards are not rebalanced")
+		case node.Draining && (!repairs || now.Sub(since) < limit): // its replicas are already being replaced
 		case !repairs:
 			why = append(why, node.Name+" is unreachable, and automatic repair is disabled (--repair-after 0s)")
 		case now.Sub(since) < limit:

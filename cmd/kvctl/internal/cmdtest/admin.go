@@ -12,7 +12,8 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 )
 
-// ServeAdmin runs an admin service until the test ends, and returns its address.
+// ServeAdmin runs an admin service until the test ends, and returns its address. It also serves the
+// settings and the requests for backups if the service implements them.
 func ServeAdmin(t *testing.T, service adminv1.AdminServer) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -21,6 +22,12 @@ func ServeAdmin(t *testing.T, service adminv1.AdminServer) string {
 	}
 	server := grpc.NewServer()
 	adminv1.RegisterAdminServer(server, service)
+	if settings, has := service.(adminv1.SettingsServer); has {
+		adminv1.RegisterSettingsServer(server, settings)
+	}
+	if backups, has := service.(adminv1.NodeBackupsServer); has {
+		adminv1.RegisterNodeBackupsServer(server, backups)
+	}
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(l) })
 	t.Cleanup(func() {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -96,8 +97,9 @@ func clusterPlan(ctx context.Context, env *cmdenv.Env, watch bool) error {
 	if watch && env.Out.Format == "json" {
 		env.Out.Format = "ndjson"
 	}
+	var rateNote sync.Once
 	for {
-		steps, err := showPlan(ctx, env, watch)
+		steps, err := showPlan(ctx, env, watch, &rateNote)
 		if err != nil || !watch || steps == 0 {
 			return err
 		}
@@ -108,7 +110,7 @@ func clusterPlan(ctx context.Context, env *cmdenv.Env, watch bool) error {
 }
 
 // showPlan prints the plan once, and returns how many steps, splits and reshards it has.
-func showPlan(ctx context.Context, env *cmdenv.Env, watch bool) (int, error) {
+func showPlan(ctx context.Context, env *cmdenv.Env, watch bool, rateNote *sync.Once) (int, error) {
 	steps, plan, err := clusterops.AskPlan(ctx, env)
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kverr.Deadline) {
 		err = cmp.Or(clusterops.NeedSystemQuorum(ctx, env.Cluster), err)
@@ -148,6 +150,9 @@ func showPlan(ctx context.Context, env *cmdenv.Env, watch bool) (int, error) {
 	if waits != "" {
 		env.Out.Note("%s", waits)
 	}
+	if slices.ContainsFunc(steps, func(s clusterops.PlanStep) bool { return isRunningRepair(s, status) }) {
+		rateNote.Do(func() { noteSnapshotRate(ctx, env) })
+	}
 	for _, change := range changes {
 		env.Out.Note("%s", change)
 	}
@@ -158,6 +163,32 @@ func showPlan(ctx context.Context, env *cmdenv.Env, watch bool) (int, error) {
 		return 0, env.Out.Println("nothing has to move")
 	}
 	return len(steps), tables.PrintPlan(env.Out, steps)
+}
+
+// isRunningRepair reports whether a step is under way and restores a copy that its shard lacks.
+func isRunningRepair(step clusterops.PlanStep, status *health.Report) bool {
+	fromDeadNode := slices.ContainsFunc(status.Nodes, func(n health.Node) bool { return !n.Reachable && n.Label() == step.From })
+	return step.State == "running" && (fromDeadNode || step.Reason == "missing" || step.Reason == "lost")
+}
+
+// noteSnapshotRate names the nodes whose repairs cannot go faster, because somebody has set their rate.
+func noteSnapshotRate(ctx context.Context, env *cmdenv.Env) {
+	report, err := clusterops.ListSettings(ctx, env, "snapshot-rate")
+	if err != nil {
+		return // the plan is complete without the note, and nodes of early releases list no settings
+	}
+	var limited []string
+	for _, setting := range report.GetSettings() {
+		for _, n := range setting.GetNodes() {
+			if n.GetSource() != "default" && n.GetValue() != "0" {
+				limited = append(limited, output.NodeLabel(n.GetNodeName(), n.GetNodeId()))
+			}
+		}
+	}
+	if len(limited) > 0 {
+		env.Out.Note("snapshot-rate is set on %s, so it also limits the repairs that are sent from there; "+
+			"kvctl settings get snapshot-rate shows its value and source", strings.Join(limited, ", "))
+	}
 }
 
 // lostSteps returns a stuck step for each shard that the controller cannot repair.

@@ -77,3 +77,50 @@ func TestThePlanListsTheCopysets(t *testing.T) {
 		}
 	}
 }
+
+// repairingCluster moves a replica away from n3.
+type repairingCluster struct {
+	balancedCluster
+	adminv1.UnimplementedSettingsServer
+	reason string
+	dead   bool // n3
+	rate   *adminv1.NodeSetting
+}
+
+func (c *repairingCluster) ClusterStatus(ctx context.Context, req *adminv1.ClusterStatusRequest) (*adminv1.ClusterStatusResponse, error) {
+	status, err := c.balancedCluster.ClusterStatus(ctx, req)
+	status.Nodes[2].Reachable = !c.dead
+	return status, err
+}
+
+func (c *repairingCluster) PlacementPlan(context.Context, *adminv1.PlacementPlanRequest) (*adminv1.PlacementPlanResponse, error) {
+	step := &adminv1.PlacementStep{Shard: 2, FromNode: "n3", ToNode: "n4", Reason: c.reason}
+	return &adminv1.PlacementPlanResponse{Running: step, Moving: []*adminv1.PlacementStep{step}}, nil
+}
+
+func (c *repairingCluster) ListSettings(context.Context, *adminv1.ListSettingsRequest) (*adminv1.ListSettingsResponse, error) {
+	return &adminv1.ListSettingsResponse{Settings: []*adminv1.Setting{{Nodes: []*adminv1.NodeSetting{c.rate}}}}, nil
+}
+
+func TestThePlanSaysThatASetRateLimitsRepairs(t *testing.T) {
+	for _, tc := range []struct {
+		reason        string
+		dead          bool
+		value, source string
+		want          bool
+	}{
+		{"leave", true, "1MiB", "cluster", true},
+		{"missing", false, "64MiB", "flag", true},
+		{"leave", true, "64MiB", "default", false},
+		{"leave", true, "0", "flag", false},
+		{"leave", false, "1MiB", "cluster", false}, // a drain
+	} {
+		c := &repairingCluster{reason: tc.reason, dead: tc.dead, rate: &adminv1.NodeSetting{NodeName: "n1", Value: tc.value, Source: tc.source}}
+		c.Cluster = "c"
+		c.address = cmdtest.ServeAdmin(t, c)
+		code, out := kvctl.RunAgainst(t, c.address, "cluster", "plan")
+		if code != exit.OK || strings.Contains(out, "snapshot-rate is set") != tc.want {
+			t.Errorf("%+v: exit code %d: %s", tc, code, out)
+		}
+	}
+}
