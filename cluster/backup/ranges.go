@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math/bits"
 	"slices"
 	"sync/atomic"
@@ -74,13 +75,26 @@ func sourcesOf(cut *adminv1.CreateCutResponse) (sources []*source) {
 // the cut excludes other backups, but its failure no longer matters.
 func (c *creation) keep(ctx context.Context, node *source) error {
 	for failed := false; clock.Sleep(ctx, keepEvery) == nil; {
-		_, err := c.cluster.Read(ctx, c.cut.GetCut(), node.self, nil)
+		err := c.probe(ctx, node)
 		if err != nil && failed && !node.finished.Load() {
 			return err
 		}
 		failed = err != nil
 	}
 	return nil
+}
+
+// probe fails unless a node still has its part of the cut, which it then keeps for another minute.
+func (c *creation) probe(ctx context.Context, node *source) error {
+	if _, err := c.cluster.Read(ctx, c.cut.GetCut(), node.self, nil); err != nil {
+		return readFailure(node.self, err)
+	}
+	return nil
+}
+
+// readFailure names the node that has the snapshot, which may not be the one that reports the error.
+func readFailure(of *adminv1.CutShard, err error) error {
+	return fmt.Errorf("read the snapshot of the node at %s: %w", of.GetAddress(), err)
 }
 
 // rangesAtOnce is how many ranges are read from each node at a time.

@@ -68,7 +68,7 @@ func (w *rangeWriter) addAll(ctx context.Context) error {
 		w.waited = 0
 		page, err := w.read(ctx, w.task.GetCut(), w.task.GetRange(), after)
 		if err != nil {
-			return err
+			return readFailure(w.task.GetRange(), err)
 		}
 		w.done.EphemeralKeys += int64(page.GetEphemeralKeys())
 		size := 0

@@ -83,6 +83,9 @@ func (c *creation) offer(ctx context.Context, own *source, task *peerv1.BackupTa
 		if ctx.Err() != nil || try == 0 && errors.Is(err, kverr.NoSpace) { // a later try would only find the cut gone
 			return outcome{}, err
 		}
+		if writer != own && task.GetRange() != nil && c.probe(ctx, own) != nil {
+			continue // the substitute had nothing to read, so it is not at fault
+		}
 		if writer.avoid(max(minAvoided, avoidFactor*time.Since(began))) && task.GetStep() == peerv1.BackupStep_BACKUP_STEP_WRITE {
 			c.options.note("warning: the node at %s could not write a range, so other nodes take its part for a while: %v", writer.self.GetAddress(), err)
 		}

@@ -306,6 +306,29 @@ func TestOtherNodesTakeThePartOfOneThatFails(t *testing.T) {
 	})
 }
 
+func TestOnlyTheNodeThatHasLostItsSnapshotIsBlamed(t *testing.T) {
+	withCrew(t, 3, false, func(c *crew) {
+		const lost = "2"
+		c.fail = func(of *adminv1.CutShard) error {
+			if of.GetNodeId() == lost {
+				return kverr.Unavailable
+			}
+			return nil
+		}
+		var blamed atomic.Int32
+		c.options.Note = func(format string, _ ...any) {
+			if strings.Contains(format, "could not write") {
+				blamed.Add(1)
+			}
+		}
+		_, err := Create(c.Context(), c, c.storage, c.options)
+		c.wantNoBackup(err)
+		if blamed.Load() != 1 || !errors.Is(err, kverr.Unavailable) || !strings.Contains(err.Error(), "snapshot of the node at") {
+			c.Errorf("%d nodes were blamed, and the error is %v", blamed.Load(), err)
+		}
+	})
+}
+
 func TestWritersTakeBackTheTasksThatWaitForTheCoordinator(t *testing.T) {
 	withCrew(t, 12, false, func(c *crew) {
 		c.options.packBytes = packBytes // one pack for each range

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/platform"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -29,27 +30,28 @@ const (
 
 // RequestService returns the service with which operators have the nodes write one backup.
 func (j *Job) RequestService() adminv1.NodeBackupsServer {
-	return requestService{j: j, running: make(chan struct{}, 1)}
+	return &requestService{j: j}
 }
 
 type requestService struct {
 	adminv1.UnimplementedNodeBackupsServer
 	j       *Job
-	running chan struct{} // full during a request, whose listings take much memory
+	running atomic.Pointer[request] // only one at a time, because its listings take much memory
 }
 
 // CreateBackup implements adminv1.NodeBackupsServer.
-func (s requestService) CreateBackup(req *adminv1.CreateBackupRequest, stream adminv1.NodeBackups_CreateBackupServer) error {
+func (s *requestService) CreateBackup(req *adminv1.CreateBackupRequest, stream adminv1.NodeBackups_CreateBackupServer) error {
 	if err := s.admit(stream.Context(), req); err != nil {
 		return err
 	}
-	select {
-	case s.running <- struct{}{}:
-		defer func() { <-s.running }()
-	default:
-		return kverr.New(kverr.Conflict, "node %s is already coordinating a requested backup: wait until that has ended", s.j.name())
-	}
 	r := &request{Job: s.j, req: req, stream: stream, notes: make(chan string, maxQueuedNotes)}
+	for !s.running.CompareAndSwap(nil, r) {
+		if other := s.running.Load(); other != nil {
+			return kverr.New(kverr.Conflict, "node %s is already coordinating a backup to %s for kvctl backup create --on-nodes: wait until that has ended",
+				s.j.name(), other.req.GetLocation())
+		}
+	}
+	defer s.running.Store(nil)
 	made, err := r.run(stream.Context())
 	switch {
 	case errors.Is(err, backup.ErrKeyNeeded):
@@ -69,7 +71,7 @@ func (s requestService) CreateBackup(req *adminv1.CreateBackupRequest, stream ad
 }
 
 // admit validates a request, and only then audits it, because a refused location may hold a secret.
-func (s requestService) admit(ctx context.Context, req *adminv1.CreateBackupRequest) error {
+func (s *requestService) admit(ctx context.Context, req *adminv1.CreateBackupRequest) error {
 	m := s.j.o.Map()
 	if m == nil {
 		return kverr.New(kverr.NotInitialized, "node %s has not joined a cluster yet", s.j.o.Self.Short())
@@ -157,11 +159,12 @@ func (r *request) checkNodes(ctx context.Context, marker string) error {
 	var reason string
 	// The timeouts of hung nodes must not add up, because the caller hears nothing until the check has ended.
 	answers := callLimited(ctx, r.Job, fanout.AtOnce, nodes, checkTimeout+callTimeout, peerv1.BackupJobsClient.CheckBackupJob, entry)
+	if err := compareKeys(r.name(), r.o.ToKey, nodes, answers); err != nil {
+		return err
+	}
 	for i, answer := range answers {
 		switch {
 		case answer == nil:
-		case answer.GetToKey() != "" && answer.GetToKey() != r.o.ToKey:
-			return kverr.New(kverr.Conflict, "%s differs between %s and %s: restart the nodes with the same value", EnvToKey, r.name(), nodes[i].Name)
 		case answer.GetProblem() != "":
 			unable = append(unable, nodes[i].Name)
 			reason = answer.GetProblem()
@@ -173,6 +176,25 @@ func (r *request) checkNodes(ctx context.Context, marker string) error {
 		return kverr.New(kverr.Conflict, "%s cannot back up to %s: %s", strings.Join(unable, ", "), r.req.GetLocation(), reason)
 	}
 	return ctx.Err()
+}
+
+// compareKeys fails if two nodes have different keys, or if another node has the key that this one lacks.
+func compareKeys(self, own string, nodes []shardmap.Node, answers []*peerv1.CheckBackupJobResponse) error {
+	holder, key := self, own
+	for i, answer := range answers {
+		switch other := answer.GetToKey(); {
+		case other == "":
+		case key == "":
+			holder, key = nodes[i].Name, other
+		case other != key:
+			return kverr.New(kverr.Conflict, "%s differs between %s and %s: restart the nodes with the same value", EnvToKey, holder, nodes[i].Name)
+		}
+	}
+	if key != own {
+		return kverr.New(kverr.Conflict, "%s is set on %s, but not on %s, which therefore cannot coordinate the backup: restart the nodes with the same value",
+			EnvToKey, holder, self)
+	}
+	return nil
 }
 
 func (r *request) note(format string, args ...any) {

@@ -170,7 +170,9 @@ func (c *Coordinator) holdAll(ctx context.Context, id cut.ID, forExport bool, li
 		if kverr.KindOf(a.err) == kverr.NoSpace {
 			full = append(full, a.node.Name)
 		}
-		if a.err != nil {
+		if kverr.KindOf(a.err) == kverr.Conflict { // every node has a part of the other cut, so a name would mislead
+			problems = append(problems, a.err)
+		} else if a.err != nil {
 			problems = append(problems, kverr.New(kverr.KindOf(a.err), "node %s: %w", a.node.Name, a.err))
 		}
 		for _, s := range a.shards {

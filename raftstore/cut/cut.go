@@ -166,8 +166,8 @@ func (cs *Set) admit(c *cut) (earlier *cut, _ error) {
 		return nil, kverr.New(kverr.Closed, "raftstore: the store is stopped")
 	case rival != nil:
 		rival.urgent.Store(true)
-		return nil, kverr.New(kverr.Conflict, "a %[1]s of node %[2]s has been running since %[3]s: only one %[1]s can run at a time; an interrupted %[1]s expires within %[4]s",
-			c.purpose, cs.opts.Name, rival.begun.UTC().Format(time.RFC3339), cutIdle)
+		return nil, kverr.New(kverr.Conflict, "another %[1]s of this cluster has been running since %[2]s: only one %[1]s can run at a time; an interrupted %[1]s expires within %[3]s",
+			c.purpose, rival.begun.UTC().Format(time.RFC3339), cutIdle)
 	case backup != nil && !backup.confirmed.Load():
 		return nil, kverr.New(kverr.Conflict, "a backup is taking its snapshot on node %s; retry in a moment", cs.opts.Name)
 	}

@@ -244,8 +244,8 @@ func TestRequestsWaitForEachOtherAndEndWithTheirCall(t *testing.T) {
 			interrupted <- err
 		}()
 		time.Sleep(time.Second)
-		s.wantRequestRefused(0, "already coordinating")
-		s.wantRequestRefused(1, "only one backup")
+		s.wantRequestRefused(0, "already coordinating a backup to /backups")
+		s.wantRequestRefused(1, "another backup of this cluster")
 		made, notes, err := s.request(s.Context(), 1, 20*time.Second)
 		if first := <-interrupted; first == nil || err != nil {
 			s.Fatalf("the interrupted request got %v, and the next one %v", first, err)

@@ -23,6 +23,8 @@ const (
 	coordinatorTries = 3
 	// coordinatorSilence allows for the check of the location, which precedes the first response.
 	coordinatorSilence = time.Minute
+	// firstStallWarning is how long a backup may read nothing before kvctl says so.
+	firstStallWarning = time.Minute
 )
 
 var errCoordinatorSilent = kverr.New(kverr.Unavailable, "no response within %s", coordinatorSilence)
@@ -57,7 +59,7 @@ func createOnNodes(ctx context.Context, env *cmdenv.Env, flags backupFlags) erro
 	err = call.run(ctx)
 	bar.Finish()
 	if err != nil {
-		return explainOnNodes(ctx, err)
+		return call.explain(ctx, err)
 	}
 	made := call.made
 	line := backupLine{
@@ -78,7 +80,9 @@ type backupCall struct {
 	req      *adminv1.CreateBackupRequest
 	progress func(int)
 
-	started bool // a node has accepted the request
+	refusal error // of the first node that has not accepted the request
+	started bool  // a node has accepted the request
+	stalls  stallWatch
 	made    *adminv1.CreatedBackup
 }
 
@@ -88,7 +92,6 @@ func (c *backupCall) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var first error
 	tries := 0
 	for _, node := range status.Nodes {
 		if !node.Reachable || tries == coordinatorTries {
@@ -100,9 +103,9 @@ func (c *backupCall) run(ctx context.Context) error {
 		if c.started || !anotherMayAccept {
 			return err
 		}
-		first = cmp.Or(first, err)
+		c.refusal = cmp.Or(c.refusal, err)
 	}
-	return cmp.Or[error](first, kverr.New(kverr.Unavailable, "no node of a formed cluster is reachable: see kvctl cluster status"))
+	return cmp.Or[error](c.refusal, kverr.New(kverr.Unavailable, "no node of a formed cluster is reachable: see kvctl cluster status"))
 }
 
 // follow sends the request, and shows the responses until the backup is complete.
@@ -121,17 +124,28 @@ func (c *backupCall) follow(ctx context.Context, conn admin.Conn) error {
 			return cmp.Or(context.Cause(ctx), err)
 		}
 		silence.Reset(coordinatorSilence)
+		c.show(resp)
 		c.started = true
 		c.made = resp.GetBackup()
-		c.progress(int(resp.GetReadBytes()))
-		if note := resp.GetNote(); note != "" {
-			c.env.Out.Note("%s", note)
-		}
 	}
 	return nil
 }
 
-func explainOnNodes(ctx context.Context, err error) error {
+func (c *backupCall) show(resp *adminv1.CreateBackupResponse) {
+	if !c.started && c.refusal != nil { // it may name the coordinator of a backup that this one has to wait for
+		c.env.Out.Note("asked another node, because the first one did not accept the backup: %v", c.refusal)
+	}
+	c.progress(int(resp.GetReadBytes()))
+	if note := resp.GetNote(); note != "" {
+		c.env.Out.Note("%s", note)
+	}
+	if stalled, warn := c.stalls.observe(time.Now(), resp.GetReadBytes()); warn {
+		c.env.Out.Note("warning: the backup has read no data for %s; it may be waiting for %s or for another backup",
+			stalled.Round(time.Second), c.req.GetLocation())
+	}
+}
+
+func (c *backupCall) explain(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("the backup was not finished, and repeating the command reuses its data: %w", context.Cause(ctx))
@@ -141,6 +155,30 @@ func explainOnNodes(ctx context.Context, err error) error {
 	case errors.Is(err, kverr.OutcomeUnknown), errors.Is(err, errCoordinatorSilent):
 		return &exit.Error{Code: exit.Unavailable, Err: fmt.Errorf("lost the node that coordinates the backup: %w", err),
 			Hint: "repeat the command, which reuses the data already written; kvctl backup list shows whether the backup was finished"}
+	case c.started && exit.Code(ctx, err) == exit.Unavailable:
+		return &exit.Error{Code: exit.Unavailable, Err: fmt.Errorf("no backup was created: %w", err),
+			Hint: "repeat the command, which reuses the data already written; kvctl cluster status shows whether a node has failed"}
 	}
 	return fmt.Errorf("no backup was created: %w", err)
+}
+
+// stallWatch notices that a backup reads nothing, which soon follows when its writes hang. The zero value is
+// ready for use.
+type stallWatch struct {
+	lastRead  time.Time
+	warnAfter time.Duration // doubles with each warning
+}
+
+// observe takes the bytes that were read since its last call. It returns for how long there have been none,
+// and whether a warning is due.
+func (w *stallWatch) observe(now time.Time, read int64) (stalled time.Duration, warn bool) {
+	if read > 0 || w.lastRead.IsZero() {
+		*w = stallWatch{lastRead: now, warnAfter: firstStallWarning}
+	}
+	stalled = now.Sub(w.lastRead)
+	if stalled < w.warnAfter {
+		return stalled, false
+	}
+	w.warnAfter *= 2
+	return stalled, true
 }
