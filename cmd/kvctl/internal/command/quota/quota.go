@@ -152,7 +152,7 @@ func listCommand(env *cmdenv.Env) *cobra.Command {
 	var coding output.Coding
 	cmd := &cobra.Command{
 		Use:        "list",
-		SuggestFor: []string{"ls", "show", "status", "get"},
+		SuggestFor: []string{"ls", "show", "get"},
 		Short:      "Show all quotas with their usage",
 		Long: `Show the quotas of all databases, and how much of each is used. The command reads no keys, and works
 without a quorum. It needs the permission to grant. STATE is one of:
