@@ -127,12 +127,18 @@ func scrapeCluster(t *testing.T) exported {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute) // for elections and the first verification
+		// The first backup must have this table. The standby has no certificates, so it refuses the default one.
+		c.Access = &adminv1.AccessTable{Users: []*adminv1.AccessUser{{Name: "app", Limits: &adminv1.UserLimits{MaxRate: 1}}}}
+		c.StoreAccess()
+		err = c.SetQuota(t.Context(), 0, "app/", 1<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second) // for its first measurement
 		schedule := &adminv1.BackupSchedule{Location: "/backups", EveryUs: time.Hour.Microseconds(), Continuous: true}
 		if err := c.ScheduleBackups(t.Context(), schedule); err != nil {
 			t.Fatal(err)
 		}
-		c.Access = &adminv1.AccessTable{Users: []*adminv1.AccessUser{{Name: "app", Limits: &adminv1.UserLimits{MaxRate: 1}}}}
-		c.StoreAccess()
 		if _, err := adminv1.NewAdminClient(c.ConnAs("app", 0)).NodeStatus(t.Context(), &adminv1.NodeStatusRequest{}); err != nil {
 			t.Fatal(err)
 		}
