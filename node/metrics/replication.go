@@ -249,7 +249,6 @@ type snapshots struct {
 	transport.Stats
 	views  int
 	staged uint64
-	limit  float64
 }
 
 func addSnapshots(b *catalog, from Sources) {
@@ -257,7 +256,7 @@ func addSnapshots(b *catalog, from Sources) {
 		"A replica receives a snapshot of its whole shard when it needs entries that are no longer in the leader's log. "+
 			"The leader counts the transfer, and the node that sends the data counts the bytes.",
 		one(from.Store, func(s *raftstore.Store) snapshots {
-			return snapshots{s.Snapshots(), s.SnapshotViews(), s.StagedBytes(), s.Engine().SnapshotRate().Rate()}
+			return snapshots{s.Snapshots(), s.SnapshotViews(), s.StagedBytes()}
 		}))
 	s.gauge("ringfort_snapshots_sending", "Snapshots being sent, including queued ones.",
 		"If it stays above 0, ringfort_snapshot_sent_bytes_total shows the progress.",
@@ -278,9 +277,6 @@ func addSnapshots(b *catalog, from Sources) {
 		func(t snapshots) float64 { return float64(t.SnapshotOffersRefused) })
 	s.counter("ringfort_snapshot_sent_bytes_total", "Snapshot bytes sent, including failed transfers.", "",
 		func(t snapshots) float64 { return float64(t.SnapshotBytesSent) })
-	s.gauge("ringfort_snapshot_rate_limit_bytes", "Bytes per second that this node may currently send of snapshots, or 0 if there is no limit.",
-		"It is snapshot-rate, or more during a repair. If it does not rise then, the setting is explicit or the clients need the machines.",
-		func(t snapshots) float64 { return t.limit })
 	s.counter("ringfort_snapshot_received_bytes_total", "Snapshot bytes received, including failed transfers.", "",
 		func(t snapshots) float64 { return float64(t.SnapshotBytesReceived) })
 	s.counter("ringfort_snapshot_resumed_bytes_total", "Snapshot bytes that this node already had when a transfer was resumed.", "",
@@ -290,4 +286,19 @@ func addSnapshots(b *catalog, from Sources) {
 	s.gauge("ringfort_snapshot_views", "Snapshots that this node sends, or keeps so that their transfer can be resumed.",
 		"While it is above 0, compactions free no disk space.",
 		func(t snapshots) float64 { return float64(t.views) })
+	addSnapshotRate(b, from)
+}
+
+func addSnapshotRate(b *catalog, from Sources) {
+	whileSending := func() []row[float64] {
+		store, open := from.Store()
+		if !open || store.SnapshotViews() == 0 {
+			return nil
+		}
+		return []row[float64]{{value: store.Engine().SnapshotRate().Rate()}}
+	}
+	s := section(b, "The rate of snapshots", "A node reports its limit while it sends a snapshot, or keeps one so that its transfer can be resumed.", whileSending)
+	s.gauge("ringfort_snapshot_rate_limit_bytes", "Bytes per second that this node may currently send of snapshots, or 0 if there is no limit.",
+		"It is snapshot-rate, or more during a repair. If it does not rise then, the setting is explicit or the clients need the machines.",
+		func(limit float64) float64 { return limit })
 }
