@@ -72,10 +72,13 @@ func Start(t *testing.T, ip string, port int) *Server {
 		_, err := c.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String(Bucket)})
 		return err == nil
 	})
-	harness.Eventually(t, "SeaweedFS stores an object", time.Minute, func() bool {
-		_, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String(Bucket), Key: aws.String("probe"), Body: strings.NewReader("probe")})
-		return err == nil
-	})
+	// A new server may accept its first object at once, and then hold the next until all its volumes exist.
+	for range 2 {
+		harness.Eventually(t, "SeaweedFS stores an object", time.Minute, func() bool {
+			_, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String(Bucket), Key: aws.String("probe"), Body: strings.NewReader("probe")})
+			return err == nil
+		})
+	}
 	s.Env = []string{
 		"AWS_ENDPOINT_URL_S3=" + endpoint, "AWS_ACCESS_KEY_ID=" + id, "AWS_SECRET_ACCESS_KEY=" + secret,
 		"AWS_SESSION_TOKEN=", "AWS_EC2_METADATA_DISABLED=true", "RINGFORT_S3_CREDENTIALS=env",
