@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -122,11 +123,20 @@ func (c *agingCluster) loseFounder() {
 	c.remove(founder)
 }
 
+// remove first waits for the repairs, since every attempt to remove a node interrupts them.
 func (c *agingCluster) remove(s *nodetest.Server) {
+	id := s.Node().Self().ID
+	onNode := func(rec shardmap.Record) bool {
+		_, holds := rec.On(id)
+		return holds
+	}
+	nodetest.Await(c.t, s.Name+" has no replicas", func() bool {
+		return !slices.ContainsFunc(c.staying[0].Node().Map().Records(), onNode)
+	})
 	nodetest.Await(c.t, s.Name+" is removed", func() bool {
 		return c.Leader(shardmap.SystemShard) != nil && c.RemoveNode(c.t, s) == nil
 	})
-	c.gone.nodes[s.Node().Self().ID] = true
+	c.gone.nodes[id] = true
 }
 
 // useNode sends requests for all shards through one node.
