@@ -109,14 +109,14 @@ func (x *excerpt) beginsBeforeBase() bool {
 	return !first.Written.IsZero() && first.Timeline == x.base.Timeline && first.before(x.base) && !written(first.ID).After(x.base.Time)
 }
 
-// followsSlowWriter reports whether the store has received an earlier segment after the first one of the
+// followsSlowWriter reports whether the store may have received an earlier segment after the first one of the
 // excerpt. A second recording with a slow clock gives such names to changes that the base lacks. The times of
-// a copy that was made after the base reveal nothing.
+// a copy that was made after the base cannot rule that out.
 func (x *excerpt) followsSlowWriter(segments []loaded[Segment], earlier []Object) bool {
 	first := slices.IndexFunc(segments, func(l loaded[Segment]) bool { return l.value == x.segments[0] })
 	stored := segments[first].Modified
 	if stored.Sub(x.base.Time) > segmentMargin {
-		return false
+		return true
 	}
 	return slices.ContainsFunc(earlier, func(o Object) bool { return o.Modified.Sub(stored) > storeApart })
 }

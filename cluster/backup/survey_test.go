@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -231,13 +232,29 @@ func TestBS9_ARestoreFromAnExcerptHasTheChangesOfASecondRecordingWithASlowClock(
 		second.runFor(5 * time.Minute)
 		time.Sleep(5 * time.Minute)
 
-		p, err := FindPast(t.Context(), first.store, &Manifest{ClusterID: "c"}, Latest)
-		first.must(err)
-		restored := newMemory(1)
-		_, err = p.Restore(t.Context(), first.store, nil, restored, func(int) {})
-		first.must(err)
-		first.checkState(restored, second.now)
+		for _, from := range []Storage{first.store, copiedAt{first.store, time.Now().Add(time.Hour)}} {
+			p, err := FindPast(t.Context(), from, &Manifest{ClusterID: "c"}, Latest)
+			first.must(err)
+			restored := newMemory(1)
+			_, err = p.Restore(t.Context(), from, nil, restored, func(int) {})
+			first.must(err)
+			first.checkState(restored, second.now)
+		}
 	})
+}
+
+// copiedAt is a copy of a location that has not kept the times of its files.
+type copiedAt struct {
+	Storage
+	at time.Time
+}
+
+func (c copiedAt) List(ctx context.Context, prefix string) ([]Object, error) {
+	objects, err := c.Storage.List(ctx, prefix)
+	for i := range objects {
+		objects[i].Modified = c.at
+	}
+	return objects, err
 }
 
 func TestPositionsAreComparedSlotBySlot(t *testing.T) {
