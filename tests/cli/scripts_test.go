@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/manual"
 )
 
 // scripts returns the files to run. make test runs only those of the data commands.
@@ -40,7 +41,7 @@ func scripts(t *testing.T) (files []string) {
 func TestScripts(t *testing.T) {
 	harness.Check(t, harness.DependOnSources())
 	nobody := nobodyListens(t)
-	manual, err := os.ReadFile("../../docs/develop/kvctl.md")
+	kvctlPage, err := os.ReadFile("../../docs/develop/kvctl.md")
 	harness.Check(t, err)
 	var nodes []string
 	for _, n := range addresses(t) {
@@ -52,7 +53,7 @@ func TestScripts(t *testing.T) {
 		WorkdirRoot: t.TempDir(),
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits": exits, "until": until, "await": await, "now": writeNow, "age-keygen": ageKeygen,
-			"recipe": recipeOf(string(manual)),
+			"recipe": recipeOf(string(kvctlPage)), "manual": shownInManual,
 		},
 		Condition: func(name string) (bool, error) {
 			if name != "secure" {
@@ -129,6 +130,19 @@ func recipeOf(page string) func(*testscript.TestScript, bool, []string) {
 		}
 		ts.Check(os.WriteFile(ts.MkAbs(args[1]), []byte(example), 0o600))
 	}
+}
+
+// manual NAME FILE... compares a block of output in the manual with the files, which may be stdout
+// and stderr.
+func shownInManual(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) < 2 {
+		ts.Fatalf("usage: manual NAME FILE...")
+	}
+	var output string
+	for _, file := range args[1:] {
+		output += ts.ReadFile(file)
+	}
+	ts.Check(manual.Check(args[0], output))
 }
 
 // now FILE writes the current time with microseconds, which the date of macOS cannot print.
