@@ -21,7 +21,19 @@ func TestTheREADME(t *testing.T) {
 
 func TestTheTutorial(t *testing.T) {
 	t.Parallel()
-	newUser(t, 21320).follow(stepsOf(readFile(t, "docs/start.md")))
+	steps := stepsOf(readFile(t, "docs/start.md"))
+	// The page on monitoring explains the status in the two situations that the tutorial reaches.
+	statusBlocks := []string{"monitoring-status-healthy", "monitoring-status-node-down"}
+	for i, s := range steps {
+		if s.command == "kvctl cluster status" {
+			steps[i].blocks = append(s.blocks, statusBlocks[0])
+			statusBlocks = statusBlocks[1:]
+		}
+	}
+	if len(statusBlocks) > 0 {
+		t.Errorf("no step of the tutorial prints %v", statusBlocks)
+	}
+	newUser(t, 21320).follow(steps)
 }
 
 // suggestion matches the commands and the console's address in the output of make cluster.
@@ -42,7 +54,8 @@ func TestTheOutputOfMakeCluster(t *testing.T) {
 // step is a shell command, or the address of a page of the console.
 type step struct {
 	command string
-	prints  string // from a text block after the command
+	prints  string   // from a text block after the command
+	blocks  []string // the names of the blocks in the manual that show its output
 }
 
 var (

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/manual"
 	"github.com/ringfort/ringfort/tests/redis/internal/testbed"
 )
 
@@ -84,6 +85,8 @@ func (u *user) follow(steps []step) {
 		case slices.ContainsFunc(portClients, func(client string) bool { return strings.HasPrefix(s.command, client) }):
 			harness.Check(u.t, u.usePort(s.command))
 			withPorts = append(withPorts, s.command)
+		case len(s.blocks) > 0:
+			u.awaitOutput(s)
 		default:
 			u.must(s.command)
 			if watch != nil {
@@ -99,6 +102,26 @@ func (u *user) follow(steps []step) {
 	if !killed {
 		u.t.Error("the tour kills no node")
 	}
+}
+
+// awaitOutput repeats a command that only reads, until the cluster has reached the state that is shown.
+func (u *user) awaitOutput(s step) {
+	harness.Eventually(u.t, s.command+" prints what the manual shows", patience, func() bool {
+		err := compare(s.blocks, u.must(s.command))
+		if err != nil {
+			u.t.Log(err)
+		}
+		return err == nil
+	})
+}
+
+func compare(blocks []string, output string) error {
+	for _, name := range blocks {
+		if err := manual.Check(name, output); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (u *user) repeat(commands []string) {
