@@ -43,6 +43,8 @@ func TestScripts(t *testing.T) {
 	nobody := nobodyListens(t)
 	kvctlPage, err := os.ReadFile("../../docs/develop/kvctl.md")
 	harness.Check(t, err)
+	keysPage, err := os.ReadFile("../../docs/develop/keys.md")
+	harness.Check(t, err)
 	var nodes []string
 	for _, n := range addresses(t) {
 		nodes = append(nodes, n[0])
@@ -53,7 +55,7 @@ func TestScripts(t *testing.T) {
 		WorkdirRoot: t.TempDir(),
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits": exits, "until": until, "await": await, "now": writeNow, "age-keygen": ageKeygen,
-			"recipe": recipeOf(string(kvctlPage)), "manual": shownInManual,
+			"recipe": recipeOf(string(kvctlPage) + string(keysPage)), "manual": shownInManual,
 		},
 		Condition: func(name string) (bool, error) {
 			if name != "secure" {
