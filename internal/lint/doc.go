@@ -7,6 +7,8 @@
 // second or two. A rule is a table entry or a small function over one file, and
 // every rule is itself tested on a snippet that breaks it. There is no way to
 // switch a rule off for one line: where a rule is wrong, change the rule.
+// Only the rules for plain code (plain_test.go) tolerate old code, up to a ceiling
+// for each file (ceilings_test.go).
 //
 // To add a package in a new place, give its area a line in directions
 // (imports_test.go).

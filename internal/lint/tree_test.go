@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -64,13 +65,22 @@ func parse(name string, src []byte) (*file, error) {
 	return f, err
 }
 
-var loadFiles = sync.OnceValues(func() ([]*file, error) {
+// moduleFiles are the files of one module, and the directories of the modules nested in it.
+type moduleFiles struct {
+	files  []*file
+	nested []string
+}
+
+var loadFiles = sync.OnceValues(func() (moduleFiles, error) { return loadModule(".") })
+
+// loadModule parses the module in a directory, which is given from the repository's root.
+func loadModule(dir string) (moduleFiles, error) {
+	var m moduleFiles
 	root, err := filepath.Abs("../..")
 	if err != nil {
-		return nil, err
+		return m, err
 	}
-	var files []*file
-	err = filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
+	err = filepath.WalkDir(filepath.Join(root, dir), func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -83,8 +93,9 @@ var loadFiles = sync.OnceValues(func() ([]*file, error) {
 			if rel != "." && (base == "testdata" || base == "vendor" || base == "node_modules" || strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_")) {
 				return fs.SkipDir
 			}
-			if _, err := os.Stat(filepath.Join(name, "go.mod")); err == nil && rel != "." {
-				return fs.SkipDir // another module
+			if _, err := os.Stat(filepath.Join(name, "go.mod")); err == nil && rel != dir {
+				m.nested = append(m.nested, rel)
+				return fs.SkipDir
 			}
 			return nil
 		}
@@ -96,11 +107,11 @@ var loadFiles = sync.OnceValues(func() ([]*file, error) {
 			return err
 		}
 		f, err := parse(filepath.ToSlash(rel), src)
-		files = append(files, f)
+		m.files = append(m.files, f)
 		return err
 	})
-	return files, err
-})
+	return m, err
+}
 
 var loadPackages = sync.OnceValues(func() ([]*pkg, error) {
 	cmd := exec.Command("go", "list", "-e", "-json=ImportPath,Imports,TestImports,XTestImports,Deps", "./...")
@@ -127,12 +138,34 @@ var loadPackages = sync.OnceValues(func() ([]*pkg, error) {
 // allFiles returns every file, and allPackages every package, of the module.
 func allFiles(t *testing.T) []*file {
 	t.Helper()
-	files, err := loadFiles()
+	m, err := loadFiles()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(files) == 0 {
+	if len(m.files) == 0 {
 		t.Fatal("found no files: the lint would pass on anything")
+	}
+	return m.files
+}
+
+// filesOfAllModules adds the files of the repository's other modules to allFiles.
+func filesOfAllModules(t *testing.T) []*file {
+	t.Helper()
+	main, err := loadFiles()
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := slices.Clone(main.files)
+	for pending := main.nested; len(pending) > 0; {
+		m, err := loadModule(pending[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, m.files...)
+		pending = slices.Concat(pending[1:], m.nested)
+	}
+	if len(files) == len(main.files) {
+		t.Fatal("found no files of other modules: the lint would pass on anything there")
 	}
 	return files
 }
