@@ -1,12 +1,14 @@
 package tours
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/manual"
 )
 
 const root = "../../.."
@@ -26,7 +28,7 @@ func TestTheTutorial(t *testing.T) {
 	statusBlocks := []string{"monitoring-status-healthy", "monitoring-status-node-down"}
 	for i, s := range steps {
 		if s.command == "kvctl cluster status" {
-			steps[i].blocks = append(s.blocks, statusBlocks[0])
+			steps[i].block = statusBlocks[0]
 			statusBlocks = statusBlocks[1:]
 		}
 	}
@@ -54,8 +56,25 @@ func TestTheOutputOfMakeCluster(t *testing.T) {
 // step is a shell command, or the address of a page of the console.
 type step struct {
 	command string
-	prints  string   // from a text block after the command
-	blocks  []string // the names of the blocks in the manual that show its output
+	prints  string // from a text block after the command
+	block   string // the name of a block on another page that shows the output too
+}
+
+// spacedUnit matches the end of a duration such as "38 µs", whose unit varies between runs.
+var spacedUnit = regexp.MustCompile(`(\d) (µs|ms|s)\b`)
+
+// compare returns an error unless the manual shows this output for the step, or shows none.
+func (s step) compare(output string) error {
+	if s.prints != "" {
+		err := manual.Compare(spacedUnit.ReplaceAllString(s.prints, "$1$2"), spacedUnit.ReplaceAllString(output, "$1$2"))
+		if err != nil {
+			return fmt.Errorf("%s: %w\nThe command printed:\n%s", s.command, err, output)
+		}
+	}
+	if s.block != "" {
+		return manual.Check(s.block, output)
+	}
+	return nil
 }
 
 var (

@@ -15,7 +15,6 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
-	"github.com/ringfort/ringfort/tests/manual"
 	"github.com/ringfort/ringfort/tests/redis/internal/testbed"
 )
 
@@ -40,6 +39,8 @@ var (
 	defaultPort = regexp.MustCompile(`(:|-p )7\d\d\d\b`)
 	// keyRead matches a read of one key with curl or redis-cli.
 	keyRead = regexp.MustCompile(`^(?:redis-cli .* GET |curl http\S+/v1/kv/)(\S+)$`)
+	// repeatable matches the commands whose output depends on the moment, and which can safely run again.
+	repeatable = regexp.MustCompile(`kvctl cluster (status|events)$| --explain$`)
 	// portClients are the beginnings of steps that know only one node.
 	portClients = []string{"curl ", "redis-cli ", "http://"}
 )
@@ -72,7 +73,7 @@ func newUser(t *testing.T, firstPort int) *user {
 // follow runs the steps. When a node has been killed, every earlier step with a port must still work.
 func (u *user) follow(steps []step) {
 	var withPorts []string
-	var watch func(want string)
+	var watch func(change step)
 	killed := false
 	for _, s := range steps {
 		u.t.Log(s.command)
@@ -84,15 +85,18 @@ func (u *user) follow(steps []step) {
 			watch = u.startWatch(s.command)
 		case slices.ContainsFunc(portClients, func(client string) bool { return strings.HasPrefix(s.command, client) }):
 			harness.Check(u.t, u.usePort(s.command))
-			withPorts = append(withPorts, s.command)
-		case len(s.blocks) > 0:
-			u.awaitOutput(s)
-		default:
-			u.must(s.command)
-			if watch != nil {
-				watch(s.prints)
-				watch = nil
+			if s.prints != "" {
+				harness.Check(u.t, s.compare(u.must(s.command)))
 			}
+			withPorts = append(withPorts, s.command)
+		case watch != nil:
+			u.must(s.command)
+			watch(s)
+			watch = nil
+		case repeatable.MatchString(s.command):
+			u.awaitOutput(s, func() string { return u.output(s.command) })
+		default:
+			harness.Check(u.t, s.compare(u.output(s.command)))
 		}
 		if strings.Contains(s.command, "local kill") {
 			killed = true
@@ -104,24 +108,18 @@ func (u *user) follow(steps []step) {
 	}
 }
 
-// awaitOutput repeats a command that only reads, until the cluster has reached the state that is shown.
-func (u *user) awaitOutput(s step) {
-	harness.Eventually(u.t, s.command+" prints what the manual shows", patience, func() bool {
-		err := compare(s.blocks, u.must(s.command))
-		if err != nil {
-			u.t.Log(err)
+// awaitOutput waits until the output is what the manual shows for the step.
+func (u *user) awaitOutput(s step, output func() string) {
+	var mismatch error
+	defer func() {
+		if mismatch != nil {
+			u.t.Log(mismatch)
 		}
-		return err == nil
+	}()
+	harness.Eventually(u.t, "the output after "+s.command+" is as shown", patience, func() bool {
+		mismatch = s.compare(output())
+		return mismatch == nil
 	})
-}
-
-func compare(blocks []string, output string) error {
-	for _, name := range blocks {
-		if err := manual.Check(name, output); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (u *user) repeat(commands []string) {
@@ -150,20 +148,21 @@ func (u *user) usePort(command string) error {
 	return nil
 }
 
-// startWatch returns when the watch is established. The result waits for a line from it, and stops it.
-func (u *user) startWatch(command string) func(want string) {
-	file := filepath.Join(u.clone, "watch.out")
+// startWatch returns when the watch is established. The result waits until the watch has printed what
+// is shown after the step that changes the key, and stops it.
+func (u *user) startWatch(command string) func(change step) {
 	ctx, cancel := context.WithCancel(u.t.Context())
 	running := u.start(ctx, "exec "+command+" >watch.out 2>&1")
-	await := func(want string) {
-		harness.Eventually(u.t, "the watch prints "+want, patience, func() bool {
-			text, _ := os.ReadFile(file) // it may not exist yet
-			return want != "" && strings.Contains(string(text), want)
-		})
+	output := func() string {
+		text, _ := os.ReadFile(filepath.Join(u.clone, "watch.out")) // it may not exist yet
+		return string(text)
 	}
-	await("watching")
-	return func(want string) {
-		await(want)
+	harness.Eventually(u.t, "the watch is established", patience, func() bool { return strings.Contains(output(), "watching; token") })
+	return func(change step) {
+		if change.prints == "" {
+			u.t.Errorf("the page does not show what the watch prints after %s", change.command)
+		}
+		u.awaitOutput(change, output)
 		cancel()
 		running.Wait()
 	}
@@ -171,11 +170,23 @@ func (u *user) startWatch(command string) func(want string) {
 
 func (u *user) must(command string) string {
 	u.t.Helper()
+	return u.succeed(command).Stdout
+}
+
+// output returns all that the command shows on a terminal.
+func (u *user) output(command string) string {
+	u.t.Helper()
+	r := u.succeed(command)
+	return r.Stderr + r.Stdout
+}
+
+func (u *user) succeed(command string) harness.Result {
+	u.t.Helper()
 	r := u.run(command)
 	if r.Code != expectedCodes[command] {
 		u.t.Fatal(r)
 	}
-	return r.Stdout
+	return r
 }
 
 func (u *user) run(command string) harness.Result {
