@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/tables"
+	"github.com/ringfort/ringfort/tests/manual"
 )
 
 func statusFixture() *adminv1.ClusterStatusResponse {
@@ -61,6 +62,11 @@ advice: 1 shard instead of 6 would allow about 2.0 times this load, as 412 trans
 		err := printStatus(&output.Printer{Stdout: &out, Format: format}, admin.Diagnose(answer))
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: the error is %v, and the output should have %q:\n%s", format, err, want, &out)
+		}
+		if format == "table" {
+			if err := manual.Check("sizing-advice", out.String()); err != nil {
+				t.Error(err)
+			}
 		}
 	}
 }
