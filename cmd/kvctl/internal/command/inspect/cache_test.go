@@ -11,6 +11,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/tests/manual"
 )
 
 // leasingNode is a member of a cluster that returns a fixed report. Without one it lacks the RPC.
@@ -61,5 +62,20 @@ func TestCacheCommand(t *testing.T) {
 				t.Errorf("%s: the output lacks %q:\n%s", name, want, out)
 			}
 		}
+	}
+}
+
+func TestTheManualShowsTheDelaysOfAHolder(t *testing.T) {
+	holder := &adminv1.LeaseClient{Id: "b942359c", User: "shop", Address: "127.0.0.1:59564", NodeName: "n1"}
+	report := &adminv1.CacheLeasesResponse{
+		Enabled: true,
+		Nodes:   []*adminv1.LeaseNode{{Name: "n1"}},
+		Delays: []*adminv1.LeaseDelay{
+			{Client: holder, Count: 1, Expired: 1, TotalUs: 1_150_000, LongestUs: 1_150_000, AgeUs: 1_000_000},
+		},
+	}
+	_, out := kvctl.RunAgainst(t, cmdtest.ServeAdmin(t, leasingNode{report: report}), "cache")
+	if err := manual.Check("cache-delays", out); err != nil {
+		t.Error(err)
 	}
 }
