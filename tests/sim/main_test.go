@@ -59,7 +59,8 @@ func eachSeed(t *testing.T, scenario func(t *testing.T, seed uint64)) int {
 		seed := *firstSeed + i
 		for range *repeat {
 			passed := t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-				runScenario(t, func(t *testing.T) { scenario(t, seed) })
+				id := scenarioID{kind: kind, name: t.Name() + " of kind " + kind.Name, repeat: repeatCommand(kind, seed)}
+				runScenario(t, id, func(t *testing.T) { scenario(t, seed) })
 			})
 			if !passed {
 				failed++
@@ -88,6 +89,9 @@ func repeatCommand(kind simkinds.Kind, seed uint64) string {
 	}
 	if *wanted != "" {
 		command += " ARGS+=-sim.workload=" + *wanted
+	}
+	if *memoryFlag > 0 {
+		command += fmt.Sprint(" ARGS+=-sim.memory=", *memoryFlag)
 	}
 	return command
 }

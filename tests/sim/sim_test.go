@@ -15,6 +15,7 @@ import (
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/fault"
+	"github.com/ringfort/ringfort/tests/simkinds"
 	"github.com/ringfort/ringfort/tests/workload"
 )
 
@@ -111,20 +112,30 @@ const stuck = 5 * time.Minute
 // inBubble runs a scenario that belongs to no kind. make test leaves these to the gate.
 func inBubble(t *testing.T, scenario func(t *testing.T)) {
 	testtier.Require(t, testtier.Gate)
-	runScenario(t, scenario)
+	id := scenarioID{name: t.Name(), repeat: fmt.Sprintf("go test ./tests/sim -run '^%s$'", t.Name())}
+	runScenario(t, id, scenario)
+}
+
+// scenarioID identifies a scenario in a failure that ends the process.
+type scenarioID struct {
+	kind   simkinds.Kind // the zero value if it belongs to none
+	name   string
+	repeat string // the command that runs it again
 }
 
 // runScenario runs one scenario in virtual time.
-func runScenario(t *testing.T, scenario func(t *testing.T)) {
+func runScenario(t *testing.T, id scenarioID, scenario func(t *testing.T)) {
 	limit := stuck
 	if raceDetector {
 		limit *= 4 // the longest scenarios then take minutes
 	}
 	never := time.AfterFunc(limit, func() {
 		debug.SetTraceback("all") // the scenario's own goroutines say what it waits for
-		panic(fmt.Sprintf("%s is not over after %v; its log is in %s", t.Name(), limit, *keep))
+		panic(fmt.Sprintf("%s is not over after %v; its log is in %s\nrepeat: %s", id.name, limit, *keep, id.repeat))
 	})
 	defer never.Stop()
+	stopLimiting := limitMemory(id)
+	defer stopLimiting()
 	synctest.Test(t, scenario)
 }
 

@@ -16,7 +16,10 @@ type Kind struct {
 	Full  int    // fixed seeds in the soak
 	Round int    // seeds in one round of the soak
 	Share int    // its weight when the soak divides its time
+	GiB   int    // the memory that one scenario may keep, if that is more than defaultGiB
 }
+
+const defaultGiB = 4
 
 var kinds = []Kind{
 	{Name: "random", Tests: "TestRandomScenarios", Quick: 1, Gate: 2, Full: 50, Round: 10, Share: 8},
@@ -62,7 +65,7 @@ var kinds = []Kind{
 	{Name: "sentinel", Tests: "TestSN1_SentinelListenersAgree", Full: 2, Round: 4, Share: 1},
 	{Name: "settings", Tests: "TestCS2_SettingChanges", Full: 2, Round: 3, Share: 1},
 	{Name: "skew", Tests: "TestClockSkew", Gate: 1, Full: 2, Round: 6, Share: 1},
-	{Name: "slow-followers", Tests: "TestFC.*", Full: 2, Round: 1, Share: 1},
+	{Name: "slow-followers", Tests: "TestFC.*", Full: 2, Round: 1, Share: 1, GiB: 8},
 	{Name: "spread-gets", Tests: "TestR6_SpreadGetsUnderFaults", Gate: 1, Full: 8, Round: 8, Share: 2},
 	{Name: "standby-operators", Tests: "TestSB7_OperatorsAtRandom", Gate: 3, Full: 20, Round: 20, Share: 1},
 	{Name: "standby", Tests: "TestSB1_StandbyUnderFaults", Full: 2, Round: 6, Share: 1},
@@ -77,6 +80,9 @@ func All() []Kind { return slices.Clone(kinds) }
 
 // Pattern selects the kind's tests in go test -run.
 func (k Kind) Pattern() string { return "^(" + k.Tests + ")$" }
+
+// MemoryLimit is how many bytes one scenario may keep reachable.
+func (k Kind) MemoryLimit() int64 { return int64(max(k.GiB, defaultGiB)) << 30 }
 
 // Named returns the kind with the given name.
 func Named(name string) (Kind, error) {
