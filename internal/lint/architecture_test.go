@@ -63,19 +63,20 @@ func namedPaths(lines []string) (paths []string) {
 }
 
 func TestArchitectureNamesExistingPaths(t *testing.T) {
-	const page = "docs/internals/architecture.md"
 	tree := os.DirFS("../..")
-	lines, err := proseLines(tree, page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	paths := namedPaths(lines)
-	if len(paths) == 0 {
-		t.Fatalf("found no paths in %s: the lint would pass on anything", page)
-	}
-	for _, name := range paths {
-		if _, err := fs.Stat(tree, name); err != nil {
-			t.Errorf("%s names %s, which does not exist: give its path from the module's root", page, name)
+	for _, page := range mapPages {
+		lines, err := proseLines(tree, page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		paths := namedPaths(lines)
+		if len(paths) == 0 {
+			t.Fatalf("found no paths in %s: the lint would pass on anything", page)
+		}
+		for _, name := range paths {
+			if _, err := fs.Stat(tree, name); err != nil {
+				t.Errorf("%s names %s, which does not exist: give its path from the module's root", page, name)
+			}
 		}
 	}
 
@@ -147,7 +148,7 @@ func brokenLinks(tree fs.FS, page string) (messages []string) {
 
 func manualPages(t *testing.T, tree fs.FS) []string {
 	t.Helper()
-	pages := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "internal/README.md", "tests/README.md"}
+	pages := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "internal/README.md", "tests/README.md", nodePage, raftstorePage}
 	err := fs.WalkDir(tree, "docs", func(name string, _ fs.DirEntry, err error) error {
 		if path.Base(name) == "node_modules" {
 			return fs.SkipDir

@@ -8,7 +8,16 @@ import (
 	"testing"
 )
 
-// layering is what the architecture page says under "Layers".
+const (
+	architecturePage = "docs/internals/architecture.md"
+	nodePage         = "node/README.md"
+	raftstorePage    = "raftstore/README.md"
+)
+
+// mapPages describe the tree. The first defines the layers, and the others list their packages.
+var mapPages = []string{architecturePage, nodePage, raftstorePage}
+
+// layering is what mapPages say about the layers.
 type layering struct {
 	mayImport map[string][]string // by layer
 	layers    map[string]string   // by package
@@ -63,7 +72,7 @@ func (l layering) check(p *pkg) (messages []string) {
 	}
 	from := l.layerOf(p.area())
 	if from == "" {
-		return []string{fmt.Sprintf("%s is in no layer: give it a row", p.area())}
+		return []string{fmt.Sprintf("%s is in no layer: give it a row in %s or %s", p.area(), nodePage, raftstorePage)}
 	}
 	for _, imported := range p.Imports {
 		imported = strings.TrimPrefix(imported, module+"/")
@@ -79,15 +88,18 @@ func (l layering) check(p *pkg) (messages []string) {
 }
 
 func TestImportsFollowTheDocumentedLayers(t *testing.T) {
-	const page = "docs/internals/architecture.md"
-	lines, err := proseLines(os.DirFS("../.."), page)
-	if err != nil {
-		t.Fatal(err)
+	var lines []string
+	for _, page := range mapPages {
+		more, err := proseLines(os.DirFS("../.."), page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines = append(lines, more...)
 	}
 	l := parseLayering(lines)
 	for _, p := range allPackages(t) {
 		for _, message := range l.check(p) {
-			t.Errorf("%s: %s", page, message)
+			t.Errorf("%s#layers: %s", architecturePage, message)
 		}
 	}
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// services returns the packages that the architecture page lists under "Services", in order.
+// services returns the packages that nodePage lists under "Services", in order.
 func services(t *testing.T) (names []string) {
-	lines, err := proseLines(os.DirFS("../.."), "docs/internals/architecture.md")
+	lines, err := proseLines(os.DirFS("../.."), nodePage)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func TestAServiceImportsOnlyEarlierServices(t *testing.T) {
 	}
 	for _, p := range allPackages(t) {
 		if wrong := later(p); len(wrong) > 0 {
-			t.Errorf("%s imports %v, which the architecture page lists after it", p.area(), wrong)
+			t.Errorf("%s imports %v, which %s lists after it", p.area(), wrong, nodePage)
 		}
 	}
 	if got := later(&pkg{ImportPath: module + "/node/auth", Imports: []string{module + "/node/maps", module + "/node/cuts"}}); len(got) != 1 {
