@@ -19,6 +19,24 @@
 // (kvtest) and OpenTelemetry instrumentation (kvotel). The examples directory has complete
 // programs.
 //
+// # Which name to use
+//
+// Several names look alike:
+//
+//   - [Client.Batch] writes keys of one slot atomically. [Client.PutMany] writes any keys,
+//     but each write succeeds or fails by itself.
+//   - A [Txn] builds one request from comparisons and operations. A [Tx] is what the function
+//     of [Client.Update] or [Client.View] reads and writes through. A [Transaction] is a Tx
+//     that you get from [Client.Begin] and commit yourself.
+//   - [At], [AtLeast] and [From] all take a [Token], so the wrong token compiles. At continues
+//     a consistent scan at the same moment, and takes that scan's token. AtLeast makes a read
+//     at least as recent as a token, usually that of a [Session]. From starts a watch after
+//     the token of a scan or of an earlier watch.
+//   - [WithSession] only records in a session what a call has observed. [InSession] does
+//     that too, and also makes the read use session consistency.
+//   - [WithPrevious] makes a write return the item that it replaced. [WithPreviousValues]
+//     adds the earlier value to the events of a watch.
+//
 // # Guarantees
 //
 // When a call returns without an error, the following holds:
@@ -32,7 +50,9 @@
 //     applied.
 //   - The condition of a conditional write held at the moment when the write was applied.
 //   - Txn, Batch and Update took effect on all their keys atomically, at one moment during
-//     the call, and GetAtomic, View and Snapshot read all their keys at one such moment.
+//     the call.
+//   - GetAtomic and Snapshot read all their keys at one moment during the call. So did the
+//     last run of View's function, for all keys and ranges that it read.
 //   - Scan and Count read one snapshot of each shard, at the requested consistency level.
 //     After an interruption they resume after the last key, from a newer snapshot. Keys
 //     that did not change are returned exactly once. With [Consistent], all shards are read
@@ -82,8 +102,9 @@
 //     suspended virtual machine.
 //   - [Any]: whatever the replica that serves the read has applied.
 //
-// The leader serves reads by default. [FromFollower] and [Nearest] select other replicas at
-// any level without weakening it, and [Item.Served] reports which node responded. A replica
+// The leader serves reads by default, but the client sends some linearizable gets to followers
+// while the leader is busy. [FromFollower] and [Nearest] select other replicas at any level.
+// None of this weakens the level, and [Item.Served] reports which node responded. A replica
 // that cannot satisfy the level either consults the leader or rejects the read. After a
 // rejection the client tries another replica, for as long as the call's context allows.
 //
@@ -117,6 +138,9 @@
 // their keys in order. [BySlot] reads one shard after another and is cheaper for many keys.
 // [Client.List] returns one level of a hierarchy of keys. [WithReport] reports the cost of
 // a scan.
+//
+// [KeysOnly] leaves out the values. [AnyType] also returns Redis collections, at which a scan
+// that needs values otherwise fails. The index lists both options under [PlaceOption].
 //
 // # Watches
 //
@@ -188,17 +212,28 @@ package client
 //     to a fresh one.
 //   - The pauses between attempts grow, with jitter: to half a second for connecting to a
 //     node, to a fifth of a second for a call.
-//   - A scan holds one page, a scan by key what Scan says; a watch queues nothing. Beyond
-//     that there is what the streams' flow control lets through. A loop that stands still
-//     so stops the nodes. They close the streams after a while, and the client resumes.
+//   - A scan buffers what Scan says, plus what package scanpool reads ahead of a slow loop and
+//     what the streams' flow control lets through. If its loop stands still, the nodes stop
+//     sending. They close the streams after a while, and the client resumes.
+//   - A watch queues changes for its loop: about 28 MiB, and 256 MiB for all watches of the
+//     client (watch_queue.go). A watch whose queue is full pauses, and later catches up from
+//     the nodes' history, so it does not delay the other watches of its stream.
 //
 // # Goroutines
 //
 // A connection has three: one connects and reads, one writes, and one checks the node's health.
-// Calls and scans run in those of their callers.
-// A watch has one for each shard, which its loop waits for when it ends.
-// One more closes idle connections. Close waits for all. Scans and watches have gRPC streams
-// of their own, on the same connection as calls; the end of the loop ends them.
+// With cache leases, a fourth renews them. The client has one more, which closes idle connections.
+//
+// Calls, and the loops of scans and watches, run in the goroutines of their callers. Work that
+// continues beside a caller, such as a hold or the renewal of a snapshot, is started by
+// Client.spawn, and Close waits for it. Ephemeral keys have their own workers (register_keeper.go).
+//
+// # Streams
+//
+// All gRPC streams to a node use one connection. Calls share one stream. Watches share another,
+// which has a reader and a writer (package watchmux), so an idle watch has no goroutine. A watch
+// has one stream per shard only on nodes of old releases, or if it covers all keys and has filled
+// its queue. A scan has its streams to itself, and later scans reuse them (package scanpool).
 //
 // # Locks
 //

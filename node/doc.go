@@ -8,20 +8,10 @@
 //
 // # Services
 //
-// Packages kvserver and raftstore serve the data. The rest of a node's work belongs to the packages
-// below. Each owns its state, loops and RPC handlers, imports only earlier ones, and never sees the
-// Node.
-//
-//	maps           the shard map and its distribution
-//	replicas       which replicas this node holds; steps of moves, splits and merges
-//	auth           permission checks, user limits and the audit log
-//	membership     forming and joining a cluster; the cluster version
-//	forward        requests on their way to a shard's leader
-//	cuts           snapshots for backups
-//	verification   comparison of replicas
-//	ports          the HTTP and Redis ports
-//	status         status, readiness and reports
-//	controlplane   the controller's connections; the operator's calls on shards
+// Packages kvserver and raftstore serve the data. The rest of a node's work belongs to services, such
+// as maps, replicas, auth and membership. Each service owns its state, loops and RPC handlers, and never
+// sees the Node. README.md in this folder lists all services in the order in which they may import each
+// other, and says where to begin reading.
 //
 // build.go constructs them, services.go joins their handlers, and loops.go lists their goroutines.
 //

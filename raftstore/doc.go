@@ -4,6 +4,8 @@
 //
 // # Packages
 //
+// README.md in this folder lists all packages, and says where to begin reading.
+//
 // Each of these imports only earlier ones, and none of them knows the Store:
 //
 //	storage           both databases, the key index, the history files and disk space
@@ -23,6 +25,7 @@
 //	compaction        reclaims disk space on request
 //	snapshot/sources  opens and keeps the snapshots for other members
 //	history/keeper    limits, purges and prunes the change history
+//	usage             measures how many bytes each storage quota uses
 //
 // Package state decides what each command means, and package replica has the types of requests, so
 // that those who serve clients need neither Raft nor Pebble. Package admission refuses writes under
@@ -34,7 +37,8 @@
 // that runs elsewhere, which serves nobody until it has received a snapshot. [Open] checks and starts
 // what is on disk, and finishes what a crash has left between the two databases. [Store.Restart] stops
 // one replica and opens it again after the same checks. [Store.Recover] makes a replica the only voter
-// of a shard that has permanently lost its quorum.
+// of a shard that has permanently lost its quorum. [Store.Seed] creates the only replica of a shard that
+// replaces a lost one, and [Store.SeedFromTables] does so for a new cluster that is formed from a backup.
 //
 // [Store.Retire] removes a replica permanently and remembers its ID. A replica whose data or log cannot
 // be trusted is quarantined instead: it never serves or votes again, and its data stays until it is
@@ -47,7 +51,7 @@
 //
 // # Invariants
 //
-//   - RS3: nothing is acknowledged before its entry is committed, and an entry counts for a majority
+//   - P1: nothing is acknowledged before its entry is committed, and an entry counts for a majority
 //     only where the log database has synced it.
 //   - L2: a new descriptor is flushed before its log begins, and the log begins before the replica
 //     acts. An ingestion is marked in the log database before it starts. A removal deletes the log and

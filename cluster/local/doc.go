@@ -17,16 +17,16 @@
 //
 // # Rules
 //
-// LC1: a signal goes only to a process that this directory's file names and
+// LO1: a signal goes only to a process that this directory's file names and
 // that still is the same process: pid, kernel start time and boot id agree. On
 // Linux the check is made on a pidfd, so that a reused pid can never be hit. On
 // macOS the pid would have to be reused between the check and the signal.
 //
-// LC2: the file is replaced whole or not at all, and a node that was started
+// LO2: the file is replaced whole or not at all, and a node that was started
 // by a caller that died before it could write the file is found again by the
 // data directory on its command line.
 //
-// LC3: nodes outlive their starter: each is the leader of a session of its own
+// LO3: nodes outlive their starter: each is the leader of a session of its own
 // and holds no descriptor of the starter's terminal.
 //
 // # Goroutines and locks

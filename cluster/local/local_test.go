@@ -456,8 +456,8 @@ func TestStubbornNodeIsKilled(t *testing.T) {
 	}
 }
 
-// LC1: the file names a pid that belongs to another process by now.
-func TestLC1_ReusedPidIsNotSignalled(t *testing.T) {
+// LO1: the file names a pid that belongs to another process by now.
+func TestLO1_ReusedPidIsNotSignalled(t *testing.T) {
 	stranger := exec.Command("sleep", "60")
 	if err := stranger.Start(); err != nil {
 		t.Skip("no sleep program: ", err)
@@ -493,8 +493,8 @@ func TestLC1_ReusedPidIsNotSignalled(t *testing.T) {
 	}
 }
 
-// LC2: the starter died between starting a node and writing that down.
-func TestLC2_UnrecordedNodeIsFound(t *testing.T) {
+// LO2: the starter died between starting a node and writing that down.
+func TestLO2_UnrecordedNodeIsFound(t *testing.T) {
 	c, cfg := newCluster(t, ""), testConfig(t)
 	cfg.Nodes = 2
 	mustUp(t, c, cfg)
@@ -515,8 +515,8 @@ func TestLC2_UnrecordedNodeIsFound(t *testing.T) {
 	}
 }
 
-// LC3: nodes lead their own sessions and outlive the process that started them.
-func TestLC3_NodesOutliveTheirStarter(t *testing.T) {
+// LO3: nodes lead their own sessions and outlive the process that started them.
+func TestLO3_NodesOutliveTheirStarter(t *testing.T) {
 	c, cfg := newCluster(t, ""), testConfig(t)
 	starter := exec.Command(cfg.Binary)
 	starter.Env = append(os.Environ(), starterVariable+"="+c.Dir())

@@ -93,7 +93,7 @@ func (p process) look() runState {
 	return stat.runState()
 }
 
-// signal sends sig if the process still is the one that was started (LC1), and returns
+// signal sends sig if the process still is the one that was started (LO1), and returns
 // ErrNotRunning otherwise.
 func (p process) signal(sig syscall.Signal) error {
 	// On Linux the handle is a pidfd, which pins the process before its identity is checked.
@@ -117,7 +117,7 @@ func (p process) signal(sig syscall.Signal) error {
 
 // findOrphan looks for a living process whose command line says that it is the
 // node on dataDir: one that was started by a caller that died before it wrote
-// cluster.json (LC2).
+// cluster.json (LO2).
 func findOrphan(name, dataDir string) (p process, args []string, found bool) {
 	for pid, args := range processes.commands() {
 		if flagValue(args, "--name") != name || flagValue(args, "--data-dir") != dataDir {

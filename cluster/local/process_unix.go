@@ -21,7 +21,7 @@ const (
 // Supported returns an error that wraps errors.ErrUnsupported if this platform cannot run nodes.
 func Supported() error { return nil }
 
-// spawn starts binary detached from the caller (LC3), its output appended to
+// spawn starts binary detached from the caller (LO3), its output appended to
 // logPath.
 func spawn(binary string, args []string, dir, logPath string) (process, error) {
 	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)

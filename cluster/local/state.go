@@ -86,7 +86,7 @@ func decodeState(raw []byte) (*state, error) {
 	return &st, nil
 }
 
-// save replaces cluster.json whole or not at all (LC2). The caller holds the
+// save replaces cluster.json whole or not at all (LO2). The caller holds the
 // directory's lock, so the temporary name is its own.
 func (c *Cluster) save(st *state) error {
 	st.Format = stateFormat

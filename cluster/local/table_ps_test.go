@@ -21,8 +21,8 @@ func TestClusterWithoutProc(t *testing.T) {
 		t.Skip("ps is not installed:", err)
 	}
 	useTable(t, psTable{program: ps})
-	t.Run("reused pid", TestLC1_ReusedPidIsNotSignalled)
-	t.Run("unrecorded node", TestLC2_UnrecordedNodeIsFound)
+	t.Run("reused pid", TestLO1_ReusedPidIsNotSignalled)
+	t.Run("unrecorded node", TestLO2_UnrecordedNodeIsFound)
 	t.Run("pause, kill and stop", func(t *testing.T) {
 		c, ctx := newCluster(t, ""), testContext(t)
 		c.dir += " with spaces"

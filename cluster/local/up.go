@@ -229,7 +229,7 @@ func (c *Cluster) examine(n *nodeState, cfg Config) (outcome string, err error) 
 	return outcomeStarted, nil
 }
 
-// adopt takes over a node that runs although the state does not say so (LC2).
+// adopt takes over a node that runs although the state does not say so (LO2).
 func (c *Cluster) adopt(n *nodeState) bool {
 	p, args, ok := findOrphan(n.Name, c.DataDir(n.Name))
 	if !ok {

@@ -15,6 +15,6 @@
 //
 // # Invariants
 //
-//   - RC7: a replica that a repair gave up is retired only after its state and the effects of its
-//     whole log are durable here, and only an operator deletes them.
+// This package's part of RC7, which package recovery defines: a replica that a repair gave up is retired
+// only after its state and the effects of its whole log are durable here, and only an operator deletes them.
 package setaside

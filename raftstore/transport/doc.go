@@ -63,7 +63,7 @@
 //   - Until raft begins to read the descriptor it can be taken back, and is after
 //     10 s or when the sender is gone. Afterwards nothing is taken away from under
 //     raft; only its answer ends the transfer, or the end of its group.
-//   - One transfer per replica is under way (rule L4), from the offer until raft
+//   - One transfer per replica is under way (rule SN4), from the offer until raft
 //     has done with it. The owner's Check runs before raft gets the descriptor and
 //     once more when raft begins to read it.
 //   - A replica that has applied as much answers as raft does after an install. Its
@@ -90,8 +90,8 @@
 // flight, but our groups merge what waits into one entry and have few entries in
 // flight, so there is nothing more to send before the answer. In return
 // hashicorp/raft#611 and #612, in which a follower gets no entry until the leader
-// restarts, cannot happen, failed appends do not count as contact with
-// the follower, and rule D2 has no object. The price: raft asks for a pipeline
+// restarts, cannot happen, and failed appends do not count as contact with
+// the follower. The price: raft asks for a pipeline
 // after each append that succeeds, which costs a call and is not logged.
 //
 // # A shard in which nothing happens

@@ -49,7 +49,7 @@ func onTerminal(t *testing.T, typed string, args ...string) (int, string) {
 	return cmd.ProcessState.ExitCode(), string(shown)
 }
 
-func TestK4_DataDoesNotControlTheTerminal(t *testing.T) {
+func TestKC4_DataDoesNotControlTheTerminal(t *testing.T) {
 	const key, value = "tty/\x1b[2J\u009b", "\x1b]0;title\a\r\u009b2J\x7f"
 	must(t, 0, "put", key, value)
 	must(t, 0, "put", "tty/binary", "\x9b2J")

@@ -23,7 +23,7 @@ const (
 )
 
 // sentinelLoad has a listener on each node, which asks for the masters only when it connects, and then
-// relies on +switch-master. After the faults, all listeners must agree and hear nothing more (SN1 to SN3).
+// relies on +switch-master. After the faults, all listeners must agree and hear nothing more (SE1 to SE3).
 type sentinelLoad struct {
 	network   workload.Network
 	stop      context.CancelFunc

@@ -9,7 +9,7 @@ import (
 )
 
 // Faults last up to several seconds here, so that some end just as a failover begins.
-func TestSN1_SentinelListenersAgree(t *testing.T) {
+func TestSE1_SentinelListenersAgree(t *testing.T) {
 	total := newTotal()
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 0x5e47))

@@ -62,7 +62,7 @@ var kinds = []Kind{
 	{Name: "reshards", Tests: "TestPM11_ReshardsUnderFaults", Full: 3, Round: 3, Share: 1},
 	{Name: "rollbacks", Tests: "TestDiskRollbacks", Gate: 1, Full: 25, Round: 10, Share: 1},
 	{Name: "scripts", Tests: "TestLR1_ScriptsOnStaleReplicas", Gate: 1, Full: 4, Round: 4, Share: 1},
-	{Name: "sentinel", Tests: "TestSN1_SentinelListenersAgree", Full: 2, Round: 4, Share: 1},
+	{Name: "sentinel", Tests: "TestSE1_SentinelListenersAgree", Full: 2, Round: 4, Share: 1},
 	{Name: "settings", Tests: "TestCS2_SettingChanges", Full: 2, Round: 3, Share: 1},
 	{Name: "skew", Tests: "TestClockSkew", Gate: 1, Full: 2, Round: 6, Share: 1},
 	{Name: "slow-followers", Tests: "TestFC.*", Full: 2, Round: 1, Share: 1, GiB: 8},

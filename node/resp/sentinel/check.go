@@ -131,7 +131,7 @@ func (m *Monitor) record(v view, began time.Duration, serving bool) {
 	m.checked = make(chan struct{})
 }
 
-// suspects returns the masters that this node and most others miss (SN2).
+// suspects returns the masters that this node and most others miss (SE2).
 func (m *Monitor) suspects(v view) (suspects []shardmap.NodeID) {
 	needed := suspectAfter
 	if !v.reachesMostNodes() { // this node may be cut off, with leaders that have yet to step down
@@ -182,7 +182,7 @@ func (m *Monitor) exchange(ctx context.Context, nodes []shardmap.NodeID, chosen 
 }
 
 // disconnect closes connections repeatedly while the node cannot serve, because a client may still arrive
-// with older advice. Otherwise it closes only those that may lack an announcement (SN3).
+// with older advice. Otherwise it closes only those that may lack an announcement (SE3).
 func (m *Monitor) disconnect() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -7,14 +7,14 @@
 //
 // # Invariants
 //
-//   - SN1 Nodes that have exchanged their tables name the same masters. A node that has not been in
+//   - SE1 Nodes that have exchanged their tables name the same masters. A node that has not been in
 //     contact with the cluster recently names none.
-//   - SN2 A master changes only if it fails, stops, is drained, cordoned or slow, or if an operator asks. Neither
+//   - SE2 A master changes only if it fails, stops, is drained, cordoned or slow, or if an operator asks. Neither
 //     one broken link nor a node that joins or returns changes it, unless the master has a loopback address
 //     and that node does not.
-//   - SN3 Each node announces a change for every name that was asked for, or else disconnects its
+//   - SE3 Each node announces a change for every name that was asked for, or else disconnects its
 //     subscribers so that they ask again. The names that it remembers are bounded.
-//   - SN4 Only the primary cluster names or announces masters. A node disconnects its clients when its
+//   - SE4 Only the primary cluster names or announces masters. A node disconnects its clients when its
 //     cluster stops being the primary, and announces all masters when its cluster becomes the primary,
 //     unless that is a rehearsal.
 //

@@ -167,7 +167,7 @@ func (m *Monitor) mergeLocked(states ...*peerv1.SentinelState) {
 	}
 }
 
-// announceLocked is silent outside the primary, because clients follow an event from either site (SN4).
+// announceLocked is silent outside the primary, because clients follow an event from either site (SE4).
 func (m *Monitor) announceLocked(group int, from, to string) {
 	if !m.opts.Primary() {
 		m.site.announce = true

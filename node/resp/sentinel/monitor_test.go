@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestSN1_NodesAgreeAndSpreadTheNames(t *testing.T) {
+func TestSE1_NodesAgreeAndSpreadTheNames(t *testing.T) {
 	withNodes(t, func(w *world, a, b, c *node) {
 		time.Sleep(time.Minute)
 		if a.monitor.Active() {
@@ -24,7 +24,7 @@ func TestSN1_NodesAgreeAndSpreadTheNames(t *testing.T) {
 }
 
 // Only the node that is lost has been asked, so the others must have learned the names from it.
-func TestSN3_EachCauseMovesOnlyTheNamesOfItsNode(t *testing.T) {
+func TestSE3_EachCauseMovesOnlyTheNamesOfItsNode(t *testing.T) {
 	for name, cause := range map[string]func(a *node){
 		"killed":   (*node).kill,
 		"hung":     func(a *node) { a.do(func() { a.delay = time.Hour }) },
@@ -61,7 +61,7 @@ func TestSN3_EachCauseMovesOnlyTheNamesOfItsNode(t *testing.T) {
 	}
 }
 
-func TestSN2_NothingElseChangesAMaster(t *testing.T) {
+func TestSE2_NothingElseChangesAMaster(t *testing.T) {
 	for name, event := range map[string]func(a, b, c *node){
 		"one broken link":     func(a, _, _ *node) { a.do(func() { a.cut = "b" }) },
 		"a slow node":         func(a, _, _ *node) { a.do(func() { a.delay = time.Second }) },
@@ -88,7 +88,7 @@ func TestSN2_NothingElseChangesAMaster(t *testing.T) {
 	}
 }
 
-func TestSN2_AJoiningNodeAdoptsTheMasters(t *testing.T) {
+func TestSE2_AJoiningNodeAdoptsTheMasters(t *testing.T) {
 	withNodes(t, func(w *world, a, b, c *node) {
 		a.kill()
 		before := w.settled(b, c)
@@ -139,7 +139,7 @@ func TestOnlyALastingPartitionDisconnectsClients(t *testing.T) {
 	})
 }
 
-func TestSN3_NamesAreBounded(t *testing.T) {
+func TestSE3_NamesAreBounded(t *testing.T) {
 	withNodes(t, func(w *world, a, b, c *node) {
 		for _, name := range []string{"", "mymaster a 1 elsewhere 1", "a\tb", "\xff", strings.Repeat("x", maxNameBytes+1)} {
 			if a.masterOf(name) == "" || len(a.monitor.Exchange(nil).Names) > 0 {
@@ -161,7 +161,7 @@ func TestSN3_NamesAreBounded(t *testing.T) {
 	})
 }
 
-func TestSN3_SubscribersAskAgainForTheFirstMaster(t *testing.T) {
+func TestSE3_SubscribersAskAgainForTheFirstMaster(t *testing.T) {
 	withNodes(t, func(w *world, a, b, c *node) {
 		w.do(func() { a.cut = "bc" })
 		early := a.masters()
@@ -172,7 +172,7 @@ func TestSN3_SubscribersAskAgainForTheFirstMaster(t *testing.T) {
 	})
 }
 
-func TestSN1_NodesConvergeAfterRandomFaults(t *testing.T) {
+func TestSE1_NodesConvergeAfterRandomFaults(t *testing.T) {
 	for seed := range uint64(10) {
 		withNodes(t, func(w *world, a, b, c *node) {
 			w.t.Log("seed", seed)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file moves clients between a primary and its standby (SN4).
+// This file moves clients between a primary and its standby (SE4).
 
 // dismissAfter is how many checks in a row must find that the cluster is no longer the primary before a node
 // closes its connections. By then its peers have stopped sending clients to it.

@@ -21,7 +21,7 @@ func (n *node) wantAnnouncedOnce(name string) {
 	}
 }
 
-func TestSN4_AFormerPrimaryDisconnectsOnceAndAnnouncesNothing(t *testing.T) {
+func TestSE4_AFormerPrimaryDisconnectsOnceAndAnnouncesNothing(t *testing.T) {
 	withNodes(t, func(w *world, a, b, c *node) {
 		w.settled(a, b, c)
 		w.actAsPrimary(false, 3*time.Second)
@@ -38,7 +38,7 @@ func TestSN4_AFormerPrimaryDisconnectsOnceAndAnnouncesNothing(t *testing.T) {
 	})
 }
 
-func TestSN4_APromotionIsAnnounced(t *testing.T) {
+func TestSE4_APromotionIsAnnounced(t *testing.T) {
 	for name, client := range map[string]func(*node){
 		"jobs":      func(n *node) { n.masterOf("jobs") },
 		DefaultName: func(n *node) { n.monitor.Subscribed() },
@@ -59,7 +59,7 @@ func TestSN4_APromotionIsAnnounced(t *testing.T) {
 	}
 }
 
-func TestSN4_ConnectionsStayWithoutSentinelOrAfterABriefChange(t *testing.T) {
+func TestSE4_ConnectionsStayWithoutSentinelOrAfterABriefChange(t *testing.T) {
 	withNodes(t, func(w *world, a, b, c *node) {
 		w.actAsPrimary(false, time.Minute)
 		w.actAsPrimary(true, 0)
@@ -73,7 +73,7 @@ func TestSN4_ConnectionsStayWithoutSentinelOrAfterABriefChange(t *testing.T) {
 	})
 }
 
-func TestSN4_OnlyAPromotionThatIsKnownToBeRealIsAnnounced(t *testing.T) {
+func TestSE4_OnlyAPromotionThatIsKnownToBeRealIsAnnounced(t *testing.T) {
 	for _, purpose := range []Purpose{Rehearsal, Unknown} {
 		withNodes(t, func(w *world, a, b, c *node) {
 			w.do(func() { w.purpose = &purpose })

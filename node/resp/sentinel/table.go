@@ -16,7 +16,7 @@ func groupOf(name string) int { return int(xxhash.Sum64String(name) % groups) }
 // table has the master of each group, or nil. Its entries are immutable.
 type table [groups]*peerv1.SentinelMaster
 
-// supersedes is a total order, so tables converge however they are merged (SN1). Within an epoch, the
+// supersedes is a total order, so tables converge however they are merged (SE1). Within an epoch, the
 // earlier decision wins, because clients may be following it already.
 func supersedes(a, b *peerv1.SentinelMaster) bool {
 	return cmp.Or(

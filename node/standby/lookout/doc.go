@@ -9,8 +9,8 @@
 //
 //   - SB10: a node of a replaced cluster serves only while neither it nor a peer that it reaches can see
 //     the successor in the location.
-//   - SB11: with a lease, a node serves only within that time after the start of a look that has found no
-//     successor. No delay of a request, a message or a process makes a look seem more recent.
+//   - For SB11 of package standby: with a lease, a node serves only within that time after the start of a look
+//     that has found no successor. No delay of a request, a message or a process makes a look seem more recent.
 //
 // Run owns all goroutines.
 package lookout

@@ -119,7 +119,7 @@ func (c *cluster) wantMaster(master int, at ...int) {
 	}
 }
 
-func TestSN3_BothPortsAnnounceANewMaster(t *testing.T) {
+func TestSE3_BothPortsAnnounceANewMaster(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 1, Configure: withSentinelPort}, func(t *testing.T, c *cluster) {
 		for _, crash := range []bool{true, false} {
 			old := c.masterAt(0)

@@ -36,7 +36,7 @@ func startSites(t *testing.T) (primary, standby *cluster) {
 	return primary, standby
 }
 
-func TestSN4_SentinelClientsFollowASwitchOfSites(t *testing.T) {
+func TestSE4_SentinelClientsFollowASwitchOfSites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		primary, standby := startSites(t)
 		primary.wantMaster(0, 0)

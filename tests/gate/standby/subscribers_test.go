@@ -39,7 +39,7 @@ func (s *site) subscribe(node int, channel string) func() string {
 	}
 }
 
-func TestSN4_EveryNodeAnnouncesAPromotionButNoRehearsal(t *testing.T) {
+func TestSE4_EveryNodeAnnouncesAPromotionButNoRehearsal(t *testing.T) {
 	for _, rehearsal := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			p := &pair{T: t}

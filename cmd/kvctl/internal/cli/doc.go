@@ -16,17 +16,17 @@
 //
 // # Rules
 //
-// K1: Data goes to standard output and everything else to standard error, so that a pipe gets only
+// KC1: Data goes to standard output and everything else to standard error, so that a pipe gets only
 // what was asked for.
 //
-// K2: The exit code depends on the kind of an error, never on its text. kvctl help exit-codes prints
+// KC2: The exit code depends on the kind of an error, never on its text. kvctl help exit-codes prints
 // the table. A write that may have been applied exits with 7, whatever else went wrong.
 //
-// K3: Standard output has the same format on a terminal and in a pipe, and is unambiguous: where fields
+// KC3: Standard output has the same format on a terminal and in a pipe, and is unambiguous: where fields
 // share a line, bytes that could be misread are quoted. Incomplete output never looks complete: an error
 // leaves a JSON array open, and only the last change of a group has a token.
 //
-// K4: Data never controls a terminal. The streams of the environment escape control characters there,
+// KC4: Data never controls a terminal. The streams of the environment escape control characters there,
 // so a command needs no code for that. Pipes and files get the exact bytes.
 //
 // # Goroutines

@@ -78,7 +78,7 @@ outcome of a write is unknown.
 
 kvctl lock also passes on the exit code of its command, to which these meanings do not apply.`
 
-// Code returns the exit code for the result of a command. It goes by the kind of the error (K2).
+// Code returns the exit code for the result of a command. It goes by the kind of the error (KC2).
 func Code(ctx context.Context, err error) int {
 	var chosen *Error
 	switch {

@@ -19,8 +19,8 @@ func clientError(kind error, inDoubt bool, cause error) error {
 	return fmt.Errorf("wrapped: %w", &client.Error{Op: "put", Key: "k", Kind: kind, InDoubt: inDoubt, Err: cause})
 }
 
-// K2: the table of exit codes, kind by kind.
-func TestK2_ExitCodes(t *testing.T) {
+// KC2: the table of exit codes, kind by kind.
+func TestKC2_ExitCodes(t *testing.T) {
 	noQuorum := kverr.New(kverr.Unavailable, "shard 2: no quorum since …")
 	refused := status.Error(codes.Unavailable, "connection refused")
 	for _, c := range []struct {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestK4_ATerminalGetsNoControlCharacters(t *testing.T) {
+func TestKC4_ATerminalGetsNoControlCharacters(t *testing.T) {
 	for text, want := range map[string]string{
 		"one\n\ttwo\r\n":           "one\n\ttwo\r\n",
 		"größe 日本 👩\u200d💻 \ufffd": "größe 日本 👩\u200d💻 \ufffd",
@@ -35,7 +35,7 @@ func TestK4_ATerminalGetsNoControlCharacters(t *testing.T) {
 	}
 }
 
-func TestK4_EscapingKeepsTheMeaningOfJSON(t *testing.T) {
+func TestKC4_EscapingKeepsTheMeaningOfJSON(t *testing.T) {
 	const value = "\x1b\x7f\u009b\\\u0085\r"
 	var shown strings.Builder
 	p := &Printer{Stdout: &escaper{terminal: &shown}, Stderr: &shown, Format: "json"}
@@ -49,7 +49,7 @@ func TestK4_EscapingKeepsTheMeaningOfJSON(t *testing.T) {
 	}
 }
 
-func TestK4_AProgressBarEscapesItsText(t *testing.T) {
+func TestKC4_AProgressBarEscapesItsText(t *testing.T) {
 	var shown strings.Builder
 	p := &Printer{Stderr: &escaper{terminal: &shown}, Progress: true}
 	p.NewBar("first\a", 1, false).Describe("second\a")

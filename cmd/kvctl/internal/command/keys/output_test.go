@@ -34,8 +34,8 @@ func TestKeysInJSON(t *testing.T) {
 	}
 }
 
-// K3: what is not the whole does not look like it.
-func TestK3_AnErrorLeavesTheArrayOpen(t *testing.T) {
+// KC3: what is not the whole does not look like it.
+func TestKC3_AnErrorLeavesTheArrayOpen(t *testing.T) {
 	for _, c := range []struct {
 		items int
 		err   error
@@ -61,8 +61,8 @@ func TestK3_AnErrorLeavesTheArrayOpen(t *testing.T) {
 	}
 }
 
-// K3: who goes on from within a group would lose the rest of it.
-func TestK3_OnlyTheLastOfAGroupHasAToken(t *testing.T) {
+// KC3: who goes on from within a group would lose the rest of it.
+func TestKC3_OnlyTheLastOfAGroupHasAToken(t *testing.T) {
 	token, err := client.ParseToken("AQEgNWQzOTlkM2Q1ZTZjODI4ODJiYWMxMmQzOTYwMjc3MjMEAKoVAACrFfHM0dCRsJgDAIBAAACrFcXv9dCRsJgDlS72Ig")
 	if err != nil {
 		t.Fatal(err)
@@ -82,8 +82,8 @@ func TestK3_OnlyTheLastOfAGroupHasAToken(t *testing.T) {
 	}
 }
 
-// K1: what a pipe gets is the value and nothing else.
-func TestK1_GetPrintsTheBareValue(t *testing.T) {
+// KC1: what a pipe gets is the value and nothing else.
+func TestKC1_GetPrintsTheBareValue(t *testing.T) {
 	const how = "  \"served\": {\n    \"by\": \"leader\",\n    \"node\": \"n\",\n    \"shard_version\": 7\n  },\n  \"token\": \"\"\n}\n"
 	served := client.Served{By: client.ServedByLeader, Node: "n", ShardVersion: 7}
 	for _, c := range []struct{ output, value, want string }{

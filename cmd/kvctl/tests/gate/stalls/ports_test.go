@@ -184,7 +184,7 @@ func redisCluster(c *cluster, _ string) call {
 }
 
 // masterFailover is how much longer the nodes take to replace a Sentinel master, because that makes all its
-// clients reconnect (SN2).
+// clients reconnect (SE2).
 const masterFailover = 6 * time.Second
 
 func (c *cluster) master(ctx context.Context, service string) (string, error) {
