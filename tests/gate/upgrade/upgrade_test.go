@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/manual"
 	"github.com/ringfort/ringfort/tests/model"
 )
 
@@ -65,6 +66,7 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	t, today := u.t, harness.Program(u.t, "kvnode")
 	hasCollections := level >= shardmap.CollectionLevel
 	sameLevel := level == shardmap.NewestLevel
+	inManual := level == shardmap.NewestLevel-1 // the manual shows this upgrade
 	u.fill()
 	finishLoad := u.load(r, hasCollections)
 	names := []string{"n1", "n2", "n3"}
@@ -74,8 +76,12 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	if sameLevel {
 		u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", level))
 	} else {
-		u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
+		mixed := u.Kvctl("cluster", "upgrade")
+		mixed.Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
 			fmt.Sprintf("has level %d. Disabled until level %d: .*%s", level, shardmap.NewestLevel, regexp.QuoteMeta(feature.AddedAt(level + 1)[0].Name)))
+		if inManual {
+			harness.Check(t, manual.Check("upgrade-mixed", strings.ReplaceAll(mixed.Stdout, "-dev", "")))
+		}
 	}
 	for _, leader := range names[1:] { // of today's build, then of the release
 		harness.Eventually(t, leader+" leads the system shard", stepTimeout, func() bool {
@@ -107,7 +113,12 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	if !hasCollections {
 		u.wantNoCollections()
 	}
-	u.Must(0, "cluster", "upgrade", "finish")
+	ready := u.Must(0, "cluster", "upgrade")
+	finished := u.Must(0, "cluster", "upgrade", "finish")
+	if inManual {
+		harness.Check(t, manual.Check("upgrade-ready", ready.Stdout))
+		harness.Check(t, manual.Check("upgrade-finished", finished.Stdout))
+	}
 	u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", shardmap.NewestLevel))
 	u.wantIndexed(names)
 	u.agree("the upgrade is finished")
