@@ -10,6 +10,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/tests/manual"
 	"github.com/ringfort/ringfort/tests/sites"
 )
 
@@ -22,8 +23,17 @@ func TestSB7_APrimaryAnswersWithoutItsRecording(t *testing.T) {
 		p.connect()
 		p.a.hanging.Store(new("changes/"))
 		time.Sleep(5 * time.Second)
-		p.wantError(errorOf(p.promote(&adminv1.PromoteRequest{})), "still running")
+		_, refusal := p.promote(&adminv1.PromoteRequest{})
+		p.wantError(refusal, "still running")
+		p.must(manual.Check("standby-refused", refusal.Error()))
 		p.must(p.a.redis("SET k v"))
+
+		// Without its location, the primary looks like a lost one.
+		p.a.mount.Down.Store(true)
+		promoted, err := p.promote(&adminv1.PromoteRequest{})
+		p.must(err)
+		lines := append([]string{promoted.String()}, promoted.Caveats...)
+		p.must(manual.Check("standby-promoted", strings.Join(lines, "\nwarning: ")))
 	})
 }
 
