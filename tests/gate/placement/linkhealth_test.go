@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/tests/manual"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 
@@ -184,7 +185,14 @@ func TestLH1_LeadersLeaveASingleLinkThatFlapsOrIsSlow(t *testing.T) {
 				t.Errorf("%s: %d puts have failed, or an end of the link still leads", finding, failed)
 			}
 			n.wantServing(true, true, true)
-			n.wantIn(n.findings(), finding)
+			findings := n.findings()
+			n.wantIn(findings, finding)
+			if impairment.BytesPerSecond > 0 {
+				message := strings.ReplaceAll(findings, "link_slow: ", "")
+				if err := manual.Check("network-slow-link", message); err != nil {
+					t.Error(err)
+				}
+			}
 		})
 	}
 }

@@ -5,7 +5,6 @@ package network
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -32,41 +31,47 @@ const (
 // stepTimeout limits the start or the recovery of a cluster on a busy machine.
 const stepTimeout = 2 * time.Minute
 
-// cluster is a set of nodes with mutual TLS, each on its own host.
+// cluster is a set of nodes with mutual TLS, each on its own host, as docs/operate/zones.md sets them up.
 type cluster struct {
 	t        *testing.T
 	lan      *lan
 	nodes    []*node
 	programs string
-	dir      string // for data and certificates
+	dir      string // has a directory for each machine
 	logs     string
 	root     *certs.Set
 	web      *http.Client
+
+	page        page
+	followed    map[string]bool // the page's steps that have run
+	workstation *shell
+	// These are the outputs of the steps that configure a node and form the cluster.
+	configured, formed string
 }
 
 type node struct {
+	machine
 	*host
 	process
-	name, zone string
+	shell *shell
 }
 
 func (n *node) at(port string) string { return net.JoinHostPort(n.ip, port) }
 
 // newCluster forms a cluster of three nodes in three zones, and waits until it is healthy.
 func newCluster(t *testing.T, programs string, w wiring) *cluster {
-	c := &cluster{t: t, lan: newLAN(t, w), programs: programs, dir: t.TempDir(), logs: logDir(t)}
-	run(t, c.kvctl("cert", "create", "--hosts", c.lan.address(1)))
+	c := &cluster{
+		t: t, lan: newLAN(t, w), programs: programs, dir: t.TempDir(), logs: logDir(t),
+		page: readPage(t), followed: map[string]bool{},
+	}
+	c.setUp()
 	var err error
-	c.root, err = certs.Load(filepath.Join(c.dir, "certs/root"), certs.User)
+	c.root, err = certs.Load(filepath.Join(c.workstation.home(), "certs/root"), certs.User)
 	harness.Check(t, err)
 	c.web = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(ctx context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, address) },
 	}}
-	for _, zone := range []string{"a", "b", "c"} {
-		c.addNode(zone)
-	}
-	run(t, c.kvctl("cluster", "init", "--wait", "--timeout", stepTimeout.String()))
 	c.awaitHealth("at its start")
 	return c
 }
@@ -83,24 +88,6 @@ func logDir(t *testing.T) string {
 	return dir
 }
 
-func (c *cluster) addNode(zone string) {
-	number := len(c.nodes) + 1
-	n := &node{host: c.lan.addHost(number), name: fmt.Sprint("n", number), zone: zone}
-	c.nodes = append(c.nodes, n)
-	c.start(n)
-}
-
-// start runs a node with a certificate for its current address.
-func (c *cluster) start(n *node) {
-	run(c.t, c.kvctl("cert", "node", n.name, "--hosts", n.ip+","+c.lan.address(balancerHost)))
-	cmd := n.command(filepath.Join(c.programs, "kvnode"), "--name", n.name, "--zone", n.zone,
-		"--data-dir", n.name, "--certs", "certs/"+n.name, "--join", c.endpoints(),
-		"--listen", n.at(dataPort), "--gossip-listen", n.at(gossipPort), "--admin-listen", n.at(adminPort),
-		"--http-listen", n.at(httpPort), "--redis-listen", n.at(redisPort))
-	cmd.Dir = c.dir
-	n.process = spawn(c.t, c.logFile(n.name), cmd)
-}
-
 func (c *cluster) endpoints() string {
 	var all []string
 	for _, n := range c.nodes {
@@ -112,8 +99,8 @@ func (c *cluster) endpoints() string {
 // kvctl prepares a command of the cluster's own build.
 func (c *cluster) kvctl(args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(c.t.Context(), filepath.Join(c.programs, "kvctl"), args...)
-	cmd.Dir = c.dir
-	cmd.Env = []string{"HOME=" + c.dir, "RINGFORT_CERTS=certs/root", "RINGFORT_ENDPOINTS=" + c.endpoints()}
+	cmd.Dir = c.workstation.home()
+	cmd.Env = []string{"HOME=" + cmd.Dir, "RINGFORT_CERTS=certs/root", "RINGFORT_ENDPOINTS=" + c.endpoints()}
 	return cmd
 }
 

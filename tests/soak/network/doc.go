@@ -5,6 +5,15 @@
 // bridges, HAProxy and the clients. No packet can leave them. The namespaces have no names, so several
 // runs can share a machine, and the kernel removes all processes and devices when a run ends.
 //
+// # Set-up
+//
+// Every cluster is set up by the shell commands of docs/operate/zones.md, so a wrong page fails the
+// suite. The test takes the blocks that follow a comment <!-- step: NAME -->, and the machines from the
+// page's tables. It substitutes its own subnet, and gives each machine a directory for /etc and /var.
+// Shell functions stand in for sudo, chown, scp, apt and systemctl, so the Debian package, the account
+// ringfort and systemd are not tested here. The fault "zone" also follows the page's remaining steps,
+// and compares the output that the page shows. The fault "partial" compares that of network.md.
+//
 // # Faults
 //
 // TestFaults, which make fault-network runs, gives each fault a new cluster. The Go client calls the

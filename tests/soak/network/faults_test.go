@@ -3,6 +3,7 @@
 package network
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,7 @@ type fault struct {
 
 	inject func(*trial)
 	// These are optional.
+	setUp      func(*cluster) // before the victim is chosen
 	prepare    func(*trial)
 	eachSecond func(r *trial, elapsed time.Duration)
 	check      func(r *trial, last status)
@@ -31,6 +33,7 @@ type signs struct{ codes, alerts []string }
 
 var (
 	unreachable = signs{[]string{"link_down", "node_unreachable"}, []string{"RingfortLinkDown", "RingfortMemberUnreachable"}}
+	nodeDown    = signs{[]string{"node_unreachable"}, []string{"RingfortNodeDown"}}
 	linkDown    = signs{[]string{"link_down"}, []string{"RingfortLinkDown"}}
 	linkBad     = signs{[]string{"link_down", "link_slow", "node_slow"}, []string{"RingfortLinkDown", "RingfortLinkSlow", "RingfortNodeSlow"}}
 	noGossip    = signs{[]string{"gossip_blocked"}, []string{"RingfortGossipBlocked"}}
@@ -38,7 +41,8 @@ var (
 
 var faults = []fault{
 	{name: "isolated", signs: unreachable, inject: isolateVictim},
-	{name: "partial", signs: linkDown, inject: cutOneLink},
+	{name: "zone", signs: nodeDown, setUp: followRestOfPage, inject: loseZone, check: checkZoneLoss},
+	{name: "partial", signs: linkDown, inject: cutOneLink, eachSecond: showBrokenLink},
 	{name: "one-way", signs: unreachable, inject: dropFromPeers("")},
 	{name: "loss", signs: linkBad, inject: dropFromPeers(randomly(20))},
 	{name: "flapping", signs: linkDown, inject: isolateVictim, eachSecond: flap},
@@ -119,7 +123,9 @@ func blockPort(port string) func(*trial) {
 
 func addSpare(r *trial) {
 	run(r.t, r.kvctl("settings", "set", "repair-after", "15s"))
-	r.addNode(r.victim.zone)
+	spares := r.page.machines[firstNodes:]
+	inZone := slices.IndexFunc(spares, func(m machine) bool { return m.zone == r.victim.zone })
+	r.addNodes(spares[inZone])
 	r.awaitHealth("with the spare node")
 }
 
@@ -151,11 +157,12 @@ func forgetConnections(r *trial) {
 // changeAddress restarts the victim at another address, and reloads HAProxy. The old address falls
 // silent first, so that neither peers nor clients see their connections close.
 func changeAddress(r *trial) {
-	const newHost = 50
+	const newAddress = pageSubnet + "50"
 	r.victim.drop("ip daddr " + r.victim.ip)
 	harness.Eventually(r.t, "a packet for the old address is dropped", stepTimeout, r.victim.affected)
-	r.victim.setAddress(r.lan.address(newHost))
+	r.victim.setAddress(r.localAddresses(newAddress))
 	r.victim.kill()
+	r.reconfigure(r.victim, newAddress)
 	r.start(r.victim)
 	r.proxy = r.startHAProxy("-sf", r.proxy.pid)
 }

@@ -3,6 +3,7 @@
 package network
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -10,22 +11,38 @@ import (
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
-// startHAProxy runs deploy/haproxy.cfg with the current addresses of the first three nodes.
+// startHAProxy follows the page's step for the load balancer, with a server for each node in deploy/haproxy.cfg.
 func (c *cluster) startHAProxy(flags ...string) process {
 	balancer := c.lan.address(balancerHost)
-	config := strings.NewReplacer(
-		"10.0.0.1:", c.nodes[0].ip+":",
-		"10.0.0.2:", c.nodes[1].ip+":",
-		"10.0.0.3:", c.nodes[2].ip+":",
-		"10.0.0.100:", balancer+":",
-		"/etc/haproxy/ringfort-ca.crt", filepath.Join(c.dir, "certs/ca.crt"),
-	).Replace(readFile(c.t, filepath.Join(deployDir, "haproxy.cfg")))
-	file := c.save("haproxy.cfg", config)
-	run(c.t, exec.Command("haproxy", "-c", "-f", file))
+	shell := c.newShell(balancer, nil)
+	config := shell.localPaths(c.localAddresses(c.haproxyConfig()))
+	c.save("haproxy.cfg", config)
+	harness.Check(c.t, os.WriteFile(filepath.Join(c.workstation.home(), "haproxy.cfg"), []byte(config), 0o644))
+	c.workstation.follow("copy-balancer")
+	shell.followWithSystemctl("balancer", "restart haproxy")
+	file := shell.localPaths("/etc/haproxy/haproxy.cfg")
 	proxy := spawn(c.t, c.logFile("haproxy"), exec.Command("haproxy", append([]string{"-db", "-f", file}, flags...)...))
 	harness.Eventually(c.t, "HAProxy forwards connections", stepTimeout, func() bool {
 		conn, err := c.dial(c.t.Context(), balancer+":"+redisPort)
 		return err == nil && conn.Close() == nil
 	})
 	return proxy
+}
+
+// haproxyConfig returns deploy/haproxy.cfg with the current addresses of the nodes. Further nodes get
+// copies of the lines of the first one.
+func (c *cluster) haproxyConfig() string {
+	var config strings.Builder
+	for line := range strings.Lines(readFile(c.t, filepath.Join(deployDir, "haproxy.cfg"))) {
+		if strings.Contains(line, "server n1 ") {
+			for _, n := range c.nodes[firstNodes:] {
+				config.WriteString(strings.NewReplacer("n1", n.name, c.page.machines[0].address, n.address).Replace(line))
+			}
+		}
+		for i, m := range c.page.machines[:firstNodes] {
+			line = strings.ReplaceAll(line, m.address+":", c.nodes[i].address+":")
+		}
+		config.WriteString(line)
+	}
+	return config.String()
 }

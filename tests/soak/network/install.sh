@@ -5,7 +5,7 @@ set -euo pipefail
 
 PATH=$PATH:/usr/sbin
 missing=()
-for need in tc:iproute2 nft:nftables haproxy:haproxy nsenter:util-linux; do
+for need in tc:iproute2 nft:nftables haproxy:haproxy nsenter:util-linux curl:curl; do
 	command -v "${need%:*}" >/dev/null || missing+=("${need#*:}")
 done
 if [ ${#missing[@]} = 0 ]; then

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -59,7 +60,8 @@ type host struct {
 	ip     string
 }
 
-func (l *lan) addHost(number int) *host {
+func (l *lan) addHost(ip string) *host {
+	number := strings.TrimPrefix(ip, l.prefix)
 	holder := exec.Command("sleep", "infinity")
 	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	h := &host{t: l.t, holder: spawn(l.t, os.DevNull, holder)}
@@ -72,7 +74,7 @@ func (l *lan) addHost(number int) *host {
 	}
 	run(l.t, exec.Command("ip", "-batch", "-"), l.linkUp(outer)+" master "+l.bridge, "link set "+inner+" netns "+h.holder.pid)
 	run(l.t, h.command("ip", "-batch", "-"), "link set lo up", "link set "+inner+" name eth0", l.linkUp("eth0"))
-	h.setAddress(l.address(number))
+	h.setAddress(ip)
 	h.nft("add table ip faults",
 		"add counter ip faults dropped",
 		"add chain ip faults input { type filter hook input priority 0; }",

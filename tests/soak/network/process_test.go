@@ -16,8 +16,9 @@ import (
 
 // process runs in the background, at most until its test ends.
 type process struct {
-	pid  string
-	kill func()
+	pid    string
+	kill   func()
+	signal func(os.Signal) error
 }
 
 // spawn starts a command and appends its output to a file.
@@ -38,7 +39,7 @@ func spawn(t *testing.T, log string, cmd *exec.Cmd) process {
 		_ = cmd.Wait()
 	})
 	t.Cleanup(kill)
-	return process{strconv.Itoa(cmd.Process.Pid), kill}
+	return process{strconv.Itoa(cmd.Process.Pid), kill, cmd.Process.Signal}
 }
 
 // run returns the output of a command that must succeed. The lines are its input.

@@ -63,6 +63,9 @@ type timedStatus struct {
 
 func newTrial(t *testing.T, f fault) *trial {
 	r := &trial{cluster: newCluster(t, os.Getenv(programsVariable), f.wiring), fault: f}
+	if f.setUp != nil {
+		f.setUp(r.cluster)
+	}
 	s := r.await("a follower in the system shard leads a data shard", r.chooseVictim)
 	if f.prepare != nil {
 		f.prepare(r)
