@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/tests/manual"
 )
 
 const healthySync = 2 * time.Millisecond
@@ -82,8 +83,22 @@ func wantReportedAsSlow(t *testing.T, c *nodetest.Cluster, slow *nodetest.Server
 	if got := report.Nodes[slow.Index].Slow; !report.Healthy || !warns || got != cause {
 		t.Errorf("the cause is %q, the problems are %v and the warnings are %v", got, report.Problems, report.Warnings)
 	}
+	if cause == "disk" {
+		wantInManual(t, "nodes-slow", report.Warnings)
+	}
 	if series, _ := c.Scrape(t, slow.Index); series[`ringfort_node_slow{cause="`+cause+`"}`] != 1 {
 		t.Error("the metric does not show the cause")
+	}
+}
+
+func wantInManual(t *testing.T, block string, warnings []health.Problem) {
+	t.Helper()
+	var text string
+	for _, p := range warnings {
+		text += p.What + "\n"
+	}
+	if err := manual.Check(block, text); err != nil {
+		t.Error(err)
 	}
 }
 

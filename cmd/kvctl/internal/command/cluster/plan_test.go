@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/tests/manual"
 )
 
 // balancedCluster has three nodes with the given disk and a fourth with room, and plans no move.
@@ -122,5 +123,15 @@ func TestThePlanSaysThatASetRateLimitsRepairs(t *testing.T) {
 		if code != exit.OK || strings.Contains(out, "snapshot-rate is set") != tc.want {
 			t.Errorf("%+v: exit code %d: %s", tc, code, out)
 		}
+	}
+}
+
+func TestTheManualShowsThePlanOfADrain(t *testing.T) {
+	c := &repairingCluster{reason: "leave", rate: &adminv1.NodeSetting{}}
+	c.Cluster = "c"
+	c.address = cmdtest.ServeAdmin(t, c)
+	_, out := kvctl.RunAgainst(t, c.address, "cluster", "plan")
+	if err := manual.Check("nodes-plan", out); err != nil {
+		t.Error(err)
 	}
 }
