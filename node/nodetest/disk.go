@@ -181,6 +181,9 @@ func (s *Server) Unhang() {
 // SlowLog makes every sync of the node's log take so long, in any life; 0 ends that.
 func (s *Server) SlowLog(sync time.Duration) { s.syncTime.Store(int64(sync)) }
 
+// SlowApply makes every application of committed entries take so long, in any life; 0 ends that.
+func (s *Server) SlowApply(apply time.Duration) { s.applyTime.Store(int64(apply)) }
+
 func (s *Server) tuneHangs(o *raftstore.Options) {
 	o.Hooks.BeforeSync = func() {
 		s.logHang.Pass()
@@ -189,6 +192,9 @@ func (s *Server) tuneHangs(o *raftstore.Options) {
 	o.Hooks.BeforeApply = func(shard shardmap.ShardID) {
 		if hung := s.hungShard.Load(); hung == 0 || hung == uint64(shard) {
 			s.applyHang.Pass()
+		}
+		if slow := s.applyTime.Load(); slow > 0 {
+			time.Sleep(time.Duration(slow))
 		}
 	}
 }

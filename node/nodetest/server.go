@@ -38,6 +38,7 @@ type Server struct {
 
 	logHang, applyHang hang.Point    // of the disk, in any life
 	syncTime           atomic.Int64  // see SlowLog
+	applyTime          atomic.Int64  // see SlowApply
 	hungShard          atomic.Uint64 // see HangApplyOf
 	pause              pause
 

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/manual"
 )
 
 // free is how much space there is where a directory lies.
@@ -21,6 +23,14 @@ func free(t *testing.T, dir string) uint64 {
 		t.Fatal(err)
 	}
 	return fs.Bavail * uint64(fs.Bsize)
+}
+
+// printsBlock compares the output of a command with a block of a runbook.
+func printsBlock(t *testing.T, r harness.Result, block string) {
+	t.Helper()
+	if err := manual.Check(block, r.Stdout+r.Stderr); err != nil {
+		t.Error(err)
+	}
 }
 
 // A replica that does not run, and disks that fill up, are seen where one looks
@@ -87,11 +97,17 @@ func TestTroubleIsSeen(t *testing.T) {
 		must(t, 0, local("restart", "--all")...)
 	}
 	space(free(t, dir) / 3 * 4)
-	must(t, 12, "put", "a", "2").Wants(t, `reads and deletes still work; free disk space on node n[123] \(directory .*/data/store\)`, "^hint: kvctl cluster status shows")
+	refused := must(t, 12, "put", "a", "2")
+	printsBlock(t, refused, "disk-error")
+	refused.Wants(t, `reads and deletes still work; free disk space on node n[123] \(directory .*/data/store\)`, "^hint: kvctl cluster status shows")
 	must(t, 0, "cluster", "status").Wants(t, "n1 is low on disk space .*: the shards that it leads reject puts", "^hint: free up space on n3, in the file system of "+dir+"/n3/")
 	must(t, 9, "cluster", "status", "--check").Wants(t, "n2 is low on disk space")
-	must(t, 0, "cluster", "nodes").Wants(t, "^n1 .* low +[0-9.]+ [KMGT]iB ")
-	must(t, 0, "node", "status", "n1").Wants(t, "^space +low: .* free of .*, low below ")
+	nodes := must(t, 0, "cluster", "nodes")
+	printsBlock(t, nodes, "disk-nodes")
+	nodes.Wants(t, "^n1 .* low +[0-9.]+ [KMGT]iB ")
+	node := must(t, 0, "node", "status", "n1")
+	printsBlock(t, node, "disk-node-status")
+	node.Wants(t, "^space +low: .* free of .*, low below ")
 	must(t, 0, "get", "a")
 	must(t, 0, "del", "b")
 

@@ -105,7 +105,7 @@ func TestVerify(t *testing.T) {
 	}
 
 	// The status reports the mismatch until the replica is rebuilt.
-	must(t, 9, "cluster", "status", "--check")
+	printsBlock(t, must(t, 9, "cluster", "status", "--check"), "divergence-status-differ")
 	must(t, 4, "shard", "rebuild", fmt.Sprint(different), "--node", victim)
 	must(t, 0, "shard", "rebuild", fmt.Sprint(different), "--node", victim, "--yes")
 	must(t, 0, "cluster", "status", "--check")

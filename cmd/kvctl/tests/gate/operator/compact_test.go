@@ -23,7 +23,7 @@ func TestCompactReportsWhatItReclaimed(t *testing.T) {
 			o.must(err)
 		}
 		o.expect(0, "put kept value")
-		o.expect(0, "node compact n2", "n2 reclaimed ")
+		o.printsBlock("maintenance-compact", 0, "node compact n2", "n2 reclaimed ")
 		o.expect(0, "delete-range old/ --yes")
 		var got struct {
 			Before int `json:"state_bytes_before"`

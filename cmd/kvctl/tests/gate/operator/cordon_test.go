@@ -106,7 +106,7 @@ func TestMT1_MT3_ACordonNeverCostsAvailability(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := operate(t, nodetest.Start(t, nodetest.Options{Shards: 1}))
 		o.must(o.Servers[2].Stop())
-		o.expect(exitUnavailable, "node cordon n1 --timeout 3s", "not safe to stop", "n3 is unreachable")
+		o.printsBlock("maintenance-not-safe", exitUnavailable, "node cordon n1 --timeout 3s", "not safe to stop", "n3 is unreachable")
 		o.expect(exitConflict, "node cordon n2", "already cordoned (n1)")
 		o.expect(exitUnavailable, "node cordon n2 --force --timeout 3s -o json", `"safe_to_stop": false`)
 

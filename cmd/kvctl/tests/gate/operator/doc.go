@@ -19,4 +19,5 @@
 // the nodes back. The hints must lead to exports that restore every acknowledged write.
 //
 // The maintenance commands are tested here too, because they also need kvctl and a cluster in virtual time.
+// For the same reason, runbooks_test.go follows the runbooks here, and compares the output that they show.
 package operator
