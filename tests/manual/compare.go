@@ -93,7 +93,7 @@ var varying = []struct {
 	{regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?`), "TIME"},
 	{regexp.MustCompile(`\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b|\b[0-9a-f]{8,}\b`), "0"},
 	{regexp.MustCompile(`\b\d+(\.\d+)? ?([KMGT]i)?B\b`), "SIZE"},
-	{regexp.MustCompile(`\b(\d+(\.\d+)?(ns|µs|us|ms|s|m|h|d))+\b`), "DURATION"},
+	{regexp.MustCompile(`\b(\d+(\.\d+)?(ns|µs|us|ms|s|m|h|d))+\b|\b\d+(\.\d+)? (µs|ms|s)\b`), "DURATION"},
 	{regexp.MustCompile(`\d+(,\d{3})*(\.\d+)?`), "0"},
 }
 

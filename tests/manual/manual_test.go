@@ -12,6 +12,7 @@ func TestCompare(t *testing.T) {
 	}{
 		{"numbers and spaces", "n1   up  127.0.0.1:7401  1,204", "n3\tup 10.0.0.3:21000 7", true},
 		{"sizes and durations", "2.0 KiB in 1m3s", "900 B in 12ms", true},
+		{"durations with a space", "took 38 µs", "took 2.96 ms", true},
 		{"times, IDs and paths", "2027-01-04T10:00:00Z 3fa9c2d1 in /mnt/a", "2000-01-01T00:00:01.5Z 00417788 in /b/c", true},
 		{"the order of lines", "up\ndown", "down\nup\nup", true},
 		{"an excerpt", "up\n...", "down\nup", true},

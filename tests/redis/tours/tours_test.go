@@ -60,13 +60,10 @@ type step struct {
 	block   string // the name of a block on another page that shows the output too
 }
 
-// spacedUnit matches the end of a duration such as "38 µs", whose unit varies between runs.
-var spacedUnit = regexp.MustCompile(`(\d) (µs|ms|s)\b`)
-
 // compare returns an error unless the manual shows this output for the step, or shows none.
 func (s step) compare(output string) error {
 	if s.prints != "" {
-		err := manual.Compare(spacedUnit.ReplaceAllString(s.prints, "$1$2"), spacedUnit.ReplaceAllString(output, "$1$2"))
+		err := manual.Compare(s.prints, output)
 		if err != nil {
 			return fmt.Errorf("%s: %w\nThe command printed:\n%s", s.command, err, output)
 		}
