@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -48,6 +49,7 @@ func TestDraws(t *testing.T) {
 		p := plan.Draw(*firstSeed + i)
 		t.Run(fmt.Sprint(p.Seed), func(t *testing.T) {
 			t.Parallel()
+			defer collectClusters()
 			now, demanded := compare(t, p)
 			if now.Err == nil {
 				finished.Add(1)
@@ -58,6 +60,10 @@ func TestDraws(t *testing.T) {
 		})
 	}
 }
+
+// collectClusters frees the clusters of a draw. A stopped cluster can stay reachable through one more
+// collection. With GOGC=400, each collection would then allow a larger heap than the one before.
+func collectClusters() { runtime.GC() }
 
 // compare gives the candidate one run. It reports whether a released client has finished.
 func compare(t *testing.T, p *plan.Plan) (now plan.Outcome, demanded bool) {
