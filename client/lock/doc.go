@@ -32,6 +32,8 @@
 //   - The Boot method of the client's clock keeps running while the machine is suspended,
 //     as it does by default. Otherwise the holder overestimates its lease by the duration
 //     of the suspension.
+//   - The holder is running. After a pause of its process or machine, its context stays
+//     live until the lease's timer has run; see "Fencing".
 //   - Nothing else deletes or overwrites the key. The holder detects such a change only at
 //     its next renewal, up to a third of the TTL later.
 //

@@ -199,8 +199,8 @@ func TestEtcdPortOfAnElectionPassesTheLeadershipOn(t *testing.T) {
 		join := func(c *client.Client, address string) (resign func() error) {
 			defer letPass(time.Second)
 			return inBackground(t, func(ctx context.Context) error {
-				return campaign(ctx, c, address, func(ctx context.Context, fence uint64) error {
-					fences <- fence
+				return campaign(ctx, c, address, func(ctx context.Context, lease *lock.Lease) error {
+					fences <- lease.Token()
 					<-ctx.Done()
 					return context.Cause(ctx)
 				})

@@ -107,10 +107,8 @@ func publish(ctx context.Context, c *client.Client, report string) error {
 }
 
 func campaign(ctx context.Context, c *client.Client, address string,
-	lead func(ctx context.Context, fence uint64) error) error {
-	return lock.Do(ctx, c, "scheduler", func(leading context.Context, lease *lock.Lease) error {
-		return lead(leading, lease.Token()) // Returning resigns.
-	}, lock.WithValue(address))
+	lead func(ctx context.Context, lease *lock.Lease) error) error {
+	return lock.Do(ctx, c, "scheduler", lead, lock.WithValue(address))
 }
 
 func observeLeader(ctx context.Context, c *client.Client, found func(string)) error {
