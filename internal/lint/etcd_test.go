@@ -1,10 +1,7 @@
 package lint
 
 import (
-	"encoding/json"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -35,37 +32,27 @@ func TestTheEtcdPageShowsOnlyCompiledCode(t *testing.T) {
 	}
 }
 
+// The options are listed in a file, because only the module tests/peers depends on etcd, and these
+// tests must not download it.
 func TestTheEtcdPageNamesEveryOption(t *testing.T) {
-	// Only the module tests/peers depends on etcd.
-	download := exec.Command("go", "mod", "download", "-json", "go.etcd.io/etcd/client/v3")
-	download.Dir = "../../tests/peers"
-	output, err := download.Output()
-	if err != nil {
-		t.Fatalf("%v: %s", err, output)
+	const optionsFile = "testdata/etcd-options.txt"
+	var lines []string
+	for line := range strings.Lines(readText(t, optionsFile)) {
+		if !strings.HasPrefix(line, "#") {
+			lines = append(lines, strings.TrimSpace(line))
+		}
 	}
-	var module struct{ Dir string }
-	if err := json.Unmarshal(output, &module); err != nil {
-		t.Fatal(err)
+	if len(lines) < 2 {
+		t.Fatalf("%s has no options: the lint would pass on anything", optionsFile)
+	}
+	release, options := lines[0], lines[1:]
+	if !strings.Contains(readText(t, "../../tests/peers/go.mod"), "\t"+release+"\n") {
+		t.Errorf("tests/peers no longer uses %s: write %s again, with the commands at its top", release, optionsFile)
 	}
 	page := readText(t, etcdPage)
-	declaration := regexp.MustCompile(`(?m)^func (With\w+)\(`)
-	for _, dir := range []string{module.Dir, filepath.Join(module.Dir, "concurrency")} {
-		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		var source strings.Builder
-		for _, name := range files {
-			source.WriteString(readText(t, name))
-		}
-		options := declaration.FindAllStringSubmatch(source.String(), -1)
-		if len(options) == 0 {
-			t.Errorf("%s has no options", dir)
-		}
-		for _, option := range options {
-			if !regexp.MustCompile(`\b` + option[1] + `\b`).MatchString(page) {
-				t.Errorf("the page does not name %s of %s", option[1], dir)
-			}
+	for _, option := range options {
+		if !regexp.MustCompile(`\b` + option + `\b`).MatchString(page) {
+			t.Errorf("%s does not name etcd's option %s", etcdPage, option)
 		}
 	}
 }
