@@ -16,7 +16,10 @@ type Block struct {
 	Text string
 }
 
-var namedBlock = regexp.MustCompile("(?s)<!-- output: ([a-z0-9-]+) -->\n *```[a-z]*\n(.*?) *```")
+var (
+	namedBlock = regexp.MustCompile("(?s)<!-- output: ([a-z0-9-]+) -->\n *```[a-z]*\n(.*?) *```")
+	blockName  = regexp.MustCompile(`(?m)^ *<!-- *output\b`)
+)
 
 // Blocks returns the named blocks of all pages in docs.
 func Blocks() ([]Block, error) {
@@ -40,12 +43,23 @@ func Blocks() ([]Block, error) {
 		if err != nil {
 			return err
 		}
-		for _, match := range namedBlock.FindAllStringSubmatch(string(text), -1) {
-			blocks = append(blocks, Block{Name: match[1], Page: page, Text: match[2]})
-		}
-		return nil
+		found, err := blocksOf(page, string(text))
+		blocks = append(blocks, found...)
+		return err
 	})
 	return blocks, err
+}
+
+// blocksOf refuses a malformed name, because its block would look tested although it is not.
+func blocksOf(page, text string) (blocks []Block, err error) {
+	for _, match := range namedBlock.FindAllStringSubmatch(text, -1) {
+		blocks = append(blocks, Block{Name: match[1], Page: page, Text: match[2]})
+	}
+	if names := len(blockName.FindAllString(text, -1)); names != len(blocks) {
+		return nil, fmt.Errorf("%s names %d blocks of output, but has %d; write <!-- output: some-name --> "+
+			"on the line before each block, with only lowercase letters, digits and hyphens in the name", page, names, len(blocks))
+	}
+	return blocks, nil
 }
 
 // startDir is read before a test can change the working directory.

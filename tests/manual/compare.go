@@ -44,7 +44,9 @@ func Compare(shown, printed string) error {
 			excerpt = true
 			continue
 		}
-		compared++
+		if strings.Trim(line, ". ") != "" { // dots alone would match any output
+			compared++
+		}
 		pattern := patternOf(line)
 		found := false
 		for i, candidate := range printedLines {

@@ -14,9 +14,10 @@
 // # What is compared
 //
 // Each line of the block must occur in the output, and each line of the output must occur in the
-// block. The order of the lines and the spaces between words do not matter. Numbers, sizes,
-// durations, times, hexadecimal IDs and absolute paths vary between runs, so they match any other
-// value of their kind. A test must therefore assert the numbers that matter to it separately.
+// block. The order of the lines, how often a line occurs, and the spaces between words do not
+// matter. Numbers, sizes, durations, times, hexadecimal IDs and absolute paths vary between runs, so
+// they match any other value of their kind. A test must therefore assert the numbers that matter to
+// it separately, and also the number of rows.
 //
 // Three dots in a line match any text. A line that consists of three dots says that the block is an
 // excerpt, and the output may then have more lines.

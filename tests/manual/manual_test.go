@@ -1,7 +1,12 @@
 package manual
 
 import (
-	"os/exec"
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -23,6 +28,7 @@ func TestCompare(t *testing.T) {
 		{"a line that is no longer printed", "up\ndown\n...", "up", false},
 		{"a new line", "up", "up\nwarning", false},
 		{"a block without output", "...", "up", false},
+		{"a block of wildcards", "......", "up", false},
 	} {
 		err := Compare(c.shown, c.printed)
 		if same := err == nil; same != c.same {
@@ -31,26 +37,94 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-func TestEveryBlockHasItsOwnNameAndATest(t *testing.T) {
-	root, err := Root()
-	if err != nil {
-		t.Fatal(err)
+func TestAMalformedNameIsRefused(t *testing.T) {
+	const block = "```text\nup\n```\n"
+	if blocks, err := blocksOf("a.md", "<!-- output: a-1 -->\n"+block); err != nil || len(blocks) != 1 {
+		t.Errorf("a correct page has the blocks %v and the error %v", blocks, err)
 	}
+	for _, name := range []string{"<!-- output: a -->\n\n", "<!-- output: A_1 -->\n", "<!--output: a-->\n"} {
+		if _, err := blocksOf("a.md", name+block); err == nil {
+			t.Errorf("accepted %q", name)
+		}
+	}
+}
+
+func TestEveryBlockHasItsOwnNameAndATest(t *testing.T) {
 	blocks, err := Blocks()
 	if err != nil {
 		t.Fatal(err)
 	}
+	if len(blocks) == 0 {
+		t.Fatal("found no blocks")
+	}
+	tested := namesInTests(t)
 	pages := map[string]string{}
 	for _, block := range blocks {
 		if other, taken := pages[block.Name]; taken {
 			t.Errorf("%s and %s both have a block called %s", other, block.Page, block.Name)
 		}
 		pages[block.Name] = block.Page
-		search := exec.Command("git", "grep", "--untracked", "-qF",
-			"-e", "manual "+block.Name+" ", "-e", `"`+block.Name+`"`, "--", "*.txtar", "*_test.go")
-		search.Dir = root
-		if err := search.Run(); err != nil {
-			t.Errorf("%s: no test compares the block %s with the output of a command (%v)", block.Page, block.Name, err)
+		if !slices.Contains(tested, block.Name) {
+			t.Errorf("%s: no test in cmd or tests compares the block %s with the output of a command", block.Page, block.Name)
 		}
 	}
+}
+
+var (
+	nameInScript = regexp.MustCompile(`(?m)^(?:\[\S+\] )*manual (\S+) `)
+	nameInGo     = regexp.MustCompile(`"([a-z0-9-]+)"`)
+)
+
+// namesInTests returns the names that scripts compare. Go tests pass theirs through helpers, so every
+// string counts in the tests of a package that calls Check.
+func namesInTests(t *testing.T) (names []string) {
+	root, err := Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	repository := os.DirFS(root)
+	inPackage := map[string][]string{}
+	checks := map[string]bool{}
+	visit := func(file string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() && (entry.Name() == "node_modules" || entry.Name() == "vendor") {
+			return fs.SkipDir
+		}
+		script := strings.HasSuffix(file, ".txtar")
+		if !script && !strings.HasSuffix(file, "_test.go") {
+			return nil
+		}
+		text, err := fs.ReadFile(repository, file)
+		if err != nil {
+			return err
+		}
+		if script {
+			names = append(names, namesIn(nameInScript, string(text))...)
+			return nil
+		}
+		dir := path.Dir(file)
+		inPackage[dir] = append(inPackage[dir], string(text))
+		if strings.Contains(string(text), "manual."+"Check(") { // in two parts, so that this file does not count
+			checks[dir] = true
+		}
+		return nil
+	}
+	for _, top := range []string{"cmd", "tests"} {
+		if err := fs.WalkDir(repository, top, visit); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for dir := range checks {
+		names = append(names, namesIn(nameInGo, strings.Join(inPackage[dir], "\n"))...)
+	}
+	return names
+}
+
+func namesIn(pattern *regexp.Regexp, text string) (names []string) {
+	for _, match := range pattern.FindAllStringSubmatch(text, -1) {
+		names = append(names, match[1])
+	}
+	return names
 }
