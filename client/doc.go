@@ -212,9 +212,9 @@ package client
 //     to a fresh one.
 //   - The pauses between attempts grow, with jitter: to half a second for connecting to a
 //     node, to a fifth of a second for a call.
-//   - A scan buffers what Scan says, plus what package scanpool reads ahead of a slow loop and
-//     what the streams' flow control lets through. If its loop stands still, the nodes stop
-//     sending. They close the streams after a while, and the client resumes.
+//   - A scan buffers the pages that docs/reference/limits.md#scans lists, plus what the streams'
+//     flow control lets through. If its loop stands still, the nodes stop sending. They close
+//     the streams after a while, and the client resumes.
 //   - A watch queues changes for its loop: about 28 MiB, and 256 MiB for all watches of the
 //     client (watch_queue.go). A watch whose queue is full pauses, and later catches up from
 //     the nodes' history, so it does not delay the other watches of its stream.

@@ -119,15 +119,6 @@ func (r *ScanReport) Token() Token { return r.position }
 //
 // Canceling ctx ends the whole scan before its next item. If ctx has no deadline, the scan fails with
 // [ErrTimeout] when it receives nothing for the client's timeout.
-//
-// A scan in [ByKey] order sends one request to each of the fewest nodes that hold all the shards,
-// and these nodes also answer for the shards that they do not lead. Below cluster version 4, it
-// sends one request to each shard. It has at most 48 streams open. Up to 32 of them stay open, and
-// each buffers a 256 KiB page plus one value. Any others are read in batches, each from a newer
-// snapshot as after an interruption. They share a buffer of 16 MiB, or one key each if that is
-// larger, and values that do not fit are fetched when the scan reaches them. A scan in [BySlot]
-// order buffers one page at a time, or one per node while it finds out whether it has few keys.
-// Data in flight on the connections is additional to these limits.
 func (c *Client) Scan(ctx context.Context, keys Keys, opts ...ScanOption) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) { c.scanInto(ctx, verbScan, keys, opts, yield) }
 }
