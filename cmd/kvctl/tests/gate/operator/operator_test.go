@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"net"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
@@ -90,11 +92,22 @@ func (o *operator) run(endpoints []int, command string) (code int, stdout, stder
 }
 
 func (o *operator) runUntil(ctx context.Context, endpoints []int, command string) (code int, stdout, stderr string) {
+	// Cobra keeps every command in a global table of completions. A command that referred to the
+	// scenario would keep its cluster in memory until the last test has ended.
+	scenario := weak.Make(o.scenario)
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		if s := scenario.Value(); s != nil {
+			return s.dialAsOperator(ctx, address)
+		}
+		return nil, net.ErrClosed
+	}
+	environment := map[string]string{"HOME": o.home}
+
 	var out, errs bytes.Buffer
 	code = cli.Run(ctx, cli.System{
 		Args:  append(strings.Fields(command), "--endpoints", o.addresses(endpoints)),
-		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, Dial: o.dialAsOperator,
-		Getenv: func(name string) string { return map[string]string{"HOME": o.home}[name] },
+		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, Dial: dial,
+		Getenv: func(name string) string { return environment[name] },
 	})
 	fmt.Fprintf(&o.transcript, "$ kvctl %s  # through %s, exit code %d\n%s", command, o.names(endpoints), code, &errs)
 	return code, out.String(), errs.String()
