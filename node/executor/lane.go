@@ -195,6 +195,8 @@ func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord, until time
 		answers = slices.Repeat([]*kvv1.Answer{failure(kverr.New(kind, "node %s did not respond: %v", node.Short(), err))}, l.batch)
 	} else if !slices.ContainsFunc(answers, suggestsAnotherLeader) {
 		l.search.Found()
+	} else if kindOf(answers[0]) == kverr.Unavailable {
+		l.search.Unavailable(shard)
 	}
 	return l.settle(answers)
 }

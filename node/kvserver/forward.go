@@ -53,9 +53,7 @@ func (s *Server) findLeader(ctx context.Context, at *attempt) *kvv1.Answer {
 	for {
 		changed := s.leaders.Changed() // before looking, so that no change is missed
 		setTimeLeft(ctx, at.op)
-		at.op.Spread = at.answer == nil && MaySpread(at.op) // a follower here gets one attempt
-		at.answer = s.serveHere(ctx, at.op)
-		at.op.Spread = false
+		s.tryHere(ctx, at)
 		if at.answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_NOT_LEADER {
 			s.forward(ctx, at)
 		}
@@ -74,6 +72,18 @@ func (s *Server) findLeader(ctx context.Context, at *attempt) *kvv1.Answer {
 		if ctx.Err() != nil || !time.Now().Before(at.giveUp) || at.inDoubt == nil && at.search.Futile() {
 			return s.noLeader(at)
 		}
+	}
+}
+
+// tryHere gives the operation to this node. A follower here may serve the first attempt at a get.
+func (s *Server) tryHere(ctx context.Context, at *attempt) {
+	spread := at.answer == nil && MaySpread(at.op)
+	at.op.Spread = spread
+	at.answer = s.serveHere(ctx, at.op)
+	at.op.Spread = false
+	if spread && at.answer.Error != nil {
+		// The follower may have waited for a silent leader. The wait for another leader starts now.
+		at.giveUp = time.Now().Add(leaderWait(ctx))
 	}
 }
 
@@ -136,6 +146,9 @@ func (s *Server) forward(ctx context.Context, at *attempt) {
 		at.unreached, at.reason, at.giveUp = node, nil, time.Now().Add(leaderWait(ctx))
 	case kind != kvv1.ErrorKind_ERROR_KIND_NOT_LEADER:
 		at.answer, at.reason = a, a
+		if kind == kvv1.ErrorKind_ERROR_KIND_UNAVAILABLE {
+			at.search.Unavailable(shardmap.ShardID(record.GetShard()))
+		}
 	}
 }
 

@@ -120,8 +120,12 @@ func (t *Tracker) check(now time.Time) time.Duration {
 	for _, target := range timedOut {
 		t.investigate(target)
 	}
+	pause := checkEvery
 	for _, w := range watches {
 		if now.Sub(w.began) < checkEvery/2 {
+			if t.learned(w.Shard).Term > w.term { // It may be futile as soon as it is old enough.
+				pause = checkEvery / 2
+			}
 			continue
 		}
 		if t.investigate(w.Target) {
@@ -134,7 +138,7 @@ func (t *Tracker) check(now time.Time) time.Duration {
 	if resting {
 		return restingCheckEvery
 	}
-	return checkEvery
+	return pause
 }
 
 // investigate finds out whether a target still responds and leads, and reports whether that takes probes.

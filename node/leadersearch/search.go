@@ -31,6 +31,8 @@ type Search struct {
 	pause   time.Duration
 	paused  time.Duration // the sum of all pauses
 	began   time.Time
+
+	awaited shardmap.LeaderHint // the leader that was last unavailable
 }
 
 // Next returns the node for the next attempt, or "" if there is none. That is the known leader, unless
@@ -97,3 +99,21 @@ func (s *Search) Moved() { s.last = "" }
 // Found tells the search that the last node answered as the leader, although the request must be
 // retried. The retry goes to the known leader, because a follower could only delay it.
 func (s *Search) Found() { s.last = "" }
+
+// Unavailable tells the search that the last node cannot serve a shard now. If this node's replica follows
+// that node, the retry goes to the known leader too. The node is then usually a new leader that is not ready
+// yet, and another voter may be its silent predecessor. Otherwise the replica will soon hear of an election.
+func (s *Search) Unavailable(shard shardmap.ShardID) {
+	if s.Tracker == nil {
+		return
+	}
+	followed, _ := s.Tracker.opts.Local(shard)
+	if followed.Node != s.last {
+		return
+	}
+	if followed != s.awaited { // The pauses have grown during the election, but a new leader is soon ready.
+		s.awaited = followed
+		s.pause = 0
+	}
+	s.Found()
+}

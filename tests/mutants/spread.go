@@ -112,6 +112,26 @@ var spreadGets = []Mutant{
 		Suite: []string{"spread"},
 	},
 	{
+		Name: "get-tries-the-silent-predecessor",
+		Bug:  "While a new leader is not ready, a get asks the other voters, and waits for the silent former leader.",
+		Edits: []Edit{{
+			File: "node/leadersearch/search.go",
+			Old:  "if followed.Node != s.last {",
+			New:  "if true {",
+		}},
+		Suite: []string{"silent-leaders"},
+	},
+	{
+		Name: "poll-uses-up-the-wait-for-a-leader",
+		Bug:  "A unary get that has waited at a follower for a silent leader fails just before the new one is ready.",
+		Edits: []Edit{{
+			File: "node/kvserver/forward.go",
+			Old:  "if spread && at.answer.Error != nil {",
+			New:  "if false {",
+		}},
+		Suite: []string{"silent-leaders"},
+	},
+	{
 		Name: "updates-read-from-followers",
 		Bug:  "The reads of an Update are spread, so they are older and conflict more often.",
 		Edits: []Edit{{

@@ -216,6 +216,23 @@ func TestEveryCallRecoversFromASilentNode(t *testing.T) {
 	}
 }
 
+// A follower serves these gets itself. Without other calls, its node has not yet found out that the former
+// leader is silent when the new one is elected.
+func TestHN1_GetsAloneRecoverFromASilentLeader(t *testing.T) {
+	names := []string{"gRPC get", "HTTP get", "Redis GET"}
+	gets := slices.DeleteFunc(rows(), func(r row) bool { return !slices.Contains(names, r.name) })
+	rng := rand.New(rand.NewPCG(*seed, 0))
+	for range testtier.Pick(t, 1, 1, 10) {
+		for _, f := range faults {
+			t.Run(f.name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					runColumn(start(t, layouts[0]), f, slices.Clone(gets), []time.Duration{time.Second}, rng)
+				})
+			})
+		}
+	}
+}
+
 func runColumn(c *cluster, f fault, rows []row, deadlines []time.Duration, rng *rand.Rand) {
 	reachable := slices.DeleteFunc(rows, func(r row) bool { return r.redirected && f.keepsRoles })
 	callers := newCallers(c, rng, reachable, deadlines)
