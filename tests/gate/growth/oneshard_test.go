@@ -132,6 +132,10 @@ func TestRequestResultsSplitOneShardOnce(t *testing.T) {
 	})
 }
 
+// Gets with this timeout stay at a busy leader (ADR 0118). Others would be spread over the followers,
+// and a split would then gain nothing (ADR 0120).
+const tooShortToSpread = 500 * time.Millisecond
+
 func TestGetsSplitOneShardOnlyIfItsLeaderIsBusy(t *testing.T) {
 	testtier.Require(t, testtier.Soak)
 	var used atomic.Int64
@@ -143,7 +147,7 @@ func TestGetsSplitOneShardOnlyIfItsLeaderIsBusy(t *testing.T) {
 		read := func(cpuPerSecond time.Duration) {
 			tick := time.Tick(time.Second / 10)
 			for end := time.Now().Add(270 * time.Second); time.Now().Before(end) && c.shards() == 1; <-tick {
-				_, err := kv.GetMany(c.t.Context(), keys)
+				_, err := kv.GetMany(c.within(tooShortToSpread), keys)
 				c.must(err)
 				used.Add(int64(cpuPerSecond / 10))
 			}
