@@ -233,6 +233,21 @@ func TestHN1_GetsAloneRecoverFromASilentLeader(t *testing.T) {
 	}
 }
 
+// One kind of call must not depend on what a node or a client has learned from the others.
+func TestEachCallRecoversAlone(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
+	rng := rand.New(rand.NewPCG(*seed, 0))
+	for _, r := range rows() {
+		for _, f := range faults {
+			t.Run(r.name+"/"+f.name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					runColumn(start(t, layouts[0]), f, []row{r}, []time.Duration{time.Second}, rng)
+				})
+			})
+		}
+	}
+}
+
 func runColumn(c *cluster, f fault, rows []row, deadlines []time.Duration, rng *rand.Rand) {
 	reachable := slices.DeleteFunc(rows, func(r row) bool { return r.redirected && f.keepsRoles })
 	callers := newCallers(c, rng, reachable, deadlines)
