@@ -211,6 +211,11 @@ func (t *topology) pickReplica(r *route, c *call, now instant) *conn {
 			}
 		}
 	}
+	for _, n := range fit {
+		if c.replicas == replicaNearest && n != best && n.inPhase(phaseReady) {
+			n.health.Considered(now)
+		}
+	}
 	c.nextReplica++
 	return best
 }

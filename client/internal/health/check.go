@@ -113,6 +113,20 @@ func (r *Record) verify(now time.Duration, backoff *verifications) {
 	}
 }
 
+// Considered notes that a read could have gone to the node. While that goes on, the node gets as many pings
+// as for an idle watch, so that the next read to choose it need not find out that it is silent.
+func (r *Record) Considered(now time.Duration) {
+	quietAtPing := now + pingAfter - time.Duration(r.heard.Load())
+	if quietAtPing < idlePingAfter || r.dueSince.Load() != 0 { // most reads need no lock
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.answersPings && quietAtPing >= r.idlePing {
+		r.Expect(now)
+	}
+}
+
 // Load is what the connection has accepted and the node has not answered.
 type Load struct{ Calls, Bytes int }
 

@@ -103,6 +103,25 @@ func TestAPauseOfTheClientIsNotSilence(t *testing.T) {
 	want(t, "later", n.pass(100*ms), Silent)
 }
 
+func TestAConsideredNodeGetsFewPings(t *testing.T) {
+	for _, tc := range []struct {
+		knowsPings bool
+		idlePing   time.Duration
+		pings      int
+	}{{true, 0, 150}, {true, 10 * time.Second, 6}, {false, 0, 0}} {
+		n := connect(tc.knowsPings)
+		n.answers, n.idlePing = true, tc.idlePing
+		for range 6000 {
+			n.Considered(n.now)
+			n.pass(10 * ms)
+		}
+		want(t, "after the last read", n.pass(time.Minute), Good)
+		if n.pings != tc.pings {
+			t.Errorf("%+v: got %d pings", tc, n.pings)
+		}
+	}
+}
+
 func TestIdleWatchesPingAsOftenAsTheNodeAllows(t *testing.T) {
 	for interval, pings := range map[time.Duration]int{0: 150, 10 * time.Second: 6} {
 		n := connect(true)

@@ -40,6 +40,29 @@ func TestHN3_ALargeWriteOnASlowLineIsSentOnce(t *testing.T) {
 	})
 }
 
+// The victim is the slowest replica, so only the occasional get that measures it again would go there.
+func TestNearestGetsAvoidAnUnusedReplicaThatHasFallenSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, layout{3, 3, 1})
+		dial := func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := c.Dial(ctx, address)
+			if err != nil || address != c.victim.Address() {
+				return conn, err
+			}
+			return slowUplink{conn}, nil
+		}
+		kv, err := client.Open(t.Context(), c.endpoints(), client.WithDialer(dial), client.WithClock(clock.NewVirtual()))
+		c.must(err)
+		defer time.Sleep(time.Second) // for the last writes of the connections
+		defer kv.Close()
+		k := &caller{row: row{name: "get"}, deadline: longDeadline, call: reading(c, kv, "", client.Any(), client.Nearest())}
+		k.run(2 * warmUp)
+		c.cut([]int{nodetest.Outside}, []int{nodetest.Outside})
+		faultAt := time.Now()
+		k.checkRecovery(c, faultAt, k.run(6*time.Second)) // enough gets to measure each replica again
+	})
+}
+
 func TestADistantNodeIsNotDegraded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Shards: 1, Production: true, Latency: 105 * time.Millisecond})
