@@ -304,7 +304,10 @@ func (n *conn) checkTimeout(c *call, now instant) (over bool, next instant, ok b
 // recall takes back the attempts for a shard whose leader is elsewhere by now, so that they
 // need not wait for a node that may never answer.
 func (n *conn) recall(shard shardmap.ShardID) {
-	n.recallIf(errLeaderMoved, func(c *call) bool { return c.try.shard == shard && c.replicas == replicaLeader })
+	n.recallIf(errLeaderMoved, func(c *call) bool {
+		sentToLeader := c.try.leader != nil && c.try.leader.conn == n // also a read that no replica has served
+		return c.try.shard == shard && (c.replicas == replicaLeader || sentToLeader)
+	})
 }
 
 // recallIf takes back the chosen attempts, except for sent writes that must not be repeated. chosen runs

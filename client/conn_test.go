@@ -127,6 +127,29 @@ func TestLeaderChangeMovesSentAndQueuedCalls(t *testing.T) {
 	})
 }
 
+func TestLeaderChangeMovesAReadThatFellBackToTheLeader(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		c := w.open("n1:7400,n2:7400", WithBlock())
+		time.Sleep(time.Second)
+		w.hintAll(1, w.nodes[0])
+		time.Sleep(time.Millisecond)
+		w.nodes[0].script(silent)
+		w.nodes[1].script(always(kvv1.ErrorKind_ERROR_KIND_UNAVAILABLE))
+		time.AfterFunc(time.Second, func() {
+			w.nodes[1].script(leads(w.nodes[1], 2))
+			w.hintAll(2, w.nodes[1])
+		})
+		began := time.Now()
+		if _, err := c.Get(t.Context(), "a", FromFollower()); err != nil && !errors.Is(err, ErrNotFound) {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took != time.Second || len(w.nodes[0].operations()) != 1 {
+			t.Fatalf("took %v, the old leader got %d", took, len(w.nodes[0].operations()))
+		}
+	})
+}
+
 func make9000Pairs() []KV {
 	pairs := make([]KV, 9000)
 	for i := range pairs {
