@@ -27,7 +27,8 @@ var clientRows = []row{
 	{name: "get", prepare: get()},
 	{name: "get from a follower", prepare: get(client.FromFollower())},
 	{name: "get from the nearest", prepare: get(client.Nearest())},
-	{name: "get, bounded staleness", prepare: get(client.BoundedStale(200 * time.Millisecond))},
+	// It needs a second round trip unless another row has recently made its replica confirm the leader.
+	{name: "get, bounded staleness", prepare: get(client.BoundedStale(200 * time.Millisecond)), rarely: 2 * roundTrip},
 	{name: "get, any", prepare: get(client.Any())},
 	{name: "get in a session", prepare: sessionGet},
 	{name: "cached get", prepare: cachedGet},

@@ -55,7 +55,8 @@ func TestEveryCallRecoversFromASlowNode(t *testing.T) {
 					longestCalls(t, callers) // the clients learn of the new leaders
 					time.Sleep(time.Until(until))
 					for i, longest := range longestCalls(t, callers) {
-						if k := callers[i]; longest > 2*healthy[i]+k.overhead && !k.asksAll {
+						k := callers[i]
+						if longest > 2*max(healthy[i], k.rarely)+k.overhead && !k.asksAll {
 							t.Errorf("%s: a call took %v, against %v when healthy", k.name, longest, healthy[i])
 						} else if testing.Verbose() {
 							t.Logf("%-36s healthy %-12v now %v", k.name, healthy[i], longest)

@@ -51,6 +51,8 @@ type row struct {
 	lease time.Duration
 	// overhead is what the call may take in addition, for as long as the node is away.
 	overhead time.Duration
+	// rarely is what a call takes in a healthy cluster, but so seldom that a short run may not show it.
+	rarely time.Duration
 	// redirected says that the caller must reach the leader itself.
 	redirected bool
 	// asksAll says that the call waits for every node that responds, however slowly.
