@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -166,4 +167,36 @@ func TestRG3_EqualScansThatWereFetchedAheadAreEachValidated(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Each call waits while more keys are created than its next run fetches ahead, so its scan has two parts.
+func TestTX14_AScanThatWasFetchedAheadKeepsItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const calls = 40
+		server := kvtest.NewServer(t, kvtest.WithShards(3))
+		server.Delay(kvtest.Match{Kind: kvtest.Scan, Times: kvtest.Forever}, readDelay)
+		server.Delay(kvtest.Match{Kind: kvtest.Txn, Times: kvtest.Forever}, 3*readDelay)
+		c := server.Client()
+		var callers sync.WaitGroup
+		for range calls {
+			callers.Go(func() {
+				runs := 0
+				err := c.Update(t.Context(), func(tx *client.Tx) error {
+					runs++
+					number(tx, "quota")
+					pairs, err := pairsOf(tx.Scan(client.Prefix("d/")))
+					tx.Put(fmt.Sprintf("d/%02d", len(pairs)), nil)
+					return err
+				})
+				if err != nil || runs > 2 {
+					t.Errorf("a call that takes turns needed %d runs: %v", runs, err)
+				}
+			})
+		}
+		callers.Wait()
+		n, err := c.Count(t.Context(), client.Prefix("d/"))
+		if n != calls || err != nil {
+			t.Errorf("the calls created %d keys: %v", n, err)
+		}
+	})
 }

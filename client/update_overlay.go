@@ -16,6 +16,7 @@ type overlay struct {
 	left    uint64          // of the caller's limit; 0 for none
 	last    string          // the last entry that was passed
 	step    int             // in tx.steps; -1 before the first part
+	first   *txScan         // the first part
 
 	// Of the current part.
 	scan     *scan
@@ -57,6 +58,8 @@ func (o *overlay) runScan(s *scan, mayBeAhead bool) (err error) {
 	if o.read, err = tx.addScan(s.keys); err != nil {
 		return err
 	}
+	o.read.first = o.first
+	o.first = cmp.Or(o.first, o.read)
 	if s.limit > 0 {
 		s.limit = o.left + uint64(len(o.own)+len(o.thinned)) // each may hide a stored entry
 	}

@@ -22,7 +22,7 @@ func (tx *Tx) scannedRanges() (scans []txScan) {
 		}
 		seen[s.keys] = true
 		for _, keys := range tx.terms.withoutLockKeys(s.keys) {
-			scans = append(scans, txScan{rangeRead: rangeRead{keys, s.since}, selected: s.selected})
+			scans = append(scans, txScan{rangeRead: rangeRead{keys, s.since}, selected: s.selected, first: s.first})
 		}
 	}
 	return scans
@@ -37,8 +37,9 @@ func (tx *Tx) rangeConditions() (conditions []Compare) {
 	return conditions
 }
 
-// name stands for the range in conflicts and in the client's turns.
-func (s *txScan) name() string { return rangeName(s.selected) }
+// name stands for the range in conflicts and in the client's turns. All parts of a scan have the same name,
+// or a call would lose its turn whenever its scan is divided differently (TX14).
+func (s *txScan) name() string { return rangeName(cmp.Or(s.first, s).selected) }
 
 func rangeName(keys Keys) string { return cmp.Or(keys.from, "\x00") }
 

@@ -16,7 +16,8 @@ import (
 type txScan struct {
 	rangeRead
 	selected Keys
-	ahead    bool // it was fetched before the run
+	first    *txScan // the first part of the scan, if this is a later one
+	ahead    bool    // it was fetched before the run
 }
 
 // passTo sets the part that has been seen, which ends with an entry of the scan.

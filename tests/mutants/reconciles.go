@@ -339,6 +339,12 @@ var reconciles = []Mutant{
 		Suite: []string{"fetch-ahead"},
 	},
 	{
+		Name:  "divided-scan-loses-its-turn",
+		Bug:   "A call whose scan outruns what was fetched ahead commits beside the next call of its client (TX14).",
+		Edits: []Edit{{File: "client/update_overlay.go", Old: "o.read.first = o.first", New: ""}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
 		Name:  "fetched-scan-is-not-validated",
 		Bug:   "A scan that was fetched ahead is validated from the position of a newer one (RG3).",
 		Edits: []Edit{{File: "client/update_ranges.go", Old: " && !s.ahead {", New: " {"}},
