@@ -35,17 +35,28 @@ func checkWork(t *testing.T, c *harness.Cluster, greedy *flooder) {
 		t.Errorf("want at most %.0f objects and %.0f KiB per refusal", *maxObjects, *maxKiB)
 	}
 
-	// A refused connection costs a handshake. A node answers only a few at once, and keeps the others
-	// waiting until the flooder gives up. A slow machine can only lower their number.
-	const promptPerSecond = 10
-	seconds, excess := time.Since(began).Seconds(), float64((*factor-1)**maxConns)
-	most := nodeCount * (excess*(1+seconds/timeout.Seconds()) + promptPerSecond*seconds)
+	most := nodeCount * mostHandshakes(time.Since(began))
 	const connections = `ringfort_user_refused_total{limit="connections",user="greedy"}`
 	handshakes := after[connections] - before[connections]
 	t.Logf("  they spent %.0f handshakes on refused connections", handshakes)
 	if handshakes > most {
 		t.Errorf("want at most %.0f handshakes", most)
 	}
+}
+
+// mostHandshakes bounds the refused connections of one node. The node answers only a few at once, and
+// keeps the others waiting until the flooder gives up. A slow machine can only lower their number.
+func mostHandshakes(period time.Duration) float64 {
+	const (
+		promptPerSecond = 10
+		// streamDelay is the longest wait of a gRPC stream, whose refusal must reach the Go client in time.
+		streamDelay = time.Second
+	)
+	perWorker := func(wait time.Duration) float64 { return 1 + period.Seconds()/wait.Seconds() }
+	excess := float64((*factor - 1) * *maxConns)
+	streams := excess / float64(len(protocols))
+	delayed := (excess-streams)*perWorker(*timeout) + streams*perWorker(min(*timeout, streamDelay))
+	return delayed + promptPerSecond*period.Seconds()
 }
 
 // awaitRequests waits until each protocol has offered the requests of a whole round, which takes longer
