@@ -334,7 +334,7 @@ func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input
 // importError is what an import ends with that met no trouble in the cluster: input that
 // was read to its end may still be none that was meant.
 func importError(f importFlags, input *textinput.File, err error, records, badLines, exports int) error {
-	const forms = "see docs/develop/import.md for the supported formats"
+	const forms = "the messages above say why the others were skipped; see docs/develop/import.md for the supported formats"
 	switch {
 	case errors.Is(err, client.ErrTooLarge):
 		return exit.Usagef("raise max-value-bytes or max-key-bytes with kvctl settings set; --keep-going imports the other records", "%w", err)
