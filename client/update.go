@@ -56,6 +56,9 @@ func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...Writ
 		switch {
 		case errors.Is(err, errQueued):
 			err = u.awaitTurn(ctx)
+		case u.mayFitWithoutReadAhead(err):
+			u.noReadAhead = true
+			err = nil
 		case err != nil:
 		case changed == "":
 			return fnErr

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -154,6 +155,15 @@ func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []strin
 		return
 	}
 	a.fetched, tx.ahead = a.client.now(), a
+}
+
+// mayFitWithoutReadAhead reports whether the last run may have been too large only because it had fetched
+// scans ahead. Such a scan counts twice if the function reads further than what was fetched.
+func (r *runner) mayFitWithoutReadAhead(err error) bool {
+	if r.noReadAhead || r.last == nil || !errors.Is(err, ErrTooLarge) || errors.Is(err, ErrInDoubt) {
+		return false
+	}
+	return slices.ContainsFunc(r.last.scans, func(s *txScan) bool { return s.ahead })
 }
 
 // reads reports whether the step has read the key or the range that a conflict has named.

@@ -3,8 +3,10 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
 
@@ -35,6 +37,37 @@ func TestRG5_AHoldExpectsTheWritesOfTheLastRunThatHadAny(t *testing.T) {
 	if got := expected.Load(); got != "[out]" || err != nil {
 		t.Errorf("the hold expects writes of %v: %v", got, err)
 	}
+}
+
+// The second run finds more keys than it has fetched ahead, so its scan has two parts. Nodes recognize a
+// repeated hold by its ranges, which therefore must not depend on where a scan was divided.
+func TestAHoldNamesAScanThatWasFetchedAheadOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var held []string
+		server := kvtest.NewServer(t)
+		server.Delay(kvtest.Match{Kind: kvtest.Scan, Times: kvtest.Forever}, readDelay)
+		c := server.Client(beforeSends(func(m any) {
+			if req, isHold := m.(*kvv1.HoldRequest); isHold {
+				for _, keys := range req.Ranges {
+					held = append(held, string(keys.From))
+				}
+			}
+		}))
+		runs := 0
+		err := c.Update(t.Context(), func(tx *client.Tx) error {
+			runs++
+			number(tx, "quota")
+			_, err := pairsOf(tx.Scan(client.Prefix("d/")))
+			for i := 0; runs < 3 && i < 30; i++ {
+				putOnes(t, c, "quota", fmt.Sprintf("d/%02d", i))
+			}
+			tx.Put("out", nil)
+			return err
+		})
+		if !slices.Equal(held, []string{"d/", "quota"}) || err != nil {
+			t.Errorf("the held ranges begin at %q: %v", held, err)
+		}
+	})
 }
 
 // beforeSends calls a function with each message of a stream, before that is sent.

@@ -90,7 +90,7 @@ func (tx *Tx) selections() (all []Keys) {
 	}
 	for _, s := range tx.scans {
 		if !s.since.IsZero() {
-			add(s.selected)
+			add(cmp.Or(s.first, s).selected)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(tx.reads)) {

@@ -83,8 +83,9 @@ type runner struct {
 	contended   []string      // the keys of all conflicts
 	crowdedOut  bool          // its turn has not come in time
 
-	remedy remedy // for the next run
-	hold   holding
+	remedy      remedy // for the next run
+	hold        holding
+	noReadAhead bool // fetching ahead has made a run too large
 }
 
 // init requires a context with a deadline.
@@ -112,7 +113,7 @@ func (r *runner) beginRun(ctx context.Context, protected bool) (*Tx, error) {
 		if err := tx.readAheadAtomically(ctx, r.last); err != nil {
 			return nil, err
 		}
-	default:
+	case !r.noReadAhead:
 		tx.readAhead(ctx, r.last.steps, r.contended, protected)
 	}
 	r.runs++

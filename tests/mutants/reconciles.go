@@ -345,6 +345,18 @@ var reconciles = []Mutant{
 		Suite: []string{"fetch-ahead"},
 	},
 	{
+		Name:  "hold-names-each-part-of-a-scan",
+		Bug:   "The ranges of a hold depend on where a scan was divided, so a node does not recognize a repeated hold.",
+		Edits: []Edit{{File: "client/update_ranges.go", Old: "add(cmp.Or(s.first, s).selected)", New: "add(s.selected)"}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
+		Name:  "fetching-ahead-exceeds-the-size",
+		Bug:   "A transaction that fits fails as too large, because the scans that it fetched ahead have two parts.",
+		Edits: []Edit{{File: "client/update.go", Old: "case u.mayFitWithoutReadAhead(err):", New: "case false:"}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
 		Name:  "fetched-scan-is-not-validated",
 		Bug:   "A scan that was fetched ahead is validated from the position of a newer one (RG3).",
 		Edits: []Edit{{File: "client/update_ranges.go", Old: " && !s.ahead {", New: " {"}},
