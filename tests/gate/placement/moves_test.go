@@ -324,6 +324,8 @@ func TestTwoLostReplicasAreReplaced(t *testing.T) {
 func TestAMoveThatIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 7, Shards: 1})
+		// A follower that is created after its leader misses the first entries, and a move then starts late.
+		time.Sleep(time.Second)
 		with, without := c.Holders(2)
 		slices.SortFunc(without, func(a, b *nodetest.Server) int {
 			return len(a.Node().Store().Groups()) - len(b.Node().Store().Groups())
