@@ -221,6 +221,7 @@ func TestRG6_ASnapshotOutlastsSplits(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Shards: 1})
 		app, reader := openApplication(t, c), readerOfNode(t, c)
 		app.fill(keys, account, "o")
+		time.Sleep(time.Second) // the reader does not retry, and its node may not know the new leader yet
 		id := reader.keep(kvv1.Keep_KEEP_ALL_KEYS)
 		for _, at := range []uint32{12000, 6000} {
 			if _, err := c.Split(t, &adminv1.SplitShardRequest{Shard: 2, At: at}); err != nil {
