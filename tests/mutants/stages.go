@@ -68,6 +68,7 @@ var stages = []Stage{
 	{Name: "standby", Package: "./tests/gate/standby", Args: []string{"-run=TestSB"}, Limit: 3 * time.Minute},
 	{Name: "lookout", Package: "./node/standby/lookout", Limit: time.Minute},
 	{Name: "standby-segments", Package: "./cluster/backup", Args: []string{"-run=TestSB"}, Limit: time.Minute},
+	{Name: "replay", Package: "./raftstore/state", Args: []string{"-run=^TestSB1"}, Limit: time.Minute},
 	{Name: "standby-faults", Package: "./tests/sim", Args: []string{"-sim.kind=standby", "-sim.n=12"}, Limit: 5 * time.Minute},
 	{Name: "operators-lose-mounts", Package: "./tests/sim", Args: []string{"-sim.kind=standby-operators", "-sim.seed=10", "-sim.n=1"}, Limit: time.Minute},
 	{Name: "operators-lose-quorum", Package: "./tests/sim", Args: []string{"-sim.kind=standby-operators", "-sim.seed=16", "-sim.n=1"}, Limit: time.Minute},

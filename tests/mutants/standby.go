@@ -6,7 +6,7 @@ var standby = []Mutant{
 		Name:  "standby-repeats-a-round",
 		Bug:   "A batch that is sent again is applied again (SB1).",
 		Edits: []Edit{{File: "raftstore/state/replay.go", Old: "\tcase cursor.finished(r.Number):\n", New: "\tcase cursor.round == r.Number && len(ops) > 0:\n\tcase cursor.finished(r.Number):\n"}},
-		Suite: []string{"standby-faults"},
+		Suite: []string{"replay"},
 	},
 	{
 		Name:  "standby-skips-held-changes",
