@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -160,7 +161,11 @@ func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []strin
 // mayFitWithoutReadAhead reports whether the last run may have been too large only because it had fetched
 // scans ahead. Such a scan counts twice if the function reads further than what was fetched.
 func (r *runner) mayFitWithoutReadAhead(err error) bool {
-	if r.noReadAhead || r.last == nil || !errors.Is(err, ErrTooLarge) || errors.Is(err, ErrInDoubt) {
+	if r.noReadAhead || r.last == nil {
+		return false
+	}
+	err = cmp.Or(err, r.last.err) // a run also checks its size as it reads
+	if !errors.Is(err, ErrTooLarge) || errors.Is(err, ErrInDoubt) {
 		return false
 	}
 	return slices.ContainsFunc(r.last.scans, func(s *txScan) bool { return s.ahead })

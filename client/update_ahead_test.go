@@ -201,32 +201,50 @@ func TestTX14_AScanThatWasFetchedAheadKeepsItsTurn(t *testing.T) {
 	})
 }
 
-// The transaction fits into one request, but not if half of its scans have a second part.
+// Each transaction fits, but not if half of its scans have a second part.
 func TestFetchingAheadNeverMakesATransactionTooLarge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const scans, keysPerScan = 40, 9
-		server := kvtest.NewServer(t)
-		server.Delay(kvtest.Match{Kind: kvtest.Scan, Times: kvtest.Forever}, time.Millisecond)
-		c := server.Client()
-		prefix := func(i int) string { return fmt.Sprintf("%04000d/", i) }
-		runs, seen := 0, 0
-		err := c.Update(t.Context(), func(tx *client.Tx) error {
-			runs++
-			seen = 0
-			for i := range scans {
-				pairs, _ := pairsOf(tx.Scan(client.Prefix(prefix(i)))) // Update reports any error
-				seen += len(pairs)
-			}
-			for i := 0; runs == 1 && i < scans/2*keysPerScan; i++ {
-				putOnes(t, c, fmt.Sprint(prefix(i/keysPerScan), i))
-			}
-			for i := range 4 {
-				tx.Put(fmt.Sprint("out/", i), make([]byte, 950_000))
-			}
-			return nil
+	const keysPerScan = 9
+	for _, tc := range []struct {
+		name              string
+		gets, scans, puts int
+	}{
+		{"at the commit", 0, 40, 4},
+		{"during the run", 30_400, 70, 0},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := kvtest.NewServer(t)
+				server.Delay(kvtest.Match{Kind: kvtest.Scan, Times: kvtest.Forever}, time.Millisecond)
+				c := server.Client()
+				prefix := func(i int) string { return fmt.Sprintf("%04000d/", i) }
+				added := tc.scans / 2 * keysPerScan
+				keys := make([]string, tc.gets)
+				for i := range keys {
+					keys[i] = fmt.Sprint("k", i)
+				}
+				runs, seen := 0, 0
+				err := c.Update(t.Context(), func(tx *client.Tx) error {
+					runs++
+					seen = 0
+					if _, err := tx.GetMany(keys...); err != nil {
+						return err
+					}
+					for i := range tc.scans {
+						pairs, _ := pairsOf(tx.Scan(client.Prefix(prefix(i)))) // Update reports any error
+						seen += len(pairs)
+					}
+					for i := 0; runs == 1 && i < added; i++ {
+						putOnes(t, c, fmt.Sprint(prefix(i/keysPerScan), i))
+					}
+					for i := range tc.puts {
+						tx.Put(fmt.Sprint("out/", i), make([]byte, 950_000))
+					}
+					return nil
+				})
+				if err != nil || seen != added {
+					t.Errorf("run %d has seen %d keys: %v", runs, seen, err)
+				}
+			})
 		})
-		if err != nil || seen != scans/2*keysPerScan {
-			t.Errorf("run %d has seen %d keys: %v", runs, seen, err)
-		}
-	})
+	}
 }

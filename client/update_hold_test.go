@@ -46,13 +46,7 @@ func TestAHoldNamesAScanThatWasFetchedAheadOnce(t *testing.T) {
 		var held []string
 		server := kvtest.NewServer(t)
 		server.Delay(kvtest.Match{Kind: kvtest.Scan, Times: kvtest.Forever}, readDelay)
-		c := server.Client(beforeSends(func(m any) {
-			if req, isHold := m.(*kvv1.HoldRequest); isHold {
-				for _, keys := range req.Ranges {
-					held = append(held, string(keys.From))
-				}
-			}
-		}))
+		c := server.Client(recordHeldRanges(&held))
 		runs := 0
 		err := c.Update(t.Context(), func(tx *client.Tx) error {
 			runs++
@@ -66,6 +60,48 @@ func TestAHoldNamesAScanThatWasFetchedAheadOnce(t *testing.T) {
 		})
 		if !slices.Equal(held, []string{"d/", "quota"}) || err != nil {
 			t.Errorf("the held ranges begin at %q: %v", held, err)
+		}
+	})
+}
+
+// The second run fails as it begins the second part of its scan, because the quota has changed.
+func TestAHoldNamesAScanThatWasFetchedAheadOnceIfItsRestFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var held []string
+		server := kvtest.NewServer(t)
+		server.Delay(kvtest.Match{Kind: kvtest.Scan, Times: kvtest.Forever}, readDelay)
+		c := server.Client(recordHeldRanges(&held))
+		runs := 0
+		err := c.Update(t.Context(), func(tx *client.Tx) error {
+			runs++
+			number(tx, "quota")
+			for _, err := range tx.Scan(client.Prefix("d/")) {
+				if err != nil {
+					return err
+				}
+				if runs == 2 {
+					putOnes(t, c, "quota", "d/last")
+				}
+			}
+			for i := 0; runs == 1 && i < 30; i++ {
+				putOnes(t, c, fmt.Sprintf("d/%02d", i))
+			}
+			tx.Put("out", nil)
+			return nil
+		}, client.ConsistentReads())
+		if !slices.Equal(held, []string{"d/", "quota"}) || err != nil {
+			t.Errorf("the held ranges begin at %q: %v", held, err)
+		}
+	})
+}
+
+// recordHeldRanges appends the first key of each range that the client asks to hold.
+func recordHeldRanges(held *[]string) client.Option {
+	return beforeSends(func(m any) {
+		if req, isHold := m.(*kvv1.HoldRequest); isHold {
+			for _, keys := range req.Ranges {
+				*held = append(*held, string(keys.From))
+			}
 		}
 	})
 }

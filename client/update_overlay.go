@@ -55,10 +55,9 @@ func (o *overlay) runScan(s *scan, mayBeAhead bool) (err error) {
 			ahead = tx.ahead.takeScan(shape)
 		}
 	}
-	if o.read, err = tx.addScan(s.keys); err != nil {
+	if o.read, err = tx.addScan(s.keys, o.first); err != nil {
 		return err
 	}
-	o.read.first = o.first
 	o.first = cmp.Or(o.first, o.read)
 	if s.limit > 0 {
 		s.limit = o.left + uint64(len(o.own)+len(o.thinned)) // each may hide a stored entry

@@ -89,8 +89,11 @@ func (tx *Tx) selections() (all []Keys) {
 		}
 	}
 	for _, s := range tx.scans {
-		if !s.since.IsZero() {
-			add(cmp.Or(s.first, s).selected)
+		switch {
+		case s.first != nil: // its first part has the whole range
+			seen[s.selected] = true
+		case !s.since.IsZero():
+			add(s.selected)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(tx.reads)) {

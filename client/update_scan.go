@@ -183,7 +183,7 @@ func (tx *Tx) configureScan(c *scanConfig, keys Keys) {
 }
 
 // addScan makes a range part of the run's reads. It counts only once its position is set.
-func (tx *Tx) addScan(keys Keys) (*txScan, error) {
+func (tx *Tx) addScan(keys Keys, first *txScan) (*txScan, error) {
 	if len(tx.scans) == keyrange.FewRanges && !tx.rounds.client.keepsSnapshots() {
 		return nil, tooLarge(tx.rounds.verb, "", "%s", feature.KeptSnapshots.Requirement())
 	}
@@ -192,7 +192,7 @@ func (tx *Tx) addScan(keys Keys) (*txScan, error) {
 			return nil, err
 		}
 	}
-	read := &txScan{selected: keys}
+	read := &txScan{selected: keys, first: first}
 	tx.scans = append(tx.scans, read)
 	if tx.rounds.reconciles && tx.moment != nil {
 		return read, tx.admitOnMoment(tx.ctx, []Keys{keys})
@@ -207,7 +207,7 @@ func (tx *Tx) countStored(keys Keys, n *uint64) error {
 	if err != nil || keys.nothing {
 		return err
 	}
-	read, err := tx.addScan(keys)
+	read, err := tx.addScan(keys, nil)
 	if err != nil {
 		return err
 	}

@@ -341,13 +341,25 @@ var reconciles = []Mutant{
 	{
 		Name:  "divided-scan-loses-its-turn",
 		Bug:   "A call whose scan outruns what was fetched ahead commits beside the next call of its client (TX14).",
-		Edits: []Edit{{File: "client/update_overlay.go", Old: "o.read.first = o.first", New: ""}},
+		Edits: []Edit{{File: "client/update_overlay.go", Old: "tx.addScan(s.keys, o.first)", New: "tx.addScan(s.keys, nil)"}},
 		Suite: []string{"fetch-ahead"},
 	},
 	{
 		Name:  "hold-names-each-part-of-a-scan",
 		Bug:   "The ranges of a hold depend on where a scan was divided, so a node does not recognize a repeated hold.",
-		Edits: []Edit{{File: "client/update_ranges.go", Old: "add(cmp.Or(s.first, s).selected)", New: "add(s.selected)"}},
+		Edits: []Edit{{File: "client/update_ranges.go", Old: "case s.first != nil:", New: "case false:"}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
+		Name:  "hold-names-a-refused-scan-part",
+		Bug:   "A hold also names the part of a scan that had a conflict, so a node does not recognize a repeated hold.",
+		Edits: []Edit{{File: "client/update_ranges.go", Old: "seen[s.selected] = true", New: ""}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
+		Name:  "fetching-ahead-stops-a-large-run",
+		Bug:   "A run that fits is stopped as too large, because the scans that it fetched ahead have two parts.",
+		Edits: []Edit{{File: "client/update_ahead.go", Old: "cmp.Or(err, r.last.err)", New: "cmp.Or(err)"}},
 		Suite: []string{"fetch-ahead"},
 	},
 	{
