@@ -19,7 +19,8 @@ const (
 	// A scan with more than maxItemsAhead spends its time on them rather than on its round trip.
 	maxItemsAhead   = 256
 	spareItemsAhead = 8
-	// minAheadWait is the least time for fetching. The run does without whatever has not arrived.
+	// minAheadWait is the least time for fetching, unless the deadline is near. The run does without whatever
+	// has not arrived.
 	minAheadWait = 100 * time.Millisecond
 )
 
@@ -149,7 +150,9 @@ func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []strin
 		}
 	}
 	slices.Reverse(scans) // the first to be used has the longest to wait in any case
-	ctx, cancel := context.WithTimeout(ctx, max(2*saves, minAheadWait))
+	deadline, _ := ctx.Deadline()
+	longest := time.Until(deadline) / 4 // the function may no longer need a key that does not answer
+	ctx, cancel := context.WithTimeout(ctx, min(max(2*saves, minAheadWait), longest))
 	defer cancel()
 	items := a.fetch(ctx, tx.rounds, keys, scans)
 	if tx.rounds.reconciles && !tx.reconcileAhead(ctx, a, items) {

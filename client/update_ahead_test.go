@@ -1,7 +1,9 @@
 package client_test
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -247,4 +249,124 @@ func TestFetchingAheadNeverMakesATransactionTooLarge(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A View fetches scans ahead only if the nodes keep no snapshots. It then confirms absent keys with a commit.
+func TestFetchingAheadNeverMakesAViewTooLarge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const scans, keysPerScan = 32, 9
+		server := kvtest.NewServer(t)
+		server.Delay(kvtest.Match{Kind: kvtest.Scan, Times: kvtest.Forever}, time.Millisecond)
+		c := server.Client(beforeSends(func(m any) {
+			if req, isScan := m.(*kvv1.NodeScanRequest); isScan {
+				req.Keep = kvv1.Keep_KEEP_UNSPECIFIED
+			}
+		}))
+		prefix := func(i int) string { return fmt.Sprintf("%04000d/", i) }
+		absent := make([]string, 960)
+		for i := range absent {
+			absent[i] = prefix(scans + i)
+		}
+		runs, seen := 0, 0
+		err := c.View(t.Context(), func(tx *client.Tx) error {
+			runs++
+			seen = 0
+			if _, err := tx.GetMany(absent...); err != nil {
+				return err
+			}
+			for i := range scans {
+				pairs, _ := pairsOf(tx.Scan(client.Prefix(prefix(i)))) // View reports any error
+				seen += len(pairs)
+			}
+			for i := 0; runs == 1 && i < scans*keysPerScan; i++ {
+				putOnes(t, c, fmt.Sprint(prefix(i/keysPerScan), i))
+			}
+			putOnes(t, c, "unrelated")
+			return nil
+		})
+		if err != nil || seen != scans*keysPerScan {
+			t.Errorf("run %d has seen %d keys: %v", runs, seen, err)
+		}
+	})
+}
+
+// The function fits into a reservation, but not after a fetch whose results are too old when it needs them.
+func TestFetchingAheadInVainDoesNotCostAReservation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := kvtest.NewServer(t)
+		server.Delay(kvtest.Match{Kind: kvtest.Get, Key: "quiet", Times: kvtest.Forever}, 200*time.Millisecond)
+		c, other := server.Client(), server.Client()
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		var writer sync.WaitGroup
+		writer.Go(func() {
+			for ctx.Err() == nil {
+				other.Put(ctx, "busy", []byte("1")) // it may have to wait, and ends with the test
+				time.Sleep(100 * time.Millisecond)
+			}
+		})
+		runs := 0
+		err := c.Update(ctx, func(tx *client.Tx) error {
+			runs++
+			number(tx, "busy")
+			time.Sleep(700 * time.Millisecond)
+			number(tx, "quiet")
+			tx.Put("busy", []byte("2"))
+			return nil
+		})
+		cancel()
+		writer.Wait()
+		if err != nil || runs != 5 {
+			t.Errorf("after %d runs: %v", runs, err)
+		}
+	})
+}
+
+// Only fetching ahead makes the function fast. Its second run is slow for another reason.
+func TestFetchingAheadResumesIfARunIsSlowWithoutIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := slowReads(t)
+		var slow []bool
+		err := c.Update(t.Context(), func(tx *client.Tx) error {
+			began := time.Now()
+			for i := range 120 {
+				number(tx, fmt.Sprint("k", i))
+			}
+			slow = append(slow, time.Since(began) > time.Second)
+			if len(slow) == 2 {
+				time.Sleep(time.Second)
+			}
+			if len(slow) < 4 {
+				putOnes(t, c, "k0")
+			}
+			tx.Put("out", nil)
+			return nil
+		})
+		if err != nil || !slices.Equal(slow, []bool{true, false, true, false}) {
+			t.Errorf("whether the reads of each run were slow: %v: %v", slow, err)
+		}
+	})
+}
+
+// The second run does not need the key that was slow in the first, and that no longer answers.
+func TestFetchingAheadLeavesTimeForTheRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := kvtest.NewServer(t)
+		server.Delay(kvtest.Match{Kind: kvtest.Get, Key: "target/0"}, 1800*time.Millisecond)
+		c := server.Client()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		err := c.Update(ctx, func(tx *client.Tx) error {
+			pointer := number(tx, "pointer")
+			number(tx, fmt.Sprint("target/", pointer))
+			if pointer == 0 {
+				putOnes(t, c, "pointer")
+				server.Delay(kvtest.Match{Kind: kvtest.Get, Key: "target/0", Times: kvtest.Forever}, 10*time.Second)
+			}
+			tx.Put("out", nil)
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -83,9 +83,12 @@ type runner struct {
 	contended   []string      // the keys of all conflicts
 	crowdedOut  bool          // its turn has not come in time
 
-	remedy      remedy // for the next run
-	hold        holding
-	noReadAhead bool // fetching ahead has made a run too large
+	remedy remedy // for the next run
+	hold   holding
+
+	fetchedAhead bool // before the last run
+	slowAhead    bool // the last slow run had fetched ahead, perhaps in vain
+	noReadAhead  bool // fetching ahead has made a run too large
 }
 
 // init requires a context with a deadline.
@@ -106,6 +109,7 @@ func (r *runner) beginRun(ctx context.Context, protected bool) (*Tx, error) {
 		return nil, err
 	}
 	r.runBegan = r.client.now()
+	r.fetchedAhead = false
 	tx := newTx(ctx, &r.txCall)
 	switch {
 	case r.last == nil, r.remedy == remedySnapshots:
@@ -113,7 +117,8 @@ func (r *runner) beginRun(ctx context.Context, protected bool) (*Tx, error) {
 		if err := tx.readAheadAtomically(ctx, r.last); err != nil {
 			return nil, err
 		}
-	case !r.noReadAhead:
+	case !r.noReadAhead && !r.slowAhead:
+		r.fetchedAhead = true
 		tx.readAhead(ctx, r.last.steps, r.contended, protected)
 	}
 	r.runs++
@@ -129,6 +134,7 @@ func (r *runner) endRun(tx *Tx, result error) (fnErr, err error) {
 	r.trace.info.Keys = len(tx.reads) + len(tx.writes)
 	if r.client.now()-r.runBegan >= maxHold {
 		r.slowRuns++
+		r.slowAhead = r.fetchedAhead // only the other way may fit into a hold
 	} else {
 		r.slowRuns = 0
 	}

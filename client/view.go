@@ -41,6 +41,10 @@ func (c *Client) View(ctx context.Context, fn func(tx *Tx) error, opts ...ReadOp
 	defer v.end()
 	for {
 		changed, fnErr, err := v.try(fn)
+		if v.mayFitWithoutReadAhead(err) {
+			v.noReadAhead = true
+			continue
+		}
 		if err == nil && changed == "" {
 			return fnErr
 		}

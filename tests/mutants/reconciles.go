@@ -369,6 +369,30 @@ var reconciles = []Mutant{
 		Suite: []string{"fetch-ahead"},
 	},
 	{
+		Name:  "fetching-ahead-enlarges-a-view",
+		Bug:   "A View without snapshots fails as too large, because the scans that it fetched ahead have two parts.",
+		Edits: []Edit{{File: "client/view.go", Old: "if v.mayFitWithoutReadAhead(err) {", New: "if false {"}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
+		Name:  "fetching-ahead-costs-a-reservation",
+		Bug:   "A fetch whose results are never used makes every run too slow for a reservation.",
+		Edits: []Edit{{File: "client/update_runner.go", Old: "r.slowAhead = r.fetchedAhead", New: "r.slowAhead = false"}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
+		Name:  "fetching-ahead-never-resumes",
+		Bug:   "After one slow run, a function that fits into a hold only with fetching ahead does without it.",
+		Edits: []Edit{{File: "client/update_runner.go", Old: "r.slowAhead = r.fetchedAhead", New: "r.slowAhead = r.slowAhead || r.fetchedAhead"}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
+		Name:  "fetching-ahead-uses-up-the-time",
+		Bug:   "A call times out while it fetches a key that its function no longer needs.",
+		Edits: []Edit{{File: "client/update_ahead.go", Old: "time.Until(deadline) / 4", New: "time.Until(deadline)"}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
 		Name:  "fetched-scan-is-not-validated",
 		Bug:   "A scan that was fetched ahead is validated from the position of a newer one (RG3).",
 		Edits: []Edit{{File: "client/update_ranges.go", Old: " && !s.ahead {", New: " {"}},
