@@ -125,6 +125,7 @@ func (tx *Tx) readAheadAtomically(ctx context.Context, last *Tx) error {
 
 // readAhead fetches the steps of the last run. It ignores errors, because the function may not ask again.
 // A step with a key that has had a conflict is left to the function, which may even write that key itself.
+// So is a step that may not end in the time for fetching.
 func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []string, protected bool) {
 	if len(steps) < 2 {
 		return
@@ -133,13 +134,16 @@ func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []strin
 		contended = nil
 	}
 	a := &readAhead{client: tx.rounds.client, lasts: protected, items: make(map[string]aheadItem), scans: make(map[scanShape]*aheadScan)}
+	began := a.client.now()
+	deadline, _ := ctx.Deadline()
+	longest := time.Until(deadline) / 4 // the function may no longer need a key that does not answer
 	var keys []string
 	var scans []*aheadScan
 	var saves time.Duration
 	for _, step := range slices.Backward(steps) {
 		saves += step.took
 		times := aheadTimes{step.took, saves}
-		if slices.ContainsFunc(contended, step.reads) {
+		if 2*step.took > longest || slices.ContainsFunc(contended, step.reads) {
 			continue
 		}
 		for _, key := range step.keys {
@@ -150,8 +154,6 @@ func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []strin
 		}
 	}
 	slices.Reverse(scans) // the first to be used has the longest to wait in any case
-	deadline, _ := ctx.Deadline()
-	longest := time.Until(deadline) / 4 // the function may no longer need a key that does not answer
 	ctx, cancel := context.WithTimeout(ctx, min(max(2*saves, minAheadWait), longest))
 	defer cancel()
 	items := a.fetch(ctx, tx.rounds, keys, scans)
@@ -159,6 +161,9 @@ func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []strin
 		return
 	}
 	a.fetched, tx.ahead = a.client.now(), a
+	if len(keys)+len(scans) > 0 {
+		tx.aheadGain = began - a.fetched
+	}
 }
 
 // mayFitWithoutReadAhead reports whether the last run may have been too large only because it had fetched

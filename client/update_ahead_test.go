@@ -321,46 +321,85 @@ func TestFetchingAheadInVainDoesNotCostAReservation(t *testing.T) {
 	})
 }
 
-// Only fetching ahead makes the function fast. Its second run is slow for another reason.
+// Only fetching ahead makes the function fast. Its second run pauses until the results are too old.
 func TestFetchingAheadResumesIfARunIsSlowWithoutIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := slowReads(t)
 		var slow []bool
 		err := c.Update(t.Context(), func(tx *client.Tx) error {
 			began := time.Now()
+			number(tx, "k0")
+			if len(slow) == 1 {
+				time.Sleep(2 * time.Second)
+			}
 			for i := range 120 {
 				number(tx, fmt.Sprint("k", i))
 			}
 			slow = append(slow, time.Since(began) > time.Second)
-			if len(slow) == 2 {
-				time.Sleep(time.Second)
-			}
 			if len(slow) < 4 {
 				putOnes(t, c, "k0")
 			}
 			tx.Put("out", nil)
 			return nil
 		})
-		if err != nil || !slices.Equal(slow, []bool{true, false, true, false}) {
-			t.Errorf("whether the reads of each run were slow: %v: %v", slow, err)
+		if err != nil || !slices.Equal(slow, []bool{true, true, true, false}) {
+			t.Errorf("whether each run was slow: %v: %v", slow, err)
 		}
 	})
 }
 
-// The second run does not need the key that was slow in the first, and that no longer answers.
+// A result that comes too late for the run, or too early for the function, would be read twice.
+func TestFetchingAheadInVainIsNotRepeated(t *testing.T) {
+	for _, tc := range []struct {
+		name                 string
+		work, read, timeout  time.Duration
+		conflicts, wantReads int
+	}{
+		{"too late", 0, 900 * time.Millisecond, 3500 * time.Millisecond, 1, 2},
+		{"too early", 350 * time.Millisecond, 300 * time.Millisecond, 10 * time.Second, 2, 4},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := kvtest.NewServer(t)
+				reads := server.Delay(kvtest.Match{Kind: kvtest.Get, Key: "quiet", Times: kvtest.Forever}, tc.read)
+				c := server.Client(client.WithTimeout(tc.timeout))
+				runs := 0
+				err := c.Update(t.Context(), func(tx *client.Tx) error {
+					runs++
+					number(tx, "busy")
+					time.Sleep(tc.work)
+					number(tx, "quiet")
+					if runs <= tc.conflicts {
+						putOnes(t, c, "busy")
+					}
+					tx.Put("out", nil)
+					return nil
+				})
+				if err != nil || reads.Hits() != tc.wantReads {
+					t.Errorf("%d runs have read the key %d times: %v", runs, reads.Hits(), err)
+				}
+			})
+		})
+	}
+}
+
+// The second run does not need the keys that took long in the first, and that no longer answer.
 func TestFetchingAheadLeavesTimeForTheRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := kvtest.NewServer(t)
-		server.Delay(kvtest.Match{Kind: kvtest.Get, Key: "target/0"}, 1800*time.Millisecond)
+		const targets = 18
+		server.Delay(kvtest.Match{Kind: kvtest.Get, Prefix: "target/0/", Times: targets}, 100*time.Millisecond)
 		c := server.Client()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		err := c.Update(ctx, func(tx *client.Tx) error {
 			pointer := number(tx, "pointer")
-			number(tx, fmt.Sprint("target/", pointer))
+			for i := range targets {
+				number(tx, fmt.Sprint("target/", pointer, "/", i))
+			}
 			if pointer == 0 {
 				putOnes(t, c, "pointer")
-				server.Delay(kvtest.Match{Kind: kvtest.Get, Key: "target/0", Times: kvtest.Forever}, 10*time.Second)
+				server.Delay(kvtest.Match{Kind: kvtest.Get, Prefix: "target/0/", Times: kvtest.Forever}, 10*time.Second)
 			}
 			tx.Put("out", nil)
 			return nil

@@ -114,6 +114,7 @@ func (o *overlay) replay(ahead *aheadScan) error {
 	o.position, o.moves = ahead.position, o.tx.moves
 	o.read.ahead = true
 	o.tx.steps[o.step].took = ahead.took
+	o.tx.aheadGain += ahead.took
 	for _, item := range ahead.items {
 		if err := o.scan.emit(item, o.takeStored); err != nil {
 			return cmp.Or(o.stop, err)

@@ -83,12 +83,10 @@ type runner struct {
 	contended   []string      // the keys of all conflicts
 	crowdedOut  bool          // its turn has not come in time
 
-	remedy remedy // for the next run
-	hold   holding
-
-	fetchedAhead bool // before the last run
-	slowAhead    bool // the last slow run had fetched ahead, perhaps in vain
-	noReadAhead  bool // fetching ahead has made a run too large
+	remedy        remedy // for the next run
+	hold          holding
+	noReadAhead   bool // fetching ahead has made a run too large
+	fetchedInVain bool // a fetch has taken longer than it saved, and no later run has been slow
 }
 
 // init requires a context with a deadline.
@@ -109,7 +107,6 @@ func (r *runner) beginRun(ctx context.Context, protected bool) (*Tx, error) {
 		return nil, err
 	}
 	r.runBegan = r.client.now()
-	r.fetchedAhead = false
 	tx := newTx(ctx, &r.txCall)
 	switch {
 	case r.last == nil, r.remedy == remedySnapshots:
@@ -117,8 +114,7 @@ func (r *runner) beginRun(ctx context.Context, protected bool) (*Tx, error) {
 		if err := tx.readAheadAtomically(ctx, r.last); err != nil {
 			return nil, err
 		}
-	case !r.noReadAhead && !r.slowAhead:
-		r.fetchedAhead = true
+	case !r.noReadAhead && !r.fetchedInVain:
 		tx.readAhead(ctx, r.last.steps, r.contended, protected)
 	}
 	r.runs++
@@ -134,9 +130,12 @@ func (r *runner) endRun(tx *Tx, result error) (fnErr, err error) {
 	r.trace.info.Keys = len(tx.reads) + len(tx.writes)
 	if r.client.now()-r.runBegan >= maxHold {
 		r.slowRuns++
-		r.slowAhead = r.fetchedAhead // only the other way may fit into a hold
+		r.fetchedInVain = false // the function may fit into a hold only if it fetches ahead
 	} else {
 		r.slowRuns = 0
+	}
+	if tx.aheadGain < 0 {
+		r.fetchedInVain = true
 	}
 	if !tx.hasScanned() {
 		r.hold.release()

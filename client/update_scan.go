@@ -216,6 +216,7 @@ func (tx *Tx) countStored(keys Keys, n *uint64) error {
 		*n = ahead.count
 		read.rangeRead, read.ahead = rangeRead{keys, ahead.position}, true
 		tx.steps = append(tx.steps, readStep{scan: &shape, took: ahead.took})
+		tx.aheadGain += ahead.took
 		return nil
 	}
 	began := s.client.now()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 )
@@ -30,6 +31,8 @@ type Tx struct {
 
 	ahead *readAhead // fetched before the run, and not read until the function asks; it may be nil
 	steps []readStep // from which the next run learns what to fetch
+	// aheadGain is the time that the results of ahead have saved, less the time that fetching them took.
+	aheadGain time.Duration
 	// moment has served all reads so far, or is nil.
 	moment *moment
 	// checksFirstScan says that the first scan, if there was one, has shown one moment by itself.
@@ -115,6 +118,9 @@ func (tx *Tx) fetch(keys []string) error {
 	}
 	if len(missing) > 0 && tx.rounds.reconciles { // the other keys may not fit the moment of this read
 		items, missing = nil, step.keys
+	}
+	if len(missing) == 0 {
+		tx.aheadGain += step.took
 	}
 	count := len(tx.reads) + len(step.keys)
 	if err := tx.rounds.checkLimits(count, 0); err != nil {

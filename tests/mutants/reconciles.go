@@ -329,7 +329,7 @@ var reconciles = []Mutant{
 	{
 		Name:  "contended-key-is-fetched-ahead",
 		Bug:   "A key that has had a conflict is read too early in every run.",
-		Edits: []Edit{{File: "client/update_ahead.go", Old: "if slices.ContainsFunc(contended, step.reads) {", New: "if false {"}},
+		Edits: []Edit{{File: "client/update_ahead.go", Old: " || slices.ContainsFunc(contended, step.reads) {", New: " {"}},
 		Suite: []string{"fetch-ahead"},
 	},
 	{
@@ -377,13 +377,19 @@ var reconciles = []Mutant{
 	{
 		Name:  "fetching-ahead-costs-a-reservation",
 		Bug:   "A fetch whose results are never used makes every run too slow for a reservation.",
-		Edits: []Edit{{File: "client/update_runner.go", Old: "r.slowAhead = r.fetchedAhead", New: "r.slowAhead = false"}},
+		Edits: []Edit{{File: "client/update_runner.go", Old: "if tx.aheadGain < 0 {", New: "if false {"}},
 		Suite: []string{"fetch-ahead"},
 	},
 	{
 		Name:  "fetching-ahead-never-resumes",
-		Bug:   "After one slow run, a function that fits into a hold only with fetching ahead does without it.",
-		Edits: []Edit{{File: "client/update_runner.go", Old: "r.slowAhead = r.fetchedAhead", New: "r.slowAhead = r.slowAhead || r.fetchedAhead"}},
+		Bug:   "After one useless fetch, a function that fits into a hold only with fetching ahead does without it.",
+		Edits: []Edit{{File: "client/update_runner.go", Old: "r.fetchedInVain = false", New: ""}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
+		Name:  "slow-read-is-fetched-ahead",
+		Bug:   "A read that cannot end in the time for fetching is started, canceled and repeated.",
+		Edits: []Edit{{File: "client/update_ahead.go", Old: "2*step.took > longest || ", New: ""}},
 		Suite: []string{"fetch-ahead"},
 	},
 	{
