@@ -157,12 +157,13 @@ func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []strin
 	ctx, cancel := context.WithTimeout(ctx, min(max(2*saves, minAheadWait), longest))
 	defer cancel()
 	items := a.fetch(ctx, tx.rounds, keys, scans)
-	if tx.rounds.reconciles && !tx.reconcileAhead(ctx, a, items) {
-		return
-	}
-	a.fetched, tx.ahead = a.client.now(), a
+	discarded := tx.rounds.reconciles && !tx.reconcileAhead(ctx, a, items)
+	a.fetched = a.client.now()
 	if len(keys)+len(scans) > 0 {
 		tx.aheadGain = began - a.fetched
+	}
+	if !discarded {
+		tx.ahead = a
 	}
 }
 

@@ -290,35 +290,55 @@ func TestFetchingAheadNeverMakesAViewTooLarge(t *testing.T) {
 	})
 }
 
-// The function fits into a reservation, but not after a fetch whose results are too old when it needs them.
+// Each function fits into a reservation, but not after a fetch whose results it cannot use.
 func TestFetchingAheadInVainDoesNotCostAReservation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		server := kvtest.NewServer(t)
-		server.Delay(kvtest.Match{Kind: kvtest.Get, Key: "quiet", Times: kvtest.Forever}, 200*time.Millisecond)
-		c, other := server.Client(), server.Client()
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		var writer sync.WaitGroup
-		writer.Go(func() {
-			for ctx.Err() == nil {
-				other.Put(ctx, "busy", []byte("1")) // it may have to wait, and ends with the test
-				time.Sleep(100 * time.Millisecond)
-			}
-		})
-		runs := 0
-		err := c.Update(ctx, func(tx *client.Tx) error {
-			runs++
+	const work = 700 * time.Millisecond
+	for _, tc := range []struct {
+		name string
+		read time.Duration
+		fn   func(tx *client.Tx)
+		opts []client.WriteOption
+	}{
+		{"too old", 200 * time.Millisecond, func(tx *client.Tx) {
 			number(tx, "busy")
-			time.Sleep(700 * time.Millisecond)
+			time.Sleep(work)
 			number(tx, "quiet")
-			tx.Put("busy", []byte("2"))
-			return nil
+		}, nil},
+		{"not of one moment", 120 * time.Millisecond, func(tx *client.Tx) {
+			number(tx, "quiet")
+			number(tx, "busy")
+			time.Sleep(work)
+		}, []client.WriteOption{client.ConsistentReads()}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := kvtest.NewServer(t)
+				c, other := server.Client(), server.Client()
+				putOnes(t, c, "quiet", "busy")
+				server.Delay(kvtest.Match{Kind: kvtest.Get, Key: "quiet", Times: kvtest.Forever}, tc.read)
+				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				var writer sync.WaitGroup
+				writer.Go(func() {
+					for ctx.Err() == nil {
+						other.Put(ctx, "busy", []byte("1")) // it may have to wait, and ends with the test
+						time.Sleep(50 * time.Millisecond)
+					}
+				})
+				runs := 0
+				err := c.Update(ctx, func(tx *client.Tx) error {
+					runs++
+					tc.fn(tx)
+					tx.Put("busy", []byte("2"))
+					return nil
+				}, tc.opts...)
+				cancel()
+				writer.Wait()
+				if err != nil || runs != 5 {
+					t.Errorf("after %d runs: %v", runs, err)
+				}
+			})
 		})
-		cancel()
-		writer.Wait()
-		if err != nil || runs != 5 {
-			t.Errorf("after %d runs: %v", runs, err)
-		}
-	})
+	}
 }
 
 // Only fetching ahead makes the function fast. Its second run pauses until the results are too old.

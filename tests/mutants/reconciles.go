@@ -381,6 +381,12 @@ var reconciles = []Mutant{
 		Suite: []string{"fetch-ahead"},
 	},
 	{
+		Name:  "discarded-fetch-is-repeated",
+		Bug:   "With ConsistentReads, a fetch that is always discarded makes every run too slow for a reservation.",
+		Edits: []Edit{{File: "client/update_ahead.go", Old: "if len(keys)+len(scans) > 0 {", New: "if !discarded {"}},
+		Suite: []string{"fetch-ahead"},
+	},
+	{
 		Name:  "fetching-ahead-never-resumes",
 		Bug:   "After one useless fetch, a function that fits into a hold only with fetching ahead does without it.",
 		Edits: []Edit{{File: "client/update_runner.go", Old: "r.fetchedInVain = false", New: ""}},
