@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"strings"
@@ -137,7 +136,7 @@ func (c *Cluster) add(i int) *Server {
 	copy(seed[:], fmt.Sprintf("%d/%d", c.options.Seed, i))
 	name := fmt.Sprintf("n%d", i+1)
 	s := &Server{
-		Index: i, Name: name, cluster: c, random: rand.NewChaCha8(seed), clock: c.options.Clock(i), disk: vfs.NewCrashableMem(),
+		Index: i, Name: name, cluster: c, random: newSeededRandom(seed), clock: c.options.Clock(i), disk: vfs.NewCrashableMem(),
 		cfg: c.settings(name),
 	}
 	s.Move(name+".test:7401", name+".test:7501")
