@@ -220,24 +220,39 @@ func (n *Network) open(a, b int) bool {
 // sever breaks all connections of a node and keeps it from making new ones until
 // it listens again. When it returns no further byte leaves the node.
 func (n *Network) sever(node int) {
+	n.fence(node)
+	n.Reset(node)
+}
+
+// retire is sever for a node that has stopped gracefully. The node has closed the connections of its
+// clients, and they can still read the replies that it sent before.
+func (n *Network) retire(node int) {
+	n.fence(node)
+	n.reset(func(l link) bool { return l.from == node || l.to == node && l.from > Outside })
+}
+
+func (n *Network) fence(node int) {
 	n.mu.Lock()
+	defer n.mu.Unlock()
 	n.fenced[node] = true
 	for address, l := range n.listeners {
 		if l.node == node {
 			delete(n.listeners, address)
 		}
 	}
-	n.mu.Unlock()
-	n.Reset(node)
 }
 
 // Reset breaks all connections of a node, with what is on its way in them. It may make
 // new ones at once.
 func (n *Network) Reset(node int) {
+	n.reset(func(l link) bool { return l.from == node || l.to == node })
+}
+
+func (n *Network) reset(affected func(link) bool) {
 	n.mu.Lock()
 	var ending []*conn
 	for c := range n.conns {
-		if c.out.from == node || c.out.to == node {
+		if affected(c.out) {
 			ending = append(ending, c)
 		}
 	}

@@ -199,7 +199,7 @@ func (s *Server) finish(cause error) error {
 	s.resume()
 	l.end(cause)
 	<-l.done
-	s.cluster.Network.sever(s.Index)
+	s.cluster.Network.retire(s.Index) // Crash has severed the node already
 	s.life = nil
 	return l.err
 }
