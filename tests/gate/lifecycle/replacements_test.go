@@ -2,8 +2,9 @@ package lifecycle
 
 import (
 	"fmt"
-	"runtime"
+	"runtime/pprof"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,6 +42,7 @@ func TestP9_ReplacedNodesLeaveNothingBehind(t *testing.T) {
 		// The first round also starts what the nodes only start on demand.
 		c.loseFounder()
 		c.replaceNode(true)
+		c.useEveryLink()
 		first := c.settle()
 
 		for i := range replacements {
@@ -51,13 +53,10 @@ func TestP9_ReplacedNodesLeaveNothingBehind(t *testing.T) {
 		if last > first {
 			t.Errorf("the goroutines grew from %d to %d", first, last)
 		}
-		for _, s := range c.staying {
-			for table, entries := range c.gone.entriesIn(s.Node()) {
-				t.Errorf("%s has %d entries for removed nodes or shards in %s", s.Name, entries, table)
-			}
-		}
-		for table, entries := range c.gone.entriesIn(c.kv) {
-			t.Errorf("the client has %d entries for removed nodes or shards in %s", entries, table)
+		// The walk takes no locks, because all other goroutines are blocked. The race detector cannot
+		// know that, and would report each of their later writes.
+		if !raceDetector {
+			c.wantNoDepartedEntries()
 		}
 
 		dials := c.Network.Dials()
@@ -66,6 +65,17 @@ func TestP9_ReplacedNodesLeaveNothingBehind(t *testing.T) {
 			t.Errorf("the nodes dialed %d times in ten idle seconds", more)
 		}
 	})
+}
+
+func (c *agingCluster) wantNoDepartedEntries() {
+	for _, s := range c.staying {
+		for table, entries := range c.gone.entriesIn(s.Node()) {
+			c.t.Errorf("%s has %d entries for removed nodes or shards in %s", s.Name, entries, table)
+		}
+	}
+	for table, entries := range c.gone.entriesIn(c.kv) {
+		c.t.Errorf("the client has %d entries for removed nodes or shards in %s", entries, table)
+	}
 }
 
 func startAgingCluster(t *testing.T) *agingCluster {
@@ -139,6 +149,17 @@ func (c *agingCluster) remove(s *nodetest.Server) {
 	c.gone.nodes[id] = true
 }
 
+// useEveryLink makes each staying node forward requests to each other one. Otherwise a later election
+// could open a stream between two of them for the first time.
+func (c *agingCluster) useEveryLink() {
+	for _, leader := range c.staying {
+		c.LeadBy(c.t, shardmap.SystemShard+1, leader)
+		for _, s := range c.staying {
+			c.useNode(s)
+		}
+	}
+}
+
 // useNode sends requests for all shards through one node.
 func (c *agingCluster) useNode(s *nodetest.Server) {
 	conn := c.Conn(s.Index)
@@ -187,5 +208,18 @@ func (c *agingCluster) settle() int {
 		time.Sleep(10 * time.Second)
 	}
 	synctest.Wait()
-	return runtime.NumGoroutine()
+	return c.countGoroutines()
+}
+
+// countGoroutines leaves out idle workers. A pool keeps as many as have ever run at once, up to its limit.
+func (c *agingCluster) countGoroutines() int {
+	var stacks strings.Builder
+	err := pprof.Lookup("goroutine").WriteTo(&stacks, 2)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	const header = "]:\n" // It ends the line before a goroutine's innermost function.
+	all := strings.Count(stacks.String(), header)
+	idle := strings.Count(stacks.String(), header+modulePath+"internal/workers.")
+	return all - idle
 }
