@@ -63,6 +63,8 @@ func (c *Client) Forward(ctx context.Context, id shardmap.NodeID, op *kvv1.Opera
 		err = kverr.New(kverr.OutcomeUnknown, "%w", err)
 	case kverr.Unauthenticated: // this node was refused, not the user
 		err = kverr.New(kverr.Unavailable, "%w", err)
+	case kverr.NotInitialized, kverr.WrongCluster: // another node has taken the address, and has served nothing
+		err = kverr.New(kverr.Unavailable, "%w", err)
 	}
 	return nil, err
 }

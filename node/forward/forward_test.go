@@ -33,13 +33,17 @@ func TestAForwardedOperationIsUnavailableOnlyIfItWasNotServed(t *testing.T) {
 			1: leader{},
 			2: leader{err: kverr.New(kverr.Unavailable, "stopping")},
 			3: leader{err: kverr.New(kverr.Unauthenticated, "the node's certificate has expired")},
+			5: leader{err: kverr.New(kverr.NotInitialized, "an empty node has taken the address")},
+			6: leader{err: kverr.New(kverr.WrongCluster, "a node of another cluster has taken the address")},
 		}), nil)
 		defer c.Close()
 		ctx := access.With(t.Context(), access.User("ann"))
 		if _, err := c.Forward(ctx, fixture.NodeID(1), &kvv1.Operation{}); err != nil {
 			t.Error(err)
 		}
-		for node, want := range map[int]kverr.Kind{2: kverr.OutcomeUnknown, 3: kverr.Unavailable, 4: kverr.Unavailable} {
+		for node, want := range map[int]kverr.Kind{
+			2: kverr.OutcomeUnknown, 3: kverr.Unavailable, 4: kverr.Unavailable, 5: kverr.Unavailable, 6: kverr.Unavailable,
+		} {
 			if _, err := c.Forward(ctx, fixture.NodeID(node), &kvv1.Operation{}); kverr.KindOf(err) != want {
 				t.Errorf("node %d: got %v, want kind %v", node, err, want)
 			}

@@ -57,6 +57,12 @@ var hungNodes = []Mutant{
 		Suite: []string{"relays"},
 	},
 	{
+		Name:  "empty-node-speaks-for-the-cluster",
+		Bug:   "A forwarded request fails with the refusal of an empty node that has taken the leader's address.",
+		Edits: []Edit{{File: "node/forward/client.go", Old: "case kverr.NotInitialized, kverr.WrongCluster:", New: "case kverr.WrongCluster:"}},
+		Suite: []string{"forwarding"},
+	},
+	{
 		Name:  "fence-never-narrows",
 		Bug:   "Slow fenced transactions keep their wide window (HN5).",
 		Edits: []Edit{{File: "client/internal/fence/window.go", Old: "max(w.limit-1, minWindow)", New: "max(w.limit, minWindow)"}},

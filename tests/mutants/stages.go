@@ -83,6 +83,7 @@ var stages = []Stage{
 	{Name: "silent-leaders", Package: "./cmd/kvctl/tests/gate/stalls", Args: []string{"-run=^TestHN1_"}, Limit: 2 * time.Minute},
 	{Name: "leader-tracker", Package: "./node/leadersearch", Limit: time.Minute},
 	{Name: "relays", Package: "./node/kvserver", Args: []string{"-run=^TestHN"}, Limit: time.Minute},
+	{Name: "forwarding", Package: "./node/forward", Limit: time.Minute},
 	{Name: "node-health", Package: "./client/internal/health", Limit: time.Minute},
 	{Name: "fence", Package: "./client/internal/fence", Limit: time.Minute},
 	{Name: "slow-nodes", Package: "./node/slownode", Limit: time.Minute},
