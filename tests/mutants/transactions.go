@@ -144,6 +144,12 @@ var transactions = []Mutant{
 		Suite: []string{"txn-stream"},
 	},
 	{
+		Name:  "txn-refused-step-is-in-doubt",
+		Bug:   "A step that an empty node at the leader's address has refused aborts its transaction (TX2).",
+		Edits: []Edit{{File: "node/forward/stepstream/link.go", Old: "neverSent || refusedByStranger(cause)", New: "neverSent"}},
+		Suite: []string{"txn-stream"},
+	},
+	{
 		Name: "txn-withdrawn-step-is-sent",
 		Bug:  "A step that was reported as not sent stays in the queue and is sent later (TX2).",
 		Edits: []Edit{{

@@ -36,7 +36,8 @@ func NewClient(conns Conns, clusterID func() string) *Client {
 }
 
 // Apply sends an encoded step to a node and waits for the response. ctx must have a deadline. An error
-// is of kind Unavailable if the step was not sent, and otherwise of kind OutcomeUnknown.
+// is of kind Unavailable if the step was not sent to a node of this cluster, and otherwise of kind
+// OutcomeUnknown.
 func (c *Client) Apply(ctx context.Context, node shardmap.NodeID, request *peerv1.StepRequest) (*peerv1.StepResponse, error) {
 	conn, err := c.conns.Ready(ctx, node)
 	if err != nil {

@@ -65,10 +65,17 @@ func (l *link) call(ctx context.Context, request *peerv1.StepRequest) (*peerv1.S
 		l.remove(c.request.Id)
 	}
 	neverSent := l.out.Withdraw(c)
-	if neverSent {
+	if neverSent || refusedByStranger(cause) {
 		return nil, kverr.New(kverr.Unavailable, "%v", cause)
 	}
 	return nil, kverr.New(kverr.OutcomeUnknown, "%v", cause)
+}
+
+// refusedByStranger reports whether a stream has reached a node outside this cluster. All messages of a
+// stream name the same cluster, so that node has refused the first one and applied nothing.
+func refusedByStranger(cause error) bool {
+	kind := kverr.KindOf(cause)
+	return kind == kverr.NotInitialized || kind == kverr.WrongCluster
 }
 
 func (l *link) enqueue(c *call) error {

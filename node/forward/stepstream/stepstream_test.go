@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/shardmap"
@@ -185,6 +186,18 @@ func TestStepsOfAnotherClusterAreNotApplied(t *testing.T) {
 			t.Errorf("got %q, %v", got, err)
 		}
 	})
+}
+
+func TestTX2_AStepThatAStrangerRefusesIsNotInDoubt(t *testing.T) {
+	for _, refusal := range []kverr.Kind{kverr.NotInitialized, kverr.WrongCluster} {
+		synctest.Test(t, func(t *testing.T) {
+			check := func(string) error { return wire.StatusFromError(kverr.New(refusal, "another node has the address")) }
+			p := connect(t, func(stream peerv1.Peer_ApplyStepsServer) error { return Serve(stream, check, echo) })
+			if _, err := p.apply("step", time.Second); kverr.KindOf(err) != kverr.Unavailable {
+				t.Errorf("a refusal as %v gives %v of kind %v", refusal, err, kverr.KindOf(err))
+			}
+		})
+	}
 }
 
 func TestAServerStopsReceivingWhileNobodyReadsItsResponses(t *testing.T) {
