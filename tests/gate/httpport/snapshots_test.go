@@ -153,13 +153,19 @@ func TestTheLargestSnapshotTokenFitsInARequest(t *testing.T) {
 // withKeeper runs a test on changed keys, with a node that has their snapshot and a caller of another node.
 func withKeeper(t *testing.T, open func(*caller) string, test func(a *caller, keeper *nodetest.Server, opened string)) {
 	withCluster(t, nodetest.Options{Shards: 4, Configure: nodetest.WithAdmin}, func(t *testing.T, c *nodetest.Cluster) {
+		for _, s := range c.Servers { // Another node would keep the shards that the first cannot serve yet.
+			nodetest.Await(t, s.Name+" follows all leaders", func() bool { return c.FollowsAll(t, s.Index) })
+		}
 		a := newCaller(t, c, 0, nil)
 		for _, key := range []string{"p/1", "p/2", "p/3"} {
 			a.put(key, "old")
 		}
 		opened := open(a)
 		a.put("p/2", "new")
-		_, keeper := keptSnapshots(t, c)
+		parts, keeper := keptSnapshots(t, c)
+		if parts != 1 {
+			t.Fatalf("the snapshot has %d parts, but the test needs one node to keep all of it", parts)
+		}
 		test(newCaller(t, c, (keeper.Index+1)%len(c.Servers), nil), keeper, opened)
 	})
 }
