@@ -79,6 +79,7 @@
 //     shows to be the leader's.
 //   - S5: a candidate is not rejected for being absent from the local configuration.
 //   - S6: the empty append that announces a commit early names the committed entry (announce.go).
+//   - S7: a replica is not sent its own removal before that is committed (removal.go).
 //   - An RPC whose group cannot take it is refused: unknown or retired replica,
 //     full queue, closing. Nothing here waits for one group.
 //   - Entries that do not follow each other without a gap never reach raft.

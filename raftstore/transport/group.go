@@ -157,6 +157,7 @@ func (g *Group) AppendEntries(_ raft.ServerID, target raft.ServerAddress,
 	if isHeartbeat(args) {
 		return g.heartbeat(f, target, args, resp)
 	}
+	trimPendingRemoval(args, raft.ServerID(target))
 	if known, err := g.restWhileKnown(f, args); err != nil {
 		return err
 	} else if known {

@@ -9,6 +9,12 @@ var membership = []Mutant{
 		Suite: []string{"members"},
 	},
 	{
+		Name:  "leaving-voter-gets-its-removal",
+		Bug:   "A voter that alone has its uncommitted removal keeps the others from electing a leader (S7).",
+		Edits: []Edit{{File: "raftstore/transport/group.go", Old: "trimPendingRemoval(args, raft.ServerID(target))", New: ""}},
+		Suite: []string{"members"},
+	},
+	{
 		Name: "healthy-with-one-copy",
 		Bug:  "The status does not compare voters with the replication factor, so one copy of three is healthy.",
 		Edits: []Edit{{

@@ -133,15 +133,20 @@ func otherThan(g *group.Group) shardmap.ReplicaID {
 	return 0
 }
 
-// applyRest applies what is in the log, as if the replica had been told that it is
-// committed.
-func applyRest(t *testing.T, g *group.Group) {
+// applyRest stores and applies the rest of the leader's log, as if the replica had been sent it and
+// told that it is committed.
+func applyRest(t *testing.T, g, leader *group.Group) {
 	t.Helper()
 	var logs []*raft.Log
-	for i := g.Status().Applied + 1; i <= g.Role().Raft().LastIndex(); i++ {
+	for i := g.Status().Applied + 1; i <= leader.Role().Raft().LastIndex(); i++ {
 		l := new(raft.Log)
-		if err := g.Log().GetLog(i, l); err != nil {
+		if err := leader.Log().GetLog(i, l); err != nil {
 			t.Fatal(err)
+		}
+		if i > g.Role().Raft().LastIndex() {
+			if err := g.Log().StoreLog(l); err != nil {
+				t.Fatal(err)
+			}
 		}
 		if l.Type == raft.LogCommand || l.Type == raft.LogConfiguration {
 			logs = append(logs, l)
@@ -170,8 +175,8 @@ func TestARemovedReplicaStartsAgain(t *testing.T) {
 				c.Isolate(n.ID, !told)
 				c.Change(2, group.MemberChange{Remove: removed})
 				if told {
-					synctest.Wait() // the other two may commit the removal before this replica has stored it
-					applyRest(t, n.Group(2))
+					synctest.Wait() // The replica may still be storing entries.
+					applyRest(t, n.Group(2), c.Leader(2))
 					if _, member := n.Group(2).Record().On(n.ID); member {
 						t.Fatal("the removal is not in its log")
 					}
@@ -472,5 +477,34 @@ func TestS5_ARemovedMemberWinsNoPreVote(t *testing.T) {
 		if now := remaining.Status().Term; now != term {
 			t.Errorf("the term rose from %d to %d", term, now)
 		}
+	})
+}
+
+// The leader fails while it removes one of four voters. If only the leaving voter had the removal, that
+// voter would neither campaign nor vote for the two others, who need its vote.
+func TestS7_AShardOutlivesALeaderThatFailsWhileAMemberLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.NewCluster(t, 4)
+		c.CreateMembers(storetest.Record(2, storetest.WholeRing, 1, 2, 3, 4))
+		leader := c.Leader(2)
+		storetest.MustPut(t, leader, "key", "value")
+		c.Agree(2)
+		record := leader.Record()
+		leaving := c.Follower(2)
+		c.Lose(func(_, to shardmap.NodeID, m *peerv1.Message) bool {
+			return to != leaving.Node() && len(m.GetAppend().GetEntries()) > 0
+		})
+
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		_, err := leader.ChangeMembers(ctx, group.MemberChange{Epoch: record.MemberEpoch, Remove: leaving.Replica()})
+		if kverr.KindOf(err) != kverr.OutcomeUnknown {
+			t.Fatalf("the removal should have been appended but not committed: %v", err)
+		}
+
+		failed := leader.Node()
+		c.Isolate(failed, true)
+		c.Lose(nil)
+		storetest.MustGet(t, c.Leader(2, failed), "key", "value")
 	})
 }
