@@ -15,6 +15,12 @@ var membership = []Mutant{
 		Suite: []string{"members"},
 	},
 	{
+		Name:  "same-successor-every-time",
+		Bug:   "A leader that has to leave keeps choosing a successor that cannot win an election (P11).",
+		Edits: []Edit{{File: "raftstore/group/role/transfer.go", Old: "range r.inTurn(set.Others)", New: "range set.Others"}},
+		Suite: []string{"members"},
+	},
+	{
 		Name: "healthy-with-one-copy",
 		Bug:  "The status does not compare voters with the replication factor, so one copy of three is healthy.",
 		Edits: []Edit{{

@@ -36,6 +36,7 @@ type Role struct {
 	leaderTime   atomic.Pointer[applied.TimeFloor]   // as a leader has last reported it
 	toldMembers  atomic.Uint64                       // index of the configuration that the transport knows
 	transferring atomic.Bool
+	lastChoice   atomic.Uint64 // the replica that this one has last chosen as its successor
 
 	// These belong to AdjustElectionTimeout.
 	lateVotes lateVotes

@@ -75,6 +75,9 @@ func (r *Role) AwaitTarget(ctx context.Context, t *Leadership, who Successor, wh
 		if err == nil && who.To == "" && r.shared.cordoned(target.Node) && time.Since(began) < limit/cordonGrace {
 			err = kverr.New(kverr.Unavailable, "shard %d: only a cordoned node is ready to become leader", r.shard)
 		}
+		if err == nil && whole && who.To == "" {
+			r.lastChoice.Store(uint64(target.Replica))
+		}
 		if err == nil || kverr.KindOf(err) == kverr.Invalid {
 			return target, err
 		}
@@ -103,7 +106,7 @@ func (r *Role) FitVoter(t *Leadership, who Successor, whole bool) (Voter, error)
 	}
 	why, named := error(nil), false
 	var short, cordoned Voter
-	for _, v := range set.Others {
+	for _, v := range r.inTurn(set.Others) {
 		if who.To != "" && v.Node != who.To || slices.Contains(who.Not, v.Node) {
 			continue
 		}
@@ -135,6 +138,14 @@ func (r *Role) FitVoter(t *Leadership, who Successor, whole bool) (Voter, error)
 		return Voter{}, kverr.New(kverr.Unavailable, "shard %d: no other voter is eligible to become leader", r.shard)
 	}
 	return Voter{}, why
+}
+
+// inTurn orders the voters so that the last choice comes last. A leader cannot see whether a successor
+// reaches a quorum. If the successor does not, this replica may be elected again, and must try another.
+func (r *Role) inTurn(voters []Voter) []Voter {
+	last := shardmap.ReplicaID(r.lastChoice.Load())
+	next := 1 + slices.IndexFunc(voters, func(v Voter) bool { return v.Replica == last })
+	return slices.Concat(voters[next:], voters[:next])
 }
 
 // cordoned reports whether a node should lead only if no other can.

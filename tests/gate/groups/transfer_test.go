@@ -152,3 +152,29 @@ func TestTransfer_ToANodeThatJustRestarted(t *testing.T) {
 		}
 	})
 }
+
+// A successor that reaches only the leader cannot win its election. A leader that is then elected
+// again must not choose the same successor forever, because each attempt interrupts the shard.
+func TestP11_AReelectedLeaderChoosesAnotherMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.NewCluster(t, 4)
+		c.CreateMembers(storetest.Record(2, storetest.WholeRing, 1, 2, 3, 4))
+		leaving := c.Leader(2)
+		chosen := make(map[shardmap.NodeID]bool)
+		for range 3 {
+			c.Agree(2)
+			if err := leaving.TransferLeadership(t.Context(), ""); err != nil {
+				t.Fatal(err)
+			}
+			successor := c.Leader(2, leaving.Node())
+			chosen[successor.Node()] = true
+			if err := successor.TransferLeadership(t.Context(), leaving.Node()); err != nil {
+				t.Fatal(err)
+			}
+			c.Await("the first leader to lead again", time.Minute, func() bool { return leaving.Status().Ready })
+		}
+		if len(chosen) != 3 {
+			t.Errorf("three transfers went to %d different voters", len(chosen))
+		}
+	})
+}
