@@ -1,6 +1,7 @@
 package role
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,11 +117,11 @@ func (r *Role) FitVoter(t *Leadership, who Successor, whole bool) (Voter, error)
 			continue
 		}
 		if who.To == "" && r.LowSpace(v) {
-			short = v
+			short = cmp.Or(short, v)
 			continue
 		}
 		if who.To == "" && r.shared.cordoned(v.Node) {
-			cordoned = v
+			cordoned = cmp.Or(cordoned, v)
 			continue
 		}
 		return v, nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -156,8 +157,19 @@ func TestTransfer_ToANodeThatJustRestarted(t *testing.T) {
 // A successor that reaches only the leader cannot win its election. A leader that is then elected
 // again must not choose the same successor forever, because each attempt interrupts the shard.
 func TestP11_AReelectedLeaderChoosesAnotherMember(t *testing.T) {
+	t.Run("ordinary voters", func(t *testing.T) { wantSuccessorsInTurn(t, false) })
+	t.Run("cordoned voters", func(t *testing.T) { wantSuccessorsInTurn(t, true) })
+}
+
+func wantSuccessorsInTurn(t *testing.T, cordoned bool) {
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 4)
+		for _, n := range c.All() {
+			n.Stop()
+			n.Listen()
+			n.Tune = func(o *raftstore.Options) { o.Cordoned = func(shardmap.NodeID) bool { return cordoned } }
+			n.Start()
+		}
 		c.CreateMembers(storetest.Record(2, storetest.WholeRing, 1, 2, 3, 4))
 		leaving := c.Leader(2)
 		chosen := make(map[shardmap.NodeID]bool)
