@@ -66,7 +66,7 @@ var links = []Mutant{
 		Name:  "appends-never-shrink",
 		Bug:   "A follower behind a narrow link never catches up.",
 		Edits: []Edit{{File: "raftstore/transport/appendrate.go", Old: "r.bytes()/4", New: "r.bytes()"}},
-		Suite: []string{"narrow-links"},
+		Suite: []string{"narrow-links", "transport"},
 	},
 	{
 		Name:  "leaders-follow-their-own-copy",
