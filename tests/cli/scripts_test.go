@@ -49,7 +49,7 @@ func TestScripts(t *testing.T) {
 	for _, n := range addresses(t) {
 		nodes = append(nodes, n[0])
 	}
-	testscript.Run(t, testscript.Params{
+	testscript.RunT(scriptLog{t}, testscript.Params{
 		Files: scripts(t),
 		// The package's own directory would be left behind when -run chooses some.
 		WorkdirRoot: t.TempDir(),
