@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -56,6 +57,7 @@ func TestScripts(t *testing.T) {
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits": exits, "until": until, "await": await, "now": writeNow, "age-keygen": ageKeygen,
 			"recipe": recipeOf(string(kvctlPage) + string(keysPage)), "manual": shownInManual,
+			"exits-after": exitsAfter,
 		},
 		Condition: func(name string) (bool, error) {
 			if name != "secure" {
@@ -189,6 +191,30 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if got := exitCode(ts, program); got != want {
 		ts.Fatalf("exit code %d, want %d", got, want)
 	}
+}
+
+// exits-after TIMEOUT CODE PROGRAM ARG… is like exits, for a kvctl command that explains a failure
+// when its --timeout ends. On a busy machine, a short timeout can end before kvctl knows the cause.
+// The command is then repeated with more time, as its hint says.
+func exitsAfter(ts *testscript.TestScript, neg bool, args []string) {
+	const longest = 30 * time.Second
+	if neg || len(args) < 3 {
+		ts.Fatalf("usage: exits-after TIMEOUT CODE PROGRAM ARG…")
+	}
+	timeout, err := time.ParseDuration(args[0])
+	ts.Check(err)
+	want, program := exitsArgs(ts, neg, args[1:])
+	for ; timeout <= longest; timeout *= 2 {
+		got := exitCode(ts, slices.Concat(program, []string{"--timeout", timeout.String()}))
+		if strings.Contains(ts.ReadFile("stderr"), "allow more time with --timeout") {
+			continue
+		}
+		if got != want {
+			ts.Fatalf("exit code %d, want %d", got, want)
+		}
+		return
+	}
+	ts.Fatalf("the command timed out without naming a cause")
 }
 
 func exitsArgs(ts *testscript.TestScript, neg bool, args []string) (want int, program []string) {
