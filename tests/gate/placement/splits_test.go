@@ -31,7 +31,9 @@ func TestShardsAreSplitUnderWrites(t *testing.T) {
 			if got, want := resp.GetChild().GetShard(), uint64(3+i); got != want {
 				t.Errorf("the new shard is %d, not %d", got, want)
 			}
-			time.Sleep(150 * time.Millisecond) // clients write to both
+			// A write through a follower can wait about 200 ms after a split. In the rest of the
+			// time, clients write to both shards.
+			time.Sleep(350 * time.Millisecond)
 		}
 		written := endWrites()
 		for _, s := range c.Servers {
