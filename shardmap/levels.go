@@ -133,6 +133,8 @@ const (
 	BackupKeysLevel = 9
 	// SuspectQuarantineLevel is needed to stop a replica that differs from the majority, which an older node would not do.
 	SuspectQuarantineLevel = 9
+	// OldestLevel is the lowest at which this build serves: that of the last release.
+	OldestLevel = 8
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 9
 )
