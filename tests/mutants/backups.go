@@ -1,7 +1,6 @@
 package mutants
 
-// backups: what makes a backup one moment of all shards (ADR 0010), and what makes the slot
-// ranges of a backup or a verification add up to a shard (ADR 0036).
+// backups has the bugs in backups, restores and standby clusters.
 var backups = []Mutant{
 	{
 		Name: "cut-not-confirmed",
@@ -36,21 +35,9 @@ var backups = []Mutant{
 		Suite: []string{"expiry"},
 	},
 	{
-		Name:  "schedule-trusts-forever",
-		Bug:   "Each scheduled backup passes for a check, so no pack is ever read (BS12).",
-		Edits: []Edit{{File: "cluster/backup/reuse.go", Old: "c.checked = c.before.Checked", New: ""}},
-		Suite: []string{"expiry"},
-	},
-	{
 		Name:  "prune-guesses-at-a-lost-index",
 		Bug:   "Prune removes the packs of an index that is only temporarily unreadable (BK2).",
 		Edits: []Edit{{File: "cluster/backup/sweep.go", Old: "if isDamage(err) {\n\t\t\treturn nil", New: "if isDamage(err) {\n\t\t\tcontinue"}},
-		Suite: []string{"backup-ranges"},
-	},
-	{
-		Name:  "prune-trusts-indexes",
-		Bug:   "Prune keeps a large backup that lacks packs instead of an intact one (BK2).",
-		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "c.Inspect(ctx, c.indexesExcept(nil))", New: "c.Inspect(ctx, nil)"}},
 		Suite: []string{"backup-ranges"},
 	},
 	{
@@ -60,39 +47,239 @@ var backups = []Mutant{
 		Suite: []string{"verify-ranges"},
 	},
 	{
-		Name:  "verification-forgets-a-range",
-		Bug:   "A later range replaces the digest of the earlier ones, and hides their difference (VR1).",
-		Edits: []Edit{{File: "cluster/verify/pass.go", Old: "AppendUint64(nil, t.Hash)", New: "AppendUint64(nil, 0)"}},
-		Suite: []string{"verify-passes"},
-	},
-	{
-		Name:  "verification-ends-early",
-		Bug:   "A shard is reported as equal although its last ranges were not compared (VR1).",
-		Edits: []Edit{{File: "cluster/verify/pass.go", Old: "return r.lacking(p.next)", New: "return r"}},
-		Suite: []string{"verify-passes"},
-	},
-	{
-		Name:  "verification-misses-a-split",
-		Bug:   "The slots that a split moves away during a verification are never compared (VR1).",
-		Edits: []Edit{{File: "cluster/verify/run.go", Old: "slots = append(slots, slot)", New: "_ = slots"}},
-		Suite: []string{"verify-passes"},
-	},
-	{
-		Name:  "export-excludes-backups",
-		Bug:   "An export with a slow reader stops the scheduled backups (BK5).",
-		Edits: []Edit{{File: "cmd/kvctl/internal/command/transfer/exportcut.go", Old: "cluster.AllowReplaced = true,", New: "cluster.AllowReplaced = false,"}},
-		Suite: []string{"collection-copies"},
-	},
-	{
 		Name:  "export-hides-a-failed-read",
 		Bug:   "A consistent export that has lost its snapshot exits with code 0 (BK5).",
 		Edits: []Edit{{File: "cmd/kvctl/internal/command/transfer/exportcut.go", Old: "yield(client.Item{}, explainCut(ctx, err))", New: ""}},
 		Suite: []string{"collection-copies"},
 	},
 	{
-		Name:  "export-fills-the-disk",
-		Bug:   "An export that nobody reads keeps old tables on a low disk (BK5).",
-		Edits: []Edit{{File: "raftstore/cut/cut.go", Old: "err == nil { // its next read", New: "false { // its next read"}},
+		Name:  "checkpoint-is-trusted",
+		Bug:   "A resumed restore skips keys that were deleted or lost after its checkpoint.",
+		Edits: []Edit{{File: "cluster/backup/stream.go", Old: "digest == saved.Digest", New: "digest == saved.Digest || found"}},
+		Suite: []string{"checkpoints"},
+	},
+	{
+		Name:  "checkpoint-before-the-writes",
+		Bug:   "A block enters the checkpoint while some of its keys are still in flight.",
+		Edits: []Edit{{File: "cluster/backup/round.go", Old: "b.pending.Add(-1) == 0", New: "b.pending.Add(-1) >= 0"}},
+		Suite: []string{"checkpoints"},
+	},
+	{
+		Name: "restore-ignores-a-delete",
+		Bug:  "The last pages of a collection pass for all of it after a client has deleted the first (BK3).",
+		Edits: []Edit{{
+			File: "cluster/backup/target.go",
+			Old:  "!page.Replace || t.IfAbsent",
+			New:  "t.IfAbsent",
+		}},
 		Suite: []string{"collection-copies"},
+	},
+	{
+		Name: "restore-exposes-half-a-collection",
+		Bug:  "An interrupted restore leaves a part of a collection that passes for the whole (BK3).",
+		Edits: []Edit{{
+			File: "cluster/backup/collections.go",
+			Old:  "patch.Incomplete || !last",
+			New:  "patch.Incomplete && last",
+		}},
+		Suite: []string{"collection-copies"},
+	},
+	{
+		Name: "import-leaves-its-database",
+		Bug:  "An import with --database overwrites the keys of the database that its records name.",
+		Edits: []Edit{{
+			File: "cmd/kvctl/internal/ndjson/placement.go",
+			Old:  "*chosen != *r.db",
+			New:  "false",
+		}},
+		Suite: []string{"collection-copies"},
+	},
+	{
+		Name:  "fencing-trusts-an-empty-mount",
+		Bug:   "A node without its mount tells the others that there is no successor (SB10).",
+		Edits: []Edit{{File: "node/standby/lookout/look.go", Old: "err = a.RequireMounted(ctx, s, l.o.Entry().GetMarker())", New: ""}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "fencing-dates-a-look-by-its-end",
+		Bug:   "A slow response of the location extends the lease (SB11).",
+		Edits: []Edit{{File: "node/standby/lookout/look.go", Old: "l.confirm(location, began)", New: "l.confirm(location, max(began, l.o.Clock.Boot()))"}},
+		Suite: []string{"lookout"},
+	},
+	{
+		Name:  "fencing-does-not-wait",
+		Bug:   "A promotion serves within the lease of the old primary (SB11).",
+		Edits: []Edit{{File: "node/standby/fencing.go", Old: "if wait == 0 {", New: "if wait >= 0 {"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "fencing-trusts-a-copy",
+		Bug:   "A lossless promotion succeeds on a one-way copy of the location (SB12).",
+		Edits: []Edit{{File: "node/standby/source.go", Old: "p.Cursor.Site.Acknowledges && !p.Shared", New: "false"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "fencing-takes-silence-for-a-stop",
+		Bug:   "A standby serves beside a primary that has only lost its location, as in 0.8.0 (SB13).",
+		Edits: []Edit{{File: "node/standby/fencing.go", Old: "{ return !p.primaryIsStopped && !p.outcome.Rehearsal }", New: "{ return !p.primaryIsStopped && !p.outcome.Rehearsal && p.primaryLease(p.seen.Lease) != 0 }"}},
+		Suite: []string{"operators"},
+	},
+	{
+		Name:  "segment-gap-ignored",
+		Bug:   "Changes are applied across a gap.",
+		Edits: []Edit{{File: "cluster/backup/history.go", Old: "!positionOf(s.From).within(q.at) || ", New: ""}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "damaged-backup-displaces",
+		Bug:   "Prune keeps a damaged backup instead of the last restorable one.",
+		Edits: []Edit{{File: "cluster/backup/retention.go", Old: ", k.selects(restorable, now)", New: ""}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "window-loses-its-base",
+		Bug:   "Prune removes the backup that the start of the retention window depends on.",
+		Edits: []Edit{{File: "cluster/backup/retention.go", Old: "backups[i-1].age(now)", New: "m.age(now)"}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "encryption-not-inherited",
+		Bug:   "A backup without a key flag is unencrypted after encrypted ones.",
+		Edits: []Edit{{File: "cluster/backup/keyring.go", Old: "\t\to.ToKey = p.newest.ToKey\n", New: ""}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "shared-restore-unfenced",
+		Bug:   "A process that wakes up after a shared restore has ended overwrites the writes of applications.",
+		Edits: []Edit{{File: "raftstore/state/restore.go", Old: "(i < 0 || s.Closed[i].Fence != op.RestoreFence)", New: "false"}},
+		Suite: []string{"shared-restore-faults"},
+	},
+	{
+		Name:  "restore-overwrites-a-racing-write",
+		Bug:   "A write that is acknowledged while a restore begins is overwritten by the backup.",
+		Edits: []Edit{{File: "node/restoresteps/service.go", Old: "if s.Unchecked && s.State == running {", New: "if false {"}},
+		Suite: []string{"shared-restore-faults"},
+	},
+	{
+		Name: "restore-ignores-slots",
+		Bug:  "Restoring the slots of one shard overwrites newer keys of its neighbours.",
+		Edits: []Edit{{
+			File: "cluster/backup/restore.go",
+			Old:  " && s.Slots.Contains(shardmap.SlotOf(key))",
+			New:  "",
+		}},
+		Suite: []string{"restores"},
+	},
+	{
+		Name: "restore-divides-transactions",
+		Bug:  "A point-in-time restore cuts by version alone, so it has the debit without the credit.",
+		Edits: []Edit{{
+			File: "cluster/backup/restore.go",
+			Old:  "v > r.limits[slot]",
+			New:  "v > p.limit(uint32(slot))",
+		}},
+		Suite: []string{"restore-txns", "backup-model"},
+	},
+	{
+		Name:  "backup-lease-not-checked",
+		Bug:   "A runner that was suspended keeps writing (BS1).",
+		Edits: []Edit{{File: "node/backupjob/runner.go", Old: "errors.Join(ctx.Err(), r.checkLease())", New: "ctx.Err()"}},
+		Suite: []string{"schedule"},
+	},
+	{
+		Name:  "pack-names-return",
+		Bug:   "A late delete removes a pack that a new backup has written again (BS2).",
+		Edits: []Edit{{File: "cluster/backup/pack.go", Old: "nil), p.salt)", New: "nil), \"\")"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "expiry-trusts-listings",
+		Bug:   "A corrupt backup replaces the last intact one (BS3).",
+		Edits: []Edit{{File: "cluster/backup/expire.go", Old: "err = e.checkReplacement(ctx, m); err != nil", New: "err != nil"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "pruning-ignores-new-backups",
+		Bug:   "A pack is removed although a backup that has just finished reuses it (BS2).",
+		Edits: []Edit{{File: "cluster/backup/sweep.go", Old: "except(ids, s.known)", New: "except(ids, ids)"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "expiry-of-other-clusters",
+		Bug:   "A schedule removes the backups of another cluster (BS4).",
+		Edits: []Edit{{File: "cluster/backup/expire.go", Old: "m.ClusterID != e.cluster || ", New: ""}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "coordinator-trusts-writers",
+		Bug:   "A manifest names packs that a node wrote to another place (BS11).",
+		Edits: []Edit{{File: "cluster/backup/create.go", Old: "return top.check(m.packs()...)", New: "return top.check()"}},
+		Suite: []string{"backup-writers"},
+	},
+	{
+		Name:  "recording-ignores-slow-shard",
+		Bug:   "Times count as restorable before every shard has reached them (BS8).",
+		Edits: []Edit{{File: "cluster/backup/mark.go", Old: "version < m.at.at(s.from)", New: "false"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "follow-trusts-its-position",
+		Bug:   "A recording continues after writes that the cluster has lost (BS10).",
+		Edits: []Edit{{File: "cluster/backup/follow.go", Old: "f.last.add(&ch)", New: ""}},
+		Suite: []string{"follow"},
+	},
+	{
+		Name:  "seed-accepts-a-cut-stream",
+		Bug:   "A shard serves a part of its keys (SD1).",
+		Edits: []Edit{{File: "node/seeding/service.go", Old: "return kverr.New(kverr.Invalid, \"the stream ended before its last record\")", New: "return nil"}},
+		Suite: []string{"seeds"},
+	},
+	{
+		Name:  "seed-ignores-a-damaged-pack",
+		Bug:   "A shard lacks the keys from a damaged pack on (SD1).",
+		Edits: []Edit{{File: "cluster/seed/upload.go", Old: "if err != nil { // SD1", New: "if false {"}},
+		Suite: []string{"seeds"},
+	},
+	{
+		Name:  "seed-resumes-after-its-slot",
+		Bug:   "An interruption loses the rest of a slot (SD2).",
+		Edits: []Edit{{File: "node/seeding/service.go", Old: "FromSlot: uint32(seed.From())", New: "FromSlot: uint32(seed.From()) + 1"}},
+		Suite: []string{"seeds"},
+	},
+	{
+		Name:  "standby-repeats-a-round",
+		Bug:   "A batch that is sent again is applied again (SB1).",
+		Edits: []Edit{{File: "raftstore/state/replay.go", Old: "\tcase cursor.finished(r.Number):\n", New: "\tcase cursor.round == r.Number && len(ops) > 0:\n\tcase cursor.finished(r.Number):\n"}},
+		Suite: []string{"replay"},
+	},
+	{
+		Name:  "standby-skips-a-gap",
+		Bug:   "A standby continues after a missing segment (SB1).",
+		Edits: []Edit{{File: "cluster/backup/tail.go", Old: ", adds && !positionOf(s.From).within(c.Read):", New: ":"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-divides-a-transaction",
+		Bug:   "A promoted standby has half of a transfer (SB2).",
+		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "slot + 1, limits[slot]}", New: "slot + 1, past.ceiling.at(slot)}"}},
+		Suite: []string{"standby-segments"},
+	},
+	{
+		Name:  "standby-demotes-unsealed",
+		Bug:   "A node with an old map accepts a write after the demotion (SB5).",
+		Edits: []Edit{{File: "node/standby/demote.go", Old: "{Mode: state.Sealed", New: "{Mode: state.Serving"}},
+		Suite: []string{"standby"},
+	},
+	{
+		Name:  "standby-overrules-a-cancellation",
+		Bug:   "A promotion and a cancellation both succeed (SB7).",
+		Edits: []Edit{{File: "cluster/backup/arbiter.go", Old: " || winner.Resumed != seen.Resumed", New: ""}},
+		Suite: []string{"standby-segments"},
+	},
+	{
+		Name:  "standby-applies-shards-apart",
+		Bug:   "A promoted standby has a state that its primary never had (SB8).",
+		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "= to.moment(), to.Recorded", New: "= to.Read, to.Recorded"}},
+		Suite: []string{"standby"},
 	},
 }

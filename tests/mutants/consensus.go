@@ -1,7 +1,19 @@
 package mutants
 
-// consensus: what hashicorp/raft gets wrong by itself, or wants from its owner.
+// consensus has the bugs in elections, replication and linearizable reads.
 var consensus = []Mutant{
+	{
+		Name:  "batch-passes-the-commit-index",
+		Bug:   "After a pause, a follower applies entries that are not committed.",
+		Edits: []Edit{{File: "raftstore/group/applybatch/collector.go", Old: "released, _ := c.env.Released()", New: "released, _ := c.env.Log.LastIndex()"}},
+		Suite: []string{"apply-batches"},
+	},
+	{
+		Name:  "batch-keeps-an-outdated-page",
+		Bug:   "A page of the request table that is rewritten within its batch is stored in its first form.",
+		Edits: []Edit{{File: "raftstore/state/pagewriter.go", Old: "pw.held[at] = encoded", New: "_ = at"}},
+		Suite: []string{"state"},
+	},
 	{
 		Name:  "announce-foreign-commit",
 		Bug:   "A deposed leader announces its successor's commit for its own, replaced entry (S6).",
@@ -123,62 +135,12 @@ var consensus = []Mutant{
 		Suite: []string{"logstore"},
 	},
 	{
-		Name: "hung-disk-keeps-leading",
-		Bug:  "A leader whose log is not synced any more sends heartbeats for ever, so that nobody else is elected (hashicorp/raft#503, #614, #683).",
-		Edits: []Edit{{
-			File: "raftstore/diskhealth/replica.go",
-			Old:  "wait := max(lag, logWait)",
-			New:  "wait := lag",
-		}},
-		Suite: []string{"rules"},
-	},
-	{
-		Name: "last-thaw-exits",
-		Bug:  "After a freeze of all disks, the node whose disk thaws last exits as soon as the others work again.",
-		Edits: []Edit{{
-			File: "raftstore/diskhealth/exit.go",
-			Old:  "min(hang.For, d.runtime-d.waitedAt) >= d.env.ExitTimeout",
-			New:  "!waits && hang.For >= d.env.ExitTimeout",
-		}},
-		Suite: []string{"stalls"},
-	},
-	{
-		Name: "backlog-is-a-hang",
-		Bug:  "A node exits because its database waits for flushes, although its disk works.",
-		Edits: []Edit{{
-			File: "raftstore/diskhealth/exit.go",
-			Old:  "return min(waited, max(db.oldest.age, db.quiet.age))",
-			New:  "return waited",
-		}},
-		Suite: []string{"rules"},
-	},
-	{
-		Name: "heartbeats-wait-for-syncs",
-		Bug:  "A leader loses its lease while its heartbeats wait behind the syncs of slow followers.",
-		Edits: []Edit{{
-			File: "raftstore/transport/slowdisks.go",
-			Old:  "g.storing.Load() == 0",
-			New:  "g.storing.Load() >= 0",
-		}},
-		Suite: []string{"stalls"},
-	},
-	{
 		Name: "leader-counts-unsynced",
 		Bug:  "A leader that sends entries before its disk has them counts itself too soon, and a power cut takes what it had acknowledged (Raft §3.8 of Ongaro's dissertation, 10.2.1).",
 		Edits: []Edit{{
 			File: "raftstore/transport/group.go",
 			Old:  "	return g.awaitSync(f, last)\n",
 			New:  "	return nil\n",
-		}},
-		Suite: []string{"rules"},
-	},
-	{
-		Name: "leader-waits-for-older-entry",
-		Bug:  "A leader waits for the sync of the entry before the one that it counts.",
-		Edits: []Edit{{
-			File: "raftstore/transport/group.go",
-			Old:  "	return g.awaitSync(f, last)\n",
-			New:  "	return g.awaitSync(f, args.PrevLogEntry)\n",
 		}},
 		Suite: []string{"rules"},
 	},
@@ -203,33 +165,177 @@ var consensus = []Mutant{
 		Suite: []string{"rules"},
 	},
 	{
-		Name: "restarted-follower-untold",
-		Bug:  "A leader takes what a follower had committed before its restart for known, and as long as nothing is written the follower applies nothing.",
+		Name: "leader-lease-from-the-answer",
+		Bug:  "A lease counts from the end of its round (LL1).",
 		Edits: []Edit{{
-			File: "raftstore/transport/followers.go",
-			Old:  "	needsAppend = a.GetCommitted() < f.committed\n	f.committed = a.GetCommitted()\n",
-			New:  "	f.committed = max(f.committed, a.GetCommitted())\n",
+			File: "raftstore/group/reads/readindex.go",
+			Old:  "Extend(r.began)",
+			New:  "Extend(rd.shared.Clock.Boot())",
 		}},
-		Suite: []string{"transport"},
+		Suite: []string{"leader-lease-store"},
 	},
 	{
-		Name: "newer-term-unheard",
-		Bug:  "A leader goes on when a follower's heartbeats are answered in a newer term, and as long as nothing is written the follower has no leader.",
+		Name: "leader-lease-ignores-suspend",
+		Bug:  "A lease does not expire while the machine sleeps (LL1).",
 		Edits: []Edit{{
-			File: "raftstore/transport/followers.go",
-			Old:  "		f.committed = 0 // nothing is known of it\n		return true\n",
-			New:  "		return false\n",
+			File: "raftstore/group/reads/leased.go",
+			Old:  "Clock.Boot()",
+			New:  "Clock.Mono()",
+		}, {
+			File: "raftstore/group/reads/readindex.go",
+			Old:  "began: rd.shared.Clock.Boot()",
+			New:  "began: rd.shared.Clock.Mono()",
 		}},
-		Suite: []string{"transport"},
+		Suite: []string{"leader-lease-store"},
 	},
 	{
-		Name: "follower-stuck",
-		Bug:  "A follower that did not answer for a while is sent nothing more although it answers heartbeats again (hashicorp/raft#612).",
+		Name: "leader-lease-not-awaited",
+		Bug:  "A new leader writes during its predecessor's lease (LL3).",
 		Edits: []Edit{{
-			File: "raftstore/transport/followers.go",
-			Old:  "\tif f.reachable != nil {\n\t\tclose(f.reachable)\n",
-			New:  "\tif f.reachable != nil && !resp.Success {\n\t\tclose(f.reachable)\n",
+			File: "raftstore/group/role/leaderlease.go",
+			Old:  "if left <= 0 {",
+			New:  "if left <= leaderlease.Hold {",
+		}},
+		Suite: []string{"leader-lease-sim"},
+	},
+	{
+		Name: "leader-lease-kept-in-a-split",
+		Bug:  "A leader keeps its lease while its keys move to another shard (LL4).",
+		Edits: []Edit{{
+			File: "raftstore/group/leases.go",
+			Old:  "t.LeaderLease.Suspend()",
+			New:  "func() {}",
+		}},
+		Suite: []string{"leader-lease-store"},
+	},
+	{
+		Name: "leader-believes-itself",
+		Bug:  "A leader's own word is a majority, so one that was deposed and has not noticed answers (rqlite#1950, RedisLabs/redisraft#19).",
+		Edits: []Edit{{
+			File: "raftstore/group/readindex/round.go",
+			Old:  "return p.yes > p.Voters/2 }",
+			New:  "return p.yes > p.Voters/2 || len(p.clocks) == 0 && p.yes > 0 }",
 		}},
 		Suite: []string{"sim"},
+	},
+	{
+		Name: "leadership-checked-before",
+		Bug:  "A read is served because its replica led when it came; nobody asks whether it still does (rqlite#1950, hashicorp/raft#603).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/read.go",
+			Old:  "\tdefault:\n\t\trd.awaitReadIndex(c)\n",
+			New:  "\tdefault:\n\t\tif rd.role.Serves() {\n\t\t\trd.release(rd.role.Raft().CommitIndex(), []*readCall{c})\n\t\t\treturn\n\t\t}\n\t\trd.awaitReadIndex(c)\n",
+		}},
+		Suite: []string{"sim"},
+	},
+	{
+		Name: "old-answers-count",
+		Bug:  "A round releases readers who came after its messages had left (etcd#20418; hashicorp/raft's VerifyLeader counts earlier answers).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/readindex.go",
+			Old:  "\tif len(r.calls) > 0 {\n\t\trd.shared.counters",
+			New:  "\tif r.ready {\n\t\tr.calls = append(r.calls, rd.backlog.takePending()...)\n\t}\n\tif len(r.calls) > 0 {\n\t\trd.shared.counters",
+		}},
+		Suite: []string{"sim"},
+	},
+	{
+		Name: "voters-do-not-look",
+		Bug:  "Voters answer a leader without looking at the term it asks about (etcd#20418 after a pause; hashicorp/raft's VerifyLeader).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/readindex.go",
+			Old:  " && rd.role.Raft().CurrentTerm() == q.GetTerm()\n",
+			New:  " && (rd.role.Raft().CurrentTerm() == q.GetTerm() || !q.GetWantTime())\n",
+		}},
+		Suite: []string{"sim"},
+	},
+	{
+		Name: "index-of-what-is-applied",
+		Bug:  "A read waits for what its leader has applied instead of what is committed (tikv#8034, #1682: a read index from too early).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/readindex.go",
+			Old:  "r.index = rd.role.Raft().CommitIndex()",
+			New:  "r.index = rd.applied.Current().Index",
+		}},
+		Suite: []string{"sim"},
+	},
+	{
+		Name: "follower-does-not-wait",
+		Bug:  "A follower answers a linearizable read without having applied what the leader told it to (tikv#16069).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/follower.go",
+			Old:  "rd.release(indexes[i], calls[i])",
+			New:  "rd.release(min(indexes[i], rd.applied.Current().Index), calls[i])",
+		}},
+		Suite: []string{"sim", "rules"},
+	},
+	{
+		Name: "bounded-age-from-the-answer",
+		Bug:  "How old an answer may be is counted from when it came, not from when it was asked for (rule R4; kubernetes#60478: older than it says).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/readindex.go",
+			Old:  "rd.NoteReadIndex(r.began, r.index)",
+			New:  "rd.NoteReadIndex(rd.shared.Clock.Boot(), r.index)",
+		}},
+		Suite: []string{"rules"},
+	},
+	{
+		Name: "row-of-an-old-view",
+		Bug:  "A slow reader puts into the row cache what a write has replaced meanwhile.",
+		Edits: []Edit{{
+			File: "raftstore/group/applied/rowcache/cache.go",
+			Old:  "index != s.index || !fits",
+			New:  "index > s.index || !fits",
+		}},
+		Suite: []string{"rowcache"},
+	},
+	{
+		Name: "rows-outlive-a-snapshot",
+		Bug:  "A replica answers from the row cache what a snapshot has replaced.",
+		Edits: []Edit{{
+			File: "raftstore/group/snapshot.go",
+			Old:  "g.applied.Rows().Reset(g.appliedIndex())",
+			New:  "g.applied.Rows().Advance(g.appliedIndex(), nil, false)",
+		}},
+		Suite: []string{"rows"},
+	},
+	{
+		Name: "polled-get-does-not-wait",
+		Bug:  "A follower answers a get without having applied the index that its poll has proven (rule R2).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/poll.go",
+			Old:  "rd.release(proof.Index, calls)",
+			New:  "rd.release(min(proof.Index, rd.applied.Current().Index), calls)",
+		}},
+		Suite: []string{"spread-sim"},
+	},
+	{
+		Name: "late-gets-share-a-poll",
+		Bug:  "A poll releases gets that arrived after it had been sent (rule R3).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/poll.go",
+			Old:  "\t\trd.NoteReadIndex(proof.Began, proof.Index)\n",
+			New:  "\t\trd.NoteReadIndex(proof.Began, proof.Index)\n\t\tcalls = append(calls, rd.backlog.takePolling()...)\n",
+		}},
+		Suite: []string{"spread"},
+	},
+	{
+		Name: "spread-get-needs-no-proof",
+		Bug:  "A follower whose poll has failed answers a spread get from what it has (rule R5).",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/poll.go",
+			Old:  "\t\t\trd.lag.note(c.MaxLag, time.Now())\n\t\t\trd.drop(c, rd.role.Unavailable())\n",
+			New:  "\t\t\trd.release(0, []*readCall{c})\n",
+		}},
+		Suite: []string{"spread-sim"},
+	},
+	{
+		Name: "two-of-five-suffice",
+		Bug:  "A follower asks only its leader although the two are no majority (rule R5).",
+		Edits: []Edit{{
+			File: "raftstore/group/readindex/poll.go",
+			Old:  "return among > voters/2",
+			New:  "return among >= 2 && voters > 0",
+		}},
+		Suite: []string{"spread"},
 	},
 }

@@ -1,7 +1,19 @@
 package mutants
 
-// data: shards, deadlines, scans and watches.
+// data has the bugs in keys, collections, expiration and databases.
 var data = []Mutant{
+	{
+		Name:  "live-collection-is-reclaimed",
+		Bug:   "A reclaim trusts its proposer, and deletes the elements of a collection that exists (RS5).",
+		Edits: []Edit{{File: "raftstore/state/garbage.go", Old: "return head.ID == g.ID, err", New: "return head.Count < 0, err"}},
+		Suite: []string{"stored-collections"},
+	},
+	{
+		Name:  "large-reply-is-reclaimed-early",
+		Bug:   "A popped element is deleted while a retry can still ask for it (RS6).",
+		Edits: []Edit{{File: "raftstore/state/garbage.go", Old: " || g.Due > m.position.ShardTime", New: ""}},
+		Suite: []string{"stored-collections"},
+	},
 	{
 		Name: "ownership-unchecked",
 		Bug:  "An entry applies to a key that its shard does not hold any more (Dgraph 1.1.1, yugabyte-db#14005 after a split).",
@@ -23,41 +35,6 @@ var data = []Mutant{
 		Suite: []string{"sim"},
 	},
 	{
-		Name: "swept-never-again",
-		Bug:  "A key whose sweep failed once, because its shard was being handed over, outlives its deadline for good (etcd#10686, #9935).",
-		Edits: []Edit{{
-			File: "raftstore/group/cleanup/expiry.go",
-			Old:  "r.putBack(slots)",
-			New:  "_ = slots",
-		}},
-		Suite: []string{"deadlines", "sim"},
-	},
-	{
-		Name:  "cleanup-waits-for-a-shard",
-		Bug:   "One shard whose reads or proposals hang stops expiration on all shards of its node (P11).",
-		Edits: []Edit{{File: "raftstore/group/cleanup/replica.go", Old: "jobs.Go(func() {", New: "func(job func()) { job() }(func() {"}},
-		Suite: []string{"cleanup"},
-	},
-	{
-		Name: "deadline-noted-before-commit",
-		Bug:  "A sweep looks for a key before the index has it, and never again.",
-		Edits: []Edit{
-			{File: "raftstore/group/apply.go", Old: "g.cleanup.Applied(e.changed, e.garbage)", New: ""},
-			{File: "raftstore/group/apply.go", Old: "g.engine.AddAppliedBytes(", New: "g.cleanup.Applied(e.changed, e.garbage)\ng.engine.AddAppliedBytes("},
-		},
-		Suite: []string{"deadlines"},
-	},
-	{
-		Name: "deadlines-unknown-to-heirs",
-		Bug:  "A leader after a restart knows of no deadline that was set before, and sweeps none of those keys (etcd#10686).",
-		Edits: []Edit{{
-			File: "raftstore/group/cleanup/expiry.go",
-			Old:  "if !indexRead {",
-			New:  "if !indexRead && false {",
-		}},
-		Suite: []string{"deadlines"},
-	},
-	{
 		Name: "one-wrong-clock",
 		Bug:  "The time of a shard follows the fastest clock of its voters, so that one that is wrong lets keys expire (etcd#17132, Aerospike 3.99, cockroachdb#23104).",
 		Edits: []Edit{{
@@ -66,26 +43,6 @@ var data = []Mutant{
 			New:  "return sorted[len(sorted)-1], true",
 		}},
 		Suite: []string{"rules"},
-	},
-	{
-		Name: "clocks-lag-by-the-round",
-		Bug:  "A leader uses clock readings as old as its clock round, so shard time lags, and TTLs end early when the next leader corrects it.",
-		Edits: []Edit{{
-			File: "raftstore/group/readindex/clocks.go",
-			Old:  "wall[i] = r.at(mono)",
-			New:  "wall[i] = r.micros",
-		}},
-		Suite: []string{"clocks"},
-	},
-	{
-		Name: "slow-round-confirms-any-clock",
-		Bug:  "A leader whose clock is ahead attributes the whole difference to a slow clock round, and advances shard time by it.",
-		Edits: []Edit{{
-			File: "raftstore/group/readindex/clocks.go",
-			Old:  " && now-micros <= uint64(maxTransit.Microseconds()) {",
-			New:  " {",
-		}},
-		Suite: []string{"clocks"},
 	},
 	{
 		Name: "time-goes-back",
@@ -108,105 +65,93 @@ var data = []Mutant{
 		Suite: []string{"scan", "kvserver"},
 	},
 	{
-		Name: "watch-resumes-one-late",
-		Bug:  "A watch that is taken up again begins one change too late (etcd#15220, #18089).",
+		Name:  "database-0-unescaped",
+		Bug:   "A key of database 0 with the marker is the key of another database (DB1).",
+		Edits: []Edit{{File: "internal/database/database.go", Old: "n == 0 && !Marked(key)", New: "n == 0"}},
+		Suite: []string{"database-keys"},
+	},
+	{
+		Name:  "database-scan-unconfined",
+		Bug:   "A scan returns the keys of all databases (DB3).",
+		Edits: []Edit{{File: "node/kvserver/databases.go", Old: "spec.Database = &db", New: ""}},
+		Suite: []string{"databases"},
+	},
+	{
+		Name:  "job-deletes-newer-keys",
+		Bug:   "A delete job removes keys that were written after its start (DJ1).",
+		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "case req.Spec.IncludeChanged:", New: "case req.Spec.IncludeChanged, item.Version > req.Part.Version:"}},
+		Suite: []string{"delete-job-sim"},
+	},
+	{
+		Name:  "job-deletes-unconditionally",
+		Bug:   "A delete job removes a key that was written after its scan (DJ1).",
+		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "kvop.IfWrittenBy, req.Part.Version", New: "kvop.IfWrittenBy, 2*req.Part.Version"}},
+		Suite: []string{"services"},
+	},
+	{
+		Name: "outage-expires-live-keys",
+		Bug:  "A new leader counts the time before its election against the owners of ephemeral keys.",
 		Edits: []Edit{{
-			File: "raftstore/changes/buffer.go",
-			Old:  "\trd.next = b.mu.first + uint64(n)\n",
-			New:  "\tif rd.next = b.mu.first + uint64(n); rd.upTo > b.mu.floor && n < len(b.mu.entries) {\n\t\trd.next++\n\t}\n",
+			File: "raftstore/ephemeral/timer.go",
+			Old:  "return max(due, t.restarted+grace)",
+			New:  "return due",
 		}},
-		Suite: []string{"changes", "sim"},
+		Suite: []string{"ephemeral"},
 	},
 	{
-		Name: "watch-forgets-in-silence",
-		Bug:  "Changes that are not remembered any more are left out of a watch without a word (etcd#17529, #19179: lost at compaction).",
+		Name: "late-eviction-removes-new-key",
+		Bug:  "An eviction removes a key that was registered again after the eviction had been decided.",
 		Edits: []Edit{{
-			File: "raftstore/changes/buffer.go",
-			Old:  "\t\tb.mu.floor = e.last()\n",
-			New:  "",
+			File: "raftstore/state/ephemeral.go",
+			Old:  "r == nil || r.Version != op.IfVersion",
+			New:  "r == nil",
 		}},
-		Suite: []string{"changes"},
+		Suite: []string{"state"},
 	},
 	{
-		Name: "watch-misses-a-snapshot",
-		Bug:  "A replica that installed a snapshot goes on with its watches as if it had seen what led to it (Consul#7939).",
+		Name:  "delivery-is-not-pending",
+		Bug:   "An entry is lost if its consumer does not get or finish it (CG1).",
+		Edits: []Edit{{File: "internal/collection/groupread.go", Old: "if !noAck {", New: "if noAck {"}},
+		Suite: []string{"groups"},
+	},
+	{
+		Name:  "reclaim-trusts-earlier-key",
+		Bug:   "A reclaim that was proposed before a rename deletes the elements of the renamed collection (RS5).",
+		Edits: []Edit{{File: "raftstore/state/rename.go", Old: "return bytes.Clone(key), err", New: "return append(key[:0:0], earlier...), err"}},
+		Suite: []string{"stored-collections"},
+	},
+	{
+		Name:  "old-entries-store-large-elements",
+		Bug:   "A node stores an element that older replicas refuse (CO1).",
+		Edits: []Edit{{File: "internal/collection/budget.go", Old: "size <= maxElementBytes4", New: "size <= MaxElementBytes"}},
+		Suite: []string{"elements"},
+	},
+	{
+		Name: "own-clock-ends-a-key",
+		Bug:  "A node deletes a key whose absolute expiration time has passed only by its own clock.",
 		Edits: []Edit{{
-			File: "raftstore/changes/buffer.go",
-			Old:  "\tb.mu.floor, b.mu.last = last, last\n\tb.wakeLocked()",
-			New:  "\tb.mu.last = last\n\tb.wakeLocked()",
+			File: "node/resp/command/expiry.go",
+			Old:  "case millis <= 0:",
+			New:  "case millis <= 0, unit.absolute && millis <= now:",
 		}},
-		Suite: []string{"changes", "rules"},
+		Suite: []string{"skew-sim"},
 	},
 	{
-		Name: "watch-drops-at-a-full-queue",
-		Bug:  "The change that does not fit the queue of a stream is lost.",
-		Edits: []Edit{{
-			File: "node/watchhub/catchup.go",
-			Old:  "sub.feed.reader.Fork(version - 1)",
-			New:  "sub.feed.reader.Fork(version)",
-		}},
-		Suite: []string{"watchhub"},
+		Name:  "stale-member-is-visible",
+		Bug:   "A lookup finds a member that a large removal has taken out of the order (CO6).",
+		Edits: []Edit{{File: "internal/collection/elements.go", Old: "ok = !r.isStale(e)", New: "ok = true"}},
+		Suite: []string{"trims"},
 	},
 	{
-		Name: "watch-rejoins-early",
-		Bug:  "A watch that is catching up rejoins its feed before it has reached it.",
-		Edits: []Edit{{
-			File: "node/watchhub/catchup.go",
-			Old:  "reached, err := s.replay(c, f.upTo.Load())",
-			New:  "reached, err := s.replay(c, f.upTo.Load()-1)",
-		}},
-		Suite: []string{"watchhub"},
+		Name:  "vote-trims-by-other-slots",
+		Bug:   "A commit removes a range in another way than its vote, fails, and stops every replica (CO1).",
+		Edits: []Edit{{File: "raftstore/state/twophase.go", Old: "d.prepares = true", New: ""}},
+		Suite: []string{"purges"},
 	},
 	{
-		Name: "watch-progress-passes-changes",
-		Bug:  "Progress ignores the watches that are catching up.",
-		Edits: []Edit{{
-			File: "node/watchhub/stream.go",
-			Old:  "min(c.sub.confirmed, c.version)",
-			New:  "max(c.sub.confirmed, c.version)",
-		}},
-		Suite: []string{"watchhub"},
-	},
-	{
-		Name: "watch-index-forgets-a-range",
-		Bug:  "The index skips a long range that begins before a short one.",
-		Edits: []Edit{{
-			File: "node/watchhub/index.go",
-			Old:  "c.end = laterEnd(c.end, left.end)",
-			New:  "_ = left.end",
-		}},
-		Suite: []string{"watchhub"},
-	},
-	{
-		Name: "shared-watch-never-asked-again",
-		Bug:  "A watch on a shared stream continues after its permission was revoked.",
-		Edits: []Edit{{
-			File: "node/kvserver/watches.go",
-			Old:  "if version == w.permissions.version {",
-			New:  "if version >= w.permissions.version {",
-		}},
-		Suite: []string{"kvserver"},
-	},
-	{
-		Name: "watch-tears-groups",
-		Bug:  "Changes of one transaction arrive in several pieces, so that a watcher sees half of it (etcd#20221, #15271).",
-		Edits: []Edit{{
-			File: "node/watchhub/set.go",
-			Old:  "changes[n].Version == changes[0].Version {",
-			New:  "changes[n].Version < changes[0].Version {",
-		}},
-		Suite: []string{"kvserver", "sim"},
-	},
-	{
-		Name:  "unindex-trusts-the-leader",
-		Bug:   "A key that got an earlier expiration time back loses its index entry, and is never swept.",
-		Edits: []Edit{{File: "raftstore/state/staledeadlines.go", Old: "deadline != current", New: "current+deadline != 0"}},
-		Suite: []string{"stale-index"},
-	},
-	{
-		Name:  "stale-entries-stay",
-		Bug:   "Every rewrite of a key with a TTL takes space until that TTL ends.",
-		Edits: []Edit{{File: "raftstore/group/cleanup/replica.go", Old: "if shard.Unindex &&", New: "if false &&"}},
-		Suite: []string{"stale-index"},
+		Name:  "old-entries-store-large-members",
+		Bug:   "Replicas of different releases disagree on a large member (CO1).",
+		Edits: []Edit{{File: "internal/collection/budget.go", Old: " && r >= Rules6", New: ""}},
+		Suite: []string{"large-members"},
 	},
 }

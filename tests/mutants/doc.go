@@ -1,8 +1,7 @@
-// Package mutants is a table of real bugs of other systems, each put back into this
-// one by a few replaced lines, and of the parts of the test suite that have to see
-// it. `make mutants` (internal/cmd/mutants) runs them and tells what caught which.
+// Package mutants lists bugs that would break durability, consistency or permissions, or misread the
+// data of an earlier release. Each is a few replaced lines, with the stages of the test suite that must
+// notice it. `make mutants` (internal/cmd/mutants) runs them, and all of them run before a release.
 //
-// It does not run anything itself. Its own test only shows that every edit still
-// fits the code: who changes a guard finds the mutant of that guard here, and
-// adapts it in the same change.
+// A mutant must be adapted whenever the code that it replaces changes, so guards of speed or wording
+// get none. The tests of this package check only that every edit still fits the code.
 package mutants

@@ -1,36 +1,26 @@
 package mutants
 
-// ports: the executor behind the HTTP and Redis ports (X1 to X4), and the Redis ports (RP1 to RP4).
+// ports has the bugs in the Redis and HTTP ports.
 var ports = []Mutant{
 	{
-		Name: "port-forwards-unauthorized",
-		Bug:  "A node that could not check a permission forwards the operation, and the leader trusts the name of its caller (X1).",
+		Name: "redis-group-ignores-conflict",
+		Bug:  "A group replies although its comparisons have failed (GC1).",
 		Edits: []Edit{{
-			File: "node/executor/lane.go",
-			Old:  "func(p pending) bool { return !isNotLeader(p.last) }",
-			New:  "func(p pending) bool { return p.last == nil }",
+			File: "node/resp/engine/group.go",
+			Old:  "case command.Conflict(answer):",
+			New:  "case false:",
 		}},
-		Suite: []string{"executor"},
+		Suite: []string{"redis-engine", "redis"},
 	},
 	{
-		Name: "port-scan-unauthorized",
-		Bug:  "Scans run with the node's own certificate, so every user can list every key (X1).",
+		Name: "redis-group-repeated-in-doubt",
+		Bug:  "The commands of a group with an unknown outcome are run again (GC2).",
 		Edits: []Edit{{
-			File: "node/executor/ranges.go",
-			Old:  "return e.opts.Guard.AuthorizeRange(ctx, verb, []byte(from), []byte(to))",
-			New:  "_, _ = from, to\n\treturn nil",
+			File: "node/resp/engine/group.go",
+			Old:  "case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:",
+			New:  "case false:",
 		}},
-		Suite: []string{"redis-access"},
-	},
-	{
-		Name: "port-certificate-checked-once",
-		Bug:  "An open connection keeps its user after the authority of its certificate was removed.",
-		Edits: []Edit{{
-			File: "node/executor/login.go",
-			Old:  "if len(l.credentials.Certificates) == 0 {",
-			New:  "if true {",
-		}},
-		Suite: []string{"redis-access"},
+		Suite: []string{"redis-engine", "redis"},
 	},
 	{
 		Name: "unary-write-sent-twice",
@@ -39,16 +29,6 @@ var ports = []Mutant{
 			File: "node/kvserver/forward.go",
 			Old:  "if isRead(at.op) {",
 			New:  "if at.op != nil {",
-		}},
-		Suite: []string{"kvserver"},
-	},
-	{
-		Name: "search-waits-for-paused-leader",
-		Bug:  "A forwarded get waits for a paused leader until its deadline, although another node leads by then.",
-		Edits: []Edit{{
-			File: "node/leadersearch/search.go",
-			Old:  "max(attemptTimeout, now.Sub(s.began))",
-			New:  "time.Hour",
 		}},
 		Suite: []string{"kvserver"},
 	},
@@ -73,16 +53,6 @@ var ports = []Mutant{
 		Suite: []string{"redis"},
 	},
 	{
-		Name: "port-expired-id-renewed-in-doubt",
-		Bug:  "A request id is renewed after the shard may have applied and forgotten it (X3).",
-		Edits: []Edit{{
-			File: "node/executor/lane.go",
-			Old:  "kind == kverr.Expired && !p.inDoubt &&",
-			New:  "kind == kverr.Expired &&",
-		}},
-		Suite: []string{"executor"},
-	},
-	{
 		Name: "port-doubt-forgotten",
 		Bug:  "The refusal of a retry is reported as \"not applied\", although an earlier attempt may have been (X4).",
 		Edits: []Edit{{
@@ -93,72 +63,12 @@ var ports = []Mutant{
 		Suite: []string{"redis"},
 	},
 	{
-		Name: "port-batch-divided-by-lease",
-		Bug:  "The writes behind one that waits for a cache lease overtake it (RP2).",
-		Edits: []Edit{{
-			File: "raftstore/group/writes/leases.go",
-			Old:  "if c.Indivisible {",
-			New:  "if false {",
-		}},
-		Suite: []string{"redis"},
-	},
-	{
-		Name: "port-expiry-in-an-old-cluster",
-		Bug:  "An absolute expiration time enters a log that replicas of an older release cannot apply.",
-		Edits: []Edit{{
-			File: "node/kvserver/validate.go",
-			Old:  "kvop.HasAbsoluteExpiry(op) &&",
-			New:  "false &&",
-		}},
-		Suite: []string{"kvserver"},
-	},
-	{
 		Name: "redis-pipeline-in-parallel",
 		Bug:  "The plain port applies the writes of a pipeline on different shards in any order (RP2).",
 		Edits: []Edit{{
 			File: "node/resp/engine/pipeline.go",
 			Old:  "if len(commands) > 1 && s.client.OrderBySlot() {",
 			New:  "if true {",
-		}},
-		Suite: []string{"redis"},
-	},
-	{
-		Name: "merge-divides-a-pipeline",
-		Bug:  "A new leader that has not applied a merge takes only the later writes of a pipeline (RP2).",
-		Edits: []Edit{{
-			File: "node/kvserver/ordered.go",
-			Old:  "if p.predatesMerge(ops) {",
-			New:  "if false {",
-		}},
-		Suite: []string{"redis"},
-	},
-	{
-		Name: "redis-reads-not-confirmed",
-		Bug:  "Pipelined reads on several shards see an older state after a newer one (RP2).",
-		Edits: []Edit{{
-			File: "node/resp/engine/confirm.go",
-			Old:  "g.keepUnchanged(view, newKeyReads(reads, seen))",
-			New:  "",
-		}},
-		Suite: []string{"redis-engine", "redis"},
-	},
-	{
-		Name: "redis-redirect-overtaken",
-		Bug:  "A transaction is applied before the redirected command that preceded it (RP2).",
-		Edits: []Edit{{
-			File: "node/resp/engine/redirect.go",
-			Old:  "if len(s.moved) > 0 && len(keys) > 0 {",
-			New:  "if false {",
-		}},
-		Suite: []string{"redis"},
-	},
-	{
-		Name: "redis-cross-slot-overtaken",
-		Bug:  "A pipelined command overtakes a cross-slot write that has a key in its slot (RP2).",
-		Edits: []Edit{{
-			File: "node/resp/dispatch.go",
-			Old:  "CrossSlot: crossSlot}",
-			New:  "CrossSlot: false}",
 		}},
 		Suite: []string{"redis"},
 	},
@@ -183,36 +93,6 @@ var ports = []Mutant{
 		Suite: []string{"redis-engine", "redis"},
 	},
 	{
-		Name: "redis-view-torn",
-		Bug:  "A script or MULTI that writes nothing replies from a view that mixes two moments (RP5).",
-		Edits: []Edit{{
-			File: "node/resp/engine/confirm.go",
-			Old:  "g.snapshot != nil && !readLater",
-			New:  "g.alone != nil && !readLater",
-		}},
-		Suite: []string{"redis-engine", "redis"},
-	},
-	{
-		Name: "redis-absent-key-unconfirmed",
-		Bug:  "A read misses that an absent key was created and deleted between its two rounds (RP5).",
-		Edits: []Edit{{
-			File: "node/resp/command/reads.go",
-			Old:  "(a.Found || a.ShardVersion == b.ShardVersion)",
-			New:  "true",
-		}},
-		Suite: []string{"redis"},
-	},
-	{
-		Name: "redis-scan-skips-rest-of-slot",
-		Bug:  "SCAN moves on after the first page of a large slot.",
-		Edits: []Edit{{
-			File: "node/resp/scan.go",
-			Old:  "if page.Next == slotorder.End {",
-			New:  "if true {",
-		}},
-		Suite: []string{"redis"},
-	},
-	{
 		Name: "redis-select-ignored",
 		Bug:  "A connection whose SELECT was refused goes on to flush database 0 (RP6).",
 		Edits: []Edit{{
@@ -223,33 +103,9 @@ var ports = []Mutant{
 		Suite: []string{"redis"},
 	},
 	{
-		Name: "redis-script-select-ignored",
-		Bug:  "A script that catches the refusal of its SELECT writes to database 0 (RP6).",
-		Edits: []Edit{{
-			File: "node/resp/scripts.go",
-			Old:  "v.Abort(errScriptDatabase)",
-			New:  "",
-		}},
-		Suite: []string{"redis"},
-	},
-	{
-		Name: "history-not-taken-back",
-		Bug:  "A rolling restart erases the console's charts (UI6).",
-		Edits: []Edit{{
-			File: "node/status/traffic/replicator.go",
-			Old:  "return responsible && id",
-			New:  "return false && responsible && id",
-		}},
-		Suite: []string{"history"},
-	},
-	{
-		Name: "history-copied-within-a-zone",
-		Bug:  "The loss of a zone rewrites the console's charts (UI6).",
-		Edits: []Edit{{
-			File: "node/status/traffic/replicator.go",
-			Old:  "rank[a.ID]-rank[b.ID], ",
-			New:  "",
-		}},
-		Suite: []string{"history"},
+		Name:  "view-trusts-unconfirmed-reads",
+		Bug:   "A cut-off leader answers a script from its own replica (LR1).",
+		Edits: []Edit{{File: "node/resp/command/reads.go", Old: "slices.ContainsFunc(answers, unconfirmed)", New: "false"}},
+		Suite: []string{"replica-reads"},
 	},
 }

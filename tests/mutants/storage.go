@@ -1,7 +1,91 @@
 package mutants
 
-// storage: logs, state and snapshots through power cuts and damage.
+// storage has the bugs in the logs, the state, its indexes and snapshots.
 var storage = []Mutant{
+	{
+		Name:  "intent-takes-the-newest-rules",
+		Bug:   "A transaction that is resolved after an upgrade does something other than it voted for (CO1).",
+		Edits: []Edit{{File: "raftstore/state/twophase.go", Old: "\td.rules = intent.Rules\n", New: ""}},
+		Suite: []string{"inline"},
+	},
+	{
+		Name:  "old-entries-write-inline-heads",
+		Bug:   "A node stores a head that the other replicas of a mixed cluster do not have (CO1).",
+		Edits: []Edit{{File: "internal/collection/inline.go", Old: "r.rules >= Rules5 && ", New: ""}},
+		Suite: []string{"inline"},
+	},
+	{
+		Name:  "gaps-hide-concurrent-writes",
+		Bug:   "A read skips an element that was committed just before it began (GP1).",
+		Edits: []Edit{{File: "raftstore/statedb/gaps/view.go", Old: "cut(&v.gaps, v.unseen, end)", New: "cut(&v.gaps, end, end)"}},
+		Suite: []string{"gaps"},
+	},
+	{
+		Name:  "gaps-survive-a-snapshot",
+		Bug:   "A replica skips the elements that a snapshot has put into a gap (GP1).",
+		Edits: []Edit{{File: "raftstore/statedb/excise.go", Old: "db.gaps.Bypass(ingest)", New: "ingest()"}},
+		Suite: []string{"gap-writers"},
+	},
+	{
+		Name:  "commits-leave-gaps-whole",
+		Bug:   "A scan skips a key that was put into a known gap (GP1).",
+		Edits: []Edit{{File: "raftstore/statedb/gaps/cache.go", Old: "\tgaps.cutSets(commit)\n", New: ""}},
+		Suite: []string{"gaps"},
+	},
+	{
+		Name:  "snapshots-use-newer-gaps",
+		Bug:   "A snapshot lacks the keys that were deleted after it was taken (GP1).",
+		Edits: []Edit{{File: "raftstore/scans/kept.go", Old: "iterators.Gaps = k.gaps.NewView()", New: ""}},
+		Suite: []string{"scan-costs"},
+	},
+	{
+		Name:  "table-with-a-live-key-is-dropped",
+		Bug:   "A node that starts on a full disk loses the last key of a table (AD4).",
+		Edits: []Edit{{File: "raftstore/statedb/deadtables.go", Old: "t.Largest.UserKey) <= 0", New: "t.Largest.UserKey) < 0"}},
+		Suite: []string{"dead-tables"},
+	},
+	{
+		Name:  "index-drops-an-entry",
+		Bug:   "A key that a batch reads, deletes and writes again gets no index entry, so scans leave it out.",
+		Edits: []Edit{{File: "raftstore/storage/keyindex/batch.go", Old: "Key(b.entry[:0], userKey), b.exists[:0]", New: "Key(b.entry[:0], userKey), b.exists"}},
+		Suite: []string{"keyindex"},
+	},
+	{
+		Name:  "index-covers-a-snapshot",
+		Bug:   "Slots stay covered while a snapshot replaces their keys, so scans leave the new ones out.",
+		Edits: []Edit{{File: "raftstore/storage/keyindex/index.go", Old: "if !ix.enabled.Load() {", New: "if true {"}},
+		Suite: []string{"sim", "keyindex"},
+	},
+	{
+		Name:  "index-withdrawal-not-flushed",
+		Bug:   "A crash keeps an ingested snapshot and loses the withdrawal of its coverage.",
+		Edits: []Edit{{File: "raftstore/storage/keyindex/index.go", Old: "err != nil || !ix.unflushed {", New: "err != nil || true {"}},
+		Suite: []string{"keyindex"},
+	},
+	{
+		Name: "files-of-two-views-combined",
+		Bug:  "A staging is continued with the files of another view, so the replica has a state that never existed (SN6).",
+		Edits: []Edit{{
+			File: "raftstore/snapshot/partial.go",
+			Old:  "return p.view == o.View && p.source == o.Source &&",
+			New:  "return p.source == o.Source &&",
+		}, {
+			File: "raftstore/snapshot/incoming.go",
+			Old:  "in.all.bytes != bytes || got != sum {",
+			New:  "got == 0 && sum == 1 {",
+		}},
+		Suite: []string{"snapshot"},
+	},
+	{
+		Name: "view-outside-the-log-adopted",
+		Bug:  "A leader installs a view without checking that its log has the view's index and term (SN7).",
+		Edits: []Edit{{
+			File: "raftstore/snapshot.go",
+			Old:  "return g.Log().GetLog(index, &entry) == nil && entry.Term == term",
+			New:  "return entry.Term == 0",
+		}},
+		Suite: []string{"rules"},
+	},
 	{
 		Name: "append-not-synced",
 		Bug:  "Entries are acknowledged before they are durable (etcd#14370, NATS 2.12.1 with its lazy fsync).",
@@ -93,26 +177,6 @@ var storage = []Mutant{
 		Suite: []string{"snapshots", "rules"},
 	},
 	{
-		Name: "pins-do-not-hold",
-		Bug:  "The log is cut past what a follower needs after its snapshot, which needs another one then, for ever (hashicorp/raft#212, #697).",
-		Edits: []Edit{{
-			File: "raftstore/logstore/truncate.go",
-			Old:  "\tfor _, p := range g.pins {\n\t\tupTo = min(upTo, max(p.index, 1)-1)\n\t}\n",
-			New:  "",
-		}},
-		Suite: []string{"logstore"},
-	},
-	{
-		Name: "followers-retain-no-log",
-		Bug:  "Only the leader retains the log that a member needs, so an election during an outage costs a snapshot of the whole shard.",
-		Edits: []Edit{{
-			File: "raftstore/transport/group.go",
-			Old:  "\tg.SetRetainFrom(a.GetRetainFrom())\n",
-			New:  "\tg.SetRetainFrom(0)\n",
-		}},
-		Suite: []string{"retention"},
-	},
-	{
 		Name: "shorter-log-accepted",
 		Bug:  "A log whose end was damaged is taken for one that ends earlier, and acknowledged entries are lost without a word (cockroachdb/pebble#453).",
 		Edits: []Edit{{
@@ -141,16 +205,6 @@ var storage = []Mutant{
 		Suite: []string{"logstore", "sim"},
 	},
 	{
-		Name: "cut-looks-like-a-loss",
-		Bug:  "A follower that gave up a stale end of its log is taken for one that lost it, and does not start any more (rule L3, the other side of pebble#453).",
-		Edits: []Edit{{
-			File: "raftstore/logstore/writer.go",
-			Old:  "\tif err := g.db.highWater.lowerLast(g, from-1, term); err != nil {\n\t\treturn err\n\t}\n",
-			New:  "",
-		}},
-		Suite: []string{"logstore"},
-	},
-	{
 		Name: "snapshot-unchecked",
 		Bug:  "A file of a snapshot that arrives damaged is installed, so that one flipped bit spreads (NATS, TigerBeetle's fault model).",
 		Edits: []Edit{{
@@ -173,35 +227,5 @@ var storage = []Mutant{
 			New:  "\tfor _, parent := range parents[:0] {\n",
 		}},
 		Suite: []string{"snapshots", "logstore", "sim"},
-	},
-	{
-		Name:  "reservation-holds-up-the-log",
-		Bug:   "All groups of a node wait for one that has reserved a place in a batch and does not come.",
-		Edits: []Edit{{File: "raftstore/logstore/reservation.go", Old: "time.After(reservationTimeout - ", New: "time.After(time.Hour - "}},
-		Suite: []string{"logstore"},
-	},
-	{
-		Name:  "refused-compaction-is-forgotten",
-		Bug:   "A compaction that is refused during an offer waits until the next flush.",
-		Edits: []Edit{{File: "raftstore/pebblefix/scheduler.go", Old: "waiting, _ = s.db.GetWaitingCompaction()", New: "waiting = false"}},
-		Suite: []string{"compaction-scheduler"},
-	},
-	{
-		Name:  "compaction-offer-after-close",
-		Bug:   "The scheduler calls a database that has been closed.",
-		Edits: []Edit{{File: "raftstore/pebblefix/scheduler.go", Old: "\ts.offers.Wait()\n", New: ""}},
-		Suite: []string{"compaction-scheduler"},
-	},
-	{
-		Name:  "compaction-pause-never-ends",
-		Bug:   "Nothing restarts compactions after the pause for a damaged table.",
-		Edits: []Edit{{File: "raftstore/pebblefix/scheduler.go", Old: "s.resume.Reset(d)", New: "s.resume.Stop()"}},
-		Suite: []string{"compaction-scheduler"},
-	},
-	{
-		Name:  "compaction-end-offers-nothing",
-		Bug:   "A backlog of compactions advances only with flushes.",
-		Edits: []Edit{{File: "raftstore/pebblefix/scheduler.go", Old: "\tc.scheduler.startOffer()\n", New: ""}},
-		Suite: []string{"compaction-scheduler"},
 	},
 }

@@ -1,8 +1,55 @@
 package mutants
 
-// transactions: the cross-shard transactions of ADR 0020.
+// transactions has the bugs in transactions across shards.
 var transactions = []Mutant{
-	// The record and the decision.
+	{
+		Name:  "commit-begin-ignores-the-fence",
+		Bug:   "A parallel attempt commits after one of its intents was released (TX7).",
+		Edits: []Edit{{File: "raftstore/state/twophase.go", Old: "case s.conditional() &&", New: "case s.Kind == StepDecide &&"}},
+		Suite: []string{"txn-rules"},
+	},
+	{
+		Name:  "commit-decision-ignores-the-fence",
+		Bug:   "The second shard commits after the home shard has released its intent (TX7).",
+		Edits: []Edit{{File: "raftstore/state/twophase.go", Old: "case s.conditional() &&", New: "case s.tries() &&"}},
+		Suite: []string{"txn-rules"},
+	},
+	{
+		Name:  "commit-inquiry-raises-no-fence",
+		Bug:   "An early intent is released although its record can still be written (TX7).",
+		Edits: []Edit{{File: "raftstore/txn/recovery.go", Old: "if intents[0].Early {", New: "if false {"}},
+		Suite: []string{"txn-rules"},
+	},
+	{
+		Name:  "commit-fence-not-loaded",
+		Bug:   "A restart lowers the fence (TX7).",
+		Edits: []Edit{{File: "raftstore/state/fence.go", Old: "o.fence = c.limited", New: "_ = c.limited"}},
+		Suite: []string{"txn-rules"},
+	},
+	{
+		Name:  "commit-decision-ignores-locks",
+		Bug:   "A decision writes a key that another transaction has locked (TX5).",
+		Edits: []Edit{{File: "raftstore/state/delegated.go", Old: "case m.blocks(b, op):", New: "case false:"}},
+		Suite: []string{"txn-rules"},
+	},
+	{
+		Name:  "commit-full-table-drops-the-answer",
+		Bug:   "A decision is not recorded in a full request table, so a retry applies it again (TX8).",
+		Edits: []Edit{{File: "raftstore/state/delegated.go", Old: "known.Verdict == TableFull", New: "known.Verdict == Locked"}},
+		Suite: []string{"txn-rules"},
+	},
+	{
+		Name:  "commit-decisions-not-paused",
+		Bug:   "Delegated decisions continue while a backup takes its cut.",
+		Edits: []Edit{{File: "node/kvserver/steps.go", Old: "decides := op.Step.Kind == state.StepDecide", New: "decides := false"}},
+		Suite: []string{"txn-decide"},
+	},
+	{
+		Name:  "lock-first-sharer-unlocks",
+		Bug:   "A shared lock ends with its first holder (TX5).",
+		Edits: []Edit{{File: "raftstore/state/locking.go", Old: "if len(l.holders) == 0 {", New: "if true {"}},
+		Suite: []string{"txn-rules"},
+	},
 	{
 		Name: "txn-intent-dropped-by-age",
 		Bug:  "A participant drops an old intent although the home shard has committed it (TX1).",
@@ -10,16 +57,6 @@ var transactions = []Mutant{
 			File: "raftstore/txn/recovery.go",
 			Old:  "return err == nil && !res.Detail.Found",
 			New:  "_ = res\n\treturn err == nil",
-		}},
-		Suite: []string{"txn"},
-	},
-	{
-		Name: "txn-intent-dropped-unanswered",
-		Bug:  "A participant takes a home shard that does not answer for one without a record (TX1).",
-		Edits: []Edit{{
-			File: "raftstore/txn/recovery.go",
-			Old:  "return err == nil && !res.Detail.Found",
-			New:  "return err != nil || !res.Detail.Found",
 		}},
 		Suite: []string{"txn"},
 	},
@@ -84,36 +121,6 @@ var transactions = []Mutant{
 		Suite: []string{"txn"},
 	},
 	{
-		Name: "txn-large-before-upgrade",
-		Bug:  "A node proposes a transaction that replicas of the previous release cannot decode.",
-		Edits: []Edit{{
-			File: "node/kvserver/validate.go",
-			Old:  "feature.LargeTxns.EnabledAt",
-			New:  "feature.CrossSlotTxns.EnabledAt",
-		}},
-		Suite: []string{"large-txn"},
-	},
-	{
-		Name: "txn-large-result-unreadable",
-		Bug:  "A replica cannot load the stored result of a large transaction after a restart.",
-		Edits: []Edit{{
-			File: "raftstore/state/pages.go",
-			Old:  "c.limited(fingerprintBytes + maxKept)",
-			New:  "c.limited(maxDetail)",
-		}},
-		Suite: []string{"state"},
-	},
-	{
-		Name: "txn-large-starved",
-		Bug:  "A large transaction is refused for as long as its client has a small one in progress.",
-		Edits: []Edit{{
-			File: "node/kvserver/waitlist.go",
-			Old:  "bytes-b.charge >",
-			New:  "bytes >",
-		}},
-		Suite: []string{"kvserver"},
-	},
-	{
 		Name: "txn-old-result-kept-differently",
 		Bug:  "A new replica keeps a result that replicas of the previous release drop, so they diverge.",
 		Edits: []Edit{{
@@ -134,63 +141,9 @@ var transactions = []Mutant{
 		Suite: []string{"txn-server"},
 	},
 	{
-		Name: "txn-sent-step-is-not-in-doubt",
-		Bug:  "A step whose stream breaks before the response is reported as not sent, so a commit is repeated (TX2).",
-		Edits: []Edit{{
-			File: "node/forward/stepstream/link.go",
-			Old:  "return nil, kverr.New(kverr.OutcomeUnknown, ",
-			New:  "return nil, kverr.New(kverr.Unavailable, ",
-		}},
-		Suite: []string{"txn-stream"},
-	},
-	{
-		Name:  "txn-refused-step-is-in-doubt",
-		Bug:   "A step that an empty node at the leader's address has refused aborts its transaction (TX2).",
-		Edits: []Edit{{File: "node/forward/stepstream/link.go", Old: "neverSent || refusedByStranger(cause)", New: "neverSent"}},
-		Suite: []string{"txn-stream"},
-	},
-	{
-		Name: "txn-withdrawn-step-is-sent",
-		Bug:  "A step that was reported as not sent stays in the queue and is sent later (TX2).",
-		Edits: []Edit{{
-			File: "node/peers/stream.go",
-			Old:  "	if queued {",
-			New:  "	if false {",
-		}},
-		Suite: []string{"txn-stream"},
-	},
-	{
-		Name: "txn-resolve-never-reads",
-		Bug:  "A resolve applies an add or a put that keeps its TTL as if the key did not exist.",
-		Edits: []Edit{{
-			File: "raftstore/state/twophase.go",
-			Old:  "if !anyReads(leaves) {",
-			New:  "if true {",
-		}},
-		Suite: []string{"txn"},
-	},
-	{
-		Name:  "txn-blind-step-keeps-due-key",
-		Bug:   "A step without reads replaces a key that is due, and reports no expiration (EV1).",
-		Edits: []Edit{{File: "raftstore/state/blind.go", Old: "range d.keys {", New: "range d.keys[:0] {"}},
-		Suite: []string{"state"},
-	},
-	{
-		Name:  "txn-returning-record-hidden",
-		Bug:   "Recovery misses a record that one batch deletes and writes again.",
-		Edits: []Edit{{File: "raftstore/locks/table.go", Old: "if t.records[r.Attempt] == r {", New: "if true {"}},
-		Suite: []string{"locks"},
-	},
-	{
 		Name:  "txn-blind-before-version-5",
 		Bug:   "The steps of earlier releases are applied without reads, so replicas of two releases differ.",
 		Edits: []Edit{{File: "raftstore/state/blind.go", Old: " || d.rules < Rules5", New: ""}},
-		Suite: []string{"state"},
-	},
-	{
-		Name:  "txn-replaced-record-held",
-		Bug:   "A pending record stays in the store if one batch commits and deletes it (RS4).",
-		Edits: []Edit{{File: "raftstore/state/txnwriter.go", Old: "if !isNew && t.held[key] == nil {", New: "if false {"}},
 		Suite: []string{"state"},
 	},
 	{
@@ -200,52 +153,12 @@ var transactions = []Mutant{
 		Suite: []string{"state"},
 	},
 	{
-		Name: "txn-recovery-keeps-records",
-		Bug:  "Recovery resolves a committed transaction but never deletes its record.",
-		Edits: []Edit{{
-			File: "raftstore/txn/recovery.go",
-			Old:  "kind = state.StepForget;",
-			New:  "kind = state.StepInquire;",
-		}},
-		Suite: []string{"txn-sim"},
-	},
-	{
-		Name: "txn-step-timeout-is-a-refusal",
-		Bug:  "A commit that is still in its shard's queue or log is reported as not applied when its time is over (TX2).",
-		Edits: []Edit{{
-			File: "node/kvserver/steps.go",
-			Old:  "kverr.New(kverr.OutcomeUnknown, \"shard %d did not",
-			New:  "kverr.New(kverr.Deadline, \"shard %d did not",
-		}},
-		Suite: []string{"txn-server"},
-	},
-	{
-		Name: "txn-in-an-old-cluster",
-		Bug:  "A transaction's steps are proposed while replicas of an older release, which cannot decode them, may run.",
-		Edits: []Edit{{
-			File: "node/kvserver/validate.go",
-			Old:  "kvop.SpansSlots(op) && !feature.CrossSlotTxns.EnabledAt(s.opts.Shards.Map().Level()) {",
-			New:  "false {",
-		}},
-		Suite: []string{"txn-level"},
-	},
-	{
 		Name: "txn-commit-not-recorded",
 		Bug:  "A commit leaves no answer in the request table, so a retry is applied again (TX2).",
 		Edits: []Edit{{
 			File: "raftstore/state/twophase.go",
 			Old:  "m.requests.record(r, &answer)",
 			New:  "_ = answer",
-		}},
-		Suite: []string{"txn"},
-	},
-	{
-		Name: "txn-commit-of-a-closed-request",
-		Bug:  "A transaction commits after its request id has expired or was closed (TX2).",
-		Edits: []Edit{{
-			File: "raftstore/state/twophase.go",
-			Old:  "; !admitted {\n\t\t\treturn Aborted",
-			New:  "; !admitted && false {\n\t\t\treturn Aborted",
 		}},
 		Suite: []string{"txn"},
 	},
@@ -279,28 +192,6 @@ var transactions = []Mutant{
 		}},
 		Suite: []string{"txn"},
 	},
-	{
-		Name: "txn-stops-before-a-compare",
-		Bug:  "The coordinator stops at a failed compare although an earlier one is in a later shard.",
-		Edits: []Edit{{
-			File: "raftstore/txn/plan.go",
-			Old:  " && !slices.ContainsFunc(p.compareSlots[:p.failed], unprepared)",
-			New:  "",
-		}},
-		Suite: []string{"txn"},
-	},
-	{
-		Name: "txn-votes-unbounded",
-		Bug:  "The coordinator keeps all values of a branch that is too large to be answered.",
-		Edits: []Edit{{
-			File: "raftstore/txn/plan.go",
-			Old:  "; t.bytes <= state.MaxTxnRead {",
-			New:  "; true {",
-		}},
-		Suite: []string{"txn"},
-	},
-
-	// The locks at apply.
 	{
 		Name: "txn-compared-keys-not-locked",
 		Bug:  "Keys that are only compared or read are not locked, which allows write skew (TX5).",
@@ -342,26 +233,6 @@ var transactions = []Mutant{
 		Suite: []string{"txn"},
 	},
 	{
-		Name: "txn-one-shard-ignores-locks",
-		Bug:  "A transaction whose slots are in one shard writes keys that another has locked (TX5).",
-		Edits: []Edit{{
-			File: "raftstore/state/twophase.go",
-			Old:  "if m.blocks(b, op) {\n\t\treturn Result{",
-			New:  "if false {\n\t\treturn Result{",
-		}},
-		Suite: []string{"txn"},
-	},
-	{
-		Name: "txn-locked-is-recorded",
-		Bug:  "The refusal by a lock is recorded, so every retry of the write is refused.",
-		Edits: []Edit{{
-			File: "raftstore/state/machine.go",
-			Old:  "\t\treturn Result{Verdict: Locked}, nil //",
-			New:  "\t\tif numbered {\n\t\t\tm.requests.record(&op.Request, &Result{Verdict: Locked})\n\t\t}\n\t\treturn Result{Verdict: Locked}, nil //",
-		}},
-		Suite: []string{"txn"},
-	},
-	{
 		Name: "flush-locks-nothing",
 		Bug:  "A write is applied in one shard after a flush has emptied another, and is then flushed too (FL1).",
 		Edits: []Edit{
@@ -369,22 +240,6 @@ var transactions = []Mutant{
 			{File: "raftstore/locks/flush.go", Old: "if u.continues {", New: "if true {"},
 		},
 		Suite: []string{"flush-faults"},
-	},
-	{
-		Name:  "flush-overtakes-a-transaction",
-		Bug:   "A flush votes while a committed transaction has yet to write its keys (FL2).",
-		Edits: []Edit{{File: "raftstore/state/flush.go", Old: "if f.Covers([]byte(key)) { // FL2", New: "if key == \"\" { //"}},
-		Suite: []string{"flushes"},
-	},
-	{
-		Name: "txn-chain-overtakes-a-lock",
-		Bug:  "A pipelined write is applied while the one before it waits for a lock.",
-		Edits: []Edit{{
-			File: "raftstore/state/twophase.go",
-			Old:  "if !m.open.hasLocks() || ops[0].Chained {",
-			New:  "if true {",
-		}},
-		Suite: []string{"txn"},
 	},
 	{
 		Name: "txn-locks-not-rebuilt",
@@ -417,44 +272,12 @@ var transactions = []Mutant{
 		Suite: []string{"txn"},
 	},
 	{
-		Name: "txn-ttl-counts-from-resolve",
-		Bug:  "A TTL counts from the resolve, so the stored deadline differs from the one that was answered.",
-		Edits: []Edit{{
-			File: "raftstore/state/twophase.go",
-			Old:  "d.now = intent.Time",
-			New:  "_ = intent.Time",
-		}},
-		Suite: []string{"txn"},
-	},
-
-	// Reads and cache leases.
-	{
 		Name: "txn-get-ignores-locks",
 		Bug:  "A linearizable get does not wait for an intent, so one key is read new and then another old (TX5).",
 		Edits: []Edit{{
 			File: "raftstore/group/reads/locked.go",
 			Old:  "return rd.applied.Locks().Writers(r.Keys...)",
 			New:  "return nil",
-		}},
-		Suite: []string{"txn-store"},
-	},
-	{
-		Name: "txn-row-cache-ignores-locks",
-		Bug:  "The row cache answers a linearizable get before it has looked for locks (TX5).",
-		Edits: []Edit{{
-			File: "raftstore/group/reads/read.go",
-			Old:  "rd.awaitsWriters(c) || rd.answerCached(c)",
-			New:  "rd.answerCached(c) || rd.awaitsWriters(c)",
-		}},
-		Suite: []string{"txn-store"},
-	},
-	{
-		Name: "txn-follower-ignores-locks",
-		Bug:  "Only the leader's linearizable reads wait for intents (TX5).",
-		Edits: []Edit{{
-			File: "raftstore/group/reads/locked.go",
-			Old:  "if c.Level != replica.Linearizable || c.checked {",
-			New:  "if c.Level != replica.Linearizable || c.checked || c.asked {",
 		}},
 		Suite: []string{"txn-store"},
 	},
@@ -479,56 +302,6 @@ var transactions = []Mutant{
 		Suite: []string{"locks"},
 	},
 	{
-		Name: "txn-moved-lock-ends-the-wait",
-		Bug:  "A read takes a lock that a snapshot has replaced for a resolved one (TX5).",
-		Edits: []Edit{{
-			File: "raftstore/group/reads/locked.go",
-			Old:  "c.checked = false",
-			New:  "_ = c",
-		}},
-		Suite: []string{"txn-store"},
-	},
-	{
-		Name: "txn-read-trusts-a-merge",
-		Bug:  "A read that waited returns keys that a merge has brought in, without having looked for their locks (TX5).",
-		Edits: []Edit{{
-			File: "raftstore/group/reads/execute.go",
-			Old:  " || !l.slots.Contains(slot)",
-			New:  "",
-		}},
-		Suite: []string{"txn-store"},
-	},
-	{
-		Name: "txn-row-cache-trusts-a-merge",
-		Bug:  "The row cache answers a read that waited with keys that a merge has brought in (TX5).",
-		Edits: []Edit{{
-			File: "raftstore/group/reads/cached.go",
-			Old:  "if c.checked && c.arc != applied.Record.Arc {",
-			New:  "if false {",
-		}},
-		Suite: []string{"txn-store"},
-	},
-	{
-		Name: "txn-scan-trusts-a-merge",
-		Bug:  "A scan that waited includes slots that a merge has brought in, without having looked for their locks (TX5).",
-		Edits: []Edit{{
-			File: "raftstore/group/view.go",
-			Old:  "checked.To != 0 && v.Record.Arc.To > checked.To {",
-			New:  "checked.To != 0 && false {",
-		}},
-		Suite: []string{"txn-store"},
-	},
-	{
-		Name: "txn-snapshot-keeps-old-locks",
-		Bug:  "Reads on a replica do not wait for the intents that came with a snapshot (TX5).",
-		Edits: []Edit{{
-			File: "raftstore/group/snapshot.go",
-			Old:  "g.Locks().Replace(machine, g.publish)",
-			New:  "g.publish()",
-		}},
-		Suite: []string{"txn-store"},
-	},
-	{
 		Name: "txn-prepare-ignores-leases",
 		Bug:  "A prepare passes the gate without revoking leases, so caches serve the old value after the commit (CL4).",
 		Edits: []Edit{{
@@ -538,8 +311,6 @@ var transactions = []Mutant{
 		}},
 		Suite: []string{"lease-table"},
 	},
-
-	// Backups.
 	{
 		Name: "txn-cut-ignores-records",
 		Bug:  "A backup's cut is taken between a commit and its resolves, and has the debit alone (TX6).",
@@ -549,35 +320,5 @@ var transactions = []Mutant{
 			New:  "if false {",
 		}},
 		Suite: []string{"txn-store"},
-	},
-	{
-		Name: "txn-cut-misses-a-merge",
-		Bug:  "A cut includes a merge whose committed records the lock table did not show yet (TX6).",
-		Edits: []Edit{{
-			File: "raftstore/group/writes/hold.go",
-			Old:  "view.Record().ArcEpoch != epoch {",
-			New:  "view.Record().ArcEpoch < epoch {",
-		}},
-		Suite: []string{"txn-store"},
-	},
-	{
-		Name: "txn-commits-not-paused",
-		Bug:  "Transactions go on committing while a backup takes its cut, so that it cannot succeed under load.",
-		Edits: []Edit{{
-			File: "raftstore/txn/attempt.go",
-			Old:  "if step.Written > 0 && !a.entered {",
-			New:  "if false {",
-		}},
-		Suite: []string{"txn"},
-	},
-	{
-		Name: "txn-pause-does-not-drain",
-		Bug:  "A pause returns while a committed transaction is unresolved, instead of letting the backup wait for it.",
-		Edits: []Edit{{
-			File: "raftstore/txn/pause.go",
-			Old:  "return t.Leads() && t.Resolving()",
-			New:  "return false",
-		}},
-		Suite: []string{"txn"},
 	},
 }

@@ -1,7 +1,19 @@
 package mutants
 
-// exactlyOnce: a write is applied once, and what is said of it is true.
-var exactlyOnce = []Mutant{
+// retries has the bugs in applying a retried request exactly once.
+var retries = []Mutant{
+	{
+		Name:  "pop-id-expires-early",
+		Bug:   "A shard forgets the reply to a pop that is still being retried (X5).",
+		Edits: []Edit{{File: "node/executor/do.go", Old: "lifetime += popTimeout", New: ""}},
+		Suite: []string{"blocking"},
+	},
+	{
+		Name:  "outdated-retry-is-refused",
+		Bug:   "An Update whose answer was lost is refused because of its own writes (TX13).",
+		Edits: []Edit{{File: "client/retry.go", Old: "c.forbidRefusal()", New: ""}},
+		Suite: []string{"outdated"},
+	},
 	{
 		Name: "repeated-write-applies-twice",
 		Bug:  "The shard does not know a write that it has applied, and applies its repetition too (etcd#18424, yugabyte-db#14005).",
@@ -82,4 +94,65 @@ var exactlyOnce = []Mutant{
 		}},
 		Suite: []string{"sim"},
 	},
+	{
+		Name:  "unary-retry-forgets-doubt",
+		Bug:   "The refusal of a retry hides that the first attempt may have been applied (HN2).",
+		Edits: []Edit{{File: "node/kvserver/forward.go", Old: "return at.inDoubt", New: "return a"}},
+		Suite: []string{"relays"},
+	},
+	{
+		Name: "retry-after-upgrade-applies-twice",
+		Bug:  "A write that was recorded without its user is applied again when it is retried after the upgrade.",
+		Edits: []Edit{{
+			File: "raftstore/state/owner.go",
+			Old:  "o == other || o == NoOwner || other == NoOwner",
+			New:  "o == other || other == NoOwner",
+		}},
+		Suite: []string{"state"},
+	},
+	{
+		Name:  "peer-call-is-not-in-doubt",
+		Bug:   "A change whose response is lost is reported as if it had not been sent.",
+		Edits: []Edit{{File: "node/peers/call.go", Old: "(err, c.sent)", New: "(err, wire.Unsent)"}},
+		Suite: []string{"peers"},
+	},
+	{
+		Name:  "queue-pop-is-repeated",
+		Bug:   "A retried pop takes another element, and the first one is lost.",
+		Edits: []Edit{skipRequestTable("Pops")},
+		Suite: []string{"queue-sim"},
+	},
+	{
+		Name:  "reused-id-succeeds",
+		Bug:   "A write that reuses a request ID is skipped, and gets the result of another write.",
+		Edits: []Edit{{File: "raftstore/state/requests.go", Old: "case first.conflicts(r.Fingerprint):", New: "case first.conflicts(first):"}},
+		Suite: []string{"state"},
+	},
+	{
+		Name:  "reused-idempotency-key-applies",
+		Bug:   "A request with a known idempotency key and another body is applied too.",
+		Edits: []Edit{{File: "raftstore/state/requests.go", Old: "case t.used.has(r):", New: "case false:"}},
+		Suite: []string{"state"},
+	},
+	{
+		Name:  "retry-refused-after-upgrade",
+		Bug:   "A retry is refused because its first attempt was recorded without a fingerprint.",
+		Edits: []Edit{{File: "raftstore/state/fingerprint.go", Old: "f != other && f != NoFingerprint &&", New: "f != other &&"}},
+		Suite: []string{"state"},
+	},
+	{
+		Name:  "idempotent-retry-refused",
+		Bug:   "A retry is refused because cluster version 5 gave its first attempt another fingerprint.",
+		Edits: []Edit{{File: "raftstore/state/requests.go", Old: "if !r.Client.ForIdempotency() {", New: "if true {"}},
+		Suite: []string{"request-ids"},
+	},
+}
+
+// skipRequestTable applies every attempt of the commands that have a flag of package collection.
+func skipRequestTable(flag string) Edit {
+	const numbered = "numbered := op.Request.Number != 0"
+	return Edit{
+		File: "raftstore/state/machine.go", Old: numbered,
+		New: numbered + " && (op.Kind != OpCollection || collection.FlagsOf(op.Value)&collection." + flag + " == 0)",
+	}
 }

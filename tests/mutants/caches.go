@@ -1,0 +1,179 @@
+package mutants
+
+// caches has the bugs in the caches, cache leases and locks of clients.
+var caches = []Mutant{
+	{
+		Name: "cache-goes-back",
+		Bug:  "A slow old answer replaces a newer one in the cache (kubernetes#59848, #60478).",
+		Edits: []Edit{{
+			File: "client/internal/readcache/cache.go",
+			Old:  "if state.ShardVersion < old.ShardVersion {",
+			New:  "if false {",
+		}},
+		Suite: []string{"readcache"},
+	},
+	{
+		Name: "atomic-read-trusts-absence",
+		Bug:  "A key that is absent in both rounds of an atomic read counts as unchanged, although it was created and deleted in between.",
+		Edits: []Edit{{
+			File: "client/get_atomic.go",
+			Old:  " && (before.Version != 0 || before.Served.ShardVersion == after.Served.ShardVersion)",
+			New:  "",
+		}},
+		Suite: []string{"client"},
+	},
+	{
+		Name: "update-skips-validation",
+		Bug:  "An Update whose function fails or writes nothing returns what it concluded from reads that never held together.",
+		Edits: []Edit{{
+			File: "client/update_commit.go",
+			Old:  "if _, ok := tx.latest[item.Key]; !ok {",
+			New:  "if false {",
+		}},
+		Suite: []string{"update-verdicts"},
+	},
+	{
+		Name: "update-without-guard",
+		Bug:  "Update commits the writes of a holder that has lost its lock.",
+		Edits: []Edit{{
+			File: "client/update_commit.go",
+			Old:  "tx.commitGuarded(ctx, t, tx.terms.guards)",
+			New:  "tx.commitGuarded(ctx, t, nil)",
+		}},
+		Suite: []string{"lock"},
+	},
+	{
+		Name: "lock-certain-too-long",
+		Bug:  "A lock counts as held from when its renewal was answered instead of when it was sent, so two hold it, for as long as the answer took.",
+		Edits: []Edit{{
+			File: "client/lock/lease.go",
+			Old:  "\tl.acknowledged(sent)\n\treturn nil\n",
+			New:  "\tl.acknowledged(max(sent, l.now()))\n\treturn nil\n",
+		}},
+		Suite: []string{"lock"},
+	},
+	{
+		Name: "skipped-shard-not-reported",
+		Bug:  "A scan skips a lost shard silently, so a partial export passes for a complete one.",
+		Edits: []Edit{{
+			File: "client/scan_partial.go",
+			Old:  "s.missing(src.arc, err)",
+			New:  "",
+		}},
+		Suite: []string{"client"},
+	},
+	{
+		Name: "lease-before-its-prefix",
+		Bug:  "A lease is granted under a prefix that is only proposed, so the next leader may have no grace period (CL1).",
+		Edits: []Edit{{
+			File: "raftstore/lease/grant.go",
+			Old:  "covering(t.granting, name)",
+			New:  "covering(t.guarded, name)",
+		}},
+		Suite: []string{"lease-table"},
+	},
+	{
+		Name: "lease-despite-write-in-flight",
+		Bug:  "A put passes the gate, a get leases the old value, and then the put commits (CL2).",
+		Edits: []Edit{{
+			File: "raftstore/lease/grant.go",
+			Old:  "case t.writing(name), ",
+			New:  "case ",
+		}},
+		Suite: []string{"lease-table"},
+	},
+	{
+		Name: "lease-registered-after-the-read",
+		Bug:  "A put between the read and the registration finds no holder, and the old value is leased (CL2).",
+		Edits: []Edit{{
+			File: "node/kvserver/batch.go",
+			Old:  "b.claims = append(b.claims, leaseClaim{in.leases.claim(t.group, class.spec, op.Key), i, op.LeaseIfPresent})",
+			New: `done, group, spec := b.read.Done, t.group, class.spec
+			b.read.Done = func(values []replica.Value, version uint64, err error) {
+				b.claims = append(b.claims, leaseClaim{in.leases.claim(group, spec, op.Key), i, op.LeaseIfPresent})
+				done(values, version, err)
+			}`,
+		}},
+		Suite: []string{"lease-server"},
+	},
+	{
+		Name: "lease-renewed-without-a-round",
+		Bug:  "A deposed leader renews a lease beyond its successor's grace period (CL3).",
+		Edits: []Edit{{
+			File: "node/kvserver/leases.go",
+			Old:  "group.Get(&replica.Read{",
+			New:  "group.Get(&replica.Read{ReadSpec: replica.ReadSpec{Level: replica.Any}, ",
+		}},
+		Suite: []string{"lease-server"},
+	},
+	{
+		Name: "lease-revoked-after-apply",
+		Bug:  "Holders are told after the write is applied, so a follower shows the new value and a later hit the old one (CL4).",
+		Edits: []Edit{{
+			File: "raftstore/lease/gate.go",
+			Old:  "\t\t\tt.revoke(k, now)\n",
+			New:  "\t\t\tt.late, k = append(t.late, k), nil\n",
+		}, {
+			File: "raftstore/lease/gate.go",
+			Old:  "\tt.applied = max(t.applied, ticket)\n",
+			New:  "\tt.applied = max(t.applied, ticket)\n\tfor _, k := range t.late {\n\t\tt.revoke(k, t.opts.Now())\n\t}\n\tt.late = nil\n",
+		}, {
+			File: "raftstore/lease/gate.go",
+			Old:  "type inFlight struct {\n",
+			New:  "type inFlight struct {\n\tlate []*key\n",
+		}},
+		Suite: []string{"lease-table"},
+	},
+	{
+		Name: "lease-without-a-grace-period",
+		Bug:  "A new leader writes while its predecessor's leases are valid (CL6).",
+		Edits: []Edit{{
+			File: "raftstore/lease/gate.go",
+			Old:  " && !t.inGrace(name, now)",
+			New:  "",
+		}},
+		Suite: []string{"lease-table"},
+	},
+	{
+		Name: "lease-counted-from-the-answer",
+		Bug:  "A lease counts from when its grant arrived, so a delayed grant outlasts the server's promise (CL7).",
+		Edits: []Edit{{
+			File: "client/conn_stream.go",
+			Old:  "n.held.Granted(a, c.try.boot)",
+			New:  "n.held.Granted(a, n.client.cfg.clock.Boot())",
+		}},
+		Suite: []string{"lease-client"},
+	},
+	{
+		Name: "lease-revocation-overtakes-grant",
+		Bug:  "A revocation overtakes its grant and is acknowledged, and then the grant is installed (CL7).",
+		Edits: []Edit{{
+			File: "client/internal/readcache/lease.go",
+			Old:  "\t\tp.revocations++\n",
+			New:  "",
+		}},
+		Suite: []string{"readcache"},
+	},
+	{
+		Name: "lease-kept-in-a-split",
+		Bug:  "A shard is split without releasing its leases, and the new shard writes at once (CL8).",
+		Edits: []Edit{{
+			File: "raftstore/group/split.go",
+			Old:  "resume, err := g.releaseLeases(ctx, t)",
+			New:  "resume, err := func() {}, ctx.Err()",
+		}},
+		Suite: []string{"lease-store"},
+	},
+	{
+		Name:  "load-stored-without-guard",
+		Bug:   "A load is stored although its key was invalidated meanwhile (RT2).",
+		Edits: []Edit{{File: "client/readthrough/store.go", Old: "If(guard...)", New: "If(guard[:0]...)"}},
+		Suite: []string{"read-through-sim", "read-through"},
+	},
+	{
+		Name:  "bounded-read-ignores-session",
+		Bug:   "A replica ignores the session of a read with a staleness bound.",
+		Edits: []Edit{{File: "node/kvserver/route.go", Old: "MinVersion: minVersion, MaxAge", New: "MaxAge"}},
+		Suite: []string{"sim"},
+	},
+}
