@@ -57,8 +57,8 @@ func omittedCollection(key, typeName string) error {
 
 // checkTypes returns an error if the scan would have to return a collection as a value. The client checks
 // this itself, because nodes may take a request without any_type for the export of an older kvctl.
-func (src *scanSource) checkTypes(items []*kvv1.ScanItem) error {
-	if !src.scan.needsValues() || src.withoutValues {
+func (s *scan) checkTypes(items []*kvv1.ScanItem) error {
+	if !s.needsValues() {
 		return nil
 	}
 	for _, item := range items {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/database"
 )
 
@@ -23,8 +22,7 @@ type Entry struct {
 // part up to and including that separator is returned once, with IsPrefix set. An empty
 // separator groups nothing.
 //
-// The nodes skip over the keys below a child, so the cost depends on the number of entries. Below
-// cluster version 4, the client has to read those keys.
+// The nodes skip over the keys below a child, so the cost depends on the number of entries.
 //
 // List has the guarantees and options of [Client.Scan], except for [BySlot]. [Limit] counts
 // entries, and [StartAfter] takes the Key of the last entry of the previous page.
@@ -94,19 +92,4 @@ func (h hierarchy) pastChild(keys Keys, last []byte, reverse bool) Keys {
 		keys.nothing = keys.nothing || end == "" || keys.to != "" && keys.from >= keys.to
 	}
 	return keys
-}
-
-// fold replaces the keys below each child by one item, as the Ranges service does itself. last is
-// the key of the previous entry.
-func (h hierarchy) fold(items []*kvv1.ScanItem, last []byte) (entries []*kvv1.ScanItem) {
-	for _, item := range items {
-		if child, ok := h.child(string(item.GetKey())); ok {
-			if child == string(last) {
-				continue
-			}
-			item = &kvv1.ScanItem{Key: []byte(child), IsPrefix: true}
-		}
-		entries, last = append(entries, item), item.GetKey()
-	}
-	return entries
 }

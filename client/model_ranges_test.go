@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// modelMaker lets a test run against nodes with and without the Ranges service.
+// modelMaker lets a test run against several placements of the replicas.
 type modelMaker func(t *testing.T, nodes, shards int) *model
 
 type fakeRanges struct {
@@ -28,38 +28,38 @@ func (f fakeRanges) Scan(st kvv1.Ranges_ScanServer) error {
 	if f.node.ranges == nil {
 		return f.UnimplementedRangesServer.Scan(st)
 	}
-	return f.node.ranges(f.node, st)
+	for {
+		if err := f.node.ranges(f.node, st); err != errStop { // which keeps the stream for the next scan
+			return err
+		}
+	}
 }
 
-// rangesModel is a model whose nodes have the Ranges service. The model's mutex guards its fields.
-type rangesModel struct {
-	*model
+// rangesState belongs to the model's Ranges service. The model's mutex guards it.
+type rangesState struct {
 	refuses  func(node int, s *modelShard) bool
 	requests []int // by node
 	sent     int   // bytes of pages
 }
 
-// newRangesModel places factor replicas of each shard on the nodes in turn.
-func newRangesModel(t *testing.T, nodes, shards, factor int) *rangesModel {
-	m := &rangesModel{model: newModel(t, nodes, shards), requests: make([]int, nodes)}
-	m.w.level, m.w.factor = shardmap.IndexLevel, factor
+// newPlacedModel places factor replicas of each shard on the nodes in turn.
+func newPlacedModel(t *testing.T, nodes, shards, factor int) *model {
+	m := newModel(t, nodes, shards)
+	m.w.factor = factor
 	for _, s := range m.shards {
 		s.record = m.w.record(s.record.Shard, s.record.Arc.From, s.record.Arc.To, 1)
 	}
 	m.tellMap(1)
-	for _, n := range m.w.nodes {
-		n.ranges = m.nodeScan
-	}
 	return m
 }
 
-func withRanges(factor int) modelMaker {
-	return func(t *testing.T, nodes, shards int) *model { return newRangesModel(t, nodes, shards, factor).model }
+func withFactor(factor int) modelMaker {
+	return func(t *testing.T, nodes, shards int) *model { return newPlacedModel(t, nodes, shards, factor) }
 }
 
 // cost returns the number of requests of both services and the bytes of the Ranges service since
 // the last call.
-func (m *rangesModel) cost() (requests, sent int) {
+func (m *model) cost() (requests, sent int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	requests, sent = len(m.streams.scans), m.sent
@@ -71,7 +71,7 @@ func (m *rangesModel) cost() (requests, sent int) {
 	return requests, sent
 }
 
-func (m *rangesModel) nodeScan(n *fakeNode, st kvv1.Ranges_ScanServer) error {
+func (m *model) nodeScan(n *fakeNode, st kvv1.Ranges_ScanServer) error {
 	r, err := st.Recv()
 	if err != nil {
 		return err
@@ -84,6 +84,7 @@ func (m *rangesModel) nodeScan(n *fakeNode, st kvv1.Ranges_ScanServer) error {
 		return wire.StatusFromError(&kverr.Error{Kind: kverr.Overloaded, Message: "too many scans", RetryAfter: 50 * time.Millisecond})
 	}
 	m.streams.now[n]++
+	m.streams.peak = max(m.streams.peak, m.streams.now[n])
 	defer func() {
 		m.mu.Lock()
 		m.streams.now[n]--
@@ -92,6 +93,8 @@ func (m *rangesModel) nodeScan(n *fakeNode, st kvv1.Ranges_ScanServer) error {
 	page, items := m.view(m.index(n), r)
 	size, onPage := m.streams.page, m.streams.onPage
 	m.mu.Unlock()
+	page.Paced = r.GetFirstPageItems() > 0
+	granted := uint32(0) // pages after the first
 	for count, sent := 0, 0; ; count, page = count+1, new(kvv1.NodeScanPage) {
 		if onPage != nil {
 			if err := onPage(n, &kvv1.ScanRequest{Slots: r.GetSlots()[0], After: r.GetAfter()}, count); err != nil {
@@ -100,9 +103,10 @@ func (m *rangesModel) nodeScan(n *fakeNode, st kvv1.Ranges_ScanServer) error {
 		}
 		n.waitThawed()
 		end := min(sent+size, len(items))
-		if pause := int(r.GetPauseAfter()); sent < pause {
-			end = min(end, pause)
+		if page.Paced {
+			end = min(end, int(r.GetFirstPageItems()))
 		}
+		page.Seeks, page.Examined = 1, uint64(end)
 		if page.Items, page.Done = items[sent:end], end == len(items); end > 0 {
 			page.Last = items[end-1].GetKey()
 		}
@@ -115,17 +119,27 @@ func (m *rangesModel) nodeScan(n *fakeNode, st kvv1.Ranges_ScanServer) error {
 		if err := st.Send(page); err != nil || page.Done {
 			return err
 		}
-		if sent = end; sent == int(r.GetPauseAfter()) {
-			if _, _ = st.Recv(); st.Context().Err() != nil {
-				return st.Context().Err()
-			}
+		sent = end
+		if r.GetFirstPageItems() == 0 {
+			continue
 		}
+		if granted == 0 {
+			next, err := st.Recv()
+			if err != nil {
+				return err
+			}
+			if next.GetStop() {
+				return errStop
+			}
+			granted = next.GetMorePages()
+		}
+		granted--
 	}
 }
 
 // view returns the first page without its items, and all items.
-func (m *rangesModel) view(node int, r *kvv1.NodeScanRequest) (first *kvv1.NodeScanPage, items []*kvv1.ScanItem) {
-	served := &kvv1.ServedSlots{ServedBy: kvv1.ServedBy_SERVED_BY_FOLLOWER}
+func (m *model) view(node int, r *kvv1.NodeScanRequest) (first *kvv1.NodeScanPage, items []*kvv1.ScanItem) {
+	served := new(kvv1.ServedSlots)
 	first = &kvv1.NodeScanPage{Served: served}
 	for _, arc := range r.GetSlots() {
 		for from := arc.GetFrom(); from < arc.GetTo(); {
@@ -144,7 +158,8 @@ func (m *rangesModel) view(node int, r *kvv1.NodeScanRequest) (first *kvv1.NodeS
 					least = max(least, v.GetVersion())
 				}
 			}
-			replica, _ := m.readable(s, node, r.GetLevel(), least, r.GetMaxAgeUs(), true)
+			replica, by := m.readable(s, node, r.GetLevel(), least, r.GetMaxAgeUs(), true)
+			served.ServedBy = by
 			served.From, served.To = append(served.From, part.From), append(served.To, part.To)
 			served.Versions = append(served.Versions, replica.version)
 			items = append(items, m.collect(replica, &kvv1.ScanRequest{Slots: part, From: r.GetFrom(), To: r.GetTo(), KeysOnly: r.GetKeysOnly()})...)
@@ -153,7 +168,7 @@ func (m *rangesModel) view(node int, r *kvv1.NodeScanRequest) (first *kvv1.NodeS
 	return first, selectItems(items, r)
 }
 
-func (m *rangesModel) refusal(node int, s *modelShard) kvv1.ErrorKind {
+func (m *model) refusal(node int, s *modelShard) kvv1.ErrorKind {
 	switch {
 	case !slices.ContainsFunc(s.record.Replicas, func(r shardmap.Replica) bool { return r.Node == m.w.nodes[node].id }):
 		return kvv1.ErrorKind_ERROR_KIND_WRONG_SHARD

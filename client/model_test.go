@@ -21,6 +21,7 @@ import (
 // model is a cluster that does what the contract says, from memory: every shard
 // has a log of change sets, and every node a replica that has applied a part of it.
 type model struct {
+	rangesState
 	w *world
 
 	mu      sync.Mutex
@@ -69,6 +70,7 @@ type modelValue struct {
 // newModel starts nodes with the given number of shards, all led by n1.
 func newModel(t *testing.T, nodes, shards int) *model {
 	m := &model{w: newWorld(t, nodes), changed: make(chan struct{})}
+	m.requests = make([]int, nodes)
 	m.streams.init()
 	for i := range shards {
 		from, to := i*shardmap.Slots/shards, (i+1)*shardmap.Slots/shards
@@ -78,6 +80,7 @@ func newModel(t *testing.T, nodes, shards int) *model {
 	for _, n := range m.w.nodes {
 		n.script(func(s *fakeSession, op *kvv1.Operation) *kvv1.Answer { return m.serve(s, op) })
 		n.scan, n.watch = m.scan, m.watch
+		n.ranges = m.nodeScan
 	}
 	return m
 }

@@ -138,15 +138,14 @@ func (t *topology) routeEnd(arc shardmap.Arc) shardmap.Slot {
 	return to
 }
 
-// routeStart is where the slots that follow one route up to the end of an arc begin.
-func (t *topology) routeStart(arc shardmap.Arc) shardmap.Slot {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	r, from := t.lookup(arc.To-1), arc.To-1
-	for from > arc.From && t.lookup(from-1) == r {
-		from--
+// divide cuts a valid arc where its route changes.
+func (t *topology) divide(arc shardmap.Arc) (parts []shardmap.Arc) {
+	for arc.Valid() {
+		part := shardmap.Arc{From: arc.From, To: t.routeEnd(arc)}
+		parts = append(parts, part)
+		arc.From = part.To
 	}
-	return from
+	return parts
 }
 
 // replicas are the nodes that could serve a shard's watch.

@@ -21,10 +21,12 @@ type scanConfig struct {
 	limit    uint64
 	count    bool
 	elements bool      // collections arrive as pages
-	sums     *summing  // nil unless nodes may send sums instead of elements
 	tree     hierarchy // of a List
 	report   *ScanReport
 	missing  func(shardmap.Arc, error) // of SkipUnavailable
+
+	sums   *kvv1.ScanSumming // nil unless nodes may send sums instead of elements
+	addSum func(name string, keys, bytes uint64)
 
 	startAfter string
 	paged      bool // StartAfter was given, possibly with an empty key
@@ -158,8 +160,11 @@ func (s *scan) runCount() error {
 	if s.consistent {
 		return s.runConsistent((*scan).countConsistent)
 	}
-	if err := s.countSmall(); err != nil {
+	if !s.bySlot {
+		return s.countAll()
+	}
+	if small, err := s.countSmall(); small || err != nil {
 		return err
 	}
-	return s.countAll()
+	return s.readShards(nil)
 }

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/clienthooks"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -20,7 +20,7 @@ import (
 // a node's snapshot, it continues only if the rest of its range is unchanged, and otherwise fails with
 // [ErrChanged] or [ErrCompacted]. For further pages, use [At] or a [Snapshot].
 //
-// It requires cluster version 6, and excludes [BySlot], [SkipUnavailable] and the weaker consistency levels.
+// It excludes [BySlot], [SkipUnavailable] and the weaker consistency levels.
 func Consistent() ScanOption {
 	return scanOption(func(c *scanConfig) { c.consistent, c.forCheck = true, true })
 }
@@ -28,9 +28,9 @@ func Consistent() ScanOption {
 // At is like [Consistent], but shows the moment of an earlier consistent scan, whose [ScanReport.Token]
 // is t. Use it with [StartAfter] for later pages. The zero Token starts a new listing.
 //
-// From cluster version 7 (release 0.7.0), the nodes keep the snapshots of a scan that ends at its [Limit]
-// or is left early. They last for a minute after each page, and five minutes in all. If they are gone, or
-// were kept for other keys, the scan fails with [ErrChanged] if any key that is still to come has changed.
+// The nodes keep the snapshots of a scan that ends at its [Limit] or is left early. They last for a
+// minute after each page, and five minutes in all. If they are gone, or were kept for other keys, the
+// scan fails with [ErrChanged] if any key that is still to come has changed.
 // With any other position, such as that of an ordinary scan, the keys of earlier pages must be unchanged too.
 func At(t Token) ScanOption {
 	return scanOption(func(c *scanConfig) { c.consistent, c.forCheck, c.at = true, true, t.flat() })
@@ -72,15 +72,6 @@ func (s *scan) admitChecked() *Error {
 		return err
 	}
 	return s.keys.checkPosition(s.verb, s.at)
-}
-
-// requireRangeChecks returns an error if the cluster is known to be too old.
-func (c *Client) requireRangeChecks(v verb) *Error {
-	if c.topology.epoch() == 0 || feature.RangeChecks.EnabledAt(c.topology.level()) {
-		return nil
-	}
-	c.topology.refreshMap()
-	return invalid(v.String(), "", "%s", feature.RangeChecks.Requirement())
 }
 
 // runConsistent calls read with new views until they pass their first check.
@@ -125,7 +116,7 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 
 // checkEarlierPages makes up for the check that the scan of an ordinary token has not had.
 func (s *scan) checkEarlierPages() error {
-	if s.at.IsZero() || s.at.consistent || s.keys.nothing || !s.client.keepsSnapshots() {
+	if s.at.IsZero() || s.at.consistent || s.keys.nothing {
 		return nil
 	}
 	result, err := s.client.checkRanges(s.ctx, s.verb, s.keys.proto(s.at))
@@ -169,10 +160,8 @@ func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
 func (s *scan) countConsistent() error {
 	var opened []*scanSource
 	err := s.eachSource(func(src *scanSource) error {
-		for i := 0; i < len(s.pending); i++ {
-			if err := s.pending[i].open(s.insertAfter(i)); err != nil {
-				return err
-			}
+		if err := s.openPending(math.MaxInt); err != nil {
+			return err
 		}
 		n, err := src.receive(s.addNext)
 		s.given, opened = s.given+n, append(opened, src)
@@ -237,7 +226,7 @@ func (s *scan) confirm() (err error) {
 	case result.GetVerdict() == verdictUnchanged:
 		s.hold.release()
 		if s.confirmed = true; s.at.IsZero() {
-			s.report.position.consistent, s.report.position.kept = s.client.keepsSnapshots(), s.kept
+			s.report.position.consistent, s.report.position.kept = true, s.kept
 		}
 		return nil
 	case s.at.IsZero() && len(s.last) == 0:
@@ -258,8 +247,6 @@ func (s *scan) lostError(result *kvv1.CheckResponse) error {
 		return s.verdictError(result, s.loss.reason+"; start again from the first key")
 	case s.report.Resumed > 0:
 		return s.verdictError(result, "a failure, a purge or a long pause has interrupted the scan, so start it again")
-	case !s.client.keepsSnapshots():
-		return s.verdictError(result, "start again from the first key, and read a busy range in fewer pages")
 	}
 	return s.verdictError(result, "the token names no kept snapshot of these keys: either it is only a position, "+
 		"such as that of a finished scan, a Snapshot or an HTTP response, or the node could keep none; start again from the first key")

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -153,7 +152,7 @@ func (src *scanSource) noteSnapshot(p *kvv1.NodeScanPage) (known bool) {
 	case src.snapshot != 0:
 		s.loss = lossAt(src.node, p.GetSnapshotProblem())
 	case s.keep != kvv1.Keep_KEEP_UNSPECIFIED && !src.started:
-		s.notKept = &notKeptError{lossAt(src.node, cmp.Or(p.GetSnapshotProblem(), "it is at its limit or low on disk space")), src.node}
+		s.notKept = &notKeptError{lossAt(src.node, p.GetSnapshotProblem()), src.node}
 	}
 	src.snapshot = id
 	return known

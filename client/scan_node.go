@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"math"
@@ -22,20 +23,10 @@ import (
 // errStaleStream says nothing about the node, so the scan simply takes another stream.
 var errStaleStream = errors.New("the reused stream had ended")
 
-// nodeStream is the state of one stream of the Ranges service.
-type nodeStream struct {
-	viaRanges  bool
-	borrowed   *scanpool.Stream
-	versions   []versionRange // of the slots that the node serves; nil before the first page
-	pauseAfter uint64         // the node waits after this many items until it is asked; 0: never
-	received   uint64
-	pacer      *scanpool.Pacer // takes the place of pauseAfter if the node supports it
-}
-
 // assign makes the source read a share.
 func (src *scanSource) assign(sh share) {
-	src.share, src.arc = sh, sh.slots[0]
-	src.retry.probe.slot, src.retry.probe.try = src.arc.From, attempt{}
+	src.share = sh
+	src.retry.probe.slot, src.retry.probe.try = sh.slots[0].From, attempt{}
 }
 
 // chooseNodes divides the source's slots among nodes. It keeps the first share and returns
@@ -44,12 +35,12 @@ func (src *scanSource) chooseNodes() (others []*scanSource) {
 	s, t := src.scan, &src.scan.client.topology
 	var shares []share
 	switch {
-	case s.ranges && s.parallel && s.replicas == replicaLeader && len(src.tried) == 0:
-		shares = t.coverByLeaders(src.slots)
-	case s.ranges:
-		shares = t.coverSlots(src.slots, s.replicas, src.tried)
-	default:
+	case s.rescues(): // routes lead to the leaders first, which have the newest data
 		shares = cover(t.currentLayout().within(src.slots), nil, func(*route, *conn) bool { return false })
+	case s.parallel && s.replicas == replicaLeader && len(src.tried) == 0:
+		shares = t.coverByLeaders(src.slots)
+	default:
+		shares = t.coverSlots(src.slots, s.replicas, src.tried)
 	}
 	if s.missing != nil {
 		*s.lastProgress = s.client.now() // a shard is skipped only after a full timeout of its own
@@ -62,7 +53,6 @@ func (src *scanSource) chooseNodes() (others []*scanSource) {
 		}
 		next.assign(sh)
 		next.routed, next.tried = sh.node == nil, slices.Clip(src.tried)
-		next.version = s.position.most(next.arc)
 	}
 	return others
 }
@@ -91,25 +81,30 @@ func (src *scanSource) beginAtNode() error {
 	if err != nil {
 		return err
 	}
-	return src.begin(service, nil)
+	return src.request(service)
 }
 
-// requestFromNode borrows a stream and sends the request.
-func (src *scanSource) requestFromNode(service *services) (grpc.ClientStream, error) {
-	if src.routed {
-		src.slots = []shardmap.Arc{src.arc}
+// request borrows a stream and sends the request.
+func (src *scanSource) request(service *services) error {
+	src.planStream()
+	src.pacer, src.versions = nil, nil
+	err := src.begin(func(ctx context.Context) (grpc.ClientStream, error) {
+		req := src.nodeRequest()
+		stream, err := service.scans.Get(ctx)
+		if err != nil {
+			return nil, err
+		}
+		req.KeepOpen = stream.Reusable()
+		if err := stream.Send(req); err != nil && err != io.EOF { // after io.EOF, Recv has the reason
+			return nil, err
+		}
+		src.borrowed = stream
+		return stream, nil
+	})
+	if err == nil {
+		src.scan.open = append(src.scan.open, src)
 	}
-	req := src.nodeRequest()
-	stream, err := service.scans.Get(src.idle.ctx)
-	if err != nil {
-		return nil, err
-	}
-	req.KeepOpen = stream.Reusable()
-	if err := stream.Send(req); err != nil && err != io.EOF { // after io.EOF, Recv has the reason
-		return nil, err
-	}
-	src.borrowed, src.pauseAfter = stream, req.GetPauseAfter()
-	return stream, nil
+	return err
 }
 
 func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
@@ -121,12 +116,12 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		Level: s.wireLevel(&s.client.topology), MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
 		ForCheck: s.forCheck, CheckNow: src.wantsNodeCheck(), Slots: arcsToProto(src.slots), Snapshot: src.snapshot,
 	}
-	if !src.started && s.keep != kvv1.Keep_KEEP_UNSPECIFIED && s.client.keepsSnapshots() {
+	if !src.started && s.keep != kvv1.Keep_KEEP_UNSPECIFIED {
 		req.Keep, req.OnBehalfOf = s.keep, clienthooks.ActingUser(s.ctx)
 	}
 	if !src.oneBatch && !s.count {
-		req.PauseAfter = likelyItems(req.Limit, float64(slotCount(src.slots))/float64(s.keys.arc().Len()))
-		req.FirstPageItems = uint32(min(cmp.Or(req.PauseAfter, scanpool.PageItems), scanpool.PageItems))
+		likely := likelyItems(req.Limit, float64(slotCount(src.slots))/float64(s.keys.arc().Len()))
+		req.FirstPageItems = uint32(min(cmp.Or(likely, scanpool.PageItems), scanpool.PageItems))
 		if req.Limit == 0 && !src.started {
 			req.FirstPageItems, req.FirstPageBytes = s.client.firstPage.Size()
 		}
@@ -162,12 +157,8 @@ func likelyItems(limit uint64, fraction float64) uint64 {
 	return 0
 }
 
-// receiveFromNode takes in the next page and returns how many keys it counted.
-func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error) {
-	if src.pauseAfter > 0 && src.received >= src.pauseAfter {
-		src.pauseAfter = 0
-		_ = src.stream.SendMsg(new(kvv1.NodeScanRequest)) // asks for the rest; RecvMsg reports any failure
-	}
+// receivePage takes in the next page and returns how many keys it counted.
+func (src *scanSource) receivePage(also func([]*scanSource)) (uint64, error) {
 	p := new(kvv1.NodeScanPage)
 	if err := src.borrowed.Receive(src.scan.ctx, p); err != nil {
 		if src.borrowed.Unconfirmed && src.idle.ctx.Err() == nil {
@@ -185,7 +176,7 @@ func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error)
 	case p.GetDone():
 		src.pacer.End()
 	case p.GetPaced():
-		src.pacer, src.pauseAfter = src.borrowed.Pace(len(p.Items)), 0
+		src.pacer = src.borrowed.Pace(len(p.Items))
 		src.keepRenewing()
 	}
 	if p.GetDone() && p.GetKeptOpen() {
@@ -194,7 +185,6 @@ func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error)
 		// The end of the stream follows at once. Canceling instead would cost another message.
 		_ = src.stream.RecvMsg(new(kvv1.NodeScanPage))
 	}
-	src.received += uint64(len(p.GetItems()))
 	src.accept(p)
 	return p.GetCount(), nil
 }

@@ -22,7 +22,7 @@ import (
 )
 
 // warmUp scans until the client has connected to every node.
-func (m *rangesModel) warmUp(t *testing.T, c *Client) {
+func (m *model) warmUp(t *testing.T, c *Client) {
 	for range len(m.w.nodes) + 1 {
 		keysOf(t, c.Scan(within(t, time.Minute), Prefix("nothing")))
 		synctest.Wait()
@@ -35,7 +35,7 @@ func TestScanCostDoesNotDependOnShards(t *testing.T) {
 	for _, tc := range []struct{ nodes, shards, factor, requests int }{{3, 6, 3, 1}, {3, 256, 3, 1}, {6, 6, 3, 2}, {5, 255, 1, 5}} {
 		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				m := newRangesModel(t, tc.nodes, tc.shards, tc.factor)
+				m := newPlacedModel(t, tc.nodes, tc.shards, tc.factor)
 				m.streams.page = 1000
 				c, ctx := m.w.open("n1:7400"), within(t, time.Minute)
 				keys := numbered("row/%05d", rows)
@@ -71,7 +71,7 @@ func TestScanCostDoesNotDependOnShards(t *testing.T) {
 
 func TestLargeSelectionsFallBackToSlotOrder(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		m := newRangesModel(t, 2, 4, 1)
+		m := newPlacedModel(t, 2, 4, 1)
 		m.streams.page = 1000
 		c, ctx := m.w.open("n1:7400"), within(t, time.Minute)
 		keys := m.fill(t, c, numbered("k%04d", 1000)...)
@@ -106,7 +106,7 @@ func TestLargeSelectionsFallBackToSlotOrder(t *testing.T) {
 // A node that has more than its likely share of a page continues in the same snapshot.
 func TestSkewedPageIsOneSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		m := newRangesModel(t, 4, 4, 1)
+		m := newPlacedModel(t, 4, 4, 1)
 		c := m.w.open("n1:7400")
 		keys := m.fill(t, c, numbered("{tag}%03d", 120)...)
 		var report ScanReport
@@ -119,7 +119,7 @@ func TestSkewedPageIsOneSnapshot(t *testing.T) {
 
 func TestScansSpreadOverHealthyNodes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		m := newRangesModel(t, 3, 6, 3)
+		m := newPlacedModel(t, 3, 6, 3)
 		c := m.w.open("n1:7400")
 		keys := m.fill(t, c, numbered("k%02d", 30)...)
 		m.warmUp(t, c)
@@ -151,7 +151,7 @@ func TestScansSpreadOverHealthyNodes(t *testing.T) {
 
 func TestAParallelScanUsesEveryLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		m := newRangesModel(t, 3, 6, 3)
+		m := newPlacedModel(t, 3, 6, 3)
 		for i, s := range m.shards {
 			s.leader, s.term = i%3, s.term+1
 		}
@@ -174,7 +174,7 @@ func TestAParallelScanUsesEveryLeader(t *testing.T) {
 
 func TestNodeScanFromFollowersAvoidsTheLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		m := newRangesModel(t, 3, 6, 3)
+		m := newPlacedModel(t, 3, 6, 3)
 		c := m.w.open("n1:7400")
 		m.fill(t, c, numbered("k%02d", 60)...)
 		m.warmUp(t, c)
@@ -189,13 +189,11 @@ func TestNodeScanFromFollowersAvoidsTheLeader(t *testing.T) {
 
 func TestNodeScansThroughTrouble(t *testing.T) {
 	testtier.Require(t, testtier.Gate)
-	t.Run("every node has all shards", func(t *testing.T) { scansThroughTrouble(t, withRanges(3)) })
-	t.Run("no node has all shards", func(t *testing.T) { scansThroughTrouble(t, withRanges(2)) })
-	t.Run("resumed", func(t *testing.T) { resumedScans(t, withRanges(3)) })
+	t.Run("no node has all shards", func(t *testing.T) { scansThroughTrouble(t, withFactor(2)) })
 	picky := func(t *testing.T, nodes, shards int) *model {
-		m := newRangesModel(t, nodes, shards, nodes)
+		m := newPlacedModel(t, nodes, shards, nodes)
 		m.refuses = func(node int, s *modelShard) bool { return int(s.record.Shard)%nodes != node }
-		return m.model
+		return m
 	}
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("among writes, seed=", seed), func(t *testing.T) {
@@ -207,7 +205,7 @@ func TestNodeScansThroughTrouble(t *testing.T) {
 // The token has every shard's own version, whichever node served it, and the session follows.
 func TestNodeScanKeepsTokensAndSessions(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		m := newRangesModel(t, 3, 6, 3)
+		m := newPlacedModel(t, 3, 6, 3)
 		c, ctx := m.w.open("n1:7400"), within(t, time.Minute)
 		m.warmUp(t, c)
 		m.lagging()
@@ -239,7 +237,7 @@ func TestNodeScanKeepsTokensAndSessions(t *testing.T) {
 
 func TestNodeScanSkipsOnlyUnavailableShards(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		m := newRangesModel(t, 3, 4, 3)
+		m := newPlacedModel(t, 3, 4, 3)
 		c := m.w.open("n1:7400", WithTimeout(time.Second))
 		keys := m.fill(t, c, numbered("k%02d", 60)...)
 		m.warmUp(t, c)
@@ -267,7 +265,7 @@ func TestNodeScanFailures(t *testing.T) {
 		kverr.Denied: ErrDenied, kverr.Unauthenticated: ErrUnauthenticated, kverr.Overloaded: ErrTimeout, kverr.Unavailable: ErrTimeout,
 	} {
 		bubble(t, func(t *testing.T) {
-			m := newRangesModel(t, 3, 6, 3)
+			m := newPlacedModel(t, 3, 6, 3)
 			c := m.w.open("n1:7400", WithTimeout(time.Second))
 			m.failScans(kind, func(*kvv1.ScanRequest, int) bool { return true })
 			var err error
@@ -282,7 +280,7 @@ func TestNodeScanFailures(t *testing.T) {
 
 func TestNodeScanRejectsAResponseWithAGap(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		m := newRangesModel(t, 1, 2, 1)
+		m := newPlacedModel(t, 1, 2, 1)
 		m.w.nodes[0].ranges = func(_ *fakeNode, st kvv1.Ranges_ScanServer) error {
 			return st.Send(&kvv1.NodeScanPage{Done: true, Served: &kvv1.ServedSlots{From: []uint32{0}, To: []uint32{100}, Versions: []uint64{1}}})
 		}
@@ -294,7 +292,7 @@ func TestNodeScanRejectsAResponseWithAGap(t *testing.T) {
 
 // gRPC makes a stream wait while the connection is at the node's limit.
 func TestOpeningAScanEndsWithinTheTimeout(t *testing.T) {
-	for _, newModel := range []modelMaker{newModel, withRanges(1)} {
+	for _, keys := range []Keys{All(), Prefix("k")} { // in slot order, and at first in key order
 		bubble(t, func(t *testing.T) {
 			m := newModel(t, 1, 2)
 			m.w.nodes[0].down()
@@ -303,7 +301,7 @@ func TestOpeningAScanEndsWithinTheTimeout(t *testing.T) {
 			c := m.w.open("n1:7400", WithTimeout(timeout))
 			for _, ctx := range []context.Context{within(t, time.Second), context.Background()} {
 				began := time.Now() // virtual time
-				_, err := c.Count(ctx, Prefix("k"))
+				_, err := c.Count(ctx, keys)
 				if !errors.Is(err, ErrTimeout) || !strings.Contains(err.Error(), "limit of concurrent streams") || time.Since(began) > timeout {
 					t.Errorf("after %v: %v", time.Since(began), err)
 				}
@@ -332,14 +330,7 @@ func namesOf(t *testing.T, entries func(func(Entry, error) bool)) (names []strin
 // Listings of random keys agree with a direct computation on every kind of cluster, also when
 // streams break and when sources are read in batches.
 func TestListAgainstTheDefinition(t *testing.T) {
-	for name, newModel := range map[string]modelMaker{
-		"old nodes": newModel, "one node": withRanges(3), "several nodes": withRanges(1),
-		"a node without the service": func(t *testing.T, nodes, shards int) *model {
-			m := withRanges(1)(t, nodes, shards)
-			m.w.nodes[1].ranges = nil
-			return m
-		},
-	} {
+	for name, newModel := range map[string]modelMaker{"one node": withFactor(3), "several nodes": withFactor(1)} {
 		t.Run(name, func(t *testing.T) { bubble(t, func(t *testing.T) { randomListings(t, newModel(t, 3, 3)) }) })
 	}
 }
@@ -414,7 +405,7 @@ func listInBatches(c *Client, prefix, separator string, budget int, opts []ScanO
 func TestNodeScanLeavesANodeWithDamagedData(t *testing.T) {
 	for _, failingPage := range []int{0, 1} {
 		bubble(t, func(t *testing.T) {
-			m := newRangesModel(t, 3, 6, 3)
+			m := newPlacedModel(t, 3, 6, 3)
 			c := m.w.open("n1:7400")
 			keys := m.fill(t, c, numbered("k%02d", 30)...)
 			m.warmUp(t, c)
@@ -440,7 +431,7 @@ func TestNodeScanLeavesANodeWithDamagedData(t *testing.T) {
 
 func TestNodeScanKeepsTheVersionsOfAnUnknownSplitApart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		m := newRangesModel(t, 1, 1, 1)
+		m := newPlacedModel(t, 1, 1, 1)
 		m.w.nodes[0].ranges = func(_ *fakeNode, st kvv1.Ranges_ScanServer) error {
 			halves := &kvv1.ServedSlots{From: []uint32{0, 100}, To: []uint32{100, shardmap.Slots}, Versions: []uint64{7, 9}}
 			return st.Send(&kvv1.NodeScanPage{Done: true, Served: halves})
@@ -449,21 +440,6 @@ func TestNodeScanKeepsTheVersionsOfAnUnknownSplitApart(t *testing.T) {
 		keysOf(t, m.w.open("n1:7400").Scan(within(t, time.Minute), All(), WithSession(session)))
 		if session.at(99) != 7 || session.at(100) != 9 {
 			t.Errorf("the session has %v", session.Token().ranges)
-		}
-	})
-}
-
-func TestAScanOfAHashTagUsesTheRangesService(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		m := newRangesModel(t, 3, 6, 3)
-		c := m.w.open("n1:7400")
-		keys := m.fill(t, c, numbered("{tag}%d", 10)...)
-		s, err := c.newScan(within(t, time.Minute), verbScan, Prefix("{tag}"), nil)
-		if s.end(&err); err != nil || !s.ranges {
-			t.Errorf("the scan would open a stream of its own: %v", err)
-		}
-		if got := keysOf(t, c.Scan(within(t, time.Minute), Prefix("{tag}"), Reverse())); !slices.Equal(got, reversed(keys)) {
-			t.Errorf("got %q", got)
 		}
 	})
 }

@@ -28,23 +28,43 @@ func SkipUnavailable(missing func(slots shardmap.Arc, cause error)) ScanOption {
 // rescues reports whether the scan wants whatever data is left, however stale.
 func (s *scan) rescues() bool { return s.missing != nil && s.level == kvv1.ReadLevel_READ_LEVEL_ANY }
 
+// maySkip reports whether a final error lets the scan continue without some slots.
+func (s *scan) maySkip(err error) bool {
+	unavailable := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTimeout)
+	return s.missing != nil && unavailable && s.ctx.Err() == nil
+}
+
 // giveUp handles the final error of a source. It returns nil if the scan continues.
 func (src *scanSource) giveUp(err error, also func([]*scanSource)) error {
-	s := src.scan
-	unavailable := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTimeout)
 	switch {
-	case s.missing == nil || !unavailable || s.ctx.Err() != nil:
+	case !src.scan.maySkip(err):
 		return err
 	case !src.routed:
 		return nil // a node has failed, so try the others and then each shard
 	case src.retry.probe.try.route == nil:
 		return err // the cluster was never reached, and no shard is known to be at fault
 	}
-	if src.skipRead(); !src.done {
+	if !src.exhausted() {
 		also(src.splitByRoute()) // the arc may still cover other shards
-		s.missing(src.arc, err)
+		src.skip(src.slots[0], err)
 	}
-	src.done = true
-	*s.lastProgress = s.client.now() // the next shard gets a full timeout
 	return nil
+}
+
+// giveUp is like that of a routed source.
+func (r *shardReader) giveUp(err error) error {
+	if !r.scan.maySkip(err) || r.retry.probe.try.route == nil {
+		return err
+	}
+	if !r.exhausted() {
+		r.splitByRoute()
+		r.skip(r.arc, err)
+	}
+	return nil
+}
+
+func (st *scanStream) skip(slots shardmap.Arc, cause error) {
+	st.scan.missing(slots, cause)
+	st.done = true
+	*st.retry.lastProgress = st.scan.client.now() // the next shard gets a full timeout
 }

@@ -33,6 +33,7 @@ func TestSkipUnavailableAccountsForEveryKey(t *testing.T) {
 				keys []string
 			}{
 				"by key":           {nil, keys},
+				"a rescue":         {[]ScanOption{Any()}, keys},
 				"by slot":          {[]ScanOption{BySlot()}, bySlot(keys)},
 				"by slot, reverse": {[]ScanOption{BySlot(), Reverse()}, reversed(bySlot(keys))},
 			} {

@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file runs scans: one source after the other, or all of them merged by key.
+// This file runs scans, and merges the sources of a scan in key order. scan_shard.go has slot order.
 
 // scan is one scan that is running. It belongs to the goroutine of the loop.
 type scan struct {
@@ -22,12 +22,10 @@ type scan struct {
 	cancel       context.CancelFunc
 	trace        trace
 	keys         Keys
-	order        kvv1.ScanOrder
-	ranges       bool          // it uses the Ranges service
 	position     Token         // the version at which each slot was first read
 	lastProgress *instant      // when any source last got something
 	given        uint64        // items given out, counted or deleted
-	pending      []*scanSource // in the order of the scan
+	pending      []*scanSource // those of a scan by key that have yet to be read
 	trial        *scan         // the current try of a consistent scan
 	merger                     // of a scan by key
 	snapshot                   // of a consistent scan
@@ -117,33 +115,32 @@ func (s *scan) run(yield func(Item, error) bool) error {
 	if !s.bySlot {
 		return s.merge(yield)
 	}
-	items, err := s.collectSmall()
+	items, small, err := s.collectSmall()
 	if err != nil {
 		return err
+	}
+	if !small {
+		return s.readShards(yield)
 	}
 	for _, item := range items {
 		if err := s.emit(item, yield); err != nil {
 			return err
 		}
 	}
-	return s.eachSource(func(src *scanSource) error {
-		if s.sums.request() != nil {
-			if err := s.openWithOthers(src); err != nil {
-				return err
-			}
-		}
-		return s.drain(src, yield)
-	})
+	return nil
 }
 
-// countAhead is how many sources count at the same time as the one whose turn it is. Two for each node
+// countAhead is how many streams count at the same time as the one whose turn it is. Two for each node
 // keep all nodes busy, far below their limit of scans.
 func (s *scan) countAhead() int { return max(4, 2*len(*s.client.topology.all.Load())) }
 
 // countAll adds up the counts of all sources. The error is errStop if they reach the limit.
 func (s *scan) countAll() error {
 	return s.eachSource(func(src *scanSource) error {
-		if err := s.openWithOthers(src); err != nil {
+		if err := src.open(s.addNext); err != nil {
+			return err
+		}
+		if err := s.openPending(1 + s.countAhead()); err != nil {
 			return err
 		}
 		for !src.done {
@@ -160,13 +157,11 @@ func (s *scan) countAll() error {
 	})
 }
 
-// openWithOthers also starts some sources ahead, so that they count at the same time.
-func (s *scan) openWithOthers(src *scanSource) error {
-	if err := src.open(s.addNext); err != nil {
-		return err
-	}
-	for i := 0; i < min(s.countAhead(), len(s.pending)); i++ {
-		if err := s.pending[i].open(s.insertAfter(i)); err != nil {
+// openPending starts streams ahead, so that the nodes work at the same time, until so many are open.
+func (s *scan) openPending(most int) error {
+	for i := 0; i < len(s.pending) && len(s.open) < most; i++ {
+		insert := func(rest []*scanSource) { s.pending = slices.Insert(s.pending, i+1, rest...) }
+		if err := s.pending[i].open(insert); err != nil {
 			return err
 		}
 	}
@@ -187,20 +182,7 @@ func (s *scan) eachSource(use func(*scanSource) error) error {
 }
 
 // addNext puts sources that were split off where the scan comes to them next.
-func (s *scan) addNext(rest []*scanSource) { s.pending = append(rest, s.pending...) }
-
-// drain gives out all items of a source.
-func (s *scan) drain(src *scanSource, yield func(Item, error) bool) error {
-	for {
-		ok, err := src.next(s.addNext)
-		if err != nil || !ok {
-			return err
-		}
-		if err := s.emit(src.take(), yield); err != nil {
-			return err
-		}
-	}
-}
+func (s *scan) addNext(rest []*scanSource) { s.pending = slices.Insert(s.pending, 0, rest...) }
 
 // emit hands one item to the loop. The error is errStop when the loop wants no more.
 func (s *scan) emit(item Item, yield func(Item, error) bool) error {
@@ -221,19 +203,6 @@ func (s *scan) remaining() uint64 {
 		return 0
 	}
 	return s.limit - s.given
-}
-
-// insertAfter puts sources that were split off behind the i-th.
-func (s *scan) insertAfter(i int) func([]*scanSource) {
-	return func(rest []*scanSource) { s.pending = slices.Insert(s.pending, i+1, rest...) }
-}
-
-// firstSlot is the slot at which the scan of an arc begins.
-func (s *scan) firstSlot(arc shardmap.Arc) shardmap.Slot {
-	if s.bySlot && s.reverse {
-		return arc.To - 1
-	}
-	return arc.From
 }
 
 const (
@@ -324,14 +293,11 @@ func (s *scan) fixHead(ok bool) {
 }
 
 // fillHeap gets the first items of the sources that have none yet: all at the
-// beginning, later those that were split off. Streams are started ahead, so that the nodes
-// work at the same time.
+// beginning, later those that were split off.
 func (s *scan) fillHeap() error {
 	for len(s.pending) > 0 {
-		for i := 0; i < len(s.pending) && len(s.open) < s.streams; i++ {
-			if err := s.pending[i].open(s.insertAfter(i)); err != nil {
-				return err
-			}
+		if err := s.openPending(s.streams); err != nil {
+			return err
 		}
 		src := s.pending[0]
 		s.pending = s.pending[1:]
@@ -342,15 +308,6 @@ func (s *scan) fillHeap() error {
 		}
 	}
 	return nil
-}
-
-// streamOpened and streamClosed keep account of the open streams.
-func (s *scan) streamOpened(src *scanSource) { s.open = append(s.open, src) }
-
-func (s *scan) streamClosed(src *scanSource) {
-	if i := slices.Index(s.open, src); i >= 0 {
-		s.open = slices.Delete(s.open, i, i+1)
-	}
 }
 
 // closeSome closes streams to a node that has refused one more than once: it might be
@@ -384,6 +341,25 @@ func (s *scan) closeSome(refusing *conn) {
 func (s *scan) isLast(src *scanSource) bool {
 	other := func(o *scanSource) bool { return o != src }
 	return !slices.ContainsFunc(s.pending, other) && !slices.ContainsFunc(s.heads.scans, other)
+}
+
+// streamPlan is how much a source's next stream is to bring.
+type streamPlan struct {
+	keepsStream   bool   // its stream stays open until the source is read
+	oneBatch      bool   // the stream brings one batch for the merge, no more
+	oneItem       bool   // … of one item, with its value
+	batchItems    uint64 // items of the batch; 0 for any number
+	sentLimit     uint64 // limit that the node was given; 0 for none
+	withoutValues bool   // it brings keys only, though the scan wants values
+}
+
+// limitStream notes and returns how many items the next stream may bring, or 0 for any number.
+func (b *streamPlan) limitStream(wanted uint64) uint64 {
+	b.sentLimit = wanted
+	if b.batchItems > 0 && (wanted == 0 || b.batchItems < wanted) {
+		b.sentLimit = b.batchItems
+	}
+	return b.sentLimit
 }
 
 // planStream decides what the next stream is to bring.

@@ -20,8 +20,12 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// mergeWith is a scan by key of so many streams and bytes. look is called between
-// the items.
+// scanShards is a scan by key with a source for each shard, as if each were on another node.
+func scanShards(ctx context.Context, c *Client, opts ...ScanOption) iter.Seq2[Item, error] {
+	return mergeWith(ctx, c, maxMergeStreams, mergeMemory, func(*scan) {}, opts...)
+}
+
+// mergeWith is scanShards with so many streams and bytes. look is called between the items.
 func mergeWith(ctx context.Context, c *Client, streams, budget int, look func(*scan), opts ...ScanOption) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		s, err := c.newScan(ctx, verbScan, All(), opts)
@@ -31,6 +35,7 @@ func mergeWith(ctx context.Context, c *Client, streams, budget int, look func(*s
 			return
 		}
 		s.streams, s.budget = streams, budget
+		s.pending[0].routed = true
 		err = s.merge(func(item Item, err error) bool {
 			look(s)
 			return yield(item, err)
@@ -69,10 +74,10 @@ func TestP9_ScanByKeyOverManyShards(t *testing.T) {
 		c := m.w.open("n1:7400")
 		keys := m.fillLarge(t, c, 1000)
 		var report ScanReport
-		if got := keysOf(t, c.Scan(within(t, time.Minute), All(), WithReport(&report))); !slices.Equal(got, keys) {
+		if got := keysOf(t, scanShards(within(t, time.Minute), c, WithReport(&report))); !slices.Equal(got, keys) {
 			t.Fatalf("%d of %d keys", len(got), len(keys))
 		}
-		if got := keysOf(t, c.Scan(within(t, time.Minute), All(), Reverse(), KeysOnly())); !slices.Equal(got, reversed(keys)) {
+		if got := keysOf(t, scanShards(within(t, time.Minute), c, Reverse(), KeysOnly())); !slices.Equal(got, reversed(keys)) {
 			t.Fatalf("%d of %d keys", len(got), len(keys))
 		}
 		if m.streams.peak > maxMergeStreams || m.streams.refused > 0 {
@@ -82,10 +87,10 @@ func TestP9_ScanByKeyOverManyShards(t *testing.T) {
 			t.Errorf("%d streams for %d keys", report.Streams, len(keys))
 		}
 		// Two at a time have to share.
-		next, stop := iter.Pull2(c.Scan(context.Background(), All()))
+		next, stop := iter.Pull2(scanShards(context.Background(), c))
 		defer stop()
 		next()
-		if got := keysOf(t, c.Scan(within(t, time.Minute), All())); !slices.Equal(got, keys) {
+		if got := keysOf(t, scanShards(within(t, time.Minute), c)); !slices.Equal(got, keys) {
 			t.Fatalf("beside another: %d of %d keys", len(got), len(keys))
 		}
 		for i := 1; i < len(keys); i++ {
@@ -109,7 +114,7 @@ func TestScanByKeyGivesWay(t *testing.T) {
 				c := m.w.open("n1:7400")
 				keys := m.fillLarge(t, c, 200)
 				var report ScanReport
-				if got := keysOf(t, c.Scan(within(t, time.Minute), All(), WithReport(&report))); !slices.Equal(got, keys) {
+				if got := keysOf(t, scanShards(within(t, time.Minute), c, WithReport(&report))); !slices.Equal(got, keys) {
 					t.Fatalf("%d of %d keys", len(got), len(keys))
 				}
 			})
@@ -135,7 +140,7 @@ func TestScanByKeyStaysOneSnapshotPerShardThroughARefusal(t *testing.T) {
 				}
 				var report ScanReport
 				old := 0
-				for item, err := range c.Scan(within(t, time.Minute), All(), WithReport(&report)) {
+				for item, err := range scanShards(within(t, time.Minute), c, WithReport(&report)) {
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -178,7 +183,7 @@ func TestScanByKeyLastShardKeepsItsStream(t *testing.T) {
 			}
 		}
 		var report ScanReport
-		if got := keysOf(t, c.Scan(within(t, time.Minute), All(), WithReport(&report))); len(got) != large+few {
+		if got := keysOf(t, scanShards(within(t, time.Minute), c, WithReport(&report))); len(got) != large+few {
 			t.Fatalf("%d of %d keys", len(got), large+few)
 		}
 		if m.streams.refused == 0 || report.Streams > 20 {
@@ -214,7 +219,7 @@ func TestScanByKeyClosesStreamsWhereItIsRefused(t *testing.T) {
 			}
 			return nil
 		}
-		if got := keysOf(t, c.Scan(within(t, time.Minute), All())); !slices.Equal(got, keys) {
+		if got := keysOf(t, scanShards(within(t, time.Minute), c)); !slices.Equal(got, keys) {
 			t.Fatalf("%d of %d keys", len(got), len(keys))
 		}
 		if m.streams.refused == 0 || there.Load() != 1 {
@@ -254,7 +259,7 @@ func TestScansByKeyThatHoldEachOthersNodes(t *testing.T) {
 					opts, want = append(opts, Reverse()), reversed(keys)
 				}
 				var got []string
-				for item, err := range c.Scan(within(t, time.Minute), All(), opts...) {
+				for item, err := range scanShards(within(t, time.Minute), c, opts...) {
 					if err != nil {
 						t.Error(err)
 						break
@@ -287,7 +292,7 @@ func TestScanByKeyWaitsWhilePagesCome(t *testing.T) {
 		keys := m.fill(t, c, numbered("k%04d", 1000)...)
 		began, first := time.Now(), time.Duration(0)
 		n := 0
-		for _, err := range c.Scan(context.Background(), All()) {
+		for _, err := range scanShards(context.Background(), c) {
 			if err != nil {
 				t.Fatalf("after %v and %d items: %v", time.Since(began), n, err)
 			}
@@ -303,7 +308,7 @@ func TestScanByKeyWaitsWhilePagesCome(t *testing.T) {
 		}
 		pause.Store(int64(hung)) // now nothing comes
 		began = time.Now()
-		for _, err := range c.Scan(context.Background(), All()) {
+		for _, err := range scanShards(context.Background(), c) {
 			if !errors.Is(err, ErrTimeout) || time.Since(began) > 30*time.Second {
 				t.Errorf("after %v: %v", time.Since(began), err)
 			}

@@ -21,7 +21,7 @@ const (
 // A scan that is divided by slots would repeat the attempt for every part, and a later page already
 // knows its result.
 func (s *scan) mayBeSmall() bool {
-	return s.bySlot && s.missing == nil && (s.keys.from != "" || s.keys.to != "") &&
+	return s.missing == nil && (s.keys.from != "" || s.keys.to != "") &&
 		s.keys.arc().Len() == shardmap.Slots && s.startAfter == ""
 }
 
@@ -35,7 +35,7 @@ func (s *scan) trySmall(most uint64, read func(*scan) error) (small bool, err er
 	trial.bySlot, trial.reverse, trial.limit = false, false, min(most, cmp.Or(s.limit, most))+1
 	trial.ctx, trial.cancel = context.WithCancel(s.ctx)
 	defer trial.cancel()
-	if err := trial.start(); err != nil || !trial.ranges {
+	if err := trial.start(); err != nil {
 		return false, err
 	}
 	if err = read(trial); err != nil && err != errStop {
@@ -43,18 +43,16 @@ func (s *scan) trySmall(most uint64, read func(*scan) error) (small bool, err er
 	}
 	if err == errStop || s.report.Resumed > 0 { // slot order promises one snapshot per shard
 		s.report.Items, s.report.Resumed, s.report.position = 0, 0, Token{}
-		*s.lastProgress = s.client.now()
 		return false, nil
 	}
-	s.report.Items, s.pending = 0, nil
+	s.report.Items = 0
 	return true, nil
 }
 
-// collectSmall returns all items in slot order if there are few, and otherwise none.
-func (s *scan) collectSmall() ([]Item, error) {
-	var items []Item
+// collectSmall returns all items in slot order if there are few.
+func (s *scan) collectSmall() (items []Item, small bool, err error) {
 	size := 0
-	small, err := s.trySmall(smallScanItems, func(trial *scan) error {
+	small, err = s.trySmall(smallScanItems, func(trial *scan) error {
 		return trial.merge(func(item Item, _ error) bool {
 			items = append(items, item)
 			size += len(item.Key) + len(item.Value)
@@ -62,19 +60,19 @@ func (s *scan) collectSmall() ([]Item, error) {
 		})
 	})
 	if !small {
-		return nil, err
+		return nil, false, err
 	}
 	slices.SortStableFunc(items, func(a, b Item) int { return cmp.Compare(slotOf(a.Key), slotOf(b.Key)) })
 	if s.reverse {
 		slices.Reverse(items)
 	}
-	return items, nil
+	return items, true, nil
 }
 
-// countSmall counts the keys if there are few, and otherwise leaves that to the sources.
-func (s *scan) countSmall() error {
+// countSmall counts the keys if there are few.
+func (s *scan) countSmall() (small bool, err error) {
 	var n uint64
-	small, err := s.trySmall(smallCountItems, func(trial *scan) error {
+	small, err = s.trySmall(smallCountItems, func(trial *scan) error {
 		err := trial.countAll()
 		n = trial.given
 		return err
@@ -82,5 +80,5 @@ func (s *scan) countSmall() error {
 	if small {
 		s.given, s.report.Items = n, n
 	}
-	return err
+	return small, err
 }

@@ -10,9 +10,12 @@ import (
 )
 
 // A watch from the scan's token would never correct a value that is older than the token.
-func TestAResumedScanIsNotOlderThanItsToken(t *testing.T) { resumedScans(t, newModel) }
+func TestAResumedScanIsNotOlderThanItsToken(t *testing.T) {
+	t.Run("by key", func(t *testing.T) { resumedScans(t, ByKey()) })
+	t.Run("by slot", func(t *testing.T) { resumedScans(t, BySlot()) })
+}
 
-func resumedScans(t *testing.T, newModel modelMaker) {
+func resumedScans(t *testing.T, order ScanOption) {
 	for name, level := range map[string]LevelOption{"any": Any(), "bounded": BoundedStale(time.Hour), "session": AtLeast(Token{})} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -33,7 +36,7 @@ func resumedScans(t *testing.T, newModel modelMaker) {
 					return nil
 				}
 				var report ScanReport
-				for item, err := range c.Scan(ctx, All(), level, WithReport(&report)) {
+				for item, err := range c.Scan(ctx, All(), level, order, WithReport(&report)) {
 					if err != nil || string(item.Value) != "new" {
 						t.Fatalf("%s is %q, served by %+v: %v", item.Key, item.Value, item.Served, err)
 					}

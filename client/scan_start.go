@@ -3,9 +3,7 @@ package client
 import (
 	"fmt"
 
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -32,54 +30,33 @@ func (s *scan) checkStart() string {
 	return ""
 }
 
-// start creates the first source, unless no key can follow the start.
+// start creates the first sources of a scan in key order, unless no key can follow the start.
 func (s *scan) start() error {
-	s.order = kvv1.ScanOrder_SCAN_ORDER_KEY
-	if s.bySlot || s.keys.one { // within a slot the orders are the same
-		s.order = kvv1.ScanOrder_SCAN_ORDER_SLOT
+	if s.bySlot {
+		return nil
 	}
-	if s.startAfter != "" && !s.bySlot {
+	if s.startAfter != "" {
 		s.keys = s.tree.following(s.keys, s.startAfter, s.reverse)
 	}
 	if s.keys.nothing {
 		return nil
 	}
-	src := s.newSource(s.keys.arc())
-	s.pending = []*scanSource{src}
-	if s.bySlot {
-		src.lastKey = []byte(s.startAfter) // as if the scan had been interrupted there
-		return nil
-	}
-	return s.chooseService(src)
-}
-
-// chooseService decides whether a scan in key order reads from nodes or from shards. Even a single
-// slot is read from its node, whose streams are reused. A rescue reads from shards, because that asks
-// their leaders first.
-func (s *scan) chooseService(first *scanSource) error {
 	t, arc := &s.client.topology, s.keys.arc()
-	if s.rescues() {
+	first := s.newSource(arc)
+	s.pending = []*scanSource{first}
+	if s.rescues() { // see chooseNodes
 		return nil
 	}
-	if t.epoch() == 0 { // the first connection brings the map, and with it the cluster version
+	if t.epoch() == 0 { // the first connection brings the map
 		if _, _, err := first.retry.connect(s.ctx); err != nil && t.epoch() == 0 {
 			return err
 		}
 	}
-	if s.forCheck {
-		if err := s.client.requireRangeChecks(s.verb); err != nil {
-			return err
-		}
-	}
-	s.ranges = feature.KeyIndex.EnabledAt(t.level()) || s.forCheck
 	if len(s.at.kept) > 0 {
 		s.pending = s.keptSources(s.at.kept, []shardmap.Arc{arc}, s.newSource)
 		return nil
 	}
 	// Within one shard the route is best: it leads to the leader, which answers soonest.
-	if s.ranges && t.lookup(arc.From) != t.lookup(arc.To-1) {
-		first.routed = false
-		first.assign(share{slots: []shardmap.Arc{arc}})
-	}
+	first.routed = t.lookup(arc.From) == t.lookup(arc.To-1)
 	return nil
 }

@@ -101,16 +101,17 @@ func TestScanOrders(t *testing.T) {
 				t.Errorf("%s: %q; want %q", name, row.got, row.want)
 			}
 		}
-		m.streams.scans = nil
+		m.cost()
 		var report ScanReport
 		for item, err := range c.Scan(ctx, Prefix("{tag}"), WithReport(&report)) {
 			if err != nil || string(item.Value) != "v:"+item.Key || item.Served.By != ServedByLeader || item.Served.Node == "" {
 				t.Fatalf("%+v, %v", item, err)
 			}
 		}
-		if len(m.streams.scans) != 1 || report.Streams != 1 || report.Items != 2 || report.Examined != 2 || report.Seeks != 1 {
-			t.Errorf("a tag took %d streams: %+v", len(m.streams.scans), report)
+		if requests, _ := m.cost(); requests != 1 || report.Streams != 1 || report.Items != 2 || report.Examined != 2 || report.Seeks != 1 {
+			t.Errorf("a tag took %d streams: %+v", requests, report)
 		}
+		keysOf(t, c.Scan(ctx, Prefix("{tag}"), BySlot()))
 		slot := shardmap.SlotOf([]byte("{tag}"))
 		if a := m.streams.scans[0].GetSlots(); a.GetFrom() != uint32(slot) || a.GetTo() != uint32(slot+1) {
 			t.Errorf("a tag is asked for in slots %v", a)
@@ -118,7 +119,7 @@ func TestScanOrders(t *testing.T) {
 		if n, err := c.Count(ctx, All()); err != nil || n != uint64(len(keys)) {
 			t.Error(n, err)
 		}
-		if n, err := c.Count(ctx, Prefix("k1"), FromFollower(), WithReport(&report)); err != nil || n != 10 || report.Items != 10 || report.Streams != 4 {
+		if n, err := c.Count(ctx, Prefix("k1"), FromFollower(), WithReport(&report)); err != nil || n != 10 || report.Items != 10 || report.Streams != 1 {
 			t.Error(n, err, report)
 		}
 	})
@@ -361,7 +362,7 @@ func TestScansThatMakeNoSense(t *testing.T) {
 		if err := scan(All(), InSession(unsupported)); !errors.Is(err, ErrBadToken) {
 			t.Error(err)
 		}
-		if len(m.streams.scans) != 0 {
+		if requests, _ := m.cost(); requests != 0 {
 			t.Error("something was sent")
 		}
 	})

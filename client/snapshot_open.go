@@ -91,7 +91,7 @@ func (o *opening) try(ctx context.Context) (m *moment, err error) {
 // open scans the first key of a range that the user may read. It returns the scan even with an error.
 func (o *opening) open(ctx context.Context) (*scan, error) {
 	first := o.ranges[0]
-	s := &scan{client: o.client, verb: o.verb, keys: Keys{from: first.from, to: first.to}, ranges: true, order: kvv1.ScanOrder_SCAN_ORDER_KEY}
+	s := &scan{client: o.client, verb: o.verb, keys: Keys{from: first.from, to: first.to}}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	defer s.cancel()
 	s.scanConfig = scanConfig{report: new(ScanReport), forCheck: true, limit: 1, keep: kvv1.Keep_KEEP_ALL_KEYS}

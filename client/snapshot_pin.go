@@ -140,10 +140,7 @@ func (p *pin) noteLoss() {
 
 var lostWithNode = &snapshotLoss{reason: "the node that had the snapshot has left the cluster"}
 
-// lossAt takes what a node has said about a snapshot. Nodes before release 0.8.0 give no reason.
+// lossAt takes what a node has said about a snapshot.
 func lossAt(node *conn, problem string) *snapshotLoss {
-	if problem == "" {
-		problem = "it has expired, or a restart, a move, a purge, a limit or low disk space has ended it"
-	}
 	return &snapshotLoss{reason: fmt.Sprintf("the node at %s does not have the snapshot: %s", node.endpoint, problem)}
 }

@@ -42,7 +42,6 @@ func (b *txnBuilder) addRanges(c *call, pb *kvv1.Txn) {
 		if r == nil {
 			continue
 		}
-		b.refuse(b.txn.client.requireRangeChecks(v))
 		switch problem := r.keys.check(); {
 		case problem != "":
 			b.refuse(invalid(v.String(), "", "%s", problem))

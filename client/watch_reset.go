@@ -64,31 +64,30 @@ func (r *reset) send(index int, final bool) (whole bool, err error) {
 	if len(w.ranges) > 1 {
 		part.keys = &w.ranges[index]
 	}
-	for {
-		more, err := st.next(func([]*scanSource) { r.handRest(st.arc.To) })
+	for !st.done {
+		page, err := st.receive()
 		if err != nil {
 			return false, err
 		}
 		r.locked(func() { r.shard.served(st.retry.probe.try.shard) })
-		if st.snapshotMoved {
+		if st.served.ShardVersion != st.version {
 			return false, nil
 		}
-		if !more {
-			break
-		}
-		item := st.take()
-		switch {
-		case !w.contains(item.Key):
-		case item.Collection != nil && w.needsValues():
-			r.omitted = omittedCollection(item.Key, item.Collection.Type)
-		default:
-			part.Items, size = append(part.Items, item), size+len(item.Key)+len(item.Value)
-		}
-		if len(part.Items) >= resetItems || size >= resetBytes {
-			if err := r.flush(part, st.version, 0); err != nil {
-				return false, err
+		for _, received := range page.GetItems() {
+			item := st.item(received)
+			switch {
+			case !w.contains(item.Key):
+			case item.Collection != nil && w.needsValues():
+				r.omitted = omittedCollection(item.Key, item.Collection.Type)
+			default:
+				part.Items, size = append(part.Items, item), size+len(item.Key)+len(item.Value)
 			}
-			part.Items, part.First, size = nil, false, 0
+			if len(part.Items) >= resetItems || size >= resetBytes {
+				if err := r.flush(part, st.version, 0); err != nil {
+					return false, err
+				}
+				part.Items, part.First, size = nil, false, 0
+			}
 		}
 	}
 	if r.shown[index], part.Last = st.version, true; r.oldest == 0 || st.version < r.oldest {
@@ -100,12 +99,13 @@ func (r *reset) send(index int, final bool) (whole bool, err error) {
 	return true, r.flush(part, st.version, r.oldest)
 }
 
-func (r *reset) newScan(ctx context.Context, keys keyRange) *scanSource {
+func (r *reset) newScan(ctx context.Context, keys keyRange) *shardReader {
 	w := r.watch
 	s := &scan{client: w.client, verb: verbWatch, ctx: ctx, keys: Keys{from: keys.from, to: keys.to}}
 	s.report, s.bySlot, s.keysOnly = new(ScanReport), true, w.keysOnly
 	s.used = optAnyType
-	st := s.newSource(r.arc)
+	st := s.newShardReader(r.arc)
+	st.onSplit = func() { r.handRest(st.arc.To) }
 	st.retry.timeout = watchUnreachableTimeout
 	if w.stalls {
 		st.retry.onFailure = func(cause error) {
