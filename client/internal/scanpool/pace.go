@@ -14,16 +14,28 @@ const (
 	// PageItems is the most that a node sends in a page.
 	PageItems = 1000
 
-	minFirstPage     = 8
+	// minFirstPage is a little above the five items of the shortest loop that is measured.
+	minFirstPage = 8
+	// defaultFirstPage lets a new client list a small directory in one round trip.
 	defaultFirstPage = 64
-	bytesPerItem     = 1 << 10
-	pagesAhead       = 4
+	// bytesPerItem keeps large values from making a page of few items expensive.
+	bytesPerItem = 1 << 10
+	pagesAhead   = 4
 	// slowAfter ends the time in which a loop is likely to leave early, and so to waste what is read ahead.
 	slowAfter = 250 * time.Millisecond
 )
 
 // FirstPage sizes the first page of a scan without a limit by what earlier loops have consumed. The zero
 // value is ready for concurrent use.
+//
+// No fixed size suits both kinds of loop. With 64 items, a node examines 64 keys for a loop that leaves
+// after five, and 5 with Limit(5). With 8 items, a listing of ten keys takes a second round trip.
+// docs/reference/performance.md has a figure for each, which "make bench-ranges" and "make bench-peers"
+// measure.
+//
+// Its only state is the size. A loop that leaves early sets that to a quarter more than it has consumed,
+// so the node examines 8 keys in the case above. A loop that reaches the end can only raise it. It grows
+// at most fourfold at a time, so that one long scan costs the next short one little.
 type FirstPage struct{ items atomic.Uint32 }
 
 // Size returns the bounds for a request.
