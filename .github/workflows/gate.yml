@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60 # This allows for empty caches.
     container:
-      image: golang:1.26-bookworm # The tests install Debian's packages.
+      image: golang:1.27-bookworm # The tests install Debian's packages.
       options: --init # Nodes outlive the kvctl that started them, and must be reaped.
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0

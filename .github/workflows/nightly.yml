@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 300
     container:
-      image: golang:1.26-bookworm # See gate.yml.
+      image: golang:1.27-bookworm # See gate.yml.
       # Chromium needs more shared memory than the default, and make fault-network creates namespaces.
       options: --init --shm-size 1g --privileged
     steps:
@@ -43,7 +43,7 @@ jobs:
   vulnerabilities:
     runs-on: ubuntu-latest
     timeout-minutes: 20
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
       - uses: ./.github/actions/prepare

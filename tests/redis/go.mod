@@ -1,6 +1,6 @@
 module github.com/ringfort/ringfort/tests/redis
 
-go 1.26.0
+go 1.27.0
 
 ignore (
 	./apps/programs

@@ -9,7 +9,7 @@ runs:
       shell: bash
     - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
       with:
-        node-version: 22
+        node-version: 26
     - id: go
       run: echo "version=$(go env GOVERSION)" >>"$GITHUB_OUTPUT"
       shell: bash
