@@ -3,8 +3,6 @@ package wire
 import (
 	"errors"
 
-	"google.golang.org/protobuf/proto"
-
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -26,15 +24,4 @@ func CollectionName(t kvv1.CollectionType) string {
 func CollectionInRange(key []byte, t kvv1.CollectionType) error {
 	return kverr.New(kverr.WrongType, "the key %.64q holds a Redis %s, not a string; select other keys, ask for keys only, "+
 		"or use a current kvctl or the option any_type (AnyType in Go)", key, CollectionName(t))
-}
-
-// ForOlderClients returns an error in a form that earlier releases do not take for an unknown outcome.
-// It does not modify pb.
-func ForOlderClients(pb *kvv1.Error) *kvv1.Error {
-	if pb.GetKind() != kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE {
-		return pb
-	}
-	pb = proto.CloneOf(pb)
-	pb.Kind, pb.ExactKind = kvv1.ErrorKind_ERROR_KIND_INVALID, pb.Kind
-	return pb
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -59,12 +58,6 @@ func TestW1_EveryKindSurvives(t *testing.T) {
 				var e *kverr.Error
 				if !errors.As(got, &e) || e.Kind != kind || !errors.Is(got, kind) {
 					t.Errorf("%v, %s, by %s: got %#v", kind, name, way, got)
-					continue
-				}
-				if way != "message" && slices.Contains([]kverr.Kind{kverr.Unauthenticated, kverr.Denied}, kind) {
-					if !strings.Contains(e.Message, err.Error()) { // the rest is for those who know the kind
-						t.Errorf("%v, %s, by %s: lost the text: %#v", kind, name, way, e)
-					}
 					continue
 				}
 				if e.Message != err.Error() || e.Shard != 3 || e.Node != "n1" || e.RetryAfter != 1500*time.Microsecond {
@@ -269,5 +262,26 @@ func TestADialErrorOfGRPCIsPlain(t *testing.T) {
 	err = conn.Invoke(t.Context(), "/Any/Method", nil, nil)
 	if got := plainMessage(status.Convert(err).Message()); got != "refused" {
 		t.Errorf("the message is %q", got)
+	}
+}
+
+// Programs in other languages read the details themselves.
+func TestAStatusHasTheTrueKindInItsDetails(t *testing.T) {
+	for _, kind := range kverr.Kinds() {
+		details := status.Convert(StatusFromError(kverr.New(kind, "refused"))).Details()
+		if len(details) != 1 || details[0].(*kvv1.Error).GetKind() != kvv1.ErrorKind(kind) {
+			t.Errorf("%v: the details are %v", kind, details)
+		}
+	}
+}
+
+func TestWrongTypeIsExchangedWithTheLastRelease(t *testing.T) {
+	const wrongType = kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE
+	if sent := ErrorToProto(kverr.WrongType); sent.GetExactKind() != wrongType {
+		t.Errorf("sent %v without exact_kind", sent)
+	}
+	received := ErrorFromProto(&kvv1.Error{Kind: kvv1.ErrorKind_ERROR_KIND_INVALID, ExactKind: wrongType})
+	if !errors.Is(received, kverr.WrongType) {
+		t.Errorf("received %#v", received)
 	}
 }

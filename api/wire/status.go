@@ -57,14 +57,8 @@ func StatusFromError(err error) error {
 		return err
 	}
 	pb := ErrorToProto(err)
-	switch kind := kverr.Kind(pb.GetKind()); kind {
-	case kverr.Unauthenticated, kverr.Denied:
-		// Clients of the first release do not know these kinds, and would not know whether a
-		// write was applied. The bare codes tell them.
-		return status.Error(codeOf[kind], pb.GetMessage())
-	}
 	st := status.New(codeOf[kverr.Kind(pb.GetKind())], pb.GetMessage())
-	detailed, detailErr := st.WithDetails(ForOlderClients(pb))
+	detailed, detailErr := st.WithDetails(pb)
 	if detailErr != nil {
 		// Only a message that cannot be encoded gets here; clean prevents it.
 		return st.Err()

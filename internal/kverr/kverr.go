@@ -47,7 +47,7 @@ const (
 	WrongType       Kind = 26 // the key holds another type of value than the operation needs
 )
 
-// Newest is the highest kind. Servers send no higher one to clients that say so.
+// Newest is the highest kind. Nodes of 0.8.0 send it only to clients whose hello names it.
 const Newest = WrongType
 
 var kindNames = [...]string{

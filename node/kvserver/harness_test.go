@@ -370,7 +370,7 @@ func (e *env) dial() *conn {
 func (e *env) open() *conn {
 	e.t.Helper()
 	c := e.dial()
-	c.send(&kvv1.ClientFrame{Hello: &kvv1.ClientHello{Format: Format, ClientId: []byte("0123456789abcdef"), NewestErrorKind: uint32(kverr.Newest)}})
+	c.send(&kvv1.ClientFrame{Hello: &kvv1.ClientHello{Format: Format, ClientId: []byte("0123456789abcdef")}})
 	c.first = c.recv()
 	if c.first.Hello == nil {
 		e.t.Fatalf("the first frame has no hello: %v", c.first)

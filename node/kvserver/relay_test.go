@@ -39,7 +39,7 @@ func TestHN4_ARelayedWriteKeepsItsIDAndItsChecks(t *testing.T) {
 				e.followedBy(2)
 				c, op := e.dial(), numberedPut()
 				op.Relay = true
-				c.send(&kvv1.ClientFrame{Hello: &kvv1.ClientHello{Format: Format, ClientId: []byte("sixteen bytes id"), NewestErrorKind: uint32(kverr.Newest)}})
+				c.send(&kvv1.ClientFrame{Hello: &kvv1.ClientHello{Format: Format, ClientId: []byte("sixteen bytes id")}})
 				c.send(&kvv1.ClientFrame{Operations: []*kvv1.Operation{op}, LowestOpen: 5})
 				wantKind(t, c.answers(1)[1], tc.want, "")
 			})

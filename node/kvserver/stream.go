@@ -42,8 +42,6 @@ type stream struct {
 	once       sync.Once
 	err        error        // the call's status; set before over is closed
 	goroutines atomic.Int32 // goroutines that still use the stream
-
-	olderKinds bool // the client does not know kverr.WrongType; set before the first answer
 }
 
 // Stream implements kvv1.KVServer.
@@ -139,8 +137,6 @@ func (st *stream) acceptHello(hello *kvv1.ClientHello) error {
 	}
 	st.owner = s.ownerOf(st.rpc.Context())
 	st.caller.bulk = isBulk(st.rpc.Context())
-	st.caller.firstKinds = hello.NewestErrorKind < uint32(kverr.Denied)
-	st.olderKinds = hello.NewestErrorKind < uint32(kverr.WrongType)
 	switch len(hello.ClientId) {
 	case 0:
 	case len(st.caller.client):
@@ -293,9 +289,6 @@ func (st *stream) send(frame *kvv1.ServerFrame, l *outgoing, stall *time.Timer) 
 		n, bytes := 0, 0
 		for n < len(rest) && (n == 0 || bytes+answerBytes(rest[n]) <= frameTarget) {
 			bytes += answerBytes(rest[n])
-			if st.olderKinds {
-				rest[n].Error = wire.ForOlderClients(rest[n].Error)
-			}
 			n++
 		}
 		frame.Answers = rest[:n]

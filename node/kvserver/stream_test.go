@@ -533,15 +533,11 @@ func TestMaxStreams(t *testing.T) {
 	})
 }
 
-// A client of the first release takes a kind that it does not know for an unknown outcome, and
-// would repeat a write that was refused.
-func TestOldClientsAreToldOfKindsThatTheyKnow(t *testing.T) {
+func TestADenialHasItsKindWhateverTheHelloSays(t *testing.T) {
 	denied := func(context.Context, Verb, []byte) error { return kverr.New(kverr.Denied, "no right to it") }
-	for newest, want := range map[uint32]kverr.Kind{0: kverr.Invalid, uint32(kverr.Denied): kverr.Denied} {
-		inBubble(t, func(o *Options) { o.Authorize = denied }, func(e *env) {
-			c := e.dial()
-			c.send(&kvv1.ClientFrame{Hello: &kvv1.ClientHello{Format: Format, NewestErrorKind: newest}, Operations: []*kvv1.Operation{put(1, "foo", "v")}})
-			wantKind(t, c.answers(1)[1], want, "no right to it")
-		})
-	}
+	inBubble(t, func(o *Options) { o.Authorize = denied }, func(e *env) {
+		c := e.dial()
+		c.send(&kvv1.ClientFrame{Hello: &kvv1.ClientHello{Format: Format}, Operations: []*kvv1.Operation{put(1, "foo", "v")}})
+		wantKind(t, c.answers(1)[1], kverr.Denied, "no right to it")
+	})
 }

@@ -43,7 +43,6 @@ type caller struct {
 	named      bool // client is set
 	lowestOpen uint64
 	bulk       bool // its operations do not count as the activity of clients
-	firstKinds bool // the client knows only the error kinds of the first release
 	port       bool // a node has assigned the request ids, for its HTTP or Redis port
 }
 
@@ -229,19 +228,14 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	if s.opts.Authorize == nil {
 		return nil
 	}
-	var err error
 	if verb == VerbTxn {
-		err = s.authorizeTxn(ctx, op.Txn)
-	} else if op.Kind == kindCollection {
-		err = s.authorizeCommand(ctx, key, op.Value)
-	} else {
-		// An owner needs conditions to delete its key, so it must be able to read from the start.
-		err = s.authorize(ctx, verb, key, op.WantPrevious || op.Condition != kvv1.Condition_CONDITION_NONE || len(op.Owner) > 0)
+		return s.authorizeTxn(ctx, op.Txn)
 	}
-	if kind := kverr.KindOf(err); c.firstKinds && kverr.IsDenial(kind) {
-		return kverr.New(kverr.Invalid, "%s: %w", kind, err) // it would not know whether a write was applied
+	if op.Kind == kindCollection {
+		return s.authorizeCommand(ctx, key, op.Value)
 	}
-	return err
+	// An owner needs conditions to delete its key, so it must be able to read from the start.
+	return s.authorize(ctx, verb, key, op.WantPrevious || op.Condition != kvv1.Condition_CONDITION_NONE || len(op.Owner) > 0)
 }
 
 // authorize asks for what an operation does to its key, and for a get too if its answer

@@ -564,13 +564,10 @@ const (
 	// than 8 MiB. That was decided for the request id, as a failed condition is.
 	ErrorKind_ERROR_KIND_TXN_TOO_LARGE ErrorKind = 23
 	// Not applied: the node wants a certificate of a user, and none was shown that it accepts.
-	// Nodes say so with the bare status UNAUTHENTICATED, which older clients understand.
 	ErrorKind_ERROR_KIND_UNAUTHENTICATED ErrorKind = 24
-	// Not applied: the user has no right to do this. Who does not know this kind gets INVALID in
-	// answers; calls that are refused end with the bare status PERMISSION_DENIED.
+	// Not applied: the user has no right to do this.
 	ErrorKind_ERROR_KIND_DENIED ErrorKind = 25
-	// Not applied: the key holds a collection where a string is needed, or the reverse. In a status,
-	// and for a stream that does not know this kind, it is the exact_kind of an INVALID error.
+	// Not applied: the key holds a collection where a string is needed, or the reverse.
 	ErrorKind_ERROR_KIND_WRONG_TYPE ErrorKind = 26
 )
 
@@ -1168,7 +1165,7 @@ type ClientHello struct {
 	ClientId []byte `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// Epoch of the map the client holds; 0 for none.
 	MapEpoch uint64 `protobuf:"varint,4,opt,name=map_epoch,json=mapEpoch,proto3" json:"map_epoch,omitempty"`
-	// The highest ErrorKind that the client knows; 0 of the first release.
+	// The highest ErrorKind that the client knows. Only nodes of 0.8.0 read it.
 	NewestErrorKind uint32 `protobuf:"varint,5,opt,name=newest_error_kind,json=newestErrorKind,proto3" json:"newest_error_kind,omitempty"`
 	// The key prefixes under which the client may ask for cache leases: at most 16, none empty, and
 	// none covered by another.
@@ -2540,7 +2537,8 @@ type Error struct {
 	RetryAfterUs uint64                 `protobuf:"varint,3,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
 	Shard        uint64                 `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
 	NodeId       string                 `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// If it is set, kind only stands in for this one, which the client may not know.
+	// WRONG_TYPE or unset. Nodes of 0.8.0 may send INVALID as the kind beside it. Later ones do not,
+	// and the release after 0.9.0 will leave it unset.
 	ExactKind ErrorKind `protobuf:"varint,75,opt,name=exact_kind,json=exactKind,proto3,enum=kv.v1.ErrorKind" json:"exact_kind,omitempty"`
 	// With WRONG_TYPE: the key holds a collection that an import or a restore has not finished.
 	IncompleteCollection bool `protobuf:"varint,76,opt,name=incomplete_collection,json=incompleteCollection,proto3" json:"incomplete_collection,omitempty"`

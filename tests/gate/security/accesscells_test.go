@@ -17,7 +17,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/certs"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/registry"
@@ -45,7 +44,7 @@ func (s *session) send(op *kvv1.Operation) error {
 		if err != nil {
 			return err
 		}
-		s.stream, frame.Hello = stream, &kvv1.ClientHello{Format: 1, NewestErrorKind: uint32(kverr.Newest)}
+		s.stream, frame.Hello = stream, &kvv1.ClientHello{Format: 1}
 	}
 	s.lastID++
 	op.Id = s.lastID
