@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // These are the kinds of error, for use with [errors.Is]. Every call of a [Client] that
 // fails returns an [*Error] of one of these kinds. An error can match ErrInDoubt,
-// ErrConflict or ErrChanged in addition to another kind.
+// ErrConflict, ErrChanged or ErrNotPrimary in addition to another kind.
 var (
 	// ErrNotFound means that the key does not exist.
 	ErrNotFound = errors.New("key not found")
@@ -89,9 +91,11 @@ var (
 	// ErrNotInitialized means that the nodes do not belong to a cluster yet.
 	ErrNotInitialized = errors.New("cluster not initialized")
 	// ErrWrongCluster means that the endpoints belong to different clusters, or to a
-	// cluster other than the one passed to WithClusterID. It can also mean that the cluster is a
-	// standby, or has been demoted or replaced.
+	// cluster other than the one passed to WithClusterID. See also ErrNotPrimary.
 	ErrWrongCluster = errors.New("wrong cluster")
+	// ErrNotPrimary means that the cluster is a standby, or has been demoted or replaced. It also
+	// matches ErrWrongCluster, which is the Error.Kind. Nodes of release 0.8.0 report only that.
+	ErrNotPrimary error = wrongClusterKind("not the primary")
 	// ErrUnauthenticated means that the nodes require a client certificate or an access
 	// token and did not receive a valid one; see LoadCertificates and WithAccessToken. A client
 	// that connects as a disabled or unknown user gets it too.
@@ -120,6 +124,14 @@ func (k noSpaceKind) Error() string { return string(k) }
 
 // Unwrap returns ErrNoSpace.
 func (noSpaceKind) Unwrap() error { return ErrNoSpace }
+
+// wrongClusterKind is a sort of ErrWrongCluster that does not blame the endpoints.
+type wrongClusterKind string
+
+func (k wrongClusterKind) Error() string { return string(k) }
+
+// Unwrap returns ErrWrongCluster.
+func (wrongClusterKind) Unwrap() error { return ErrWrongCluster }
 
 // Error describes why a call failed. For a write, InDoubt is false only if the write was
 // definitely not applied and never will be.
@@ -171,7 +183,7 @@ func (e *Error) Error() string {
 }
 
 // Unwrap returns the errors that [errors.Is] and [errors.As] should match: Kind and, where
-// they apply, [ErrInDoubt], the context error and Err.
+// they apply, [ErrInDoubt], [ErrNotPrimary], the context error and Err.
 func (e *Error) Unwrap() []error {
 	all := make([]error, 0, 4)
 	all = append(all, e.Kind)
@@ -183,6 +195,10 @@ func (e *Error) Unwrap() []error {
 		all = append(all, context.DeadlineExceeded)
 	case ErrCanceled:
 		all = append(all, context.Canceled)
+	case ErrWrongCluster:
+		if errors.Is(e.Err, kverr.ErrNotPrimary) {
+			all = append(all, ErrNotPrimary)
+		}
 	}
 	if e.Err != nil {
 		all = append(all, e.Err)

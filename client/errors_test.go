@@ -180,3 +180,19 @@ func TestErrorTexts(t *testing.T) {
 		t.Error("Unwrap")
 	}
 }
+
+func TestOnlyTheRefusalOfARoleIsErrNotPrimary(t *testing.T) {
+	for _, notPrimary := range []bool{false, true} {
+		bubble(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			w.nodes[0].script(func(_ *fakeSession, op *kvv1.Operation) *kvv1.Answer {
+				return &kvv1.Answer{Id: op.Id, Error: &kvv1.Error{Kind: kvv1.ErrorKind_ERROR_KIND_WRONG_CLUSTER, NotPrimary: notPrimary}}
+			})
+			_, err := w.open("n1:7400").Put(context.Background(), "a", nil)
+			checkError(t, err, ErrWrongCluster, false)
+			if errors.Is(err, ErrNotPrimary) != notPrimary {
+				t.Errorf("with not_primary %v: %v", notPrimary, err)
+			}
+		})
+	}
+}

@@ -37,6 +37,7 @@ func ErrorToProto(err error) *kvv1.Error {
 	pb.IncompleteCollection = errors.Is(err, ErrIncompleteCollection)
 	pb.LongReservation = errors.Is(err, kverr.ErrLongReservation)
 	pb.QuotaExceeded = errors.Is(err, kverr.ErrQuotaExceeded)
+	pb.NotPrimary = errors.Is(err, kverr.ErrNotPrimary)
 	pb.ReusedId = errors.Is(err, ErrReusedID)
 	if o, ok := errors.AsType[*kverr.Outdated](err); ok {
 		pb.OutdatedCompare, pb.OutdatedAt = uint32(o.Compare), o.Version
@@ -95,6 +96,8 @@ func ErrorFromProto(pb *kvv1.Error) error {
 		cause = kverr.ErrLongReservation
 	case pb.GetQuotaExceeded():
 		cause = kverr.ErrQuotaExceeded
+	case pb.GetNotPrimary():
+		cause = kverr.ErrNotPrimary
 	case pb.GetReusedId():
 		cause = ErrReusedID
 	case pb.GetOutdatedCompare() != 0:

@@ -202,6 +202,7 @@ func refusalOf(err error) (*kvv1.Answer, bool) {
 		}
 		a := &kvv1.Answer{Error: &kvv1.Error{Kind: kvv1.ErrorKind(k.kind), Message: "error injected by the test", NodeId: nodeID}}
 		a.Error.QuotaExceeded = errors.Is(err, client.ErrQuotaExceeded)
+		a.Error.NotPrimary = errors.Is(err, client.ErrNotPrimary)
 		a.Error.ReusedId = errors.Is(err, client.ErrReusedID)
 		if e, ok := errors.AsType[*client.Error](err); ok {
 			a.Error.RetryAfterUs = uint64(max(0, e.RetryAfter.Microseconds()))

@@ -108,6 +108,9 @@ var ErrLongReservation = errors.New("a long Redis script or command has reserved
 // ErrQuotaExceeded is the cause of a NoSpace error for a write that a storage quota has refused.
 var ErrQuotaExceeded = errors.New("a storage quota is exceeded")
 
+// ErrNotPrimary is the cause of a WrongCluster error from a standby, a demoted or a replaced cluster.
+var ErrNotPrimary = errors.New("the cluster is not the primary")
+
 // New returns an *Error with a formatted message; %w in the format becomes Err.
 func New(kind Kind, format string, args ...any) *Error {
 	wrapped := fmt.Errorf(format, args...)

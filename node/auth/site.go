@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver"
@@ -23,15 +24,19 @@ func (g *Guard) checkSite(ctx context.Context, verb kvserver.Verb) error {
 	case shardmap.Primary:
 		return refusal
 	case shardmap.Standby:
-		return kverr.New(kverr.WrongCluster, "this cluster is a standby, and serves no clients until it is promoted: connect to its primary, cluster %s", site.Source)
+		return notPrimary("this cluster is a standby, and serves no clients until it is promoted: connect to its primary, cluster %s", site.Source)
 	case shardmap.Replaced:
-		return kverr.New(kverr.WrongCluster, "this cluster has been replaced by its standby, and serves no clients: connect to cluster %s", site.Successor)
+		return notPrimary("this cluster has been replaced by its standby, and serves no clients: connect to cluster %s", site.Successor)
 	}
-	kind := kverr.WrongCluster
+	const demoted = "this cluster was demoted for a planned switch, and serves no clients: connect to its standby once that is promoted"
 	if verb == kvserver.VerbWatch { // watches and mirrors wait, because the demotion may be canceled
-		kind = kverr.Unavailable
+		return kverr.New(kverr.Unavailable, demoted)
 	}
-	return kverr.New(kind, "this cluster was demoted for a planned switch, and serves no clients: connect to its standby once that is promoted")
+	return notPrimary(demoted)
+}
+
+func notPrimary(format string, args ...any) error {
+	return &kverr.Error{Kind: kverr.WrongCluster, Message: fmt.Sprintf(format, args...), Err: kverr.ErrNotPrimary}
 }
 
 // Site returns the role by which this node acts.

@@ -383,6 +383,8 @@ func Refusal(r *state.Result, op *state.Op) *kverr.Error {
 		e.Err = wire.ErrIncompleteCollection
 	case r.Verdict == state.Reused:
 		e.Err = wire.ErrReusedID
+	case r.Verdict == state.NotPrimary:
+		e.Err = kverr.ErrNotPrimary
 	case r.Verdict == state.TableFull, r.Verdict == state.EphemeralFull:
 		e.RetryAfter = tableFullRetry
 	case e.Kind == kverr.Overloaded:

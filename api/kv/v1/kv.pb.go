@@ -2550,6 +2550,8 @@ type Error struct {
 	LongReservation bool `protobuf:"varint,80,opt,name=long_reservation,json=longReservation,proto3" json:"long_reservation,omitempty"`
 	// With NO_SPACE: a storage quota, which the message names, has refused the write. No disk is full.
 	QuotaExceeded bool `protobuf:"varint,81,opt,name=quota_exceeded,json=quotaExceeded,proto3" json:"quota_exceeded,omitempty"`
+	// With WRONG_CLUSTER: the cluster is a standby, or has been demoted or replaced.
+	NotPrimary bool `protobuf:"varint,82,opt,name=not_primary,json=notPrimary,proto3" json:"not_primary,omitempty"`
 	// With CONFLICT, after refuse_outdated: a comparison that is false, counted from 1. It need not be the first.
 	OutdatedCompare uint32 `protobuf:"varint,90,opt,name=outdated_compare,json=outdatedCompare,proto3" json:"outdated_compare,omitempty"`
 	// With outdated_compare: a version of the key's shard that shows the change.
@@ -2661,6 +2663,13 @@ func (x *Error) GetLongReservation() bool {
 func (x *Error) GetQuotaExceeded() bool {
 	if x != nil {
 		return x.QuotaExceeded
+	}
+	return false
+}
+
+func (x *Error) GetNotPrimary() bool {
+	if x != nil {
+		return x.NotPrimary
 	}
 	return false
 }
@@ -6160,7 +6169,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vnew_version\x18\t \x01(\bR\n" +
 	"newVersion\x12\x19\n" +
 	"\bany_type\x18\n" +
-	" \x01(\bR\aanyType\"\xd3\x03\n" +
+	" \x01(\bR\aanyType\"\xf4\x03\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
@@ -6173,7 +6182,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\treused_id\x18M \x01(\bR\breusedId\x12\x14\n" +
 	"\x05floor\x18N \x01(\x04R\x05floor\x12)\n" +
 	"\x10long_reservation\x18P \x01(\bR\x0flongReservation\x12%\n" +
-	"\x0equota_exceeded\x18Q \x01(\bR\rquotaExceeded\x12)\n" +
+	"\x0equota_exceeded\x18Q \x01(\bR\rquotaExceeded\x12\x1f\n" +
+	"\vnot_primary\x18R \x01(\bR\n" +
+	"notPrimary\x12)\n" +
 	"\x10outdated_compare\x18Z \x01(\rR\x0foutdatedCompare\x12\x1f\n" +
 	"\voutdated_at\x18[ \x01(\x04R\n" +
 	"outdatedAt\"\xa9\b\n" +

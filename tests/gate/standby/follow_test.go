@@ -169,7 +169,7 @@ func TestSB3_EveryPortRefusesClients(t *testing.T) {
 			break
 		}
 		for i, err := range errs {
-			if p.wantError(err, "is a standby"); !errors.Is(err, client.ErrWrongCluster) {
+			if p.wantError(err, "is a standby"); !errors.Is(err, client.ErrWrongCluster) || !errors.Is(err, client.ErrNotPrimary) {
 				p.Errorf("call %d: %v", i, err)
 			}
 		}
