@@ -424,7 +424,7 @@ type AccessUser struct {
 	Roles    []string       `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
 	Tokens   []*AccessToken `protobuf:"bytes,3,rep,name=tokens,proto3" json:"tokens,omitempty"`
 	Disabled bool           `protobuf:"varint,4,opt,name=disabled,proto3" json:"disabled,omitempty"`
-	// Absent if the user has none. Limits need cluster version 4.
+	// Absent if the user has none.
 	Limits        *UserLimits `protobuf:"bytes,35,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -555,7 +555,7 @@ type AccessRole struct {
 	Rules  []*AccessRule `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
 	Rights []AccessRight `protobuf:"varint,3,rep,packed,name=rights,proto3,enum=admin.v1.AccessRight" json:"rights,omitempty"`
 	// The rules for the other databases. They have their own field, so that no older program can take
-	// them for rules of database 0. They need cluster version 4.
+	// them for rules of database 0.
 	Databases     []*DatabaseRules `protobuf:"bytes,50,rep,name=databases,proto3" json:"databases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1765,7 +1765,7 @@ type PlacementStep struct {
 	ElapsedUs  uint64 `protobuf:"varint,5,opt,name=elapsed_us,json=elapsedUs,proto3" json:"elapsed_us,omitempty"`
 	SentBytes  uint64 `protobuf:"varint,6,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
 	TotalBytes uint64 `protobuf:"varint,7,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	// The rate of the last few seconds; 0 if it is unknown, as always before release 0.8.0.
+	// The rate of the last few seconds; 0 if it is unknown.
 	BytesPerSecond uint64 `protobuf:"varint,8,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	// The shard that the same node sends first, because it is being repaired; 0 if there is none.
 	BehindShard   uint64 `protobuf:"varint,9,opt,name=behind_shard,json=behindShard,proto3" json:"behind_shard,omitempty"`
@@ -2091,8 +2091,7 @@ func (x *Event) GetBytes() uint64 {
 type RemoveNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// The node rejoins when it runs again, and keeps its drain mark. Nodes that do not support
-	// cluster version 4 ignore this field and remove the node permanently.
+	// The node rejoins when it runs again, and keeps its drain mark.
 	MayReturn     bool `protobuf:"varint,2,opt,name=may_return,json=mayReturn,proto3" json:"may_return,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2687,7 +2686,7 @@ type ClusterStatusResponse struct {
 	ReplicationFactor uint32                 `protobuf:"varint,3,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
 	Nodes             []*NodeSummary         `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	Shards            []*ShardSummary        `protobuf:"bytes,5,rep,name=shards,proto3" json:"shards,omitempty"`
-	// What the cluster speaks; 0 of a node that knows the first level only.
+	// The cluster version; 0 means 1.
 	Level uint32 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
 	// The backup that is being written into it; empty for none.
 	Restoring string `protobuf:"bytes,7,opt,name=restoring,proto3" json:"restoring,omitempty"`
@@ -2884,8 +2883,7 @@ type NodeSummary struct {
 	SetAside      []*SetAsideReplica `protobuf:"bytes,60,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	History       *HistoryStatus     `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
 	ClockOffsetUs int64              `protobuf:"zigzag64,70,opt,name=clock_offset_us,json=clockOffsetUs,proto3" json:"clock_offset_us,omitempty"`
-	// Absent before release 0.7.0.
-	Pace          *NodePace `protobuf:"bytes,71,opt,name=pace,proto3" json:"pace,omitempty"`
+	Pace          *NodePace          `protobuf:"bytes,71,opt,name=pace,proto3" json:"pace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3417,20 +3415,19 @@ type ReplicaStatus struct {
 	Diverged bool `protobuf:"varint,22,opt,name=diverged,proto3" json:"diverged,omitempty"`
 	// Unset when the replica has no lock and no transaction record.
 	Locks *LockStatus `protobuf:"bytes,23,opt,name=locks,proto3" json:"locks,omitempty"`
-	// The replica serves as the leader, or is at most a few seconds behind the leader. Unset by
-	// older nodes.
+	// The replica serves as the leader, or is at most a few seconds behind the leader.
 	CaughtUp *bool `protobuf:"varint,24,opt,name=caught_up,json=caughtUp,proto3,oneof" json:"caught_up,omitempty"`
 	// A snapshot is being received or installed.
 	ReceivingSnapshot bool `protobuf:"varint,25,opt,name=receiving_snapshot,json=receivingSnapshot,proto3" json:"receiving_snapshot,omitempty"`
 	// The node's key index does not cover the replica yet, so scans of it are slower.
 	Indexing bool `protobuf:"varint,26,opt,name=indexing,proto3" json:"indexing,omitempty"`
-	// The estimated size on disk, without writes that are not flushed yet. Unset by older nodes, and
-	// until the replica has been measured with its current slot range.
+	// The estimated size on disk, without writes that are not flushed yet. Unset until the replica has
+	// been measured with its current slot range.
 	DataBytes *uint64 `protobuf:"varint,27,opt,name=data_bytes,json=dataBytes,proto3,oneof" json:"data_bytes,omitempty"`
 	// How far back the node has all changes of the shard, at most history-keep. Unset for the system
 	// shard, and if the history is turned off.
 	HistoryUs *uint64 `protobuf:"varint,28,opt,name=history_us,json=historyUs,proto3,oneof" json:"history_us,omitempty"`
-	// The part of served that was written. Unset by older nodes.
+	// The part of served that was written.
 	Written *uint64 `protobuf:"varint,29,opt,name=written,proto3,oneof" json:"written,omitempty"`
 	// How full the table of ephemeral keys and the request table are, in percent of the nearest limit.
 	EphemeralPercent uint32 `protobuf:"varint,30,opt,name=ephemeral_percent,json=ephemeralPercent,proto3" json:"ephemeral_percent,omitempty"`
@@ -4060,11 +4057,11 @@ type NodeStatusResponse struct {
 	Disk         *DiskUsage `protobuf:"bytes,10,opt,name=disk,proto3" json:"disk,omitempty"`
 	// Its own connections to the other nodes of the cluster, which it keeps open.
 	Links []*PeerLink `protobuf:"bytes,11,rep,name=links,proto3" json:"links,omitempty"`
-	// The highest level that its build knows; 0 of one that knows the first only.
+	// The highest cluster version that its build knows; 0 means 1.
 	NewestLevel uint32 `protobuf:"varint,12,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
-	// The cluster's level that its data directory has: older builds do not open it.
+	// The cluster version that its data directory has: older builds do not open it.
 	StoredLevel uint32 `protobuf:"varint,13,opt,name=stored_level,json=storedLevel,proto3" json:"stored_level,omitempty"`
-	// Unset without TLS, and of older builds.
+	// Unset without TLS.
 	Certificate *Certificate `protobuf:"bytes,14,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	// Everybody needs a certificate or a token here.
 	Identifies bool             `protobuf:"varint,15,opt,name=identifies,proto3" json:"identifies,omitempty"`
@@ -4087,19 +4084,16 @@ type NodeStatusResponse struct {
 	// Those that this node coordinates.
 	DeleteJobs []*DeleteJob   `protobuf:"bytes,96,rep,name=delete_jobs,json=deleteJobs,proto3" json:"delete_jobs,omitempty"`
 	Standby    *StandbyStatus `protobuf:"bytes,98,opt,name=standby,proto3" json:"standby,omitempty"`
-	// Absent before release 0.4.0.
-	Usage *NodeUsage `protobuf:"bytes,50,opt,name=usage,proto3" json:"usage,omitempty"`
+	Usage      *NodeUsage     `protobuf:"bytes,50,opt,name=usage,proto3" json:"usage,omitempty"`
 	// The node was already a member of the cluster when its process started.
 	Restarted bool `protobuf:"varint,51,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	// Replicas that a repair gave up, and that the node keeps for the operator.
 	SetAside []*SetAsideReplica `protobuf:"bytes,60,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
-	// Absent below cluster version 5.
-	History *HistoryStatus `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
+	History  *HistoryStatus     `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
 	// How far its wall clock is at least ahead of a majority of the members; negative if it is behind.
 	// It is 0 unless that is known to exceed a second.
-	ClockOffsetUs int64 `protobuf:"zigzag64,70,opt,name=clock_offset_us,json=clockOffsetUs,proto3" json:"clock_offset_us,omitempty"`
-	// Absent before release 0.7.0.
-	Pace *NodePace `protobuf:"bytes,71,opt,name=pace,proto3" json:"pace,omitempty"`
+	ClockOffsetUs int64     `protobuf:"zigzag64,70,opt,name=clock_offset_us,json=clockOffsetUs,proto3" json:"clock_offset_us,omitempty"`
+	Pace          *NodePace `protobuf:"bytes,71,opt,name=pace,proto3" json:"pace,omitempty"`
 	// Absent unless the node leads the system shard and several processes share a restore.
 	SharedRestore *SharedRestore `protobuf:"bytes,124,opt,name=shared_restore,json=sharedRestore,proto3" json:"shared_restore,omitempty"`
 	// Absent unless the node leads the system shard and a reshard is running.
@@ -5464,7 +5458,7 @@ type VerifyReplicaRequest struct {
 	// Limits how fast the replica is read; 0 means no limit.
 	BytesPerSecond uint64 `protobuf:"varint,3,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	// If range_bytes is not 0, the replica hashes only the shard's metadata and the slots from
-	// from_slot up to the one in which it has read that many bytes. It requires cluster version 4.
+	// from_slot up to the one in which it has read that many bytes.
 	FromSlot      uint32 `protobuf:"varint,4,opt,name=from_slot,json=fromSlot,proto3" json:"from_slot,omitempty"`
 	RangeBytes    uint64 `protobuf:"varint,5,opt,name=range_bytes,json=rangeBytes,proto3" json:"range_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields

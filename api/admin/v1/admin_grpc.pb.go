@@ -113,7 +113,7 @@ type AdminClient interface {
 	// RemoveNode takes a node that holds no replicas out of the cluster, for good. Ask the node
 	// that leads the system shard.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
-	// FinishUpgrade raises the cluster's level to the highest that the asked node knows, if all
+	// FinishUpgrade raises the cluster version to the highest that the asked node knows, if all
 	// nodes know it. Ask the node that leads the system shard.
 	FinishUpgrade(ctx context.Context, in *FinishUpgradeRequest, opts ...grpc.CallOption) (*FinishUpgradeResponse, error)
 	// DrainNode has a node's replicas go to others, and none come to it, until that is taken
@@ -548,7 +548,7 @@ type AdminServer interface {
 	// RemoveNode takes a node that holds no replicas out of the cluster, for good. Ask the node
 	// that leads the system shard.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
-	// FinishUpgrade raises the cluster's level to the highest that the asked node knows, if all
+	// FinishUpgrade raises the cluster version to the highest that the asked node knows, if all
 	// nodes know it. Ask the node that leads the system shard.
 	FinishUpgrade(context.Context, *FinishUpgradeRequest) (*FinishUpgradeResponse, error)
 	// DrainNode has a node's replicas go to others, and none come to it, until that is taken

@@ -298,7 +298,7 @@ type BackupSchedule struct {
 	Rate int64 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
 	// How often recorded changes are saved; 0 means every minute.
 	ChangesEveryUs int64 `protobuf:"varint,6,opt,name=changes_every_us,json=changesEveryUs,proto3" json:"changes_every_us,omitempty"`
-	// The rate applies to each node separately. Below cluster version 8, it applies to the whole backup.
+	// The rate applies to each node separately.
 	RatePerNode   bool `protobuf:"varint,7,opt,name=rate_per_node,json=ratePerNode,proto3" json:"rate_per_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -87,10 +87,9 @@ type CreateCutResponse struct {
 	UnixUs uint64 `protobuf:"varint,3,opt,name=unix_us,json=unixUs,proto3" json:"unix_us,omitempty"`
 	// By their slots, each of which is in one of them.
 	Shards []*CutShard `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
-	// The encoded AccessTable as of the cut. Absent if this node or the leader of the system shard
-	// is too old to supply it.
+	// The encoded AccessTable as of the cut.
 	Access []byte `protobuf:"bytes,5,opt,name=access,proto3,oneof" json:"access,omitempty"`
-	// All nodes support the fields from, to and release of ReadCutRequest.
+	// All nodes support the fields from, to and release of ReadCutRequest. kvctl refuses a cut without it.
 	SlotRanges bool `protobuf:"varint,6,opt,name=slot_ranges,json=slotRanges,proto3" json:"slot_ranges,omitempty"`
 	// The cluster settings as of the cut.
 	Settings map[string]string `protobuf:"bytes,30,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

@@ -150,7 +150,7 @@ type DeleteJobSpec struct {
 	Rate uint64 `protobuf:"varint,4,opt,name=rate,proto3" json:"rate,omitempty"`
 	// Do not slow down while clients use the cluster.
 	NoYield bool `protobuf:"varint,5,opt,name=no_yield,json=noYield,proto3" json:"no_yield,omitempty"`
-	// Also delete the keys that are written after the start. It requires cluster version 7.
+	// Also delete the keys that are written after the start.
 	IncludeChanged bool `protobuf:"varint,6,opt,name=include_changed,json=includeChanged,proto3" json:"include_changed,omitempty"`
 	// Confirms that a range without bounds is meant. Without it, such a job is refused.
 	All           bool `protobuf:"varint,7,opt,name=all,proto3" json:"all,omitempty"`
@@ -396,7 +396,7 @@ type DeleteJob struct {
 	Yielding bool `protobuf:"varint,11,opt,name=yielding,proto3" json:"yielding,omitempty"`
 	// Why it has ended early or, while it runs, why a part of it is being retried.
 	Error *v1.Error `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
-	// The keys that it has left because they were written after the start. Unset before cluster version 7.
+	// The keys that it has left because they were written after the start.
 	Skipped       *uint64 `protobuf:"varint,13,opt,name=skipped,proto3,oneof" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -31,7 +31,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Any node answers, from cluster version 6 on. Users see and cancel their own jobs, and operators all.
+// Any node answers. Users see and cancel their own jobs, and operators all.
 type DeleteJobsClient interface {
 	// StartDeleteJob needs the permissions to read and write the range. The job deletes the keys that were
 	// last written before the call, and none that is written after the response. A call with the ID of a
@@ -97,7 +97,7 @@ func (c *deleteJobsClient) CancelDeleteJob(ctx context.Context, in *DeleteJobReq
 // All implementations must embed UnimplementedDeleteJobsServer
 // for forward compatibility.
 //
-// Any node answers, from cluster version 6 on. Users see and cancel their own jobs, and operators all.
+// Any node answers. Users see and cancel their own jobs, and operators all.
 type DeleteJobsServer interface {
 	// StartDeleteJob needs the permissions to read and write the range. The job deletes the keys that were
 	// last written before the call, and none that is written after the response. A call with the ID of a

@@ -32,7 +32,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type HistoryClient interface {
 	// PurgeHistory records that all changes up to now must be deleted, and tells the nodes. Only the
-	// leader of the system shard answers. It requires cluster version 6.
+	// leader of the system shard answers.
 	PurgeHistory(ctx context.Context, in *PurgeHistoryRequest, opts ...grpc.CallOption) (*PurgeHistoryResponse, error)
 	// PurgeStatus reports which nodes have yet to complete a purge. Any node answers.
 	PurgeStatus(ctx context.Context, in *PurgeStatusRequest, opts ...grpc.CallOption) (*PurgeStatusResponse, error)
@@ -95,7 +95,7 @@ func (c *historyClient) HistoryTime(ctx context.Context, in *HistoryTimeRequest,
 // for forward compatibility.
 type HistoryServer interface {
 	// PurgeHistory records that all changes up to now must be deleted, and tells the nodes. Only the
-	// leader of the system shard answers. It requires cluster version 6.
+	// leader of the system shard answers.
 	PurgeHistory(context.Context, *PurgeHistoryRequest) (*PurgeHistoryResponse, error)
 	// PurgeStatus reports which nodes have yet to complete a purge. Any node answers.
 	PurgeStatus(context.Context, *PurgeStatusRequest) (*PurgeStatusResponse, error)

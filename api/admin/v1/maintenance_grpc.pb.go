@@ -34,7 +34,7 @@ const (
 type MaintenanceClient interface {
 	// CordonNode keeps leaders and new replicas off a node, and postpones its repair, for a limited
 	// time. It replaces an earlier cordon of the node, and does not wait for the leaders to move.
-	// Call it on the leader of the system shard. It requires cluster version 4.
+	// Call it on the leader of the system shard.
 	CordonNode(ctx context.Context, in *CordonNodeRequest, opts ...grpc.CallOption) (*CordonNodeResponse, error)
 	// UncordonNode ends a cordon. Call it on the leader of the system shard.
 	UncordonNode(ctx context.Context, in *UncordonNodeRequest, opts ...grpc.CallOption) (*UncordonNodeResponse, error)
@@ -120,7 +120,7 @@ func (c *maintenanceClient) ReadProfile(ctx context.Context, in *ReadProfileRequ
 type MaintenanceServer interface {
 	// CordonNode keeps leaders and new replicas off a node, and postpones its repair, for a limited
 	// time. It replaces an earlier cordon of the node, and does not wait for the leaders to move.
-	// Call it on the leader of the system shard. It requires cluster version 4.
+	// Call it on the leader of the system shard.
 	CordonNode(context.Context, *CordonNodeRequest) (*CordonNodeResponse, error)
 	// UncordonNode ends a cordon. Call it on the leader of the system shard.
 	UncordonNode(context.Context, *UncordonNodeRequest) (*UncordonNodeResponse, error)

@@ -28,7 +28,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeBackups requires cluster version 8. Any node serves it.
+// Any node serves NodeBackups.
 type NodeBackupsClient interface {
 	// CreateBackup has the nodes write one backup to a location, with the credentials and keys in their
 	// environment. The first response follows the check of the location, and the others follow at least
@@ -67,7 +67,7 @@ type NodeBackups_CreateBackupClient = grpc.ServerStreamingClient[CreateBackupRes
 // All implementations must embed UnimplementedNodeBackupsServer
 // for forward compatibility.
 //
-// NodeBackups requires cluster version 8. Any node serves it.
+// Any node serves NodeBackups.
 type NodeBackupsServer interface {
 	// CreateBackup has the nodes write one backup to a location, with the credentials and keys in their
 	// environment. The first response follows the check of the location, and the others follow at least

@@ -34,8 +34,7 @@ const (
 type QuotasClient interface {
 	// ListQuotas returns the quotas with their usage. Any node answers from memory, also without a quorum.
 	ListQuotas(ctx context.Context, in *ListQuotasRequest, opts ...grpc.CallOption) (*ListQuotasResponse, error)
-	// SetQuota creates a quota or changes its limit. Only the leader of the system shard answers. It
-	// requires cluster version 8.
+	// SetQuota creates a quota or changes its limit. Only the leader of the system shard answers.
 	SetQuota(ctx context.Context, in *SetQuotaRequest, opts ...grpc.CallOption) (*SetQuotaResponse, error)
 	// RemoveQuota removes a quota if it exists. Only the leader of the system shard answers.
 	RemoveQuota(ctx context.Context, in *RemoveQuotaRequest, opts ...grpc.CallOption) (*RemoveQuotaResponse, error)
@@ -87,8 +86,7 @@ func (c *quotasClient) RemoveQuota(ctx context.Context, in *RemoveQuotaRequest, 
 type QuotasServer interface {
 	// ListQuotas returns the quotas with their usage. Any node answers from memory, also without a quorum.
 	ListQuotas(context.Context, *ListQuotasRequest) (*ListQuotasResponse, error)
-	// SetQuota creates a quota or changes its limit. Only the leader of the system shard answers. It
-	// requires cluster version 8.
+	// SetQuota creates a quota or changes its limit. Only the leader of the system shard answers.
 	SetQuota(context.Context, *SetQuotaRequest) (*SetQuotaResponse, error)
 	// RemoveQuota removes a quota if it exists. Only the leader of the system shard answers.
 	RemoveQuota(context.Context, *RemoveQuotaRequest) (*RemoveQuotaResponse, error)

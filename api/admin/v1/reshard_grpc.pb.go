@@ -32,7 +32,7 @@ const (
 // Only the leader of the system shard answers.
 type ReshardingClient interface {
 	// Reshard sets the number of data shards, and replaces a reshard that is running. Shards are split
-	// and merged in the background. It requires cluster version 8.
+	// and merged in the background.
 	Reshard(ctx context.Context, in *ReshardRequest, opts ...grpc.CallOption) (*ReshardResponse, error)
 	// ReshardStatus reports the latest reshard.
 	ReshardStatus(ctx context.Context, in *ReshardStatusRequest, opts ...grpc.CallOption) (*ReshardStatusResponse, error)
@@ -73,7 +73,7 @@ func (c *reshardingClient) ReshardStatus(ctx context.Context, in *ReshardStatusR
 // Only the leader of the system shard answers.
 type ReshardingServer interface {
 	// Reshard sets the number of data shards, and replaces a reshard that is running. Shards are split
-	// and merged in the background. It requires cluster version 8.
+	// and merged in the background.
 	Reshard(context.Context, *ReshardRequest) (*ReshardResponse, error)
 	// ReshardStatus reports the latest reshard.
 	ReshardStatus(context.Context, *ReshardStatusRequest) (*ReshardStatusResponse, error)

@@ -253,7 +253,7 @@ type ClientActivityResponse struct {
 	// header ringfort-bulk do not count.
 	Busy float64 `protobuf:"fixed64,1,opt,name=busy,proto3" json:"busy,omitempty"`
 	// The fraction of the time that a restore or an import may take, beside the node's other background
-	// work. It is 0 before release 0.7.0.
+	// work.
 	Share         float64 `protobuf:"fixed64,2,opt,name=share,proto3" json:"share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

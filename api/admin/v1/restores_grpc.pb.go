@@ -32,7 +32,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type RestoresClient interface {
 	// SaveCheckpoint replaces the checkpoint of the unfinished restore. Only the leader of the system
-	// shard answers. It requires cluster version 6.
+	// shard answers.
 	SaveCheckpoint(ctx context.Context, in *SaveCheckpointRequest, opts ...grpc.CallOption) (*SaveCheckpointResponse, error)
 	// LoadCheckpoint returns the last checkpoint, if any. Only the leader of the system shard answers.
 	LoadCheckpoint(ctx context.Context, in *LoadCheckpointRequest, opts ...grpc.CallOption) (*LoadCheckpointResponse, error)
@@ -96,7 +96,7 @@ func (c *restoresClient) ReadAccess(ctx context.Context, in *ReadAccessRequest, 
 // for forward compatibility.
 type RestoresServer interface {
 	// SaveCheckpoint replaces the checkpoint of the unfinished restore. Only the leader of the system
-	// shard answers. It requires cluster version 6.
+	// shard answers.
 	SaveCheckpoint(context.Context, *SaveCheckpointRequest) (*SaveCheckpointResponse, error)
 	// LoadCheckpoint returns the last checkpoint, if any. Only the leader of the system shard answers.
 	LoadCheckpoint(context.Context, *LoadCheckpointRequest) (*LoadCheckpointResponse, error)

@@ -32,7 +32,7 @@ type SettingsClient interface {
 	// ListSettings reports the value that each node uses. Any node answers, also without a quorum.
 	ListSettings(ctx context.Context, in *ListSettingsRequest, opts ...grpc.CallOption) (*ListSettingsResponse, error)
 	// SetSetting stores or resets a value and sends it to all nodes. Only the leader of the system
-	// shard answers. It requires cluster version 4.
+	// shard answers.
 	SetSetting(ctx context.Context, in *SetSettingRequest, opts ...grpc.CallOption) (*SetSettingResponse, error)
 }
 
@@ -71,7 +71,7 @@ type SettingsServer interface {
 	// ListSettings reports the value that each node uses. Any node answers, also without a quorum.
 	ListSettings(context.Context, *ListSettingsRequest) (*ListSettingsResponse, error)
 	// SetSetting stores or resets a value and sends it to all nodes. Only the leader of the system
-	// shard answers. It requires cluster version 4.
+	// shard answers.
 	SetSetting(context.Context, *SetSettingRequest) (*SetSettingResponse, error)
 	mustEmbedUnimplementedSettingsServer()
 }

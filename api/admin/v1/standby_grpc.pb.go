@@ -39,17 +39,17 @@ type StandbyClient interface {
 	// Follow makes an empty cluster the standby of a backup location.
 	Follow(ctx context.Context, in *FollowRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
 	// Reload deletes the data of a standby, which then starts again from the newest backup. Without a
-	// location, it keeps the current one. It requires cluster version 7.
+	// location, it keeps the current one.
 	Reload(ctx context.Context, in *FollowRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
 	// PromoteLossless is Promote, but changes nothing unless the standby has every write of a demoted
-	// primary. It is a method of its own, so that an older node refuses it. It requires cluster version 7.
+	// primary.
 	PromoteLossless(ctx context.Context, in *PromoteLosslessRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
 	// Promote applies the remaining changes, and opens a standby to clients. The old primary must be known to
 	// have stopped: from its acknowledgment, from the end of its lease, or from primary_is_stopped.
 	Promote(ctx context.Context, in *PromoteRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
 	// Demote closes a primary to clients, and returns when its last write is in the location.
 	Demote(ctx context.Context, in *DemoteRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
-	// SetLease limits how long a primary serves without its location. It requires cluster version 8.
+	// SetLease limits how long a primary serves without its location.
 	SetLease(ctx context.Context, in *SetLeaseRequest, opts ...grpc.CallOption) (*StandbyStatus, error)
 }
 
@@ -131,17 +131,17 @@ type StandbyServer interface {
 	// Follow makes an empty cluster the standby of a backup location.
 	Follow(context.Context, *FollowRequest) (*StandbyStatus, error)
 	// Reload deletes the data of a standby, which then starts again from the newest backup. Without a
-	// location, it keeps the current one. It requires cluster version 7.
+	// location, it keeps the current one.
 	Reload(context.Context, *FollowRequest) (*StandbyStatus, error)
 	// PromoteLossless is Promote, but changes nothing unless the standby has every write of a demoted
-	// primary. It is a method of its own, so that an older node refuses it. It requires cluster version 7.
+	// primary.
 	PromoteLossless(context.Context, *PromoteLosslessRequest) (*StandbyStatus, error)
 	// Promote applies the remaining changes, and opens a standby to clients. The old primary must be known to
 	// have stopped: from its acknowledgment, from the end of its lease, or from primary_is_stopped.
 	Promote(context.Context, *PromoteRequest) (*StandbyStatus, error)
 	// Demote closes a primary to clients, and returns when its last write is in the location.
 	Demote(context.Context, *DemoteRequest) (*StandbyStatus, error)
-	// SetLease limits how long a primary serves without its location. It requires cluster version 8.
+	// SetLease limits how long a primary serves without its location.
 	SetLease(context.Context, *SetLeaseRequest) (*StandbyStatus, error)
 	mustEmbedUnimplementedStandbyServer()
 }

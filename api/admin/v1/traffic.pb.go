@@ -218,7 +218,7 @@ type TrafficResponse struct {
 	// How many different keys and slots the samples contain, summed over the nodes.
 	SampledKeys  uint32 `protobuf:"varint,7,opt,name=sampled_keys,json=sampledKeys,proto3" json:"sampled_keys,omitempty"`
 	SampledSlots uint32 `protobuf:"varint,8,opt,name=sampled_slots,json=sampledSlots,proto3" json:"sampled_slots,omitempty"`
-	// Absent unless it was requested, and before release 0.8.0.
+	// Absent unless it was requested.
 	Sample        *RequestSample `protobuf:"bytes,9,opt,name=sample,proto3" json:"sample,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1464,7 +1464,7 @@ type SlowRequest struct {
 	Timing   *v1.Timing `protobuf:"bytes,8,opt,name=timing,proto3" json:"timing,omitempty"`
 	NodeName string     `protobuf:"bytes,9,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
 	// What the first operation ran on a collection, such as "hset" or "lrange". Empty for other
-	// operations, and up to 0.7.0.
+	// operations.
 	Command       string `protobuf:"bytes,10,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

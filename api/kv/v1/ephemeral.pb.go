@@ -1,4 +1,4 @@
-// Ephemeral keys live as long as their owner sends keep-alives. They require cluster version 4.
+// Ephemeral keys live as long as their owner sends keep-alives.
 //
 // An owner is 16 random bytes that a client chooses, and belongs to the user who sends them. A put
 // with EXPIRY_WITH_OWNER creates a key, and a delete with CONDITION_OWNED removes it.
@@ -36,7 +36,7 @@ type KeepAliveRequest struct {
 	Slots        []uint32 `protobuf:"fixed32,3,rep,packed,name=slots,proto3" json:"slots,omitempty"`
 	MemberEpochs []uint32 `protobuf:"fixed32,4,rep,packed,name=member_epochs,json=memberEpochs,proto3" json:"member_epochs,omitempty"`
 	// The ID of a node that the caller cannot reach. The keep-alive is forwarded to it, and the
-	// response is that node's. An older node ignores this.
+	// response is that node's.
 	RelayTo       string `protobuf:"bytes,5,opt,name=relay_to,json=relayTo,proto3" json:"relay_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1,4 +1,4 @@
-// Ephemeral keys live as long as their owner sends keep-alives. They require cluster version 4.
+// Ephemeral keys live as long as their owner sends keep-alives.
 //
 // An owner is 16 random bytes that a client chooses, and belongs to the user who sends them. A put
 // with EXPIRY_WITH_OWNER creates a key, and a delete with CONDITION_OWNED removes it.

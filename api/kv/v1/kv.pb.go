@@ -39,13 +39,13 @@ const (
 	// The get did not ask, or the node does not know leases.
 	LeaseResult_LEASE_RESULT_UNSPECIFIED LeaseResult = 0
 	LeaseResult_LEASE_RESULT_GRANTED     LeaseResult = 1
-	// The cluster version is below 3, or this kind of read cannot be leased.
+	// This kind of read cannot be leased.
 	LeaseResult_LEASE_RESULT_UNSUPPORTED LeaseResult = 2
 	// The user lacks the lease permission, or read permission for the whole prefix.
 	LeaseResult_LEASE_RESULT_DENIED LeaseResult = 3
 	// The shard is registering the prefix, or the previous lease is being returned.
 	LeaseResult_LEASE_RESULT_PENDING LeaseResult = 4
-	// The key expires within two seconds. Nodes before 0.5.0 lease no key with a TTL.
+	// The key expires within two seconds.
 	LeaseResult_LEASE_RESULT_TTL LeaseResult = 5
 	// A write of the key is waiting or in flight.
 	LeaseResult_LEASE_RESULT_WRITTEN LeaseResult = 6
@@ -133,7 +133,7 @@ const (
 	OperationKind_OPERATION_KIND_TXN OperationKind = 6
 	// Runs the command in value on a hash, list, set, sorted set or stream, and returns its reply as
 	// the answer's value. A get may have such a value too, if the command only reads. The encoding is
-	// private to Ringfort's own programs; applications use the Redis port. It requires cluster version 4.
+	// private to Ringfort's own programs; applications use the Redis port.
 	OperationKind_OPERATION_KIND_COLLECTION OperationKind = 7
 )
 
@@ -256,7 +256,7 @@ const (
 	Condition_CONDITION_PRESENT Condition = 2
 	// The key exists and its version is if_version.
 	Condition_CONDITION_VERSION Condition = 3
-	// The key is ephemeral and belongs to owner. It requires cluster version 4.
+	// The key is ephemeral and belongs to owner.
 	Condition_CONDITION_OWNED Condition = 4
 	// The key does not exist, or CONDITION_OWNED holds.
 	Condition_CONDITION_ABSENT_OR_OWNED Condition = 5
@@ -320,10 +320,10 @@ const (
 	// The deadline is ttl_us after the write's shard time.
 	Expiry_EXPIRY_AFTER Expiry = 2
 	// The deadline is ttl_us, in microseconds since the Unix epoch by shard time. It may be in the
-	// past. It requires cluster version 3.
+	// past.
 	Expiry_EXPIRY_AT Expiry = 3
 	// A put makes the key ephemeral: it has no deadline, and is removed when its owner has sent no
-	// keep-alive for ttl_us. It requires cluster version 4, and is not allowed in a transaction.
+	// keep-alive for ttl_us. It is not allowed in a transaction.
 	Expiry_EXPIRY_WITH_OWNER Expiry = 4
 )
 
@@ -445,9 +445,9 @@ const (
 	CompareKind_COMPARE_KIND_VALUE_NOT_EQUAL CompareKind = 8
 	CompareKind_COMPARE_KIND_VALUE_LESS      CompareKind = 9
 	CompareKind_COMPARE_KIND_VALUE_GREATER   CompareKind = 10
-	// These have a range instead of a key, and require cluster version 6. They are evaluated only if all
-	// other comparisons hold. A transaction can have 64 of them, needs at least one key, and is answered
-	// like one over several slots.
+	// These have a range instead of a key. They are evaluated only if all other comparisons hold. A
+	// transaction can have 64 of them, needs at least one key, and is answered like one over several
+	// slots.
 	CompareKind_COMPARE_KIND_RANGE_EMPTY CompareKind = 11
 	// No key was written, deleted or expired after the range's versions.
 	CompareKind_COMPARE_KIND_RANGE_UNCHANGED CompareKind = 12
@@ -1171,7 +1171,7 @@ type ClientHello struct {
 	// none covered by another.
 	LeasePrefixes [][]byte `protobuf:"bytes,6,rep,name=lease_prefixes,json=leasePrefixes,proto3" json:"lease_prefixes,omitempty"`
 	// The client asks for maps and leaders when it needs them; see ServerFrame.layout_epoch. If this
-	// is not set, or if the node is too old to know it, the node sends every new map and leader.
+	// is not set, the node sends every new map and leader.
 	RoutesOnDemand bool `protobuf:"varint,7,opt,name=routes_on_demand,json=routesOnDemand,proto3" json:"routes_on_demand,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1690,7 +1690,7 @@ type Operation struct {
 	KeysOnly bool `protobuf:"varint,19,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
 	// A get whose value still has this version is answered with not_modified.
 	IfNotVersion uint64 `protobuf:"varint,20,opt,name=if_not_version,json=ifNotVersion,proto3" json:"if_not_version,omitempty"`
-	// Of a session read: the shard version it must reflect. From cluster version 5, a bounded-stale
+	// Of a session read: the shard version it must reflect. A bounded-stale
 	// read or scan can have one too.
 	MinVersion uint64 `protobuf:"varint,21,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
 	// Of a bounded-stale read.
@@ -1710,21 +1710,21 @@ type Operation struct {
 	// A get of a collection succeeds instead of failing with WRONG_TYPE, as it does with keys_only.
 	// The answer then has collection, and an opaque value.
 	AnyType bool `protobuf:"varint,28,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
-	// With want_lease: no lease is wanted if the key is absent. An older node ignores this.
+	// With want_lease: no lease is wanted if the key is absent.
 	LeaseIfPresent bool `protobuf:"varint,41,opt,name=lease_if_present,json=leaseIfPresent,proto3" json:"lease_if_present,omitempty"`
 	// On a stream: the client cannot reach the leader, so a follower should forward the operation
-	// instead of redirecting it. An older node ignores this.
+	// instead of redirecting it.
 	Relay bool `protobuf:"varint,51,opt,name=relay,proto3" json:"relay,omitempty"`
 	// A follower may serve this linearizable get to relieve its leader. Unlike with any_replica, the answer
 	// is one that the leader could have given. The follower refuses with NOT_LEADER if the key has expired
-	// or if it lags, and so does an older node. It is ignored with a command or want_lease.
+	// or if it lags. It is ignored with a command or want_lease.
 	Spread bool `protobuf:"varint,52,opt,name=spread,proto3" json:"spread,omitempty"`
 	// Between nodes only: a pop has just freed the space for this transaction, so a low disk admits it as
-	// a move. An older node ignores this.
+	// a move.
 	Prepaid bool `protobuf:"varint,43,opt,name=prepaid,proto3" json:"prepaid,omitempty"`
 	// Between nodes only: identifies the Idempotency-Key of an HTTP request, so that its reuse is refused.
 	IdempotencyKeyHash uint64 `protobuf:"fixed64,42,opt,name=idempotency_key_hash,json=idempotencyKeyHash,proto3" json:"idempotency_key_hash,omitempty"`
-	// Between nodes only: a get renews this reservation in its shard. An older node ignores this.
+	// Between nodes only: a get renews this reservation in its shard.
 	RenewsReservation uint64 `protobuf:"fixed64,50,opt,name=renews_reservation,json=renewsReservation,proto3" json:"renews_reservation,omitempty"`
 	// For restores only: the fence of the step that makes this write; see admin.v1.RestoreStep. It
 	// requires cluster version 9.
@@ -2015,19 +2015,19 @@ type Txn struct {
 	Compares  []*Compare             `protobuf:"bytes,1,rep,name=compares,proto3" json:"compares,omitempty"`
 	Then      []*Leaf                `protobuf:"bytes,2,rep,name=then,proto3" json:"then,omitempty"`
 	Otherwise []*Leaf                `protobuf:"bytes,3,rep,name=otherwise,proto3" json:"otherwise,omitempty"`
-	// The keys may be in any slots, which requires cluster version 3. If they are in more than one,
-	// there is no common version: the answer's version is 0, and each leaf has its own.
+	// The keys may be in any slots. If they are in more than one, there is no common version: the
+	// answer's version is 0, and each leaf has its own.
 	CrossSlot bool `protobuf:"varint,4,opt,name=cross_slot,json=crossSlot,proto3" json:"cross_slot,omitempty"`
 	// A random number that names a reservation, or 0. With reserve_us, the transaction asks for the
 	// reservation. Without, it goes before those that wait for the reserved keys, and ends it.
-	// Reservations are advisory: they never change a result, and are ignored below cluster version 5.
+	// Reservations are advisory: they never change a result.
 	Reservation uint64 `protobuf:"fixed64,5,opt,name=reservation,proto3" json:"reservation,omitempty"`
 	// If a comparison fails, conflicting writes and transactions wait for this long, so that the caller can
 	// read the keys again and commit. The limit is four seconds, or one for a key that is only read.
 	ReserveUs uint64 `protobuf:"varint,6,opt,name=reserve_us,json=reserveUs,proto3" json:"reserve_us,omitempty"`
 	// If a VERSION_EQUAL comparison is already false, the node may answer CONFLICT with outdated_compare
 	// instead of deciding the transaction, which saves a log entry. That says nothing about other attempts,
-	// so never set this if the request may have been applied before. It is ignored by older nodes, within
+	// so never set this if the request may have been applied before. It is ignored within
 	// one slot, with otherwise, and with a reservation.
 	RefuseOutdated bool `protobuf:"varint,7,opt,name=refuse_outdated,json=refuseOutdated,proto3" json:"refuse_outdated,omitempty"`
 	// A range comparison is false, instead of an error, if a lock or a gap in the history leaves it undecided.
@@ -2035,7 +2035,7 @@ type Txn struct {
 	// The ID of the caller's hold, or 0. While that lasts, a transaction with ranges waits for no hold.
 	Hold uint64 `protobuf:"fixed64,9,opt,name=hold,proto3" json:"hold,omitempty"`
 	// The versions of each RANGE_UNCHANGED comparison whose range has none. They do not count toward the
-	// size of the transaction, and require cluster version 8.
+	// size of the transaction.
 	SharedVersions *SlotVersions `protobuf:"bytes,10,opt,name=shared_versions,json=sharedVersions,proto3" json:"shared_versions,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2417,11 +2417,11 @@ type Leaf struct {
 	Delta        int64                  `protobuf:"zigzag64,6,opt,name=delta,proto3" json:"delta,omitempty"`
 	WantPrevious bool                   `protobuf:"varint,7,opt,name=want_previous,json=wantPrevious,proto3" json:"want_previous,omitempty"`
 	// Of a delete: it leaves an absent key alone, and its answer's found says whether there was a key.
-	// It requires permission to read the key, and cluster version 3.
+	// It requires permission to read the key.
 	IfPresent bool `protobuf:"varint,8,opt,name=if_present,json=ifPresent,proto3" json:"if_present,omitempty"`
 	// This leaf and those after it get the next version, so watches and point-in-time restores treat
 	// them as a separate write. The transaction still commits as a whole, and its answer has the last
-	// version. It requires cluster version 4, or 5 if the keys of the transaction are in several slots.
+	// version.
 	// Each of these writes then has its own txn_id and txn_slots in a ChangeSet.
 	NewVersion bool `protobuf:"varint,9,opt,name=new_version,json=newVersion,proto3" json:"new_version,omitempty"`
 	// As in Operation.
@@ -4346,7 +4346,7 @@ type ScanRequest struct {
 	// Returns a collection as consecutive items with its pages as values, in a private encoding. It
 	// requires any_type, slot order and no limit. Only the final page advances ScanPage.last.
 	Elements bool `protobuf:"varint,70,opt,name=elements,proto3" json:"elements,omitempty"`
-	// With elements: pages have sums instead of items. Nodes before release 0.8.0 ignore this field.
+	// With elements: pages have sums instead of items.
 	Summing *ScanSumming `protobuf:"bytes,71,opt,name=summing,proto3" json:"summing,omitempty"`
 	// Without this, keys_only or count_only, a scan that finds a collection fails with WRONG_TYPE.
 	AnyType       bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
@@ -5687,7 +5687,7 @@ type ShardMap struct {
 	Shards            []*ShardRecord         `protobuf:"bytes,3,rep,name=shards,proto3" json:"shards,omitempty"`
 	Nodes             []*NodeInfo            `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	ReplicationFactor uint32                 `protobuf:"varint,5,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
-	// What the cluster speaks: 1, or 0, is what the first release knows.
+	// The cluster version; 0 means 1.
 	Level uint32 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
 	// The backup that is being written into the cluster; empty for none.
 	Restoring string `protobuf:"bytes,7,opt,name=restoring,proto3" json:"restoring,omitempty"`

@@ -3,10 +3,8 @@
 //
 // # Support
 //
-// A node that has this service answers a new stream at once with a frame that holds only its
-// limits. An older node ends the call with the status UNIMPLEMENTED. The client then uses KV.Watch
-// on that node, and tries again after it has reconnected. The service needs no cluster version, and
-// positions mean the same in both services.
+// A node answers a new stream at once with a frame that holds only its limits. Positions mean the
+// same here and in KV.Watch.
 //
 // # Arcs
 //
@@ -73,7 +71,7 @@ type WatchCommands struct {
 	// are ignored, and events that were already queued still arrive. A canceled id must not be reused.
 	Cancels []uint64 `protobuf:"varint,2,rep,packed,name=cancels,proto3" json:"cancels,omitempty"`
 	// The ids of watches whose positions are wanted now, after the cancels. Each piece that has started
-	// gets a position event. Unknown ids are ignored, and nodes before 0.6.0 ignore all of them.
+	// gets a position event. Unknown ids are ignored.
 	Polls         []uint64 `protobuf:"varint,3,rep,packed,name=polls,proto3" json:"polls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

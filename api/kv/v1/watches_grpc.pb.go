@@ -3,10 +3,8 @@
 //
 // # Support
 //
-// A node that has this service answers a new stream at once with a frame that holds only its
-// limits. An older node ends the call with the status UNIMPLEMENTED. The client then uses KV.Watch
-// on that node, and tries again after it has reconnected. The service needs no cluster version, and
-// positions mean the same in both services.
+// A node answers a new stream at once with a frame that holds only its limits. Positions mean the
+// same here and in KV.Watch.
 //
 // # Arcs
 //
