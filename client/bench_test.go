@@ -60,7 +60,7 @@ func benchClient(b *testing.B, opts ...Option) *Client {
 		b.Fatal(err)
 	}
 	m, err := shardmap.NewMap(shardmap.MapSpec{
-		Epoch: 1, ClusterID: "bench", ReplicationFactor: 1,
+		Epoch: 1, ClusterID: "bench", ReplicationFactor: 1, Level: shardmap.NewestLevel,
 		Nodes: []shardmap.Node{{ID: nodeID(1), Address: lis.Addr().String()}},
 		Records: []shardmap.Record{{
 			Shard: 2, Arc: shardmap.Arc{From: 0, To: shardmap.Slots}, ArcEpoch: 1, MemberEpoch: 1,

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/client/internal/scanpool"
 	"github.com/ringfort/ringfort/client/internal/watchmux"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/grpccodec"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/rawconn"
@@ -237,6 +239,9 @@ func (n *conn) read(st stream) error {
 		if err != nil {
 			return err
 		}
+		if err := checkClusterVersion(f); err != nil { // the node had no cluster when it said hello
+			return err
+		}
 		n.handleFrame(f)
 	}
 }
@@ -322,6 +327,9 @@ func (n *conn) checkHello(address string, f *kvv1.ServerFrame) ([]leaderMove, er
 		return nil, kverr.New(kverr.Format, "node at %s uses wire format %d, but this client uses %d: use a compatible client version",
 			address, h.GetFormat(), wireFormat)
 	}
+	if err := checkClusterVersion(f); err != nil {
+		return nil, fmt.Errorf("node at %s: %w", address, err)
+	}
 	node := shardmap.NodeID(h.GetNodeId())
 	if !node.Valid() {
 		return nil, kverr.New(kverr.Format, "node at %s: %.60q is not a node id", address, h.GetNodeId())
@@ -335,6 +343,14 @@ func (n *conn) checkHello(address string, f *kvv1.ServerFrame) ([]leaderMove, er
 		return nil, err
 	}
 	return n.updateTopology(f), nil
+}
+
+// checkClusterVersion refuses a frame that brings the map of a cluster that is too old.
+func checkClusterVersion(f *kvv1.ServerFrame) error {
+	if f.GetMap() == nil {
+		return nil
+	}
+	return feature.RequireOldest(int(f.GetMap().GetLevel()))
 }
 
 // handleFrame takes in one frame: first what it says of the cluster, so that a refused call

@@ -64,8 +64,8 @@ var (
 	// ErrKeyLost means that a Registration has ended because its key no longer belongs to
 	// this client.
 	ErrKeyLost = errors.New("ephemeral key lost")
-	// ErrUnavailable means that no replica could serve the key, or that no node is
-	// reachable; see WithUnreachableTimeout.
+	// ErrUnavailable means that no replica could serve the key, that no node is reachable
+	// (see WithUnreachableTimeout), or that the cluster is too old for this client.
 	ErrUnavailable = errors.New("unavailable")
 	// ErrOverloaded means that a bounded queue on the server remained full.
 	ErrOverloaded = errors.New("overloaded")

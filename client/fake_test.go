@@ -35,7 +35,7 @@ type world struct {
 	cluster string
 	nodes   []*fakeNode // n1 is nodes[0]
 
-	level  int // the cluster version; 0 for the first
+	level  int // the cluster version
 	factor int // replicas of each shard; 0 for one on every node
 
 	mu *sync.Mutex
@@ -89,7 +89,7 @@ func newWorld(t *testing.T, n int) *world {
 
 // newCluster is newWorld by another name and at other addresses.
 func newCluster(t *testing.T, cluster string, addresses ...string) *world {
-	w := &world{t: t, cluster: cluster, mu: new(sync.Mutex)}
+	w := &world{t: t, cluster: cluster, level: shardmap.NewestLevel, mu: new(sync.Mutex)}
 	for i, address := range addresses {
 		node := &fakeNode{world: w, id: nodeID(i + 1), addr: address}
 		node.serve = func(_ *fakeSession, op *kvv1.Operation) *kvv1.Answer { return success(op) }

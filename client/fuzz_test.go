@@ -19,7 +19,7 @@ func FuzzServerFrame(f *testing.F) {
 		Replicas: []shardmap.Replica{{ID: 1, Node: nodeID(1), Role: shardmap.Voter}},
 	}
 	m, err := shardmap.NewMap(shardmap.MapSpec{
-		Epoch: 1, ClusterID: "test", ReplicationFactor: 1,
+		Epoch: 1, ClusterID: "test", ReplicationFactor: 1, Level: shardmap.NewestLevel,
 		Records: []shardmap.Record{rec}, Nodes: []shardmap.Node{{ID: nodeID(1), Address: "n1:1"}},
 	})
 	if err != nil {

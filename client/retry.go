@@ -9,6 +9,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -197,7 +198,7 @@ func (t *topology) refusal() (why error, byAll bool) {
 		if rules[kverr.KindOf(cause)].next == stepAskAll {
 			refusing++
 			why = cause
-		} else if refusing == 0 {
+		} else if refusing == 0 && !errors.Is(why, feature.ErrClusterTooOld) {
 			why = cause
 		}
 	}
@@ -341,7 +342,8 @@ func (k *Client) checkUnreachable(c *call) error {
 func (t *topology) allUnreachable(waited time.Duration) error {
 	all := *t.all.Load()
 	var says []string
-	var full error  // of a node that is at a connection limit
+	var full error // of a node that is at a connection limit
+	var tooOld error
 	formed := false // some node may belong to a cluster
 	for _, n := range all {
 		if !n.inPhase(phaseDown) || n.failed.Load() < unreachableFailures {
@@ -352,9 +354,15 @@ func (t *topology) allUnreachable(waited time.Duration) error {
 		if errors.Is(cause, kverr.Overloaded) {
 			full = cause
 		}
+		if errors.Is(cause, feature.ErrClusterTooOld) {
+			tooOld = cause
+		}
 		if len(says) < maxNodesNamed {
 			says = append(says, fmt.Sprint(cause))
 		}
+	}
+	if tooOld != nil {
+		return tooOld
 	}
 	if more := len(all) - len(says); more > 0 {
 		says = append(says, fmt.Sprintf("and %d more", more))

@@ -20,7 +20,7 @@ func (n *node) shardMap() (*shardmap.Map, error) {
 	if err != nil {
 		return nil, kverr.New(kverr.NotInitialized, "%s belongs to no cluster yet", n.name)
 	}
-	spec := shardmap.MapSpec{Epoch: 1, ClusterID: string(id), ReplicationFactor: 1}
+	spec := shardmap.MapSpec{Epoch: 1, ClusterID: string(id), ReplicationFactor: 1, Level: shardmap.NewestLevel}
 	for name, address := range n.addresses() {
 		spec.Nodes = append(spec.Nodes, shardmap.Node{ID: idOf(name), Name: name, Address: address})
 	}

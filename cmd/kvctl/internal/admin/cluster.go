@@ -27,6 +27,7 @@ type Cluster struct {
 	Token         string                                                      // of the user, if any
 	Dial          func(ctx context.Context, address string) (net.Conn, error) // nil for TCP
 	StatusTimeout time.Duration
+	AnyVersion    bool // routes also lead to nodes whose cluster is too old
 
 	timedOut timeouts
 }

@@ -5,12 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Action uses a connection, which is closed when it returns.
@@ -98,8 +102,13 @@ func inTurn(ctx context.Context, addresses []string, sent wire.Sent, try func(ad
 			break
 		}
 	}
+	if i := slices.IndexFunc(causes, isTooOld); i >= 0 { // the other causes do not matter then
+		return causes[i]
+	}
 	return cmp.Or(errors.Join(causes...), context.Cause(ctx))
 }
+
+func isTooOld(err error) bool { return errors.Is(err, feature.ErrClusterTooOld) }
 
 // isTransient reports whether another node may do better.
 func isTransient(err error) bool {
@@ -112,7 +121,7 @@ func isTransient(err error) bool {
 
 var errNoMember = errors.New("the node does not belong to a cluster")
 
-// visit runs an action on a node, unless it fails the probe or belongs to another cluster.
+// visit runs an action on a node, unless it fails the probe, or its cluster is another one or too old.
 func (c *Cluster) visit(ctx context.Context, address string, sent wire.Sent, membersOnly bool, do Action) error {
 	conn, status, err := c.probe(ctx, address)
 	if err != nil {
@@ -128,10 +137,29 @@ func (c *Cluster) visit(ctx context.Context, address string, sent wire.Sent, mem
 	if membersOnly && is == "" {
 		return fmt.Errorf("%s: %w", address, errNoMember)
 	}
+	if !c.AnyVersion {
+		if err := checkVersion(ctx, conn, status); err != nil {
+			return fmt.Errorf("%s: %w", address, err)
+		}
+	}
 	if err := do(ctx, conn); err != nil {
 		return &ActionError{address, wire.ErrorFromStatus(err, sent)}
 	}
 	return nil
+}
+
+// checkVersion refuses a node that serves a cluster that is too old. A node that is migrating one has
+// already stored the new version. It passes, because the migration may need a repair in order to finish.
+func checkVersion(ctx context.Context, conn Conn, node *adminv1.NodeStatusResponse) error {
+	if node.GetMapEpoch() == 0 || node.GetStoredLevel() >= shardmap.OldestLevel {
+		return nil
+	}
+	// A node that has just joined or finished an upgrade stores the version after it has the map.
+	cluster, err := conn.ClusterStatus(ctx, &adminv1.ClusterStatusRequest{})
+	if err != nil {
+		return wire.ErrorFromStatus(err, wire.Unsent)
+	}
+	return feature.RequireOldest(int(cluster.GetLevel()))
 }
 
 // ActionError means that a node passed the probe, and that the action then failed.

@@ -18,8 +18,10 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // node behaves as its name says, and reports each call of Init.
@@ -36,10 +38,21 @@ func (n node) NodeStatus(ctx context.Context, _ *adminv1.NodeStatusRequest) (*ad
 		return nil, ctx.Err()
 	case "empty":
 		return &adminv1.NodeStatusResponse{}, nil
+	case "old", "joining":
+		return &adminv1.NodeStatusResponse{ClusterId: "ours", MapEpoch: 1, StoredLevel: shardmap.OldestLevel - 1}, nil
+	case "migrating":
+		return &adminv1.NodeStatusResponse{ClusterId: "ours", MapEpoch: 1, StoredLevel: shardmap.OldestLevel}, nil
 	case "foreign":
 		return &adminv1.NodeStatusResponse{ClusterId: "theirs"}, nil
 	}
 	return &adminv1.NodeStatusResponse{ClusterId: "ours"}, nil
+}
+
+func (n node) ClusterStatus(context.Context, *adminv1.ClusterStatusRequest) (*adminv1.ClusterStatusResponse, error) {
+	if n.name == "joining" {
+		return &adminv1.ClusterStatusResponse{Level: shardmap.OldestLevel}, nil
+	}
+	return &adminv1.ClusterStatusResponse{Level: shardmap.OldestLevel - 1}, nil
 }
 
 func (n node) Init(context.Context, *adminv1.InitRequest) (*adminv1.InitResponse, error) {
@@ -80,14 +93,18 @@ func TestWhichNodesGetACall(t *testing.T) {
 		endpoints, want []string
 		err             error
 	}{
-		"a read moves on":         {read, []string{"busy", "broken", "good"}, []string{"busy", "broken", "good"}, nil},
-		"a change is sent once":   {change, []string{"busy", "good"}, []string{"busy"}, kverr.Overloaded},
-		"a lost response":         {change, []string{"broken", "good"}, []string{"broken"}, kverr.OutcomeUnknown},
-		"a failed probe":          {change, []string{"silent"}, nil, kverr.Unavailable},
-		"another cluster":         {change, []string{"foreign"}, nil, kverr.WrongCluster},
-		"members come first":      {read, []string{"empty", "good"}, []string{"good"}, nil},
-		"a member's error stands": {read, []string{"empty", "busy"}, []string{"busy"}, kverr.Overloaded},
-		"no member responds":      {read, []string{"empty", "silent"}, []string{"empty"}, nil},
+		"a read moves on":           {read, []string{"busy", "broken", "good"}, []string{"busy", "broken", "good"}, nil},
+		"a change is sent once":     {change, []string{"busy", "good"}, []string{"busy"}, kverr.Overloaded},
+		"a lost response":           {change, []string{"broken", "good"}, []string{"broken"}, kverr.OutcomeUnknown},
+		"a failed probe":            {change, []string{"silent"}, nil, kverr.Unavailable},
+		"another cluster":           {change, []string{"foreign"}, nil, kverr.WrongCluster},
+		"members come first":        {read, []string{"empty", "good"}, []string{"good"}, nil},
+		"a member's error stands":   {read, []string{"empty", "busy"}, []string{"busy"}, kverr.Overloaded},
+		"no member responds":        {read, []string{"empty", "silent"}, []string{"empty"}, nil},
+		"a cluster that is too old": {read, []string{"silent", "old"}, nil, feature.ErrClusterTooOld},
+		"a node that was left out":  {change, []string{"old", "good"}, []string{"good"}, nil},
+		"a migrating cluster":       {change, []string{"migrating"}, []string{"migrating"}, nil},
+		"a version not yet stored":  {change, []string{"joining"}, []string{"joining"}, nil},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c, called := serve(t, tc.endpoints...)

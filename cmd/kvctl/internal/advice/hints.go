@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -38,6 +39,8 @@ func (a Advisor) Hint(err error) string {
 		return chosen.Hint
 	case errors.Is(err, exit.ErrInterrupted):
 		return ""
+	case errors.Is(err, feature.ErrClusterTooOld):
+		return "kvctl cluster upgrade shows the release of each node, and docs/operate/upgrade.md describes both ways"
 	case errors.Is(err, client.ErrInDoubt), errors.Is(err, kverr.OutcomeUnknown):
 		if told := (*client.Error)(nil); errors.As(err, &told) && (told.Op == "add" || told.Op == "txn") {
 			return mayApplyLater + "; a retry may apply the command twice"

@@ -58,6 +58,7 @@ be rolled back to the older version.
 stored_level and problem.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			env.Cluster.AnyVersion = true
 			status, err := askUpgrade(cmd.Context(), env)
 			if err != nil {
 				return err
@@ -85,7 +86,10 @@ The command prints the new level. -o json prints level and was (the previous lev
 means that a node is unreachable or runs an older version; the message lists all such nodes.`,
 		Example: `  kvctl cluster upgrade
   kvctl cluster upgrade finish`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return finishUpgrade(cmd.Context(), env, without) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			env.Cluster.AnyVersion = true
+			return finishUpgrade(cmd.Context(), env, without)
+		},
 	}
 	cmd.Flags().StringSliceVar(&without, "without", nil, "permanently lost node to skip, by name, id or address; may be repeated")
 	return cmd

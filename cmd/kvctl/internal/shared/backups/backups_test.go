@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -80,5 +82,21 @@ func TestTroubleOfAPlaceSaysWhatToDo(t *testing.T) {
 		if code, hint := exit.Code(t.Context(), err), env.Hint(err); code != c.code || !strings.Contains(hint, c.hint) {
 			t.Errorf("%v: exit code %d, hint %q", err, code, hint)
 		}
+	}
+}
+
+// wholeShards makes cuts that cannot be read by slot range.
+type wholeShards struct{ cmdtest.Member }
+
+func (wholeShards) CreateCut(context.Context, *adminv1.CreateCutRequest) (*adminv1.CreateCutResponse, error) {
+	return &adminv1.CreateCutResponse{}, nil
+}
+
+func TestACutWithoutSlotRangesIsRefused(t *testing.T) {
+	env := cmdtest.NewEnv(io.Discard, io.Discard, nil)
+	env.Cluster.Target.Endpoints = []string{cmdtest.ServeAdmin(t, wholeShards{})}
+	env.Cluster.Security = insecure.NewCredentials()
+	if _, err := NewCluster(env).Cut(t.Context()); !errors.Is(err, feature.ErrClusterTooOld) {
+		t.Errorf("got %v", err)
 	}
 }

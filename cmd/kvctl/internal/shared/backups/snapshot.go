@@ -4,14 +4,12 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -29,6 +27,8 @@ type Cluster struct {
 	reached    bool   // a node has answered, so the endpoints are right
 	unreleased []byte // a cut that End could not release
 }
+
+var errNoSlotRanges = kverr.New(kverr.Format, "%w: its nodes cannot read a snapshot by slot range; %s", feature.ErrClusterTooOld, feature.WaysForward)
 
 // NewCluster returns the cluster of env as the source of a backup or an export.
 func NewCluster(env *cmdenv.Env) *Cluster {
@@ -48,8 +48,9 @@ func (c *Cluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
 			_ = c.release(c.unreleased) // otherwise it expires
 		}
 		cut, err := admin.Call(ctx, member, admin.Conn.CreateCut, &adminv1.CreateCutRequest{ForExport: c.ForExport, AllowReplaced: c.AllowReplaced})
-		if err == nil && cut.Access == nil {
-			cut.Access = c.accessOfOlderNodes(ctx)
+		if err == nil && !cut.GetSlotRanges() { // each range would get the keys of its whole shard
+			_ = c.release(cut.GetCut()) // otherwise it expires
+			return nil, errNoSlotRanges
 		}
 		c.reached = c.reached || admin.Reached(err)
 		passes := kverr.KindOf(err) == kverr.Conflict || c.reached && !c.ForExport && backup.IsOutage(err)
@@ -63,22 +64,6 @@ func (c *Cluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
 			return nil, context.Cause(ctx)
 		}
 	}
-}
-
-// accessOfOlderNodes reads the access table from nodes that do not include it in a cut. They
-// require the grant permission for that. A backup without the table is better than none.
-func (c *Cluster) accessOfOlderNodes(ctx context.Context) (table []byte) {
-	ctx, cancel := context.WithTimeout(ctx, backup.CutTimeout) // the nodes drop an unread cut after a minute
-	defer cancel()
-	held, err := accesstable.Get(ctx, c.env)
-	if err == nil {
-		table, err = proto.Marshal(held.GetTable())
-	}
-	if err != nil {
-		c.env.Out.Note("warning: this backup will not contain users, roles or tokens, because older nodes did not supply them: %v; "+
-			"upgrade all nodes, or back up as a user with the grant permission", err)
-	}
-	return table
 }
 
 // End implements backup.Cluster.
