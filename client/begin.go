@@ -31,7 +31,6 @@ type Transaction struct {
 // [Client.Update] if the work can be repeated, and [Client.Snapshot] if it only reads.
 //
 // Begin has the limits of Update, and accepts [WithGuard], [WithSession], [Explain] and [WithoutRequestID].
-// It requires cluster version 7 (release 0.7.0).
 func (c *Client) Begin(ctx context.Context, opts ...WriteOption) (*Transaction, error) {
 	t := new(Transaction)
 	ctx, t.trace = c.trace(ctx, verbBegin, 0)

@@ -12,7 +12,6 @@ import (
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/readcache"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -370,21 +369,15 @@ func (l *limits) adopt(h announcedLimits) {
 	l.frame.Store(cmp.Or(int64(h.GetMaxFrameBytes()), defaultMaxFrame))
 }
 
-// These have room for the largest element of a collection in a transaction with its key, before and with
-// feature.LargeCollections. Nodes accept such a frame, whichever limit they announce.
-const (
-	commandFrame      = 4<<20 + 64<<10
-	largeCommandFrame = 14<<20 + 64<<10
-)
+// commandFrame has room for the largest element of a collection in a transaction with its key. Nodes
+// accept such a frame, whichever limit they announce.
+const commandFrame = 14<<20 + 64<<10
 
 // frameLimit returns the largest frame that a call may need. A restore must be able to write any element.
 func (c *Client) frameLimit(of *call) int {
-	limit, level := int(c.limits.frame.Load()), c.topology.level()
-	switch {
-	case !beginsWithCommand(of.txn):
+	limit := int(c.limits.frame.Load())
+	if !beginsWithCommand(of.txn) {
 		return limit
-	case level == 0 || feature.LargeCollections.EnabledAt(level): // it is 0 until there is a shard map
-		return max(limit, largeCommandFrame)
 	}
 	return max(limit, commandFrame)
 }

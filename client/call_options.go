@@ -251,9 +251,9 @@ func KeepTTL() WriteOption {
 // its shard has looked the ID up, as with [ErrUnavailable] or [ErrDenied], the error also matches
 // [ErrInDoubt], because an earlier call may have been applied.
 //
-// Use an ID for one write only. From cluster version 5, a write fails with [ErrReusedID] if its
-// shard remembers the ID with other keys or other kinds of operation. A write that differs only
-// in its values, such as a new timestamp, counts as a retry and gets the first result.
+// Use an ID for one write only. A write fails with [ErrReusedID] if its shard remembers the ID with
+// other keys or other kinds of operation. A write that differs only in its values, such as a new
+// timestamp, counts as a retry and gets the first result.
 // Each shard tracks IDs separately, so a write that goes to another shard is applied.
 func WithRequestID(id RequestID) WriteOption {
 	return writeOption(func(p *params) { p.used |= optIdentity; p.given, p.identity = id, identityGiven })
@@ -268,7 +268,7 @@ func WithoutRequestID() WriteOption {
 
 // CrossSlot lets [Txn.Commit] take keys in any slots, and so in any shards. The transaction
 // remains atomic and strictly serializable. If its keys are in several slots, it costs more
-// than a single write, its changes have no common version, and it requires cluster version 3.
+// than a single write, and its changes have no common version.
 // If they share a slot, it is an ordinary transaction. Either way, each write reports its
 // version in [OpResult.Version].
 func CrossSlot() WriteOption {

@@ -325,7 +325,7 @@ func (b *frameBuilder) add(i int, c *call, own *clientSession) *kvv1.Operation {
 	}
 	if !c.isWrite() {
 		op.KeysOnly = c.verb == verbTTL || c.keysOnly
-		op.Level, op.MinVersion, op.MaxAgeUs = c.wireLevel(&c.try.owner.client.topology), c.minVersion, c.maxAge
+		op.Level, op.MinVersion, op.MaxAgeUs = c.level, c.minVersion, c.maxAge
 		op.AnyReplica, op.IfNotVersion = c.replicas != replicaLeader, c.knownVersion
 		if op.AnyType = c.anyType(); len(c.value) > 0 {
 			op.Value = b.copy(c.value)

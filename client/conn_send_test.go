@@ -172,15 +172,3 @@ func TestP9_EmptyQueuesAreForgotten(t *testing.T) {
 		t.Errorf("%d queues", len(q.byShard))
 	}
 }
-
-// A frame is built under the connection's lock, which is taken after the topology's. The opposite order
-// would make this test hang.
-func TestAFrameIsBuiltWithoutTheLockOfTheTopology(t *testing.T) {
-	var topo topology
-	topo.mu.Lock()
-	defer topo.mu.Unlock()
-	p := params{level: kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE, inSession: true}
-	if got := p.wireLevel(&topo); got != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE {
-		t.Errorf("the read has the level %v although the cluster version is unknown", got)
-	}
-}

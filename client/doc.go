@@ -232,8 +232,8 @@ package client
 //
 // All gRPC streams to a node use one connection. Calls share one stream. Watches share another,
 // which has a reader and a writer (package watchmux), so an idle watch has no goroutine. A watch
-// has one stream per shard only on nodes of old releases, or if it covers all keys and has filled
-// its queue. A scan has its streams to itself, and later scans reuse them (package scanpool).
+// has one stream per shard only if it covers all keys and has filled its queue. A scan has its streams
+// to itself, and later scans reuse them (package scanpool).
 //
 // # Locks
 //

@@ -23,8 +23,7 @@ var (
 	// ErrInvalid.
 	ErrTooLarge error = invalidKind("too large")
 	// ErrCrossSlot means that the keys of a transaction are not all in one slot, and that
-	// the CrossSlot option is missing or the cluster version is below 3. It also matches
-	// ErrInvalid.
+	// the CrossSlot option is missing. It also matches ErrInvalid.
 	ErrCrossSlot error = invalidKind("keys in different slots")
 	// ErrBadToken means that a Token is malformed, belongs to another cluster, or lacks
 	// information that the call needs. It also matches ErrInvalid.

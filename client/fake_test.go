@@ -170,7 +170,8 @@ func (w *world) open(target string, opts ...Option) *Client {
 }
 
 func (w *world) tryOpen(ctx context.Context, target string, opts ...Option) (*Client, error) {
-	c, err := Open(ctx, target, append([]Option{WithDialer(w.dial), WithClock(clock.NewVirtual())}, opts...)...)
+	watchService := func(c *config) { c.ownWatchStreams = w.nodes[0].watches == nil }
+	c, err := Open(ctx, target, append([]Option{WithDialer(w.dial), WithClock(clock.NewVirtual()), watchService}, opts...)...)
 	if err == nil {
 		w.t.Cleanup(func() { _ = c.Close() })
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/txnsize"
 )
 
@@ -15,8 +14,7 @@ import (
 // in order, whose Err is nil or [ErrNotFound]. If the call fails, there are no results.
 //
 // GetAtomic reads the keys twice and takes no locks if they did not change in between. If they
-// keep changing, it reads them in a transaction. The limits of [Txn.Commit] always apply, and
-// keys in several slots require cluster version 3.
+// keep changing, it reads them in a transaction. The limits of [Txn.Commit] always apply.
 //
 // The read is linearizable and bypasses the cache. It accepts [WithSession], [FromFollower]
 // and [Nearest].
@@ -109,11 +107,8 @@ func unchanged(before, after Item) bool {
 // succeed on idle keys and be refused only under load.
 func (r *rounds) mayLock(items []Item) bool {
 	t := &r.client.topology
-	if len(items) > txnsize.SmallParts && (!feature.LargeTxns.EnabledAt(t.level()) || !r.fitsTxn(items)) {
+	if len(items) > txnsize.SmallParts && !r.fitsTxn(items) {
 		return false
-	}
-	if !feature.CrossSlotTxns.EnabledAt(t.level()) {
-		return !slices.ContainsFunc(items, func(it Item) bool { return slotOf(it.Key) != slotOf(items[0].Key) })
 	}
 	if len(items) <= maxTxnShards {
 		return true
@@ -137,7 +132,7 @@ func (r *rounds) fitsTxn(items []Item) bool {
 }
 
 // isUnlimited reports whether the reads need not fit into a transaction, because snapshots can take its place.
-func (r *rounds) isUnlimited() bool { return r.verb == verbView && r.client.keepsSnapshots() }
+func (r *rounds) isUnlimited() bool { return r.verb == verbView }
 
 // checkLimits applies the limits of a transaction to reads without one, for the same reason.
 func (r *rounds) checkLimits(keys, size int) error {

@@ -43,7 +43,7 @@ const (
 	LeaseNotRequested LeaseResult = iota
 	// LeaseGranted means that the read obtained a lease, or was served under one.
 	LeaseGranted
-	// LeaseUnsupported means that the node or the cluster version is too old for leases.
+	// LeaseUnsupported means that this kind of read cannot be leased.
 	LeaseUnsupported
 	// LeaseDenied means that the user lacks the lease permission, or read permission for the whole
 	// prefix. The client asks again after ten seconds.
@@ -81,7 +81,7 @@ func (r LeaseResult) String() string {
 	return leaseResultNames[r]
 }
 
-// leaseResultOf relies on the constants having the numbers of the wire. An old node says nothing.
+// leaseResultOf relies on the constants having the numbers of the wire.
 func leaseResultOf(r kvv1.LeaseResult) LeaseResult {
 	if r < kvv1.LeaseResult_LEASE_RESULT_GRANTED || r > kvv1.LeaseResult_LEASE_RESULT_SHARD_CHANGING {
 		return LeaseUnsupported

@@ -15,8 +15,8 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// onOldAndNewNodes runs a test in two bubbles: with a stream for each shard, and with shared streams.
-func onOldAndNewNodes(t *testing.T, test func(*testing.T, modelMaker)) {
+// onBothWatchServices runs a test in two bubbles: with a stream for each shard, and with shared streams.
+func onBothWatchServices(t *testing.T, test func(*testing.T, modelMaker)) {
 	t.Run("KV.Watch", func(t *testing.T) { bubble(t, func(t *testing.T) { test(t, newModel) }) })
 	t.Run("Watches.Stream", func(t *testing.T) { bubble(t, func(t *testing.T) { test(t, withSharedWatches) }) })
 }

@@ -25,11 +25,6 @@ const DefaultTimeout = 10 * time.Second
 // takes less time.
 const DefaultUnreachableTimeout = 5 * time.Second
 
-// DefaultOutagePatience is the former name of DefaultUnreachableTimeout.
-//
-// Deprecated: Use DefaultUnreachableTimeout.
-const DefaultOutagePatience = DefaultUnreachableTimeout
-
 // Clock is the time source from which a client estimates shard time and the age of cache
 // entries. Timers and context deadlines always use package time.
 type Clock interface {
@@ -63,6 +58,8 @@ type config struct {
 	leasePrefixes      []string
 	tracer             Tracer // nil: none
 	restoreFence       uint64 // see clienthooks.WithRestoreFence
+
+	ownWatchStreams bool // for tests: watches begin with KV.Watch, as if they had overflowed
 }
 
 func newConfig(opts []Option) (config, error) {
@@ -118,11 +115,6 @@ func WithTimeout(d time.Duration) Option { return func(c *config) { c.timeout = 
 func WithUnreachableTimeout(d time.Duration) Option {
 	return func(c *config) { c.unreachableTimeout = d }
 }
-
-// WithOutagePatience is the former name of WithUnreachableTimeout.
-//
-// Deprecated: Use WithUnreachableTimeout.
-func WithOutagePatience(d time.Duration) Option { return WithUnreachableTimeout(d) }
 
 // WithBlock makes [Open] wait until one endpoint has responded. Open fails when its
 // context's deadline passes (or the client's timeout, if it has none), or when all

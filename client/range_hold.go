@@ -26,9 +26,6 @@ func (c *Client) holdRequest(v verb, reads []Keys, writes []Op, lastChanged stri
 	for _, k := range reads {
 		req.Ranges = append(req.Ranges, k.proto(Token{}))
 	}
-	if last := keyrange.FewRanges - 1; len(reads) > keyrange.FewRanges && !c.keepsSnapshots() {
-		req.Ranges = append(req.Ranges[:last], req.Ranges[max(last, slices.Index(reads, Key(lastChanged)))])
-	}
 	if v == verbUpdate {
 		req.Id = 1 + c.random.below(math.MaxUint64)
 		req.Writes = sampleOfWrites(writes, lastChanged)

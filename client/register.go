@@ -8,8 +8,6 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/feature"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -65,8 +63,8 @@ type Registration struct {
 // writer has replaced the key, the client leaves it alone and the registration ends with
 // [ErrKeyLost].
 //
-// ttl must be between [MinEphemeralTTL] and [MaxEphemeralTTL]. Register requires cluster version 4,
-// and permission to read and write the key. A client can hold one registration per key.
+// ttl must be between [MinEphemeralTTL] and [MaxEphemeralTTL]. Register requires permission to read and
+// write the key. A client can hold one registration per key.
 func (c *Client) Register(ctx context.Context, key string, value []byte, ttl time.Duration, opts ...RegisterOption) (*Registration, error) {
 	r := &Registration{
 		keeper: &c.keeper, key: key, slot: shardmap.SlotOf([]byte(key)), ttl: ttl, done: make(chan struct{}), restores: true,
@@ -113,9 +111,6 @@ func (r *Registration) check(ctx context.Context) *Error {
 	}
 	if err := c.awaitHello(ctx); err != nil {
 		return r.failure(err.Kind, err.Err)
-	}
-	if level := c.topology.level(); level != 0 && !feature.EphemeralKeys.EnabledAt(level) {
-		return r.failure(ErrInvalid, feature.EphemeralKeys.Refusal(kverr.Invalid))
 	}
 	return nil
 }

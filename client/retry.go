@@ -275,9 +275,6 @@ func callError(c *call, kind, cause error) *Error {
 	if kind == ErrNoSpace && errors.Is(cause, kverr.ErrQuotaExceeded) {
 		e.Kind = ErrQuotaExceeded
 	}
-	if kind == ErrCrossSlot && c.multiSlot { // a node of an earlier release cannot give the reason
-		e.Err = errTxnLevel
-	}
 	if key := refusedOperation(c); key != nil {
 		e.Key = string(key)
 	}

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"slices"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -19,7 +18,6 @@ const refreshMapEvery = 250 * time.Millisecond
 
 // routeRequests is what one stream asks its node about routes. The connection's mutex guards it.
 type routeRequests struct {
-	served   bool   // false for a node of an earlier release, which sends all routes without a request
 	mapAfter uint64 // not sent yet
 	followed map[shardmap.ShardID]bool
 	toFollow []shardmap.ShardID // not sent yet
@@ -40,12 +38,6 @@ func (r *routeRequests) nextFrame() *kvv1.ClientFrame {
 // layoutAnnounced fetches the map from this node if it is the first to announce a newer layout. If
 // the map does not arrive, tendConnections asks again.
 func (n *conn) layoutAnnounced(epoch uint64) {
-	if epoch == 0 {
-		return
-	}
-	n.mu.Lock()
-	n.routes.served = true
-	n.mu.Unlock()
 	t := &n.client.topology
 	for known := t.announced.Load(); epoch > max(known, t.epoch()); known = t.announced.Load() {
 		if t.announced.CompareAndSwap(known, epoch) {
@@ -54,15 +46,12 @@ func (n *conn) layoutAnnounced(epoch uint64) {
 	}
 }
 
-// requestMap asks for a map that is newer than the client's, and reports whether the node serves that.
-func (n *conn) requestMap() bool {
+// requestMap asks for a map that is newer than the client's.
+func (n *conn) requestMap() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.routes.served {
-		n.routes.mapAfter = n.client.topology.epoch()
-		n.wakeWriterLocked()
-	}
-	return n.routes.served
+	n.routes.mapAfter = n.client.topology.epoch()
+	n.wakeWriterLocked()
 }
 
 // refreshMapAfter is called when something must pause before its next attempt. It asks for a newer
@@ -81,12 +70,8 @@ func (t *topology) refreshMap() {
 		return
 	}
 	ready := t.where(func(n *conn) bool { return n.inPhase(phaseReady) && n.grade(now) < health.Suspect })
-	for len(ready) > 0 {
-		i := int(t.client.random.below(uint64(len(ready))))
-		if ready[i].requestMap() {
-			return
-		}
-		ready = slices.Delete(ready, i, i+1)
+	if len(ready) > 0 {
+		ready[t.client.random.below(uint64(len(ready)))].requestMap()
 	}
 }
 
@@ -127,7 +112,7 @@ func (n *conn) follow(shard shardmap.ShardID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := &n.routes
-	if !r.served && n.inPhase(phaseReady) || r.followed[shard] {
+	if r.followed[shard] {
 		return
 	}
 	if r.followed == nil {

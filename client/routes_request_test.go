@@ -10,14 +10,12 @@ import (
 )
 
 // onDemand connects a client to all nodes of a world. They announce the layout unless they are released.
-func onDemand(t *testing.T, nodes int, released bool) (*world, *Client) {
+func onDemand(t *testing.T, nodes int) (*world, *Client) {
 	w := newWorld(t, nodes)
 	for _, n := range w.nodes {
 		n.first = func() *kvv1.ServerFrame {
 			f := n.helloFrame()
-			if !released {
-				f.LayoutEpoch = 1
-			}
+			f.LayoutEpoch = 1
 			return f
 		}
 	}
@@ -41,7 +39,7 @@ func (w *world) routeRequests() (maps, leaders int) {
 func TestANewLayoutIsFetchedFromOneNode(t *testing.T) {
 	for _, nodes := range []int{3, 12} {
 		bubble(t, func(t *testing.T) {
-			w, _ := onDemand(t, nodes, false)
+			w, _ := onDemand(t, nodes)
 			for _, n := range w.nodes {
 				n.push(&kvv1.ServerFrame{LayoutEpoch: 2})
 			}
@@ -58,15 +56,14 @@ func TestANewLayoutIsFetchedFromOneNode(t *testing.T) {
 
 func TestOnlyRoutingFailuresAskForTheMap(t *testing.T) {
 	for _, tc := range []struct {
-		kind           kvv1.ErrorKind
-		released, asks bool
+		kind kvv1.ErrorKind
+		asks bool
 	}{
-		{kvv1.ErrorKind_ERROR_KIND_NOT_LEADER, false, true},
-		{kvv1.ErrorKind_ERROR_KIND_NOT_LEADER, true, false},
-		{kvv1.ErrorKind_ERROR_KIND_OVERLOADED, false, false},
+		{kvv1.ErrorKind_ERROR_KIND_NOT_LEADER, true},
+		{kvv1.ErrorKind_ERROR_KIND_OVERLOADED, false},
 	} {
 		bubble(t, func(t *testing.T) {
-			w, c := onDemand(t, 3, tc.released)
+			w, c := onDemand(t, 3)
 			for _, n := range w.nodes {
 				n.script(always(tc.kind))
 			}
@@ -80,7 +77,7 @@ func TestOnlyRoutingFailuresAskForTheMap(t *testing.T) {
 
 func TestTheFollowersOfASilentLeaderAreAskedForItsSuccessor(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w, c := onDemand(t, 3, false)
+		w, c := onDemand(t, 3)
 		w.lead(w.nodes[0])
 		w.nodes[0].script(silent)
 		if _, err := c.Get(within(t, 2*connectTimeout), "k"); err == nil {
@@ -94,7 +91,7 @@ func TestTheFollowersOfASilentLeaderAreAskedForItsSuccessor(t *testing.T) {
 
 func TestEK7_KeepAlivesReachTheVotersOfAnUnknownHalfOfASplit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		_, c := onDemand(t, 3, false)
+		_, c := onDemand(t, 3)
 		slot := slotOf("k")
 		parent := c.topology.lookup(slot)
 		left := parent.record

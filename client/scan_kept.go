@@ -11,7 +11,6 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -34,8 +33,6 @@ type keptSnapshot struct {
 func (k keptSnapshot) has(slot shardmap.Slot) bool {
 	return slices.ContainsFunc(k.slots, func(arc shardmap.Arc) bool { return arc.Contains(slot) })
 }
-
-func (c *Client) keepsSnapshots() bool { return feature.KeptSnapshots.EnabledAt(c.topology.level()) }
 
 // keeperOf returns nil if the node has left the cluster.
 func (c *Client) keeperOf(k keptSnapshot) *conn {

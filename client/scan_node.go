@@ -113,7 +113,7 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		From: []byte(s.keys.from), To: []byte(s.keys.to), After: src.lastKey, Reverse: s.reverse,
 		Limit: src.limitStream(s.remaining()), KeysOnly: s.keysOnly || src.withoutValues, CountOnly: s.count,
 		Separator: []byte(s.tree.separator), PrefixLength: uint32(s.tree.prefixLen),
-		Level: s.wireLevel(&s.client.topology), MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
+		Level: s.level, MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
 		ForCheck: s.forCheck, CheckNow: src.wantsNodeCheck(), Slots: arcsToProto(src.slots), Snapshot: src.snapshot,
 	}
 	if !src.started && s.keep != kvv1.Keep_KEEP_UNSPECIFIED {

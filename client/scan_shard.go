@@ -164,7 +164,7 @@ func (r *shardReader) request(to *route) *kvv1.ScanRequest {
 		From:  []byte(s.keys.from), To: []byte(s.keys.to), After: r.lastKey,
 		Order: kvv1.ScanOrder_SCAN_ORDER_SLOT, Reverse: s.reverse, Limit: s.remaining(),
 		Elements: s.elements, Summing: s.sums, KeysOnly: s.keysOnly, CountOnly: s.count, ForDelete: s.verb == verbDeleteRange,
-		Level: s.wireLevel(&s.client.topology), MinVersion: s.floor().most(r.arc), MaxAgeUs: s.maxAge,
+		Level: s.level, MinVersion: s.floor().most(r.arc), MaxAgeUs: s.maxAge,
 		AnyReplica: s.replicas != replicaLeader || r.retry.probe.try.relay,
 		AnyType:    true, // see checkTypes
 	}

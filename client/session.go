@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -121,15 +120,6 @@ func (c *call) setMinVersion(problem *Error) {
 }
 
 func (p *params) hasMinVersions() bool { return p.inSession || p.token != nil }
-
-// wireLevel returns the level that nodes are asked for. Older ones would ignore the session of a read
-// with a staleness bound, so they get a linearizable read, which meets both requirements.
-func (p *params) wireLevel(t *topology) kvv1.ReadLevel {
-	if p.level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE && p.hasMinVersions() && !feature.BoundedSessions.EnabledAt(t.level()) {
-		return kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
-	}
-	return p.level
-}
 
 // minVersionAt is the version of a slot that a read at level Session must reflect.
 func (p *params) minVersionAt(slot shardmap.Slot) uint64 {

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/keyrange"
 )
 
@@ -43,7 +42,7 @@ type Snapshot struct {
 //
 // If the keys keep changing while the snapshot is opened, their writers wait briefly, so select no more
 // than you need. Writers never wait for an open snapshot. Concurrent calls with equal selections share
-// their work. ctx applies only to the opening. Snapshots require cluster version 7 (release 0.7.0).
+// their work. ctx applies only to the opening.
 func (c *Client) Snapshot(ctx context.Context, selections ...Keys) (_ *Snapshot, err error) {
 	ctx, t := c.trace(ctx, verbSnapshot, len(selections))
 	defer t.end(nil, &err)
@@ -61,7 +60,7 @@ func (c *Client) Snapshot(ctx context.Context, selections ...Keys) (_ *Snapshot,
 	}
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
-	if err := c.requireSnapshots(ctx, verbSnapshot); err != nil {
+	if err := c.awaitMap(ctx, verbSnapshot); err != nil {
 		return nil, err
 	}
 	if len(ranges) == 0 {
@@ -70,17 +69,13 @@ func (c *Client) Snapshot(ctx context.Context, selections ...Keys) (_ *Snapshot,
 	return c.openings.join(ctx, c, ranges)
 }
 
-// requireSnapshots connects if necessary, and returns an error if the cluster is too old.
-func (c *Client) requireSnapshots(ctx context.Context, v verb) error {
+// awaitMap connects if the client has no shard map yet.
+func (c *Client) awaitMap(ctx context.Context, v verb) error {
 	if c.topology.epoch() == 0 || c.isClosed() {
 		retry := newStreamRetry(c, v, 0, replicaLeader)
 		if _, _, err := retry.connect(ctx); err != nil && (c.topology.epoch() == 0 || c.isClosed()) {
 			return err
 		}
-	}
-	if !c.keepsSnapshots() {
-		c.topology.refreshMap()
-		return invalid(v.String(), "", "%s", feature.KeptSnapshots.Requirement())
 	}
 	return nil
 }

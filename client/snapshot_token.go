@@ -44,7 +44,7 @@ func (c *Client) ResumeSnapshot(ctx context.Context, token string) (_ *Snapshot,
 	}
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
-	if err := c.requireSnapshots(ctx, verbSnapshot); err != nil {
+	if err := c.awaitMap(ctx, verbSnapshot); err != nil {
 		return nil, err
 	}
 	if cluster := c.topology.cluster(); !s.at.IsZero() && s.at.cluster != cluster {

@@ -30,7 +30,7 @@ type Token struct {
 	// before reading the ranges of a token that comes from the application.
 	raises []versionRange
 
-	consistent bool // it is from a consistent scan, at cluster version 7 or later
+	consistent bool // it is from a consistent scan
 	plain      bool // no page follows, so its text is that of a position, which every release can parse
 	kept       []keptSnapshot
 }

@@ -21,7 +21,6 @@ type topology struct {
 	slots    [shardmap.Slots]atomic.Pointer[route]
 	all      atomic.Pointer[[]*conn]       // seeds, then the other nodes
 	mapEpoch atomic.Uint64                 // of current
-	mapLevel atomic.Int64                  // of current
 	turns    atomic.Uint64                 // where reads begin to go round the replicas
 	layout   atomic.Pointer[layout]        // nil until a scan needs it, and after a route has changed
 	scans    atomic.Uint64                 // counts scans, which take turns among equivalent nodes
@@ -65,10 +64,6 @@ func (t *topology) cluster() string {
 	defer t.mu.Unlock()
 	return t.clusterID
 }
-
-// level is the cluster version according to the newest map known, or 0 without a map.
-// It takes no lock, because connections call it while they hold theirs.
-func (t *topology) level() int { return int(t.mapLevel.Load()) }
 
 // listLocked rebuilds everyone. REQUIRES: t.mu is held, or nobody else is there.
 func (t *topology) listLocked() {
@@ -132,7 +127,6 @@ func (t *topology) adoptMap(pb *kvv1.ShardMap) {
 		t.mu.Unlock()
 		return
 	}
-	t.mapLevel.Store(int64(m.Level())) // before the routes, whose users may ask for it
 	retired := t.adoptNodesLocked(m)
 	for _, rec := range m.Records() {
 		if old := t.routes[rec.Shard]; old != nil && newerRecord(old.record, rec) {

@@ -61,7 +61,7 @@ func (t *Txn) Else(ops ...Op) *Txn {
 // Before it sends anything, Commit returns [ErrCrossSlot] if the keys are in different
 // slots and [CrossSlot] was not given. It returns [ErrTooLarge] if the transaction does not fit
 // in one frame, or if its keys and values, plus 320 bytes for each comparison and operation,
-// exceed 10 MiB. Below cluster version 4, nodes refuse more than 1,024 comparisons and operations.
+// exceed 10 MiB.
 //
 // The shard applies nothing if an [OpAdd] fails with [ErrNotANumber] or [ErrOverflow]. It
 // also applies nothing, and returns ErrTooLarge, if the values that the transaction reads

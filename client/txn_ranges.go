@@ -11,7 +11,7 @@ import (
 // Empty holds if none of the keys exists. An expired key counts until it is removed.
 //
 // A transaction can have 64 of these, and must also name at least one key. Ranges are evaluated only if
-// all other comparisons hold. They require cluster version 6, and [CrossSlot] unless they share the hash
+// all other comparisons hold. They require [CrossSlot] unless they share the hash
 // tag of the keys. The result is always that of a transaction over several slots.
 func Empty(keys Keys) Compare {
 	return Compare{kind: kvv1.CompareKind_COMPARE_KIND_RANGE_EMPTY, key: keys.from, of: &rangeRead{keys: keys}}

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/shardmap"
@@ -22,9 +21,6 @@ const (
 	// maxTxnShards bounds the shards of one transaction. Only the nodes refuse more.
 	maxTxnShards = 128
 )
-
-// errTxnLevel is the only reason for which nodes refuse the keys of a transaction that opts in.
-var errTxnLevel = kverr.New(kverr.CrossSlot, "%s, or give the keys a common {hash tag}", feature.CrossSlotTxns.Requirement())
 
 // fill makes the call of the transaction. Everything is copied: the message is
 // shared by all attempts.

@@ -81,40 +81,6 @@ func TestCrossSlotInOneSlotIsAnOrdinaryTransaction(t *testing.T) {
 	})
 }
 
-// The world's cluster version is 1, and its nodes refuse as those of that release do.
-func TestSeveralSlotsAreRefusedOnAnOldClusterEvenWhenIdle(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		lastTxn(w, func(op *kvv1.Operation) *kvv1.Answer {
-			if op.GetTxn().GetCrossSlot() {
-				return refusal(op, kvv1.ErrorKind_ERROR_KIND_CROSS_SLOT)
-			}
-			return &kvv1.Answer{Version: 9, Leaves: []*kvv1.LeafAnswer{{}}}
-		})
-		c, ctx := w.open("n1:7400"), t.Context()
-		for name, call := range map[string]func(a, b string) error{
-			"Commit": func(a, b string) error {
-				_, err := c.Txn().If(KeyPresent(a)).Then(OpDelete(b)).Commit(ctx, CrossSlot())
-				return err
-			},
-			"GetAtomic": func(a, b string) error { _, err := c.GetAtomic(ctx, []string{a, b}); return err },
-			"an Update that reads": func(a, b string) error {
-				return c.Update(ctx, func(tx *Tx) error { _, err := tx.GetMany(a, b); return err })
-			},
-			"an Update that writes": func(a, b string) error {
-				return c.Update(ctx, func(tx *Tx) error { _, err := tx.Get(a); tx.Delete(b); return err })
-			},
-		} {
-			if err := call(lowKey, highKey); !errors.Is(err, ErrCrossSlot) || !strings.Contains(err.Error(), "cluster version 3") {
-				t.Errorf("%s in two slots: %v", name, err)
-			}
-			if err := call("{t}a", "{t}b"); err != nil {
-				t.Errorf("%s in one slot: %v", name, err)
-			}
-		}
-	})
-}
-
 func TestCrossSlotMustBePassedToCommit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, ctx := newWorld(t, 1).open("n1:7400"), t.Context()

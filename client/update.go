@@ -20,7 +20,7 @@ const (
 // Update runs fn as a strictly serializable transaction on keys in any slots. The function reads
 // and writes through tx. When it returns nil, Update applies all its writes atomically, provided
 // that every key that it read still has the same version. Otherwise Update pauses briefly and runs
-// the function again. From cluster version 5, repeated conflicts make other writers of its keys wait
+// the function again. Repeated conflicts make other writers of its keys wait
 // for one run, but at most a second. Calls of one client that read and write the same key take turns.
 // Only reads through tx are protected, so read ranges with [Tx.Scan].
 //
@@ -35,9 +35,8 @@ const (
 // the last run may have been applied; Update never starts another run after that, and only the
 // message names the conflicts. On a contended key, Update sends no commit that is unlikely to finish in time.
 //
-// The keys read and the keys written count toward the limits of [Txn.Commit]. Keys in several slots
-// require cluster version 3. Update accepts [WithGuard], [ConsistentReads], [WithSession], [Explain] and
-// [WithoutRequestID].
+// The keys read and the keys written count toward the limits of [Txn.Commit]. Update accepts
+// [WithGuard], [ConsistentReads], [WithSession], [Explain] and [WithoutRequestID].
 func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...WriteOption) (err error) {
 	ctx, t := c.trace(ctx, verbUpdate, 0)
 	defer t.end(nil, &err)

@@ -149,7 +149,7 @@ func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []strin
 		for _, key := range step.keys {
 			keys, a.items[key] = append(keys, key), aheadItem{aheadTimes: times}
 		}
-		if step.scan != nil && step.items <= maxItemsAhead && a.client.keepsSnapshots() {
+		if step.scan != nil && step.items <= maxItemsAhead {
 			scans = append(scans, &aheadScan{aheadTimes: times, shape: *step.scan, limit: step.items + spareItemsAhead})
 		}
 	}

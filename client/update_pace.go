@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // This file decides when the next run of an Update begins, and whether there is still time for it (TX14).
@@ -48,9 +46,7 @@ func (u *update) admitCommit(ctx context.Context, tx *Tx) error {
 	return u.requireTime(ctx, min(2*u.ticket.Usual().Commit, u.timeout/4))
 }
 
-func (u *update) hasReservation() bool {
-	return u.reservation != 0 && feature.SharedLocks.EnabledAt(u.client.topology.level())
-}
+func (u *update) hasReservation() bool { return u.reservation != 0 }
 
 // applyRemedy comes before a run that follows a conflict.
 func (u *update) applyRemedy(ctx context.Context) error {

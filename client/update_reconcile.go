@@ -24,7 +24,7 @@ type TxOption interface {
 // together, like a [Transaction]. A read that would break this returns [ErrConflict]. The function should
 // then return, and is run again. Use it if the function could panic, loop or act on inconsistent values.
 //
-// A read can cost up to three more round trips. It requires cluster version 7 (release 0.7.0).
+// A read can cost up to three more round trips.
 func ConsistentReads() TxOption {
 	return paramOption(func(p *params) { p.used |= optConsistentReads })
 }

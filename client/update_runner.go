@@ -53,7 +53,7 @@ func (call *txCall) init(ctx context.Context, c *Client, v verb, t *trace, opts 
 	call.identity, call.began = asked.identity, c.now()
 	call.reconciles = v == verbBegin || asked.used&optConsistentReads != 0
 	if call.reconciles {
-		return c.requireSnapshots(ctx, v)
+		return c.awaitMap(ctx, v)
 	}
 	return nil
 }

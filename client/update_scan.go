@@ -7,8 +7,6 @@ import (
 	"slices"
 
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
-	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/txnsize"
 )
 
@@ -40,8 +38,7 @@ func (s *txScan) passTo(entry string, tree hierarchy, reverse bool) {
 //
 // Scan includes the writes that the run has made before the loop starts, without versions. It sees an
 // expired key until that is removed. It accepts [Limit], [Reverse], [StartAfter], [KeysOnly] and
-// [AnyType]. Scans count toward the size of the transaction. They require cluster version 6 (release
-// 0.6.0), and more than 64 in a run require version 7.
+// [AnyType]. Scans count toward the size of the transaction.
 //
 // After two conflicts, the writers of all that the function has read wait for its next run, but at most
 // a second. A slower function can fail on busy keys in [Client.Update], but not in [Client.View].
@@ -184,9 +181,6 @@ func (tx *Tx) configureScan(c *scanConfig, keys Keys) {
 
 // addScan makes a range part of the run's reads. It counts only once its position is set.
 func (tx *Tx) addScan(keys Keys, first *txScan) (*txScan, error) {
-	if len(tx.scans) == keyrange.FewRanges && !tx.rounds.client.keepsSnapshots() {
-		return nil, tooLarge(tx.rounds.verb, "", "%s", feature.KeptSnapshots.Requirement())
-	}
 	if !tx.rounds.isUnlimited() {
 		if err := tx.measure(keys); err != nil {
 			return nil, err

@@ -6,7 +6,6 @@ import (
 	"sort"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/shardmap"
@@ -34,7 +33,7 @@ func (tx *Tx) measure(keys Keys) error {
 	return tx.checkSize(len(tx.reads))
 }
 
-// checkSize always allows the scans that release 0.6.0 allowed.
+// checkSize always allows a few scans.
 func (tx *Tx) checkSize(keys int) error {
 	if len(tx.measured) <= keyrange.FewRanges || txnsize.Of(tx.scanParts+keys, tx.scanBytes) <= txnsize.MaxBytes {
 		return nil
@@ -62,18 +61,9 @@ type wideRanges struct {
 // Those that are unchanged now were also unchanged at the newest of their versions. If one has changed,
 // the oldest versions make the commit fail as it would have anyway, with its guards first (RG1).
 func (t *Txn) alignRanges(ctx context.Context, v verb) error {
-	parts, data := t.size()
-	wide := t.wideRangesIfLarge(parts, data)
-	switch {
-	case wide == nil:
+	wide := t.wideRangesIfLarge(t.size())
+	if wide == nil {
 		return nil
-	case !t.client.sharesVersions():
-		if txnsize.Of(parts, data) <= txnsize.MaxBytes {
-			return nil
-		}
-		t.client.topology.refreshMap()
-		return tooLarge(v, "", "the transaction is too large, because each of %d scans counts once for each of its shards; %s, or read less at a time",
-			len(wide.reads), feature.SharedVersions.Requirement())
 	}
 	t.sharedVersions = wide.oldest
 	if slices.Equal(wide.oldest, wide.newest) {
@@ -94,8 +84,6 @@ func (t *Txn) alignRanges(ctx context.Context, v verb) error {
 	return nil
 }
 
-func (c *Client) sharesVersions() bool { return feature.SharedVersions.EnabledAt(c.topology.level()) }
-
 // versionsToShare returns the versions for all wide ranges, or nil if each has its own. Without
 // alignRanges, they can share only those that they all have.
 func (t *Txn) versionsToShare() *kvv1.SlotVersions {
@@ -103,7 +91,7 @@ func (t *Txn) versionsToShare() *kvv1.SlotVersions {
 		return slotVersionsOf(t.sharedVersions)
 	}
 	wide := t.wideRangesIfLarge(t.size())
-	if wide == nil || !t.client.sharesVersions() || !slices.Equal(wide.oldest, wide.newest) {
+	if wide == nil || !slices.Equal(wide.oldest, wide.newest) {
 		return nil
 	}
 	return slotVersionsOf(wide.newest)

@@ -19,7 +19,7 @@ import (
 //
 // If the keys change during a run, the next one reads from snapshots. Writers may wait while those are
 // opened, but not while the function runs. It can then take up to five minutes.
-// Snapshots require cluster version 7 (release 0.7.0), from which on a View has no limit on its size.
+// A View has no limit on its size.
 // If you know the keys beforehand, [Client.Snapshot] needs no function and never repeats anything.
 //
 // A deadline should allow for two runs. Without one, the client's timeout bounds each read and the waits
@@ -105,7 +105,7 @@ func (v *view) try(fn func(tx *Tx) error) (changed string, fnErr, err error) {
 
 // applyRemedy comes before a run that follows a conflict.
 func (v *view) applyRemedy(ctx context.Context, facts runFacts) error {
-	facts.snapshots = v.client.keepsSnapshots() && v.client.now() >= v.retryAt
+	facts.snapshots = v.client.now() >= v.retryAt
 	v.remedy = chooseRemedy(facts)
 	if v.remedy == remedySnapshots {
 		if err := v.openMoment(ctx); err != nil || v.moment != nil {
@@ -130,7 +130,7 @@ func (v *view) advise() string {
 		return fmt.Sprintf("its keys vary, and snapshots of further shards could not be opened: %v", v.unreadErr)
 	case v.notKept != nil:
 		return fmt.Sprintf("it had to run without snapshots, because %v", v.notKept)
-	case v.slowRuns > 0 && v.client.keepsSnapshots():
+	case v.slowRuns > 0:
 		return fmt.Sprintf("a run takes %v, so allow time for several", v.lastRun.Round(time.Millisecond))
 	}
 	return v.adviseIfSlow()

@@ -41,9 +41,6 @@ func (c *Client) Watch(ctx context.Context, keys Keys, opts ...WatchOption) iter
 // in one slot arrive together even if they belong to different selections. With [WithResync], each
 // selection gets a [Reset] of its own, except that those whose ranges overlap share one. The token
 // advances with the last of them.
-//
-// A node of an earlier release can watch only one range. There, the client watches the range
-// that encloses all selections and discards the rest, which needs permission for that range.
 func (c *Client) WatchMany(ctx context.Context, keys []Keys, opts ...WatchOption) iter.Seq2[Changes, error] {
 	keys = slices.Clone(keys)
 	return func(yield func(Changes, error) bool) {

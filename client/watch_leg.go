@@ -185,7 +185,6 @@ func (l *leg) Broken(err error) {
 	l.watch.mu.Lock()
 	defer l.watch.mu.Unlock()
 	switch err {
-	case watchmux.ErrUnsupported:
 	case watchmux.ErrSilent:
 		err = errWatchSilent
 	case watchmux.ErrNoStream:
@@ -194,11 +193,7 @@ func (l *leg) Broken(err error) {
 		err = streamError(err)
 	}
 	for t := range l.within(allSlots) {
-		if err == watchmux.ErrUnsupported {
-			t.seek() // the same node will do, with a stream for each shard
-		} else {
-			t.fail(l.node, err)
-		}
+		t.fail(l.node, err)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringfort/ringfort/client/internal/watchmux"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -248,12 +247,9 @@ func (w *watch) ask(n *conn, shards []*shardWatch) {
 }
 
 func (w *watch) attachLocked(n *conn, service *services, shards []*shardWatch) {
-	err := watchmux.ErrUnsupported
 	if !w.ownStreams {
-		err = w.subscribeLocked(n, service.watches, shards)
-	}
-	if err != watchmux.ErrUnsupported {
-		return // if the client is closed, the next plan sees that
+		_ = w.subscribeLocked(n, service.watches, shards) // if the client is closed, the next plan sees that
+		return
 	}
 	for _, t := range shards {
 		t.openStream(n, service)

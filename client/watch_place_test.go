@@ -12,7 +12,7 @@ import (
 
 // A follower would deliver a lone write late.
 func TestShardsAreWatchedAtTheirLeaders(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 3)
 		c := m.w.open("n1:7400")
 		m.elect(1)

@@ -79,7 +79,7 @@ func (w *watch) whenQueued(goal Token, then func()) {
 		select {
 		case <-moved:
 			poll = false
-		case <-timer.C: // an older node ignores polls, and its progress wakes nobody
+		case <-timer.C: // KV.Watch has no polls, and its progress wakes nobody
 			poll, pause = true, min(2*pause, maxPollPause)
 			timer.Reset(pause)
 		case <-w.ctx.Done():

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// The nodes of the model ignore polls, as those of earlier releases do.
-func TestWH8_OlderNodesSupportBarriersAndUntilNow(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+// The nodes of the model ignore polls, which KV.Watch does not have.
+func TestWH8_BarriersAndUntilNowNeedNoPolls(t *testing.T) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 3)
 		c := m.w.open("n1:7400")
 		b := c.NewBarrier()

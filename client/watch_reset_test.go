@@ -14,7 +14,7 @@ import (
 )
 
 func TestWatchCompacted(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 1)
 		c := m.w.open("n1:7400,n2:7400,n3:7400")
 		m.fill(t, c, numbered("k%02d", 10)...)
@@ -67,7 +67,7 @@ func TestWatchCompacted(t *testing.T) {
 }
 
 func TestAWatchWaitsForTheOnlyReplicaWithItsHistory(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 1)
 		c := m.w.open("n1:7400,n2:7400,n3:7400")
 		var report ScanReport
@@ -92,7 +92,7 @@ func TestAWatchWaitsForTheOnlyReplicaWithItsHistory(t *testing.T) {
 }
 
 func TestATimeBeforeTheHistoryIsRefusedWhileAReplicaIsDown(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 1)
 		c := m.w.open("n1:7400,n2:7400,n3:7400")
 		m.fill(t, c, "k1", "k2")
@@ -114,7 +114,7 @@ func TestATimeBeforeTheHistoryIsRefusedWhileAReplicaIsDown(t *testing.T) {
 // than it goes on from. Nothing of that is told twice, and nothing is lost.
 func TestP6_ResetIsInterrupted(t *testing.T) {
 	for _, split := range []bool{false, true} {
-		onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+		onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 			m := newModel(t, 3, 1)
 			c := m.w.open("n1:7400,n2:7400,n3:7400")
 			keys := m.fill(t, c, numbered("k%02d", 20)...)
@@ -174,7 +174,7 @@ func TestP6_ResetIsInterrupted(t *testing.T) {
 // A reset whose scan is interrupted while keys change shows one snapshot all the same:
 // another watch that goes on from its token is told nothing that was shown.
 func TestP6_TokenOfAnInterruptedReset(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 1)
 		c := m.w.open("n1:7400")
 		keys := m.fill(t, c, numbered("k%02d", 20)...)
@@ -227,7 +227,7 @@ func TestP6_TokenOfAnInterruptedReset(t *testing.T) {
 // arc is split then, the other half needs a reset too, even if there is a replica again
 // that remembers all its changes: most keys had none.
 func TestP6_ResetOfASplitShardIsWhole(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 1)
 		c := m.w.open("n1:7400,n2:7400,n3:7400")
 		keys := m.fillLarge(t, c, 60)

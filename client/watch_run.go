@@ -54,7 +54,7 @@ type watch struct {
 }
 
 func (c *Client) blankWatch(ctx context.Context) *watch {
-	w := &watch{client: c, caller: ctx, wake: make(chan struct{}, 1), legs: make(map[*conn]*leg)}
+	w := &watch{client: c, ownStreams: c.cfg.ownWatchStreams, caller: ctx, wake: make(chan struct{}, 1), legs: make(map[*conn]*leg)}
 	w.stallEvents.wake = w.wake
 	return w
 }

@@ -21,7 +21,7 @@ import (
 // A shard that cannot be watched is told of, before and after the watch is set up, and
 // so is that it can be again.
 func TestWatchTellsOfStalls(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 2)
 		c := m.w.open("n1:7400")
 		keys := m.fill(t, c, numbered("k%02d", 20)...)
@@ -84,7 +84,7 @@ func TestWatchTellsOfStalls(t *testing.T) {
 // A watch whose loop is slow goes on meanwhile, also when it has a stall to tell of: the
 // shard was away for seconds only.
 func TestWatchTellsOfStallsWithoutWaitingForTheLoop(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 2)
 		c := m.w.open("n1:7400")
 		var ill atomic.Bool
@@ -130,7 +130,7 @@ func TestWatchTellsOfStallsWithoutWaitingForTheLoop(t *testing.T) {
 // A shard that is away in the middle of a reset is told of, too; and where it is split
 // while it is away, each part is told to be back.
 func TestWatchTellsOfStallsOfResetsAndParts(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 1)
 		c := m.w.open("n1:7400")
 		keys := m.fill(t, c, numbered("k%02d", 20)...)
@@ -217,7 +217,7 @@ func TestStallEvents(t *testing.T) {
 
 // Any replica opens a watch and sends a first frame, also while its shard has no quorum.
 func TestAShardWithoutAQuorumIsNotReportedAsResumed(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 2)
 		c := m.w.open("n1:7400")
 		var ill atomic.Bool
@@ -258,7 +258,7 @@ func TestAShardWithoutAQuorumIsNotReportedAsResumed(t *testing.T) {
 func TestAWatchEndsAfterAMinuteWithoutAQuorum(t *testing.T) {
 	for name, opts := range map[string][]WatchOption{"plain": nil, "resync": {WithResync(), WithStalls()}} {
 		t.Run(name, func(t *testing.T) {
-			onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+			onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 				m := newModel(t, 1, 2)
 				c := m.w.open("n1:7400")
 				began := time.Now()
@@ -291,7 +291,7 @@ func TestAWatchEndsAfterAMinuteWithoutAQuorum(t *testing.T) {
 
 // gRPC makes a stream wait while the connection is at the node's limit.
 func TestAWatchWithoutAFreeStreamNamesTheLimit(t *testing.T) {
-	// The stream of calls takes one stream, and the first shard on an old node takes another.
+	// The stream of calls takes one stream, and with KV.Watch the first shard takes another.
 	for streams, newModel := range map[uint32]modelMaker{1: withSharedWatches, 2: newModel} {
 		bubble(t, func(t *testing.T) {
 			m := newModel(t, 1, 2)

@@ -67,7 +67,7 @@ func (w *watching) events() (texts []string) {
 }
 
 func TestWatch(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 3)
 		c, ctx := m.w.open("n1:7400"), context.Background()
 		m.fill(t, c, "{u}a", "before")
@@ -121,7 +121,7 @@ func TestWatch(t *testing.T) {
 }
 
 func TestWatchFromAScan(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 3)
 		c, ctx := m.w.open("n1:7400"), context.Background()
 		m.fill(t, c, numbered("k%02d", 20)...)
@@ -171,7 +171,7 @@ func (m *model) contents(prefix string) map[string]string {
 }
 
 func TestWatchProgress(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 1)
 		c := m.w.open("n1:7400")
 		m.fill(t, c, "a")
@@ -194,7 +194,7 @@ func TestWatchProgress(t *testing.T) {
 // A shard that was never reached leaves the watch without a position, even if the others
 // have told theirs: From it would be refused.
 func TestWatchThatWasNotSetUpHasNoToken(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 2)
 		m.streams.onFrame = func(_ *fakeNode, r *kvv1.WatchRequest, _ int) error {
 			if r.GetShard() == 3 {
@@ -213,7 +213,7 @@ func TestWatchThatWasNotSetUpHasNoToken(t *testing.T) {
 
 // A node that says nothing at all is given up, though its connection stands.
 func TestP6_SilentStreamIsBrokenOff(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 1)
 		c := m.w.open("n1:7400,n2:7400,n3:7400")
 		m.fill(t, c, "a")
@@ -232,7 +232,7 @@ func TestP6_SilentStreamIsBrokenOff(t *testing.T) {
 }
 
 func TestWatchFailures(t *testing.T) {
-	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+	onBothWatchServices(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 2)
 		c := m.w.open("n1:7400")
 		m.fill(t, c, "a")

@@ -13,10 +13,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 )
 
@@ -63,38 +60,31 @@ func onStream(f func(method string) error) client.Option {
 	}))
 }
 
-func TestWatchManyOnNewAndOldNodes(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			c := NewServer(t).Client(onStream(func(method string) error {
-				if old && method == kvv1.Watches_Stream_FullMethodName {
-					return status.Error(codes.Unimplemented, "unknown service")
-				}
-				return nil
-			}))
-			keys := prefixes("{t}c", "{t}a", "{t}aa")
-			all, other := established(t, c, keys), established(t, c, keys)
-			deletes := established(t, c, keys, client.OnlyEvents(client.EventDelete))
-			bare := established(t, c, prefixes("{t}b"), client.KeysOnly())
-			put(t, c, "{t}a0", "0")
-			v := []byte("1")
-			must[client.TxnResult](t)(c.Batch(t.Context(), client.OpPut("{t}aa", v), client.OpPut("{t}b", v), client.OpDelete("{t}c")))
-			text := func(p pulled) string {
-				var texts []string
-				for _, e := range p.next(t, client.ChangeSet).Events {
-					texts = append(texts, describe(e))
-					clear(e.Value) // the other watches must not see this
-				}
-				return strings.Join(texts, ", ")
+func TestWatchMany(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := NewServer(t).Client()
+		keys := prefixes("{t}c", "{t}a", "{t}aa")
+		all, other := established(t, c, keys), established(t, c, keys)
+		deletes := established(t, c, keys, client.OnlyEvents(client.EventDelete))
+		bare := established(t, c, prefixes("{t}b"), client.KeysOnly())
+		put(t, c, "{t}a0", "0")
+		v := []byte("1")
+		must[client.TxnResult](t)(c.Batch(t.Context(), client.OpPut("{t}aa", v), client.OpPut("{t}b", v), client.OpDelete("{t}c")))
+		text := func(p pulled) string {
+			var texts []string
+			for _, e := range p.next(t, client.ChangeSet).Events {
+				texts = append(texts, describe(e))
+				clear(e.Value) // the other watches must not see this
 			}
-			for _, p := range []pulled{all, other} {
-				want(t, "a put", text(p), "put {t}a0=0")
-				want(t, "a batch", text(p), "put {t}aa=1, delete {t}c")
-			}
-			want(t, "only deletes", text(deletes), "delete {t}c")
-			want(t, "keys only", text(bare), "put {t}b=")
-		})
-	}
+			return strings.Join(texts, ", ")
+		}
+		for _, p := range []pulled{all, other} {
+			want(t, "a put", text(p), "put {t}a0=0")
+			want(t, "a batch", text(p), "put {t}aa=1, delete {t}c")
+		}
+		want(t, "only deletes", text(deletes), "delete {t}c")
+		want(t, "keys only", text(bare), "put {t}b=")
+	})
 }
 
 func TestIdleWatchesShareAStreamAndFollowItsProgress(t *testing.T) {

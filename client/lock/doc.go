@@ -83,8 +83,8 @@
 // of the lock's key. Each waiting client has one ephemeral key there and one watch. If it cannot
 // watch, for example because the nodes are at their limit, it polls instead.
 //
-// Clients before release 0.6.0 ignore the queue, and so does a client that cannot use it. They
-// compete for the lock after a random delay. Mutual exclusion does not depend on the queue.
+// A client that cannot use the queue ignores it, and competes for the lock after a random delay.
+// Mutual exclusion does not depend on the queue.
 //
 // # Goroutines
 //

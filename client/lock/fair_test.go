@@ -176,7 +176,7 @@ func TestACopyOfAQueueBlocksNobody(t *testing.T) {
 	})
 }
 
-// These are the requests of releases up to 0.5.0.
+// These are the requests of a client that cannot use the queue.
 func TestClientsWithoutAQueueStillExclude(t *testing.T) {
 	bubble(t, func(t *testing.T, s *kvtest.Server) {
 		old, value := s.Client(), []byte("old 0123456789abcdef.1.0")

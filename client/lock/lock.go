@@ -128,8 +128,7 @@ func newAttempt(c *client.Client, key string, opts []Option) (*attempt, error) {
 // finds out what has become of the first.
 func (a *attempt) try(ctx context.Context) (*Lease, error) {
 	l, err := a.request(ctx)
-	if a.yields && (errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrTooLarge)) {
-		// Older nodes may deny the keys of the queue, and those of a long key may be too long.
+	if a.yields && errors.Is(err, client.ErrTooLarge) { // the keys of the queue are longer than that of the lock
 		a.yields = false
 		l, err = a.request(ctx)
 	}

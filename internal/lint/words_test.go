@@ -26,7 +26,7 @@ var oldWords = map[string]string{
 }
 
 // keptWords are released: Go names, metrics, and what JSON has.
-var keptWords = regexp.MustCompile(`\bWithOutagePatience\b|\bDefaultOutagePatience\b|\bringfort_\w+|json:"\w+|"judged"|"aftermath"`)
+var keptWords = regexp.MustCompile(`\bringfort_\w+|json:"\w+|"judged"|"aftermath"`)
 
 var wordPattern = func() *regexp.Regexp {
 	words := make([]string, 0, len(oldWords))
@@ -69,7 +69,7 @@ func oldWordsOf(f *file) (messages []string) {
 func TestOldWordsStayAway(t *testing.T) {
 	check(t, oldWordsOf)
 	checkSnippets(t, oldWordsOf, []snippet{
-		{"good", "a/a.go", "package a\n\n// A judgement of leadership.\nvar strandless, WithOutagePatience = 1, 2\n", 0},
+		{"good", "a/a.go", "package a\n\n// A judgement of leadership.\nvar strandless = 1\n", 0},
 		{"comment", "a/a.go", "package a\n\n// Strands are judged.\nvar a = 1\n", 2},
 		{"names", "a/a.go", "package a\n\nvar tenure, newTenure, tenureOf, endTenures = 1, 2, 3, 4\n", 4},
 		{"metrics", "a/a.go", "package a\n\nvar a = \"ringfort_disk_silences_total of the silences\"\n", 1},

@@ -12,8 +12,6 @@ import (
 )
 
 var (
-	// ErrUnsupported means that the node runs a release without the Watches service.
-	ErrUnsupported = errors.New("the node does not support shared watch streams")
 	// ErrSilent means that the stream has brought nothing for IdleTimeout.
 	ErrSilent = errors.New("the watch stream is silent")
 	// ErrNoStream means that the connection had no free stream for OpenTimeout.
@@ -72,9 +70,8 @@ type Mux struct {
 	service kvv1.WatchesClient
 	spawn   func(func()) bool
 
-	mu          sync.Mutex
-	stream      *stream // nil while there is no subscription
-	unsupported bool
+	mu     sync.Mutex
+	stream *stream // nil while there is no subscription
 }
 
 // New returns the Mux of a connection. spawn starts a goroutine that its owner waits for, or
@@ -103,14 +100,10 @@ type Subscription struct {
 	polled bool    // a poll waits to be sent; guarded likewise
 }
 
-// Subscribe returns a subscription without slots. It does not wait for the node, so the first
-// subscriptions on an older node get ErrUnsupported through their sinks, and later ones from here.
+// Subscribe returns a subscription without slots. It does not wait for the node.
 func (m *Mux) Subscribe(filter Filter, sink Sink) (*Subscription, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.unsupported {
-		return nil, ErrUnsupported
-	}
 	if m.stream == nil {
 		st := newStream(m)
 		if !m.spawn(st.run) {
@@ -138,7 +131,7 @@ func (s *Subscription) Add(arcs []*kvv1.WatchArc) {
 	wake.Up(st.commands)
 }
 
-// Poll asks for the positions of the pieces. A node of an earlier release does not answer.
+// Poll asks for the positions of the pieces.
 func (s *Subscription) Poll() {
 	st := s.stream
 	st.mux.mu.Lock()

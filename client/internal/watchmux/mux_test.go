@@ -240,10 +240,9 @@ func TestTheStreamLastsAsLongAsItsWatches(t *testing.T) {
 func TestEveryWatchLearnsWhyTheStreamHasEnded(t *testing.T) {
 	failure := status.Error(codes.Unavailable, "the node is stopping")
 	for want, cause := range map[error]func(*node){
-		failure:        func(n *node) { (<-n.opens).end <- failure },
-		ErrUnsupported: func(n *node) { (<-n.opens).end <- status.Error(codes.Unimplemented, "") },
-		ErrNoStream:    func(*node) { time.Sleep(OpenTimeout) },
-		ErrSilent:      func(n *node) { <-n.opens; time.Sleep(IdleTimeout) },
+		failure:     func(n *node) { (<-n.opens).end <- failure },
+		ErrNoStream: func(*node) { time.Sleep(OpenTimeout) },
+		ErrSilent:   func(n *node) { <-n.opens; time.Sleep(IdleTimeout) },
 	} {
 		withNode(t, func(t *testing.T, n *node) {
 			a, b := n.watch(), n.watch()
@@ -251,7 +250,7 @@ func TestEveryWatchLearnsWhyTheStreamHasEnded(t *testing.T) {
 			a.want(want.Error())
 			b.want(want.Error())
 			next, err := n.mux.Subscribe(Filter{}, a)
-			if (err == ErrUnsupported) != (want == ErrUnsupported) || err == nil && next.stream == a.stream {
+			if err != nil || next.stream == a.stream {
 				t.Errorf("after %q, the next subscription gets %v or the same stream", want, err)
 			}
 		})

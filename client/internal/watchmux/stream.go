@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -62,15 +60,11 @@ func (st *stream) closeLocked() {
 // run serves the stream, and then tells the remaining subscriptions why it has ended.
 func (st *stream) run() {
 	err := st.serve()
-	switch cause := context.Cause(st.ctx); {
-	case cause == ErrSilent, cause == ErrNoStream:
+	if cause := context.Cause(st.ctx); cause == ErrSilent || cause == ErrNoStream {
 		err = cause
-	case status.Code(err) == codes.Unimplemented:
-		err = ErrUnsupported
 	}
 	st.mux.mu.Lock()
 	st.closeLocked()
-	st.mux.unsupported = st.mux.unsupported || err == ErrUnsupported
 	subs := st.subs
 	st.subs = nil
 	st.mux.mu.Unlock()

@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -15,40 +14,29 @@ import (
 
 // Only the links take virtual time, so the duration of a commit counts its round trips.
 func TestRoundTripsOfACommit(t *testing.T) {
-	for _, row := range []struct {
-		level int
-		want  map[int]float64 // the median, by the number of shards
-	}{
-		{shardmap.TxnLevel, map[int]float64{2: 7}},
-		{shardmap.FastCommitLevel, map[int]float64{2: 7, 3: 7, 8: 7}},
-	} {
-		t.Run(fmt.Sprint("version ", row.level), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				const roundTrip, shards, commits = 10 * time.Millisecond, 8, 41
-				c := nodetest.Start(t, nodetest.Options{
-					Logger: nodetest.Logger(), Nodes: 3, Shards: shards, Latency: roundTrip / 2, NewestLevel: func(int) int { return row.level },
-				})
-				user, rng := newLeaseUser(t, c), rand.New(rand.NewPCG(1, 2))
-				for n, want := range row.want {
-					var trips []float64
-					for range commits {
-						var puts []client.Op
-						for _, i := range rng.Perm(shards)[:n] {
-							puts = append(puts, client.OpPut(c.KeyOf(homeShard+shardmap.ShardID(i)), nil))
-						}
-						began := time.Now()
-						if r, err := user.Txn().Then(puts...).Commit(t.Context(), client.CrossSlot()); err != nil || r.VersionsLost {
-							t.Fatalf("%+v, %v", r, err)
-						}
-						trips = append(trips, float64(time.Since(began))/float64(roundTrip))
-					}
-					slices.Sort(trips)
-					t.Logf("%d shards: %.1f", n, trips)
-					if median := trips[commits/2]; median > want+0.25 {
-						t.Errorf("a commit on %d shards takes %.2f round trips, want %v", n, median, want)
-					}
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip, shards, commits = 10 * time.Millisecond, 8, 41
+		const want = 7 // the median
+		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 3, Shards: shards, Latency: roundTrip / 2})
+		user, rng := newLeaseUser(t, c), rand.New(rand.NewPCG(1, 2))
+		for _, n := range []int{2, 3, 8} {
+			var trips []float64
+			for range commits {
+				var puts []client.Op
+				for _, i := range rng.Perm(shards)[:n] {
+					puts = append(puts, client.OpPut(c.KeyOf(homeShard+shardmap.ShardID(i)), nil))
 				}
-			})
-		})
-	}
+				began := time.Now()
+				if r, err := user.Txn().Then(puts...).Commit(t.Context(), client.CrossSlot()); err != nil || r.VersionsLost {
+					t.Fatalf("%+v, %v", r, err)
+				}
+				trips = append(trips, float64(time.Since(began))/float64(roundTrip))
+			}
+			slices.Sort(trips)
+			t.Logf("%d shards: %.1f", n, trips)
+			if median := trips[commits/2]; median > want+0.25 {
+				t.Errorf("a commit on %d shards takes %.2f round trips, want %v", n, median, want)
+			}
+		}
+	})
 }

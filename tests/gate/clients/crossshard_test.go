@@ -3,7 +3,6 @@ package clients
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // putInBothHalves writes a value in each of two shards, in one transaction.
@@ -146,21 +144,6 @@ func TestTX6_APauseHoldsBackCommitsAndDoesNotWaitForBlockedOnes(t *testing.T) {
 			t.Errorf("%d transactions committed during the pause", n)
 		}
 		running.Wait()
-	})
-}
-
-func TestACrossSlotTransactionNeedsItsClusterVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 1, NewestLevel: func(int) int { return shardmap.TxnLevel - 1 }})
-		const put = kvv1.OperationKind_OPERATION_KIND_PUT
-		txn := &kvv1.Txn{CrossSlot: true, Then: []*kvv1.Leaf{{Kind: put, Key: []byte("a")}, {Kind: put, Key: []byte("b")}}}
-		if _, err := c.Client(t, 0).Txn(t.Context(), &kvv1.TxnRequest{Txn: txn}); err == nil || !strings.Contains(err.Error(), "cluster version 3") {
-			t.Errorf("even within one shard it must be refused: %v", err)
-		}
-		txn.Then = txn.Then[:1]
-		if r, err := c.Client(t, 0).Txn(t.Context(), &kvv1.TxnRequest{Txn: txn}); err != nil || r.Version == 0 {
-			t.Errorf("within one slot it is an ordinary transaction: %v, %v", r, err)
-		}
 	})
 }
 

@@ -9,17 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"google.golang.org/grpc"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // aliasKey is a valid key in every database, and also the stored form of the key k of database 1.
@@ -144,72 +140,6 @@ func TestDB3_TranslatedKeysAreNeverCachedStaleAndCanBeEphemeral(t *testing.T) {
 			if item, err := writer.Get(ctx, aliasKey+"e"); err != nil || item.Version != registered.Version {
 				t.Errorf("database %d: the ephemeral key has become %+v, %v", db, item, err)
 			}
-		}
-	})
-}
-
-func TestDB4_AnUpgradeDoesNotReinterpretOlderKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		newest := shardmap.DatabaseLevel - 1
-		c, ctx := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 1, Shards: 1, NewestLevel: func(int) int { return newest }}), t.Context()
-		group, _ := c.Servers[0].Node().Store().Group(2)
-		written := make(chan error, 1)
-		group.Propose(&replica.Write{ // as an older release would
-			Ops: []state.Op{{Kind: state.OpPut, Key: []byte(aliasKey), Value: []byte("old")}}, Deadline: time.Now().Add(time.Minute),
-			Done: func(_ []state.Result, _ uint64, err error) { written <- err },
-		})
-		zero, one, all := openDatabase(t, c, 0), openDatabase(t, c, 1), openDatabase(t, c, database.All)
-		all.must(nil, <-written)
-		newest = 0
-		nodetest.Restart(t, c.Servers[0])
-		all.must(nil, c.AwaitLeaders(ctx))
-
-		refused := func(_ any, err error) {
-			t.Helper()
-			if err == nil || !strings.Contains(err.Error(), database.Marker) {
-				t.Errorf("not refused with the reason: %v", err)
-			}
-		}
-		refused(zero.Get(ctx, aliasKey))
-		refused(zero.Count(ctx, client.All()))
-		refused(one.Get(ctx, "k"))
-		refused(one.Count(ctx, client.All()))
-		refused(all.Put(ctx, aliasKey, nil))
-		if _, err := c.FinishUpgrade(t); !errors.Is(err, kverr.Conflict) {
-			t.Fatalf("the upgrade was not refused: %v", err)
-		}
-		all.wantKeys("old", aliasKey)
-		all.must(all.Delete(ctx, aliasKey))
-		all.must(c.FinishUpgrade(t))
-		zero.must(zero.Put(ctx, aliasKey, []byte("old")))
-		zero.wantKeys("old", aliasKey)
-		one.wantKeys("")
-	})
-}
-
-func TestDB4_AnUpgradeWaitsForASilentShardButNotForALostOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		newest := shardmap.DatabaseLevel - 1
-		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 1, Shards: 1, NewestLevel: func(int) int { return newest }})
-		s := c.Servers[0]
-		leads := func() bool { g, ok := s.Node().Store().Group(shardmap.SystemShard); return ok && g.Status().Ready }
-		newest = 0
-		nodetest.Restart(t, s)
-		nodetest.Await(t, "the system shard has a leader", leads)
-
-		c.Network.Cut(0, 0) // the check reads through the network
-		if _, err := c.FinishUpgrade(t); !errors.Is(err, kverr.Conflict) || !strings.Contains(err.Error(), "shard 2 could not be checked") {
-			t.Fatalf("with a silent shard: %v", err)
-		}
-		c.Network.Heal(0, 0)
-
-		damage := func(db *pebble.DB) error { return db.Delete(state.RecordKey(0), pebble.NoSync) }
-		if err := errors.Join(s.Stop(), s.EditState(damage), s.Start()); err != nil {
-			t.Fatal(err)
-		}
-		nodetest.Await(t, "the system shard has a leader", leads)
-		if _, err := c.FinishUpgrade(t); err != nil || len(s.Node().Store().Quarantined()) != 1 {
-			t.Fatalf("with the quarantined replicas %v: %v", s.Node().Store().Quarantined(), err)
 		}
 	})
 }

@@ -285,7 +285,7 @@ func TestRebuildingTheSystemShardKeepsWatches(t *testing.T) {
 // This is the order that docs/operate/repair.md recommends for a cluster that loses nodes during an upgrade.
 func TestV1_AnUpgradeCanBeFinishedBeforeTheDataShardsAreRecovered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		level := shardmap.HistoryLevel - 1
+		level := shardmap.OldestLevel
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 1, NewestLevel: func(int) int { return level }})
 		level++
 		for _, s := range c.Servers {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,7 +21,6 @@ import (
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // unrenewedPut creates an ephemeral key for which nobody sends keep-alives.
@@ -175,19 +173,6 @@ func TestALockedEphemeralKeyExpiresAfterItsTransaction(t *testing.T) {
 		nodetest.Await(t, "the unlocked key has expired", func() bool { return counts() == "0 left, 2 expired" })
 		if _, err := user.Get(t.Context(), "{foo}locked"); !errors.Is(err, client.ErrNotFound) {
 			t.Errorf("after its expiry: %v", err)
-		}
-	})
-}
-
-func TestEphemeralKeysNeedClusterVersion4(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 1, Shards: 1, NewestLevel: func(int) int { return shardmap.TxnLevel }})
-		_, byClient := newLeaseUser(t, c).Register(t.Context(), "k", nil, time.Minute)
-		_, byNode := c.Client(t, 0).Put(t.Context(), unrenewedPut("k"))
-		for _, err := range []error{byClient, byNode} {
-			if err == nil || !strings.Contains(err.Error(), "cluster version 4") {
-				t.Errorf("got %v", err)
-			}
 		}
 	})
 }

@@ -2,7 +2,6 @@ package clients
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -15,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // bulkKeys returns keys of 50 bytes under "a/".
@@ -36,23 +34,6 @@ func putAll(u *leaseUser, keys []string, value string, opts ...client.WriteOptio
 	ctx, cancel := context.WithTimeout(u.t.Context(), time.Minute)
 	defer cancel()
 	return txn.Commit(ctx, append(opts, client.CrossSlot())...)
-}
-
-func TestALargeTransactionNeedsItsClusterVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeTxnLevel - 1 }})
-		u := newLeaseUser(t, c)
-		_, writeErr := putAll(u, bulkKeys(txnsize.SmallParts/2+1), "v")
-		_, readErr := u.GetAtomic(t.Context(), bulkKeys(txnsize.SmallParts+1))
-		for _, err := range []error{writeErr, readErr} {
-			if !errors.Is(err, client.ErrTooLarge) || !strings.Contains(err.Error(), "cluster version 4") {
-				t.Errorf("got %v, want a refusal that names the version", err)
-			}
-		}
-		if r, err := putAll(u, bulkKeys(txnsize.SmallParts/2), "v"); err != nil || !r.Succeeded {
-			t.Errorf("at the limit: %t, %v", r.Succeeded, err)
-		}
-	})
 }
 
 func TestALargeTransactionSurvivesASplitAFailoverAndRestarts(t *testing.T) {

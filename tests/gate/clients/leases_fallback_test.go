@@ -3,7 +3,6 @@ package clients
 import (
 	"errors"
 	"path/filepath"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,10 +13,8 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/certs"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // leaseAccess gives the user "reader" a readable prefix and some rights.
@@ -66,26 +63,5 @@ func TestLeasesNeedPermissions(t *testing.T) {
 				t.Errorf("a read without permission: %v", err)
 			}
 		}
-	})
-}
-
-func TestCL1_LeasesWaitForTheClusterVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		newest := map[int]int{2: shardmap.LeaseLevel - 1}
-		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 1, NewestLevel: func(i int) int { return newest[i] }})
-		holder := newLeaseHolder(t, c)
-		holder.wantOrdinaryReads("a/k", client.LeaseUnsupported)
-		table := leaseAccess("a/", adminv1.AccessRight_ACCESS_RIGHT_LEASE)
-		table.Mode = adminv1.AccessMode_ACCESS_MODE_OPEN
-		_, err := c.Client(t, c.Leader(shardmap.SystemShard).Index).SetAccess(t.Context(), &adminv1.SetAccessRequest{Table: table})
-		if err = wire.ErrorFromStatus(err, wire.MaybeSent); !errors.Is(err, kverr.Conflict) || !strings.Contains(err.Error(), "required for cache leases") {
-			t.Errorf("granting the lease permission: %v", err)
-		}
-
-		newest[2] = 0
-		nodetest.Restart(t, c.Servers[2])
-		c.AwaitServed(t)
-		nodetest.Await(t, "the upgrade is finished", func() bool { _, err := c.FinishUpgrade(t); return err == nil })
-		holder.hold("a/k", "")
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -143,40 +142,6 @@ func TestRG1_ManyRangesOfOneTokenFitInATransaction(t *testing.T) {
 		app.put(account(7)+"/a", "")
 		if result, err := commit(manyScans); err != nil || result.FailedCompare != 1+8 {
 			t.Errorf("after a write, got %+v, %v", result, err)
-		}
-	})
-}
-
-func TestRG1_BeforeTheUpgradeOnlyAViewHasManyScansOfManyShards(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startManyShards(t, nodetest.Options{NewestLevel: func(int) int { return shardmap.SharedVersionsLevel - 1 }})
-		app := openApplication(t, c)
-		read := func(tx *client.Tx) error {
-			for i := range manyScans {
-				for range tx.Scan(record(i)) { // the call reports an error
-				}
-			}
-			return nil
-		}
-		if err := app.View(t.Context(), read); err != nil {
-			t.Error(err)
-		}
-		err := app.Update(t.Context(), func(tx *client.Tx) error {
-			tx.Put("result", nil)
-			return read(tx)
-		})
-		if !errors.Is(err, client.ErrTooLarge) || !strings.Contains(err.Error(), "cluster version 8") {
-			t.Errorf("got %v", err)
-		}
-		_, err = kvv1.NewKVClient(readerOfNode(t, c).conn).Txn(t.Context(), &kvv1.TxnRequest{Txn: &kvv1.Txn{
-			CrossSlot: true, SharedVersions: &kvv1.SlotVersions{Ends: []uint32{shardmap.Slots}, Versions: []uint64{0}},
-			Compares: []*kvv1.Compare{
-				{Kind: kvv1.CompareKind_COMPARE_KIND_ABSENT, Key: []byte("result")},
-				{Kind: kvv1.CompareKind_COMPARE_KIND_RANGE_UNCHANGED, Range: new(kvv1.KeyRange)},
-			},
-		}})
-		if err == nil || !strings.Contains(err.Error(), "cluster version 8") {
-			t.Errorf("a request with shared versions has got %v", err)
 		}
 	})
 }

@@ -272,22 +272,6 @@ func TestRG4_AHoldDelaysOnlyItsRangeAndFailsNoWrite(t *testing.T) {
 	})
 }
 
-func TestRG3_RangesNeedTheirClusterVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.RangeCheckLevel - 1 }})
-		conn := c.Conn(0)
-		defer conn.Close()
-		for i, err := range rangeCalls(t.Context(), kvv1.NewKVClient(conn), kvv1.NewChecksClient(conn), "d0") {
-			if err == nil {
-				t.Errorf("call %d was served", i)
-			}
-		}
-		if _, err := openApplication(t, c).Count(t.Context(), busyDir, client.Consistent()); !errors.Is(err, client.ErrInvalid) {
-			t.Errorf("a consistent count: %v", err)
-		}
-	})
-}
-
 func TestRG3_RangesNeedNeitherDiskSpaceNorCorrectClocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var disks []*quotafs.FS

@@ -18,7 +18,6 @@ import (
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/history/watchhistory"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // wantChanges fails unless a watch from the token begins with these puts, in any order.
@@ -196,8 +195,7 @@ func TestAStopSucceedsWithoutSavingTheWatchHistory(t *testing.T) {
 		return nil
 	})
 	for name, o := range map[string]nodetest.Options{
-		"an older cluster version": {NewestLevel: func(int) int { return shardmap.HistoryLevel - 1 }},
-		"a write fails":            {WrapDisk: func(_ int, disk vfs.FS) vfs.FS { return errorfs.Wrap(disk, failWrites) }},
+		"a write fails": {WrapDisk: func(_ int, disk vfs.FS) vfs.FS { return errorfs.Wrap(disk, failWrites) }},
 		"disk space is low": {
 			WrapDisk: func(_ int, disk vfs.FS) vfs.FS { return shrinkingDisk{disk, &low} },
 			Tune:     func(_ int, o *raftstore.Options) { o.BallastBytes = -1 },
