@@ -19,7 +19,7 @@ type StoredAccess struct {
 	Table []byte `json:"table"`
 }
 
-// ErrNoAccess means that a backup was made by an older kvctl or from older nodes.
+// ErrNoAccess means that a backup is from a release that did not include them.
 var ErrNoAccess = errors.New("the backup does not contain users and roles")
 
 // storeAccess returns nil if the cut has no access table, which differs from having an empty one.

@@ -20,10 +20,10 @@ import (
 type Cluster interface {
 	// Cut keeps the cluster as it is at one moment.
 	Cut(context.Context) (*adminv1.CreateCutResponse, error)
-	// Read returns the next records of a shard, whose slots may be narrowed if the cut has SlotRanges.
+	// Read returns the next records of a shard, whose slots may be narrowed.
 	// Without a shard's id its node only goes on keeping it.
 	Read(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error)
-	// Release tries to free one shard of a cut that has SlotRanges.
+	// Release tries to free one shard of a cut.
 	Release(ctx context.Context, cut []byte, of *adminv1.CutShard)
 	// End gives the cut up.
 	End(cut []byte)
@@ -288,9 +288,6 @@ func (c *creation) lookBack(ctx context.Context, listed, segments []Object) erro
 // The formats share no packs, so a cluster must shrink by half before it changes back.
 func (c *creation) chooseFormat(ctx context.Context, last *Manifest) error {
 	size, limit := uint64(0), cmp.Or(c.options.flatBytes, flatBytes)
-	if !c.cut.GetSlotRanges() { // the cluster can still return to a release whose kvctl refuses indexes
-		limit *= flatHeadroom
-	}
 	for _, shard := range c.cut.GetShards() {
 		size += shard.GetBytes()
 	}

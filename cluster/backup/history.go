@@ -127,7 +127,7 @@ func (q *chain) gapAt(end position) *Segment {
 
 // stepsTo returns the segments that restore a time which q covers. If only one clock says that it does,
 // they include the next segment of each slot that has not passed the time. A restore selects changes by
-// version, so those cannot add too much. They must not make it need another key or cluster version, though.
+// version, so those cannot add too much. They must not make it need another key, though.
 func (h *history) stepsTo(m *Manifest, q chain, upTo time.Time) []*Segment {
 	if q.sure || upTo.Equal(Latest) {
 		return q.steps
@@ -139,7 +139,7 @@ func (h *history) stepsTo(m *Manifest, q chain, upTo time.Time) []*Segment {
 			return at.at(part.from) < min(to.at(part.from), uint64(upTo.UnixMicro()))
 		})
 		if needed {
-			if (&Past{Manifest: m, steps: steps}).needsMoreFor(s) {
+			if (&Past{Manifest: m, steps: steps}).needsAnotherKeyFor(s) {
 				break
 			}
 			steps = append(steps, s)

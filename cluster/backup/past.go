@@ -162,20 +162,9 @@ func (p *Past) Spread() time.Duration {
 // LimitToOneMoment leaves out the changes that a standby would not apply yet, because other shards are behind.
 func (p *Past) LimitToOneMoment() { p.ceiling = p.moment }
 
-// Extended5 reports whether restoring the backup and its changes needs cluster version 5.
-func (p *Past) Extended5() bool {
-	return p.Format > extension5 || slices.ContainsFunc(p.steps, func(s *Segment) bool { return s.Format > extension5 })
-}
-
-// Extended reports whether the backup or its changes have collections or other databases.
-func (p *Past) Extended() bool {
-	return p.Format > indexedFormat || slices.ContainsFunc(p.steps, func(s *Segment) bool { return s.Format > txnFormat })
-}
-
-// needsMoreFor reports whether adding a segment would take another key or a higher cluster version.
-func (p *Past) needsMoreFor(s *Segment) bool {
-	return s.Format > txnFormat && !p.Extended() || s.Format > extension5 && !p.Extended5() ||
-		s.ToKey != p.ToKey && !slices.ContainsFunc(p.steps, func(have *Segment) bool { return have.ToKey == s.ToKey })
+// needsAnotherKeyFor reports whether adding a segment would take another decryption key.
+func (p *Past) needsAnotherKeyFor(s *Segment) bool {
+	return s.ToKey != p.ToKey && !slices.ContainsFunc(p.steps, func(have *Segment) bool { return have.ToKey == s.ToKey })
 }
 
 func (p *Past) packs() []Pack { return append(p.Manifest.packs(), packsOf(p.steps)...) }

@@ -170,9 +170,7 @@ func (c *creation) readNode(ctx context.Context, node *source, into []Range) err
 }
 
 func (c *creation) release(ctx context.Context, shard *adminv1.CutShard) {
-	if c.cut.GetSlotRanges() {
-		c.cluster.Release(ctx, c.cut.GetCut(), shard)
-	}
+	c.cluster.Release(ctx, c.cut.GetCut(), shard)
 }
 
 // reusableRange returns a shard's range of the last backup if that is both unchanged and intact.
@@ -203,7 +201,7 @@ func (c *creation) unchanged(shard *adminv1.CutShard) (Range, bool) {
 // two, which most later backups will use too.
 func (c *creation) divide(shard *adminv1.CutShard) (parts []*adminv1.CutShard) {
 	size := cmp.Or(c.options.rangeBytes, rangeBytes)
-	if !c.cut.GetSlotRanges() || shard.GetBytes() <= size {
+	if shard.GetBytes() <= size {
 		return []*adminv1.CutShard{shard}
 	}
 	slots := max(1, uint64(shard.GetTo()-shard.GetFrom())*size/shard.GetBytes())

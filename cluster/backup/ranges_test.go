@@ -39,7 +39,6 @@ func newSpread(nodes, shards int, shardBytes uint64) *spread {
 func (s *spread) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
 	time.Sleep(time.Millisecond) // the resolution of backup ids
 	cut, err := s.memory.Cut(ctx)
-	cut.SlotRanges = true
 	for i, shard := range cut.GetShards() {
 		shard.NodeId, shard.Bytes = fmt.Sprint(i%s.nodes), s.shardBytes
 	}

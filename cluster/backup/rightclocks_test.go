@@ -135,18 +135,6 @@ func TestBS9_LaterChangesPreventNoRestore(t *testing.T) {
 		w.must(w.stop())
 		later, err := findLastSegment(w.Context(), w.store, "c")
 		w.must(err)
-		rewrite := func(format int) {
-			w.store.each(segmentPrefix+later.ID, w.store.lose)
-			later.Format = format
-			w.must(later.write(w.Context(), w.store, written(later.ID)))
-		}
-
-		rewrite(segmentFormat + extension5)
-		past, err := w.find(at)
-		if w.must(err); past.Extended() {
-			w.Error("the restore needs the cluster version of later changes")
-		}
-		rewrite(segmentFormat)
 		w.store.each(later.Packs[0].name(), corrupt)
 		w.restores(at, nil)
 	})

@@ -17,7 +17,6 @@ import (
 
 	"filippo.io/age"
 
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -173,30 +172,6 @@ func TestACorruptIndexIsWrittenAgain(t *testing.T) {
 		l.storage.all["packs"][first.packs()[0].name()].data[0] ^= 1
 		l.backUp()
 		same(l.T, restore(l.T, l.storage), l.memory)
-	})
-}
-
-// unranged is a cluster below version 4.
-type unranged struct{ *spread }
-
-func (u unranged) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
-	cut, err := u.spread.Cut(ctx)
-	cut.SlotRanges = false
-	return cut, err
-}
-
-func TestBelowClusterVersion4TheOldFormatIsKeptWhileItFits(t *testing.T) {
-	withLarge(t, func(l large) {
-		for _, c := range []struct {
-			shardBytes uint64
-			format     int
-		}{{flatBytes, flatFormat}, {flatBytes + 1, indexedFormat}} {
-			l.shardBytes = c.shardBytes
-			made, err := Create(l.Context(), unranged{l.spread}, l.storage, Options{})
-			if err != nil || made.Format != c.format {
-				t.Fatalf("three shards of %d bytes: got %+v and %v, want format %d", c.shardBytes, made, err, c.format)
-			}
-		}
 	})
 }
 

@@ -2,7 +2,7 @@
 //
 // [Diagnose] turns the response of the ClusterStatus RPC into a [Report], which lists the nodes,
 // the shards and the problems found. It is a pure function: it does no I/O and reads no clock.
-// kvctl calls it locally, so it must accept responses from older nodes, in which newer fields
+// kvctl calls it locally, so it must accept responses from nodes of the last release, in which newer fields
 // are unset.
 //
 // To add a problem, declare its [Code], return it from a check that findProblems calls, and

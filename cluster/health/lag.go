@@ -14,20 +14,17 @@ const (
 	// unappliedSlack is how many entries a follower of an idle shard may have left to apply. It
 	// learns that they are committed a moment after the leader.
 	unappliedSlack = 16
-	// olderNodeSlack is how many entries a replica may lack if its node does not measure its lag.
-	// It is generous, because the nodes report their indexes at different moments.
-	olderNodeSlack = 4096
 )
 
 // progress is what a replica reports about its distance from the leader, besides its indexes.
 type progress struct {
-	caughtUp              *bool // nil from older nodes
+	caughtUp              bool
 	receiving             bool
 	arcEpoch, memberEpoch uint64
 }
 
 func progressOf(told *adminv1.ReplicaStatus) progress {
-	return progress{told.CaughtUp, told.GetReceivingSnapshot(), told.GetArcEpoch(), told.GetMemberEpoch()}
+	return progress{told.GetCaughtUp(), told.GetReceivingSnapshot(), told.GetArcEpoch(), told.GetMemberEpoch()}
 }
 
 // markLagging examines the voters of every shard that has a serving leader to compare them with. It
@@ -74,7 +71,7 @@ func (s Shard) truncatedTo() (index uint64) {
 // split. It is about to do so, which creates the replica of the next shard.
 func (s Shard) splitsOn(nodeID string) bool {
 	return slices.ContainsFunc(s.Replicas, func(r Replica) bool {
-		return r.NodeID == nodeID && r.caughtUp != nil && *r.caughtUp && !r.Lagging && r.arcEpoch < s.ArcEpoch
+		return r.NodeID == nodeID && r.caughtUp && !r.Lagging && r.arcEpoch < s.ArcEpoch
 	})
 }
 
@@ -88,12 +85,10 @@ func (r Replica) lagBehind(leader Replica, truncated uint64) string {
 		return "catching up: needs a snapshot"
 	case r.LastIndex < truncated:
 		return "catching up: needs entries that not all other replicas have kept"
-	case r.caughtUp != nil && *r.caughtUp:
+	case r.caughtUp:
 		return ""
 	case !r.Ready:
 		return "catching up: has not heard from the leader"
-	case r.caughtUp == nil && unapplied <= olderNodeSlack:
-		return ""
 	case r.LastIndex >= leader.Commit && unapplied <= unappliedSlack: // the next heartbeat will tell it
 		return ""
 	}

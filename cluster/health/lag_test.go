@@ -52,10 +52,6 @@ func TestLaggingVoters(t *testing.T) {
 		"receiving a snapshot":       {func(r *response) { third(r).ReceivingSnapshot = true }, "receiving a snapshot", 0},
 		"just started":               {func(r *response) { third(r).LeaderNode, third(r).CaughtUp = "", no }, "has not heard", 0},
 		"during a transfer":          {func(r *response) { third(r).LeaderNode = "" }, "", 0},
-		"older node under load":      {at(99_000, 98_000, nil), "", 0},
-		"older node behind":          {at(60_000, 60_000, nil), "entry 60000 of 100000", 0},
-		"older node without its log": {at(49_999, 49_999, nil), "needs a snapshot", 0},
-		"older node just started":    {func(r *response) { third(r).LeaderNode, third(r).CaughtUp = "", nil }, "has not heard", 0},
 		"after a snapshot": {func(r *response) {
 			at(99_000, 99_000, nil)(r)
 			r.Shards[0].Replicas[1].FirstIndex = 99_500

@@ -38,7 +38,7 @@ func TestKindsOfPartition(t *testing.T) {
 }
 
 func TestHintsProtectANodeThatARecoveryGaveUp(t *testing.T) {
-	const keep = "keep the data directory, and start it only with release 0.5.0 or later"
+	const keep = "keep the data directory"
 	for name, tc := range map[string]struct {
 		voters         []uint64
 		reason         adminv1.LinkReason

@@ -32,10 +32,10 @@ type Report struct {
 	Leaders   []Leader  `json:"leaders"`
 	Restoring string    `json:"restoring,omitempty"` // the backup of which it has a part only
 	Upgrading bool      `json:"-"`                   // some nodes know a higher level than the cluster has
-	Level     uint32    `json:"-"`                   // the cluster version; 0 from older nodes
+	Level     uint32    `json:"-"`                   // the cluster version
 
 	Backups *Backups `json:"backups,omitempty"` // nil without a schedule
-	History *History `json:"history,omitempty"` // nil below cluster version 5
+	History *History `json:"history,omitempty"`
 
 	Standby    *Standby    `json:"standby,omitempty"`     // nil if the cluster has always been a primary
 	DeleteJobs []DeleteJob `json:"delete_jobs,omitempty"` // those that are running

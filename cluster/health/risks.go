@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // faultTolerant is the lowest replication factor that survives the loss of a node.
@@ -85,10 +83,7 @@ func (s *Report) differentSettings() (all []Problem) {
 		for _, value := range slices.Sorted(maps.Keys(labels)) {
 			parts = append(parts, strings.Join(labels[value], ", ")+": "+value)
 		}
-		hint := "restart the nodes one at a time with equal settings"
-		if feature.Settings.EnabledAt(int(s.Level)) {
-			hint = "kvctl settings get " + name + " shows the source of each value, and kvctl settings set overrides the flags"
-		}
+		hint := "kvctl settings get " + name + " shows the source of each value, and kvctl settings set overrides the flags"
 		all = append(all, Problem{
 			Code: SettingsDiffer, Nodes: ids,
 			What: fmt.Sprintf("--%s differs between nodes (%s)", name, strings.Join(parts, "; ")),

@@ -60,11 +60,10 @@ func (s *Report) mayHoldLostWrites(n Node) bool {
 	return s.mayBeGivenUp(n) || !n.Reachable && slices.ContainsFunc(s.Shards, recoveredWithout)
 }
 
-// restartCaveat qualifies the advice to start nodes. The release of a stopped node is unknown.
+// restartCaveat qualifies the advice to start nodes.
 func (s *Report) restartCaveat(nodes ...Node) string {
 	if !slices.ContainsFunc(nodes, s.mayHoldLostWrites) {
 		return ""
 	}
-	return "; keep the data directory, and start it only with release 0.5.0 or later, which sets aside " +
-		"any replicas that a recovery gave up instead of deleting them (docs/operate/repair.md)"
+	return "; keep the data directory, from which the node sets aside any replicas that a recovery gave up (docs/operate/repair.md)"
 }

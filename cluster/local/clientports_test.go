@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/ringfort/ringfort/cluster/local/localtest"
 )
 
 // clientAddresses returns the HTTP, Redis and Redis Cluster address of each node in turn.
@@ -54,46 +52,18 @@ func TestClientPortsSurviveRestartsWhileFree(t *testing.T) {
 	}
 }
 
-func TestClientPortsFollowUpgradesAndDowngrades(t *testing.T) {
-	c, cfg := newCluster(t, "released"), testConfig(t)
-	var notes string
-	cfg.Nodes, cfg.Note = 1, func(s string) { notes += s }
-	mustUp(t, c, cfg)
-	if got := clientAddresses(t, c); strings.Join(got, "") != "" || notes != "" {
-		t.Fatalf("an older kvnode has the addresses %q; notes: %s", got, notes)
-	}
-	t.Setenv(localtest.Env, "upgrading")
-	if mustUp(t, c, cfg); !strings.Contains(notes, "without the HTTP and Redis ports: n1") {
-		t.Errorf("notes: %s", notes)
-	}
-	mustRestart(t, c, cfg)
-	if got := clientAddresses(t, c); slices.Contains(got, "") {
-		t.Errorf("after the upgrade: %q", got)
-	}
-	if mustUp(t, c, cfg); !strings.HasSuffix(notes, "kvctl cluster upgrade finish") {
-		t.Errorf("notes: %s", notes)
-	}
-	t.Setenv(localtest.Env, "released")
-	mustRestart(t, c, Config{NodeFlags: []string{"--fake-version", "old"}})
-	if got := clientAddresses(t, c); strings.Join(got, "") != "" {
-		t.Errorf("after the downgrade: %q", got)
-	}
-}
-
-func TestTheSentinelPortNeedsItsFlagAndThePlainPort(t *testing.T) {
+func TestTheSentinelPortNeedsThePlainPort(t *testing.T) {
 	for _, c := range []struct {
-		hasFlag     bool
 		flags, want string
 	}{
-		{true, "", "127.0.0.1:7901"},
-		{false, "", ""},
-		{true, "--redis-listen off", ""},
-		{true, "--redis-sentinel-listen off", ""},
+		{"", "127.0.0.1:7901"},
+		{"--redis-listen off", ""},
+		{"--redis-sentinel-listen off", ""},
 	} {
 		n := &nodeState{Name: "n1"}
 		p := newPorts(0, []*nodeState{n})
 		p.probe = func(int, bool) bool { return true }
-		p.clientPorts = clientPortChoice{supported: true, sentinel: c.hasFlag, nodeFlags: strings.Fields(c.flags)}
+		p.nodeFlags = strings.Fields(c.flags)
 		if err := p.assign(n, t.Logf); err != nil || n.RedisSentinel != c.want {
 			t.Errorf("%+v: got %q, %v", c, n.RedisSentinel, err)
 		}
@@ -110,7 +80,7 @@ func TestClientPortsOfTheDefaultCluster(t *testing.T) {
 		n := &nodeState{Name: "n1", HTTP: "0.0.0.0:80"} // from earlier node flags
 		p := newPorts(0, []*nodeState{n})
 		p.probe = func(int, bool) bool { return true }
-		p.clientPorts = clientPortChoice{supported: true, nodeFlags: strings.Fields(flags)}
+		p.nodeFlags = strings.Fields(flags)
 		if err := p.assign(n, t.Logf); err != nil {
 			t.Fatal(err)
 		}

@@ -231,7 +231,7 @@ type NodeStatus struct {
 	Log          string    `json:"log"`
 	// HTTPAddress, RedisAddress and RedisClusterAddress are where the node serves the HTTP API,
 	// plain Redis clients and Redis Cluster clients. An address is empty if the node was last
-	// started without that port: its kvnode is too old, or Config.NodeFlags turn the port off.
+	// started without that port, because Config.NodeFlags turn it off.
 	HTTPAddress         string `json:"http_address"`
 	RedisAddress        string `json:"redis_address"`
 	RedisClusterAddress string `json:"redis_cluster_address"`

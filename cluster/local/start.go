@@ -87,10 +87,7 @@ func (c *Cluster) start(ctx context.Context, st *state, nodes []*nodeState, cfg 
 	}
 	free := newPorts(cfg.FirstPort, st.Nodes)
 	defer free.release()
-	free.clientPorts = chooseClientPorts(ctx, binary, st.NodeFlags)
-	if ctx.Err() != nil { // the choice is unreliable then, and nodes could lose their client ports
-		return errors.Join(notReady(ctx, context.Cause(ctx), "%s has not printed its help yet", binary), c.save(st))
-	}
+	free.nodeFlags = st.NodeFlags
 	for _, n := range nodes {
 		if slices.Contains(cfg.Readdress, n.Name) {
 			n.Listen, n.Gossip = "", "" // the ports stay in use for others
@@ -309,8 +306,8 @@ type ports struct {
 	claims map[int]net.Listener // until the nodes have bound them
 	listen int
 	gossip int
-	// clientPorts says which client ports the nodes get.
-	clientPorts clientPortChoice
+	// nodeFlags may fix client ports, or turn them off.
+	nodeFlags []string
 }
 
 // newPorts searches from first on; 0 means from where the cluster's first node

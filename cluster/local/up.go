@@ -86,9 +86,6 @@ func (c *Cluster) attemptUp(ctx context.Context, cfg Config, report *Report) err
 		return err
 	}
 	c.settle(ctx, st, cfg)
-	if !report.Formed && cfg.Note != nil && c.awaitsUpgrade(ctx, st) {
-		cfg.note("the HTTP and Redis ports reject requests until you raise the cluster version with kvctl cluster upgrade finish")
-	}
 	return nil
 }
 
@@ -144,10 +141,6 @@ func (c *Cluster) startAndForm(ctx context.Context, cfg Config, report *Report) 
 	}
 	if st.changed && len(ran) > 0 {
 		cfg.note("already running: %s; the new flags take effect at the next start (kvctl local restart --all)", strings.Join(ran, ", "))
-	}
-	if names := lackingClientPorts(ctx, st); len(names) > 0 && !st.changed {
-		cfg.note("already running without the HTTP and Redis ports: %s; they open at the next start (kvctl local restart --all)",
-			strings.Join(names, ", "))
 	}
 	for i, n := range st.Nodes {
 		report.Nodes[i].Listen = n.Listen // start may have moved it

@@ -61,9 +61,7 @@ func attempt(ctx context.Context, c Replicas, shard Shard, from uint32, tries []
 	each(func(_ Replica, t *replicaTry) error { return t.come(timeout) })
 	// Hashing takes as long as it takes.
 	each(func(_ Replica, t *replicaTry) (err error) {
-		if t.taken, err = t.watch.Hashed(); err == nil && shard.Ranged() && t.taken.End == 0 {
-			return fmt.Errorf("%w: the node cannot verify slot ranges", ErrNothing)
-		}
+		t.taken, err = t.watch.Hashed()
 		return err
 	})
 	return nil

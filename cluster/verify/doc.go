@@ -6,7 +6,7 @@
 // of their states right after it. They are equal on sound replicas, since what an
 // entry does follows from the entries alone.
 //
-// From cluster version 4 on, it does so for one slot range at a time, so that no
+// It does so for one slot range at a time, so that no
 // replica keeps a view for long (ADR 0036). A [Pass] chains the ranges of a shard.
 //
 // It does not say which replica is right, only which are alike, and not which

@@ -22,9 +22,6 @@ func (q Queues) Add(s Shard) bool {
 func (q Queues) remove(s Shard) { q.change(s, -1) }
 
 func (q Queues) change(s Shard, by int) {
-	if !s.Ranged() { // its view lasts long, and earlier releases ignore the rate while others wait
-		by *= RangesPerNode
-	}
 	for _, r := range s.Replicas {
 		q[r.NodeID] += by
 	}

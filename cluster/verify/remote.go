@@ -32,11 +32,10 @@ type Remote struct {
 }
 
 func (c Remote) request(shard Shard, from uint32, id [16]byte) *adminv1.VerifyReplicaRequest {
-	req := &adminv1.VerifyReplicaRequest{Shard: shard.ID, Id: id[:], BytesPerSecond: c.BytesPerSecond}
-	if shard.Ranged() {
-		req.FromSlot, req.RangeBytes = from, cmp.Or(c.RangeBytes, min(c.BytesPerSecond*rangeSeconds, maxRangeBytes), maxRangeBytes)
+	return &adminv1.VerifyReplicaRequest{
+		Shard: shard.ID, Id: id[:], BytesPerSecond: c.BytesPerSecond, FromSlot: from,
+		RangeBytes: cmp.Or(c.RangeBytes, min(c.BytesPerSecond*rangeSeconds, maxRangeBytes), maxRangeBytes),
 	}
-	return req
 }
 
 // NewID implements Replicas.

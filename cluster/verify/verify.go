@@ -17,13 +17,9 @@ type Shard struct {
 	ID       uint64
 	Leader   string // node id; empty while none is known
 	Replicas []Replica
-	// From and To are the shard's slots. They are zero before cluster version 4, where a shard can
-	// only be compared as a whole.
+	// From and To are the shard's slots.
 	From, To uint32
 }
-
-// Ranged reports whether the shard is compared in slot ranges.
-func (s Shard) Ranged() bool { return s.To > 0 }
 
 // Has reports whether a slot is known to belong to the shard.
 func (s Shard) Has(slot uint32) bool { return s.From <= slot && slot < s.To }
@@ -51,9 +47,9 @@ type Cluster interface {
 
 // Replicas is the part of a Cluster that is needed to compare one shard.
 type Replicas interface {
-	// Watch has a replica wait for an id, and then hash the range that begins at a slot, or
-	// all of a shard that is not Ranged. When it returns, the replica waits. ErrNothing among its
-	// errors means that no more can be had from the node.
+	// Watch has a replica wait for an id, and then hash the range that begins at a slot. When it
+	// returns, the replica waits. ErrNothing among its errors means that no more can be had from
+	// the node.
 	Watch(ctx context.Context, shard Shard, from uint32, r Replica, id [16]byte) (Watch, error)
 	// Propose has a node that leads the shard write the entry.
 	Propose(ctx context.Context, shard uint64, leader string, id [16]byte) error

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type fakeCluster struct {
 	mu       sync.Mutex
 	ids      int
-	index    uint64
+	indexes  map[[16]byte]uint64   // of the entries, by id
 	down     string                // node that is not reachable
 	slow     map[string]int        // entries that a node comes to too late
 	odd      string                // node with another state
@@ -33,7 +33,7 @@ type fakeCluster struct {
 }
 
 func newFake() *fakeCluster {
-	return &fakeCluster{slow: map[string]int{}, waits: map[[16]byte][]string{}, leaders: func() string { return "a" }}
+	return &fakeCluster{indexes: map[[16]byte]uint64{}, slow: map[string]int{}, waits: map[[16]byte][]string{}, leaders: func() string { return "a" }}
 }
 
 func (f *fakeCluster) Shards(context.Context) ([]Shard, error) {
@@ -73,7 +73,7 @@ func (f *fakeCluster) Watch(ctx context.Context, _ Shard, _ uint32, r Replica, i
 		defer f.mu.Unlock()
 		f.live--
 	})
-	return &fakeWatch{f, ctx, r.NodeID, 0}, nil
+	return &fakeWatch{f, ctx, r.NodeID, id, 0}, nil
 }
 
 func (f *fakeCluster) Propose(_ context.Context, _ uint64, leader string, id [16]byte) error {
@@ -90,7 +90,7 @@ func (f *fakeCluster) Propose(_ context.Context, _ uint64, leader string, id [16
 	if len(f.waits[id]) < want {
 		return fmt.Errorf("proposed while only %v waited", f.waits[id])
 	}
-	f.index++
+	f.indexes[id] = uint64(len(f.indexes) + 1)
 	return nil
 }
 
@@ -98,6 +98,7 @@ type fakeWatch struct {
 	f     *fakeCluster
 	ctx   context.Context
 	node  string
+	id    [16]byte
 	index uint64
 }
 
@@ -105,7 +106,7 @@ func (w *fakeWatch) Taken() error {
 	w.f.mu.Lock()
 	late := w.f.slow[w.node] > 0
 	w.f.slow[w.node]--
-	w.index = w.f.index
+	w.index = w.f.indexes[w.id]
 	w.f.mu.Unlock()
 	if late {
 		<-w.ctx.Done()

@@ -101,7 +101,7 @@ func (n *node) ClusterStatus(ctx context.Context, _ *adminv1.ClusterStatusReques
 		return nil, wire.StatusFromError(err)
 	}
 	answer := &adminv1.ClusterStatusResponse{
-		ClusterId: m.ClusterID(), MapEpoch: m.Epoch(), ReplicationFactor: uint32(m.ReplicationFactor()), Level: n.level(),
+		ClusterId: m.ClusterID(), MapEpoch: m.Epoch(), ReplicationFactor: uint32(m.ReplicationFactor()), Level: shardmap.NewestLevel,
 	}
 	for _, node := range m.Nodes() {
 		summary := &adminv1.NodeSummary{Node: wire.NodeToProto(node)}
@@ -146,12 +146,4 @@ func (n *node) Counters(context.Context, *adminv1.CountersRequest) (*adminv1.Cou
 	return &adminv1.CountersResponse{
 		FramesIn: n.mu.frames, Operations: n.mu.ops, UptimeUs: uint64(time.Since(n.started).Microseconds()),
 	}, nil
-}
-
-// level is the cluster version.
-func (n *node) level() uint32 {
-	if slices.Contains(n.modes, "upgrading") {
-		return shardmap.PortsLevel - 1
-	}
-	return shardmap.PortsLevel
 }

@@ -37,8 +37,6 @@ import (
 //	quarantined n1's replica of shard 3 does not run
 //	stubborn    ignore SIGTERM
 //	outsider    n2 is seen by all and never becomes a member
-//	released    do not know the flags of the HTTP and Redis ports
-//	upgrading   the cluster version is too low for the HTTP and Redis ports
 //	stranger    n2 belongs to another cluster
 const Env = "RINGFORT_TEST_NODE"
 
@@ -150,10 +148,8 @@ func (n *node) parse(args []string) error {
 	flags.StringVar(&n.admin, "admin-listen", "", "")
 	flags.StringVar(&n.version, "fake-version", "fake", "what to answer for a version")
 	flags.Bool("fault-injection", false, "it takes no faults")
-	if !slices.Contains(n.modes, "released") {
-		for _, name := range []string{"http-listen", "redis-listen", "redis-cluster-listen"} {
-			flags.String(name, "", "nothing listens there")
-		}
+	for _, name := range []string{"http-listen", "redis-listen", "redis-cluster-listen", "redis-sentinel-listen"} {
+		flags.String(name, "", "nothing listens there")
 	}
 	join := flags.String("join", "", "")
 	if err := flags.Parse(args); err != nil {

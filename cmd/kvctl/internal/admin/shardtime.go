@@ -6,9 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clock"
@@ -19,7 +16,7 @@ import (
 const timeRetryPause = 100 * time.Millisecond
 
 // ShardTime asks the endpoints for the shard time until ctx ends. Unlike a route, it needs no permission
-// to view the cluster. Nodes of earlier releases do not tell, and the local clock is used for them.
+// to view the cluster.
 func (c *Cluster) ShardTime(ctx context.Context) (time.Time, error) {
 	ctx, answered := context.WithCancel(ctx) // a hung endpoint must not use up the time
 	defer answered()
@@ -54,10 +51,7 @@ func (c *Cluster) timeAt(ctx context.Context, address string) (time.Time, error)
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
 	defer cancel()
 	answer, err := conn.HistoryTime(ctx, &adminv1.HistoryTimeRequest{})
-	switch {
-	case status.Code(err) == codes.Unimplemented:
-		return time.Now(), nil
-	case err != nil:
+	if err != nil {
 		return time.Time{}, wire.ErrorFromStatus(err, wire.Unsent)
 	}
 	return time.UnixMicro(int64(answer.GetTimeUs())), nil

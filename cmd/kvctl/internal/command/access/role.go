@@ -13,9 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // RoleCommand returns kvctl role.
@@ -117,8 +115,7 @@ the change applies to every user who has the role.
   --may operate    view, and also transfer leadership, move replicas, upgrade and so on
   --may backup     read all data for a backup
   --may grant      manage users and roles, which is equivalent to having all permissions
-  --may lease      hold cache leases on readable prefixes, which can delay their writers; needs
-                   cluster version 3
+  --may lease      hold cache leases on readable prefixes, which can delay their writers
 
 If the role already existed, exit code 5 means that the change is saved but some nodes have not
 confirmed it; see kvctl user disable --help.`,
@@ -129,9 +126,6 @@ confirmed it; see kvctl user disable --help.`,
 		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			role, err := f.role(args[0])
-			if err == nil && len(role.Databases) > 0 { // an older node would store the rules without applying them
-				err = clusterops.RequireFeature(cmd.Context(), env.Cluster, feature.Databases, cmdenv.ErrNoDatabases)
-			}
 			if err != nil {
 				return err
 			}

@@ -126,7 +126,7 @@ func userSetCommand(env *cmdenv.Env) *cobra.Command {
 loses any role that is not listed.
 
 The --max flags limit what the user takes of each node, on all ports together. They apply at once,
-and a lower --max-connections closes the user's newest connections. They require cluster version 4.
+and a lower --max-connections closes the user's newest connections.
 docs/operate/access.md explains what is counted, and kvctl clients shows the current usage.
 
 If roles were revoked, exit code 5 means that the change is saved but some nodes have not
@@ -174,9 +174,7 @@ func setUser(ctx context.Context, env *cmdenv.Env, c userChange) error {
 			fewer = slices.ContainsFunc(user.GetRoles(), func(role string) bool { return !slices.Contains(c.roles, role) })
 			user.Roles = c.roles
 		}
-		if c.limits.Apply(user); len(c.limits) > 0 && accesstable.HasLimits(user) {
-			return accesstable.RequireLimits(ctx, env.Cluster)
-		}
+		c.limits.Apply(user)
 		return nil
 	})
 	var has []string

@@ -183,9 +183,6 @@ func (c *backupCall) explain(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("the backup was not finished, and repeating the command reuses its data: %w", context.Cause(ctx))
-	case errors.Is(err, kverr.Format):
-		return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("this release of kvnode cannot write a backup on request: %w", err),
-			Hint: "upgrade the cluster, or omit --on-nodes"}
 	case lostCoordinator(err):
 		return &exit.Error{Code: exit.Unavailable, Err: fmt.Errorf("lost the node that coordinates the backup: %w", err),
 			Hint: "repeat the command, which reuses the data already written; kvctl backup list shows whether the backup was finished"}

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
@@ -36,10 +35,6 @@ func formSeeded(ctx context.Context, env *cmdenv.Env, request *adminv1.InitSeede
 	formed, err := formWhenPossible(ctx, env, wait, func() (*adminv1.InitResponse, error) {
 		return admin.Call(ctx, env.Cluster.Endpoint(wire.MaybeSent), admin.Conn.InitSeeded, request)
 	})
-	if errors.Is(err, kverr.Format) {
-		return nil, &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("--from needs release 0.6.0 on all nodes: %w", err),
-			Hint: "upgrade all nodes, or run kvctl cluster init and then kvctl backup restore"}
-	}
 	if !errors.Is(err, kverr.Conflict) {
 		return formed, err
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -134,10 +133,6 @@ func askReshard(env *cmdenv.Env, cmd *cobra.Command, request *adminv1.ReshardReq
 	ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 	defer cancel()
 	if err := clusterops.NeedSystemQuorum(ctx, env.Cluster); err != nil {
-		return nil, err
-	}
-	refusal := kverr.New(kverr.Conflict, "%s, once all nodes run release 0.8.0 or later", feature.Reshard.Requirement())
-	if err := clusterops.RequireFeature(ctx, env.Cluster, feature.Reshard, refusal); err != nil {
 		return nil, err
 	}
 	if request.GetShards() > 0 || request.GetAutomatic() || request.GetCancel() {

@@ -21,7 +21,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -237,14 +236,7 @@ func (s nodeSet) checkJoined(nodes []health.Node) error {
 // removeUntilRestart removes a node in such a way that it can rejoin with its data directory.
 func removeUntilRestart(id string) admin.Action {
 	return func(ctx context.Context, conn admin.Conn) error {
-		leader, err := conn.NodeStatus(ctx, &adminv1.NodeStatusRequest{})
-		if err != nil {
-			return err
-		}
-		if !feature.RecordedMoves.EnabledAt(int(leader.GetNewestLevel())) {
-			return kverr.New(kverr.Format, "an older version would remove the node permanently")
-		}
-		_, err = conn.RemoveNode(ctx, &adminv1.RemoveNodeRequest{Node: id, MayReturn: true})
+		_, err := conn.RemoveNode(ctx, &adminv1.RemoveNodeRequest{Node: id, MayReturn: true})
 		return err
 	}
 }

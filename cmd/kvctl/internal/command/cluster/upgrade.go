@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
@@ -115,13 +114,13 @@ func finishUpgrade(ctx context.Context, env *cmdenv.Env, without []string) error
 		leader = env.Cluster.Guard(leader, views.Skipped(gone))
 	}
 	done, err := admin.Call(ctx, leader, admin.Conn.FinishUpgrade, &adminv1.FinishUpgradeRequest{Without: gone})
-	// An older leader of the system shard either lacks the call or finds nothing to do.
-	if unsupported := kverr.KindOf(err) == kverr.Format; unsupported || err == nil && done.GetLevel() == done.GetWas() {
+	// An older leader of the system shard finds nothing to do.
+	if err == nil && done.GetLevel() == done.GetWas() {
 		status, err := askUpgrade(ctx, env)
 		if err != nil {
 			return err
 		}
-		if unsupported || status.Newest > done.GetLevel() {
+		if status.Newest > done.GetLevel() {
 			return kverr.New(kverr.Conflict, "the cluster stays at level %d, because not all nodes support a higher level: %s", status.Level, status.waiting())
 		}
 	}
@@ -165,23 +164,12 @@ func awaitStored(ctx context.Context, env *cmdenv.Env, level uint32, without []s
 	}
 }
 
-// askUpgrade asks a node of a newer build, if there is one: an older one does not pass on
-// what the others say of levels.
 func askUpgrade(ctx context.Context, env *cmdenv.Env) (*upgradeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, env.Timeout)
 	defer cancel()
 	view, err := env.Cluster.Member().View(ctx)
 	if err != nil {
 		return nil, err
-	}
-	for _, n := range view.Status.GetNodes() {
-		if view.Status.GetLevel() > 0 {
-			break
-		}
-		other, err := env.Cluster.Node(n.GetNode().GetAddress(), wire.Unsent).View(ctx)
-		if err == nil { // otherwise the older view has to do
-			view = other
-		}
 	}
 	return upgradeOf(env.Cluster.Network().Combine(ctx, view)), nil
 }

@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -11,8 +10,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/feature"
-	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // maxCacheRows is the most entries of a list that a node returns.
@@ -44,8 +41,7 @@ delays (count, expired, total_us, longest_us, age_us) and nodes (name, error, ho
 memory_limit_bytes, waiting_writes, blocked_writes, blocked_us). Holders and delays also have
 client, user, address and node.
 
-Exit code 5 means that a node did not respond; the leases of the others are still printed. Exit
-code 4 means that the queried node runs a version without cache leases.`,
+Exit code 5 means that a node did not respond; the leases of the others are still printed.`,
 		Example: "  kvctl cache\n  kvctl cache --limit 1000 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 || limit > maxCacheRows {
@@ -60,12 +56,6 @@ code 4 means that the queried node runs a version without cache leases.`,
 
 func showCache(ctx context.Context, env *cmdenv.Env, limit uint32) error {
 	report, err := admin.Call(ctx, env.Member(), admin.Conn.CacheLeases, &adminv1.CacheLeasesRequest{Limit: limit})
-	if kverr.KindOf(err) == kverr.Format {
-		return &exit.Error{
-			Code: exit.Conflict, Err: errors.New("the queried node runs a version without cache leases, so no client holds any"),
-			Hint: feature.CacheLeases.Requirement(),
-		}
-	}
 	if err != nil {
 		return err
 	}

@@ -5,9 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -25,9 +22,6 @@ func (leasingNode) NodeStatus(context.Context, *adminv1.NodeStatusRequest) (*adm
 }
 
 func (n leasingNode) CacheLeases(context.Context, *adminv1.CacheLeasesRequest) (*adminv1.CacheLeasesResponse, error) {
-	if n.report == nil {
-		return nil, status.Error(codes.Unimplemented, "unknown method")
-	}
 	return n.report, nil
 }
 
@@ -46,8 +40,6 @@ func TestCacheCommand(t *testing.T) {
 	}{
 		"none":             {&adminv1.CacheLeasesResponse{Enabled: true}, "table", exit.OK, []string{"No client holds a cache lease.\n"}},
 		"none in JSON":     {&adminv1.CacheLeasesResponse{Enabled: true}, "json", exit.OK, []string{`"complete": true`, `"holders": []`}},
-		"older cluster":    {&adminv1.CacheLeasesResponse{}, "table", exit.OK, []string{"disabled until kvctl cluster upgrade finish"}},
-		"older node":       {nil, "table", exit.Conflict, []string{"a version without cache leases"}},
 		"partial":          {partial, "table", exit.Unavailable, []string{"on the nodes that responded", "n2 are not included: refused"}},
 		"partial in JSON":  {partial, "json", exit.Unavailable, []string{`"complete": false`, `"error": "refused"`}},
 		"unprintable":      {unprintable, "table", exit.OK, []string{`"\x1b[2J\xff"`, `"a\tb\n"`, "<=7", "1.10 s", "--limit"}},

@@ -44,9 +44,6 @@ func printCache(out *output.Printer, r *adminv1.CacheLeasesResponse, complete bo
 }
 
 func cacheHeadline(r *adminv1.CacheLeasesResponse, complete bool) string {
-	if !r.GetEnabled() {
-		return "Cache leases are disabled until kvctl cluster upgrade finish raises the cluster version to 3."
-	}
 	var holders, waiting uint32
 	for _, n := range r.GetNodes() {
 		holders, waiting = holders+n.GetHolders(), waiting+n.GetWaitingWrites()

@@ -15,7 +15,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
-	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // ClientsCommand returns kvctl clients.
@@ -36,14 +35,10 @@ millisecond that a script runs.
 memory_bytes, requests_per_second, bytes_per_second, refusals_per_second, limits, refused and
 sources).
 
-Exit code 5 means that the clients of a node are missing; those of the others are still printed.
-Exit code 4 means that the queried node runs a version that does not count its clients.`,
+Exit code 5 means that the clients of a node are missing; those of the others are still printed.`,
 		Example: "  kvctl clients\n  kvctl clients --user billing --sources",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			report, err := admin.Call(cmd.Context(), env.Member(), admin.Conn.ListClients, &adminv1.ListClientsRequest{})
-			if kverr.KindOf(err) == kverr.Format {
-				return advice.OlderVersion("the queried node", err)
-			}
 			if err != nil {
 				return err
 			}

@@ -3,7 +3,6 @@ package inspect
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 const (
@@ -53,8 +51,7 @@ spent waiting for readers of a range, and check_us the part of QUORUM spent comp
 Each request also has command (such as hset, or empty unless it ran on a collection), and the database
 and name under which clients know the key; key itself is the stored form, for --database all.
 
-Exit code 5 means that the requests of a node are missing; those of the others are still printed.
-Exit code 4 means that the queried node runs a version without this log.`,
+Exit code 5 means that the requests of a node are missing; those of the others are still printed.`,
 		Example: "  kvctl slowlog\n  kvctl slowlog --limit 500 -o json | jq '.requests | max_by(.stages.total_us)'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.limit < 1 || f.limit > maxSlowRows {
@@ -73,12 +70,6 @@ Exit code 4 means that the queried node runs a version without this log.`,
 
 func showSlowlog(ctx context.Context, env *cmdenv.Env, c output.Coding, limit uint32) error {
 	report, err := admin.Call(ctx, env.Member(), admin.Conn.SlowRequests, &adminv1.SlowRequestsRequest{Limit: limit})
-	if kverr.KindOf(err) == kverr.Format {
-		return &exit.Error{
-			Code: exit.Conflict, Err: errors.New("the queried node runs a version that keeps no log of slow requests"),
-			Hint: "upgrade it, or name an upgraded node with --endpoints",
-		}
-	}
 	if err != nil {
 		return err
 	}

@@ -5,9 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
@@ -21,9 +18,6 @@ type slowNode struct {
 }
 
 func (n slowNode) SlowRequests(context.Context, *adminv1.SlowRequestsRequest) (*adminv1.SlowRequestsResponse, error) {
-	if n.report == nil {
-		return nil, status.Error(codes.Unimplemented, "unknown method")
-	}
 	return n.report, nil
 }
 
@@ -46,7 +40,6 @@ func TestSlowlogCommand(t *testing.T) {
 		"none":            {none, "table", exit.OK, []string{"No requests of 100ms or more"}},
 		"none in JSON":    {none, "json", exit.OK, []string{`"complete": true`, `"requests": []`}},
 		"disabled":        {&adminv1.SlowRequestsResponse{}, "table", exit.OK, []string{"log is disabled"}},
-		"older node":      {nil, "table", exit.Conflict, []string{"keeps no log of slow requests"}},
 		"some":            {some, "table", exit.OK, []string{`"\x1b[2J\t\xff"`, "1.10 s", "150.00 ms", "outcome unknown  (hidden)", "k… (4096 bytes)"}},
 		"some in JSON":    {some, "json", exit.OK, []string{`"key_base64": "G1sySgn/"`, `"key": null`, `"total_us": 1250000`}},
 		"ranges in JSON":  {ranged, "json", exit.OK, []string{`"total_us": 9`, `"hold_us": 2`, `"check_us": 3`}},

@@ -3,7 +3,6 @@ package inspect
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -54,8 +53,7 @@ data_bytes and leader are null if they are unknown. All shards and nodes are lis
 --limit says. Each key also has the database and name under which clients know it; key itself is the
 stored form, for --database all. layout_advice is as in kvctl cluster status.
 
-Exit code 5 means that a node did not report; the load on the others is still printed. Exit code 4
-means that the queried node runs a version that does not record traffic.`,
+Exit code 5 means that a node did not report; the load on the others is still printed.`,
 		Example: "  kvctl top\n  kvctl top --once --limit 50\n  kvctl top -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 || limit > maxTopRows {
@@ -92,12 +90,6 @@ func askTop(ctx context.Context, env *cmdenv.Env, c output.Coding, limit int) (*
 	ctx, cancel := context.WithTimeout(ctx, env.Timeout)
 	defer cancel()
 	traffic, err := admin.Call(ctx, env.Cluster.Member(), admin.Conn.Traffic, &adminv1.TrafficRequest{Limit: uint32(limit)})
-	if kverr.KindOf(err) == kverr.Format {
-		return nil, &exit.Error{
-			Code: exit.Conflict, Err: errors.New("the queried node runs an older version that does not record traffic"),
-			Hint: "upgrade the nodes; kvctl cluster status shows their versions",
-		}
-	}
 	if err != nil {
 		return nil, err
 	}

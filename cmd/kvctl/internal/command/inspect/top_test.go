@@ -8,9 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
@@ -44,9 +41,6 @@ func (busyNode) ShardLoads(context.Context, *adminv1.ShardLoadsRequest) (*adminv
 }
 
 func (n busyNode) Traffic(context.Context, *adminv1.TrafficRequest) (*adminv1.TrafficResponse, error) {
-	if n.traffic == nil {
-		return nil, status.Error(codes.Unimplemented, "unknown method")
-	}
 	return n.traffic, nil
 }
 
@@ -79,7 +73,6 @@ func TestTopAndLocate(t *testing.T) {
 		{trafficOn(), "top -o json", exit.OK, []string{`"complete": true`, `"keys": []`, `"data_bytes": 2048`, `"reads_per_second": 1200.4,`}},
 		{trafficOn(), "top --limit 0", exit.Usage, []string{"between 1 and 200"}},
 		{trafficOn(), "top --hex --base64", exit.Usage, []string{"cannot be combined"}},
-		{nil, "top", exit.Conflict, []string{"an older version that does not record traffic"}},
 		{partial, "top", exit.Unavailable, []string{"1,200 reads/s", "n2 are not included: refused"}},
 		{partial, "top -o json", exit.Unavailable, []string{`"complete": false`, `"reason": "refused"`}},
 		{odd, "top", exit.OK, []string{`"\x1b[2J\xff" 777 3 1,200 2.5`, `"a\tb\n\u009b\u202e"`, "(not readable by you) 777", "kkk... 777"}},

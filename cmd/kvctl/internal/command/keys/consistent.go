@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
-const consistentHelp = `--consistent reads all shards as of one moment. It requires cluster version 6 and the default level,
+const consistentHelp = `--consistent reads all shards as of one moment. It requires the default level,
 and may briefly delay the writers of a busy range. --position continues at the moment of an earlier
 command with --consistent --report, as a later page must. The nodes keep that moment for a minute
 after each page. Once it is gone, the exit code is 4 if the remaining keys have changed, and 14 if the

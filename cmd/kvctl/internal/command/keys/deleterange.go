@@ -23,7 +23,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -47,18 +46,18 @@ With --yes, the command deletes the keys and prints how many it deleted. With --
 prints how many keys match. If neither is given, it does a dry run when standard input is a terminal
 and fails with exit code 2 otherwise. -o json prints {"deleted": …}, or {"keys": …} for a dry run.
 
-The deletion is not atomic. From cluster version 6, it runs as a job of the cluster, which slows down
+The deletion is not atomic. It runs as a job of the cluster, which slows down
 while other clients are active. An interrupt, SIGTERM or SIGHUP cancels it. If kvctl dies, loses the
 cluster or sees no progress within the timeout, the job continues; see kvctl job. --detach prints the
 ID of the job instead of waiting, or {"id": …} in JSON.
 After a failover, the count may be too low, and the JSON then has "undercounted": true.
 
 Keys whose data is written after the job has started survive, unless you pass --include-changed.
-From cluster version 7, a new TTL alone does not spare a key, and the command warns of the keys that
+A new TTL alone does not spare a key, and the command warns of the keys that
 it has left. The JSON then has their number in "skipped".
 
-If no job can be started, the command fails. With --include-changed, or below cluster version 6,
-kvctl deletes the keys itself instead, unless it has --detach or a rate limit.
+If no job can be started, the command fails. With --include-changed, kvctl deletes the keys itself
+instead, unless it has --detach or a rate limit.
 
 After an error or an interrupt, the number of deleted keys is printed to standard error; run the
 command again to delete the rest.`,
@@ -190,18 +189,10 @@ func (f *jobFlags) register(cmd *cobra.Command) {
 func (f *jobFlags) start(ctx context.Context, j *jobClient, keys client.Keys) (*adminv1.DeleteJob, error) {
 	const idLength = 12
 	from, to := keys.Bounds()
-	job, err := j.start(ctx, strings.ToLower(rand.Text()[:idLength]), &adminv1.DeleteJobSpec{
+	return j.start(ctx, strings.ToLower(rand.Text()[:idLength]), &adminv1.DeleteJobSpec{
 		Database: j.env.Flags.Database.Number.String(), From: []byte(from), To: []byte(to), Rate: f.rate, NoYield: f.noYield,
 		IncludeChanged: f.includeChanged, All: keys == client.All(),
 	})
-	if err != nil || !f.includeChanged || job.Skipped != nil {
-		return job, err
-	}
-	// A node of release 0.6.0 has ignored the flag.
-	if _, err := callJob(context.WithoutCancel(ctx), j, admin.Conn.CancelDeleteJob, j.request(job.Id)); err != nil {
-		return nil, kverr.New(kverr.OutcomeUnknown, "delete job %s ignores --include-changed, and could not be canceled: %v", job.Id, err)
-	}
-	return nil, feature.DataVersions.Refusal(kverr.Conflict)
 }
 
 func (f *jobFlags) startDetached(ctx context.Context, env *cmdenv.Env, keys client.Keys) error {
@@ -232,18 +223,15 @@ func (f *jobFlags) deleteKeys(ctx context.Context, env *cmdenv.Env, keys client.
 			return err
 		}
 		refusal := err
-		olderCluster := errors.Is(refusal, kverr.Conflict) // which is its usual answer
 		switch {
-		case olderCluster || f.includeChanged:
+		case f.includeChanged:
 		case isTransient(refusal) || errors.Is(refusal, kverr.NoSpace):
 			return fmt.Errorf("%w; nothing was deleted: retry, or pass --include-changed to delete without a job, which does not spare newer writes", refusal)
 		default:
 			return refusal
 		}
 		return env.WithStream(ctx, func(c *client.Client) (err error) {
-			if !olderCluster {
-				env.Out.Note("kvctl deletes the keys itself, because no job could be started: %v", refusal)
-			}
+			env.Out.Note("kvctl deletes the keys itself, because no job could be started: %v", refusal)
 			job = new(adminv1.DeleteJob)
 			job.Deleted, err = keyspace.DeleteRange(ctx, env.Out, c, keys)
 			return err

@@ -76,7 +76,7 @@ func explanationText(e client.Explanation, write bool) string {
 	row("client", inClient, "connecting, other attempts and pauses between them")
 	if e.Stages == nil {
 		row("network", network, "the round trip, including the time on the node")
-		return strings.Join(append(lines, "The node runs a version that reports no stages."), "\n")
+		return strings.Join(append(lines, "The node reported no stages."), "\n")
 	}
 	row("network", network, "to the node and back")
 	if s := e.Stages; write {

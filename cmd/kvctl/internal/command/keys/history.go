@@ -128,7 +128,7 @@ func explainHistory(err error) error {
 		return err
 	}
 	return &exit.Error{Code: exit.Compacted, Err: err,
-		Hint: "try a recent time, such as --since 1m; older nodes do not report how far back their history reaches"}
+		Hint: "try a recent time, such as --since 1m"}
 }
 
 // list prints the changes up to the shard's current version.

@@ -16,7 +16,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -65,9 +64,7 @@ func tryJob[Q, R any](ctx context.Context, j *jobClient, method admin.Method[Q, 
 	if sent = reached.Addr != nil; !sent {
 		effect = wire.Unsent
 	}
-	if err = wire.ErrorFromStatus(err, effect); errors.Is(err, kverr.Format) {
-		err = feature.DeleteJobs.Refusal(kverr.Conflict)
-	}
+	err = wire.ErrorFromStatus(err, effect)
 	return resp, sent, fmt.Errorf("%s: %w", address, err)
 }
 

@@ -40,8 +40,8 @@ values. The other output formats are:
              folder, or version and, where they apply, expires and ephemeral
   -o json    one array of those objects, which is left unclosed if the listing fails
 
-To get the next page, repeat the command with --after and the last name as it was printed. From
-cluster version 4, the nodes skip over the keys inside a folder, so their number does not matter.
+To get the next page, repeat the command with --after and the last name as it was printed. The nodes
+skip over the keys inside a folder, so their number does not matter.
 
 --bytes prints each name with its number of keys and its size, separated by tabs. CSV and JSON then
 have the fields key, is_prefix, count and bytes.

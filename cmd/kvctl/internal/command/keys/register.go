@@ -36,7 +36,7 @@ func registerCommand(env *cmdenv.Env) *cobra.Command {
 		Short: "Keep an ephemeral key alive until interrupted",
 		Long: `Write an ephemeral key, keep it alive until the command is interrupted, and then delete it. If the
 command is killed or cut off, the key expires after --ttl. An outage of the cluster does not count
-against the TTL. The command needs cluster version 4, and permission to read and write the key.
+against the TTL. The command needs permission to read and write the key.
 
 Standard error reports the registration, outages of the key's shard, and each time that the key had
 expired or was deleted and has been written again. Once the key is registered, the command keeps

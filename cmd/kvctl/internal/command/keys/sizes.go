@@ -20,8 +20,7 @@ import (
 )
 
 const bytesHelp = `The bytes are those of keys, values and the elements of collections, before compression and
-replication. The nodes read all of that data to add it up. Nodes before release 0.8.0 send it to
-kvctl instead, which takes about as long as an export.
+replication. The nodes read all of that data to add it up.
 
 `
 

@@ -47,7 +47,7 @@ snapshot.
 
 Opening may briefly delay the writers of busy keys, so select no more than you need. Writers never
 wait for an open snapshot. It lasts for five minutes, unless you close it or a node loses its part,
-for example in a restart. Snapshots require cluster version 7.`,
+for example in a restart.`,
 		Example: `  snap=$(kvctl snapshot open user/ order/ --key config)
   kvctl get config --snapshot "$snap"
   kvctl scan user/ --snapshot "$snap"

@@ -36,8 +36,7 @@ are.
 
 By default all keys must be in the same slot. Keys that share a hash tag always are, such as
 {user17}/name and {user17}/mail. --cross-slot, or "cross_slot": true in the JSON format, allows keys
-in any slots. The transaction is still atomic, but it locks its keys and takes longer. It requires
-cluster version 3.
+in any slots. The transaction is still atomic, but it locks its keys and takes longer.
 
 Under kvctl lock, --fenced adds a last comparison, which is true only while that lock is held. It
 implies --cross-slot and the lock's --database. It also uses the connection flags of kvctl lock,
@@ -68,8 +67,8 @@ contain spaces or unprintable bytes as Go strings ("a b\x00") or with single quo
     …
 
 In place of PREFIX, --from KEY --to KEY selects a range; "" is no bound. Range comparisons require
-cluster version 6, and --cross-slot unless they have the hash tag of the keys. They are evaluated
-after the comparisons of keys. Exit code 14 means that TOKEN is too old and nothing was applied.
+--cross-slot unless they have the hash tag of the keys. They are evaluated after the comparisons of
+keys. Exit code 14 means that TOKEN is too old and nothing was applied.
 
 "then:" may be omitted if it is the only section. --hex and --base64 apply to keys and values in the
 text format and in the output. The JSON format has the same structure, with key_base64 and
@@ -184,9 +183,6 @@ func commit(ctx context.Context, env *cmdenv.Env, c *client.Client, f output.Cod
 		opts = append(opts, client.CrossSlot())
 	}
 	result, err := c.Txn().If(compares...).Then(clientOps(t.Then)...).Else(clientOps(t.Else)...).Commit(ctx, opts...)
-	if t.CrossSlot && errors.Is(err, client.ErrCrossSlot) {
-		return &exit.Error{Code: exit.Usage, Err: err, Hint: "kvctl cluster upgrade shows the cluster version and how to raise it"}
-	}
 	if errors.Is(err, client.ErrCompacted) && !errors.Is(err, client.ErrInDoubt) {
 		return &exit.Error{Code: exit.Compacted, Err: err, Hint: "read the range again with kvctl scan --consistent --report, and compare with the new token"}
 	}

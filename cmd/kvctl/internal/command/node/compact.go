@@ -11,7 +11,6 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
@@ -43,7 +42,7 @@ that was reclaimed until then stays free.
 -o json prints name, id, state_bytes_before, state_bytes_after, log_bytes_before, log_bytes_after,
 reclaimed_bytes and warnings, which say why some space may remain in use.
 
-Exit code 4 means that the node is already being compacted or runs an older version. Exit code 12
+Exit code 4 means that the node is already being compacted. Exit code 12
 means that its disk is too full to continue.`,
 		Example:           "  for node in n1 n2 n3; do kvctl node compact $node; done",
 		Args:              cmdline.Arguments("NODE"),
@@ -59,9 +58,6 @@ means that its disk is too full to continue.`,
 				result, err = compact(ctx, env.Out, conn)
 				return err
 			})
-			if kverr.KindOf(err) == kverr.Format {
-				return advice.OlderVersion(args[0], err)
-			}
 			if err != nil {
 				return err
 			}

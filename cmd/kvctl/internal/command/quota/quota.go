@@ -12,13 +12,11 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 )
 
@@ -96,7 +94,7 @@ func set(ctx context.Context, env *cmdenv.Env, coding output.Coding, q prefixquo
 	req := &adminv1.SetQuotaRequest{Quota: health.QuotaMessage(q)}
 	resp, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.SetQuota, req)
 	if err != nil {
-		return explain(err)
+		return err
 	}
 	if q.Limit < 1024 {
 		env.Out.Note("warning: the quota is %d bytes; for another unit, write for example 10GiB", q.Limit)
@@ -138,7 +136,7 @@ func remove(ctx context.Context, env *cmdenv.Env, coding output.Coding, scope pr
 	req := &adminv1.RemoveQuotaRequest{Database: uint32(scope.Database), Prefix: []byte(scope.Prefix)}
 	resp, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.RemoveQuota, req)
 	if err != nil {
-		return explain(err)
+		return err
 	}
 	was := resp.GetPreviousLimitBytes()
 	if was == 0 {
@@ -174,7 +172,7 @@ exceeded and incomplete.`,
 func list(ctx context.Context, env *cmdenv.Env, coding output.Coding) error {
 	resp, err := admin.Call(ctx, env.Member(), admin.Conn.ListQuotas, &adminv1.ListQuotasRequest{})
 	if err != nil {
-		return explain(err)
+		return err
 	}
 	objects := []output.Object{}
 	var rows []string
@@ -202,11 +200,4 @@ func list(ctx context.Context, env *cmdenv.Env, coding output.Coding) error {
 
 func scopeJSON(coding output.Coding, s prefixquota.Scope) output.Object {
 	return output.Object{{"database", int(s.Database)}, coding.Field("prefix", s.Prefix)}
-}
-
-func explain(err error) error {
-	if kverr.KindOf(err) == kverr.Format {
-		return advice.OlderVersion("the queried node", err)
-	}
-	return err
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
-	"github.com/ringfort/ringfort/internal/durations"
 )
 
 const settingJSONHelp = `name, description, default, cluster_value (null if it is not set), nodes (id, name, value and source)`
@@ -59,8 +58,7 @@ value is invalid, and 4 that an upgrade has not been finished. In both cases not
 		Example: "  kvctl settings set repair-after 30m\n  kvctl settings set max-value-bytes 4MiB\n  kvctl settings set balance off",
 		Args:    cmdline.Arguments("NAME", "VALUE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			value := durations.InGoSyntax(args[1]) // older nodes do not know days or weeks
-			return changeSetting(cmd.Context(), env, &adminv1.SetSettingRequest{Name: args[0], Value: value})
+			return changeSetting(cmd.Context(), env, &adminv1.SetSettingRequest{Name: args[0], Value: args[1]})
 		},
 	}
 	reset := &cobra.Command{

@@ -23,7 +23,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -118,7 +117,6 @@ func recoverShards(ctx context.Context, env *cmdenv.Env, shards []uint64, yes bo
 		return &exit.Error{Code: exit.Unavailable, Hint: "run kvctl shard recover without a shard number, which includes the system shard",
 			Err: kverr.New(kverr.Unavailable, "shard %d, the system shard, has no leader and is needed to recover the others: recover it too", system.ID)}
 	}
-	noteOlderBuilds(env.Out, status, shards)
 	failed := []output.Object{}
 	var noSystem error
 	// attempt runs one step for one shard and records a failure, so that the others can continue.
@@ -149,7 +147,7 @@ func recoverShards(ctx context.Context, env *cmdenv.Env, shards []uint64, yes bo
 			return errors.Join(printing, err)
 		}
 	}
-	if feature.CrossSlotTxns.EnabledAt(int(status.Level)) && slices.ContainsFunc(found, func(r remains) bool { return r.Shard != uint64(shardmap.SystemShard) }) {
+	if slices.ContainsFunc(found, func(r remains) bool { return r.Shard != uint64(shardmap.SystemShard) }) {
 		env.Out.Note(tornTransactions)
 	}
 	if nodes := status.Unconfirmed(); nodes != "" && len(found) > 0 {
@@ -163,7 +161,7 @@ func recoverShards(ctx context.Context, env *cmdenv.Env, shards []uint64, yes bo
 	}
 	if yes && err == nil && len(done) > 0 {
 		env.Out.Note("next, run kvctl cluster status, and bring back or replace the lost nodes; keep their data directories, " +
-			"from which release 0.5.0 or later saves the lost writes (kvctl shard set-aside), whereas earlier releases delete them (docs/operate/repair.md)")
+			"from which they save the lost writes (kvctl shard set-aside)")
 	}
 	if env.Out.WantsJSON() {
 		return errors.Join(env.Out.JSON(output.Object{{"recovered", yes}, {"shards", done}, {"failed", failed}}), err)
@@ -172,15 +170,6 @@ func recoverShards(ctx context.Context, env *cmdenv.Env, shards []uint64, yes bo
 		env.Out.Note("recovered %d of %d shards", len(done), len(shards))
 	}
 	return err
-}
-
-// noteOlderBuilds warns of lost nodes that would go on by themselves: builds from before there
-// were changes of members do not ask whether the system shard still names them.
-func noteOlderBuilds(out *output.Printer, status *health.Report, shards []uint64) {
-	if status.Upgrading && slices.Contains(shards, uint64(shardmap.SystemShard)) {
-		out.Note("the upgrade of this cluster is not finished: a lost node that runs the older version would never learn that it was removed from shard %d; "+
-			"upgrade it or move its data directory aside before you start it again", shardmap.SystemShard)
-	}
 }
 
 // remainsOf looks at what is left of a shard.

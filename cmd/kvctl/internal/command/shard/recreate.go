@@ -20,7 +20,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/restore"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -163,10 +162,6 @@ func askRecreate(ctx context.Context, env *cmdenv.Env, f recreateFlags, plan *ad
 		answer, err = call(env.Cluster.Member())
 	default:
 		answer, err = call(env.Cluster.Node(plan.GetNode().GetAddress(), wire.MaybeSent))
-	}
-	if kverr.KindOf(err) == kverr.Format {
-		err = &exit.Error{Code: exit.Conflict, Err: &exit.Reworded{Text: "the node runs an older version that cannot rebuild the system shard", Err: err},
-			Hint: "restart the surviving nodes with this version of kvnode"}
 	}
 	return answer, err
 }

@@ -26,7 +26,7 @@ it nor a peer has read the backup location for that long, and every promotion wa
 A failover then needs no --primary-is-stopped, but an outage of the location stops the primary.
 
 Run it on the primary, while all nodes are up. Upgrade all standbys first. It needs the grant
-permission, a continuous backup schedule and cluster version 8.`,
+permission and a continuous backup schedule.`,
 		Example: `  kvctl standby lease 30s
   kvctl standby lease off`,
 		Args: cmdline.Arguments("DURATION"),

@@ -70,7 +70,7 @@ func reloadCommand(env *cmdenv.Env) *cobra.Command {
 in the recording or a repair of the standby, or with --from to follow another location.
 
 Nothing is deleted unless the backup is complete and its recording continues. The standby cannot be
-promoted until the backup is loaded. It needs the grant permission and cluster version 7.`,
+promoted until the backup is loaded. It needs the grant permission.`,
 		Example: `  kvctl standby reload --yes --wait`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !yes {
@@ -167,7 +167,7 @@ cannot be read to the end. --force then gives up the writes that the standby lac
 primary to stop, and waits for the acknowledgment.
 
 For a planned switch, run kvctl standby demote on the primary, and then pass --lossless. It changes
-nothing unless the standby has every write, and needs cluster version 7 at both sites.
+nothing unless the standby has every write.
 
 It needs the grant permission.`,
 		Example: `  kvctl standby promote
@@ -263,7 +263,7 @@ It needs the grant permission.`,
 				return env.Out.Result(s, "the cluster is the primary, and serves clients")
 			}
 			return env.Out.Result(s, "the cluster refuses clients, and all its writes are recorded; now run kvctl standby promote on the standby, "+
-				"with --lossless from cluster version 7 on, unless its status warns about the location")
+				"with --lossless, unless its status warns about the location")
 		},
 	}
 	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "serve clients again, unless the standby has been promoted")

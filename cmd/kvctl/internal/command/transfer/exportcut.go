@@ -14,25 +14,17 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
-
-var errExportLevel = &exit.Error{Code: exit.Conflict, Err: errors.New(feature.ConsistentExport.Requirement())}
 
 // readCut exports all shards at one moment, from a cut like that of a backup (BK5).
 func (x *exporter) readCut(ctx context.Context, args []string) error {
 	keys, err := x.flags.cutKeys(args)
 	if err != nil {
 		return err
-	}
-	// An older node would ignore the purpose of the cut and the selection.
-	if err := clusterops.RequireFeature(ctx, x.env.Cluster, feature.ConsistentExport, errExportLevel); err != nil {
-		return explainCut(ctx, err)
 	}
 	if output.Direct(x.env.Out.Stdout) == os.Stdout { // a reader such as head must not kill kvctl before it releases the cut
 		signal.Ignore(syscall.SIGPIPE)

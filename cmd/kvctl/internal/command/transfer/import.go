@@ -203,8 +203,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 	bar := env.Out.NewBar(what, input.Size, true)
 	opts.Progress = bar.Add
 	to := records{
-		target:   backup.ClusterTarget{Client: c, Timeout: opts.Timeout, IfAbsent: f.ifAbsent},
-		extended: sync.OnceValue(func() error { return clusterops.RequireExtended(ctx, env) }),
+		target: backup.ClusterTarget{Client: c, Timeout: opts.Timeout, IfAbsent: f.ifAbsent},
 	}
 	if f.verifyOnly {
 		return verifyImport(ctx, env.Out, f, input, to, opts, bar)

@@ -17,16 +17,10 @@ import (
 
 // records is the cluster as an ndjson.Store. It writes as a restore does.
 type records struct {
-	target   backup.ClusterTarget
-	extended func() error // the result of clusterops.RequireExtended
+	target backup.ClusterTarget
 }
 
 func (r records) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
-	if database.Marked(key) {
-		if err := r.extended(); err != nil {
-			return err
-		}
-	}
 	err := r.target.Put(ctx, key, value, ttl)
 	if failed, is := errors.AsType[*client.Error](err); is && database.Marked(failed.Key) { // name the key as the file does
 		_, failed.Key = database.Split(failed.Key)
@@ -35,9 +29,6 @@ func (r records) Put(ctx context.Context, key string, value []byte, ttl time.Dur
 }
 
 func (r records) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
-	if err := r.extended(); err != nil {
-		return 0, err
-	}
 	version, err := r.target.Patch(ctx, key, patch, ttl, version)
 	return version, asCondition(err)
 }

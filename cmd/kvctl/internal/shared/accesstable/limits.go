@@ -2,8 +2,6 @@ package accesstable
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"strconv"
 	"strings"
 
@@ -12,11 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
-	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // Limit is one of the --max flags of kvctl user set.
@@ -94,14 +89,6 @@ func (c LimitChanges) Apply(user *adminv1.AccessUser) {
 	if proto.Size(user.Limits) == 0 {
 		user.Limits = nil
 	}
-}
-
-// ErrNoLimits means that the cluster version is too low for limits.
-var ErrNoLimits = &exit.Error{Code: exit.Conflict, Err: errors.New(feature.UserLimits.Requirement())}
-
-// RequireLimits is needed because a node of an older release would store limits without enforcing them.
-func RequireLimits(ctx context.Context, cluster *admin.Cluster) error {
-	return clusterops.RequireFeature(ctx, cluster, feature.UserLimits, ErrNoLimits)
 }
 
 // HasLimits reports whether a user has any limit.

@@ -2,7 +2,6 @@ package backups
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/timeflag"
-	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // clocksDiffer is the difference between this machine and the cluster that no network delay explains.
@@ -29,9 +27,6 @@ func clusterTime(ctx context.Context, env *cmdenv.Env, limit time.Duration) (_ b
 	r, own := backup.Reading{Time: time.UnixMicro(answer.GetUnixUs()), Agreed: answer.GetAgreed()}, LocalTime(env)
 	if err != nil || !r.Time.Before(asked) && !r.Time.After(own) { // the same time, without the delay
 		r.Time = own
-	}
-	if errors.Is(err, kverr.Format) { // an earlier release
-		err = nil
 	}
 	return r, own.Sub(r.Time), err
 }

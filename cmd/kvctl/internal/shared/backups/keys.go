@@ -14,7 +14,7 @@ import (
 // ClusterKeys returns the public keys that encrypt the cluster's backups, or "" if it has none.
 func ClusterKeys(ctx context.Context, from admin.Route) (string, error) {
 	answer, err := admin.Call(ctx, from, admin.Conn.GetBackupKeys, &adminv1.GetBackupKeysRequest{})
-	if errors.Is(err, kverr.Format) { // an earlier release
+	if errors.Is(err, kverr.Format) { // release 0.8.0
 		return "", nil
 	}
 	return answer.GetToKey(), err

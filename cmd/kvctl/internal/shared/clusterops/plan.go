@@ -30,7 +30,7 @@ type PlanStep struct {
 	Behind uint64 `json:"behind_shard,omitempty"`
 }
 
-// measure notes how far a running step is. Nodes of earlier releases do not report the recent rate.
+// measure notes how far a running step is.
 func (s *PlanStep) measure(told *adminv1.PlacementStep) {
 	sent, total, elapsed := told.GetSentBytes(), told.GetTotalBytes(), time.Duration(told.GetElapsedUs())*time.Microsecond
 	if total == 0 || elapsed <= 0 {
@@ -76,9 +76,6 @@ func AskPlan(ctx context.Context, env *cmdenv.Env) (steps []PlanStep, plan *admi
 			step.measure(s)
 			steps = append(steps, step)
 		}
-	}
-	if len(plan.GetMoving()) == 0 && plan.GetRunning() != nil { // a node of an older build
-		add("running", plan.GetRunning())
 	}
 	add("running", plan.GetMoving()...)
 	add("next", plan.GetNext()...)

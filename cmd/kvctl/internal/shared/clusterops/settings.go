@@ -5,19 +5,13 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/advice"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // ListSettings asks for one setting, or for all if name is empty.
-func ListSettings(ctx context.Context, env *cmdenv.Env, name string) (report *adminv1.ListSettingsResponse, err error) {
-	report, err = admin.Call(ctx, env.Member(), admin.Conn.ListSettings, &adminv1.ListSettingsRequest{Name: name})
-	if kverr.KindOf(err) == kverr.Format {
-		return nil, advice.OlderVersion("the queried node", err)
-	}
-	return report, err
+func ListSettings(ctx context.Context, env *cmdenv.Env, name string) (*adminv1.ListSettingsResponse, error) {
+	return admin.Call(ctx, env.Member(), admin.Conn.ListSettings, &adminv1.ListSettingsRequest{Name: name})
 }
 
 // StoreSetting changes a setting, and warns about the nodes that do not use it.

@@ -74,7 +74,7 @@ func AddLoads(ctx context.Context, env *cmdenv.Env, status *health.Report) {
 		return
 	}
 	answer, err := admin.Call(ctx, env.Member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{})
-	if err != nil && kverr.KindOf(err) != kverr.Format { // older nodes do not have the RPC
+	if err != nil {
 		env.Out.Note("warning: shard sizes and request rates are not available: %v", err)
 	}
 	status.AddLoads(answer.GetShards())

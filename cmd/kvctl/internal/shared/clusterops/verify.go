@@ -13,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -114,10 +113,7 @@ func (c *VerifiedCluster) Shards(ctx context.Context) ([]verify.Shard, error) {
 	}
 	var shards []verify.Shard
 	for _, s := range status.Shards {
-		shard := verify.Shard{ID: s.ID}
-		if feature.SlotRanges.EnabledAt(int(status.Level)) {
-			shard.From, shard.To = s.From, s.To
-		}
+		shard := verify.Shard{ID: s.ID, From: s.From, To: s.To}
 		if !c.wants(shard) {
 			continue
 		}

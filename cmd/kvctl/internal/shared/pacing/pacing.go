@@ -1,7 +1,6 @@
 package pacing
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"sync"
@@ -71,5 +70,5 @@ func ask(ctx context.Context, pool *admin.Pool, address string) (share float64, 
 	ctx, cancel := context.WithTimeout(ctx, admin.ProbeTimeout)
 	defer cancel()
 	answer, err := conn.ClientActivity(ctx, &adminv1.ClientActivityRequest{})
-	return cmp.Or(answer.GetShare(), bulk.Share(answer.GetBusy())), err
+	return answer.GetShare(), err
 }

@@ -145,9 +145,6 @@ func restoreAccess(ctx context.Context, env *cmdenv.Env, source *Source) (done *
 	if err != nil {
 		return nil, err
 	}
-	if err := dropUnsupportedLimits(ctx, env, saved); err != nil {
-		return nil, err
-	}
 	behind, err := accesstable.Change(ctx, env, func(table *adminv1.AccessTable) error {
 		done = mergeAccess(table, saved)
 		return nil
@@ -174,23 +171,6 @@ func restoreAccess(ctx context.Context, env *cmdenv.Env, source *Source) (done *
 		env.Out.Note("warning: %s has not received the users and roles yet: %s", b.GetNodeName(), b.GetReason())
 	}
 	return done, nil
-}
-
-// dropUnsupportedLimits lets a cluster of an older version have the users of a backup without their limits.
-func dropUnsupportedLimits(ctx context.Context, env *cmdenv.Env, saved *adminv1.AccessTable) error {
-	if !slices.ContainsFunc(saved.GetUsers(), accesstable.HasLimits) {
-		return nil
-	}
-	if err := accesstable.RequireLimits(ctx, env.Cluster); !errors.Is(err, accesstable.ErrNoLimits) {
-		return err
-	}
-	for _, user := range saved.GetUsers() {
-		if accesstable.HasLimits(user) {
-			env.Out.Note("warning: the limits of user %s (%s) are not restored: %v", user.GetName(), accesstable.LimitsText(user.GetLimits()), accesstable.ErrNoLimits)
-			user.Limits = nil
-		}
-	}
-	return nil
 }
 
 // restoreAccessIfPossible is the last step of a full restore. Backups without users and callers

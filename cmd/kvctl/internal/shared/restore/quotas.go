@@ -10,7 +10,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 )
 
@@ -26,7 +25,7 @@ func restoreQuotas(ctx context.Context, env *cmdenv.Env, setting string) error {
 		req := &adminv1.SetQuotaRequest{Quota: health.QuotaMessage(q), IfAbsent: true}
 		set, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.SetQuota, req)
 		switch own := set.GetPreviousLimitBytes(); {
-		case settingRefused(ctx, err) || kverr.KindOf(err) == kverr.Format:
+		case settingRefused(ctx, err):
 			env.Out.Note("warning: the backup has a quota of %s for %s; use kvctl quota set, because this failed: %v", size, q.Scope, err)
 		case err != nil:
 			return fmt.Errorf("restore a quota: %w", err)

@@ -19,7 +19,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/pacing"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // restoreResult is what a restore did.
@@ -28,8 +27,6 @@ type restoreResult struct {
 	access   *restoredAccess // nil if users and roles were not restored
 	settings map[string]string
 }
-
-var errBackupLevel = &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("the backup has collections in a newer format; %s", feature.LargeCollections.Requirement())}
 
 // Run restores what the flags select, and prints the result.
 func Run(ctx context.Context, env *cmdenv.Env, f Flags) error {
@@ -47,7 +44,7 @@ func Run(ctx context.Context, env *cmdenv.Env, f Flags) error {
 	if !f.accessOnly && !f.isLive(only) {
 		return runFull(ctx, env, f)
 	}
-	source, err := f.openFor(ctx, env)
+	source, err := f.open(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -76,27 +73,12 @@ func Run(ctx context.Context, env *cmdenv.Env, f Flags) error {
 }
 
 func runFull(ctx context.Context, env *cmdenv.Env, f Flags) error {
-	source, done, err := restoreInSteps(ctx, env, f, func() (*Source, error) { return f.openFor(ctx, env) })
+	source, done, err := restoreInSteps(ctx, env, f, func() (*Source, error) { return f.open(ctx, env) })
 	if err != nil {
 		return err
 	}
 	remindOfSchedule(ctx, env, source.Past.Manifest)
 	return printSummary(env.Out, source, done)
-}
-
-// openFor is open for a cluster that exists, and must have the features that the source needs.
-func (f Flags) openFor(ctx context.Context, env *cmdenv.Env) (*Source, error) {
-	source, err := f.open(ctx, env)
-	if err != nil || f.accessOnly {
-		return source, err
-	}
-	if source.Past.Extended() {
-		err = clusterops.RequireExtended(ctx, env)
-	}
-	if err == nil && source.Past.Extended5() {
-		err = clusterops.RequireFeature(ctx, env.Cluster, feature.LargeCollections, errBackupLevel)
-	}
-	return source, err
 }
 
 func printSummary(out *output.Printer, source *Source, done restoreResult) error {

@@ -18,8 +18,6 @@ import (
 	agekeys "filippo.io/age"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
@@ -29,10 +27,8 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/dump"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // site is a cluster, with kvctl and a client of all its databases.
@@ -246,32 +242,17 @@ func TestBK3_CollectionsAreRestoredToEveryPointInTime(t *testing.T) {
 		to.run(t.Context(), exit.Conflict, "", restore...) // it is not empty
 		to.kvctl(append(restore, "--if-absent")...)
 		to.wantLines(states[0])
-
-		old := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.DatabaseLevel - 1 }})
-		old.run(t.Context(), exit.Conflict, "", restore...)
-		old.wantLines("")
 	})
 }
 
-func TestBK4_OlderToolsFailOnlyWithCollectionsOrDatabases(t *testing.T) {
+func TestBK4_CollectionsAndDatabasesNeedTheExtendedFormat(t *testing.T) {
 	for line, format := range map[string]int{`{"key":"k","value":""}`: 1, `{"db":1,"key":"k","value":""}`: 3, `{"key":"k","set":[""]}`: 3} {
 		synctest.Test(t, func(t *testing.T) {
 			s, ctx, dir := newSite(t, 1), t.Context(), t.TempDir()
 			conn := s.cluster.Conn(0)
 			defer conn.Close()
 			s.wantLines("")
-			watch, err := kvv1.NewKVClient(conn).Watch(ctx, &kvv1.WatchRequest{Shard: 2, Slots: &kvv1.Arc{To: shardmap.Slots}, FromNow: true})
-			s.must(nil, err)
-			s.must(watch.Recv())
 			s.load(exit.OK, line)
-			s.kvctl("put", "later", "")
-			var frame *kvv1.WatchFrame
-			for err == nil && len(frame.GetSets()) == 0 {
-				frame, err = watch.Recv()
-			}
-			if (err == nil) != (format == 1) {
-				t.Errorf("an older follower after %s: %v", line, err)
-			}
 
 			for range 2 { // the second backup does not read the shard
 				s.kvctl("backup", "create", "--to", dir)
@@ -286,40 +267,7 @@ func TestBK4_OlderToolsFailOnlyWithCollectionsOrDatabases(t *testing.T) {
 			cut, err := admin.CreateCut(ctx, &adminv1.CreateCutRequest{})
 			s.must(nil, err)
 			if _, err := admin.ReadCut(ctx, &adminv1.ReadCutRequest{Cut: cut.GetCut(), Shard: 2}); (err == nil) != (format == 1) {
-				t.Errorf("an older backup of %s: %v", line, err)
-			}
-		})
-	}
-}
-
-func TestBK4_AnOlderExportOmitsNothing(t *testing.T) {
-	for _, tc := range []struct {
-		line           string
-		older, current error // of a scan of all values
-	}{
-		{`{"key":"k","value":""}`, nil, nil},
-		{`{"key":"k","set":[""]}`, kverr.WrongType, client.ErrWrongType},
-		{`{"db":1,"key":"k","set":[""]}`, kverr.Invalid, nil},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			s, ctx := newSite(t, 1), t.Context()
-			s.load(exit.OK, tc.line)
-			conn := s.cluster.Conn(0)
-			defer conn.Close()
-			scan, err := kvv1.NewKVClient(conn).Scan(ctx, &kvv1.ScanRequest{Shard: 2, Slots: &kvv1.Arc{To: shardmap.Slots}, Order: kvv1.ScanOrder_SCAN_ORDER_SLOT})
-			s.must(nil, err)
-			if _, err := scan.Recv(); !errors.Is(wire.ErrorFromStatus(err, wire.Unsent), tc.older) {
-				t.Errorf("an older export of %s: %v", tc.line, err)
-			}
-
-			kv, err := client.Open(ctx, s.cluster.Servers[0].Address(), client.WithDialer(s.cluster.Dial))
-			s.must(nil, err)
-			defer kv.Close()
-			for _, failure := range kv.Scan(ctx, client.All(), client.BySlot()) {
-				err = failure
-			}
-			if !errors.Is(err, tc.current) {
-				t.Errorf("a current client's scan of %s: %v", tc.line, err)
+				t.Errorf("a read without extended of %s: %v", line, err)
 			}
 		})
 	}

@@ -203,7 +203,8 @@ func TestListFailsUnlessTheNewestBackupIsRestorable(t *testing.T) {
 
 func TestAGapAfterTheNewestBackupFailsListAndVerify(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, dir := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, NewestLevel: func(int) int { return 4 }}), t.TempDir()
+		s, dir := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1}), t.TempDir()
+		s.kvctl("settings", "set", "history-keep", "0")
 		s.follow(exit.OK, dir)()
 		for range 12 { // more than the history in memory holds
 			s.must(s.kv.Put(t.Context(), "k", make([]byte, 512<<10)))

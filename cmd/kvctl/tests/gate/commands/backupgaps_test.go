@@ -15,7 +15,8 @@ import (
 
 func TestListAndVerifyNameAGapAndSucceed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, dir := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, NewestLevel: func(int) int { return 4 }}), t.TempDir()
+		s, dir := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1}), t.TempDir()
+		s.kvctl("settings", "set", "history-keep", "0")
 		follow := func() {
 			ctx, interrupt := context.WithCancelCause(t.Context())
 			time.AfterFunc(10*time.Second, func() { interrupt(exit.ErrInterrupted) })

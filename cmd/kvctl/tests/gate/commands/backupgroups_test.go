@@ -15,8 +15,6 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const streamWithGroup = `{"key":"x","stream":[["2-0","f","v"],["3-0","f","v"]],"last_id":"9-0","metadata":[` +
@@ -91,8 +89,5 @@ func TestBK4_GroupsAreRestoredAndHaveANewFormat(t *testing.T) {
 			to.wantLines(states[i])
 			to.must(to.kv.DeleteRange(t.Context(), client.All(), nil))
 		}
-		old := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeCollectionLevel - 1 }})
-		old.run(t.Context(), exit.Conflict, "", "backup", "restore", "--from", dir)
-		old.wantLines("")
 	})
 }

@@ -2,13 +2,8 @@ package commands
 
 import (
 	"testing"
-	"testing/synctest"
 
-	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestDataCommandsUseTheirDatabase(t *testing.T) {
@@ -21,14 +16,5 @@ func TestDataCommandsUseTheirDatabase(t *testing.T) {
 		r.start("delete-range", "--all", "--yes", "--database", "1")(exit.OK)
 		r.start("get", "k", "--database", "1")(exit.NotFound)
 		r.wantValue("k", "zero")
-	})
-}
-
-func TestDB3_NoDatabaseIsOpenedWhileNodesMayIgnoreIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.DatabaseLevel - 1 }})
-		if _, err := cmdenv.OpenDatabase(t.Context(), 1, c.Servers[0].Address(), []client.Option{client.WithDialer(c.Dial)}); err != cmdenv.ErrNoDatabases {
-			t.Fatalf("got %v", err)
-		}
 	})
 }

@@ -26,7 +26,6 @@ import (
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // wantStderr runs a command, and checks its exit code and a part of its messages.
@@ -229,13 +228,6 @@ func TestBK5_AnExportThatLosesItsSnapshotFails(t *testing.T) {
 			t.Error("a stalled export kept its snapshot on a low disk")
 		}
 		s.wantStderr(exit.NoSpace, "omit --consistent", "export", "--consistent")
-	})
-}
-
-func TestAConsistentExportNeedsItsClusterVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.ConsistentExportLevel - 1 }})
-		s.wantStderr(exit.Conflict, "upgrade finish", "export", "--consistent")
 	})
 }
 

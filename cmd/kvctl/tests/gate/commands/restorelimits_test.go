@@ -15,7 +15,6 @@ import (
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 func (s site) wantSetting(name, want string) {
@@ -43,10 +42,6 @@ func TestTheLargestStreamEntryIsRestoredAndImported(t *testing.T) {
 		s.kvctl("del", key)
 		s.load(exit.OK, want)
 		s.wantLines(want)
-
-		older := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeCollectionLevel - 1 }})
-		older.run(t.Context(), exit.Conflict, "", "backup", "restore", "--from", dir)
-		older.wantLines("")
 	})
 }
 

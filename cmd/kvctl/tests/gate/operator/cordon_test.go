@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -187,9 +186,8 @@ func TestMT2_ACordonedNodeReceivesNoReplicasButCanBeDrained(t *testing.T) {
 
 func TestACordonIsValidated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := operate(t, nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 1, NewestLevel: func(int) int { return shardmap.CordonLevel - 1 }}))
+		o := operate(t, nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 1}))
 		o.expect(exitUsage, "node cordon n1 --for 0s", "positive")
 		o.expect(exitUsage, "node cordon n1 --for 169h", "between 1s and 168h")
-		o.expect(exitConflict, "node cordon n1", "cluster version 4 is required for cordons")
 	})
 }

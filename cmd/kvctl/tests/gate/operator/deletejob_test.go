@@ -81,24 +81,16 @@ func TestARangeDeleteEndsWithAnInterruptButNotWithItsNode(t *testing.T) {
 }
 
 func TestDeleteRangeWorksWithoutJobs(t *testing.T) {
-	for _, level := range []int{shardmap.DeleteJobLevel - 1, shardmap.DeleteJobLevel} {
-		synctest.Test(t, func(t *testing.T) {
-			o := operate(t, nodetest.Start(t, nodetest.Options{NewestLevel: func(int) int { return level }}))
-			o.putKeys("a/", 50)
-			refusal, note := exit.Conflict, ""
-			command := "delete-range a/ --yes -o json"
-			if level == shardmap.DeleteJobLevel {
-				o.LoseReplicas(shardmap.SystemShard)
-				time.Sleep(time.Second)
-				refusal, note = exit.Unavailable, "deletes the keys itself"
-				o.expect(refusal, command, "--include-changed") // it could not spare newer writes
-				command += " --include-changed"
-			}
-			o.expect(refusal, "delete-range a/ --yes --detach")
-			o.expect(refusal, "delete-range a/ --yes --rate 10")
-			o.expect(exit.OK, command, `"deleted": 50`, note)
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		o := operate(t, nodetest.Start(t, nodetest.Options{}))
+		o.putKeys("a/", 50)
+		o.LoseReplicas(shardmap.SystemShard)
+		time.Sleep(time.Second)
+		o.expect(exit.Unavailable, "delete-range a/ --yes -o json", "--include-changed") // it could not spare newer writes
+		o.expect(exit.Unavailable, "delete-range a/ --yes --detach")
+		o.expect(exit.Unavailable, "delete-range a/ --yes --rate 10")
+		o.expect(exit.OK, "delete-range a/ --yes -o json --include-changed", `"deleted": 50`, "deletes the keys itself")
+	})
 }
 
 func TestSizesIncludeCollections(t *testing.T) {
