@@ -45,11 +45,10 @@ The command needs the view permission. A key that you may not read is shown as (
 are never recorded.
 
 -o json prints threshold_us (of the queried node), complete and requests (time, node, node_name,
-shard, operation, key, operations, error and stages, the last as for kvctl put --explain). key is
-null if it is hidden, and unlike in the table it is never shortened. hold_us is the part of QUEUE
-spent waiting for readers of a range, and check_us the part of QUORUM spent comparing ranges.
-Each request also has command (such as hset, or empty unless it ran on a collection), and the database
-and name under which clients know the key; key itself is the stored form, for --database all.
+shard, operation, key, database, operations, error and stages, the last as for kvctl put --explain).
+key and database are null if the key is hidden, and unlike in the table it is never shortened. hold_us
+is the part of QUEUE spent waiting for readers of a range, and check_us the part of QUORUM spent
+comparing ranges. command is one such as hset, or empty unless the request ran on a collection.
 
 Exit code 5 means that the requests of a node are missing; those of the others are still printed.`,
 		Example: "  kvctl slowlog\n  kvctl slowlog --limit 500 -o json | jq '.requests | max_by(.stages.total_us)'",
@@ -119,21 +118,17 @@ func slowlogJSON(c output.Coding, report *adminv1.SlowRequestsResponse) output.O
 	us := func(n uint64) time.Duration { return time.Duration(n) * time.Microsecond }
 	requests := []output.Object{}
 	for _, r := range report.GetRequests() {
-		key := output.Member{c.Name("key"), nil}
-		if len(r.GetKey()) > 0 {
-			key = c.Field("key", string(r.GetKey()))
-		}
+		key, db := keyJSON(c, r.GetKey())
 		t := r.GetTiming()
 		stages := client.Stages{
 			Queue: us(t.GetQueueUs()), Lease: us(t.GetLeaseUs()), Sync: us(t.GetSyncUs()), Quorum: us(t.GetQuorumUs()), Apply: us(t.GetApplyUs()),
 		}
-		request := output.Object{
+		requests = append(requests, output.Object{
 			{"time", output.Instant(time.UnixMicro(int64(r.GetUnixUs())))}, {"node", r.GetNodeId()}, {"node_name", r.GetNodeName()},
-			{"shard", r.GetShard()}, {"operation", r.GetOperation()}, key, {"operations", r.GetOperations()},
+			{"shard", r.GetShard()}, {"operation", r.GetOperation()}, key, db, {"operations", r.GetOperations()},
 			{"error", r.GetError()}, {"stages", output.StagesJSON(stages)}, {"hold_us", t.GetHoldUs()}, {"check_us", t.GetCheckUs()},
 			{"command", r.GetCommand()},
-		}
-		requests = append(requests, append(request, keyNameJSON(c, r.GetKey())...))
+		})
 	}
 	return output.Object{{"threshold_us", report.GetThresholdUs()}, {"complete", len(report.GetMissing()) == 0}, {"requests", requests}}
 }

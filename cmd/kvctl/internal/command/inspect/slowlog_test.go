@@ -44,7 +44,7 @@ func TestSlowlogCommand(t *testing.T) {
 		"some in JSON":    {some, "json", exit.OK, []string{`"key_base64": "G1sySgn/"`, `"key": null`, `"total_us": 1250000`}},
 		"ranges in JSON":  {ranged, "json", exit.OK, []string{`"total_us": 9`, `"hold_us": 2`, `"check_us": 3`}},
 		"hash":            {hash, "table", exit.OK, []string{" hset ", " cart (database 7)"}},
-		"hash in JSON":    {hash, "json", exit.OK, []string{`"operation": "collection"`, `"key": "` + storedCart, `"command": "hset"`, `"database": 7`, `"name": "cart"`}},
+		"hash in JSON":    {hash, "json", exit.OK, []string{`"operation": "collection"`, `"key": "cart"`, `"command": "hset"`, `"database": 7`}},
 		"partial":         {partial, "table", exit.Unavailable, []string{"(hidden)", "n2 are not included: refused"}},
 		"partial in JSON": {partial, "json", exit.Unavailable, []string{`"complete": false`}},
 	} {

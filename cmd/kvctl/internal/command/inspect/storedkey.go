@@ -5,11 +5,11 @@ import (
 	"github.com/ringfort/ringfort/internal/database"
 )
 
-// keyNameJSON returns the members database and name of a stored key, which are null if it is hidden.
-func keyNameJSON(c output.Coding, stored []byte) output.Object {
+// keyJSON returns the members key and database of a stored key, which are null if it is hidden.
+func keyJSON(c output.Coding, stored []byte) (key, db output.Member) {
 	if len(stored) == 0 {
-		return output.Object{{"database", nil}, {c.Name("name"), nil}}
+		return output.Member{c.Name("key"), nil}, output.Member{"database", nil}
 	}
-	db, key := database.Split(stored)
-	return output.Object{{"database", int(db)}, c.Field("name", string(key))}
+	number, name := database.Split(stored)
+	return c.Field("key", string(name)), output.Member{"database", int(number)}
 }

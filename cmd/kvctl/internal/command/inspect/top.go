@@ -46,12 +46,11 @@ the report starts with that advice.
 On a terminal the view refreshes every few seconds until you press Ctrl-C. With --once, with -o
 json or in a pipe, the command prints one report.
 
--o json prints window_s, complete, keys (key, slot, shard), slots (slot, shard), shards (id,
-data_bytes, leader), nodes (name, id) and missing (name, id, reason). The entries of the first four
-lists also have reads_per_second and writes_per_second. key is null if you may not read it, and
-data_bytes and leader are null if they are unknown. All shards and nodes are listed, whatever
---limit says. Each key also has the database and name under which clients know it; key itself is the
-stored form, for --database all. layout_advice is as in kvctl cluster status.
+-o json prints window_s, complete, keys (key, database, slot, shard), slots (slot, shard), shards
+(id, data_bytes, leader), nodes (name, id) and missing (name, id, reason). The entries of the first
+four lists also have reads_per_second and writes_per_second. key and database are null if you may
+not read the key, and data_bytes and leader are null if they are unknown. All shards and nodes are
+listed, whatever --limit says. layout_advice is as in kvctl cluster status.
 
 Exit code 5 means that a node did not report; the load on the others is still printed.`,
 		Example: "  kvctl top\n  kvctl top --once --limit 50\n  kvctl top -o json",

@@ -78,7 +78,7 @@ func TestTopAndLocate(t *testing.T) {
 		{odd, "top", exit.OK, []string{`"\x1b[2J\xff" 777 3 1,200 2.5`, `"a\tb\n\u009b\u202e"`, "(not readable by you) 777", "kkk... 777"}},
 		{odd, "top -o json", exit.OK, []string{`"key_base64": "G1sySv8="`, `"key": null`}},
 		{trafficOn(storedCart), "top", exit.OK, []string{"WRITES/S cart (database 7) 777"}},
-		{trafficOn(storedCart), "top -o json", exit.OK, []string{`"key": "` + storedCart, `"database": 7`, `"name": "cart"`}},
+		{trafficOn(storedCart), "top -o json", exit.OK, []string{`"key": "cart"`, `"database": 7`}},
 		{nil, "locate foo", exit.OK, []string{"ZONES 12182 3 n1 n1", "west"}},
 		{nil, "locate foo -o json", exit.OK, []string{`"node": "n1"`, `"zone": "west"`}},
 	} {

@@ -154,12 +154,8 @@ func (r *topReport) json() output.Object {
 	}
 	keys, slots, shards, nodes := []output.Object{}, []output.Object{}, []output.Object{}, []output.Object{}
 	for _, k := range r.traffic.GetKeys() {
-		key := r.coding.Field("key", string(k.GetKey()))
-		if len(k.GetKey()) == 0 {
-			key.Value = nil
-		}
-		hot := withRate(output.Object{key, {"slot", k.GetSlot()}, {"shard", k.GetShard()}}, k.GetRate())
-		keys = append(keys, append(hot, keyNameJSON(r.coding, k.GetKey())...))
+		key, db := keyJSON(r.coding, k.GetKey())
+		keys = append(keys, withRate(output.Object{key, db, {"slot", k.GetSlot()}, {"shard", k.GetShard()}}, k.GetRate()))
 	}
 	for _, s := range r.traffic.GetSlots() {
 		slots = append(slots, withRate(output.Object{{"slot", s.GetSlot()}, {"shard", s.GetShard()}}, s.GetRate()))
