@@ -23,12 +23,12 @@ func Divide(m *shardmap.Map, slots shardmap.Arc) (parts []shardmap.Arc) {
 	return parts
 }
 
-// Run calls del for each part, with up to width calls at once, and returns their errors. After an error it
-// begins no more parts, and the calls in progress should return nil as soon as they see stopped.
+// runParts calls del for each part, with up to width calls at once, and returns their errors. After an error
+// it begins no more parts, and the calls in progress should return nil as soon as they see stopped.
 //
 // Under a rate limit or on a full disk, concurrent batches can time out where a single one would not. If
-// all errors are of that kind, Run therefore continues with one part at a time.
-func Run[Part any](parts []Part, width int, del func(part Part, stopped func() bool) error, overloaded func(error) bool) (errs []error) {
+// all errors are of that kind, it therefore continues with one part at a time.
+func runParts[Part any](parts []Part, width int, del func(part Part, stopped func() bool) error, overloaded func(error) bool) (errs []error) {
 	var (
 		workers sync.WaitGroup
 		next    atomic.Int64
@@ -65,7 +65,7 @@ func Run[Part any](parts []Part, width int, del func(part Part, stopped func() b
 		}
 	}
 	if errs != nil && retry {
-		return Run(rest, 1, del, overloaded)
+		return runParts(rest, 1, del, overloaded)
 	}
 	return errs
 }

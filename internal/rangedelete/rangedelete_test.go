@@ -21,7 +21,7 @@ func TestRun(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var active, done atomic.Int32
 			began := time.Now()
-			errs := Run(make([]int, 9), 3, func(_ int, stopped func() bool) error {
+			errs := runParts(make([]int, 9), 3, func(_ int, stopped func() bool) error {
 				defer active.Add(-1)
 				if active.Add(1) > tc.capacity {
 					time.Sleep(time.Millisecond)

@@ -93,53 +93,32 @@ func (e *Executor) authorizeDeleteRange(ctx context.Context, keys client.Keys) e
 }
 
 func (e *Executor) deleteRange(ctx context.Context, keys client.Keys, slots []shardmap.Arc) (deleted uint64, err error) {
-	// One scan of all shards is cheaper for the many ranges that fit in the first batch.
-	deleted, err = e.deleteKeys(ctx, func(yield func(string, error) bool) {
-		n := 0
-		for key, err := range e.ScanKeys(ctx, keys, slots) {
-			if n++; !yield(key, err) || n == deleteBatch {
-				return
-			}
-		}
-	})
-	if err != nil || deleted < deleteBatch {
-		return deleted, err
-	}
-	more, err := e.deleteShards(ctx, keys, slots)
-	if err != nil {
-		err = partlyDeleted(err)
-	}
-	return deleted + more, err
-}
-
-// deleteShards deletes in many shards at once.
-func (e *Executor) deleteShards(ctx context.Context, keys client.Keys, slots []shardmap.Arc) (uint64, error) {
-	c, leave, err := e.enterScan(ctx)
+	c, leave, err := e.enter(ctx, kvserver.VerbScan, keys)
 	if err != nil {
 		return 0, err
 	}
-	defer leave()
-	var parts []shardmap.Arc
-	for _, arc := range slots {
-		parts = append(parts, rangedelete.Divide(e.Map(), arc)...)
+	places := 1
+	defer func() {
+		for range places {
+			leave()
+		}
+	}()
+	width := func() int {
+		wanted := rangedelete.Width(len(e.Map().Nodes()))
+		for places*shardsPerScan < wanted && e.enterSpareScan() {
+			places++
+		}
+		return min(places*shardsPerScan, wanted)
 	}
-	var deleted atomic.Uint64
-	width, wanted := shardsPerScan, rangedelete.Width(len(e.Map().Nodes()))
-	for ; width < wanted && e.enterSpareScan(); width += shardsPerScan {
-		defer leave()
-	}
-	errs := rangedelete.Run(parts, min(width, wanted), func(part shardmap.Arc, stopped func() bool) error {
-		d := &rangeDelete{Executor: e}
-		defer func() { deleted.Add(d.deleted) }()
-		return d.run(ctx, func(yield func(string, error) bool) {
+	return e.deleteKeys(ctx, slots, width, func(ctx context.Context, part shardmap.Arc) iter.Seq2[string, error] {
+		return func(yield func(string, error) bool) {
 			for item, err := range c.Scan(ctx, keys.InSlots(part), client.BySlot(), client.KeysOnly()) {
-				if stopped() || !yield(item.Key, cmp.Or(e.AuthorizeScan(ctx, keys), fromClient(err))) { // X1
+				if !yield(item.Key, cmp.Or(e.AuthorizeScan(ctx, keys), asRangeDelete(err))) { // X1
 					return
 				}
 			}
-		})
-	}, func(err error) bool { return errors.Is(err, kverr.Overloaded) })
-	return deleted.Load(), cmp.Or(errs...)
+		}
+	})
 }
 
 // enterSpareScan admits a further scan of a caller, if that leaves half of them to others.
@@ -155,70 +134,50 @@ func (e *Executor) enterSpareScan() bool {
 	}
 }
 
-func (e *Executor) deleteKeys(ctx context.Context, keys iter.Seq2[string, error]) (deleted uint64, err error) {
-	return (&rangeDelete{Executor: e}).deleteAll(ctx, keys)
-}
-
-// deleteAll is run with an error that tells whether keys may be gone (X4).
-func (d *rangeDelete) deleteAll(ctx context.Context, keys iter.Seq2[string, error]) (deleted uint64, err error) {
-	if err = d.run(ctx, keys); err != nil && (d.deleted > 0 || d.inDoubt) {
+// deleteKeys deletes what scan finds. Its error tells whether keys may be gone (X4).
+func (e *Executor) deleteKeys(ctx context.Context, slots []shardmap.Arc, width func() int,
+	scan func(context.Context, shardmap.Arc) iter.Seq2[string, error],
+) (uint64, error) {
+	var inDoubt atomic.Bool // a delete that was not acknowledged may have been applied
+	del := func(ctx context.Context, keys []string) (deleted uint64, err error) {
+		db, ops := database.From(ctx), make([]*kvv1.Operation, len(keys))
+		for i, key := range keys {
+			ops[i] = &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: db.Store([]byte(key))}
+		}
+		for _, a := range e.Do(ctx, ops, Mode{}) { // the other shards continue when one fails
+			if a.Error == nil {
+				deleted++
+				continue
+			}
+			inDoubt.CompareAndSwap(false, kindOf(a) == kverr.OutcomeUnknown)
+			err = cmp.Or(err, wire.ErrorFromProto(a.Error))
+		}
+		return deleted, err
+	}
+	d := rangedelete.Deletion{
+		Batch: deleteBatch, Scan: scan, Delete: del, Width: width,
+		Overloaded: func(err error) bool { return errors.Is(err, kverr.Overloaded) },
+		Divide:     func(arc shardmap.Arc) []shardmap.Arc { return rangedelete.Divide(e.Map(), arc) },
+	}
+	deleted, errs := d.Run(ctx, slots)
+	err := cmp.Or(errs...)
+	if err != nil && (deleted > 0 || inDoubt.Load()) {
 		err = partlyDeleted(err)
 	}
-	return d.deleted, err
+	return deleted, err
 }
 
 func partlyDeleted(cause error) error {
 	return kverr.New(kverr.OutcomeUnknown, "some of the keys may remain; run the command again: %w", cause)
 }
 
-// rangeDelete deletes what one scan finds.
-type rangeDelete struct {
-	*Executor
-	batch   []*kvv1.Operation
-	deleted uint64
-	inDoubt bool // a delete that was not acknowledged may have been applied
-}
-
-func (d *rangeDelete) run(ctx context.Context, keys iter.Seq2[string, error]) error {
-	db := database.From(ctx)
-	for key, err := range keys {
-		if err != nil {
-			return cmp.Or(d.flush(ctx), asRangeDelete(err)) // the keys found so far may be in shards that work
-		}
-		d.batch = append(d.batch, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: db.Store([]byte(key))})
-		if len(d.batch) == deleteBatch {
-			if err := d.flush(ctx); err != nil {
-				return err
-			}
-		}
-	}
-	return d.flush(ctx)
-}
-
 // asRangeDelete makes an error of the scan name the operation that the caller asked for.
 func asRangeDelete(err error) error {
 	scan, ok := errors.AsType[*client.Error](err)
 	if !ok {
-		return err
+		return fromClient(err)
 	}
 	renamed := *scan
 	renamed.Op = "delete range"
 	return fromClient(&renamed)
-}
-
-// flush looks at every answer, because the other shards continue when one fails.
-func (d *rangeDelete) flush(ctx context.Context) (err error) {
-	for _, a := range d.Do(ctx, d.batch, Mode{}) {
-		if a.Error == nil {
-			d.deleted++
-			continue
-		}
-		if kindOf(a) == kverr.CondFailed {
-			continue
-		}
-		d.inDoubt = d.inDoubt || kindOf(a) == kverr.OutcomeUnknown
-		err = cmp.Or(err, wire.ErrorFromProto(a.Error))
-	}
-	d.batch = nil
-	return err
 }

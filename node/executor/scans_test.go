@@ -1,10 +1,19 @@
 package executor
 
 import (
+	"context"
+	"iter"
 	"testing"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
+
+func threeKeys(context.Context, shardmap.Arc) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		_ = yield("{t}1", nil) && yield("{t}2", nil) && yield("{t}3", nil)
+	}
+}
 
 func TestX4_ARangeDeleteCountsWhatWasAcknowledged(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
@@ -19,9 +28,7 @@ func TestX4_ARangeDeleteCountsWhatWasAcknowledged(t *testing.T) {
 			{kinds(kverr.Denied, kverr.OutcomeUnknown), 0, kverr.OutcomeUnknown},
 		} {
 			w.script(tc.answers)
-			deleted, err := w.executor.deleteKeys(w.ctx, func(yield func(string, error) bool) {
-				_ = yield("{t}1", nil) && yield("{t}2", nil) && yield("{t}3", nil)
-			})
+			deleted, err := w.executor.deleteKeys(w.ctx, []shardmap.Arc{{To: shardmap.Slots}}, nil, threeKeys)
 			if deleted != tc.deleted || kverr.KindOf(err) != tc.want {
 				t.Errorf("%v: got %d and %v, want %d and %v", tc.answers, deleted, err, tc.deleted, tc.want)
 			}
