@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/expiring"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/watchhub"
@@ -100,11 +101,11 @@ type Checker struct {
 	opts       Options
 	queue      holds.Queue
 	usage      holds.Usage
-	fileReads  chan struct{}              // a semaphore
-	verdicts   [Changed + 1]atomic.Uint64 // errors have no verdict
-	turns      atomic.Uint64              // spreads checks over the replicas
-	placements atomic.Uint64              // counts the tries to place a hold
-	failed     suspects                   // they are the last choice for a check
+	fileReads  chan struct{}                 // a semaphore
+	verdicts   [Changed + 1]atomic.Uint64    // errors have no verdict
+	turns      atomic.Uint64                 // spreads checks over the replicas
+	placements atomic.Uint64                 // counts the tries to place a hold
+	failed     expiring.Set[shardmap.NodeID] // they are the last choice for a check
 }
 
 // New returns a checker.

@@ -18,6 +18,9 @@ import (
 // nodeTimeout is how long a node may take before another is asked.
 const nodeTimeout = 2 * time.Second
 
+// suspectFor is how long a node that has failed is the last choice.
+const suspectFor = 5 * time.Second
+
 var errNoReplica = kverr.New(kverr.Unavailable, "no replica could confirm that it is up to date")
 
 // share is the slots that one node checks.
@@ -115,7 +118,7 @@ func (c *Checker) checkShare(ctx context.Context, req *Request, s share, tried [
 		return res, nil
 	}
 	if ctx.Err() != context.Canceled {
-		c.failed.add(s.node)
+		c.failed.Add(s.node, suspectFor)
 	}
 	other, err := c.checkSlots(ctx, req, rest, append(slices.Clip(tried), s.node), cmp.Or[error](err, errNoReplica))
 	res.add(other)
@@ -161,7 +164,7 @@ func (c *Checker) fewestNodes(rec shardmap.Record, shares []share, leading map[s
 // choose returns the best untried node with a replica of the shard, or "".
 func (c *Checker) choose(rec shardmap.Record, preferred, tried []shardmap.NodeID) (fallback shardmap.NodeID) {
 	self := c.opts.Self
-	if _, here := rec.On(self); here && !slices.Contains(tried, self) && !c.failed.has(self) {
+	if _, here := rec.On(self); here && !slices.Contains(tried, self) && !c.failed.HasAny(self) {
 		return self
 	}
 	candidates := append(preferred, c.opts.Leaders.Leader(rec.Shard).Node)
@@ -172,7 +175,7 @@ func (c *Checker) choose(rec shardmap.Record, preferred, tried []shardmap.NodeID
 		if node == "" || slices.Contains(tried, node) {
 			continue
 		}
-		if !c.failed.has(node) && !c.opts.Leaders.Silent(node) {
+		if !c.failed.HasAny(node) && !c.opts.Leaders.Silent(node) {
 			return node
 		}
 		fallback = cmp.Or(fallback, node)

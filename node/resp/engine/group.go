@@ -70,7 +70,7 @@ func runGroup(jobs []*job, id queueID, t *turn) {
 			g.deadline = time.Now().Add(executor.Timeout)
 		}
 	} else {
-		g.declineIf(func(j *job) bool { return g.stalled.hasAny(j.shards...) || j.forbidden() }) // either may have changed while it waited
+		g.declineIf(func(j *job) bool { return g.stalled.HasAny(j.shards...) || j.forbidden() }) // either may have changed while it waited
 		if len(g.jobs) == 0 {
 			return
 		}

@@ -113,7 +113,7 @@ func (j *job) add(c *Command) bool {
 	if j.wouldRewrite(c, manySlots) {
 		return false
 	}
-	if !total.fits(j.shardMap) || !j.permits(c) || j.session.stalled.hasAny(more.shards...) {
+	if !total.fits(j.shardMap) || !j.permits(c) || j.session.stalled.HasAny(more.shards...) {
 		return false
 	}
 	if len(j.commands) == 0 || !c.batchesWith(j.commands[len(j.commands)-1]) {
@@ -193,7 +193,7 @@ func (j *job) queueID() queueID {
 	switch {
 	case j.family != "":
 		return queueID{user: j.user(), family: j.family}
-	case !j.writes && j.session.locked.hasAny(j.shards...):
+	case !j.writes && j.session.locked.HasAny(j.shards...):
 		return queueID{}
 	case !j.writes:
 		return queueID{user: j.user(), readOnly: true, shards: j.shards.Key()}

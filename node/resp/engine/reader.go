@@ -93,7 +93,7 @@ func (r *reader) noteBaselines(m *shardmap.Map, ops []*kvv1.Operation, answers [
 
 // isNear reports whether this node has a replica of a shard that keeps up with it.
 func (e *Engine) isNear(shard shardmap.ShardID) bool {
-	return e.executor.Hosts(shard) && !e.lagging.hasAny(shard)
+	return e.executor.Hosts(shard) && !e.lagging.HasAny(shard)
 }
 
 // readNearest reads the local replicas as they are, and the leaders of other shards.
@@ -109,7 +109,7 @@ func (r *reader) catchUp(ctx context.Context, ops []*kvv1.Operation, mode execut
 	answers := r.tryOnce(ctx, ops, kvv1.ReadLevel_READ_LEVEL_SESSION, mode)
 	for i, a := range answers {
 		if !kverr.Kind(a.Error.GetKind()).Decided() {
-			r.lagging.addFor(shardOf(r.executor.Map(), ops[i].Key), lagTime)
+			r.lagging.Add(shardOf(r.executor.Map(), ops[i].Key), lagTime)
 		}
 	}
 	return r.keepUsable(ops, answers, mode)
@@ -169,7 +169,7 @@ func (g *group) ownShard() shardmap.ShardID {
 	if !first.isHot() || !first.writes || first.runs > 0 || len(first.shards) != 1 {
 		return 0
 	}
-	if !g.executor.Leads(first.firstKey()) || g.stalled.hasAny(first.shards...) {
+	if !g.executor.Leads(first.firstKey()) || g.stalled.HasAny(first.shards...) {
 		return 0
 	}
 	return first.shards[0]

@@ -2,11 +2,9 @@ package engine
 
 import (
 	"encoding/binary"
-	"maps"
 	"slices"
-	"sync"
-	"time"
 
+	"github.com/ringfort/ringfort/internal/expiring"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -49,35 +47,4 @@ func (s ShardSet) Key() string {
 const suspicionTime = 2 * executor.Timeout
 
 // suspects are shards that have recently kept a read waiting. The zero value is empty.
-type suspects struct {
-	mu    sync.RWMutex
-	until map[shardmap.ShardID]time.Time
-}
-
-func (s *suspects) add(shard shardmap.ShardID) { s.addFor(shard, suspicionTime) }
-
-func (s *suspects) addFor(shard shardmap.ShardID, d time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.until == nil {
-		s.until = make(map[shardmap.ShardID]time.Time)
-	}
-	now := time.Now()
-	maps.DeleteFunc(s.until, func(_ shardmap.ShardID, until time.Time) bool { return now.After(until) })
-	s.until[shard] = now.Add(d)
-}
-
-func (s *suspects) remove(shard shardmap.ShardID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.until, shard)
-}
-
-func (s *suspects) hasAny(shards ...shardmap.ShardID) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return slices.ContainsFunc(shards, func(shard shardmap.ShardID) bool {
-		until, found := s.until[shard]
-		return found && time.Now().Before(until)
-	})
-}
+type suspects = expiring.Set[shardmap.ShardID]

@@ -124,7 +124,7 @@ func (g *group) admits(j *job, keys [][]byte) bool {
 		i, found := slices.BinarySearchFunc(g.uses, shardmap.SlotOf(key), func(u use, slot shardmap.Slot) int {
 			return cmp.Or(cmp.Compare(u.slot, slot), bytes.Compare(u.key, key))
 		})
-		if found && (g.uses[i].need != command.NeedsValue || g.answers[i].Error != nil) || g.stalled.hasAny(shardOf(j.shardMap, key)) {
+		if found && (g.uses[i].need != command.NeedsValue || g.answers[i].Error != nil) || g.stalled.HasAny(shardOf(j.shardMap, key)) {
 			return false
 		}
 		inScope := slices.Contains(j.shards, shardOf(j.shardMap, key)) || j.scope.family != "" && g.widen(j) // GC6
@@ -188,9 +188,9 @@ func (g *group) readShared(ops []*kvv1.Operation, do func(context.Context, []*kv
 		for i, a := range answers {
 			switch {
 			case a.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OVERLOADED:
-				g.locked.add(shardOf(g.jobs[0].shardMap, ops[i].Key))
+				g.locked.Add(shardOf(g.jobs[0].shardMap, ops[i].Key), suspicionTime)
 			case a.Error != nil:
-				g.stalled.add(shardOf(g.jobs[0].shardMap, ops[i].Key))
+				g.stalled.Add(shardOf(g.jobs[0].shardMap, ops[i].Key), suspicionTime)
 			}
 		}
 	}

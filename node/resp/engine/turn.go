@@ -36,18 +36,18 @@ func (t *turn) await(work func()) {
 // waiting is the executor.WaitFunc for the reads of a command that runs alone. Its turn ends when a shard keeps
 // it waiting, and at once if that shard has just kept another read waiting.
 func (g *group) waiting(shard shardmap.ShardID) (done func(served bool)) {
-	suspected := g.stalled.hasAny(shard)
+	suspected := g.stalled.HasAny(shard)
 	if suspected {
 		g.turn.end()
 	}
 	timer := time.AfterFunc(groupTimeout, func() {
-		g.stalled.add(shard)
+		g.stalled.Add(shard, suspicionTime)
 		g.turn.end()
 	})
 	return func(served bool) {
 		late := !timer.Stop()
 		if served && (suspected || late) {
-			g.stalled.remove(shard)
+			g.stalled.Remove(shard)
 		}
 	}
 }
