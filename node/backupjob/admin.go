@@ -127,7 +127,7 @@ func (s adminService) publish(ctx context.Context, next *peerv1.BackupJob, forge
 	if err != nil {
 		return nil, err
 	}
-	callAll(ctx, s.j, s.j.o.Map().Nodes(), callTimeout, peerv1.BackupJobsClient.OfferBackupJob, stored)
+	callAll(ctx, s.j, s.j.o.Map().Nodes(), callTimeout, peerv1.BackupJobsClient.SaveBackupJob, stored)
 	if replaced.GetSchedule() != nil && replaced.GetMarker() != next.Marker {
 		if replaced.GetSchedule().GetContinuous() && replaced.GetRunner() != "" {
 			s.awaitRunner(ctx, stored)

@@ -87,7 +87,7 @@ func (s peerService) SwapBackupJob(ctx context.Context, req *peerv1.BackupJobReq
 	})
 }
 
-// OfferBackupJob implements peerv1.BackupJobsServer.
+// OfferBackupJob implements peerv1.BackupJobsServer. Only nodes of release 0.8.0 call it.
 func (s peerService) OfferBackupJob(_ context.Context, req *peerv1.BackupJobRequest) (*peerv1.OfferBackupJobResponse, error) {
 	if err := s.admit(req); err != nil {
 		return nil, err

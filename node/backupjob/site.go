@@ -52,7 +52,7 @@ func (j *Job) NoteRestore(ctx context.Context, mark string, done bool) error {
 		return next, nil
 	})
 	if err == nil {
-		callAll(ctx, j, j.o.Map().Nodes(), callTimeout, peerv1.BackupJobsClient.OfferBackupJob, stored)
+		callAll(ctx, j, j.o.Map().Nodes(), callTimeout, peerv1.BackupJobsClient.SaveBackupJob, stored)
 	}
 	return err
 }

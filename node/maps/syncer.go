@@ -8,7 +8,6 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/gossip"
-	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/peers"
@@ -58,11 +57,10 @@ func (s *Syncer) Refresh() {
 func (s *Syncer) Spread(ctx context.Context, m *shardmap.Map) {
 	s.o.Maps.Offer(m)
 	req := &peerv1.OfferMapRequest{Map: wire.MapToProto(m)}
-	fanout.Each(fanout.AtOnce, m.Nodes(), func(_ int, node shardmap.Node) {
-		if _, err := s.o.Pool.Peer(node.ID, peers.StatusTimeout, wire.Unsent).OfferMap(ctx, req); err != nil {
-			s.o.Logger.Debug("could not send the shard map", "node", node.Name, "error", err)
-		}
-	})
+	_, missing := peers.AskAll(ctx, s.o.Pool, m.Nodes(), peerv1.NewPeerClient, peerv1.PeerClient.OfferMap, req)
+	for _, node := range missing {
+		s.o.Logger.Debug("could not send the shard map", "node", node.GetName(), "error", node.GetReason())
+	}
 }
 
 // OfferMap implements peerv1.PeerServer.
