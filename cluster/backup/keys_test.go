@@ -121,7 +121,7 @@ func TestAccessTableIsEncryptedWithTheBackup(t *testing.T) {
 			}
 		}
 		if _, err := create(w.T, newMemory(1), newObjects()).ReadAccess(nil); !errors.Is(err, ErrNoAccess) {
-			w.Errorf("a backup of older nodes: %v", err)
+			w.Errorf("a backup without an access table: %v", err)
 		}
 	})
 }

@@ -147,7 +147,7 @@ func (c *creation) readNode(ctx context.Context, node *source, into []Range) err
 		if reusable {
 			into[i] = r
 			c.packs.Add(int64(len(r.Packs)))
-			c.release(ctx, shard)
+			c.cluster.Release(ctx, c.cut.GetCut(), shard)
 			continue
 		}
 		parts := c.divide(shard)
@@ -159,7 +159,7 @@ func (c *creation) readNode(ctx context.Context, node *source, into []Range) err
 				if read[j], err = c.readRange(ctx, node, part, due); err != nil || int(finished.Add(1)) < len(parts) {
 					return err
 				}
-				c.release(ctx, shard)
+				c.cluster.Release(ctx, c.cut.GetCut(), shard)
 				into[i], err = join(shard, read)
 				return err
 			})
@@ -167,10 +167,6 @@ func (c *creation) readNode(ctx context.Context, node *source, into []Range) err
 	}
 	defer node.finished.Store(true)
 	return readers.Wait()
-}
-
-func (c *creation) release(ctx context.Context, shard *adminv1.CutShard) {
-	c.cluster.Release(ctx, c.cut.GetCut(), shard)
 }
 
 // reusableRange returns a shard's range of the last backup if that is both unchanged and intact.
