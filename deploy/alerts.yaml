@@ -281,15 +281,8 @@ groups:
           description: Check the disks of their followers and the network.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#writes-are-slow
 
-      # The second condition is for older nodes, which do not measure their lag. Nodes are scraped
-      # at different moments, so it compares a replica with an earlier index.
       - alert: RingfortReplicasLag
-        expr: |
-          count by (job, instance) (
-            (ringfort_shard_caught_up == 0 and ringfort_shard_ready == 1)
-            or ringfort_shard_applied_index
-            < on (job, shard) group_left max by (job, shard) (ringfort_shard_commit_index offset 2m)
-          )
+        expr: count by (job, instance) (ringfort_shard_caught_up == 0 and ringfort_shard_ready == 1)
         for: 15m
         labels: {severity: warning}
         annotations:

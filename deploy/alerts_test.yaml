@@ -566,21 +566,9 @@ tests:
         eval_time: 1h
         exp_samples: []
 
-  - name: RingfortReplicasLag fires when a follower stops applying
-    interval: 1m
-    input_series:
-      - {series: 'ringfort_shard_commit_index{job="ringfort",instance="n1",shard="2"}', values: '0+900x60'}
-      - {series: 'ringfort_shard_applied_index{job="ringfort",instance="n2",shard="2"}', values: '0x60'}
-    promql_expr_test:
-      - expr: count(ALERTS{alertname="RingfortReplicasLag",alertstate="firing"})
-        eval_time: 1h
-        exp_samples: [{value: 1}]
-
   - name: RingfortReplicasLag fires when a follower stays some seconds behind
     interval: 1m
     input_series:
-      - {series: 'ringfort_shard_commit_index{job="ringfort",instance="n1",shard="2"}', values: '800+900x60'}
-      - {series: 'ringfort_shard_applied_index{job="ringfort",instance="n2",shard="2"}', values: '0+900x60'}
       - {series: 'ringfort_shard_caught_up{job="ringfort",instance="n2",shard="2"}', values: '0x60'}
       - {series: 'ringfort_shard_ready{job="ringfort",instance="n2",shard="2"}', values: '1x60'}
     promql_expr_test:
@@ -595,16 +583,6 @@ tests:
       - {series: 'ringfort_shard_ready{job="ringfort",instance="n2",shard="2"}', values: '1x60'}
       - {series: 'ringfort_shard_caught_up{job="ringfort",instance="n3",shard="3"}', values: '0x60'}
       - {series: 'ringfort_shard_ready{job="ringfort",instance="n3",shard="3"}', values: '0x60'}
-    promql_expr_test:
-      - expr: count_over_time(ALERTS{alertname="RingfortReplicasLag",alertstate="firing"}[1d])
-        eval_time: 1h
-        exp_samples: []
-
-  - name: RingfortReplicasLag is quiet when a follower of a busy shard is scraped earlier than its leader
-    interval: 1m
-    input_series:
-      - {series: 'ringfort_shard_commit_index{job="ringfort",instance="n1",shard="2"}', values: '800+900x60'}
-      - {series: 'ringfort_shard_applied_index{job="ringfort",instance="n2",shard="2"}', values: '0+900x60'}
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertname="RingfortReplicasLag",alertstate="firing"}[1d])
         eval_time: 1h

@@ -137,7 +137,7 @@ spec:
           startupProbe: {httpGet: {path: /healthz, port: admin, scheme: HTTPS}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}
           # The pod is not ready until its replicas have caught up, so a rolling update and the
           # disruption budget wait for that. From then on it is unready while it is cut off from the
-          # cluster, so that clients go to other pods. Images before 0.8.0 ignore "serving".
+          # cluster, so that clients go to other pods.
           readinessProbe: {httpGet: {path: "/readyz?caught-up&serving", port: admin, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 5}
           livenessProbe: {httpGet: {path: /healthz, port: admin, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           resources:

@@ -40,9 +40,6 @@ func TestValues(t *testing.T) {
 	helmTemplate("--values=testdata/values.yaml").Wants(t, `"--max-value-bytes=8388608"`, `"--balance=off"`, `"--audit-keys=false"`,
 		`"--leader-leases=on"`, `"--previous-values=off"`,
 		"- --allow-fewer-zones", "sidecar: none", "inject: disabled", "activeDeadlineSeconds: 3600")
-	for tag, path := range map[string]string{"0.4.0": "/shards", "v0.3.0-1": "/shards", "0.5.0": "/healthz", "0.10.0": "/healthz", "latest": "/healthz"} {
-		helmTemplate("--set=image.tag="+tag).Wants(t, "startupProbe: {httpGet: {path: "+path)
-	}
 }
 
 func TestUpgrades(t *testing.T) {

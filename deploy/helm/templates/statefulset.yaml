@@ -134,17 +134,11 @@ spec:
             {{- if (.Values.redisSentinel).enabled }}
             - {name: redis-sentinel, containerPort: 7901}
             {{- end }}
-          {{- if regexMatch `^v?0\.[0-4](\D|$)` (toString .Values.image.tag) }}
-          # Images before 0.5.0 ignore ?caught-up, so this probe waits for their replicas instead. That
-          # can take indefinitely long, and a lower threshold would restart the pod.
-          startupProbe: {httpGet: {path: /shards, port: admin, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 1000000}
-          {{- else }}
           # Liveness is not probed until this succeeds, so it must not wait for other nodes.
           startupProbe: {httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}
-          {{- end }}
           # The pod is not ready until its replicas have caught up, so a rolling update and the
           # disruption budget wait for that. From then on it is unready while it is cut off from the
-          # cluster, so that clients go to other pods. Images before 0.8.0 ignore "serving".
+          # cluster, so that clients go to other pods.
           readinessProbe: {httpGet: {path: "/readyz?caught-up&serving", port: admin, scheme: {{ $scheme }}}, periodSeconds: 5, timeoutSeconds: 5}
           livenessProbe: {httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           resources: {{- toYaml .Values.resources | nindent 12 }}
