@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kvjson"
 	"github.com/ringfort/ringfort/node/rangeread"
 )
@@ -54,7 +53,7 @@ func (x *exchange) scan() error {
 	if err != nil {
 		return err
 	}
-	p := page{Items: []json.RawMessage{}, Cursor: x.cursorText(read.Next), Position: read.Start}
+	p := page{Items: []json.RawMessage{}, Cursor: read.Next.String(), Position: read.Start}
 	if request.Separator != "" {
 		p.Prefixes = []json.RawMessage{}
 	}
@@ -68,14 +67,6 @@ func (x *exchange) scan() error {
 	x.setScanSession(level, read.Position)
 	x.respond(http.StatusOK, jsonType, encode(p))
 	return nil
-}
-
-// cursorText returns a form that every node of the cluster can read.
-func (x *exchange) cursorText(c rangeread.Cursor) string {
-	if feature.MarkedCursors.EnabledAt(x.executor.Map().Level()) {
-		return c.String()
-	}
-	return c.Unmarked()
 }
 
 func (x *exchange) setScanSession(c consistency, position client.Token) {
@@ -105,7 +96,7 @@ func parseScan(q query) (r rangeread.Scan, c consistency, err error) {
 	if c, err = q.consistency(); err != nil {
 		return r, c, err
 	}
-	if r.Cursor, err = rangeread.ParseAnyCursor(q["cursor"]); err != nil {
+	if r.Cursor, err = rangeread.ParseCursor(q["cursor"]); err != nil {
 		return r, c, err
 	}
 	if r.Consistent, err = q.consistent(c.level, r.Cursor); err != nil {

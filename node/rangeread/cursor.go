@@ -15,8 +15,7 @@ import (
 //
 // Its text is cursorMark, a body, a dot and a checksum. The body is the key in base64, followed by a dot
 // and the token if there is one, and then by consistentSuffix if the scan is consistent. In a scan of a
-// snapshot, snapshotMark and a checksum follow the key instead. Below cluster version 8, the HTTP port
-// issues the body alone.
+// snapshot, snapshotMark and a checksum follow the key instead.
 type Cursor struct {
 	after string // the last key of the previous page
 	// first is the position of the first page, if that was read at a weak level. No later page may
@@ -27,12 +26,9 @@ type Cursor struct {
 	consistent bool
 	// snapshot is a checksum of the token of the snapshot that the first page was read from.
 	snapshot string
-	// unmarked means that the text had no checksum, so a page may never have issued it.
-	unmarked bool
 }
 
 const (
-	// cursorMark begins no body, because "c1" is not valid base64.
 	cursorMark       = "c1."
 	consistentSuffix = ".c"
 	snapshotMark     = "~"
@@ -52,16 +48,6 @@ func ParseCursor(text string) (Cursor, error) {
 	return c, nil
 }
 
-// ParseAnyCursor also reads the result of [Cursor.Unmarked]. [ReadPage] checks such a cursor further.
-func ParseAnyCursor(text string) (Cursor, error) {
-	c, ok := parseBody(text)
-	if !ok {
-		return ParseCursor(text)
-	}
-	c.unmarked = true
-	return c, nil
-}
-
 func parseBody(body string) (c Cursor, ok bool) {
 	rest, snapshot, _ := strings.Cut(body, snapshotMark)
 	key, token, hasToken := strings.Cut(rest, ".")
@@ -75,8 +61,8 @@ func parseBody(body string) (c Cursor, ok bool) {
 }
 
 func notACursor(text string) error {
-	return kverr.New(kverr.Invalid, "cursor: %.64q is not the cursor of a page; pass the cursor of the previous page unchanged, "+
-		"or omit it to get the first page", text)
+	return kverr.New(kverr.Invalid, "cursor: %.64q is not the cursor of a page, or a release before 0.8.0 has issued it; "+
+		"pass the cursor of the previous page unchanged, or omit it to get the first page", text)
 }
 
 // IsZero reports whether the cursor is the beginning.
@@ -90,11 +76,10 @@ func (c Cursor) String() string {
 	if c.IsZero() {
 		return ""
 	}
-	return marked(c.Unmarked())
+	return marked(c.body())
 }
 
-// Unmarked returns the text that nodes of earlier releases can read.
-func (c Cursor) Unmarked() string {
+func (c Cursor) body() string {
 	text := base64.RawURLEncoding.EncodeToString([]byte(c.after))
 	if !c.first.IsZero() {
 		text += "." + c.first.String()

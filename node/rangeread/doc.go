@@ -4,8 +4,7 @@
 //
 // # Invariants
 //
-//   - RR1 A cursor is accepted only if a page has issued it. ADR 0114 has the exceptions for cursors of
-//     earlier releases.
+//   - RR1 A cursor is accepted only if a page has issued it.
 //   - RR2 No page is older than the first page of its scan, so a watch from that page's position corrects
 //     all of them.
 //   - RR3 A position is sent only after every change before it.

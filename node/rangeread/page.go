@@ -7,7 +7,6 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/clientmem"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/userlimit"
@@ -45,9 +44,6 @@ func ReadPage[T any](ctx context.Context, e *executor.Executor, s Scan, format F
 	if err := s.checkCursor(); err != nil {
 		return Page[T]{}, err
 	}
-	if err := s.verifyCursor(ctx, e); err != nil {
-		return Page[T]{}, err
-	}
 	p, last, err := collect(ctx, e, s, format, memory)
 	if err == nil && s.Level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE && !s.Cursor.admits(p.Position) {
 		// A scan cannot ask for both an age and a version, but a linearizable one satisfies both.
@@ -61,7 +57,7 @@ func ReadPage[T any](ctx context.Context, e *executor.Executor, s Scan, format F
 	next := Cursor{after: last, first: s.Cursor.first, consistent: s.isConsistent(), snapshot: s.snapshotSum()}
 	if s.Cursor.IsZero() {
 		p.Start = clienthooks.PlainPosition(p.Position)
-		if next.consistent || s.mayBeStale() && feature.ScanCursors.EnabledAt(e.Map().Level()) {
+		if next.consistent || s.mayBeStale() {
 			next.first = p.Position
 		}
 	}

@@ -3,12 +3,10 @@ package rangeread
 import (
 	"context"
 	"iter"
-	"strings"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/executor"
 )
@@ -91,41 +89,6 @@ func (s Scan) snapshotSum() string {
 		return ""
 	}
 	return checksum(s.Snapshot)
-}
-
-// tellingPrefixBytes is the length at which a word matches a prefix as rarely as it matches a checksum.
-const tellingPrefixBytes = 4
-
-// cursorMayBeAWord reports whether the cursor could be a word such as "null". A word has no checksum,
-// which even the position in an unmarked cursor has, and does not decode to a key with the prefix.
-func (s Scan) cursorMayBeAWord() bool {
-	hasPrefix := len(s.Prefix) >= tellingPrefixBytes && strings.HasPrefix(s.Cursor.after, s.Prefix)
-	return s.Cursor.unmarked && s.Cursor.first.IsZero() && !hasPrefix
-}
-
-// verifyCursor refuses a cursor that may be a word once no node issues those, unless it names a selected key
-// or child that exists. That lets a scan which began during the upgrade continue, but not a made-up word (RR1).
-func (s Scan) verifyCursor(ctx context.Context, e *executor.Executor) error {
-	if !s.cursorMayBeAWord() {
-		return nil
-	}
-	if err := e.AuthorizeScan(ctx, s.Keys); err != nil {
-		return err
-	}
-	if !feature.MarkedCursors.EnabledAt(e.Map().Level()) {
-		return nil
-	}
-	after := s.Cursor.after
-	keys := s.Keys.Within(after, after+"\x00")
-	isChild := s.Separator != "" && strings.HasSuffix(after, s.Separator)
-	if isChild {
-		keys = s.Keys.Within(client.Prefix(after).Bounds())
-	}
-	opts := append(s.Options(client.Token{}), client.KeysOnly(), client.Limit(1))
-	for _, err := range ReaderOf(e, s.Snapshot).Scan(ctx, keys, opts...) {
-		return err
-	}
-	return notACursor(s.Cursor.Unmarked())
 }
 
 func (s Scan) options(report *client.ScanReport) []client.ScanOption {

@@ -3,13 +3,11 @@ package httpport
 import (
 	"encoding/base64"
 	"net/url"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 var weakScans = []string{"limit=1&consistency=any", "limit=1&consistency=bounded&max_age=1h"}
@@ -49,27 +47,6 @@ func TestALaterPageIsNotOlderThanTheFirst(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestReleasedCursorsKeepWorking(t *testing.T) {
-	const afterA = "YQ"
-	for _, level := range []int{shardmap.PortsLevel, shardmap.CursorLevel, shardmap.MarkedCursorLevel - 1} {
-		withCluster(t, nodetest.Options{Nodes: 1, Shards: 4, NewestLevel: func(int) int { return level }}, func(t *testing.T, c *nodetest.Cluster) {
-			a := newCaller(t, c, 0, nil)
-			a.put("a", "v")
-			a.put("b", "v")
-			for _, query := range append(weakScans, "limit=1") {
-				if p := a.page(query + "&cursor=" + afterA); len(p.Items) != 1 || p.Items[0].Key != "b" {
-					t.Errorf("version %d, %s: got %+v", level, query, p)
-				}
-				// While older nodes may run, they must be able to read every cursor.
-				wantReleased := level < shardmap.CursorLevel || !strings.Contains(query, "consistency")
-				if cursor := a.page(query).Cursor; (cursor == afterA) != wantReleased {
-					t.Errorf("version %d, %s: the cursor is %s", level, query, cursor)
-				}
-			}
-		})
-	}
 }
 
 func TestDamagedAndForeignCursorsAreRefused(t *testing.T) {
@@ -137,53 +114,10 @@ func TestRR1_NoMadeUpCursorIsAccepted(t *testing.T) {
 	})
 }
 
-func TestAScanContinuesAcrossTheEndOfAnUpgrade(t *testing.T) {
-	level := shardmap.MarkedCursorLevel - 1
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return level }}, func(t *testing.T, c *nodetest.Cluster) {
-		a := newCaller(t, c, 0, nil)
-		for _, key := range []string{"a/1", "b", "c"} {
-			a.put(key, "v")
-		}
-		queries := append([]string{"limit=1", "limit=1&separator=/"}, weakScans...)
-		var cursors []string
-		for _, query := range queries {
-			cursors = append(cursors, a.page(query).Cursor)
-		}
-		if slices.ContainsFunc(cursors, func(cursor string) bool { return strings.HasPrefix(cursor, "c1.") }) {
-			t.Fatalf("older nodes cannot read %q", cursors)
-		}
-		for _, key := range []string{"queue/1", "queue/2"} {
-			a.put(key, "v")
-		}
-		// These scans delete what they have read. Their cursors cannot be made-up words.
-		draining := make(map[string]string)
-		for _, query := range []string{"limit=1&prefix=queue/", "limit=1&from=queue/&consistent", "limit=1&from=queue/&consistency=any"} {
-			draining[query] = a.page(query).Cursor
-		}
-		const afterDeletedKey = "YS8y"
-		if p := a.page("limit=1&cursor=" + afterDeletedKey); p.Items[0].Key != "b" {
-			t.Errorf("during the upgrade, the page is %+v", p)
-		}
-
-		level++
-		nodetest.Restart(t, c.Servers[0])
-		c.AwaitServed(t)
-		if _, err := c.FinishUpgrade(t); err != nil {
-			t.Fatal(err)
-		}
-		a = newCaller(t, c, 0, nil)
-		for i, query := range queries {
-			if p := a.page(query + "&cursor=" + cursors[i]); p.Items[0].Key != "b" || !strings.HasPrefix(p.Cursor, "c1.") {
-				t.Errorf("%s: after the upgrade, the page is %+v", query, p)
-			}
-		}
-		a.do("DELETE", "/v1/kv/queue/1", "")
-		for query, cursor := range draining {
-			if p := a.page(query + "&cursor=" + cursor); p.Items[0].Key != "queue/2" {
-				t.Errorf("%s: after the deleted key, the page is %+v", query, p)
-			}
-		}
-		a.do("GET", "/v1/kv?prefix=queue/&cursor="+afterDeletedKey, "").wantProblem(400, "invalid")
-		a.do("GET", "/v1/kv?cursor="+afterDeletedKey, "").wantAdvice(400, "invalid", "omit it to get the first page")
+func TestRR1_ACursorWithoutAMarkIsRefused(t *testing.T) {
+	withNode(t, func(t *testing.T, a *caller) {
+		a.put("a", "v")
+		const afterA = "YQ"
+		a.do("GET", "/v1/kv?cursor="+afterA, "").wantAdvice(400, "invalid", "a release before 0.8.0")
 	})
 }
