@@ -9,7 +9,6 @@ import (
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/history"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // WriteSteadily writes a value of a KiB again and again until stop is called.
@@ -35,9 +34,6 @@ func WriteSteadily(t *testing.T, g *group.Group, every time.Duration) (stop func
 func NewRecordingNode(t *testing.T) (*Cluster, *Node) {
 	c := NewCluster(t, 1)
 	n := c.Nodes[NodeID(1)]
-	if err := n.Store.Engine().RaiseClusterVersion(shardmap.HistoryFilesLevel); err != nil {
-		t.Fatal(err)
-	}
 	n.Tune = func(o *raftstore.Options) {
 		o.HistoryLimits = func() history.Limits { return history.Limits{Keep: time.Hour} }
 	}

@@ -40,7 +40,6 @@ type Node struct {
 	conns       map[shardmap.NodeID]*grpc.ClientConn
 	lis         *bufconn.Listener
 	Nonce       uint64
-	Level       int // of the cluster, for the transport
 	Fail        *failpoint.Set
 	Tune        func(*raftstore.Options)
 	LastOptions raftstore.Options
@@ -100,7 +99,7 @@ func (n *Node) TryStart() error {
 	}
 	n.Network = transport.New(transport.Options{
 		Self: n.ID, ClusterID: func() string { return "test" }, Logger: logger, HeartbeatTimeout: time.Second,
-		Level: func() int { return max(n.Level, shardmap.FirstLevel) },
+		Level: func() int { return shardmap.NewestLevel },
 		Dial:  func(_ context.Context, to shardmap.NodeID) (*grpc.ClientConn, error) { return n.conns[to], nil },
 		Intercept: func(to shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
 			if c.lost(n.ID, to, m) {
@@ -145,6 +144,9 @@ func (n *Node) TryStart() error {
 			conn.Close()
 		}
 		return err
+	}
+	if err := store.Engine().RaiseClusterVersion(shardmap.NewestLevel); err != nil {
+		c.T.Fatal(err)
 	}
 	n.Store = store
 	stores.Store(store.Engine(), store)

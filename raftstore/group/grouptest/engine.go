@@ -50,6 +50,7 @@ func OpenEngine(t *testing.T, fs vfs.FS) *storage.Engine {
 		SlotsWithData: func() (none keyindex.Slots) { return none }, NearStall: func() bool { return false },
 		HistoryLimits: func() history.Limits { return history.Limits{} }, HistoryTime: func(shardmap.Arc) uint64 { return 0 },
 	}))
+	Must(t, e.RaiseClusterVersion(shardmap.NewestLevel))
 	t.Cleanup(func() {
 		if !e.IsStopping() {
 			e.BeginStop()

@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore"
 )
 
 func continuous() *adminv1.BackupSchedule {
@@ -155,7 +156,7 @@ func TestARemovedScheduleSavesItsLastChanges(t *testing.T) {
 
 func TestTheStatusNamesAGapAsTheLocationDoes(t *testing.T) {
 	withoutFiles := oneSlowNode
-	withoutFiles.NewestLevel = func(int) int { return 4 }
+	withoutFiles.Tune = func(_ int, o *raftstore.Options) { o.HistoryLimits = nil }
 	inSite(t, withoutFiles, func(s *site) {
 		s.set(continuous())
 		time.Sleep(time.Minute)

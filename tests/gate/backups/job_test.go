@@ -240,12 +240,7 @@ func TestBS1_ALongBackupOutlastsElectionsAndRepeatedCommands(t *testing.T) {
 }
 
 func TestBS1_ASuspendedRunnerStartsNoFurtherOperation(t *testing.T) {
-	t.Run("alone", func(t *testing.T) { suspendRunner(t, shardmap.NodeBackupLevel-1) })
-	t.Run("with writers", func(t *testing.T) { suspendRunner(t, shardmap.NewestLevel) })
-}
-
-func suspendRunner(t *testing.T, level int) {
-	inSite(t, nodetest.Options{NewestLevel: func(int) int { return level }}, func(s *site) {
+	inSite(t, nodetest.Options{}, func(s *site) {
 		s.uploading.Store(new(func(int) {
 			time.Sleep(time.Second / 2) // between two renewals
 			for i := range s.nodes {    // the writer and the runner may be different nodes
@@ -385,10 +380,6 @@ func TestOldBackupsArePrunedAndALostOneIsReplaced(t *testing.T) {
 			s.Errorf("got the backups %v, want %v", s.ids(), want)
 		}
 	})
-}
-
-func TestAScheduleNeedsClusterVersion4(t *testing.T) {
-	inSite(t, nodetest.Options{NewestLevel: func(int) int { return 3 }}, func(s *site) { s.wantRefusal("cluster version 4") })
 }
 
 func TestAScheduleNeedsGrantAndIsAuditedWithoutSecrets(t *testing.T) {

@@ -276,17 +276,6 @@ func TestWritersEncryptForTheKeyOfTheCoordinator(t *testing.T) {
 	})
 }
 
-func TestWritersNeedClusterVersion8(t *testing.T) {
-	inSpreadSite(t, nodetest.Options{NewestLevel: func(int) int { return 7 }}, func(s *site) {
-		s.wantRequestRefused(0, "cluster version 8")
-		uploaders := s.countUploaders()
-		s.set(every(time.Hour))
-		if s.wantComplete(); uploaders() != 1 {
-			s.Errorf("%d nodes have written the backup", uploaders())
-		}
-	})
-}
-
 func TestARequestNeedsGrantAndIsAuditedWithoutSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.StartSecure(t, nodetest.Options{Nodes: 1}, &adminv1.AccessRole{

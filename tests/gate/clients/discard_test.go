@@ -282,7 +282,6 @@ func TestRebuildingTheSystemShardKeepsWatches(t *testing.T) {
 	})
 }
 
-// This is the order that docs/operate/repair.md recommends for a cluster that loses nodes during an upgrade.
 func TestV1_AnUpgradeCanBeFinishedBeforeTheDataShardsAreRecovered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		level := shardmap.OldestLevel

@@ -22,9 +22,6 @@ func TestV1_AFrozenSurvivorDiscardsTheLostHistory(t *testing.T) {
 		defer c.Stop()
 		c.CreateHalves()
 		survivor := c.Nodes[storetest.NodeID(1)]
-		if err := survivor.Store.Engine().RaiseClusterVersion(shardmap.HistoryFilesLevel); err != nil {
-			t.Fatal(err)
-		}
 		survivor.Tune = func(o *raftstore.Options) {
 			o.HistoryLimits = func() history.Limits { return history.Limits{Keep: time.Hour} }
 		}
@@ -69,30 +66,6 @@ func TestV1_AFrozenSurvivorDiscardsTheLostHistory(t *testing.T) {
 	})
 }
 
-// An earlier release could not replay a Discard.
-func TestARecoveryDiscardsOnlyAtItsLevel(t *testing.T) {
-	for level, want := range map[int]bool{shardmap.HistoryLevel - 1: false, shardmap.HistoryLevel: true} {
-		synctest.Test(t, func(t *testing.T) {
-			c := storetest.NewCluster(t, 3)
-			defer c.Stop()
-			c.CreateHalves()
-			survivor := c.Nodes[storetest.NodeID(1)]
-			if err := survivor.Store.Engine().RaiseClusterVersion(level); err != nil {
-				t.Fatal(err)
-			}
-			c.Nodes[storetest.NodeID(2)].Crash()
-			c.Nodes[storetest.NodeID(3)].Crash()
-			time.Sleep(10 * time.Second)
-			if _, err := survivor.Recover(t, 2, group.Recovery{MemberEpoch: 1000, Term: 1000}); err != nil {
-				t.Fatal(err)
-			}
-			if version := survivor.Group(2).Status().Version; (version != 0) != want {
-				t.Errorf("level %d: the empty shard has version %d", level, version)
-			}
-		})
-	}
-}
-
 // The survivor's wall clock is an hour slow, but it has been counting since its last entry.
 func TestV1_ASlowClockDoesNotHideTheLostVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -104,9 +77,6 @@ func TestV1_ASlowClockDoesNotHideTheLostVersions(t *testing.T) {
 		storetest.MustPut(t, c.Leader(2), storetest.KeyIn(storetest.Lower), "led by a correct clock")
 		survivor.Wall = -time.Hour
 		survivor.Start()
-		if err := survivor.Store.Engine().RaiseClusterVersion(shardmap.HistoryLevel); err != nil {
-			t.Fatal(err)
-		}
 		storetest.MustPut(t, c.Leader(2), storetest.KeyIn(storetest.Lower), "kept")
 		time.Sleep(time.Minute)
 		lost := uint64(time.Now().UnixMicro()) // what the others may have issued unnoticed

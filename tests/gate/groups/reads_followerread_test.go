@@ -417,7 +417,6 @@ func TestAFollowerAsksForARoundIfItsPollFails(t *testing.T) {
 	})
 }
 
-// A leader of 0.7.0 does not tell its clock, so its followers cannot know whether a key is due.
 func TestR6_WithoutTheLeadersClockAFollowerServesNoKeyWithATTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 3)

@@ -35,13 +35,6 @@ func newLeaseRig(t *testing.T, c *storetest.Cluster) leaseRig {
 	r.holder = r.Leader(3)
 	storetest.StoreOf(r.holder).SetLeaderLeases(true)
 	storetest.MustPut(t, r.holder, r.key, "old")
-	r.leased()
-	if time.Sleep(time.Second); r.holder.Role().LeaseRecorded() {
-		t.Fatal("the switch was written at an old cluster version")
-	}
-	for _, n := range r.Nodes {
-		r.must(n.Store.Engine().RaiseClusterVersion(shardmap.LeaderLeaseLevel))
-	}
 	r.Await("a leased read", time.Second, r.leased)
 	return r
 }
@@ -192,9 +185,6 @@ func TestLL3_TheSwitchArrivesWithASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.WithTinyLogs(t)
 		r, behind := leaseRig{Cluster: c, holder: c.Leader(2), key: "key"}, c.Nodes[storetest.NodeID(3)]
-		for _, n := range c.Nodes {
-			r.must(n.Store.Engine().RaiseClusterVersion(shardmap.LeaderLeaseLevel))
-		}
 		behind.Crash()
 		storetest.StoreOf(r.holder).SetLeaderLeases(true)
 		r.Await("a leased read", time.Second, r.leased)

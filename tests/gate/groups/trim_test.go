@@ -13,17 +13,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/storetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
-
-func leaderWithLargeTrims(c *storetest.Cluster) *group.Group {
-	for _, n := range c.Nodes {
-		if err := n.Store.Engine().RaiseClusterVersion(shardmap.LargeCollectionLevel); err != nil {
-			c.T.Fatal(err)
-		}
-	}
-	return c.Leader(2)
-}
 
 func mustRunOnJobs(t *testing.T, g *group.Group, line string, more ...[]byte) {
 	t.Helper()
@@ -54,7 +44,7 @@ func TestCO6_ALargeTrimFreesAFullDisk(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, disks := storetest.WithSmallDisks(t)
 			c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
-			g := leaderWithLargeTrims(c)
+			g := c.Leader(2)
 			addBulk(t, g, row.add)
 			for _, n := range c.Nodes {
 				storetest.MustCompact(t, n.Store)
@@ -82,7 +72,7 @@ func TestCO6_AnIdleNodeReclaimsATrimInLevel0(t *testing.T) {
 		n.Tune = func(o *raftstore.Options) { o.MemTableBytes = 32 << 20 } // one flush takes all elements
 		n.Start()
 		c.Create(storetest.Record(2, storetest.WholeRing, 1))
-		g := leaderWithLargeTrims(c)
+		g := c.Leader(2)
 		addBulk(t, g, "rpush")
 		time.Sleep(time.Minute)
 		mustRunOnJobs(t, g, "ltrim 0 0")

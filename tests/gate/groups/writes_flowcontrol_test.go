@@ -70,7 +70,7 @@ func TestFC1_ALeaderPacesWritesToItsFollowersAndRejectsTheExcess(t *testing.T) {
 				t.Errorf("put %d ended with %v, and a get with found=%t, %v", i, err, v.Found, readErr)
 			}
 		}
-		budget.Store(0) // as a node of an earlier release reports
+		budget.Store(0) // no limit
 		time.Sleep(flow.SlowedFor + time.Second)
 		if n, f := storetest.Unanswered(storetest.SubmitPuts(g, 50, time.Minute)), storetest.StoreOf(g).Flow(); n > 0 || len(f.SlowedBy) > 0 {
 			t.Errorf("without a budget, %d writes wait and the state is %+v", n, f)

@@ -45,7 +45,6 @@ type repairCase struct {
 	replicaTime time.Duration // for sending one replica at the default rate
 	callers     repairCallers
 	filled      int // how many of the node's shards hold data; 0 is all
-	version     int // of the cluster; 0 is the newest
 	// These are in bytes per second, and default to the machines of withMachines. The senders are the nodes
 	// that share a shard with the lost one.
 	network, senderDisk, otherDisk int
@@ -80,7 +79,6 @@ func withRepairCluster(t *testing.T, r repairCase, test func(c *cluster, filled 
 			cfg.RepairAfter = repairAfter
 			cfg.Copysets = r.mode
 		}
-		o.NewestLevel = func(int) int { return cmp.Or(r.version, shardmap.NewestLevel) }
 		tuneDisk := o.Tune
 		o.Tune = func(node int, o *raftstore.Options) {
 			tuneDisk(node, o)

@@ -18,7 +18,6 @@ var repairNodes = flag.Int("growth.repair", 0, "nodes of the cluster that loses 
 // keptRate is the part of their rate that clients must keep during a repair.
 const keptRate = 0.7
 
-// At cluster version 7, repairs work as in release 0.7.0.
 func TestRepairTime(t *testing.T) {
 	if *repairNodes == 0 {
 		t.Skip("needs -growth.repair")
@@ -32,7 +31,7 @@ func TestRepairTime(t *testing.T) {
 				t.Run(name, func(t *testing.T) { result = loseNode(t, r) })
 				return result
 			}
-			spread := run("version 7 without copysets", repairCase{mode: placement.NoCopysets, version: 7})
+			spread := run("explicit rate without copysets", repairCase{mode: placement.NoCopysets, explicit: true})
 			limited := run("explicit rate", repairCase{mode: placement.UseCopysets, explicit: true})
 			fast := run("default", repairCase{mode: placement.UseCopysets})
 			if spread.took > 12*time.Second {
@@ -69,15 +68,6 @@ func TestSN10_ARepairExceedsOnlyTheDefaultRate(t *testing.T) {
 	}
 	if r.first > small.replicaTime*5/4 {
 		t.Errorf("the first copy was restored after %v, although it takes %v to send", r.first, small.replicaTime)
-	}
-}
-
-func TestSN10_ARepairKeepsTheRateDuringAnUpgrade(t *testing.T) {
-	testtier.Require(t, testtier.Gate)
-	small := smallRepair()
-	small.version = shardmap.FastRepairLevel - 1
-	if r := loseNode(t, small); r.speedup > 1 {
-		t.Errorf("the limit rose to %.1f times the rate", r.speedup)
 	}
 }
 

@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestACrossSlotErrorNamesTheKeysOfTheDatabase(t *testing.T) {
@@ -35,14 +33,5 @@ func TestDB3_AParameterSelectsTheDatabase(t *testing.T) {
 		a.put("e?database=2&owner=o&ttl=10s", "")
 		a.do("DELETE", "/v1/owners/o", "").want(http.StatusOK)
 		a.get("e?database=2").want(http.StatusNotFound)
-	})
-}
-
-func TestOtherDatabasesWaitForTheUpgrade(t *testing.T) {
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.DatabaseLevel - 1 }}, func(t *testing.T, c *nodetest.Cluster) {
-		response := newCaller(t, c, 0, nil).open("GET", "/v1/watch?database=1", "")
-		if response.Body.Close(); response.StatusCode != http.StatusServiceUnavailable {
-			t.Errorf("got %s", response.Status)
-		}
 	})
 }

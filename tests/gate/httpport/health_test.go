@@ -7,7 +7,6 @@ import (
 
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 func (a *caller) wantNotReady(reason string) {
@@ -21,9 +20,6 @@ func (a *caller) wantNotReady(reason string) {
 
 func TestANodeIsReadyWhenThePortServesKeys(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) { a.do("GET", "/readyz", "").wantBody("ok\n") })
-
-	tooOld := nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.PortsLevel - 1 }}
-	withCluster(t, tooOld, func(t *testing.T, c *nodetest.Cluster) { newCaller(t, c, 0, nil).wantNotReady("cluster version") })
 
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, nodetest.Options{Nodes: 1, Configure: func(_ int, c *config.Config) { c.HTTPListen = addressOf(c.Name) }})

@@ -93,14 +93,8 @@ func idempotencyID(user, key string, op *kvv1.Operation) *kvv1.RequestId {
 
 var guestPut = &kvv1.Leaf{Kind: opPut, Key: []byte("guest/x")}
 
-func atBothLevels(t *testing.T, test func(*testing.T, *cluster)) {
-	for _, level := range []int{shardmap.IsolationLevel - 1, shardmap.IsolationLevel} {
-		t.Run(fmt.Sprint("version ", level), func(t *testing.T) { withTenants(t, level, 1, test) })
-	}
-}
-
 func TestP3_NoUserReachesTheIdempotencyKeysOfAnother(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, c *cluster) {
+	withTenants(t, shardmap.NewestLevel, 1, func(t *testing.T, c *cluster) {
 		billing := c.withCertificate("billing", 0)
 		refused := func(what string, id *kvv1.RequestId) {
 			t.Helper()
@@ -139,7 +133,7 @@ func TestP3_NoUserReachesTheIdempotencyKeysOfAnother(t *testing.T) {
 }
 
 func TestTheClientIDOfALeaseHolderStaysPrivate(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, c *cluster) {
+	withTenants(t, shardmap.NewestLevel, 1, func(t *testing.T, c *cluster) {
 		id := []byte("the holder's id!")
 		for granted := false; !granted; time.Sleep(100 * time.Millisecond) {
 			a, err := c.streamed("billing", &kvv1.ClientHello{ClientId: id, LeasePrefixes: [][]byte{[]byte("billing/")}},
@@ -178,7 +172,7 @@ func additions(keys []string, delta int64) (leaves []*kvv1.Leaf) {
 
 // The guest knows the client ID, and uses it on every path that a write can take.
 func TestP3_ARequestIDBelongsToItsUser(t *testing.T) {
-	withTenants(t, shardmap.IsolationLevel, 2, func(t *testing.T, c *cluster) {
+	withTenants(t, shardmap.NewestLevel, 2, func(t *testing.T, c *cluster) {
 		var clients byte
 		check := func(path string, send func(user string, id *kvv1.RequestId, delta int64) (sum int64, repeated bool)) {
 			clients++
@@ -227,7 +221,7 @@ func (c *cluster) finishUpgrade() {
 }
 
 func TestP3_RetriesThatStraddleTheEndOfAnUpgradeCountOnce(t *testing.T) {
-	withTenants(t, shardmap.IsolationLevel-1, 2, func(t *testing.T, c *cluster) {
+	withTenants(t, shardmap.OldestLevel, 2, func(t *testing.T, c *cluster) {
 		keys, client := c.inShards("billing"), []byte("a billing client")
 		sendAll := func(node int, round uint64) {
 			for shards := range uint64(2) {

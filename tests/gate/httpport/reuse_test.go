@@ -12,8 +12,8 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func TestP3_ReuseIsRefusedOnceTheUpgradeIsFinished(t *testing.T) {
-	withTenants(t, shardmap.FingerprintLevel-1, 2, func(t *testing.T, c *cluster) {
+func TestP3_ReuseIsRefusedOnEveryNode(t *testing.T) {
+	withTenants(t, shardmap.NewestLevel, 2, func(t *testing.T, c *cluster) {
 		keys := c.inShards("billing")
 		charge := func(node int, idempotencyKey, stamp string, want int) {
 			t.Helper()
@@ -30,7 +30,6 @@ func TestP3_ReuseIsRefusedOnceTheUpgradeIsFinished(t *testing.T) {
 		}
 		charge(0, "before", "noon", http.StatusOK)
 		add(0, 1, "n", codes.OK)
-		c.finishUpgrade()
 		for node, s := range c.Servers {
 			charge(node, "before", "noon", http.StatusOK)
 			charge(node, "after", "noon", http.StatusOK)
@@ -57,13 +56,9 @@ func TestAnIdempotencyKeyIsFreeAgainAfterItExpires(t *testing.T) {
 }
 
 func TestP3_AnIdempotencyKeyIsRefusedOnlyForTheSameKeys(t *testing.T) {
-	withTenants(t, shardmap.IdempotencyPerKeyLevel-1, 1, func(t *testing.T, c *cluster) {
+	withTenants(t, shardmap.NewestLevel, 1, func(t *testing.T, c *cluster) {
 		const order = "Idempotency-Key: order-1"
 		billing := c.withCertificate("billing", 0)
-		billing.add("billing/before", 1, order)
-		c.finishUpgrade()
-		billing.add("billing/before", 1, order)
-
 		for i := range 8 {
 			key := fmt.Sprint("billing/", i)
 			billing.add(key, 1, order)

@@ -1,7 +1,6 @@
 package httpport
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // addIf returns a cross-slot transaction that increments a/n if the comparisons hold.
@@ -124,27 +122,5 @@ func TestUL1_EachRangeCountsAsARequest(t *testing.T) {
 		a.get("a/n").wantProblem(429, "overloaded")
 		time.Sleep(2 * time.Second)
 		a.get("a/n").wantBody("1")
-	})
-}
-
-func TestRangesWaitForTheUpgrade(t *testing.T) {
-	level := shardmap.RangeCheckLevel - 1
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return level }}, func(t *testing.T, c *nodetest.Cluster) {
-		err := c.Servers[0].Stop()
-		level++
-		if err := errors.Join(err, c.Servers[0].Start(), c.AwaitLeaders(t.Context())); err != nil {
-			t.Fatal(err)
-		}
-		a := newCaller(t, c, 0, nil)
-		for _, target := range []string{"kv?", "kv?prefix={t}&", "kv?separator=/&", "count?"} {
-			a.do("GET", "/v1/"+target+"consistent", "").wantAdvice(400, "invalid", "version 6")
-		}
-		a.do("POST", "/v1/txn", addIf(empty("d/"))).wantAdvice(400, "invalid", "version 6")
-		if _, err := c.FinishUpgrade(t); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Second)
-		a.page("consistent")
-		a.txn(addIf(empty("d/")))
 	})
 }

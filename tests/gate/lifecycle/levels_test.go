@@ -17,16 +17,8 @@ import (
 // finished, which takes all nodes; from then on no older node comes in.
 func TestUpgradeIsFinishedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		newest := map[int]int{3: 1} // n4 runs the first release
+		newest := map[int]int{3: shardmap.OldestLevel} // n4 runs the previous release
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 4, NewestLevel: func(i int) int { return newest[i] }})
-		with, without := c.Holders(2)
-		const hint = "kvctl cluster upgrade finish"
-		if _, err := c.Move(t, 2, with[0], without[0]); !errors.Is(err, kverr.Conflict) || !strings.Contains(err.Error(), hint) {
-			t.Errorf("a move before the end: %v", err)
-		}
-		if err := c.RemoveNode(t, without[0]); !errors.Is(err, kverr.Conflict) || !strings.Contains(err.Error(), hint) {
-			t.Errorf("a removal before the end: %v", err)
-		}
 		if _, err := c.FinishUpgrade(t); !errors.Is(err, kverr.Conflict) || !strings.Contains(err.Error(), "n4 runs an older release") {
 			t.Errorf("finished with an older node: %v", err)
 		}
@@ -41,7 +33,7 @@ func TestUpgradeIsFinishedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range c.Servers {
-			if got := s.Node().Store().Engine().ClusterVersion(); got != 1 {
+			if got := s.Node().Store().Engine().ClusterVersion(); got != shardmap.OldestLevel {
 				t.Errorf("%s has stored level %d before the end", s.Name, got)
 			}
 		}
@@ -56,15 +48,12 @@ func TestUpgradeIsFinishedOnce(t *testing.T) {
 				t.Errorf("%s knows level %d and has stored %d", s.Name, s.Node().Map().Level(), s.Node().Store().Engine().ClusterVersion())
 			}
 		}
-		if _, err := c.Move(t, 2, with[0], without[0]); err != nil {
-			t.Errorf("a move after the end: %v", err)
-		}
 	})
 }
 
 func TestOlderNodesAreRefusedAfterTheUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		newest := map[int]int{3: 1}
+		newest := map[int]int{3: shardmap.OldestLevel}
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 3, NewestLevel: func(i int) int { return newest[i] }})
 		if got := c.Servers[0].Node().Map().Level(); got != shardmap.NewestLevel {
 			t.Fatalf("a new cluster has level %d", got)
@@ -85,7 +74,7 @@ func TestOlderNodesAreRefusedAfterTheUpgrade(t *testing.T) {
 			t.Errorf("%d nodes after the new build was started", got)
 		}
 
-		newest[0] = 1 // one that was down while the upgrade was finished comes back as it was
+		newest[0] = shardmap.OldestLevel // one that was down while the upgrade was finished comes back as it was
 		nodetest.Restart(t, c.Servers[0])
 		time.Sleep(10 * time.Second)
 		conn := c.Conn(1)

@@ -95,24 +95,14 @@ func saturate(t *testing.T, c *nodetest.Cluster) (end func()) {
 // keep passing under the same load.
 func TestARollingRestartUnderLoadFailsNoWrite(t *testing.T) {
 	testtier.Require(t, testtier.Soak)
-	status := func(older bool) func(*testing.T, *nodetest.Cluster, int) bool {
-		return func(t *testing.T, c *nodetest.Cluster, restarted int) bool {
-			conn := c.Conn(restarted)
-			defer conn.Close()
-			answer, err := adminv1.NewAdminClient(conn).ClusterStatus(t.Context(), &adminv1.ClusterStatusRequest{})
-			for _, s := range answer.GetShards() {
-				for _, r := range s.GetReplicas() {
-					if older {
-						r.CaughtUp, r.ReceivingSnapshot = nil, false
-					}
-				}
-			}
-			return err == nil && health.Diagnose(answer, time.Now()).Healthy
-		}
+	status := func(t *testing.T, c *nodetest.Cluster, restarted int) bool {
+		conn := c.Conn(restarted)
+		defer conn.Close()
+		answer, err := adminv1.NewAdminClient(conn).ClusterStatus(t.Context(), &adminv1.ClusterStatusRequest{})
+		return err == nil && health.Diagnose(answer, time.Now()).Healthy
 	}
 	for name, check := range map[string]func(*testing.T, *nodetest.Cluster, int) bool{
-		"status":                status(false),
-		"status of older nodes": status(true),
+		"status": status,
 		"shards": func(t *testing.T, c *nodetest.Cluster, restarted int) bool {
 			code, _ := c.HTTPGet(t, restarted, "/shards")
 			return code == 200

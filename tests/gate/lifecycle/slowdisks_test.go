@@ -7,19 +7,16 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -285,50 +282,6 @@ func TestD1_AHungDiskAmongSlowOnesEndsItsNode(t *testing.T) {
 		c.wantExit(hung, 14*time.Second, 20*time.Second)
 		c.writeAll("without it", 15*time.Second)
 	})
-}
-
-// Earlier releases refuse the question about their disks, and exit in a shared freeze.
-func TestD3_PeersThatDoNotReportTheirDisks(t *testing.T) {
-	var refused atomic.Int32
-	older := nodetest.Options{Intercept: func(int) transport.Intercept {
-		return func(_ shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
-			if m.GetDiskReport() != nil {
-				refused.Add(1)
-				m = &peerv1.Message{Rpc: m.GetRpc(), Refusal: peerv1.Refusal_REFUSAL_UNKNOWN_REPLICA}
-			}
-			send(m)
-		}
-	}}
-	t.Run("one disk hangs", func(t *testing.T) {
-		withDiskCluster(t, older, func(t *testing.T, c *diskCluster) {
-			hung := c.leader()
-			hung.HangLog()
-			c.wantExit(hung, 14*time.Second, 17*time.Second)
-			c.writeAll("without it", time.Second)
-		})
-	})
-	t.Run("all disks hang", func(t *testing.T) {
-		withDiskCluster(t, older, func(t *testing.T, c *diskCluster) {
-			c.freeze()
-			time.Sleep(15 * time.Second)
-			for _, s := range c.Servers[1:] {
-				s.Crash(0, nil)
-			}
-			time.Sleep(15 * time.Second)
-			for _, s := range c.Servers[1:] {
-				if err := s.Start(); err != nil {
-					t.Fatal(err)
-				}
-			}
-			time.Sleep(10 * time.Second)
-			c.Servers[0].Unhang()
-			c.writeAll("thawed", 5*time.Second)
-			c.wantNoExit()
-		})
-	})
-	if refused.Load() == 0 {
-		t.Error("no node asked its peers")
-	}
 }
 
 func TestD3_ANodeThatIsDownCannotTakeOver(t *testing.T) {

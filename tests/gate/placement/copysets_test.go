@@ -7,30 +7,28 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/node/placement"
 )
 
-func TestPM10_AnUpgradedClusterGetsCopysetsOnlyWhenAsked(t *testing.T) {
+func TestPM10_AClusterThatWasFormedWithoutThemGetsCopysetsOnlyWhenAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		level := shardmap.CopysetLevel - 1
-		c := nodetest.Start(t, nodetest.Options{
-			Nodes: 6, Shards: 6, Logger: nodetest.Logger(), Configure: nodetest.WithPlacement, NewestLevel: func(int) int { return level },
-		})
+		c := nodetest.Start(t, nodetest.Options{Nodes: 6, Shards: 6, Logger: nodetest.Logger(), Configure: func(i int, cfg *config.Config) {
+			nodetest.WithPlacement(i, cfg)
+			cfg.Copysets = placement.NoCopysets
+		}})
 		before := c.ReplicaSets()
 		if len(before) <= 2 {
-			t.Fatalf("the old cluster already has copysets: %v", before)
+			t.Fatalf("the cluster already has copysets: %v", before)
 		}
-		level = shardmap.NewestLevel
 		for _, s := range c.Servers {
+			s.Configure(func(cfg *config.Config) { cfg.Copysets = placement.AsFormed })
 			nodetest.Restart(t, s)
 		}
 		c.AwaitServed(t)
-		if _, err := c.FinishUpgrade(t); err != nil {
-			t.Fatal(err)
-		}
 		if time.Sleep(20 * time.Second); fmt.Sprint(c.ReplicaSets()) != fmt.Sprint(before) {
-			t.Fatalf("the upgrade has moved replicas from %v to %v", before, c.ReplicaSets())
+			t.Fatalf("the default has moved replicas from %v to %v", before, c.ReplicaSets())
 		}
 		if _, err := c.SetSetting(t.Context(), "copysets", "on"); err != nil {
 			t.Fatal(err)

@@ -190,12 +190,3 @@ func TestPM12_ANumberThatTheDataForbidsIsRefused(t *testing.T) {
 		awaitReshard(t, c, 2)
 	})
 }
-
-func TestPM11_AReshardNeedsTheUpgradeToBeFinished(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startForReshard(t, nodetest.Options{Nodes: 1, Shards: 2, NewestLevel: func(int) int { return shardmap.ReshardLevel - 1 }})
-		if _, err := c.Reshard(t.Context(), &adminv1.ReshardRequest{Shards: 1}); kverr.KindOf(err) != kverr.Conflict {
-			t.Errorf("a reshard that an older controller would ignore: %v", err)
-		}
-	})
-}

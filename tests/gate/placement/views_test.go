@@ -66,7 +66,7 @@ func TestLeadersLeaveABrokenLinkUntilItIsRepaired(t *testing.T) {
 	}
 }
 
-// An older kvctl makes these calls without any check of its own.
+// Another program can make these calls without any check of its own.
 func TestVW2_ANodeAsksItsPeersBeforeItGivesOthersUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 4, Shards: 1})

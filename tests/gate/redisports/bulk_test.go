@@ -27,7 +27,7 @@ func TestBulkCallsTakeTenThousandKeys(t *testing.T) {
 }
 
 func TestALongTransactionOnFewKeysFits(t *testing.T) {
-	atEachLevel(t, func(t *testing.T, c *cluster, _ int) {
+	withNode(t, func(t *testing.T, c *cluster) {
 		s, keys := c.connect(plainPort, 0), slices.Repeat([]string{low, high}, 1000)
 		counts := "[" + strings.Join(forEach(keys, "$n"), " ") + "]"
 		s.want(slices.Concat([]string{"MULTI", "OK"}, forEach(keys, "INCR $key", "QUEUED"), []string{"EXEC", counts})...)

@@ -11,7 +11,6 @@ import (
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestRP6_ARefusedSelectKeepsAConnectionFromAllKeys(t *testing.T) {
@@ -149,13 +148,6 @@ func TestDB5_PermissionsApplyToTheDatabasesThatTheyName(t *testing.T) {
 		if lines := c.Audit.Take(); !slices.ContainsFunc(lines, func(l nodetest.AuditLine) bool { return l.OK && l.Database == "1" }) {
 			t.Errorf("the flush is audited as %+v", lines)
 		}
-	})
-}
-
-func TestRP6_SelectIsRefusedUntilTheUpgradeIsFinished(t *testing.T) {
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.DatabaseLevel - 1 }}, func(t *testing.T, c *cluster) {
-		c.connect(plainPort, 0).want("SET k 1", "OK", "SELECT 1", "NODB cluster version 4 is required for databases other than 0", "FLUSHDB", "NODB",
-			"SELECT 0", "OK", "DBSIZE", "1")
 	})
 }
 

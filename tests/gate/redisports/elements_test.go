@@ -104,16 +104,15 @@ func TestTheLargestElementCanBeUsed(t *testing.T) {
 
 func TestTheLimitOfAnElement(t *testing.T) {
 	for name, row := range map[string]struct {
-		level, valueBytes int
-		memory            int64
-		limit             int
-		flag              string
+		valueBytes int
+		memory     int64
+		limit      int
+		flag       string
 	}{
-		"lowered":       {shardmap.LargeCollectionLevel, 1000, 512 * mib, 1000, "--max-value-bytes"},
-		"little memory": {shardmap.LargeCollectionLevel, mib, 76 * mib, 2 * mib, "--max-client-memory"},
-		"older cluster": {shardmap.LargeCollectionLevel - 1, mib, 512 * mib, mib, "--max-value-bytes"},
+		"lowered":       {1000, 512 * mib, 1000, "--max-value-bytes"},
+		"little memory": {mib, 76 * mib, 2 * mib, "--max-client-memory"},
 	} {
-		options := nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return row.level }, Configure: func(_ int, c *config.Config) {
+		options := nodetest.Options{Nodes: 1, Configure: func(_ int, c *config.Config) {
 			c.MaxValueBytes, c.MaxClientMemory = row.valueBytes, row.memory
 		}}
 		withCluster(t, options, func(t *testing.T, c *cluster) {
@@ -130,10 +129,9 @@ func TestTheLimitOfAnElement(t *testing.T) {
 }
 
 func TestTheRefusalOfAMemberNamesItsSize(t *testing.T) {
-	options := nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeMemberLevel - 1 }}
-	withCluster(t, options, func(t *testing.T, c *cluster) {
+	withNode(t, func(t *testing.T, c *cluster) {
 		s, e := c.connect(plainPort, 0), strings.Repeat("e", 8_000_000)
-		for _, line := range []string{"ZADD foo 1 " + e, evalOf("redis.call('SADD', KEYS[1], ARGV[1])", "1 foo "+e)} {
+		for _, line := range []string{"SADD foo " + e, evalOf("redis.call('SADD', KEYS[1], ARGV[1])", "1 foo "+e)} {
 			if reply := s.do(line); reply.Code() != "TOOLARGE" || !strings.Contains(reply.Text, "of 8000000 bytes") {
 				t.Errorf("%.20s: got %v", line, reply)
 			}

@@ -14,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // writeKinds has one pipeline for each way in which a write reaches its shard. Each adds one to its key.
@@ -164,11 +163,18 @@ func TestAPipelineEndsSoonAfterItsClientHasGone(t *testing.T) {
 	})
 }
 
-func TestThePortsRequireTheirClusterVersion(t *testing.T) {
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.PortsLevel - 1 }}, func(t *testing.T, c *cluster) {
-		const refusal = "TRYAGAIN cluster version 3 is required for the HTTP and Redis ports"
-		for _, p := range []port{plainPort, clusterPort} {
-			c.connect(p, 0).want("PING", "PONG", "SET k v", refusal, "GET k", refusal, "APPEND k v", refusal, "SCAN 0", refusal, "FLUSHALL", refusal)
+func TestANodeWithoutAClusterSaysSo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{Cluster: nodetest.New(t, withPorts(nodetest.Options{Nodes: 1})), t: t}
+		c.must(c.Servers[0].Start())
+		for _, line := range []string{
+			"SET k v", "GET k", "SCAN 0", "FLUSHALL", "SELECT 1", "MOVE k 1", "PUBLISH c m", "SUBSCRIBE c", "PUBSUB CHANNELS",
+			"HSET k f v", "SUNION a b", "RENAME a b", "MEMORY USAGE k", "BLPOP k 1", "XREADGROUP GROUP g c BLOCK 1 STREAMS k >",
+			"CONFIG SET notify-keyspace-events KEA",
+		} {
+			if reply := c.connect(plainPort, 0).do(line); !strings.Contains(reply.Text, "does not belong to a cluster yet") {
+				t.Errorf("%s: got %v", line, reply)
+			}
 		}
 	})
 }

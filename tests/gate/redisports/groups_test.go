@@ -10,7 +10,6 @@ import (
 
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // The replies of commands that do not wait are compared with those of Redis in tests/redis/differential.
@@ -122,13 +121,6 @@ func TestGroupsFollowTheirStream(t *testing.T) {
 		}
 		s.want("MULTI", "OK", "XGROUP DESTROY moved g", "QUEUED", "XGROUP CREATE moved g 0", "QUEUED", "EXEC", "[1 OK]",
 			"XINFO CONSUMERS moved g", "[]", "XREADGROUP GROUP g b STREAMS moved 0", `[["moved" []]]`)
-	})
-}
-
-func TestGroupsNeedTheirClusterVersion(t *testing.T) {
-	options := nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeCollectionLevel - 1 }}
-	withCluster(t, options, func(_ *testing.T, c *cluster) {
-		c.connect(plainPort, 0).wantCode("UNSUPPORTED", "XGROUP CREATE q g $ MKSTREAM", "XREADGROUP GROUP g a BLOCK 0 STREAMS q >", "XINFO STREAM q")
 	})
 }
 

@@ -83,45 +83,43 @@ func (c *cluster) sendTogether(pipelines ...[]string) {
 
 func TestGC1_APipelineTakesFewLogEntries(t *testing.T) {
 	testtier.Require(t, testtier.Soak)
-	for _, level := range []int{shardmap.PortsLevel, shardmap.NewestLevel} {
-		withCluster(t, nodetest.Options{Shards: 6, NewestLevel: func(int) int { return level }}, func(t *testing.T, c *cluster) {
-			node := c.leaderOf(low)
-			for _, p := range []port{plainPort, clusterPort} {
-				s := c.connect(p, node)
-				for name, pairs := range map[string][]string{
-					"scripts":      {rateLimit, "$n"},
-					"transactions": {"MULTI", "OK", "INCR $key", "QUEUED", "EXPIRE $key 60", "QUEUED", "EXEC", "[$n 1]"},
-					"appends":      {"APPEND $key x", "$n"},
-					"writes":       {"SET $key $n", "OK"},
-					"pairs":        {"SET $key $n", "OK", "GET $key", `"$n"`},
-				} {
-					var keys []string
-					for i := 0; len(keys) <= 500; i++ {
-						if key := fmt.Sprint(name, p, "-", i); c.recordOf(key).Shard == c.recordOf(low).Shard || p == clusterPort && c.leaderOf(key) == node {
-							keys = append(keys, key)
-						}
-					}
-					most := 25
-					if name == "transactions" { // these 2,000 requests exceed what a connection collects
-						most *= 2
-					}
-					different := c.entriesOf(func() { s.want(forEach(keys[1:], pairs...)...) })
-					same := c.entriesOf(func() { s.want(forEach(slices.Repeat(keys[:1], 500), pairs...)...) })
-					t.Logf("version %d, port %d: 500 %s take %d entries on different keys and %d on one", level, p, name, different, same)
-					if different > most || same > most && level >= shardmap.NewVersionLevel {
-						t.Errorf("want at most %d", most)
+	withCluster(t, nodetest.Options{Shards: 6}, func(t *testing.T, c *cluster) {
+		node := c.leaderOf(low)
+		for _, p := range []port{plainPort, clusterPort} {
+			s := c.connect(p, node)
+			for name, pairs := range map[string][]string{
+				"scripts":      {rateLimit, "$n"},
+				"transactions": {"MULTI", "OK", "INCR $key", "QUEUED", "EXPIRE $key 60", "QUEUED", "EXEC", "[$n 1]"},
+				"appends":      {"APPEND $key x", "$n"},
+				"writes":       {"SET $key $n", "OK"},
+				"pairs":        {"SET $key $n", "OK", "GET $key", `"$n"`},
+			} {
+				var keys []string
+				for i := 0; len(keys) <= 500; i++ {
+					if key := fmt.Sprint(name, p, "-", i); c.recordOf(key).Shard == c.recordOf(low).Shard || p == clusterPort && c.leaderOf(key) == node {
+						keys = append(keys, key)
 					}
 				}
-			}
-			for _, p := range []port{plainPort, clusterPort} {
-				pairs := forEach(numbered(500, low), "SET $key v", "OK", "GET $key", `"v"`)
-				if n := c.entriesOf(func() { c.connect(p, node).want(pairs...) }); n > 5 {
-					t.Errorf("version %d, port %d: 500 pairs with one hash tag take %d entries", level, p, n)
+				most := 25
+				if name == "transactions" { // these 2,000 requests exceed what a connection collects
+					most *= 2
+				}
+				different := c.entriesOf(func() { s.want(forEach(keys[1:], pairs...)...) })
+				same := c.entriesOf(func() { s.want(forEach(slices.Repeat(keys[:1], 500), pairs...)...) })
+				t.Logf("port %d: 500 %s take %d entries on different keys and %d on one", p, name, different, same)
+				if different > most || same > most {
+					t.Errorf("want at most %d", most)
 				}
 			}
-			c.wantNoMemoryHeld()
-		})
-	}
+		}
+		for _, p := range []port{plainPort, clusterPort} {
+			pairs := forEach(numbered(500, low), "SET $key v", "OK", "GET $key", `"v"`)
+			if n := c.entriesOf(func() { c.connect(p, node).want(pairs...) }); n > 5 {
+				t.Errorf("port %d: 500 pairs with one hash tag take %d entries", p, n)
+			}
+		}
+		c.wantNoMemoryHeld()
+	})
 }
 
 func TestGC1_ConnectionsShareTheirCommits(t *testing.T) {

@@ -9,9 +9,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -72,15 +70,6 @@ func TestNotificationsAreAClusterSetting(t *testing.T) {
 		_, err := c.SetSetting(t.Context(), "notify-keyspace-events", "Eg")
 		c.must(err)
 		s.want(getClasses, classes("gE"), setClasses, "OK", getClasses, classes(""))
-	})
-}
-
-func TestNotificationsNeedTheirClusterVersion(t *testing.T) {
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.NotificationLevel - 1 }}, func(t *testing.T, c *cluster) {
-		c.connect(plainPort, 0).want(setClasses+"Ex", "ERR cluster version 8 is required for keyspace notifications", setClasses, "OK")
-		if _, err := c.SetSetting(t.Context(), "notify-keyspace-events", "Ex"); kverr.KindOf(err) != kverr.Conflict {
-			t.Errorf("the setting was changed with %v", err)
-		}
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 
@@ -80,14 +79,6 @@ func TestARESP3SubscriberGetsPushesAndMayUseKeys(t *testing.T) {
 		if got := strings.ReplaceAll(s.rest(), "\r\n", " "); !strings.HasSuffix(got, want) {
 			t.Errorf("got %q; want it to end with %q", got, want)
 		}
-	})
-}
-
-func TestPubSubNeedsItsClusterVersion(t *testing.T) {
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.PubSubLevel - 1 }}, func(t *testing.T, c *cluster) {
-		const refusal = "TRYAGAIN cluster version 4 is required for pub/sub"
-		c.connect(plainPort, 0).want("SUBSCRIBE c", refusal, "PUBLISH c m", refusal,
-			"MULTI", "OK", "SET k v", "QUEUED", "PUBLISH c m", "QUEUED", "EXEC", refusal, "GET k", "(nil)")
 	})
 }
 

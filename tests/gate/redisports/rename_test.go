@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 
@@ -104,19 +103,17 @@ func TestRP4_AScriptDependsOnTheTTLOfWhatItHasRenamed(t *testing.T) {
 }
 
 func TestARenameWakesAWaiterAndIsWatched(t *testing.T) {
-	for _, level := range []int{shardmap.LargeCollectionLevel - 1, shardmap.LargeCollectionLevel} {
-		withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return level }}, func(t *testing.T, c *cluster) {
-			s, watcher := c.connect(plainPort, 0), c.connect(plainPort, 0)
-			popped := c.connect(plainPort, 0).start("BRPOPLPUSH {k}wait {k}active 5", `"y"`)
-			s.want("RPUSH {k}paused x y", "2", "EXPIRE {k}paused 10", "1")
-			watcher.want("WATCH {k}paused", "OK")
-			time.Sleep(time.Second)
-			s.want("RENAME {k}paused {k}wait", "OK")
-			popped()
-			watcher.want("MULTI", "OK", "SET {k} v", "QUEUED", "EXEC", "(nil)")
-			s.want("MOVE {k}wait 1", "1", "MOVE {k}wait 1", "0", "SELECT 1", "OK", "LLEN {k}wait", "1")
-			time.Sleep(10 * time.Second)
-			s.want("EXISTS {k}wait", "0")
-		})
-	}
+	withNode(t, func(t *testing.T, c *cluster) {
+		s, watcher := c.connect(plainPort, 0), c.connect(plainPort, 0)
+		popped := c.connect(plainPort, 0).start("BRPOPLPUSH {k}wait {k}active 5", `"y"`)
+		s.want("RPUSH {k}paused x y", "2", "EXPIRE {k}paused 10", "1")
+		watcher.want("WATCH {k}paused", "OK")
+		time.Sleep(time.Second)
+		s.want("RENAME {k}paused {k}wait", "OK")
+		popped()
+		watcher.want("MULTI", "OK", "SET {k} v", "QUEUED", "EXEC", "(nil)")
+		s.want("MOVE {k}wait 1", "1", "MOVE {k}wait 1", "0", "SELECT 1", "OK", "LLEN {k}wait", "1")
+		time.Sleep(10 * time.Second)
+		s.want("EXISTS {k}wait", "0")
+	})
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 
@@ -181,14 +180,9 @@ func TestLR4_OnlyRealReadsAreDeniedAndAudited(t *testing.T) {
 }
 
 func TestLR5_TheTimeOfReadsCountsOnlyTowardTheTotalLimit(t *testing.T) {
-	t.Run("with reservations", func(t *testing.T) { testSlowReads(t, shardmap.NewestLevel) })
-	t.Run("without", func(t *testing.T) { testSlowReads(t, shardmap.SharedLocksLevel-1) })
-}
-
-func testSlowReads(t *testing.T, level int) {
 	// Each read names the next, so none can be batched.
 	const follow = "local k = '{q}0' for i = 1, 150 do k = redis.call('GET', k) end return redis.call('INCR', KEYS[1])"
-	options := nodetest.Options{Nodes: 2, Shards: 1, ReplicationFactor: 1, Latency: 25 * time.Millisecond, NewestLevel: func(int) int { return level }}
+	options := nodetest.Options{Nodes: 2, Shards: 1, ReplicationFactor: 1, Latency: 25 * time.Millisecond}
 	withCluster(t, options, func(t *testing.T, c *cluster) {
 		leader, chain := c.leaderOf("q"), "MSET"
 		for i := range 150 {

@@ -138,15 +138,6 @@ func TestASlowReplyIsForwardedBesideOtherReads(t *testing.T) {
 	})
 }
 
-func TestOlderReplicasGetNoEntryThatTheyCannotDecode(t *testing.T) {
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeCollectionLevel - 1 }}, func(t *testing.T, c *cluster) {
-		const refusal = "TOOLARGE cluster version 5 is required"
-		s := c.connect(plainPort, 0)
-		s.want("RPUSH l "+strings.Join(formatted("%0900000d", 10), " "), refusal)
-		s.want(evalOf("for i = 1, 33000 do redis.call('RPUSH', KEYS[1], 1) end", "1 l"), refusal, "EXISTS l", "0")
-	})
-}
-
 func TestAnIntersectionStopsAtItsLimit(t *testing.T) {
 	withSmallMemory(t, func(t *testing.T, c *cluster) {
 		s, members := c.connect(plainPort, 0), formatted("%0800d", 5000)

@@ -9,20 +9,9 @@ import (
 	"testing"
 	"time"
 
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
-
-func atEachLevel(t *testing.T, test func(t *testing.T, c *cluster, level int)) {
-	for _, level := range []int{shardmap.PortsLevel, shardmap.NewVersionLevel, shardmap.NewestLevel} {
-		t.Run(fmt.Sprint("version ", level), func(t *testing.T) {
-			withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return level }}, func(t *testing.T, c *cluster) { test(t, c, level) })
-		})
-	}
-}
 
 // watch returns the writes that a watch of all keys sees during some work. An event is "key=value",
 // "key deleted" or "key TTL".
@@ -68,7 +57,7 @@ func (c *cluster) wantWrites(want []string, work func()) {
 }
 
 func TestGC5_AWatchSeesEveryWriteOfAKey(t *testing.T) {
-	atEachLevel(t, func(t *testing.T, c *cluster, _ int) {
+	withNode(t, func(t *testing.T, c *cluster) {
 		for _, p := range []port{plainPort, clusterPort} {
 			s, keys := c.connect(p, 0), slices.Repeat([]string{fmt.Sprint(low, p)}, 500)
 			c.wantWrites(forEach(keys, "$key=$n"), func() { s.want(forEach(keys, rateLimit, "$n")...) })
@@ -86,7 +75,7 @@ func TestGC5_AWatchSeesEveryWriteOfAKey(t *testing.T) {
 }
 
 func TestGC5_AWatchSeesEveryWriteAcrossSlots(t *testing.T) {
-	atEachLevel(t, func(t *testing.T, c *cluster, _ int) {
+	withNode(t, func(t *testing.T, c *cluster) {
 		const connections = 20
 		keys := slices.Concat(numbered(8, low, lower), numbered(4, high))
 		events := slices.Concat(c.watch(func() {
@@ -117,27 +106,5 @@ func TestGC5_IntermediateValuesMayExceedOneTransaction(t *testing.T) {
 		}
 		c.connect(plainPort, 0).want(pairs...)
 		c.wantNoMemoryHeld()
-	})
-}
-
-func TestGC5_NewVersionsNeedTheirClusterVersion(t *testing.T) {
-	atEachLevel(t, func(t *testing.T, c *cluster, level int) {
-		conn := c.Conn(0)
-		defer conn.Close()
-		for _, second := range []string{low, lower, high} {
-			_, err := kvv1.NewKVClient(conn).Txn(t.Context(), &kvv1.TxnRequest{Txn: &kvv1.Txn{CrossSlot: true, Then: []*kvv1.Leaf{
-				{Kind: kvv1.OperationKind_OPERATION_KIND_PUT, Key: []byte(low)},
-				{Kind: kvv1.OperationKind_OPERATION_KIND_PUT, Key: []byte(second), NewVersion: true},
-			}}})
-			want := "required for several versions in one transaction across slots"
-			if second == low {
-				want = "required for several versions in one transaction"
-			}
-			if second == low && level >= shardmap.NewVersionLevel || level >= shardmap.CrossSlotVersionLevel {
-				c.must(err)
-			} else if !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("with %s, the error is %v", second, err)
-			}
-		}
 	})
 }

@@ -72,15 +72,14 @@ func TestL7_ADivergedReplicaStopsAndIsKeptUntilItIsRebuilt(t *testing.T) {
 	})
 }
 
-// Leaders of earlier releases send no probes.
+// The probes are emptied, so that only the guard of the log can notice the fork.
 func TestL7_AnAppliedEntryIsNeverDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		earlier := func(int) int { return shardmap.MembersLevel }
-		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 1, NewestLevel: earlier, Intercept: func(int) transport.Intercept {
+		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 1, Intercept: func(int) transport.Intercept {
 			return func(_ shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
 				if m.GetAppend().GetProbe() != nil {
 					m = proto.CloneOf(m)
-					m.Append.Probe = nil
+					m.Append.Probe = new(peerv1.Probe)
 				}
 				send(m)
 			}

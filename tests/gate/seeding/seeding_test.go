@@ -163,17 +163,3 @@ func (w *world) refuseBadStreams() {
 		}
 	}
 }
-
-func TestSeedingNeedsItsClusterVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := world{Cluster: nodetest.New(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.SeedLevel - 1 }})}
-		nodetest.StartNodes(t, w.Servers...)
-		err := w.OnNode(t.Context(), w.Servers[0].Address(), func(node adminv1.SeedsClient) error {
-			_, err := node.InitSeeded(t.Context(), &adminv1.InitSeededRequest{Init: &adminv1.InitRequest{ReplicationFactor: 1}, Backup: "b"})
-			return err
-		})
-		if !errors.Is(err, kverr.Format) {
-			t.Errorf("got %v", err)
-		}
-	})
-}

@@ -286,13 +286,3 @@ func TestHF10_APurgeIncludesAnUnavailableShard(t *testing.T) {
 		c.must(c.purge())
 	})
 }
-
-func TestAPurgeRequiresItsClusterVersion(t *testing.T) {
-	old := func(int) int { return shardmap.HistoryPurgeLevel - 1 }
-	withPurgeCluster(t, nodetest.Options{Nodes: 1, NewestLevel: old}, func(t *testing.T, c purgeCluster) {
-		c.set("history-keep", "0")
-		if err := c.purge(); err == nil || len(c.Servers[0].Node().Map().Purged()) > 0 {
-			t.Errorf("a purge was recorded: %v", err)
-		}
-	})
-}

@@ -135,27 +135,6 @@ func TestHF8_StoredHistoryLimitsAreProvisional(t *testing.T) {
 	})
 }
 
-func TestTheHistoryCanBeTurnedOffBeforeTheUpgrade(t *testing.T) {
-	level := 4
-	withSettingsCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return level }}, func(t *testing.T, c settingsCluster) {
-		s := c.Servers[0]
-		c.writeHistory(mib)
-		level = 5
-		must(t, s.Stop())
-		must(t, s.Start())
-		must(t, c.AwaitLeaders(t.Context()))
-		c.set("history-keep", "0")
-		_, err := c.admin(s).FinishUpgrade(t.Context(), &adminv1.FinishUpgradeRequest{})
-		must(t, err)
-		c.writeHistory(mib)
-		c.wantHistory("off", "")
-		must(t, s.Stop())
-		if _, err := s.Image().Stat(historyDir); err == nil {
-			t.Error("a history file was written")
-		}
-	})
-}
-
 // smallDisk is the disk of a single node, of which the history may take all.
 type smallDisk struct {
 	*quotafs.FS

@@ -104,14 +104,6 @@ func TestCS1_AnInvalidValueChangesNothing(t *testing.T) {
 	})
 }
 
-func TestSettingsWaitForTheUpgrade(t *testing.T) {
-	withSettingsCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return 3 }}, func(t *testing.T, c settingsCluster) {
-		if _, err := c.SetSetting(t.Context(), "balance", "on"); !errors.Is(err, kverr.Conflict) {
-			t.Errorf("at cluster version 3: got %v", err)
-		}
-	})
-}
-
 func TestCS2_ANodeThatWasDownGetsTheSettingAndKeepsIt(t *testing.T) {
 	withSettingsCluster(t, nodetest.Options{Nodes: 4}, func(t *testing.T, c settingsCluster) {
 		var away *nodetest.Server // it has no replica of the system shard to read from

@@ -145,22 +145,17 @@ func TestSB12_ALateAcknowledgmentEndsTheWarningBetweenSegments(t *testing.T) {
 }
 
 func TestSB12_ASwitchCanFollowTheSetupAtOnce(t *testing.T) {
-	for _, level := range []int{shardmap.ArbitrationLevel, shardmap.NewestLevel} {
-		inPairWith(t, func(_ *pair, o *nodetest.Options) { o.NewestLevel = func(int) int { return level } }, func(p *pair) {
-			p.must(p.a.schedule())
-			p.awaitRecording()
-			if level == shardmap.ArbitrationLevel {
-				p.a.hanging.Store(new("role-seen-")) // release 0.7.0 acknowledges nothing
-			}
-			p.must(p.b.follow())
-			p.b.wantCode(health.StandbyLocationLimited, false)
-			p.must(p.demote(&adminv1.DemoteRequest{}))
-			p.b.await("following")
-			if s, err := p.promoteLossless(); err != nil || len(s.Caveats) > 0 {
-				p.Fatalf("at cluster version %d: %v, %v", level, s.Caveats, err)
-			}
-		})
-	}
+	inPair(t, func(p *pair) {
+		p.must(p.a.schedule())
+		p.awaitRecording()
+		p.must(p.b.follow())
+		p.b.wantCode(health.StandbyLocationLimited, false)
+		p.must(p.demote(&adminv1.DemoteRequest{}))
+		p.b.await("following")
+		if s, err := p.promoteLossless(); err != nil || len(s.Caveats) > 0 {
+			p.Fatalf("got %v, %v", s.Caveats, err)
+		}
+	})
 }
 
 func TestSB10_APrimaryWarnsThatItWouldNotNoticeASuccessor(t *testing.T) {

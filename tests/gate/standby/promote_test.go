@@ -253,18 +253,6 @@ func TestSB1_AnUnreadableNoticeCostsNoChanges(t *testing.T) {
 	})
 }
 
-func TestSB7_APrimaryMustFinishItsUpgrade(t *testing.T) {
-	inPair(t, func(p *pair) {
-		var old site
-		options := old.options(p, 1)
-		options.NewestLevel = func(int) int { return shardmap.StandbyLevel - 1 }
-		old.Cluster = nodetest.Start(p.T, options)
-		p.must(old.ScheduleBackups(p.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: 3600e6, KeepUs: 3600e6, Continuous: true}))
-		time.Sleep(70 * time.Second)
-		p.wantError(p.b.follow(), backup.ErrNotRecorded.Error())
-	})
-}
-
 func TestSB5_AnUnrecordedCancellationIsNotFinal(t *testing.T) {
 	inPair(t, func(p *pair) {
 		p.connect()

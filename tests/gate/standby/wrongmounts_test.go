@@ -10,7 +10,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/sites"
 )
 
@@ -111,24 +110,6 @@ func followFormerLocation(t *testing.T, beforeTheMove bool) {
 		former.Down.Store(true)
 		if errorOf(p.promote(&adminv1.PromoteRequest{Force: true})) == nil {
 			p.a.wantNoNodeOffered()
-		}
-	})
-}
-
-// A node of the previous release could finish the promotion without waiting.
-func TestSB11_AStandbyWithAnUnfinishedUpgradeCannotEndALease(t *testing.T) {
-	inPair(t, func(p *pair) {
-		p.b.Close()
-		o := p.b.options(p, 3)
-		o.NewestLevel = func(int) int { return shardmap.ArbitrationLevel }
-		p.b.Cluster = nodetest.Start(p.T, o)
-		p.connect()
-		p.must(p.setLease(backup.MinLease, false))
-		if status := p.catchUp(); status.Lease != 0 {
-			p.Errorf("the standby passes the manual's check: %v", status)
-		}
-		if errorOf(p.promote(&adminv1.PromoteRequest{Force: true})) == nil {
-			p.Error("the standby was promoted")
 		}
 	})
 }

@@ -21,14 +21,6 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func enableIndexes(c *storetest.Cluster) {
-	for _, n := range c.Nodes {
-		if err := n.Store.Engine().RaiseClusterVersion(shardmap.IndexLevel); err != nil {
-			c.T.Fatal(err)
-		}
-	}
-}
-
 func indexEntries(n *storetest.Node) (keys []string) {
 	from, to := keyindex.Span(nil, nil)
 	if err := statedb.Read(n.Store.Engine().State()).Scan(from, to, func(entry, _ []byte) error {
@@ -55,7 +47,6 @@ func TestIX1_AReplicaIsIndexedAgainAfterASnapshot(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := storetest.NewCluster(t, 3)
 				storetest.TinyLogs(c)
-				enableIndexes(c)
 				c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
 				leader, behind := c.Leader(2), c.Nodes[storetest.NodeID(3)]
 				c.Isolate(behind.ID, true)
@@ -77,7 +68,6 @@ func TestIX1_AReplicaIsIndexedAgainAfterASnapshot(t *testing.T) {
 func TestANewShardIsIndexedAtOnceAndSweptAfterItsRemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 1)
-		enableIndexes(c)
 		c.Create(storetest.Record(2, storetest.WholeRing, 1))
 		n := c.Nodes[storetest.NodeID(1)]
 		if n.Group(2).Indexing() {
@@ -100,11 +90,11 @@ func TestTheIndexIsNotBuiltOnADiskThatIsLow(t *testing.T) {
 		keys := storetest.Fill(t, c.Leader(2), "k", 10)
 		c.Agree(2)
 		storetest.FillAll(c, disks, 12<<20, diskspace.Low)
-		enableIndexes(c)
-		time.Sleep(5 * time.Second)
 		n := c.Nodes[storetest.NodeID(1)]
-		if got := indexEntries(n); len(got) > 0 || !n.Group(2).Indexing() {
-			t.Errorf("the builder has written %d entries", len(got))
+		n.Store.Engine().Index().Rebuild(errors.New("damaged by the test"))
+		time.Sleep(5 * time.Second)
+		if !n.Group(2).Indexing() {
+			t.Error("the builder has covered the shard")
 		}
 		for _, d := range disks {
 			d.Fill(0)
@@ -116,7 +106,6 @@ func TestTheIndexIsNotBuiltOnADiskThatIsLow(t *testing.T) {
 func TestIX2_ADamagedIndexTableIsRebuiltAndQuarantinesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 1)
-		enableIndexes(c)
 		c.Create(storetest.Record(2, storetest.WholeRing, 1))
 		n := c.Nodes[storetest.NodeID(1)]
 		keys := make(map[string]string)
@@ -169,7 +158,6 @@ func indexTables(t *testing.T, db *statedb.DB) (names []string) {
 func TestABootFinishesRemovalsOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disks := storetest.WithSmallDisks(t)
-		enableIndexes(c)
 		c.Create(storetest.Record(2, storetest.LowerHalf, 1, 2, 3), storetest.Record(3, storetest.UpperHalf, 1, 2, 3))
 		n, disk := c.Nodes[storetest.NodeID(3)], disks[2]
 		for _, shard := range []shardmap.ShardID{2, 3} {

@@ -151,9 +151,6 @@ func TestHF3_NoReplicaAcceptsATokenThatARollbackHasLost(t *testing.T) {
 		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
 		lost := storetest.MustPut(t, c.Leader(2), "k", "in the images") + 1000
 		for _, n := range c.Nodes {
-			if err := n.Store.Engine().RaiseClusterVersion(shardmap.HistoryLevel); err != nil {
-				t.Fatal(err)
-			}
 			n.Crash()
 		}
 		time.Sleep(time.Minute)
@@ -183,11 +180,6 @@ func TestHF3_AFastClockIsNotTakenForARollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 3)
 		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
-		for _, n := range c.Nodes {
-			if err := n.Store.Engine().RaiseClusterVersion(shardmap.HistoryLevel); err != nil {
-				t.Fatal(err)
-			}
-		}
 		first, restored := c.Leader(2), c.Follower(2).Node()
 		n := c.Nodes[restored]
 		n.Crash()

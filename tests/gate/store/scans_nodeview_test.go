@@ -23,9 +23,6 @@ import (
 // twoIndexedShards returns three nodes with the shards 2 and 3.
 func twoIndexedShards(t *testing.T) *storetest.Cluster {
 	c := storetest.NewCluster(t, 3)
-	for _, n := range c.Nodes {
-		n.Store.Engine().RaiseClusterVersion(4)
-	}
 	c.Create(storetest.Record(2, storetest.LowerHalf, 1, 2, 3), storetest.Record(3, storetest.UpperHalf, 1, 2, 3))
 	for _, shard := range []shardmap.ShardID{2, 3} {
 		storetest.MustPut(t, c.Leader(shard), storetest.KeyIn(c.Leader(shard).Record().Arc), "0")

@@ -38,14 +38,13 @@ type move struct {
 }
 
 // newMove prepares a move. With delegated, the source is a follower; otherwise it is the leader.
-func newMove(t *testing.T, level int, delegated bool) *move {
+func newMove(t *testing.T, delegated bool) *move {
 	m := &move{Cluster: storetest.NewCluster(t, 4), networks: make(map[*transport.Network]bool), rng: rand.NewChaCha8([32]byte{1})}
 	for _, n := range m.Nodes {
 		n.Stop()
 		n.Listen()
 	}
 	for _, n := range m.Nodes {
-		n.Level = level
 		n.Tune = func(o *raftstore.Options) { o.SnapshotFileBytes, o.SnapshotBytesPerSecond = moveFileBytes, 32<<10 }
 		n.Start()
 	}
@@ -194,7 +193,7 @@ func TestSN6_AnInterruptedTransferIsResumed(t *testing.T) {
 		for _, delegated := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/delegated=%t", name, delegated), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					m := newMove(t, shardmap.SnapshotLevel, delegated).begin()
+					m := newMove(t, delegated).begin()
 					if got := m.progress().Source; got != m.source.ID {
 						t.Errorf("the source is %q", got)
 					}
@@ -222,7 +221,7 @@ func TestSN8_ATransferStartsAgainWithoutItsSource(t *testing.T) {
 		for _, delegated := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/delegated=%t", name, delegated), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					m := newMove(t, shardmap.SnapshotLevel, delegated).begin()
+					m := newMove(t, delegated).begin()
 					m.overwrite()
 					lose(m)
 					if resent, total := m.finish(), m.total(); resent < 4*moveFileBytes || total.SnapshotBytesResumed != 0 || total.SnapshotsReceived != 1 {
@@ -240,7 +239,7 @@ func TestSN8_ATransferStartsAgainWithoutItsSource(t *testing.T) {
 // The replica has all entries, and its node can be reached, but its answers to appends are lost.
 func TestSN8_TheLeaderSendsInsteadOfAReplicaThatItHasNotProbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMove(t, shardmap.SnapshotLevel, true)
+		m := newMove(t, true)
 		// The transfer waits until the source has the learner's entry. A source that lags declines by itself.
 		var silent, reachable atomic.Bool
 		m.Lose(func(from, to shardmap.NodeID, msg *peerv1.Message) bool {
@@ -305,7 +304,6 @@ func TestSN7_AShardMaySplitWhileItsTransferIsInterrupted(t *testing.T) {
 			n.Listen()
 		}
 		for _, n := range c.Nodes {
-			n.Level = shardmap.SnapshotLevel
 			n.Tune = func(o *raftstore.Options) {
 				o.LogBytesPerShard, o.FlushBytes, o.FlushInterval = 32<<10, 32<<10, time.Second
 				o.SnapshotFileBytes, o.SnapshotBytesPerSecond = 16<<10, 8<<10
@@ -333,7 +331,7 @@ func TestSN7_AShardMaySplitWhileItsTransferIsInterrupted(t *testing.T) {
 
 func TestSN7_OnlyAFinalRefusalOfTheCurrentLeaderDiscardsTheFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMove(t, shardmap.SnapshotLevel, true).begin()
+		m := newMove(t, true).begin()
 		m.receiver.Server.Stop()
 		synctest.Wait()
 		s, g := m.receiver.Store, m.receiver.Group(2)
@@ -355,7 +353,7 @@ func TestSN7_OnlyAFinalRefusalOfTheCurrentLeaderDiscardsTheFiles(t *testing.T) {
 // Raft ignores the term in the answer to a heartbeat, and sends such a receiver nothing else.
 func TestSN7_ALeaderLearnsOfItsReceiversLaterTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMove(t, shardmap.SnapshotLevel, true).begin()
+		m := newMove(t, true).begin()
 		g := m.receiver.Group(2)
 		if err := g.Log().SetUint64([]byte("CurrentTerm"), g.Role().Raft().CurrentTerm()+5); err != nil {
 			t.Fatal(err)
@@ -371,7 +369,7 @@ func TestSN7_ALeaderLearnsOfItsReceiversLaterTerm(t *testing.T) {
 // A source that is short of space may drop every view before the end of its transfer.
 func TestSN9_TheLeaderSendsInsteadOfASourceThatDropsItsViews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMove(t, shardmap.SnapshotLevel, true).begin()
+		m := newMove(t, true).begin()
 		m.Await("the leader becomes the source", time.Minute, func() bool {
 			p := m.progress()
 			if p.Source == m.source.ID && p.Bytes > 4*moveFileBytes {
@@ -405,7 +403,7 @@ func TestSN9_AnAbandonedTransferLeavesNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := newMove(t, shardmap.SnapshotLevel, true).begin()
+				m := newMove(t, true).begin()
 				abandon(m)
 				if names, err := m.receiver.FS.List("data/staging"); err != nil || len(names) != 0 {
 					t.Errorf("staged: %v, %v", names, err)
@@ -413,20 +411,4 @@ func TestSN9_AnAbandonedTransferLeavesNothing(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestBeforeClusterVersion4TheLeaderSendsAndNothingIsKept(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newMove(t, shardmap.SnapshotLevel-1, true).begin()
-		m.receiver.Server.Stop()
-		time.Sleep(time.Second)
-		if names, err := m.receiver.FS.List("data/staging"); err != nil || len(names) != 0 || m.leading.Store.SnapshotViews() != 0 {
-			t.Errorf("staged: %v, %v; the leader has %+v", names, err, m.leading.Store.Snapshots())
-		}
-		disconnect(m.receiver, 0)
-		m.finish()
-		if total := m.total(); total.SnapshotBytesResumed != 0 || total.SnapshotBytesSent != m.leading.Network.Stats().SnapshotBytesSent {
-			t.Errorf("%+v", total)
-		}
-	})
 }

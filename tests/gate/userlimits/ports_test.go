@@ -334,16 +334,6 @@ func TestUL5_OperatorsReachAFullNode(t *testing.T) {
 	})
 }
 
-func TestLimitsNeedClusterVersion4(t *testing.T) {
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return 3 }}, func(t *testing.T, c *cluster) {
-		c.Access.Users[0].Limits = &adminv1.UserLimits{MaxRate: 1}
-		_, err := adminv1.NewAdminClient(c.ConnAs(nodetest.Root, 0)).SetAccess(t.Context(), &adminv1.SetAccessRequest{Table: c.Access})
-		if err == nil || !strings.Contains(err.Error(), "cluster version 4") {
-			t.Errorf("got %v", err)
-		}
-	})
-}
-
 func TestADisabledUserIsStillSlowedDown(t *testing.T) {
 	onEveryPort(t, func(t *testing.T, c *cluster, connect func(*cluster) session) {
 		do := connect(c)

@@ -404,14 +404,6 @@ func TestOnlyWhoMayGrantSeesAndChangesQuotas(t *testing.T) {
 	})
 }
 
-func TestQuotasNeedClusterVersion8(t *testing.T) {
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return 7 }}, func(t *testing.T, c *cluster) {
-		if err := c.SetQuota(t.Context(), 0, "a/", 1); !errors.Is(err, kverr.Conflict) {
-			t.Fatal(err)
-		}
-	})
-}
-
 // addOnce increments a counter over HTTP, and returns the response.
 func (c *cluster) addOnce(idempotencyKey string) string {
 	conn := c.dial(httpAddress)

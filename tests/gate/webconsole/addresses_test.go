@@ -30,7 +30,7 @@ func TestPagesKnowTheAddressesOfOtherNodes(t *testing.T) {
 		case 2:
 			c.AdvertiseHTTP, c.RedisListen, c.AdvertiseRedis = "[2001:db8::3]:8080", "n3.test:7701", "outside.test:6379"
 		case 3:
-			c.HTTPListen, c.AdvertiseHTTP = "", "unused.test:80" // It reports no address, like an older node.
+			c.HTTPListen, c.AdvertiseHTTP = "", "unused.test:80" // It reports no address.
 		}
 	}}
 	withCluster(t, o, func(t *testing.T, c cluster, b *browser) {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // markup leaves an attribute or a textarea, and opens an element that no page has.
@@ -148,23 +147,4 @@ func TestPagesLoadBeforeTheClusterIsFormed(t *testing.T) {
 			b.open(c.expand(target)).wantText("#main", "kvctl cluster init")
 		}
 	})
-}
-
-func TestPagesLoadDuringAnUpgrade(t *testing.T) {
-	for level := shardmap.FirstLevel; level < shardmap.PortsLevel; level++ {
-		o := nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return level }}
-		withCluster(t, o, func(t *testing.T, c cluster, b *browser) {
-			for _, target := range c.everyPage() {
-				b.open(target).wantInert()
-			}
-			b.open("/ui/data").wantText("#keys", "finish the upgrade")
-			split := b.open(c.expand("/ui/actions/split?shard={shard}"))
-			if level < shardmap.MembersLevel {
-				split.wantText(".obstacle", "kvctl cluster upgrade finish")
-			} else {
-				split.form().submit().follow()
-				b.awaitJob().wantText("#jobs", "Done")
-			}
-		})
-	}
 }
