@@ -7,7 +7,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
@@ -128,12 +127,10 @@ func (n *Node) kvOptions() kvserver.Options {
 		NodeView: n.local.DataShards().NodeView, History: n.local.WatchFiles(),
 		CurrentReplicas: n.local.DataShards().Current, Connect: n.pool.Ready, SlowNode: n.avoids, ActingUser: n.guard.ActingUser,
 		Authorize: n.guard.AuthorizeKey, AuthorizeRange: n.guard.AuthorizeRange, PermissionsVersion: n.guard.Version,
-		MayRead:           func(ctx context.Context, key []byte) bool { return n.gate.MayRead(access.From(ctx), key) },
-		OnlyReads:         func(ctx context.Context) bool { return !n.gate.MayWriteAny(access.From(ctx)) },
-		ReadsAllDatabases: func(ctx context.Context) bool { return n.gate.MayReadAll(access.From(ctx)) },
-		Usage:             func(ctx context.Context) *userlimit.User { return access.From(ctx).Usage },
-		LeasesEnabled:     func() bool { return feature.CacheLeases.EnabledAt(n.maps.Map().Level()) },
-		User:              func(ctx context.Context) string { return access.From(ctx).Name() },
+		MayRead:   func(ctx context.Context, key []byte) bool { return n.gate.MayRead(access.From(ctx), key) },
+		OnlyReads: func(ctx context.Context) bool { return !n.gate.MayWriteAny(access.From(ctx)) },
+		Usage:     func(ctx context.Context) *userlimit.User { return access.From(ctx).Usage },
+		User:      func(ctx context.Context) string { return access.From(ctx).Name() },
 		Limits: kvserver.Limits{MaxKeyBytes: live.MaxKeyBytes, MaxValueBytes: live.MaxValueBytes, MaxClientMemory: n.cfg.MaxClientMemory,
 			AcceptedFrameBytes: kvserver.FrameCeiling, MaxStreams: max(fewStreams, affordableConns(n.deps.Memory))},
 		SlowLog: n.slow,

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -18,7 +17,7 @@ const requestDiscardEvery = 20 * time.Millisecond
 // RequestDiscards ends the history that an old data directory may have lost, whichever nodes lead. ask
 // calls DiscardHistory on a shard's leader. It returns when all shards are done, or ctx ends.
 func (s *Store) RequestDiscards(ctx context.Context, ask func(context.Context, shardmap.Record) error) {
-	if !s.opts.MaybeRolledBack || !feature.DiscardedHistory.EnabledAt(s.engine.ClusterVersion()) {
+	if !s.opts.MaybeRolledBack {
 		return
 	}
 	groups := slices.DeleteFunc(slices.Clone(s.Groups()), func(g *group.Group) bool { return g.Shard() == shardmap.SystemShard })

@@ -69,7 +69,7 @@ type Options struct {
 	// 500 ms. Raising it makes failover slower, lowering it makes a busy disk
 	// look like a dead leader.
 	ElectionTimeout time.Duration
-	// LeaderLeases lets the leaders on this node use leases, from shardmap.LeaderLeaseLevel on. They wait
+	// LeaderLeases lets the leaders on this node use leases. They wait
 	// for the leases of their predecessors regardless.
 	LeaderLeases bool
 	// SyncPacing has a log sync wait so long, so that several groups share it. Default 0.

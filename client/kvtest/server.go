@@ -167,7 +167,7 @@ func (s *Server) place() (err error) {
 func (s *Server) start() (err error) {
 	s.node, err = kvserver.New(kvserver.Options{
 		ClusterID: func() string { return s.cluster }, Self: nodeID, Shards: table{s}, NodeView: s.nodeView, Clock: s.clock,
-		LeasesEnabled: func() bool { return true }, Failpoints: s.cfg.failpoints, CurrentReplicas: s.currentReplicas,
+		Failpoints: s.cfg.failpoints, CurrentReplicas: s.currentReplicas,
 		Limits: kvserver.Limits{MaxKeyBytes: MaxKeyBytes, MaxValueBytes: MaxValueBytes, MaxFrameBytes: MaxFrameBytes},
 	})
 	if err != nil {

@@ -226,7 +226,7 @@ func (sh *shard) propose(jobs []job) {
 func (sh *shard) apply(ops []state.Op) ([]state.Result, error) {
 	sh.index++
 	e := state.Entry{
-		ShardTime: min(sh.server.clock.WallMicros(), state.MaxVersion), Term: term, Rules: state.RulesAt(shardmap.NewestLevel),
+		ShardTime: min(sh.server.clock.WallMicros(), state.MaxVersion), Term: term, Rules: state.NewestRules,
 		Proposal: state.ProposalID{Replica: uint64(sh.record.Replicas[0].ID), Nonce: 1, Counter: sh.index}, Ops: ops,
 		Previous: sh.server.cfg.previous,
 	}

@@ -2,8 +2,6 @@ package collection
 
 import (
 	"fmt"
-
-	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // The basic budget. It is that of Rules4, and the unit in which the work of an entry or a batch of reads is
@@ -42,8 +40,8 @@ func (r Rules) allows(t Type, e Element) bool {
 }
 
 // ElementLimits describes these limits to a user.
-var ElementLimits = fmt.Sprintf("an element may have %d MiB, and a field of a hash or member of a set %d MiB, as may that of a sorted set before cluster version %d",
-	MaxElementBytes>>20, MaxNameBytes>>20, feature.LargeMembers.Level)
+var ElementLimits = fmt.Sprintf("an element may have %d MiB, and a field of a hash or member of a set %d MiB",
+	MaxElementBytes>>20, MaxNameBytes>>20)
 
 // elementSizeError is ErrOverBudget for a single element of so many bytes.
 type elementSizeError int

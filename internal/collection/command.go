@@ -16,7 +16,7 @@ const (
 	Pops                      // it returns the elements that it removes
 	Random                    // it uses Command.Seed
 	Scans                     // it returns a cursor and a page, and leaves MATCH to its caller
-	Since5                    // it needs cluster version 5
+	Since5                    // it needs Rules5
 )
 
 // Spec defines a command.
@@ -55,7 +55,7 @@ type Command struct {
 	// Expect, if set, is the Digest of the reply that the command must have. Its reply is then null. A
 	// transaction or script that ran elsewhere commits by repeating its commands this way.
 	Expect []byte
-	// Rules is not encoded. Whoever runs the command sets it, from the log entry or the cluster version.
+	// Rules is not encoded. Whoever runs the command sets it, from the log entry or to NewestRules.
 	Rules Rules
 	// Patient is not encoded either. It lets a read that holds up no shard walk far before ErrUnindexed.
 	Patient bool

@@ -178,8 +178,8 @@ func TestAStreamWithGroupsIsNotRemovedByItsEntriesAlone(t *testing.T) {
 
 func TestMetadataNeedsTheNewRules(t *testing.T) {
 	p := Patch{Type: Stream, Elements: []Element{Metadata{Kind: MetaGroup}.Element()}}
-	if RulesOf(p.Command().Encode()) != Rules5 {
-		t.Error("a cluster with older nodes would accept the patch")
+	if RulesOfPatch(p.Encode()) != Rules5 {
+		t.Error("a backup with the patch would have too low a format")
 	}
 	unmarked := p.Encode()
 	unmarked[0] = byte(Stream)

@@ -1,7 +1,5 @@
 package collection
 
-import "github.com/ringfort/ringfort/internal/feature"
-
 // Rules selects the behavior of the commands, which is part of the log format (CO1).
 type Rules uint8
 
@@ -12,16 +10,8 @@ const (
 	Rules6 Rules = 2
 )
 
-// RulesAt returns the rules for new commands at a cluster version.
-func RulesAt(level int) Rules {
-	if feature.LargeMembers.EnabledAt(level) {
-		return Rules6
-	}
-	if feature.LargeCollections.EnabledAt(level) {
-		return Rules5
-	}
-	return Rules4
-}
+// NewestRules are those of new commands. The others remain for entries and intents that are on disk.
+const NewestRules = Rules6
 
 // defaultValueBytes is the default of max-value-bytes.
 const defaultValueBytes = 1 << 20
@@ -43,16 +33,6 @@ func (f Flags) Rules() Rules {
 	return Rules4
 }
 
-// RulesOf returns the oldest rules that have an encoded command.
-func RulesOf(command []byte) Rules {
-	if !IsPatch(command) {
-		return FlagsOf(command).Rules()
-	}
-	d := decoder{rest: command}
-	d.header()
-	return RulesOfPatch(d.field())
-}
-
 // RulesOfPatch returns the oldest rules that have an encoded patch. Those of Rules4 begin with a type and
 // their two flags, and have smaller elements.
 func RulesOfPatch(patch []byte) Rules {
@@ -70,8 +50,8 @@ func RulesOfPatch(patch []byte) Rules {
 	return Rules4
 }
 
-// rulesFor returns the rules under which a command runs. A new leader may not have heard of the cluster's
-// version yet, but a newer head or command proves that all nodes support it.
+// rulesFor returns the rules under which a command runs. A stored entry may name older rules than its
+// command or the head needs, because its leader had not heard of the cluster's version yet.
 func (h *Head) rulesFor(cmd *Command) Rules {
 	if h.sections != (sections{}) {
 		return max(cmd.Rules, Rules5)

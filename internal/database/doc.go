@@ -18,8 +18,6 @@
 //     permission to read every key of every database. A user with the backup permission who may read or
 //     write all of database 0 may do so in every database.
 //   - The other databases, and the escaped keys of database 0, are the keys with the prefix Marker.
-//   - Below cluster version 4, nodes refuse to write such keys. Older nodes ignore the selection, which
-//     is correct for All, because they translate nothing.
 //
 // Data from below cluster version 4, such as an older backup, has keys of database 0, not stored keys.
 //

@@ -5,8 +5,7 @@ import "context"
 // Header selects the database of a gRPC call. Its value is that of Number.String.
 const Header = "ringfort-database"
 
-// Selection adds Header to the calls of a connection, if it is passed to grpc.WithPerRPCCredentials. Older
-// nodes ignore the header, so a client of the databases 1 to 15 must first check the cluster version.
+// Selection adds Header to the calls of a connection, if it is passed to grpc.WithPerRPCCredentials.
 type Selection Number
 
 // GetRequestMetadata implements gRPC's PerRPCCredentials.

@@ -9,8 +9,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// FewRanges bounds the Empty comparisons of a transaction. Below cluster version 7, it bounds all ranges
-// of a transaction, check or hold.
+// FewRanges bounds the Empty comparisons of a transaction.
 const FewRanges = 64
 
 // MaxHoldWrites bounds the keys that a request for a hold names as its expected writes.

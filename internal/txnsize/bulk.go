@@ -6,7 +6,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// A transaction with commands on collections has higher limits from cluster version 5 on. Job queues work
+// A transaction with commands on collections has higher limits. Job queues work
 // off a backlog in one script, which their users cannot divide (ADR 0065). Replicas enforce both limits when
 // they decode an entry.
 const (

@@ -9,7 +9,7 @@ const (
 	MaxBytes = 10 << 20
 	// MaxParts follows from MaxBytes, since no key is empty.
 	MaxParts = MaxBytes / (PartBytes + 1)
-	// SmallParts is the limit below cluster version 4, so every cluster accepts that many.
+	// SmallParts is the size up to which a transaction needs no extra time or memory.
 	SmallParts = 1024
 	// RangeParts is what an unchanged range counts as if it has one shard version, or uses shared ones.
 	RangeParts = 2

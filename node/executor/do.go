@@ -169,7 +169,7 @@ func (c *call) identify(ctx context.Context, ops []*kvv1.Operation, numbers bloc
 		} else if op.ClientId, op.Number, err = idempotentID(access.From(ctx).Name(), c.mode.IdempotencyKey, op); err != nil {
 			return err
 		}
-		if c.mode.RefuseReuse { // only now, or the request id would differ from that of an older node
+		if c.mode.RefuseReuse { // only now, or the request id would depend on it
 			op.IdempotencyKeyHash = hashOfKey(access.From(ctx).Name(), c.mode.IdempotencyKey)
 		}
 		op.NotAfterUs = notAfter

@@ -50,7 +50,7 @@ func (e *Executor) flush(ctx context.Context, databases state.Databases, slots [
 	}
 	var total uint64
 	for db := range database.Count {
-		if !databases.Has(db) || db != 0 && !feature.Databases.EnabledAt(e.Map().Level()) {
+		if !databases.Has(db) {
 			continue
 		}
 		deleted, err := e.deleteRange(database.With(ctx, db), client.All(), slots)

@@ -81,7 +81,7 @@ type world struct {
 
 func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		spec := shardmap.MapSpec{Epoch: 1, ClusterID: "c1", ReplicationFactor: 3, Level: shardmap.PortsLevel, Records: []shardmap.Record{lower, upper}}
+		spec := shardmap.MapSpec{Epoch: 1, ClusterID: "c1", ReplicationFactor: 3, Level: shardmap.OldestLevel, Records: []shardmap.Record{lower, upper}}
 		for n := 1; n <= 3; n++ {
 			spec.Nodes = append(spec.Nodes, shardmap.Node{ID: nodeID(n), Address: fmt.Sprintf("n%d.test:7400", n), Name: fmt.Sprint("n", n)})
 		}

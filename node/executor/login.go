@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
@@ -110,20 +109,14 @@ func (e *Executor) checkLogin(ctx context.Context) error {
 	return nil
 }
 
-// admit returns the shard map if the caller is authenticated and the cluster can serve this port.
+// admit returns the shard map if the caller is authenticated and the node belongs to a cluster.
 func (e *Executor) admit(ctx context.Context) (*shardmap.Map, error) {
 	if err := e.checkLogin(ctx); err != nil {
 		return nil, err
 	}
-	switch m := e.opts.Map(); {
-	case m == nil:
-		return nil, kverr.New(kverr.NotInitialized,
-			"this node does not belong to a cluster yet: wait until it has joined one, or form a new cluster with kvctl cluster init")
-	case !feature.Ports.EnabledAt(m.Level()):
-		return nil, feature.Ports.Refusal(kverr.Unavailable)
-	case !feature.Databases.EnabledAt(m.Level()) && database.From(ctx) != 0: // older nodes would scan database 0
-		return nil, feature.Databases.Refusal(kverr.Unavailable)
-	default:
-		return m, nil
+	m := e.opts.Map()
+	if m == nil {
+		return nil, kvserver.ErrNotInitialized
 	}
+	return m, nil
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -49,7 +48,7 @@ func RefuseMarkedKeys(ctx context.Context, m *shardmap.Map, shards []ShardToChec
 			count, err := c.Count(ctx, client.Prefix(database.Marker).InSlots(shard.Arc), opts...)
 			if count > 0 {
 				return kverr.New(kverr.Conflict, "the cluster version remains %d because some keys begin with %s, which marks the keys of other databases: %s",
-					m.Level(), database.Marker, kvserver.MarkedKeysAdvice)
+					m.Level(), database.Marker, "move them to other names")
 			}
 			if err != nil {
 				return kverr.New(kverr.Conflict, "the cluster version remains %d because shard %d could not be checked for keys that begin with %s (%v): "+

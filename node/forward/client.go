@@ -9,7 +9,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/forward/stepstream"
@@ -91,7 +90,7 @@ func (c *Client) Dial(ctx context.Context, address string) (net.Conn, error) {
 // ForwardBatch implements executor.Peers.
 func (c *Client) ForwardBatch(ctx context.Context, node shardmap.NodeID, ops []*kvv1.Operation) ([]*kvv1.Answer, *kvv1.LeaderHint, error) {
 	req := c.batchRequest(ctx, ops)
-	if feature.StreamedBatches.EnabledAt(c.maps.Map().Level()) && stepstream.Fits(req) {
+	if stepstream.Fits(req) {
 		response, err := c.batches.ForwardBatch(ctx, node, req)
 		return response.GetAnswers(), response.GetLeader(), err
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -156,8 +156,8 @@ func (c *Cluster) delete(ctx context.Context, owner []byte, keys []string) (dele
 
 // admit returns the caller's user, or why the call is refused.
 func (c *Cluster) admit(ctx context.Context, owner []byte) (user string, err error) {
-	if m := c.Map(); m == nil || !feature.EphemeralKeys.EnabledAt(m.Level()) {
-		return "", feature.EphemeralKeys.Refusal(kverr.Invalid)
+	if c.Map() == nil {
+		return "", kvserver.ErrNotInitialized
 	}
 	return c.Local.user(ctx, owner, "")
 }

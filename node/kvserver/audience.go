@@ -18,7 +18,7 @@ type audience struct {
 	mu        sync.Mutex
 	newest    publishedMap
 	degraded  bool
-	all       streamSet // want every map and leader, as the clients of earlier releases do
+	all       streamSet // want every map and leader, which is the default of a hello
 	onDemand  streamSet
 	followers map[shardmap.ShardID]streamSet // subsets of onDemand
 }

@@ -96,7 +96,7 @@ func TestWhatChangesTheLayout(t *testing.T) {
 	for name, change := range map[string]func(*shardmap.MapSpec){
 		"a new node":        func(s *shardmap.MapSpec) { s.Nodes = append(s.Nodes, shardmap.Node{ID: nodeID(4)}) },
 		"a new address":     func(s *shardmap.MapSpec) { s.Nodes[1].Address = "elsewhere:1" },
-		"a cluster version": func(s *shardmap.MapSpec) { s.Level = shardmap.EphemeralLevel },
+		"a cluster version": func(s *shardmap.MapSpec) { s.Level = shardmap.NewestLevel },
 		"a recreated shard": func(s *shardmap.MapSpec) { s.Records[1].Shard = 9 },
 	} {
 		if sameLayout(build(func(*shardmap.MapSpec) {}), build(change)) {

@@ -6,7 +6,6 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/internal/txnsize"
@@ -97,19 +96,16 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 	b := &writeBatch{batch: s.newBatch(t, writes, in), group: t.group, parked: in.parked}
 	b.write = replica.Write{Ops: make([]state.Op, n), Indivisible: in.ordered, Deadline: t.deadline, Done: b.done}
 	b.write.Timeline.Start = in.arrived
-	if in.owner != state.NoOwner && !feature.UserRequestIDs.EnabledAt(s.opts.Shards.Map().Level()) {
-		in.owner = state.NoOwner // older replicas could not apply it
-	}
 	for i, index := range writes {
 		op := in.ops[index]
 		b.kinds[opOf(op.Kind)]++
 		b.write.Ops[i] = kvop.Write(op, in.caller.request(op, in.owner))
-		b.write.Ops[i].Request.Fingerprint = s.fingerprintOf(op, &b.write.Ops[i], &in)
+		b.write.Ops[i].Request.Fingerprint = fingerprintOf(op, &b.write.Ops[i], &in)
 		if o := b.write.Ops[i].KeyOwner; o != nil {
 			o.User = in.owner
 		}
 		if txn := b.write.Ops[i].Txn; txn != nil {
-			txn.Locking, txn.RefuseOutdated = s.lockingOf(op.Txn), op.Txn.GetRefuseOutdated()
+			txn.Locking, txn.RefuseOutdated = lockingOf(op.Txn), op.Txn.GetRefuseOutdated()
 		}
 		b.write.Ops[i].Chained = in.ordered && i > 0
 		b.prepare(i, op)

@@ -6,7 +6,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -28,8 +27,8 @@ func largestMovable(clientMemory int64) int {
 }
 
 // ElementLimit returns the size of the largest element that a node accepts, or 0 if max-value-bytes applies.
-func ElementLimit(maxValueBytes int, clientMemory int64, level int) int {
-	if maxValueBytes < collection.RulesAt(level).ValueLimitFor(collection.MaxElementBytes) {
+func ElementLimit(maxValueBytes int, clientMemory int64) int {
+	if maxValueBytes < collection.NewestRules.ValueLimitFor(collection.MaxElementBytes) {
 		return 0
 	}
 	return max(maxValueBytes, largestMovable(clientMemory))
@@ -37,39 +36,19 @@ func ElementLimit(maxValueBytes int, clientMemory int64, level int) int {
 
 // withElementLimit adds the limit of elements, unless max-value-bytes applies to them.
 func (s *Server) withElementLimit(l kvop.Limits) kvop.Limits {
-	l.MaxElementBytes = ElementLimit(l.MaxValueBytes, s.memory.Limit(), s.opts.Shards.Map().Level())
+	l.MaxElementBytes = ElementLimit(l.MaxValueBytes, s.memory.Limit())
 	return l
 }
 
-// checkCollections refuses the commands in an operation that the cluster cannot run.
-func (s *Server) checkCollections(op *kvv1.Operation, limits kvop.Limits) error {
-	level := s.opts.Shards.Map().Level()
-	switch early := !feature.Collections.EnabledAt(level); {
-	case early && kvop.HasCommand(op):
-		return feature.Collections.Refusal(kverr.Invalid)
-	case early: // older replicas could not apply any_type, and all keys are strings
-		for _, leaves := range [...][]*kvv1.Leaf{op.Txn.GetThen(), op.Txn.GetOtherwise()} {
-			for _, l := range leaves {
-				if l.GetAnyType() {
-					l.AnyType = false
-				}
-			}
-		}
-	case !feature.LargeCollections.EnabledAt(level) && kvop.RulesNeeded(op) > collection.Rules4:
-		return feature.LargeCollections.Refusal(kverr.Invalid)
-	case !feature.LargeCollections.EnabledAt(level) && kvop.IsBulk(op): // older replicas would stop at its entry
-		return feature.LargeCollections.Refusal(kverr.TooLarge)
+// checkCommand refuses a command on a collection that is invalid or too large.
+func checkCommand(op *kvv1.Operation, limits kvop.Limits) error {
+	switch {
 	case isRead(op) && (verbOfCommand(op.Value) != VerbGet || op.KeysOnly || op.WantLease):
 		return kverr.New(kverr.Invalid, "a get can only run a command that reads, and not with keys_only or want_lease")
 	case kvop.IsCommand(op):
 		return limits.CheckCommand(op.Key, op.Value)
 	}
 	return nil
-}
-
-// mayExceedFrame reports whether an operation of the Redis port is bounded by txnsize.CheckBulk instead.
-func (s *Server) mayExceedFrame(op *kvv1.Operation) bool {
-	return kvop.HasCommand(op) && feature.LargeCollections.EnabledAt(s.opts.Shards.Map().Level())
 }
 
 func verbOfCommand(command []byte) Verb {

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/txn"
@@ -32,11 +31,8 @@ func (s *Server) TxnStats() TxnStats {
 	return stats
 }
 
-// lockingOf returns how a transaction locks its keys at the current cluster version.
-func (s *Server) lockingOf(t *kvv1.Txn) state.Locking {
-	if !feature.SharedLocks.EnabledAt(s.opts.Shards.Map().Level()) {
-		return state.Locking{}
-	}
+// lockingOf returns how a transaction locks its keys.
+func lockingOf(t *kvv1.Txn) state.Locking {
 	return state.Locking{Shared: true, Reservation: t.GetReservation(), ReserveFor: t.GetReserveUs()}
 }
 

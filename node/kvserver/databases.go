@@ -11,7 +11,6 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -19,17 +18,6 @@ import (
 )
 
 // This file confines a gRPC call to its database. ServeBatch and ServeOperation take stored keys.
-
-// MarkedKeysAdvice tells an operator what to do about the keys of DB4.
-const MarkedKeysAdvice = "list them with kvctl scan --database all '" + database.Marker +
-	"', and move them to other names until the upgrade is finished"
-
-// These are Unavailable, because this node may only be late to learn the cluster version.
-var (
-	errNoDatabases = kverr.New(kverr.Unavailable, "keys that begin with %s belong to other databases, and %s",
-		database.Marker, feature.Databases.Requirement())
-	errMarkedKeys = kverr.New(kverr.Unavailable, "the range has keys from an older release that begin with %s: %s", database.Marker, MarkedKeysAdvice)
-)
 
 // DatabaseOptions make a gRPC server honor database.Header. ServerOptions includes them.
 func (s *Server) DatabaseOptions() []grpc.ServerOption {
@@ -71,20 +59,16 @@ type databaseStream struct {
 // Context implements grpc.ServerStream.
 func (s databaseStream) Context() context.Context { return s.ctx }
 
-func (s *Server) hasDatabases() bool { return feature.Databases.EnabledAt(s.opts.Shards.Map().Level()) }
-
-// checkMarkedKeys refuses the stored keys with the marker that no database has, or that older nodes would
-// take for keys of database 0. Those that exist already can be read and deleted untranslated (DB4).
-func (s *Server) checkMarkedKeys(ctx context.Context, op *kvv1.Operation) (err error) {
+// checkMarkedKeys refuses the stored keys with the marker that no database has. Those that exist already
+// can be read and deleted untranslated (DB4).
+func checkMarkedKeys(ctx context.Context, op *kvv1.Operation) (err error) {
 	if !kvop.MayHaveMarkedKey(op) {
 		return nil
 	}
 	kvop.VisitKeys(op, func(key *[]byte) {
 		switch {
-		case !database.Marked(*key), s.hasDatabases() && database.Valid(*key):
+		case !database.Marked(*key), database.Valid(*key):
 		case database.From(ctx) == database.All && (isRead(op) || op.Kind == kvv1.OperationKind_OPERATION_KIND_DELETE):
-		case !s.hasDatabases():
-			err = errNoDatabases
 		default:
 			err = kverr.New(kverr.Invalid, "a key begins with %s, but is not the stored key of any database; write it to database 0", database.Marker)
 		}
@@ -93,18 +77,11 @@ func (s *Server) checkMarkedKeys(ctx context.Context, op *kvv1.Operation) (err e
 }
 
 // confineScan limits a scan to the database of its call, and returns a range that contains its stored keys.
-func (s *Server) confineScan(ctx context.Context, spec *scan.Spec) (*replica.KeyRange, error) {
+func confineScan(ctx context.Context, spec *scan.Spec) *replica.KeyRange {
 	db := database.From(ctx)
-	switch {
-	case s.hasDatabases() || db == database.All:
-		spec.Database = &db
-	case db == 0:
-		spec.OnMarked = errMarkedKeys // DB4
-	default:
-		return nil, errNoDatabases
-	}
+	spec.Database = &db
 	parts := db.StoreRange(database.Range{From: string(spec.From), To: string(spec.To)})
-	return &replica.KeyRange{From: []byte(parts[0].From), To: []byte(parts[len(parts)-1].To)}, nil
+	return &replica.KeyRange{From: []byte(parts[0].From), To: []byte(parts[len(parts)-1].To)}
 }
 
 // loadSet returns a set with the keys of a database. Streams share their sets, so it changes a copy.

@@ -9,10 +9,9 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
-func TestOnlyChosenIDsHaveFingerprintsAndOnlyAfterTheUpgrade(t *testing.T) {
+func TestOnlyChosenIDsHaveFingerprints(t *testing.T) {
 	inBubble(t, func(*Options) {}, func(e *env) {
 		var got state.Fingerprint
 		e.upper.onWrite = func(w *replica.Write) {
@@ -25,34 +24,25 @@ func TestOnlyChosenIDsHaveFingerprintsAndOnlyAfterTheUpgrade(t *testing.T) {
 		port := func(op *kvv1.Operation) *kvv1.Answer {
 			return e.server.ServeBatch(context.Background(), []*kvv1.Operation{op}, time.Now().Add(time.Second))[0]
 		}
-		for _, level := range []int{shardmap.FingerprintLevel - 1, shardmap.FingerprintLevel} {
-			m, err := shardmap.NewMap(shardmap.MapSpec{
-				Epoch: 2, ClusterID: cluster, ReplicationFactor: 3, Level: level, Nodes: e.shards.m.Nodes(), Records: e.shards.m.Records(),
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			e.shards.m = m
-			for _, tc := range []struct {
-				name         string
-				send         func(*kvv1.Operation) *kvv1.Answer
-				client       []byte
-				number, hash uint64
-				chosen       bool
-			}{
-				{"the stream's client ID", streamed, nil, 1, 0, false},
-				{"a later client ID", streamed, id, 2, 0, false},
-				{"WithRequestID", streamed, id, 1, 0, true},
-				{"a unary call", unary, id, 2, 0, true},
-				{"a port", port, id, 1, 0, false},
-				{"an idempotency key", port, id, 2, 7, true},
-			} {
-				op := put(1, "foo", "v")
-				op.ClientId, op.Number, op.NotAfterUs, op.IdempotencyKeyHash = tc.client, tc.number, 1, tc.hash
-				wantKind(t, tc.send(op), kverr.None, "")
-				if want := tc.chosen && level == shardmap.FingerprintLevel; (got != state.NoFingerprint) != want {
-					t.Errorf("%s at version %d has the fingerprint %x", tc.name, level, got)
-				}
+		for _, tc := range []struct {
+			name         string
+			send         func(*kvv1.Operation) *kvv1.Answer
+			client       []byte
+			number, hash uint64
+			chosen       bool
+		}{
+			{"the stream's client ID", streamed, nil, 1, 0, false},
+			{"a later client ID", streamed, id, 2, 0, false},
+			{"WithRequestID", streamed, id, 1, 0, true},
+			{"a unary call", unary, id, 2, 0, true},
+			{"a port", port, id, 1, 0, false},
+			{"an idempotency key", port, id, 2, 7, true},
+		} {
+			op := put(1, "foo", "v")
+			op.ClientId, op.Number, op.NotAfterUs, op.IdempotencyKeyHash = tc.client, tc.number, 1, tc.hash
+			wantKind(t, tc.send(op), kverr.None, "")
+			if (got != state.NoFingerprint) != tc.chosen {
+				t.Errorf("%s has the fingerprint %x", tc.name, got)
 			}
 		}
 	})

@@ -151,9 +151,8 @@ func (l *streamLeases) allowed(p *leasePrefix) bool {
 // claim asks for a lease on the key of a get, before the key is read.
 func (l *streamLeases) claim(group Group, spec replica.ReadSpec, key []byte) lease.Claim {
 	at := slices.IndexFunc(l.prefixes, func(p leasePrefix) bool { return bytes.HasPrefix(key, []byte(p.prefix)) })
-	enabled := l.server.opts.LeasesEnabled
 	// A revocation names the stored key, by which the client would not find a translated one.
-	if at < 0 || database.Marked(key) || spec.Level != replica.Linearizable || spec.AnyReplica || enabled == nil || !enabled() {
+	if at < 0 || database.Marked(key) || spec.Level != replica.Linearizable || spec.AnyReplica {
 		return lease.Refused(kvv1.LeaseResult_LEASE_RESULT_UNSUPPORTED)
 	}
 	l.checkPermissions()

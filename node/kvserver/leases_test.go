@@ -24,7 +24,6 @@ import (
 func withLeases(t *testing.T, change func(*Options), test func(*env)) {
 	t.Helper()
 	inBubble(t, func(o *Options) {
-		o.LeasesEnabled = func() bool { return true }
 		if change != nil {
 			change(o)
 		}
@@ -149,14 +148,6 @@ func TestCL4_CallbacksOutliveTheirStream(t *testing.T) {
 		wantKind(t, e.open().do(put(1, "foo", "new"))[1], kverr.None, "")
 		if took := time.Since(began); took != lease.Hold {
 			t.Errorf("the write took %v, want %v", took, lease.Hold)
-		}
-	})
-}
-
-func TestCL1_NoLeasesUntilTheClusterEnablesThem(t *testing.T) {
-	withLeases(t, func(o *Options) { o.LeasesEnabled = func() bool { return false } }, func(e *env) {
-		if a := e.openHolder().do(leasedGet(1, "foo"))[1]; a.Error != nil || a.LeaseResult != kvv1.LeaseResult_LEASE_RESULT_UNSUPPORTED {
-			t.Errorf("the answer is %v", a)
 		}
 	})
 }

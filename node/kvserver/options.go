@@ -168,16 +168,11 @@ type Options struct {
 	// has no bound. It is asked for each page of a scan and each frame of a KV.Watch. Nil allows
 	// everything.
 	AuthorizeRange func(ctx context.Context, verb Verb, from, to []byte) error
-	// ReadsAllDatabases reports whether the caller may read every key of every database. A negative answer
-	// is not a refusal, so it is neither counted nor audited. Nil means yes.
-	ReadsAllDatabases func(ctx context.Context) bool
 	// MayRead is the same for one stored key.
 	MayRead func(ctx context.Context, key []byte) bool
 	// PermissionsVersion changes whenever AuthorizeRange may answer differently. Watches that share a
 	// stream are checked again only then. Nil means that permissions never change.
 	PermissionsVersion func() uint64
-	// LeasesEnabled reports whether every node of the cluster honors cache leases. Nil means no.
-	LeasesEnabled func() bool
 	// User names the caller, who owns the request ids that it sends. It may be nil.
 	User func(context.Context) string
 	// OnlyReads reports whether the caller may write no key. It may be nil.

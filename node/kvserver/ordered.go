@@ -186,7 +186,7 @@ func (s *Server) enterBatch(ops []*kvv1.Operation) (charge int, err error) {
 	switch sizes := s.sizes.Load(); {
 	case s.batchLen(ops, sizes.frame, min(sizes.MaxValueBytes, defaultValueBytes)) < len(ops):
 		return 0, kverr.New(kverr.TooLarge, "the batch exceeds this node's limits; give all nodes the same --max-value-bytes")
-	case data > sizes.frame && !s.mayExceedFrame(ops[0]):
+	case data > sizes.frame && !kvop.HasCommand(ops[0]): // txnsize.CheckBulk bounds those
 		return 0, kverr.New(kverr.TooLarge, "the transaction has %d bytes of keys and values; at most %d are allowed", data, sizes.frame)
 	}
 	if err := s.enterUnary(); err != nil {

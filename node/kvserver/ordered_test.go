@@ -13,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 func (e *env) serveBatch(within time.Duration, ops ...*kvv1.Operation) []*kvv1.Answer {
@@ -98,33 +97,6 @@ func TestCL5_AnOrderedBatchWaitsAsAWhole(t *testing.T) {
 		// A batch that waited only for its first key would be proposed again and again.
 		if synctest.Wait(); e.server.LeaseStats().BlockedWrites != 2 {
 			t.Errorf("the statistics are %+v", e.server.LeaseStats())
-		}
-	})
-}
-
-// A replica of an older release could not decode the entry.
-func TestAbsoluteExpiryAndIfPresentRequireTheirClusterVersion(t *testing.T) {
-	inBubble(t, nil, func(e *env) {
-		single := put(0, "foo", "v")
-		single.Expiry, single.TtlUs = kvv1.Expiry_EXPIRY_AT, 1<<50
-		leaves := []*kvv1.Leaf{{Kind: single.Kind, Key: single.Key, Expiry: single.Expiry, TtlUs: single.TtlUs}}
-		removals := []*kvv1.Leaf{{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: single.Key, IfPresent: true}}
-		txn := func(t *kvv1.Txn) *kvv1.Operation {
-			return &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_TXN, Key: single.Key, Txn: t}
-		}
-		for level, want := range map[int]kverr.Kind{shardmap.PortsLevel - 1: kverr.Invalid, shardmap.PortsLevel: kverr.None} {
-			m, err := shardmap.NewMap(shardmap.MapSpec{
-				Epoch: 2, ClusterID: cluster, ReplicationFactor: 3, Level: level, Nodes: e.shards.m.Nodes(), Records: e.shards.m.Records(),
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			e.shards.m = m
-			for _, op := range []*kvv1.Operation{
-				single, txn(&kvv1.Txn{Then: leaves}), txn(&kvv1.Txn{Otherwise: leaves}), txn(&kvv1.Txn{Then: removals}), txn(&kvv1.Txn{Otherwise: removals}),
-			} {
-				wantKind(t, e.server.ServeOperation(context.Background(), op), want, "")
-			}
 		}
 	})
 }

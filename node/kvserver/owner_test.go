@@ -9,12 +9,9 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
-// A replica of an older release could not decode an owner. A stream that is open while the cluster
-// version rises must not go on without one.
-func TestOwnersAreRecordedFromTheirClusterVersionOn(t *testing.T) {
+func TestEveryPathRecordsTheOwnerOfARequest(t *testing.T) {
 	inBubble(t, func(o *Options) { o.User = func(context.Context) string { return "billing" } }, func(e *env) {
 		var got state.Owner
 		e.upper.onWrite = func(w *replica.Write) {
@@ -29,21 +26,12 @@ func TestOwnersAreRecordedFromTheirClusterVersionOn(t *testing.T) {
 				return e.server.ServeBatch(context.Background(), []*kvv1.Operation{op}, time.Now().Add(time.Second))[0]
 			},
 		}
-		for i, want := range []state.Owner{state.NoOwner, state.OwnerOf("billing")} {
-			level := shardmap.IsolationLevel - 1 + i
-			m, err := shardmap.NewMap(shardmap.MapSpec{
-				Epoch: 2, ClusterID: cluster, ReplicationFactor: 3, Level: level, Nodes: e.shards.m.Nodes(), Records: e.shards.m.Records(),
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			e.shards.m = m
-			for name, send := range paths {
-				op := put(1, "foo", "v")
-				op.ClientId, op.Number, op.NotAfterUs, got = make([]byte, 16), 1, 1, ^want
-				if wantKind(t, send(op), kverr.None, ""); got != want {
-					t.Errorf("%s at version %d: the owner is %x, want %x", name, level, got, want)
-				}
+		want := state.OwnerOf("billing")
+		for name, send := range paths {
+			op := put(1, "foo", "v")
+			op.ClientId, op.Number, op.NotAfterUs, got = make([]byte, 16), 1, 1, ^want
+			if wantKind(t, send(op), kverr.None, ""); got != want {
+				t.Errorf("%s: the owner is %x, want %x", name, got, want)
 			}
 		}
 	})

@@ -7,7 +7,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
@@ -45,23 +44,10 @@ func (s *Server) newChecker() *rangecheck.Checker {
 // RangeChecks returns the node's checker.
 func (s *Server) RangeChecks() *rangecheck.Checker { return s.checker }
 
-func (s *Server) requireRangeChecks() error {
-	if s.opts.CurrentReplicas == nil || !feature.RangeChecks.EnabledAt(s.opts.Shards.Map().Level()) {
-		return feature.RangeChecks.Refusal(kverr.Invalid)
-	}
-	return nil
-}
-
 // admitRanges validates the ranges of a transaction, which may be nil.
 func (s *Server) admitRanges(t *kvv1.Txn) error {
 	if !kvop.HasRanges(t) {
 		return nil
-	}
-	if err := s.requireRangeChecks(); err != nil {
-		return err
-	}
-	if t.SharedVersions != nil && !feature.SharedVersions.EnabledAt(s.opts.Shards.Map().Level()) { // older nodes would pass such ranges
-		return feature.SharedVersions.Refusal(kverr.Unavailable) // clients know the cluster version, so this node lags
 	}
 	return kvop.CheckRanges(t)
 }
@@ -72,8 +58,8 @@ func (s *Server) authorizeKeyRange(ctx context.Context, r *kvv1.KeyRange) error 
 
 // admitCall validates, authorizes and charges the ranges of a check or a hold, and returns their memory.
 func (s *Server) admitCall(ctx context.Context, ranges []*kvv1.KeyRange, withVersions bool) (memory int, err error) {
-	if err := s.requireRangeChecks(); err != nil {
-		return 0, kverr.New(kverr.Unavailable, "%w", err) // clients know the cluster version, so this node lags
+	if s.opts.Shards.Map() == nil {
+		return 0, ErrNotInitialized
 	}
 	if len(ranges) == 0 || len(ranges) > txnsize.MaxParts {
 		return 0, kverr.New(kverr.Invalid, "the call needs 1 to %d ranges, not %d", txnsize.MaxParts, len(ranges))
@@ -131,9 +117,6 @@ func (s *Server) serveCheck(ctx context.Context, req *kvv1.CheckRequest) (*kvv1.
 	if check.WindowSlots, check.Until, err = slotsAndVersions(req.WindowSlots, req.Window); err != nil {
 		return nil, err
 	}
-	if !feature.KeptSnapshots.EnabledAt(s.opts.Shards.Map().Level()) { // older nodes would not wait for the locks
-		check.WindowSlots = nil
-	}
 	res, err := s.checker.Check(ctx, check)
 	s.usage(ctx).Charge(userlimit.Cost{Bytes: res.HistoryBytes})
 	return res.Proto(), err
@@ -174,7 +157,7 @@ func (r checksService) Hold(req *kvv1.HoldRequest, rpc kvv1.Checks_HoldServer) e
 func (n *nodeScan) checkNow(r *kvv1.NodeScanRequest, view *replica.NodeViewInfo) (*kvv1.CheckResponse, error) {
 	s := n.call.server
 	wanted := r.ForCheck && r.CheckNow && n.read.Level == replica.Linearizable
-	if !wanted || len(n.read.Slots) > 1 || len(view.Refused) > 0 || s.requireRangeChecks() != nil {
+	if !wanted || len(n.read.Slots) > 1 || len(view.Refused) > 0 {
 		return nil, nil
 	}
 	keys := keyrange.Range{Database: database.From(n.call.ctx), From: string(r.From), To: string(r.To), Slots: n.read.Slots[0]}

@@ -156,9 +156,7 @@ func (n *nodeScan) admit(r *kvv1.NodeScanRequest) (err error) {
 		return err
 	}
 	n.read.DuringRestore = isRestore(n.call.ctx)
-	if n.read.Range, err = n.call.server.confineScan(n.call.ctx, &n.spec); err != nil {
-		return err
-	}
+	n.read.Range = confineScan(n.call.ctx, &n.spec)
 	return n.call.server.authorizeNodeScan(n.call.ctx, r)
 }
 

@@ -74,13 +74,7 @@ func (call *serverStream) scan(r *kvv1.ScanRequest, send func(*kvv1.ScanPage) er
 	if err != nil {
 		return err
 	}
-	stored, err := s.confineScan(call.ctx, &spec)
-	if err != nil {
-		return err
-	}
-	if call.mayBeOldExport(r) {
-		spec.Database, spec.OnMarked = nil, errOldExport
-	}
+	stored := confineScan(call.ctx, &spec)
 	view, err := call.view(group, r, stored)
 	if err != nil {
 		return err

@@ -115,6 +115,10 @@ func New(opts Options) (*Server, error) {
 	return s, nil
 }
 
+// ErrNotInitialized is the answer of a node that has no shard map.
+var ErrNotInitialized = kverr.New(kverr.NotInitialized,
+	"this node does not belong to a cluster yet: wait until it has joined one, or form a new cluster with kvctl cluster init")
+
 // GoingAway refuses new streams and tells the clients of open ones to send
 // nothing more. What is sent nevertheless is served until Close.
 func (s *Server) GoingAway() {

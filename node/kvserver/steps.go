@@ -59,8 +59,6 @@ func (s *Server) applyStep(ctx context.Context, op state.Op) (res state.Result, 
 	return res, to.answer
 }
 
-var errPaused = kverr.New(kverr.Overloaded, "a backup has paused the commits of cross-shard transactions; retry")
-
 // localShard implements txn.Shard.
 type localShard struct {
 	group       Group
@@ -118,27 +116,19 @@ func (l localShard) applyInTurn(ctx context.Context, op state.Op, turn *locks.Tu
 // its turn.
 func (l localShard) propose(ctx context.Context, op state.Op, turn *locks.Turn, queues bool) (state.Result, error) {
 	type outcome struct {
-		res     state.Result
-		err     error
-		resumed <-chan struct{} // it was not proposed, because commits are paused
+		res state.Result
+		err error
 	}
 	done := make(chan outcome, 1)
 	deadline, _ := ctx.Deadline()
 	w := &replica.Write{Ops: []state.Op{op}, Deadline: workDeadline(time.Now(), deadline)}
 	w.Lazy = op.Step.Kind == state.StepForget // the client already has its answer
-	decides := op.Step.Kind == state.StepDecide
 	again := func(err error) {
 		switch {
 		case err != nil:
 			done <- outcome{err: err}
 		case ctx.Err() != nil || time.Now().After(w.Deadline):
 			done <- outcome{err: errTimeOver}
-		case decides:
-			if resumed := l.coordinator.BeginDecision(); resumed != nil {
-				done <- outcome{err: errPaused, resumed: resumed}
-				return
-			}
-			fallthrough
 		default:
 			l.group.Propose(w)
 		}
@@ -151,9 +141,6 @@ func (l localShard) propose(ctx context.Context, op state.Op, turn *locks.Turn, 
 		l.checkApplied(&op, w.Deadline, again)
 	}
 	w.Done = func(results []state.Result, _ uint64, err error) {
-		if decides {
-			l.coordinator.EndDecision()
-		}
 		switch {
 		case err != nil:
 			done <- outcome{err: err}
@@ -172,14 +159,6 @@ func (l localShard) propose(ctx context.Context, op state.Op, turn *locks.Turn, 
 	}
 	select {
 	case o := <-done:
-		if o.resumed != nil {
-			select {
-			case <-o.resumed:
-				return l.propose(ctx, op, turn, false)
-			case <-time.After(time.Until(w.Deadline)):
-			case <-ctx.Done():
-			}
-		}
 		return o.res, o.err
 	case <-ctx.Done():
 	}

@@ -7,10 +7,8 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/restoring"
-	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -177,7 +175,7 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	}
 	if op.Txn != nil || kvop.IsCommand(op) {
 		sizes = s.withElementLimit(sizes)
-		if err := s.checkCollections(op, sizes); err != nil {
+		if err := checkCommand(op, sizes); err != nil {
 			return err
 		}
 	}
@@ -193,28 +191,6 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 				return err
 			}
 		}
-		if kvop.HasAbsoluteExpiry(op) && !feature.AbsoluteExpiry.EnabledAt(s.opts.Shards.Map().Level()) { // older replicas could not apply it
-			return feature.AbsoluteExpiry.Refusal(kverr.Invalid)
-		}
-		if kvop.HasConditionalLeaf(op) && !feature.IfPresent.EnabledAt(s.opts.Shards.Map().Level()) {
-			return feature.IfPresent.Refusal(kverr.Invalid)
-		}
-		if kvop.HasNewVersion(op) && !feature.CrossSlotVersions.EnabledAt(s.opts.Shards.Map().Level()) && kvop.SpansSlots(op) {
-			return feature.CrossSlotVersions.Refusal(kverr.Invalid)
-		}
-		if kvop.HasNewVersion(op) && !feature.NewVersions.EnabledAt(s.opts.Shards.Map().Level()) {
-			return feature.NewVersions.Refusal(kverr.Invalid)
-		}
-		if len(op.Owner) > 0 && !feature.EphemeralKeys.EnabledAt(s.opts.Shards.Map().Level()) {
-			return feature.EphemeralKeys.Refusal(kverr.Invalid)
-		}
-		if parts, _ := kvop.MeasureTxn(op.Txn); parts > txnsize.SmallParts && !feature.LargeTxns.EnabledAt(s.opts.Shards.Map().Level()) {
-			return kverr.New(kverr.TooLarge, "the transaction has %d comparisons and operations; %s, or send fewer keys at a time",
-				parts, feature.LargeTxns.Requirement())
-		}
-		if kvop.SpansSlots(op) && !feature.CrossSlotTxns.EnabledAt(s.opts.Shards.Map().Level()) {
-			return feature.CrossSlotTxns.Refusal(kverr.CrossSlot)
-		}
 	}
 	if op.RestoreFence != 0 {
 		if err := s.checkFenced(op); err != nil {
@@ -222,7 +198,7 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		}
 		ctx = restoring.Received(ctx, op.RestoreFence)
 	}
-	if err := s.checkMarkedKeys(ctx, op); err != nil {
+	if err := checkMarkedKeys(ctx, op); err != nil {
 		return err
 	}
 	if s.opts.Authorize == nil {

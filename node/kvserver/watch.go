@@ -87,9 +87,6 @@ func (w *shardWatch) create(stream *watchhub.Stream) error {
 	if err != nil {
 		return err
 	}
-	if w.mayBeOldFollower() {
-		keys = []watchhub.Range{{}}
-	}
 	shard := shardmap.ShardID(r.GetShard())
 	group, err := s.localGroup(shard, slots.From)
 	if err != nil {
@@ -146,7 +143,6 @@ func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error)
 	for size := 0; len(sets) < len(events) && events[len(sets)].Set != nil && hasRoom(size, events[len(sets)].SetBytes); {
 		size += events[len(sets)].SetBytes
 		set, err := w.adapt(loadSet(db, w.call.server.hideRenameSources(w.call.ctx, events[len(sets)].Set)))
-		err = cmp.Or(checkOldFollower(db, events[len(sets)].Set), err)
 		if err != nil && len(sets) == 0 {
 			return nil, err
 		}

@@ -7,11 +7,11 @@ import (
 	"google.golang.org/grpc"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/resp/notify"
 )
@@ -49,13 +49,10 @@ func (p *Ports) setNotifications(ctx context.Context, admin grpc.ClientConnInter
 	switch m := p.o.Maps.Map(); {
 	case err != nil:
 		return kverr.New(kverr.Invalid, "CONFIG SET cannot change %s: %w", config.Notifications, err)
-	case classes == "" && p.notifier.Classes() == "": // this has never needed a quorum or a cluster version
+	case classes == "" && p.notifier.Classes() == "": // this needs no quorum
 		return nil
 	case m == nil:
-		return kverr.New(kverr.NotInitialized,
-			"this node does not belong to a cluster yet: wait until it has joined one, or form a new cluster with kvctl cluster init")
-	case !feature.Notifications.EnabledAt(m.Level()): // an older leader would not know the setting
-		return feature.Notifications.Refusal(kverr.Conflict)
+		return kvserver.ErrNotInitialized
 	case slices.Contains(p.o.Config.IgnoreClusterSettings, config.Notifications):
 		return kverr.New(kverr.Conflict, "this node has %s in --ignore-cluster-settings; restart it without that", config.Notifications)
 	}

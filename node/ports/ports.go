@@ -19,7 +19,6 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/gossip"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/blocking"
@@ -114,7 +113,7 @@ func New(o Options) (p *Ports, err error) {
 	})
 	p.sentinel = sentinel.New(sentinel.Options{
 		Self: o.Self.ID, Names: o.Config.RedisSentinelNames, Map: o.Maps.Map, Topology: p.directory.Current, Exchange: p.exchangeMasters,
-		Clock: o.Clock, Logger: o.Logger, Slow: o.Slow, Verdict: p.verdict, Purpose: p.purpose,
+		Clock: o.Clock, Logger: o.Logger, Slow: o.Slow, Verdict: p.o.Verdict, Purpose: p.purpose,
 		ElectionTimeout: func() time.Duration { return o.Settings.Current().ElectionTimeout },
 	})
 	p.removals = removals.New(p.otherLedgers)
@@ -165,7 +164,7 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 			Gate: p.o.Gate, Executor: p.executor, ShardTime: p.shardClock.Now, Node: p.o.Self.Name, Reports: p.reports,
 		})
 		p.http = httpapi.Start(httpapi.Options{
-			Listener: l, TLS: p.o.Security.AdminTLS(), Executor: p.executor, Console: p.console, Verdict: p.verdict, Logger: p.o.Logger,
+			Listener: l, TLS: p.o.Security.AdminTLS(), Executor: p.executor, Console: p.console, Verdict: p.o.Verdict, Logger: p.o.Logger,
 			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised), outside}, p.o.Config.HTTPAllowedHosts), Origins: p.o.Config.HTTPAllowedOrigins,
 			Owners: p.owners(), ShardTime: p.shardClock.Now,
 		})
@@ -198,15 +197,6 @@ func (p *Ports) RunSentinel(ctx context.Context) {
 		clients = p.redis.SentinelClients()
 	}
 	p.sentinel.Run(ctx, clients)
-}
-
-// verdict is that of the node, except that the ports also need a cluster version.
-func (p *Ports) verdict() serving.Verdict {
-	v := p.o.Verdict()
-	if v.NotReady == "" && !feature.Ports.EnabledAt(p.o.Maps.Map().Level()) {
-		v.NotReady = feature.Ports.Requirement()
-	}
-	return v
 }
 
 // Shutdown lets requests finish until ctx ends.

@@ -122,9 +122,7 @@ func holdRequestOf(req *kvv1.HoldRequest) *holds.Request {
 		ranges[i] = kvop.RangeOf(r)
 	}
 	r := holds.NewRequest(req.OnBehalfOf, req.Id, ranges)
-	if req.WritesKnown {
-		r.SetWrites(req.Writes)
-	}
+	r.SetWrites(req.Writes)
 	return r
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
@@ -17,7 +17,6 @@ var (
 		"Send SELECT outside MULTI, with a database from 0 to 15 on the plain port, or with 0 on the cluster port.")
 	errScriptDatabase  = protocol.Errorf("NODB a script cannot SELECT another database than that of its connection; nothing was written")
 	errClusterDatabase = protocol.Errorf("NODB the cluster port has only database 0; use the plain port for the others")
-	errEarlyDatabase   = protocol.Errorf("NODB %s", feature.Databases.Requirement())
 )
 
 // leavesDatabase reports whether a request is a SELECT of anything but the current database, valid or not.
@@ -43,8 +42,8 @@ func (c *conn) checkDatabases() protocol.Value {
 	if c.cluster {
 		return errClusterDatabase
 	}
-	if m := c.opts.Executor.Map(); m == nil || !feature.Databases.EnabledAt(m.Level()) {
-		return errEarlyDatabase
+	if c.opts.Executor.Map() == nil {
+		return command.Failure(kvserver.ErrNotInitialized)
 	}
 	return protocol.Null
 }

@@ -12,10 +12,7 @@ import (
 func (c *conn) limits() string {
 	e := c.opts.Executor
 	l := e.Limits()
-	element := l.MaxValueBytes
-	if m := e.Map(); m != nil {
-		element = cmp.Or(kvserver.ElementLimit(l.MaxValueBytes, e.Memory().Limit(), m.Level()), element)
-	}
+	element := cmp.Or(kvserver.ElementLimit(l.MaxValueBytes, e.Memory().Limit()), l.MaxValueBytes)
 	return lines("databases", c.databases(), "max_key_bytes", l.MaxKeyBytes, "max_value_bytes", l.MaxValueBytes,
 		"max_element_bytes", element, "max_name_bytes", min(element, collection.MaxNameBytes), "max_ttl_seconds", int64(state.MaxTTL.Seconds()))
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
@@ -48,9 +47,10 @@ func onTopics(kind pubsub.Kind, serve func(*conn, pubsub.Kind, [][]byte) protoco
 	}
 }
 
+// requirePubSub keeps a node without a cluster from reporting that a message has no subscribers.
 func (s *Server) requirePubSub() error {
-	if !feature.PubSub.EnabledAt(s.opts.Executor.Map().Level()) {
-		return feature.PubSub.Refusal(kverr.Unavailable)
+	if s.opts.Executor.Map() == nil {
+		return kvserver.ErrNotInitialized
 	}
 	return nil
 }

@@ -127,7 +127,6 @@ func Start(opts Options) *Server {
 	s.stats.tooLarge = opts.Refusals
 	var seeds atomic.Uint64
 	s.env.Random = func() uint64 { return opts.Seed + seeds.Add(1) }
-	s.env.ClusterVersion = func() int { return opts.Executor.Map().Level() }
 	s.commands, s.engine = s.commandTable(), engine.New(opts.Executor, &s.env, opts.Locks)
 	s.sentinelCommands = sentinelPortCommands(s.commands)
 	s.sentinelEvents = pubsub.New(pubsub.Options{Memory: opts.Executor.Memory()})

@@ -22,12 +22,12 @@ import (
 
 // testNode has a disk that is low below 64 MiB.
 type testNode struct {
-	freeMiB                                   uint64
-	stalling, nearStall, logsFull, oldCluster bool
-	now                                       time.Time
-	pace                                      float64 // bytes per second, or 0
-	queued, queuedElsewhere                   int     // operations of 100 bytes
-	leader                                    *flow.Leader
+	freeMiB                       uint64
+	stalling, nearStall, logsFull bool
+	now                           time.Time
+	pace                          float64 // bytes per second, or 0
+	queued, queuedElsewhere       int     // operations of 100 bytes
+	leader                        *flow.Leader
 }
 
 func (n *testNode) InReserve() bool    { return n.freeMiB < 16 }
@@ -53,12 +53,8 @@ func (n *testNode) Level() diskspace.Level {
 
 func (n *testNode) controller() *Controller {
 	n.now = time.Unix(1e9, 0)
-	version := shardmap.FullDiskLevel
-	if n.oldCluster {
-		version--
-	}
 	c := New(Options{
-		Disk: n, Stalling: func() bool { return n.stalling }, ClusterVersion: func() int { return version },
+		Disk: n, Stalling: func() bool { return n.stalling },
 		Now: func() time.Time { return n.now }, Logger: slog.New(slog.DiscardHandler),
 		Mono: func() time.Duration { return 0 }, Writes: Limits{ShardOps: 100, ShardBytes: 1 << 20, NodeOps: 1000, NodeBytes: 1 << 30},
 	})
@@ -146,7 +142,6 @@ func TestEveryOperationUnderEveryPressure(t *testing.T) {
 	}{
 		{"no pressure", testNode{freeMiB: 100}, data, "++++++"},
 		{"low", testNode{freeMiB: 50}, data, "++++mN"},
-		{"low during an upgrade", testNode{freeMiB: 50, oldCluster: true}, data, "++++NN"},
 		{"critical", testNode{freeMiB: 20}, data, "N+++NN"},
 		{"in the reserve", testNode{freeMiB: 4}, data, "N++NNN"},
 		{"memtables full without flushes", testNode{freeMiB: 4, nearStall: true}, data, "NNNNNN"},

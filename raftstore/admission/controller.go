@@ -25,15 +25,14 @@ type Disk interface {
 
 // Options configure a Controller. All are required.
 type Options struct {
-	Node           shardmap.NodeID
-	Name, Dir      string // of the node, for errors
-	Disk           Disk
-	RenewedKey     string      // of the system shard, which is rewritten periodically; may be empty
-	Stalling       func() bool // whether either database is in a write stall
-	ClusterVersion func() int
-	Now            func() time.Time
-	Mono           func() time.Duration
-	Logger         *slog.Logger
+	Node       shardmap.NodeID
+	Name, Dir  string // of the node, for errors
+	Disk       Disk
+	RenewedKey string      // of the system shard, which is rewritten periodically; may be empty
+	Stalling   func() bool // whether either database is in a write stall
+	Now        func() time.Time
+	Mono       func() time.Duration
+	Logger     *slog.Logger
 
 	Writes, Reads   Limits
 	Queued          chan<- struct{} // woken when a request comes while none is queued

@@ -2,7 +2,6 @@ package admission
 
 import (
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
@@ -28,10 +27,9 @@ const (
 
 // effectOf returns the greatest effect that an operation can have. A move counts as an addition where it
 // cannot be measured. A step sees only a part of its transaction, so its coordinator has to ask for that.
-func (c *Controller) effectOf(op *state.Op) Effect {
+func effectOf(op *state.Op) Effect {
 	effect := effectOfForm(op)
-	measurable := op.Step == nil && feature.FullDisks.EnabledAt(c.opts.ClusterVersion())
-	if effect == Adds && measurable && op.MayFit() {
+	if effect == Adds && op.Step == nil && op.MayFit() {
 		return Moves
 	}
 	return effect

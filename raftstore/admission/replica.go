@@ -49,7 +49,7 @@ func (r *Replica) Check(op *state.Op) error {
 	if r.unpressed() {
 		return nil
 	}
-	return r.check(r.spaceLevel(), op, r.node.effectOf(op))
+	return r.check(r.spaceLevel(), op, effectOf(op))
 }
 
 // admitEffects checks and charges operations. It sets Measured on those that the
@@ -60,7 +60,7 @@ func (r *Replica) admitEffects(ops []state.Op) error {
 	}
 	level, effects := r.spaceLevel(), make([]Effect, len(ops))
 	for i := range ops {
-		effects[i] = r.node.effectOf(&ops[i])
+		effects[i] = effectOf(&ops[i])
 		if err := r.check(level, &ops[i], effects[i]); err != nil {
 			return err
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/group"
@@ -144,9 +143,6 @@ func (c *Job) awaitReclaimed(ctx context.Context) error {
 
 // awaitUnindexed does the same for the stale entries of the expiration index.
 func (c *Job) awaitUnindexed(ctx context.Context) error {
-	if !feature.Unindexing.EnabledAt(c.engine.ClusterVersion()) {
-		return nil
-	}
 	var shards []shardmap.Arc
 	for _, g := range c.opts.Groups() {
 		shards = append(shards, g.Record().Arc)

@@ -93,7 +93,7 @@ func TestD1_WhatANodeDoesAboutEachStall(t *testing.T) {
 		{"apply", "mww", func(n *testNode) { n.replica.BeginStep() }, "steps down at 2s, exits at 15s"},
 		{"only voter", "m", logHangs, ""},
 		{"shared stall", "mws", logHangs, ""},
-		{"peers of an earlier release", "muu", logHangs, "transfers at 2s"},
+		{"peers without reports", "muu", logHangs, "transfers at 2s"},
 		{"short stall", "mww", func(n *testNode) {
 			logHangs(n)
 			time.Sleep(5 * time.Second)

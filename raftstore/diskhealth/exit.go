@@ -81,7 +81,7 @@ func (d *Detector) checkExit(hang HungDiskError) {
 }
 
 // exitIsUseless reports whether a shard cannot do without this node, or nothing shows that any other
-// disk works. Peers of an earlier release show that only by electing a leader, so they get half of
+// disk works. Peers whose reports are missing show that only by electing a leader, so they get half of
 // the exit timeout for it.
 func (d *Detector) exitIsUseless(hang time.Duration) bool {
 	slow := min(hang/slownessRatio, d.env.StallTimeout)

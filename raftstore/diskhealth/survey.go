@@ -19,7 +19,7 @@ const (
 type askFunc func(node shardmap.NodeID, timeout time.Duration, done func(delay time.Duration, err error))
 
 // survey collects the reports of a node's peers. A peer that does not respond cannot take over, so it
-// counts as stalled. One whose release does not know the question counts neither as stalled nor as working.
+// counts as stalled. One without a valid report counts neither as stalled nor as working.
 type survey struct {
 	self shardmap.NodeID
 	ask  askFunc

@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -21,8 +20,8 @@ import (
 const discardTimeout = 5 * time.Second
 
 // DiscardHistory makes every replica report the watch positions issued so far as compacted. It is for
-// a shard that has removed a replica with another history. This replica must lead, and the cluster
-// must have shardmap.HistoryLevel. After an error the call can be repeated.
+// a shard that has removed a replica with another history. This replica must lead.
+// After an error the call can be repeated.
 func (g *Group) DiscardHistory(ctx context.Context) error {
 	t := g.role.Leadership()
 	if t == nil || !t.Ready() {
@@ -38,7 +37,7 @@ func (g *Group) DiscardHistory(ctx context.Context) error {
 // A shard with a version from after this node's start has had another leader; see RequestDiscards.
 // It returns false if the leadership ends first.
 func (g *Group) discardRolledBack(t *role.Leadership) bool {
-	if !g.env.MaybeRolledBack || g.shard == shardmap.SystemShard || !feature.DiscardedHistory.EnabledAt(g.engine.ClusterVersion()) {
+	if !g.env.MaybeRolledBack || g.shard == shardmap.SystemShard {
 		return true
 	}
 	now, _ := t.ShardNow(g.env.Clock) // the term's first entry has set the clock

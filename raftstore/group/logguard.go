@@ -60,8 +60,7 @@ func (l *logGuard) CheckAcknowledged(term, index uint64) error {
 // Fail stops the node instead of quarantining the replica, because the program is at fault and not the data.
 func (l *logGuard) Fail(err error) { l.group.engine.Fatal(err) }
 
-// checkDelete refuses to remove a suffix of the log that includes committed entries. This also
-// protects against leaders of earlier releases, which send no probes.
+// checkDelete refuses to remove a suffix of the log that includes committed entries.
 func (l *logGuard) checkDelete(from, committed uint64) error {
 	first, err := l.group.log.FirstIndex()
 	if err != nil || from <= first || from > max(committed, l.committed()) {

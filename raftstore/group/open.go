@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
@@ -203,8 +202,6 @@ func (g *Group) newCleanup() *cleanup.Replica {
 			return cleanup.Shard{
 				Serving: g.role.Serves() && !applied.Lineage.Frozen() && !g.engine.IsStopping(),
 				Slots:   applied.Record.Arc, Index: applied.Index, Time: g.role.ShardNow(),
-				Ranks:   feature.LargeCollections.EnabledAt(g.engine.ClusterVersion()),
-				Unindex: feature.Unindexing.EnabledAt(g.engine.ClusterVersion()),
 				Standby: applied.SiteMode == state.Standby,
 				Urgent:  g.admission.ShortOfSpace() || g.engine.Compacting(),
 			}

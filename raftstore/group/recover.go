@@ -5,7 +5,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/shardmap"
@@ -59,14 +58,10 @@ func (g *Group) AppendRecovery(r Recovery, now uint64) error {
 		return err
 	}
 	only := raft.Configuration{Servers: []raft.Server{{ID: g.role.ServerID(), Address: raft.ServerAddress(g.role.ServerID()), Suffrage: raft.Voter}}}
-	var entries []*raft.Log // stored atomically
-	switch {
-	case g.shard == shardmap.SystemShard: // it has no watches, and the controller advances its versions
-	case feature.DiscardedHistory.EnabledAt(g.engine.ClusterVersion()):
+	var entries []*raft.Log              // stored atomically
+	if g.shard != shardmap.SystemShard { // that one has no watches, and the controller advances its versions
 		last++
 		entries = append(entries, &raft.Log{Index: last, Term: r.Term, Type: raft.LogCommand, Data: state.Discard{ShardTime: now}.AppendTo(nil)})
-	default:
-		g.env.Logger.Warn("at this cluster version, watches, caches and backup follow do not notice a recovery: see docs/operate/repair.md", "shard", g.shard)
 	}
 	return g.log.StoreLogs(append(entries, &raft.Log{
 		Index: last + 1, Term: r.Term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(only),

@@ -5,7 +5,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -120,9 +119,9 @@ func stateName(s raft.RaftState) string {
 }
 
 // Indexing reports whether the key index has yet to cover the replica. That is never so for the
-// system shard, or below the cluster version that has an index.
+// system shard.
 func (g *Group) Indexing() bool {
-	return g.shard != shardmap.SystemShard && feature.KeyIndex.EnabledAt(g.engine.ClusterVersion()) && !g.engine.Index().Covers(g.Record().Arc)
+	return g.shard != shardmap.SystemShard && !g.engine.Index().Covers(g.Record().Arc)
 }
 
 func (g *Group) progress() diskhealth.Progress {

@@ -16,7 +16,7 @@ import (
 )
 
 // holder parses "user reads" for a reader, and "user reads writes" for a transaction. Each letter is a
-// key. The writes are "-" if there are none, and "?" if the client has not named them.
+// key. The writes are "-" if there are none.
 func holder(text string, db database.Number) *Request {
 	fields := strings.Fields(text)
 	var ranges []keyrange.Range
@@ -29,13 +29,11 @@ func holder(text string, db database.Number) *Request {
 		return NewRequest(fields[0], 0, ranges)
 	}
 	r := NewRequest(fields[0], 1, ranges)
-	if fields[2] != "?" {
-		var keys [][]byte
-		for _, key := range strings.Trim(fields[2], "-") {
-			keys = append(keys, []byte{byte(key)})
-		}
-		r.SetWrites(keys)
+	var keys [][]byte
+	for _, key := range strings.Trim(fields[2], "-") {
+		keys = append(keys, []byte{byte(key)})
 	}
+	r.SetWrites(keys)
 	return r
 }
 
@@ -52,7 +50,6 @@ func TestRG5_HoldersWaitOnlyIfOneWritesWhatTheOtherReads(t *testing.T) {
 		"writes that nobody reads":     {[]string{"u a x", "u a x", "u a -"}, "000"},
 		"a cycle":                      {[]string{"u a b", "u b c", "u c a"}, "012"},
 		"a rival beyond a shorter one": {[]string{"u a a", "u a a", "u b b", "u ab"}, "0102"},
-		"older clients":                {[]string{"u a", "u a ?", "u ab ?", "u a", "u ba ?", "u ca"}, "012300"},
 	} {
 		for db := range database.Number(2) {
 			synctest.Test(t, func(t *testing.T) {

@@ -30,8 +30,7 @@ type Request struct {
 	ranges keyrange.Set
 	weight int
 
-	writes      [][]byte // stored keys
-	writesKnown bool
+	writes [][]byte // stored keys
 }
 
 // NewRequest borrows the ranges, which are in one database. id is 0 if the holder only reads.
@@ -56,7 +55,6 @@ func NewRequest(user string, id uint64, ranges []keyrange.Range) *Request {
 
 // SetWrites borrows the keys that the holder expects to write. The request must have a range.
 func (r *Request) SetWrites(keys [][]byte) {
-	r.writesKnown = true
 	bytes := 0
 	for _, key := range keys {
 		r.writes = append(r.writes, r.all[0].Database.Store(key))
@@ -69,9 +67,6 @@ func (r *Request) SetWrites(keys [][]byte) {
 func (r *Request) disturbs(other *Request) bool {
 	if r.id == 0 {
 		return false
-	}
-	if !r.writesKnown { // such a client expects the rule of its release
-		return r.all[0].Overlaps(other.all[0])
 	}
 	return slices.ContainsFunc(r.writes, func(key []byte) bool {
 		_, found := other.ranges.Find(key)

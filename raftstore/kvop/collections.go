@@ -27,21 +27,6 @@ func HasCommand(op *kvv1.Operation) bool {
 	return IsCommand(op) || slices.ContainsFunc(op.Txn.GetThen(), isCommand) || slices.ContainsFunc(op.Txn.GetOtherwise(), isCommand)
 }
 
-// RulesNeeded returns the oldest rules that have all commands of an operation.
-func RulesNeeded(op *kvv1.Operation) (rules collection.Rules) {
-	if IsCommand(op) {
-		rules = collection.RulesOf(op.Value)
-	}
-	for _, leaves := range [...][]*kvv1.Leaf{op.Txn.GetThen(), op.Txn.GetOtherwise()} {
-		for _, l := range leaves {
-			if l.GetKind() == kindCollection {
-				rules = max(rules, collection.RulesOf(l.Value))
-			}
-		}
-	}
-	return rules
-}
-
 // CheckCommand refuses a command that is malformed or exceeds the limits. That of elements applies to each
 // field, member and value that it adds, so those written under a higher limit remain accessible.
 func (l Limits) CheckCommand(key, command []byte) error {

@@ -237,27 +237,6 @@ func CheckOwner(id []byte) error {
 	return nil
 }
 
-// HasAbsoluteExpiry reports whether an operation, or any part of its transaction, uses EXPIRY_AT.
-func HasAbsoluteExpiry(op *kvv1.Operation) bool {
-	if op.Txn == nil {
-		return op.Expiry == kvv1.Expiry_EXPIRY_AT
-	}
-	absolute := func(l *kvv1.Leaf) bool { return l.GetExpiry() == kvv1.Expiry_EXPIRY_AT }
-	return slices.ContainsFunc(op.Txn.Then, absolute) || slices.ContainsFunc(op.Txn.Otherwise, absolute)
-}
-
-// HasConditionalLeaf reports whether any part of an operation's transaction uses if_present.
-func HasConditionalLeaf(op *kvv1.Operation) bool {
-	conditional := (*kvv1.Leaf).GetIfPresent
-	return slices.ContainsFunc(op.Txn.GetThen(), conditional) || slices.ContainsFunc(op.Txn.GetOtherwise(), conditional)
-}
-
-// HasNewVersion reports whether any part of an operation's transaction uses new_version.
-func HasNewVersion(op *kvv1.Operation) bool {
-	marked := (*kvv1.Leaf).GetNewVersion
-	return slices.ContainsFunc(op.Txn.GetThen(), marked) || slices.ContainsFunc(op.Txn.GetOtherwise(), marked)
-}
-
 // OnlyRemoves is state.Txn.OnlyRemoves for the wire form.
 func OnlyRemoves(op *kvv1.Operation) bool {
 	t := op.Txn

@@ -3,7 +3,6 @@ package kvop
 import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/txnsize"
-	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 // CheckTxnSize refuses a transaction that no cluster accepts. It may be nil.
@@ -12,12 +11,6 @@ func CheckTxnSize(t *kvv1.Txn) error {
 		return txnsize.CheckBulk(MeasureTxn(t))
 	}
 	return txnsize.Check(MeasureTxn(t))
-}
-
-// IsBulk reports whether an operation has commands on collections, and is too large for older replicas.
-func IsBulk(op *kvv1.Operation) bool {
-	bytes := CommandBytes(op)
-	return bytes > state.MaxValueBytes || bytes > 0 && txnsize.Of(MeasureTxn(op.Txn)) > txnsize.MaxBytes
 }
 
 // CommandBytes returns the size of the commands on collections in an operation.

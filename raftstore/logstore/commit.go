@@ -1,15 +1,13 @@
 package logstore
 
-import "github.com/ringfort/ringfort/internal/feature"
-
 // Committed returns an index up to which the log is known to be committed, or 0. It survives a crash,
 // but lags behind Raft's commit index.
 func (g *Group) Committed() uint64 { return g.readState().commitIndex }
 
 // RecordCommitted notes how far some logs are committed. It costs no sync, and becomes durable with
-// the next one. Below shardmap.HistoryLevel it does nothing, because earlier releases refuse the record.
+// the next one.
 func (d *DB) RecordCommitted(indexes map[*Group]uint64) error {
-	if len(indexes) == 0 || !feature.RollbackDetection.EnabledAt(d.Level()) {
+	if len(indexes) == 0 {
 		return nil
 	}
 	return d.do(&request{op: commitOp(indexes)})

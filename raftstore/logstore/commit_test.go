@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestTheCommitIndexIsRecorded(t *testing.T) {
@@ -24,8 +22,6 @@ func TestTheCommitIndexIsRecorded(t *testing.T) {
 			t.Errorf("%s: the index is %d, and %d after a crash; want %d", what, got, kept, want)
 		}
 	}
-	record("at an earlier level", 13, 0)
-	must(t, d.RaiseLevel(shardmap.HistoryLevel))
 	record("an entry of the log", 12, 12)
 	record("a lower index", 11, 12)
 	record("beyond the log", 14, 12)

@@ -310,8 +310,8 @@ const (
 	valueFormat      = 1
 	valueHeader      = 10
 	flagDeadline     = 0x01
-	flagEphemeral    = 0x02 // only from cluster version 4 on
-	flagCollection   = 0x04 // likewise
+	flagEphemeral    = 0x02
+	flagCollection   = 0x04
 	flagDataVersion  = 0x08 // a u64 BE follows the deadline; only under Rules7
 	deadlineBytes    = 8
 	dataVersionBytes = 8

@@ -7,7 +7,7 @@ import (
 )
 
 // LeaseSwitch is a log entry of its own that tells later leaders whether a predecessor may hold a
-// leader lease (ADR 0041). It requires shardmap.LeaderLeaseLevel.
+// leader lease (ADR 0041).
 type LeaseSwitch struct {
 	Term uint64 // in which the proposer led; the entry has no effect in another
 	ID   uint64 // lets the proposer recognize the entry

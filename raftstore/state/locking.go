@@ -12,8 +12,7 @@ import (
 
 // This file decides which operations conflict with which locks.
 
-// Locking says how a transaction gets along with others. Any value but zero needs
-// shardmap.SharedLocksLevel.
+// Locking says how a transaction gets along with others.
 type Locking struct {
 	// Shared lets the transaction read keys that others have locked only for reading.
 	Shared bool

@@ -34,25 +34,22 @@ const (
 	// from leaders, not from clients.
 	OpSweep OpKind = 8
 	// OpLeasePrefixes replaces the shard's lease prefixes (see [LeasePrefixesOp]). It comes from
-	// leaders, and only from cluster version 3 on.
+	// leaders.
 	OpLeasePrefixes OpKind = 9
-	// OpStep is a [Step] of a transaction over several slots. It comes from nodes, and only from
-	// cluster version 3 on.
+	// OpStep is a [Step] of a transaction over several slots. It comes from nodes.
 	OpStep OpKind = 10
 	// OpEvict removes an ephemeral key whose owner has gone silent (see [Registration.Eviction]). It
-	// comes from leaders, and only from cluster version 4 on.
+	// comes from leaders.
 	OpEvict OpKind = 11
-	// OpCollection runs the collection.Command in its value. It exists only from cluster version 4 on.
+	// OpCollection runs the collection.Command in its value.
 	OpCollection OpKind = 12
 	// OpReclaim removes records of a collection that is gone (see [Garbage.Op]). It comes from leaders.
 	OpReclaim OpKind = 13
-	// OpBuildRanks builds a part of the rank index of an older collection. It comes from leaders, and only
-	// from cluster version 5 on.
+	// OpBuildRanks builds a part of the rank index of an older collection. It comes from leaders.
 	OpBuildRanks OpKind = 14
-	// OpUnindex removes stale entries of the expiration index (see [Unindex]). It comes from leaders, and
-	// only from cluster version 6 on.
+	// OpUnindex removes stale entries of the expiration index (see [Unindex]). It comes from leaders.
 	OpUnindex OpKind = 15
-	// OpReplay applies the [Replay] in its value. It comes from nodes, and only from cluster version 6 on.
+	// OpReplay applies the [Replay] in its value. It comes from nodes.
 	OpReplay OpKind = 16
 	// OpFlush repeats a ChangeFlush. It occurs only in a [Replay], and only from cluster version 9 on.
 	OpFlush OpKind = 17
@@ -82,13 +79,12 @@ const (
 	IfPresent Condition = 2
 	IfVersion Condition = 3 // the key exists and its version is Op.IfVersion
 
-	// These exist only from cluster version 4 on.
 	IfOwned         Condition = 4 // the key is ephemeral and belongs to Op.KeyOwner
 	IfAbsentOrOwned Condition = 5
 	AnyType         Condition = 6 // of a get, which otherwise requires that the key is no collection
 
 	// IfWrittenBy says that the key exists, and that only its TTL has changed after Op.IfVersion. It is for
-	// deletes, from cluster version 7 on.
+	// deletes.
 	IfWrittenBy Condition = 7
 )
 
@@ -114,8 +110,8 @@ const (
 	NoExpiry    Expiry = 0 // there is none afterwards
 	KeepExpiry  Expiry = 1 // a put leaves it as it is
 	ExpireAfter Expiry = 2 // Op.TTL after the entry's shard time
-	ExpireAt    Expiry = 3 // Op.TTL is the deadline itself; only from cluster version 3 on
-	WithOwner   Expiry = 4 // a put has none, and registers the key for Op.KeyOwner with Op.TTL; only from cluster version 4 on
+	ExpireAt    Expiry = 3 // Op.TTL is the deadline itself
+	WithOwner   Expiry = 4 // a put has none, and registers the key for Op.KeyOwner with Op.TTL
 )
 
 // timed reports whether an operation with this mode has a TTL field.
@@ -149,11 +145,11 @@ type Op struct {
 	Condition  Condition
 	Expiry     Expiry
 	Previous   bool   // of a put or delete: the result brings what it replaced
-	Chained    bool   // if this or the operation before it meets a lock, both are Locked; from cluster version 3 on
-	NewVersion bool   // of a leaf: it and those after it get the next version; from cluster version 4 on
-	Measured   bool   // it is applied only if its Growth fits; from cluster version 5 on
+	Chained    bool   // if this or the operation before it meets a lock, both are Locked
+	NewVersion bool   // of a leaf: it and those after it get the next version
+	Measured   bool   // it is applied only if its Growth fits
 	Prepaid    bool   // it counts as a move without being Measured (AD8); this is not encoded
-	Section    uint32 // of a leaf in a step; see NumberSections; from cluster version 5 on
+	Section    uint32 // of a leaf in a step; see NumberSections
 	Key        []byte
 	Value      []byte
 	IfVersion  uint64
@@ -376,7 +372,7 @@ func (o *Op) validateLeaf() error {
 	switch {
 	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Kind == OpEvict || o.Kind == OpReclaim || o.Kind == OpBuildRanks || o.Kind == OpUnindex || o.Chained || o.Measured:
 		return kverr.New(kverr.Invalid, "operation %d cannot be part of a transaction", o.Kind)
-	case o.Condition != Always && o.Condition != AnyType && (o.Kind != OpDelete || o.Condition != IfPresent): // from cluster version 3 on
+	case o.Condition != Always && o.Condition != AnyType && (o.Kind != OpDelete || o.Condition != IfPresent):
 		return kverr.New(kverr.Invalid, "an operation in a transaction cannot have a condition: use a comparison")
 	case o.Expiry == WithOwner:
 		return kverr.New(kverr.Invalid, "a transaction cannot create an ephemeral key")
@@ -433,8 +429,7 @@ const (
 )
 
 // MaxTxnOps is how many compares and leaves a transaction may have, those of both
-// branches counted. It bounds the format. Nodes admit a transaction by its size, and only
-// txnsize.SmallParts parts below cluster version 4.
+// branches counted. It bounds the format. Nodes admit a transaction by its size.
 const MaxTxnOps = txnsize.MaxBulkParts
 
 // MaxTxnRead bounds the values that a transaction may find under its keys, and those

@@ -23,7 +23,7 @@ type Round struct {
 	Floor uint64
 }
 
-// AnyRound as Round.Previous marks a round that clears a standby, from cluster version 7 on. It ends all
+// AnyRound as Round.Previous marks a round that clears a standby. It ends all
 // earlier rounds. Its operations are deletes, which are not counted, and may be left out or repeated.
 const AnyRound = math.MaxUint64
 

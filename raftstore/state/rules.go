@@ -2,7 +2,6 @@ package state
 
 import (
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // Rules selects how an entry is applied. Replicas learn of a new cluster version at different times,
@@ -17,19 +16,8 @@ const (
 	Rules7 = Rules6 + 1 // collections have no new rules
 )
 
-// RulesAt returns the rules for new entries at a cluster version.
-func RulesAt(level int) Rules {
-	if feature.DataVersions.EnabledAt(level) {
-		return Rules7
-	}
-	if feature.LargeMembers.EnabledAt(level) {
-		return Rules6
-	}
-	if feature.FullDisks.EnabledAt(level) {
-		return Rules5
-	}
-	return Rules4
-}
+// NewestRules are those of new entries. The others remain for entries and intents that are on disk.
+const NewestRules = Rules7
 
 // rulesMask covers what rules add to the format of an entry or an intent. The bit between is formatPrevious.
 const rulesMask = 0x58

@@ -19,7 +19,7 @@ const (
 	Standby SiteMode = 2
 )
 
-// SiteSwitch is a log entry of its own that changes the mode. It requires shardmap.StandbyLevel.
+// SiteSwitch is a log entry of its own that changes the mode.
 type SiteSwitch struct {
 	Mode SiteMode
 	// Epoch must exceed that of the last switch, so that a delayed one has no effect.

@@ -37,7 +37,7 @@ const (
 	StepInquire StepKind = 7
 )
 
-// The steps of the shorter protocols (ADR 0042), which need shardmap.FastCommitLevel.
+// The steps of the shorter protocols (ADR 0042).
 const (
 	// StepTryBegin is a StepBegin that runs alongside the prepares. Its verdict is Aborted if a key is
 	// locked or the shard's fence is not Fence.
@@ -59,7 +59,7 @@ const (
 )
 
 // StepBeginLocked is a StepBegin that takes locks and writes a record even without Parts, so that ranges
-// can be checked before the commit (ADR 0093). It needs shardmap.RangeCheckLevel.
+// can be checked before the commit (ADR 0093).
 const StepBeginLocked StepKind = 14
 
 // The steps that prepare a flush, which need shardmap.FlushLevel. Their verdict is Aborted if another flush
@@ -101,7 +101,7 @@ type Part struct {
 type Branch struct {
 	Else    bool
 	Written int // how many slots it changes, in all shards
-	// Sections has that count for each section, if there are several; from cluster version 5 on.
+	// Sections has that count for each section, if there are several.
 	Sections []int
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // BenchmarkRankIndex measures the storage work for a job that passes through a backlog, without the rank
-// index (version 4) and with it.
+// index (Rules4) and with it.
 func BenchmarkRankIndex(b *testing.B) {
 	const backlog = 100_000
 	for _, queue := range []struct {
@@ -25,9 +25,9 @@ func BenchmarkRankIndex(b *testing.B) {
 		{"sorted", "zadd %d %d", "zpopmin", 1},
 		{"random-delays", "zadd %d %d", "zpopmin", backlog},
 	} {
-		for _, version := range []int{4, 5} {
-			b.Run(fmt.Sprint(queue.name, "/version=", version), func(b *testing.B) {
-				run, jobs := openCollection(b, collection.RulesAt(version)), 0
+		for _, rules := range []collection.Rules{collection.Rules4, collection.NewestRules} {
+			b.Run(fmt.Sprint(queue.name, "/rules=", rules), func(b *testing.B) {
+				run, jobs := openCollection(b, rules), 0
 				add := func() {
 					jobs++
 					run(fmt.Sprintf(queue.add, jobs+jobs*7919%queue.delays, jobs))

@@ -136,7 +136,7 @@ func (e *Engine) openIndex(c *Callbacks) (err error) {
 	if err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}
-	e.enableIndex()
+	e.index.Enable()
 	return nil
 }
 

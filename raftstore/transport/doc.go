@@ -49,7 +49,7 @@
 // admits the offer or refuses it; keeps the pieces; has its owner prepare the install
 // when all are kept; then gives raft a descriptor through Consumer, as any RPC, and
 // returns raft's answer: raft's main loop stands still only for the install itself.
-// From cluster version 4 on, the leader first asks which view the receiver has files of, and may leave
+// The leader first asks which view the receiver has files of, and may leave
 // the files to another replica, from which the receiver fetches them (ADR 0035). The owner registers
 // SnapshotService and sets OnSnapshotViews for that.
 // Failures:

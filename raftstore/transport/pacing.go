@@ -48,7 +48,7 @@ func (in *inbound) admit(g *Group, m *peerv1.AppendEntries) (commit uint64, why 
 	}
 	limit, accepted := (*pace)(g.id, bytes, commit, m.GetNeeded())
 	if !accepted {
-		return 0, peerv1.Refusal_REFUSAL_WRITE_STALL, errWriteStall.Error() // earlier releases log the detail
+		return 0, peerv1.Refusal_REFUSAL_WRITE_STALL, ""
 	}
 	withheld := uint64(0)
 	if limit < commit {

@@ -39,7 +39,7 @@ func (s *sender) admit(p leaderProcess, args *raft.AppendEntriesRequest, hasProb
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case p.run == 0, p.term < s.process.term: // an earlier release, or a deposed leader that Raft rejects
+	case p.run == 0, p.term < s.process.term: // a peer without generations, or a deposed leader that Raft rejects
 		return peerv1.Refusal_REFUSAL_NONE, ""
 	case p == s.process:
 	case p.term == s.process.term && p.replica == s.process.replica && time.Since(s.heard) < timeout:

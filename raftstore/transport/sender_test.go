@@ -100,6 +100,6 @@ func TestL7_ACopyOfTheLeaderWaitsAndMustProbe(t *testing.T) {
 		want("the copy after a late probe of the original", clone, false, peerv1.Refusal_REFUSAL_NEEDS_PROBE)
 		want("the copy with a probe", clone, true, peerv1.Refusal_REFUSAL_NONE)
 		want("a restart, which begins a new term", leaderProcess{term: 6, replica: 1, run: 12}, true, peerv1.Refusal_REFUSAL_NONE)
-		want("an earlier release, which never probes", leaderProcess{term: 7, replica: 2}, false, peerv1.Refusal_REFUSAL_NONE)
+		want("a peer without generations", leaderProcess{term: 7, replica: 2}, false, peerv1.Refusal_REFUSAL_NONE)
 	})
 }

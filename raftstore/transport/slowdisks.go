@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"errors"
 	"math"
 	"time"
 
@@ -68,13 +67,11 @@ func (n *Network) SetDiskDelay(delay time.Duration) { n.diskDelay.Store(int64(de
 const unreachableDelay = time.Duration(math.MaxInt64)
 
 // AskDiskDelay asks another node how long it waits for its disk. The delay of a node that does not
-// respond is the longest possible. A node of an earlier release refuses, which is an error. done is
+// respond is the longest possible. done is
 // called exactly once, possibly before AskDiskDelay returns, and must not block.
 func (n *Network) AskDiskDelay(node shardmap.NodeID, timeout time.Duration, done func(time.Duration, error)) {
 	finish := func(m *peerv1.Message, err error) {
 		switch {
-		case errors.Is(err, errUnknownReplica):
-			done(0, err)
 		case err != nil:
 			done(unreachableDelay, nil)
 		case m.GetDiskReport() == nil:

@@ -71,9 +71,6 @@ type heldView struct {
 // replica, or else a new one of the leader.
 func (o *outgoing) chooseView(conn *grpc.ClientConn) (*heldView, error) {
 	self, log := o.g.net.opts.Self, o.g.net.opts.Logger
-	if !o.resumable {
-		return o.hold(self, "")
-	}
 	staged, err := o.askStaged(conn)
 	if err != nil {
 		return nil, err
@@ -136,9 +133,6 @@ func (o *outgoing) hold(source shardmap.NodeID, id string) (_ *heldView, err err
 		return nil, err
 	}
 	h.resumed, h.offer.Source = id != "", string(source)
-	if !o.resumable {
-		h.offer.View, h.offer.Source = "", ""
-	}
 	return h, nil
 }
 

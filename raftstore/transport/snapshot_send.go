@@ -15,7 +15,6 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
@@ -73,8 +72,7 @@ func (g *Group) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress,
 	if err != nil {
 		return err
 	}
-	o := &outgoing{g: g, follower: f, node: node, replica: replica, target: target, source: source, request: args,
-		resumable: feature.ResumableSnapshots.EnabledAt(g.net.opts.Level())}
+	o := &outgoing{g: g, follower: f, node: node, replica: replica, target: target, source: source, request: args}
 	g.net.counts.sending.Add(1)
 	defer g.net.counts.sending.Add(-1)
 	stop, err := g.awaitReachable(f, func() {})
@@ -118,7 +116,6 @@ type outgoing struct {
 	cancel   context.CancelCauseFunc
 	until    time.Time // when a receiver that is down or busy is given up
 
-	resumable    bool
 	staged       *peerv1.StagedResponse // the receiver's latest answer
 	failingSince time.Time              // since when the source has added nothing to that; zero if it has not failed
 }
@@ -178,8 +175,8 @@ func (o *outgoing) attempt(conn *grpc.ClientConn) (result *peerv1.InstallSnapsho
 		return nil, false, err
 	}
 	defer func() {
-		view.release(o.resumable && !result.GetSuccess())
-		view.unpin(result.GetSuccess(), o.resumable && (admitted || view.resumed))
+		view.release(!result.GetSuccess())
+		view.unpin(result.GetSuccess(), admitted || view.resumed)
 	}()
 	o.offer = view.offer
 	o.offer.Group, o.offer.From, o.offer.To = o.g.id, uint64(o.g.replica), uint64(o.replica)

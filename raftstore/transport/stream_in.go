@@ -9,7 +9,6 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -87,9 +86,7 @@ func (in *inbound) exchangeHellos(stream peerv1.Peer_ExchangeServer) error {
 	h := first.GetHello()
 	in.node, in.lane = shardmap.NodeID(h.GetFromNode()), h.GetLane()
 	in.address = h.GetAddress()
-	if feature.Verification.EnabledAt(int(h.GetNewestLevel())) { // earlier builds cannot be asked for probes
-		in.run = h.GetGenerations().GetOwn().GetRun()
-	}
+	in.run = h.GetGenerations().GetOwn().GetRun()
 	if err := in.net.checkHello(h, in.node, peerv1.Lane_LANE_CONTROL, peerv1.Lane_LANE_LOG); err != nil {
 		return err
 	}

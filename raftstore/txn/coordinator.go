@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/failpoint"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -120,8 +119,13 @@ func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline
 // RunChecked is Run for a transaction that may also compare ranges. If it does not, check is nil.
 func (c *Coordinator) RunChecked(ctx context.Context, home Shard, op state.Op, check RangeCheck, deadline time.Time, answer func(Outcome, error)) {
 	// Reservations are taken in slot order like locks, and a fallback would give them up.
-	reserves := op.Txn.Locking.Reservation != 0
-	parallel, measured := feature.FastCommits.EnabledAt(c.opts.Level()) && !reserves, op.Measured
+	parallel := op.Txn.Locking.Reservation == 0
+	c.runAttempts(ctx, home, op, check, parallel, deadline, answer)
+}
+
+// runAttempts begins with a parallel or an ordered attempt.
+func (c *Coordinator) runAttempts(ctx context.Context, home Shard, op state.Op, check RangeCheck, parallel bool, deadline time.Time, answer func(Outcome, error)) {
+	measured := op.Measured
 	var outdated *kverr.Outdated
 	for {
 		// A fallback has a new id, so that a late release of the first attempt's locks cannot end its own.
@@ -134,7 +138,7 @@ func (c *Coordinator) RunChecked(ctx context.Context, home Shard, op state.Op, c
 		}
 		out, err := a.run(ctx, home, parallel)
 		// Each shard sees only its part of a move, so one that is low on space has to refuse it at first.
-		mayFit := kverr.KindOf(err) == kverr.NoSpace && !measured && feature.FullDisks.EnabledAt(c.opts.Level()) && op.MayFit()
+		mayFit := kverr.KindOf(err) == kverr.NoSpace && !measured && op.MayFit()
 		if mayFit && a.cleanUpInTime(ctx) {
 			c.release(a.id)
 			measured = true

@@ -19,7 +19,7 @@ type delivery = func() (state.Result, error)
 
 func inFastWorld(t *testing.T, test func(*testing.T, *world)) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.level = shardmap.FastCommitLevel
+		w.parallel = true
 		test(t, w)
 	})
 }
@@ -54,20 +54,20 @@ func TestTheStepsOfEachProtocol(t *testing.T) {
 		return &state.Txn{Compares: []state.Compare{{Kind: state.ComparePresent, Key: spread[i]}}, Then: addOne(2).Then, Else: orElse}
 	}
 	for name, row := range map[string]struct {
-		level int
-		txn   *state.Txn
-		want  steps
+		parallel bool
+		txn      *state.Txn
+		want     steps
 	}{
-		"an old cluster": {3, failsAt(2), steps{state.StepBegin, state.StepPrepare, state.StepPrepare, state.StepCommit, state.StepResolve, state.StepResolve}},
-		"three shards":   {4, failsAt(2), steps{state.StepBegin, state.StepTryPrepare, state.StepTryPrepare, state.StepCommit, state.StepResolve, state.StepResolve}},
-		"two shards":     {4, addOne(2), steps{state.StepBegin, state.StepPrepare, state.StepCommit, state.StepResolve, state.StepForget}},
-		"the home fails": {4, failsAt(0), steps{state.StepBegin, state.StepCommit}},
-		"else writes":    {4, failsAt(1, put(spread[0], "v")), steps{state.StepBegin, state.StepPrepare, state.StepCommit, state.StepResolve}},
+		"ordered":        {false, failsAt(2), steps{state.StepBegin, state.StepPrepare, state.StepPrepare, state.StepCommit, state.StepResolve, state.StepResolve}},
+		"three shards":   {true, failsAt(2), steps{state.StepBegin, state.StepTryPrepare, state.StepTryPrepare, state.StepCommit, state.StepResolve, state.StepResolve}},
+		"two shards":     {true, addOne(2), steps{state.StepBegin, state.StepPrepare, state.StepCommit, state.StepResolve, state.StepForget}},
+		"the home fails": {true, failsAt(0), steps{state.StepBegin, state.StepCommit}},
+		"else writes":    {true, failsAt(1, put(spread[0], "v")), steps{state.StepBegin, state.StepPrepare, state.StepCommit, state.StepResolve}},
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
 			var mu sync.Mutex
 			var got steps
-			w.level = row.level
+			w.parallel = row.parallel
 			w.setIntercept(func(op state.Op, deliver delivery) (state.Result, error) {
 				mu.Lock()
 				defer mu.Unlock()

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // refuseOutdated makes the shards look for replaced versions, as leaders do, and calls then after a refusal.
@@ -33,11 +32,11 @@ func (w *world) unchanged(i int) state.Compare {
 }
 
 func TestTX13_AnOutdatedTransactionKeepsItsAnswer(t *testing.T) {
-	for _, level := range []int{shardmap.TxnLevel, shardmap.FastCommitLevel} {
+	for _, parallel := range []bool{false, true} {
 		for hot := range 3 {
 			synctest.Test(t, func(t *testing.T) {
 				w, txn := newWorld(t, 4), addOne(3)
-				w.level = level
+				w.parallel = parallel
 				w.apply(put(spread[hot], "0"))
 				w.refuseOutdated(func() {})
 				txn.Compares = []state.Compare{{Kind: state.CompareAbsent, Key: spread[3]}, w.unchanged(hot)}

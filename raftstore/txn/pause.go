@@ -43,14 +43,6 @@ func (c *Coordinator) PauseCommits(ctx context.Context, id [16]byte, limit time.
 // ResumeCommits ends a pause. An id that is not paused is ignored.
 func (c *Coordinator) ResumeCommits(id [16]byte) { c.commits.resume(id) }
 
-// BeginDecision must precede each proposal of a StepDecide on this node. During a pause it returns a
-// channel that is closed when the pause ends. Otherwise it returns nil, and EndDecision must follow the
-// proposal's result, before any wait for a lock: the holder of the lock may itself be paused.
-func (c *Coordinator) BeginDecision() (resumed <-chan struct{}) { return c.commits.tryEnter() }
-
-// EndDecision follows a BeginDecision that has returned nil.
-func (c *Coordinator) EndDecision() { c.commits.leave() }
-
 func (g *gate) pause(id [16]byte, limit time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -112,8 +112,8 @@ func TestManyShardsBehaveLikeOne(t *testing.T) {
 					many.now += 1000
 					one.now += 1000
 					txn := randomTxn(rng)
-					if number > seed%3*12 { // the cluster is upgraded at once, half way or at the end
-						many.level, many.released = shardmap.FastCommitLevel, number%2 == 0
+					if number > seed%3*12 { // ordered attempts end at once, half way or at the end
+						many.parallel, many.released = true, number%2 == 0
 						txn.Locking.Shared = !many.released
 					}
 					want, err := one.run(txn, number)

@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file coordinates like 0.4.0. During an upgrade, shards still apply and recover such attempts.
+// This file coordinates like 0.4.0. Shards still apply and recover the attempts that it has left on disk.
 
 // intents is the leftover of an attempt that has locks and no record.
 const intents = committedRecord + 1
@@ -25,7 +25,7 @@ type releasedAttempt struct {
 
 func inMixedWorld(t *testing.T, test func(*testing.T, *world)) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.released = true // the cluster version stays, so that a fallback locks in order
+		w.released = true
 		test(t, w)
 	})
 }
@@ -43,7 +43,16 @@ func (w *world) Run(ctx context.Context, home Shard, op state.Op, deadline time.
 		}
 		w.counts.fallbacks.Add(1)
 	}
-	w.Coordinator.Run(ctx, home, op, deadline, answer)
+	w.RunChecked(ctx, home, op, nil, deadline, answer)
+}
+
+// RunChecked is Coordinator.RunChecked, but begins with an ordered attempt unless the world is parallel.
+func (w *world) RunChecked(ctx context.Context, home Shard, op state.Op, check RangeCheck, deadline time.Time, answer func(Outcome, error)) {
+	if w.parallel {
+		w.Coordinator.RunChecked(ctx, home, op, check, deadline, answer)
+	} else {
+		w.runAttempts(ctx, home, op, check, false, deadline, answer)
+	}
 }
 
 func (a *releasedAttempt) fenceOf(slot shardmap.Slot) uint64 {

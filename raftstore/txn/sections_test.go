@@ -84,7 +84,7 @@ func TestTX12_SectionsActLikeConsecutiveTransactions(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				rng := rand.New(rand.NewPCG(seed, 0))
 				together, apart := newWorld(t, 1+int(seed%4)), newWorld(t, 1)
-				together.level = shardmap.CrossSlotVersionLevel
+				together.parallel = true
 				disturb(together, rand.New(rand.NewPCG(seed, 1)))
 				for number := uint64(1); number <= 15; number++ {
 					var leaves []state.Op

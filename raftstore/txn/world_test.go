@@ -51,7 +51,7 @@ type world struct {
 	t testing.TB
 	*Coordinator
 	monitor  *locks.Monitor
-	level    int  // the cluster version; at first the one that has only the ordered protocol
+	parallel bool // first attempts are parallel, as in a node; otherwise they are ordered, as after a conflict
 	released bool // see Run
 	// intercept decides the fate of each step; deliver applies it, and may be called at any time.
 	intercept func(op state.Op, deliver func() (state.Result, error)) (state.Result, error)
@@ -71,13 +71,13 @@ type shard struct {
 
 func newWorld(t testing.TB, shards int) *world {
 	began := time.Now()
-	w := &world{t: t, level: shardmap.TxnLevel, store: memory{}, nextID: 2, now: 1e6, monitor: locks.NewMonitor(func() time.Duration { return time.Since(began) }, nil)}
+	w := &world{t: t, store: memory{}, nextID: 2, now: 1e6, monitor: locks.NewMonitor(func() time.Duration { return time.Since(began) }, nil)}
 	for _, arc := range shardmap.Arcs(shards) {
 		w.must(state.Create(w.store, w.newRecord(arc, 1), 1, term, []byte("voters")))
 		w.shards = append(w.shards, w.load(arc.From))
 	}
 	var err error
-	w.Coordinator, err = New(Options{Shards: w, Level: func() int { return w.level }, Locks: w.monitor, Random: rand.NewChaCha8([32]byte{})})
+	w.Coordinator, err = New(Options{Shards: w, Level: func() int { return shardmap.NewestLevel }, Locks: w.monitor, Random: rand.NewChaCha8([32]byte{})})
 	w.must(err)
 	return w
 }

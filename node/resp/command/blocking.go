@@ -8,7 +8,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/redisnum"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
@@ -61,9 +60,6 @@ var BlockingCommands = []*Blocking{
 func blocking(s Signature, parse waitParser) *Blocking {
 	b := &Blocking{Command: Command{Signature: s}}
 	b.Parse = func(env *Env, args [][]byte) (*Wait, protocol.Value) {
-		if !feature.Collections.EnabledAt(env.ClusterVersion()) {
-			return nil, errNoCollections
-		}
 		for _, key := range s.Keys(args) {
 			if problem := CheckKey(key); problem.IsError() {
 				return nil, problem

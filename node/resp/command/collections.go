@@ -5,7 +5,6 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
@@ -13,15 +12,6 @@ import (
 // This file makes plans of the commands of package collection, which have one key each.
 
 const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
-
-var (
-	errNoCollections = protocol.Errorf("UNSUPPORTED %s", feature.Collections.Requirement())
-	errOldRules      = protocol.Errorf("UNSUPPORTED %s", feature.LargeCollections.Requirement())
-)
-
-// rules returns those under which the shards will run new commands. If they differ during an upgrade, a
-// commit that depends on the difference conflicts and is repeated.
-func (env *Env) rules() collection.Rules { return collection.RulesAt(env.ClusterVersion()) }
 
 // Collections returns the commands on hashes, lists, sets, sorted sets and streams.
 func Collections() (all []*Command) {
@@ -43,10 +33,6 @@ func Collections() (all []*Command) {
 
 func planCollection(env *Env, key []byte, cmd *collection.Command) Plan {
 	switch {
-	case !feature.Collections.EnabledAt(env.ClusterVersion()):
-		return result(errNoCollections)
-	case cmd.Spec.Flags.Rules() > env.rules():
-		return result(errOldRules)
 	case cmd.Spec.Flags&collection.Random != 0:
 		cmd.Seed = env.Random()
 	case cmd.Spec.Flags&collection.Scans != 0:

@@ -88,9 +88,8 @@ type Env struct {
 	// Now is the node's own clock. It only bounds the times that commands accept.
 	Now func() time.Time
 	// ShardTime estimates shard time where no answer of a shard tells it.
-	ShardTime      func() time.Time
-	MaxValueBytes  func() int
-	ClusterVersion func() int
+	ShardTime     func() time.Time
+	MaxValueBytes func() int
 	// Random returns a different seed each time.
 	Random func() uint64
 	// Database is that of the connection. It can change after Compile has returned.

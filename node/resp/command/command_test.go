@@ -10,7 +10,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // The replies are compared with those of Redis in tests/redis. These tests cover what a client cannot see.
@@ -18,10 +17,9 @@ import (
 func testTime() time.Time { return time.Unix(1000, 0) }
 
 var testEnv = &Env{
-	Now:            testTime,
-	ShardTime:      testTime,
-	MaxValueBytes:  func() int { return 1 << 20 },
-	ClusterVersion: func() int { return shardmap.LargeCollectionLevel },
+	Now:           testTime,
+	ShardTime:     testTime,
+	MaxValueBytes: func() int { return 1 << 20 },
 }
 
 // compile returns false for a request that the server would refuse before it reaches this package.
@@ -67,7 +65,7 @@ func TestCommitDependsOnExactlyWhatWasRead(t *testing.T) {
 		"rename a b":          "if a, delete a EXPIRY_NONE, put b EXPIRY_AT",
 		"copy a b":            "if b, if a, put b EXPIRY_AT",
 		"expire b 5; set a x": "if b, put a EXPIRY_NONE",
-		"expireat a 999":      "if a, delete a EXPIRY_NONE", // a leader of an earlier release tells no time
+		"expireat a 999":      "if a, delete a EXPIRY_NONE", // a follower tells no time
 		"set b x exat 1001":   "put b EXPIRY_AT",
 		"msetnx b x":          "if b, put b EXPIRY_NONE",
 	} {

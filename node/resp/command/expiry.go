@@ -181,7 +181,7 @@ func ttl(unit timeUnit) compiler {
 	}
 }
 
-// shardTime returns the time of the shard that gave an answer. A leader of an earlier release does not
+// shardTime returns the time of the shard that gave an answer. A follower does not always
 // tell it, but its versions never run ahead of it.
 func (env *Env) shardTime(a *kvv1.Answer) uint64 {
 	if a.ShardTimeUs != 0 {

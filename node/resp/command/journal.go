@@ -3,7 +3,6 @@ package command
 import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -20,10 +19,8 @@ var errNotShared = protocol.Errorf("ERR the command cannot share a commit")
 // journal holds the commands on collections in order, and if it is enabled, the writes of each step.
 type journal struct {
 	enabled   bool
-	anySlots  bool // it stays enabled if the keys are in several slots
 	leaves    []*kvv1.Leaf
 	rewritten int  // bytes
-	rewrites  bool // two steps have written one string
 	changed   bool // the view has something to commit
 	cost      collection.Cost
 	slotCosts map[shardmap.Slot]collection.Cost // Try does not restore these, which can only cause a conflict
@@ -36,12 +33,6 @@ func (j *journal) flush(e *entry) {
 	}
 }
 
-// admit reports whether the commit can have these keys. That may leave its steps with one version.
-func (j *journal) admit(keys [][]byte) bool {
-	j.enabled = j.anySlots || OneSlot(keys)
-	return j.enabled || !j.rewrites
-}
-
 func (j *journal) finish() []*kvv1.Leaf {
 	for _, l := range j.leaves {
 		l.NewVersion = l.NewVersion && j.enabled
@@ -49,12 +40,9 @@ func (j *journal) finish() []*kvv1.Leaf {
 	return j.leaves
 }
 
-// SeparateSteps gives the writes of each step their own version, if the cluster version allows that for the
-// view's keys. Otherwise a step aborts the view if it writes a string that an earlier one has written.
-func (v *View) SeparateSteps(level int) {
-	v.journal.anySlots = feature.CrossSlotVersions.EnabledAt(level)
-	v.journal.enabled = v.journal.anySlots || feature.NewVersions.EnabledAt(level) && OneSlot(v.keys)
-}
+// SeparateSteps gives the writes of each step their own version. Otherwise a step aborts the view if it writes
+// a string that an earlier one has written.
+func (v *View) SeparateSteps() { v.journal.enabled = true }
 
 // endStep checks and records what a plan has written to its keys. Its leaves begin at first.
 func (v *View) endStep(keys []savedEntry, first int) {
@@ -69,7 +57,6 @@ func (v *View) endStep(keys []savedEntry, first int) {
 			v.Abort(v.env.errTooLong())
 		}
 		if saved.was.written {
-			j.rewrites = true
 			if j.rewritten += len(e.value); !j.enabled || j.rewritten > maxRewrittenBytes {
 				v.Abort(errNotShared)
 			}

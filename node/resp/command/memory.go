@@ -44,10 +44,6 @@ func memoryUsage(_ *Env, args [][]byte) Plan {
 // usageOf estimates the size of a collection. The commit does not check the result, so a script can inspect
 // a busy queue. Unless the view has changes, the shard takes the samples.
 func (v *View) usageOf(e *entry) (int64, error) {
-	assumed := assumedElementBytes * int64(e.describe().GetElements())
-	if v.env.rules() < collection.Rules5 {
-		return assumed, nil
-	}
 	if err := v.open(e); err != nil {
 		return 0, err
 	}
@@ -59,7 +55,7 @@ func (v *View) usageOf(e *entry) (int64, error) {
 		reply, err = v.replyIn(v.fetch(OnCollection(e.key, cmd))[0])
 	}
 	if errors.Is(err, collection.ErrInconsistent) && v.torn || errors.Is(err, collection.ErrUnindexed) {
-		return assumed, nil
+		return assumedElementBytes * int64(e.describe().GetElements()), nil
 	}
 	return reply.Int, err
 }

@@ -6,7 +6,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -29,15 +28,6 @@ func multiKeyCommands() []*Command {
 			&Command{Signature{"s" + op + "store", -3, Writes, 1, -1, 1}, algebra{operator: op, stores: true}.compile},
 			&Command{Signature{"z" + op, -3, Reads | CountedFirst, 0, 0, 0}, algebra{operator: op, sorted: true}.compile},
 			&Command{Signature{"z" + op + "store", -4, Writes | Counted, 1, 1, 1}, algebra{operator: op, sorted: true, stores: true}.compile})
-	}
-	for _, c := range all {
-		compile := c.Compile
-		c.Compile = func(env *Env, args [][]byte) Plan {
-			if !feature.Collections.EnabledAt(env.ClusterVersion()) {
-				return result(errNoCollections)
-			}
-			return compile(env, args)
-		}
 	}
 	return all
 }

@@ -17,15 +17,15 @@ func rename(onlyNew bool) compiler {
 	}
 	return func(env *Env, args [][]byte) Plan {
 		from, to := args[1], args[2]
-		if !env.renamesInPlace(from, to) {
+		if !renamesInPlace(from, to) {
 			return apply(func(v *View) protocol.Value { return protocol.FromCollection(v.rename(spec, from, to)) })
 		}
 		return single(transaction(&kvv1.Txn{Then: renameLeaves(spec, from, to)}), renameReply)
 	}
 }
 
-func (env *Env) renamesInPlace(from, to []byte) bool {
-	return env.rules() >= collection.Rules5 && OneSlot([][]byte{from, to})
+func renamesInPlace(from, to []byte) bool {
+	return OneSlot([][]byte{from, to})
 }
 
 func renameLeaves(spec *collection.Spec, from, to []byte) []*kvv1.Leaf {
@@ -60,7 +60,7 @@ func (v *View) rename(spec *collection.Spec, from, to []byte) collection.Reply {
 	reply, moves := spec.DecideRename(source.exists, spec == collection.RenameToNew && v.peek(to).exists)
 	switch {
 	case !moves || bytes.Equal(from, to):
-	case !source.isString() && v.env.renamesInPlace(from, to):
+	case !source.isString() && renamesInPlace(from, to):
 		v.moveCollection(v.byKey[string(from)], v.byKey[string(to)])
 	default:
 		v.copyTo(to, from)

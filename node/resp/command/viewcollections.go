@@ -118,7 +118,7 @@ func (v *View) command(key []byte, cmd *collection.Command, checked bool) collec
 }
 
 func (v *View) runCommand(e *entry, cmd *collection.Command, checked bool) (collection.Reply, error) {
-	cmd.Rules = v.env.rules()
+	cmd.Rules = collection.NewestRules
 	if e.isString() {
 		v.read(e.key)
 		return collection.RunOnString(cmd)

@@ -102,7 +102,7 @@ func (v *View) Use(keys [][]byte) {
 		return
 	}
 	keys = slices.DeleteFunc(Distinct(keys), v.has)
-	if v.source.Admits != nil && !v.source.Admits(keys) || v.journal.enabled && !v.journal.admit(append(v.keys[:1:1], keys...)) {
+	if v.source.Admits != nil && !v.source.Admits(keys) {
 		v.Abort(errNotShared)
 		return
 	}

@@ -30,9 +30,6 @@ type GroupRead struct {
 }
 
 func parseXReadGroup(env *Env, args [][]byte) (*Wait, protocol.Value) {
-	if env.rules() < collection.Rules5 {
-		return nil, errOldRules
-	}
 	o, problem := parseStreamOptions(args, true)
 	if problem.IsError() {
 		return nil, problem

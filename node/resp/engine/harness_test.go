@@ -73,7 +73,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		env := &command.Env{Now: time.Now, ShardTime: time.Now, Random: func() uint64 { return 1 }, ClusterVersion: m.Level, MaxValueBytes: func() int { return 1 << 20 }}
+		env := &command.Env{Now: time.Now, ShardTime: time.Now, Random: func() uint64 { return 1 }, MaxValueBytes: func() int { return 1 << 20 }}
 		w.engine = New(e, env, nil)
 		test(t, w)
 		if held := w.memory.InUse(); held != 0 {

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clientmem"
-	"github.com/ringfort/ringfort/internal/feature"
-	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
@@ -42,13 +40,11 @@ type job struct {
 
 	commands []*Command
 	size
-	written   map[string]bool // see wouldRewrite
-	scope     scope           // of the last command
-	mixed     bool            // its commands have different scopes, so it must not write
-	family    string          // see hotKeys
+	scope     scope  // of the last command
+	mixed     bool   // its commands have different scopes, so it must not write
+	family    string // see hotKeys
 	manyKeys  bool
 	manySlots bool
-	rewrites  bool // two commands may write the same string
 	writes    bool
 	reads     bool // it depends on stored keys, so it can lose a race
 	needsView bool // it would have to win that race even without a group
@@ -110,10 +106,7 @@ func (j *job) add(c *Command) bool {
 	}
 	total := j.plus(more)
 	manySlots := j.manySlots || !command.OneSlot(c.Keys) || len(j.commands) > 0 && shardmap.SlotOf(c.Keys[0]) != j.firstSlot()
-	if j.wouldRewrite(c, manySlots) {
-		return false
-	}
-	if !total.fits(j.shardMap) || !j.permits(c) || j.session.stalled.HasAny(more.shards...) {
+	if !total.fits() || !j.permits(c) || j.session.stalled.HasAny(more.shards...) {
 		return false
 	}
 	if len(j.commands) == 0 || !c.batchesWith(j.commands[len(j.commands)-1]) {
@@ -128,36 +121,10 @@ func (j *job) add(c *Command) bool {
 	j.commands = append(j.commands, c)
 	j.manyKeys = j.manyKeys || slices.ContainsFunc(c.Keys, func(key []byte) bool { return !bytes.Equal(key, j.firstKey()) })
 	j.manySlots = manySlots
-	j.noteWrites(c)
 	j.writes = j.writes || c.Writes
 	j.reads = j.reads || need != command.NeedsNothing
 	j.needsView = j.needsView || c.needsView()
 	return true
-}
-
-// wouldRewrite predicts that the view refuses the job with a command, because two writes of a string would share
-// a version (GC5). That happens only below cluster version 5, and would shorten the connection's next jobs.
-func (j *job) wouldRewrite(c *Command, manySlots bool) bool {
-	separateVersions := !manySlots && feature.NewVersions.EnabledAt(j.shardMap.Level())
-	return !separateVersions && (j.rewrites || j.writesAgain(c))
-}
-
-func (j *job) writesAgain(c *Command) bool {
-	return c.Writes && slices.ContainsFunc(c.Keys, func(key []byte) bool { return j.written[string(key)] })
-}
-
-func (j *job) noteWrites(c *Command) {
-	j.rewrites = j.rewrites || j.writesAgain(c)
-	onStrings := c.Writes && c.family == "" && !c.Plan.OnCollection() // changes to a collection can share a version
-	if !onStrings || feature.CrossSlotVersions.EnabledAt(j.shardMap.Level()) {
-		return
-	}
-	if j.written == nil {
-		j.written = make(map[string]bool)
-	}
-	for _, key := range c.Keys {
-		j.written[string(key)] = true
-	}
 }
 
 // isHot reports whether the job has scripts on hot collections. It may then be served in part.
@@ -179,10 +146,6 @@ func (j *job) user() string { return access.From(j.ctx).Name() }
 
 // canJoin reports whether the job may be in the group of another one (GC3, GC5, GC6, GC8).
 func (j *job) canJoin(first *job) bool {
-	rewrites := func(c *Command) bool { return first.wouldRewrite(c, first.manySlots || j.manySlots) }
-	if len(first.written) > 0 && slices.ContainsFunc(j.commands, rewrites) { // it would be declined, and lose its place
-		return false
-	}
 	sameShards := j.mixed == first.mixed && slices.Equal(j.shards, first.shards)
 	return !j.exclusive && j.user() == first.user() && sameShards && j.onlyMoves == first.onlyMoves
 }
@@ -226,7 +189,6 @@ func (s size) plus(more size) size {
 	return size{s.parts + more.parts, s.bytes + more.bytes, s.shards.with(more.shards...)}
 }
 
-func (s size) fits(m *shardmap.Map) bool {
-	supported := s.parts <= txnsize.SmallParts || feature.LargeTxns.EnabledAt(m.Level())
-	return supported && s.parts <= maxParts && s.bytes <= maxBytes && len(s.shards) <= maxShards
+func (s size) fits() bool {
+	return s.parts <= maxParts && s.bytes <= maxBytes && len(s.shards) <= maxShards
 }

@@ -151,7 +151,7 @@ func (q *queue) takeGroup() (group []*job) {
 	first := q.waiting[0]
 	var total size
 	q.waiting = slices.DeleteFunc(q.waiting, func(j *job) bool {
-		joins := j == first || !first.exclusive && j.canJoin(first) && total.plus(j.size).fits(j.shardMap)
+		joins := j == first || !first.exclusive && j.canJoin(first) && total.plus(j.size).fits()
 		if joins {
 			group, total = append(group, j), total.plus(j.size)
 		}

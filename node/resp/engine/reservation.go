@@ -7,7 +7,6 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/shardmap"
@@ -83,7 +82,7 @@ func (g *group) nextReservation() time.Duration {
 	r := &g.reservation
 	estimate := max(2*time.Since(g.runBegan)+reservationMargin, 2*r.length)
 	switch {
-	case !slices.ContainsFunc(g.jobs, g.isStarving), !feature.SharedLocks.EnabledAt(g.executor.Map().Level()):
+	case !slices.ContainsFunc(g.jobs, g.isStarving):
 		return 0
 	case g.alone == nil:
 		return min(estimate, groupTimeout)

@@ -70,7 +70,7 @@ func (g *group) computeShared() *command.View {
 		Admits:        func(keys [][]byte) bool { return g.admits(running, keys) },
 		AdmitsRemoval: func() bool { return g.claim(running) }, // GC8
 	})
-	view.SeparateSteps(g.executor.Map().Level())
+	view.SeparateSteps()
 	g.prefetch(view)
 	g.runUntilWidened(func(j *job) (declined bool) {
 		running = j

@@ -41,7 +41,6 @@ type node struct {
 	cut      string        // the nodes that it cannot reach, in both directions
 	delay    time.Duration // of its answers
 	leads    bool          // it finds leaders for all slots, whomever it reaches
-	released bool          // it runs 0.5.0
 	draining string        // according to its map
 	cordoned string
 	loopback bool // its plain port has loopbackAddress
@@ -147,7 +146,7 @@ func (n *node) shardMap() *shardmap.Map {
 
 func (n *node) exchange(ctx context.Context, id shardmap.NodeID, chosen []*peerv1.SentinelMaster) (*peerv1.LeadershipsResponse, error) {
 	to := n.nodes[id[0]-'a'].seen()
-	if to.monitor == nil && !to.released || strings.Contains(n.seen().cut, to.address) || strings.Contains(to.cut, n.address) {
+	if to.monitor == nil || strings.Contains(n.seen().cut, to.address) || strings.Contains(to.cut, n.address) {
 		return nil, context.DeadlineExceeded
 	}
 	if id != n.id() && to.delay > 0 {
@@ -159,9 +158,7 @@ func (n *node) exchange(ctx context.Context, id shardmap.NodeID, chosen []*peerv
 	if to.loopback {
 		report.RedisAddress = loopbackAddress
 	}
-	if to.monitor != nil {
-		report.Sentinel = to.monitor.Exchange(chosen)
-	}
+	report.Sentinel = to.monitor.Exchange(chosen)
 	return report, nil
 }
 

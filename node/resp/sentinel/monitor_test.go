@@ -39,10 +39,6 @@ func TestSE3_EachCauseMovesOnlyTheNamesOfItsNode(t *testing.T) {
 			time.Sleep(4 * time.Second)
 			a.do(func() { a.leads = false })
 		},
-		"a cordoned node of 0.5.0": func(a *node) {
-			a.kill()
-			a.do(func() { a.released, a.nodes[1].cordoned = true, "a" })
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withNodes(t, func(w *world, a, b, c *node) {
@@ -69,7 +65,6 @@ func TestSE2_NothingElseChangesAMaster(t *testing.T) {
 		"one broken link":     func(a, _, _ *node) { a.do(func() { a.cut = "b" }) },
 		"a slow node":         func(a, _, _ *node) { a.do(func() { a.delay = time.Second }) },
 		"a quick restart":     func(a, _, _ *node) { a.kill(); a.start() },
-		"a node of 0.5.0":     func(a, _, _ *node) { a.kill(); a.do(func() { a.released = true }) },
 		"an outdated map":     func(a, _, _ *node) { a.do(func() { a.cordoned = "b" }) },
 		"all nodes are unfit": func(a, _, _ *node) { a.do(func() { a.cordoned, a.draining = "ab", "c" }) },
 		"all links fail for a while": func(a, b, _ *node) {

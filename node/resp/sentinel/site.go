@@ -44,7 +44,7 @@ func (m *Monitor) expectPromotion(name string) {
 }
 
 // awaitActivation returns when the monitor is active or ctx has ended. The clients of a standby do not
-// activate it before the promotion, because peers of 0.7.0 would then announce the standby's masters.
+// activate it before the promotion, because a standby has no masters to announce.
 // Nor do they activate it in a rehearsal, whose nodes would announce new masters when they are stopped.
 func (m *Monitor) awaitActivation(ctx context.Context) {
 	select {

@@ -53,14 +53,12 @@ func (v view) onLoopback(id shardmap.NodeID) bool {
 }
 
 // resigns reports whether this node should move the clients of a master that is drained, cordoned or slow. That
-// is left to the master if it can do it, so that a peer with an old map changes nothing.
+// is left to the master, so that a peer with an old map changes nothing.
 func (v view) resigns(id shardmap.NodeID) bool {
-	report := v.Reports[id]
-	return v.leaving(id) && (id == v.self || report != nil && report.Sentinel == nil)
+	return id == v.self && v.leaving(id)
 }
 
-// mostMiss reports whether most of the nodes in view miss a master that this one misses. Nodes of 0.5.0
-// have no vote.
+// mostMiss reports whether most of the nodes in view miss a master that this one misses.
 func (v view) mostMiss(master shardmap.NodeID) bool {
 	voters, votes := 1, 1
 	for _, id := range v.peers() {

@@ -43,8 +43,6 @@ type Shard struct {
 	Slots   shardmap.Arc
 	Index   uint64 // the applied index
 	Time    uint64 // shard time in µs
-	Ranks   bool   // the cluster version allows rank indexes
-	Unindex bool   // the cluster version allows state.OpUnindex
 	Standby bool   // no key expires
 	Urgent  bool   // disk space is low, or an operator is compacting the node
 }
@@ -101,10 +99,10 @@ func (r *Replica) Tick(jobs *sync.WaitGroup) {
 	if r.env.ID != shardmap.SystemShard && !r.reclaiming.Load() && r.garbage.mayFind(shard) {
 		r.start(jobs, &r.reclaiming, r.reclaim)
 	}
-	if shard.Ranks && r.awaitedRanks.len()+r.garbage.unranked.len() > 0 {
+	if r.awaitedRanks.len()+r.garbage.unranked.len() > 0 {
 		r.start(jobs, &r.ranking, r.buildRanks)
 	}
-	if shard.Unindex && !r.unindexing.Load() && r.index.due(shard) {
+	if !r.unindexing.Load() && r.index.due(shard) {
 		r.start(jobs, &r.unindexing, r.unindex)
 	}
 }

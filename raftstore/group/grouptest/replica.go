@@ -106,7 +106,7 @@ func newEnv(t *testing.T) *group.Env {
 		Engine: engine, Network: network, Views: applied.NewViews(engine, Logger, 4, nil),
 		Roles: &role.Shared{Self: Self, Engine: engine, Clock: clk, Logger: Logger, Election: electiontimer.New(500 * time.Millisecond)},
 		Admission: admission.New(admission.Options{
-			Node: Self, Disk: engine.Space(), Stalling: func() bool { return false }, ClusterVersion: engine.ClusterVersion,
+			Node: Self, Disk: engine.Space(), Stalling: func() bool { return false },
 			Now: time.Now, Mono: clk.Mono, Logger: Logger, Writes: limits, Reads: limits, MemTableBytes: engine.MemTableBytes(),
 		}),
 		Health: diskhealth.New(diskhealth.Env{Self: Self, Network: network}),

@@ -52,7 +52,7 @@ type Lead struct {
 	Index         uint64 // Raft's commit index
 	Configuration uint64 // log index of a configuration with the voters of its latest one
 	ShardTime     uint64
-	Clock         uint64 // shard time, even if entries with an earlier one are in flight; 0 from an earlier release
+	Clock         uint64 // shard time, even if entries with an earlier one are in flight
 }
 
 // Proof says how far a replica must have applied to show every write that was acknowledged before

@@ -46,7 +46,7 @@ func (rd *Reader) runAsExpensive(c *readCall) {
 // whole budget together, the rest are omitted, so that one read cannot keep a worker for long. It gives up if
 // the read turns out to be too expensive for its worker.
 func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, err error) {
-	rules := collection.RulesAt(l.reader.engine.ClusterVersion())
+	rules := collection.NewestRules
 	withheld := r.withheldFrom(rules.Budget())
 	now := l.reader.role.ReachedTime().Base
 	var total collection.Cost

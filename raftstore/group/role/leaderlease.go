@@ -3,13 +3,12 @@ package role
 import (
 	"time"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/group/role/leaderlease"
 )
 
-// MayLease reports whether the setting and the cluster version allow leader leases.
+// MayLease reports whether the setting allows leader leases.
 func (r *Role) MayLease() bool {
-	return r.shared.leaderLeases.Load() && feature.LeaderLeases.EnabledAt(r.engine.ClusterVersion())
+	return r.shared.leaderLeases.Load()
 }
 
 // LeaseRecorded reports whether the shard's log says that its leaders may hold a lease.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/lease"
@@ -165,7 +164,7 @@ func (w *Writer) propose(t *role.Leadership, calls []*writeCall, bytes int, tick
 	entry := state.Entry{
 		ShardTime: stamp,
 		Term:      t.Term,
-		Rules:     state.RulesAt(w.engine.ClusterVersion()),
+		Rules:     state.NewestRules,
 		Proposal: state.ProposalID{
 			Replica: uint64(w.applied.ID()), Nonce: w.shared.Nonce, Counter: w.shared.proposalCount.Add(1),
 		},
@@ -178,7 +177,7 @@ func (w *Writer) propose(t *role.Leadership, calls []*writeCall, bytes int, tick
 	for _, c := range calls {
 		entry.Ops = c.appendProposed(entry.Ops)
 	}
-	if prefixes := w.shared.PreviousValues; prefixes != nil && w.shard != shardmap.SystemShard && feature.CompleteEvents.EnabledAt(w.engine.ClusterVersion()) {
+	if prefixes := w.shared.PreviousValues; prefixes != nil && w.shard != shardmap.SystemShard {
 		entry.Previous = prefixes().For(entry.Ops)
 	}
 	entry.ProlongIdempotency()

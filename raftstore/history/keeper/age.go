@@ -5,7 +5,6 @@ import (
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
 	"github.com/ringfort/ringfort/raftstore/group/readindex"
@@ -48,7 +47,7 @@ func (k *Keeper) ExpiredUpTo(g *group.Group, fromTime bool) (version uint64, kno
 		return 0, true
 	}
 	limits := k.opts.Limits()
-	if !fromTime && (limits.Keep == 0 || limits.Provisional || !feature.HistoryFiles.EnabledAt(k.engine.ClusterVersion())) {
+	if !fromTime && (limits.Keep == 0 || limits.Provisional) {
 		return 0, true
 	}
 	now, known := g.Role().TimeBound()

@@ -3,7 +3,6 @@ package keeper
 import (
 	"cmp"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/history"
 )
 
@@ -18,7 +17,7 @@ const (
 
 // configuredHistory returns the limits that apply while the disk has room.
 func (k *Keeper) configuredHistory() history.Limits {
-	if k.opts.Limits == nil || !feature.HistoryFiles.EnabledAt(k.engine.ClusterVersion()) {
+	if k.opts.Limits == nil {
 		return history.Limits{}
 	}
 	limits := k.opts.Limits()

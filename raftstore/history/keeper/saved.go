@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/history/watchhistory"
@@ -23,7 +22,7 @@ type Saved map[shardmap.ShardID]watchhistory.History
 
 // Save saves the change buffers of groups that have stopped and whose state is flushed.
 func (k *Keeper) Save(ctx context.Context, groups map[shardmap.ShardID]*group.Group) {
-	if !feature.WatchHistory.EnabledAt(k.engine.ClusterVersion()) || k.engine.History().Recording() {
+	if k.engine.History().Recording() {
 		return
 	}
 	var histories []watchhistory.History

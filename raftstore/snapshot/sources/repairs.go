@@ -9,7 +9,6 @@ import (
 	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/snapshot/headroom"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -69,7 +68,7 @@ func (h *Host) paceTransfers(ctx context.Context) {
 			got := h.ask(ctx, h.affectedBy(transfers))
 			h.markRepairs(transfers, got)
 			limiter.SetSpeedup(governor.Next(window, now, got.reports()))
-		} else if feature.FastRepairs.EnabledAt(h.engine.ClusterVersion()) {
+		} else {
 			governor = headroom.Governor{}
 			h.markRepairs(transfers, h.ask(ctx, h.leadersOf(transfers)))
 		}

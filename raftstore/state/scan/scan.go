@@ -41,8 +41,6 @@ type Spec struct {
 	// Database, if set, limits the scan to one database. Bounds and items then have its keys instead of
 	// stored keys.
 	Database *database.Number
-	// OnMarked, if set, is the error of a scan that finds a key with database.Marker.
-	OnMarked error
 	// Keys in [From, To); an empty To has no bound.
 	From, To []byte
 	Reverse  bool
@@ -251,9 +249,6 @@ func (s *Scan) step(p *Page) error {
 	}
 	name, isChild := s.spec.nameOf(s.walk.key())
 	if found {
-		if s.spec.OnMarked != nil && database.Marked(s.walk.key()) {
-			return s.spec.OnMarked
-		}
 		if s.spec.Elements {
 			if opened, err := s.expand(); err != nil {
 				return err

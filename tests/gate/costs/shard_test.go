@@ -59,7 +59,7 @@ func now() time.Time { return time.Unix(1e9, 0) }
 func newShard(t *testing.T) *shard {
 	s := &shard{t: t, env: &command.Env{
 		Now: now, ShardTime: now, Random: rand.NewPCG(1, 1).Uint64,
-		MaxValueBytes: func() int { return 1 << 20 }, ClusterVersion: func() int { return shardmap.NewestLevel },
+		MaxValueBytes: func() int { return 1 << 20 },
 	}}
 	var err error
 	s.db, err = statedb.Open(statedb.Options{
@@ -155,7 +155,7 @@ func (s *shard) read(op *kvv1.Operation) *kvv1.Answer {
 	a := &kvv1.Answer{Found: found, Version: v.Version, Value: v.Data}
 	if kvop.IsCommand(op) {
 		var verdict state.Verdict
-		a.Value, verdict, err = state.Query(records, slot, &v, op.Value, collection.RulesAt(shardmap.NewestLevel), 0, false, new(collection.Cost))
+		a.Value, verdict, err = state.Query(records, slot, &v, op.Value, collection.NewestRules, 0, false, new(collection.Cost))
 		if verdict != state.Applied {
 			s.t.Fatalf("%.60q: %v, %v", op.Value, verdict, err)
 		}
@@ -169,7 +169,7 @@ func (s *shard) write(op *kvv1.Operation) *kvv1.Answer {
 	batch := s.db.NewBatch()
 	defer batch.Close()
 	entry := state.Entry{
-		ShardTime: uint64(now().UnixMicro()), Term: 1, Rules: state.RulesAt(shardmap.NewestLevel),
+		ShardTime: uint64(now().UnixMicro()), Term: 1, Rules: state.NewestRules,
 		Ops: []state.Op{kvop.Write(op, state.RequestID{})},
 	}
 	index, term := s.machine.Applied()

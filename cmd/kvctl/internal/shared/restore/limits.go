@@ -9,7 +9,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
@@ -64,11 +63,7 @@ func exceededLimits(ctx context.Context, env *cmdenv.Env, source *Source, only b
 			value = sizeLimitOf(s)
 		}
 	}
-	status, err := env.Cluster.StatusUnless(ctx, admin.HasSystemLeader)
-	if err != nil {
-		return nil, err
-	}
-	limits, rules := backup.Sizes{Key: key.Lowest, Value: value.Lowest}, collection.RulesAt(int(status.Level))
+	limits, rules := backup.Sizes{Key: key.Lowest, Value: value.Lowest}, collection.NewestRules
 	bar := env.Out.NewBar("checking", -1, true)
 	required, err := source.Past.RequiredLimits(ctx, source.storage, source.keys, only, limits, rules, bar.Add)
 	bar.Finish()
