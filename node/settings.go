@@ -1,7 +1,6 @@
 package node
 
 import (
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/raftstore/history"
 )
@@ -19,8 +18,7 @@ func (n *Node) subscribeToSettings() {
 		if now.LeaderLeases != before.LeaderLeases {
 			store.SetLeaderLeases(now.LeaderLeases)
 		}
-		turnedOff := now.HistoryKeep == 0 && before.HistoryKeep != 0
-		if turnedOff && feature.HistoryFiles.EnabledAt(store.Engine().ClusterVersion()) { // the operator may be purging a secret
+		if now.HistoryKeep == 0 && before.HistoryKeep != 0 { // the operator may be purging a secret
 			store.ClearChangeBuffers()
 		}
 		if now.SnapshotRate != before.SnapshotRate {

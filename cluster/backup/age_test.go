@@ -261,7 +261,7 @@ func (c *continued) follow(to Storage) (stop func()) {
 	o.Note = c.note
 	if !c.aged.byKvctl {
 		o.Scheduled, o.Schedule, o.InDirectory, o.AuditUnit = true, agedJob{c}, true, time.Minute
-		o.Site = func() (SiteInfo, *adminv1.AccessTable, bool) { return SiteInfo{}, nil, true }
+		o.Site = func() (SiteInfo, *adminv1.AccessTable) { return SiteInfo{}, nil }
 	}
 	ctx, cancel := context.WithCancel(c.Context())
 	done := make(chan error, 1)

@@ -341,7 +341,7 @@ func (f *follower) newMark(ctx context.Context) mark {
 	m := mark{agreed: f.o.sync(ctx)}
 	m.time, m.asked = f.o.Now(), time.Now()
 	if f.o.Site != nil {
-		m.site, _, _ = f.o.Site()
+		m.site, _ = f.o.Site()
 	}
 	head, err := f.feed.head(ctx)
 	m.at, m.err = positionOf(head), err
@@ -566,7 +566,7 @@ func (f *follower) isIdle() bool {
 	if f.idle == nil || f.raw.Len() > 0 || f.o.Site == nil {
 		return false
 	}
-	info, _, _ := f.o.Site()
+	info, _ := f.o.Site()
 	return info.AccessVersion == f.storedAccess
 }
 

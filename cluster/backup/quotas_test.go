@@ -15,12 +15,12 @@ import (
 func (w *world) followQuotas(table *atomic.Value) {
 	o := FollowOptions{ClusterID: "c", Every: worldEvery, Now: time.Now}
 	o.Note = w.note
-	o.Site = func() (SiteInfo, *adminv1.AccessTable, bool) {
+	o.Site = func() (SiteInfo, *adminv1.AccessTable) {
 		settings := map[string]string{"other": "later"}
 		if quotas := table.Load().(string); quotas != "" {
 			settings[prefixquota.Setting] = quotas
 		}
-		return SiteInfo{Settings: settings}, nil, true
+		return SiteInfo{Settings: settings}, nil
 	}
 	ctx, cancel := context.WithCancel(w.Context())
 	done := make(chan error, 1)

@@ -37,9 +37,8 @@ type SiteInfo struct {
 	Successor string         `json:"successor,omitempty"`
 }
 
-// SiteFunc returns the current description of a cluster, and its users and roles. ok is false while the
-// cluster cannot have a standby.
-type SiteFunc func() (_ SiteInfo, _ *adminv1.AccessTable, ok bool)
+// SiteFunc returns the current description of a cluster, and its users and roles.
+type SiteFunc func() (SiteInfo, *adminv1.AccessTable)
 
 // describeSite completes a segment. Only the first one with a version of the users and roles has their table.
 func (f *follower) describeSite(s *Segment, key recipients) error {
@@ -49,10 +48,7 @@ func (f *follower) describeSite(s *Segment, key recipients) error {
 	if f.next != nil && f.next.at.within(positionOf(f.at)) {
 		f.reachedSite = f.next.site
 	}
-	info, table, ok := f.o.Site()
-	if !ok {
-		return nil
-	}
+	info, table := f.o.Site()
 	info.Final = info.Final && info.Epoch == f.reachedSite.Epoch
 	info.Epoch, info.Every = f.reachedSite.Epoch, f.o.Every
 	info.ListsNewest = f.listsNewest()

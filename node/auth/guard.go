@@ -9,26 +9,22 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
-	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/security"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // NewGate returns the gate of a node, without a table.
-func NewGate(identifies bool, holder *maps.Holder, now func() time.Time, logger *slog.Logger) *access.Gate {
+func NewGate(identifies bool, now func() time.Time, logger *slog.Logger) *access.Gate {
 	return access.New(access.Options{
 		Identifies: identifies, Now: now, Logger: logger,
-		// The first level knows no table, and without certificates nobody can be told apart.
-		OpenWithout: func() bool {
-			return !identifies || holder.Map() != nil && holder.Map().Level() < feature.AccessControl.Level
-		},
+		// Without certificates nobody can be told apart.
+		OpenWithout: func() bool { return !identifies },
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -18,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/registry"
@@ -145,29 +145,11 @@ func (s *AccessService) withDeletions(was replica.Value, requested *adminv1.Acce
 
 // checkAccess refuses a table that would not do what it says.
 func (s *AccessService) checkAccess(ctx context.Context, table *adminv1.AccessTable) error {
-	if err := feature.AccessControl.Require(s.Maps.Map().Level()); err != nil {
-		return err
+	if s.Maps.Map() == nil {
+		return kvserver.ErrNotInitialized
 	}
 	if role := s.Maps.Map().Site().Role; role != shardmap.Primary {
 		return kverr.New(kverr.Conflict, "change users and roles on the primary; the role of this cluster is %s", role)
-	}
-	for _, role := range table.GetRoles() {
-		if !slices.Contains(role.GetRights(), adminv1.AccessRight_ACCESS_RIGHT_LEASE) {
-			continue
-		}
-		if err := feature.CacheLeases.Require(s.Maps.Map().Level()); err != nil {
-			return err
-		}
-	}
-	if slices.ContainsFunc(table.GetRoles(), func(r *adminv1.AccessRole) bool { return len(r.GetDatabases()) > 0 }) {
-		if err := feature.Databases.Require(s.Maps.Map().Level()); err != nil {
-			return err
-		}
-	}
-	if slices.ContainsFunc(table.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetLimits() != nil }) {
-		if err := feature.UserLimits.Require(s.Maps.Map().Level()); err != nil {
-			return err
-		}
 	}
 	if len(table.GetDeletedUsers()) > 0 {
 		if err := feature.DeletedUsers.Require(s.Maps.Map().Level()); err != nil {

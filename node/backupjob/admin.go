@@ -13,7 +13,6 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -31,7 +30,7 @@ func (s adminService) SetBackupSchedule(ctx context.Context, req *adminv1.SetBac
 	if err := backup.CheckSchedule(req.GetSchedule()); err != nil {
 		return nil, err
 	}
-	current, err := s.current(ctx)
+	current, err := s.j.read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +72,7 @@ func (s adminService) checkForStandby(ctx context.Context, schedule *adminv1.Bac
 	if s.sharesLocation(ctx, schedule.GetLocation()) {
 		return kverr.New(kverr.Conflict, "no standby could follow %s, because it has the backups of another cluster: choose a new location", schedule.GetLocation())
 	}
-	return feature.Standby.Require(m.Level())
+	return nil
 }
 
 // sharesLocation is false for an unusable location, which the later checks report.
@@ -92,20 +91,12 @@ func (s adminService) sharesLocation(ctx context.Context, location string) bool 
 // RemoveBackupSchedule implements adminv1.BackupsServer. The entry stays, so that it outranks the
 // copy of a node that was down.
 func (s adminService) RemoveBackupSchedule(ctx context.Context, req *adminv1.RemoveBackupScheduleRequest) (*adminv1.RemoveBackupScheduleResponse, error) {
-	if _, err := s.current(ctx); err != nil {
+	if _, err := s.j.read(ctx); err != nil {
 		return nil, err
 	}
 	next := new(peerv1.BackupJob)
 	replaced, err := s.publish(ctx, next, req.GetForget())
 	return &adminv1.RemoveBackupScheduleResponse{Removed: replaced.GetSchedule(), WatchedLocations: WatchedLocations(next)}, err
-}
-
-func (s adminService) current(ctx context.Context) (*peerv1.BackupJob, error) {
-	entry, err := s.j.read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return entry, feature.BackupSchedules.Require(s.j.o.Map().Level())
 }
 
 // publish stores a schedule and tells all nodes. The lease stays with its holder, which may still be
@@ -118,7 +109,7 @@ func (s adminService) publish(ctx context.Context, next *peerv1.BackupJob, forge
 			next.Progress = &adminv1.BackupProgress{SinceUs: s.j.now().UnixMicro()}
 		}
 		next.LastRestore = was.GetLastRestore()
-		if !forget && feature.Arbitration.EnabledAt(s.j.o.Map().Level()) {
+		if !forget {
 			next.FormerLocations = WatchedLocations(was)
 		}
 		pruneIfKeepChanged(was, next)

@@ -11,7 +11,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 )
@@ -143,9 +142,9 @@ func (r *runner) timeToYield() time.Duration {
 	return max(0, every/2-late)
 }
 
-// usesWriters reports false if some nodes may be too old to write their parts, or if the runner would not see those.
+// usesWriters reports false if the runner would not see the parts that other nodes write.
 func (r *runner) usesWriters() bool {
-	return feature.NodeBackups.EnabledAt(r.o.Map().Level()) && r.aloneLeft == 0
+	return r.aloneLeft == 0
 }
 
 // attempt creates a backup and records the result.

@@ -3,7 +3,6 @@ package backupjob
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -29,7 +28,7 @@ func (j *Job) Flush(ctx context.Context) error {
 		if runner := shardmap.NodeID(entry.GetRunner()); runner != "" {
 			began := time.Now()
 			_, err = call(ctx, j, runner, timeout, peerv1.BackupJobsClient.FlushChanges, nil)
-			if err == nil || errors.Is(err, kverr.Format) && failure == "" { // release 0.6.0 cannot be asked
+			if err == nil {
 				return nil
 			}
 			timeout += 2 * time.Since(began) // a segment may take longer than one attempt

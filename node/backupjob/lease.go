@@ -9,7 +9,6 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
@@ -45,7 +44,7 @@ type candidate struct {
 func (c *candidate) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		wait := pollEvery
-		if feature.BackupSchedules.EnabledAt(c.o.Map().Level()) {
+		if c.o.Map() != nil {
 			if err := c.step(ctx, false); err != nil {
 				c.o.Logger.Debug("could not read or update the backup schedule", "error", err)
 			} else if c.Held().GetSchedule() == nil {

@@ -14,7 +14,6 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/shardmap"
@@ -75,9 +74,6 @@ func (s *requestService) admit(ctx context.Context, req *adminv1.CreateBackupReq
 	m := s.j.o.Map()
 	if m == nil {
 		return kverr.New(kverr.NotInitialized, "node %s has not joined a cluster yet", s.j.o.Self.Short())
-	}
-	if err := feature.NodeBackups.Require(m.Level()); err != nil {
-		return err
 	}
 	if req.GetRate() < 0 {
 		return kverr.New(kverr.Invalid, "the rate (--rate) must not be negative")

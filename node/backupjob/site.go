@@ -10,7 +10,6 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -31,7 +30,7 @@ func WatchedLocations(entry *peerv1.BackupJob) []string {
 
 // NoteRestore stores that a full restore begins or has ended. The node must lead the system shard.
 func (j *Job) NoteRestore(ctx context.Context, mark string, done bool) error {
-	if entry, err := j.read(ctx); err != nil || entry.GetVersion() == 0 || !feature.Arbitration.EnabledAt(j.o.Map().Level()) {
+	if entry, err := j.read(ctx); err != nil || entry.GetVersion() == 0 {
 		return err
 	}
 	j.clock.Sync(ctx)
@@ -59,13 +58,13 @@ func (j *Job) NoteRestore(ctx context.Context, mark string, done bool) error {
 
 func (j *Job) replaced() bool { return j.o.Site().Role == shardmap.Replaced }
 
-// site implements backup.SiteFunc. A cluster of an earlier version would not notice that it has been replaced.
-func (r *runner) site() (backup.SiteInfo, *adminv1.AccessTable, bool) {
+// site implements backup.SiteFunc.
+func (r *runner) site() (backup.SiteInfo, *adminv1.AccessTable) {
 	m, site, access, current := r.o.Map(), r.o.Site(), r.o.Access(), r.Held()
 	info := backup.SiteInfo{
 		Epoch: site.Epoch, Final: site.Role == shardmap.Demoted, Successor: site.Successor, Settings: m.Settings(),
-		Competes:     feature.Arbitration.EnabledAt(m.Level()),
-		Acknowledges: feature.PrimaryLease.EnabledAt(m.Level()),
+		Competes:     true,
+		Acknowledges: true,
 		Lease:        backup.Lease{Length: micros(current.GetLease().GetLengthUs()), Revision: current.GetLease().GetRevision()},
 		Ended:        current.GetMarker() != r.entry.GetMarker() || !current.GetSchedule().GetContinuous(),
 	}
@@ -78,7 +77,7 @@ func (r *runner) site() (backup.SiteInfo, *adminv1.AccessTable, bool) {
 	if access != nil {
 		info.AccessVersion = access.GetVersion() + 1 // the empty table of a new cluster has version 0
 	}
-	return info, access.GetTable(), feature.Standby.EnabledAt(m.Level())
+	return info, access.GetTable()
 }
 
 // noteSite lets a planned switch know that its role is recorded.

@@ -60,7 +60,7 @@ func (c Catalog) ShardIntent(ctx context.Context) (intent ShardIntent, err error
 	return intent, err
 }
 
-// HoldShards sets ShardIntent.HeldUpTo. It requires shardmap.ShardCountLevel.
+// HoldShards sets ShardIntent.HeldUpTo.
 func (c Catalog) HoldShards(ctx context.Context, nodes int) error {
 	return c.Write(ctx, []registry.Entry{registry.ShardsHeldEntry(nodes)})
 }
@@ -74,7 +74,7 @@ func (c Catalog) Reshard(ctx context.Context) (*adminv1.ReshardTarget, error) {
 	return registry.ReshardOf(stored.Data)
 }
 
-// ChooseShards replaces all earlier decisions with a target, in one write. It requires shardmap.ReshardLevel.
+// ChooseShards replaces all earlier decisions with a target, in one write.
 func (c Catalog) ChooseShards(ctx context.Context, target *adminv1.ReshardTarget) error {
 	entry := registry.ReshardEntry(target)
 	return c.Propose(ctx, []state.Op{

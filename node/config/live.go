@@ -76,7 +76,7 @@ func (c *Config) Shared() map[string]string {
 	shared := make(map[string]string)
 	for _, s := range settings {
 		if s.shared {
-			shared[s.name] = plainText(s.live(c)) // as earlier releases report it, for comparison
+			shared[s.name] = plainText(s.live(c)) // in one form on all nodes, for comparison
 		}
 	}
 	return shared
@@ -112,8 +112,8 @@ func findLive(name string) (setting, error) {
 		switch {
 		case name == "log-level":
 			return setting{}, errors.New("log-level is not a cluster setting; kvctl node log-level changes it on a running node")
-		case name == prefixquota.Setting: // as when an earlier kvctl restores a backup
-			return setting{}, errors.New("storage quotas are not changed as a setting; use kvctl quota, from release 0.8.0 on")
+		case name == prefixquota.Setting:
+			return setting{}, errors.New("storage quotas are not changed as a setting; use kvctl quota")
 		case name == shardmap.BackupKeysSetting:
 			return setting{}, errors.New("the backup keys are not changed as a setting; use kvctl backup create with --to-key or --no-encryption")
 		case s.name == name && s.live == nil:

@@ -177,7 +177,7 @@ var settings = []setting{
 		live: func(c *Config) any { return c.ElectionTimeout }, shared: true},
 	{name: "leader-leases", value: "on|off", def: "off",
 		help: "Let leaders serve linearizable gets under a lease, which saves a round trip. Reads then depend on the nodes' clocks " +
-			"running at nearly the same rate, and a failover takes up to 300 ms longer. It has no effect below cluster version 4.",
+			"running at nearly the same rate, and a failover takes up to 300 ms longer.",
 		set:  onOff(func(c *Config) *bool { return &c.LeaderLeases }),
 		live: func(c *Config) any { return c.LeaderLeases }, shared: true},
 	{name: "max-key-bytes", value: "N", def: "4096",
@@ -228,7 +228,7 @@ var settings = []setting{
 		set: duration(func(c *Config) *time.Duration { return &c.FlushInterval })},
 	{name: "previous-values", value: "PREFIX,…", def: "off",
 		help: "Comma-separated key prefixes, or * for all keys, whose changes record the string that they replace, for watches and " +
-			"kvctl history. They apply in every database, and each write under them costs a read. It has no effect below cluster version 5.",
+			"kvctl history. They apply in every database, and each write under them costs a read.",
 		set: setPreviousValues, live: previousValuesText, shared: true},
 	{name: "split-bytes", value: "SIZE", def: "64GiB",
 		help: "Split a shard that holds more data than this. It bounds how long one replica takes to copy. 0 disables splitting by " +

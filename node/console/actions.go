@@ -12,15 +12,14 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file has what all actions share: the dry run, and its confirmation.
 //
-// A dry run is derived from the cluster's status and makes no call that could act. An older leader would
-// ignore a new dry_run field, and that of MergeShard needs the operate permission and the placement lock.
+// A dry run is derived from the cluster's status and makes no call that could act. The dry_run field
+// of MergeShard would need the operate permission and the placement lock.
 
 // proposal is the result of a dry run.
 type proposal struct {
@@ -109,9 +108,6 @@ func (a action) propose(r *request) (*proposal, error) {
 	p, err := a(r, s)
 	if err != nil {
 		return nil, err
-	}
-	if !feature.Placement.EnabledAt(int(status.Value.GetLevel())) {
-		p.refuse("%s", feature.Placement.Requirement())
 	}
 	if !system.Ready {
 		p.refuse("the system shard, which records every change of placement, has no leader; the overview shows why")

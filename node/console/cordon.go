@@ -9,7 +9,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/durations"
-	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // This file has the actions that begin and end the maintenance of a node.
@@ -43,9 +42,6 @@ func proposeCordon(r *request, s survey) (*proposal, error) {
 	}
 	if _, member := s.draining[n.ID]; !member {
 		p.refuse("this node has not joined the cluster")
-	}
-	if !feature.Cordons.EnabledAt(r.opts.Executor.Map().Level()) {
-		p.refuse("%s", feature.Cordons.Requirement())
 	}
 	for _, other := range s.Nodes {
 		if other.ID != n.ID && other.Cordoned() {

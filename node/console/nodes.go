@@ -38,7 +38,7 @@ type nodeRow struct {
 	// The bars compare nodes with each other, or the disk's contents with its size.
 	ReplicaShare, RateShare, DiskShare meter
 	Stored, Available                  uint64
-	Usage                              *adminv1.NodeUsage // nil for an older node
+	Usage                              *adminv1.NodeUsage // nil if the node has not responded
 	CPUShare, MemoryShare              meter
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/node/registry"
@@ -17,7 +16,7 @@ import (
 // regroup returns the copysets for a view, or none if the cluster does not use them. They are stored
 // before any move relies on them, so that the next controller does not move the replicas back.
 func (c *Controller) regroup(ctx context.Context, system catalog.Catalog, m *shardmap.Map, view placement.View) (next placement.Copysets, err error) {
-	if !feature.Copysets.EnabledAt(m.Level()) || len(view.Nodes) < 2*view.Factor {
+	if len(view.Nodes) < 2*view.Factor {
 		return next, nil
 	}
 	if used, err := c.usesCopysets(ctx, system); !used {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
@@ -83,9 +82,6 @@ func (c *Controller) changeCordons(ctx context.Context, change func(system catal
 	}
 	m, err := system.AppliedMap() // current after that read
 	if err != nil {
-		return err
-	}
-	if err := feature.Cordons.Require(m.Level()); err != nil {
 		return err
 	}
 	return change(system, m, now)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/formation"
@@ -17,9 +16,6 @@ import (
 func (c *Controller) SetReplicationFactor(ctx context.Context, factor int) (*adminv1.SetReplicationFactorResponse, error) {
 	if factor < 1 || factor > formation.MaxReplicationFactor {
 		return nil, kverr.New(kverr.Invalid, "invalid replication factor %d: it must be between 1 and %d", factor, formation.MaxReplicationFactor)
-	}
-	if err := feature.ReplicationFactor.Require(c.cluster.Map().Level()); err != nil {
-		return nil, err
 	}
 	system, unlock, err := c.Lock(ctx) // a running move derives its steps from the factor
 	if err != nil {

@@ -11,7 +11,6 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -48,7 +47,7 @@ func (w *historyWait) note(id shardmap.ReplicaID, answer *peerv1.AwaitHistoryRes
 // second if so. A degraded shard never waits, because its repair needs the shard's lock.
 func (c *Controller) needsOldReplica(ctx context.Context, rec shardmap.Record, move placement.Step, silent []uint64, w *historyWait) bool {
 	degraded := move.Reason == placement.Lost || len(silent) > 0 || len(c.cluster.Suspects(rec.Shard)) > 0
-	if degraded || rec.Shard == shardmap.SystemShard || !feature.HistoryFiles.EnabledAt(c.cluster.Map().Level()) {
+	if degraded || rec.Shard == shardmap.SystemShard {
 		return false
 	}
 	if w.best == nil {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/layoutcost"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
@@ -45,7 +44,7 @@ func (c *Controller) advise(m *shardmap.Map) {
 	c.mu.Lock()
 	repeated := c.advice.LayoutAdvice != nil
 	c.mu.Unlock()
-	if c.loads.contents != nil && feature.Reshard.EnabledAt(m.Level()) && m.Restoring() == "" {
+	if c.loads.contents != nil && m.Restoring() == "" {
 		cluster := describeCluster(c.loads.contents, c.settings, len(m.Nodes()), m.ReplicationFactor())
 		next.LayoutAdvice = c.loads.requests.advice(next.given, cluster, repeated)
 	}

@@ -25,7 +25,7 @@ type loaded struct {
 	slots     int // that are used
 	perSecond float64
 	spread    bool // all nodes serve the requests
-	older     int  // nodes that have no sample
+	silent    int  // nodes that have no sample
 
 	hotSlots int           // at the start of the first shard; every other request uses only these
 	applying time.Duration // by the first shard's leader, in each minute
@@ -46,7 +46,7 @@ func (l *loaded) Map() *shardmap.Map {
 }
 
 func (l *loaded) SampleRequests(_ context.Context, nodes []shardmap.Node) (samples []*adminv1.RequestSample) {
-	for _, node := range nodes[:len(nodes)-l.older] {
+	for _, node := range nodes[:len(nodes)-l.silent] {
 		samples = append(samples, &adminv1.RequestSample{NodeId: string(node.ID)})
 	}
 	const size = 600
@@ -104,8 +104,7 @@ func TestWhatRulesOutAdvice(t *testing.T) {
 	for name, change := range map[string]func(*loaded){
 		"nearly idle":        func(l *loaded) { l.perSecond = 8 },
 		"puts":               func(l *loaded) { l.width = 1 },
-		"an older node":      func(l *loaded) { l.older = 1 },
-		"an older version":   func(l *loaded) { l.spec.Level = shardmap.ReshardLevel - 1 },
+		"a silent node":      func(l *loaded) { l.silent = 1 },
 		"a restore":          func(l *loaded) { l.spec.Restoring = "backup" },
 		"a reshard":          func(l *loaded) { l.c.changes.reshard = new(adminv1.ReshardProgress) },
 		"no leader":          func(l *loaded) { l.status.Shards[3].Ready = false },
@@ -128,13 +127,13 @@ func TestAdviceFollowsTheLoadAndTheLayout(t *testing.T) {
 		l.wantAdvice("after two samples", 0)
 		l.run(1)
 		l.wantAdvice("after three samples", 1)
-		l.older = 1
+		l.silent = 1
 		l.run(1)
 		l.wantAdvice("after a node has missed a sample", 1)
 		l.run(3)
 		l.wantAdvice("after it has missed four", 0)
 
-		l.older = 0
+		l.silent = 0
 		l.run(lasting)
 		l.width = 1
 		l.run(1)
@@ -163,7 +162,7 @@ func TestOnlyALoadThatGainsIsSplit(t *testing.T) {
 		"commits":         {func(l *loaded) { l.width = 2 }, 0},
 		"one slot":        {func(l *loaded) { l.width, l.slots = 1, 1 }, 0},
 		"below the limit": {func(l *loaded) { l.width, l.perSecond = 1, 400 }, 0},
-		"an older node":   {func(l *loaded) { l.width, l.older = 1, 1 }, 0},
+		"a silent node":   {func(l *loaded) { l.width, l.silent = 1, 1 }, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := startLoaded(t, observe(3, 1, 0))

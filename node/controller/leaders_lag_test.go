@@ -17,7 +17,7 @@ func (o *observed) transfers(t *testing.T) []placement.HandOver {
 }
 
 func TestALaggingReplicaIsGivenNoLeadership(t *testing.T) {
-	for name, caughtUp := range map[string]*bool{"caught up": proto.Bool(true), "lagging": proto.Bool(false), "older node": nil} {
+	for name, caughtUp := range map[string]*bool{"caught up": proto.Bool(true), "lagging": proto.Bool(false)} {
 		o := observe(3, 6, 0)
 		for _, s := range o.status.Shards {
 			s.Replicas[1].CaughtUp, s.Replicas[2].CaughtUp = caughtUp, caughtUp

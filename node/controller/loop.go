@@ -7,7 +7,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/node/slownode"
@@ -93,10 +92,6 @@ func (c *Controller) Run(ctx context.Context) {
 
 // controlOnce makes one pass of the control loop and starts the most urgent operations.
 func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) error {
-	if err := feature.Placement.Require(c.cluster.Map().Level()); err != nil {
-		c.show(placement.View{}, placement.Plan{}, err.Error())
-		return nil
-	}
 	pass := &operation{kind: kindPass}
 	if err := c.locks.acquire(ctx, pass); err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/registry"
@@ -126,9 +125,6 @@ func (c *Controller) wantShards(ctx context.Context, system catalog.Catalog, mor
 // holdShards keeps the cluster from undoing an operator's merge until it has more nodes.
 func (c *Controller) holdShards(ctx context.Context, system catalog.Catalog) {
 	m := c.cluster.Map()
-	if !feature.ShardCount.EnabledAt(m.Level()) {
-		return
-	}
 	intent, err := system.ShardIntent(ctx)
 	if err == nil && intent.HeldUpTo < len(m.Nodes()) {
 		err = system.HoldShards(ctx, len(m.Nodes()))

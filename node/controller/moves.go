@@ -13,7 +13,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
@@ -196,7 +195,7 @@ func (c *Controller) currentMembers(ctx context.Context, system catalog.Catalog,
 
 // prepareChange names the sender in a change, and creates the replica if the change adds one.
 func (c *Controller) prepareChange(ctx context.Context, system catalog.Catalog, rec shardmap.Record, move placement.Step, step *peerv1.ChangeMembersRequest) (err error) {
-	if feature.RecordedMoves.EnabledAt(c.cluster.Map().Level()) && len(c.cluster.Suspects(rec.Shard)) == 0 {
+	if len(c.cluster.Suspects(rec.Shard)) == 0 {
 		step.SnapshotSource = string(move.Sender)
 	}
 	if step.Learn == nil {

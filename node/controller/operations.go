@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -86,13 +85,13 @@ func (c *Controller) attempt(ctx context.Context, op *operation, run func(contex
 	return run(ctx, system)
 }
 
-// leadPlacement is like Lead, but also fails if the cluster version does not allow placement changes.
+// leadPlacement is like Lead, but also fails while the cluster is being formed.
 func (c *Controller) leadPlacement() (catalog.Catalog, error) {
 	system, err := c.Lead()
-	if err != nil {
-		return system, err
+	if err == nil && c.cluster.Map() == nil {
+		err = kverr.New(kverr.NotInitialized, "the cluster is still being formed; retry")
 	}
-	return system, feature.Placement.Require(c.cluster.Map().Level())
+	return system, err
 }
 
 // Lock takes the placement lock on the leader of the system shard. It interrupts the operations on

@@ -73,7 +73,7 @@ func markQueued(running []underWay, steps []*adminv1.PlacementStep) {
 	const muchSlower = 8
 	sending := func(s *adminv1.PlacementStep) bool { return s.GetSentBytes() < s.GetTotalBytes() }
 	for i, step := range steps {
-		if step.GetBytesPerSecond() == 0 && step.GetSentBytes() > 0 { // It has sent one piece, or its leader has an earlier release.
+		if step.GetBytesPerSecond() == 0 && step.GetSentBytes() > 0 { // It has sent one piece.
 			continue
 		}
 		for j, other := range steps {

@@ -8,7 +8,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
@@ -23,8 +22,6 @@ const (
 	excessShare = 2
 	// largestMerged is the largest shard that such a cluster merges, as a fraction of one node's share.
 	largestMerged = 0.75
-	// olderSplitBytes is the default of --split-bytes in nodes that predate shardmap.ShardCountLevel.
-	olderSplitBytes = 1 << 30
 )
 
 // change is a split of left, or a merge of right into it.
@@ -42,7 +39,6 @@ type policy struct {
 	loads  *loads
 	intent catalog.ShardIntent
 	view   placement.View
-	level  int
 	shards []placement.Sized // the data shards in slot order
 
 	// Splits count only the nodes that can take replicas now, and merges count all members. A node
@@ -57,7 +53,7 @@ type policy struct {
 
 func newPolicy(cfg Settings, l *loads, intent catalog.ShardIntent, m *shardmap.Map, status *adminv1.ClusterStatusResponse, view placement.View) *policy {
 	p := &policy{
-		cfg: cfg, loads: l, intent: intent, view: view, level: m.Level(), members: len(m.Nodes()),
+		cfg: cfg, loads: l, intent: intent, view: view, members: len(m.Nodes()),
 		whole: make(map[shardmap.ShardID]bool), condition: make(map[shardmap.NodeID]placement.Condition),
 	}
 	for _, n := range view.Nodes {
@@ -75,10 +71,8 @@ func newPolicy(cfg Settings, l *loads, intent catalog.ShardIntent, m *shardmap.M
 		p.whole[rec.Shard] = len(rec.Replicas) == view.Factor && !hasDiverged(s) &&
 			!slices.ContainsFunc(rec.Replicas, func(r shardmap.Replica) bool { return r.Role != shardmap.Voter || !Runs(s, uint64(r.ID)) })
 	}
-	// An older controller would undo what this one does for the number of nodes.
-	current := feature.ShardCount.EnabledAt(p.level)
-	p.follows = current && cfg.Balance && cfg.SplitBytes > 0 && p.open > p.heldUpTo()
-	p.few = !current || intent.Few && !p.follows
+	p.follows = cfg.Balance && cfg.SplitBytes > 0 && p.open > p.heldUpTo()
+	p.few = intent.Few && !p.follows
 	return p
 }
 
@@ -156,7 +150,7 @@ func tooLarge(rec shardmap.Record, point *peerv1.PrepareSplitResponse, limit uin
 
 // excess returns by how many shards the cluster is above what its nodes call for.
 func (p *policy) excess() int {
-	if p.cfg.SplitBytes == 0 || !feature.ShardCount.EnabledAt(p.level) {
+	if p.cfg.SplitBytes == 0 {
 		return 0
 	}
 	return len(p.shards) - max(p.intent.Formed, placement.MostPerNode*p.members) - p.intent.Added
@@ -199,9 +193,6 @@ func (p *policy) mergeable(rec shardmap.Record) bool {
 
 func (p *policy) smallAndCalm(left, right placement.Sized) bool {
 	limit := uint64(p.cfg.SplitBytes)
-	if !feature.ShardCount.EnabledAt(p.level) {
-		limit = min(limit, olderSplitBytes)
-	}
 	return p.loads.bytes[left.Shard]+p.loads.bytes[right.Shard] <= limit/mergeShare &&
 		p.loads.calm(left.Shard, p.cfg.SplitLoad) && p.loads.calm(right.Shard, p.cfg.SplitLoad)
 }

@@ -17,9 +17,6 @@ import (
 // node. A retry skips the completed steps. A replica whose data differs from the others' is reported
 // and kept until an operator rebuilds it.
 func (c *Controller) Rebuild(ctx context.Context, req *adminv1.RebuildReplicaRequest) (resp *adminv1.RebuildReplicaResponse, err error) {
-	if err := feature.Rebuilding.Require(c.cluster.Map().Level()); err != nil {
-		return nil, err
-	}
 	err = c.command(ctx, kindRebuild, func(ctx context.Context, system catalog.Catalog) (err error) {
 		resp, err = c.rebuild(ctx, system, req)
 		return err
@@ -82,7 +79,7 @@ func (c *Controller) mustKeep(status *adminv1.ClusterStatusResponse, shard shard
 // discardsHistory reports whether a rebuild must reset the shard's watches, because clients may have
 // seen a history that it deletes (V1).
 func (c *Controller) discardsHistory(status *adminv1.ClusterStatusResponse, shard shardmap.ShardID) bool {
-	return shard != shardmap.SystemShard && feature.DiscardedHistory.EnabledAt(c.cluster.Map().Level()) &&
+	return shard != shardmap.SystemShard &&
 		slices.ContainsFunc(status.GetShards(), func(s *adminv1.ShardSummary) bool {
 			return s.GetRecord().GetShard() == uint64(shard) && hasDiverged(s)
 		})

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/recovery"
@@ -52,9 +51,6 @@ func (c *Controller) recoverShard(ctx context.Context, shard shardmap.ShardID, w
 	goal.MemberEpoch += recovery.Margin
 	switch {
 	case shard != shardmap.SystemShard:
-		if err := feature.Recovery.Require(c.cluster.Map().Level()); err != nil {
-			return nil, err
-		}
 		if goal, err = system.ClaimRecovery(ctx, found.record, goal); err != nil {
 			return nil, err
 		}

@@ -98,7 +98,7 @@ func (s *remains) choose() error {
 		return kverr.New(kverr.Conflict, "shard %d has not lost quorum: %d of %d voters are available; kvctl cluster status shows what it is waiting for", shard, answer, voters)
 	case len(silent) > 0:
 		return kverr.New(kverr.Conflict, "shard %d may have more surviving replicas: some nodes that gossip still lists as alive did not report (%s); "+
-			"if they are stopped, a retry will work within a minute; if they are running, check their logs and links, and upgrade any that run an older release",
+			"if they are stopped, a retry will work within a minute; if they are running, check their logs and links",
 			shard, strings.Join(silent, ", "))
 	case s.best.ID == 0 && learner.ID != 0:
 		return kverr.New(kverr.Conflict, "the only surviving replica of shard %d, on node %s, is a learner and may be incomplete: bring back %s, or save its data with kvctl export --level any --partial and run kvctl shard recreate %[1]d",

@@ -6,7 +6,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/registry"
@@ -19,9 +18,6 @@ import (
 func (c *Controller) Drain(ctx context.Context, id shardmap.NodeID, draining bool) error {
 	system, err := c.Lead()
 	if err != nil {
-		return err
-	}
-	if err := feature.Draining.Require(c.cluster.Map().Level()); err != nil {
 		return err
 	}
 	m, err := system.AppliedMap()

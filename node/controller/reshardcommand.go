@@ -11,7 +11,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -30,9 +29,6 @@ func (c *Controller) Reshard(ctx context.Context, req *adminv1.ReshardRequest) (
 	}
 	system, err := c.Lead()
 	if err != nil {
-		return nil, err
-	}
-	if err := feature.Reshard.Require(c.cluster.Map().Level()); err != nil {
 		return nil, err
 	}
 	if req.GetCancel() {

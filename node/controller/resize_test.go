@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -107,7 +106,6 @@ func TestPM9_SettingsAndOperatorsBoundThePolicy(t *testing.T) {
 		"grown out of few":  {5, 2, 0, func(o *observed) { o.intent = catalog.ShardIntent{Formed: 2, HeldUpTo: 4, Few: true} }, "split split"},
 		"--balance off":     {4, 6, 0, func(o *observed) { o.cfg.Balance = false }, ""},
 		"--split-bytes 0":   {4, 6, 0, func(o *observed) { o.cfg.SplitBytes = 0 }, ""},
-		"older version":     {4, 6, 0, func(o *observed) { o.spec.Level = shardmap.ShardCountLevel - 1 }, ""},
 		"replaced, drained": {4, 6, 0, func(o *observed) { o.view.Nodes[3].Condition = placement.Leaving }, ""},
 		"replaced, dead":    {4, 6, 0, func(o *observed) { o.view.Nodes[3].Condition = placement.Closed }, ""},
 		"a replica is down": {5, 6, 0, func(o *observed) { o.status.Shards[2].Replicas = o.status.Shards[2].Replicas[1:] }, "split split split"},
@@ -128,8 +126,6 @@ func TestPM9_SettingsAndOperatorsBoundThePolicy(t *testing.T) {
 		"their node is not open":   {3, 13, 0, func(o *observed) { o.view.Nodes[2].Condition = placement.Closed }, ""},
 		"another node is not open": {4, 17, 0, func(o *observed) { o.view.Nodes[3].Condition = placement.Closed }, "merge"},
 		"back to few":              {3, 3, 0, func(o *observed) { o.intent = catalog.ShardIntent{Formed: 2, HeldUpTo: 3, Few: true} }, "merge"},
-		"older version, small":     {3, 7, 1 << 20, func(o *observed) { o.spec.Level = shardmap.ShardCountLevel - 1 }, "merge"},
-		"older version, of 1 GiB":  {3, 300, 1 << 30, func(o *observed) { o.spec.Level = shardmap.ShardCountLevel - 1 }, ""},
 	} {
 		o := observe(tc.nodes, tc.shards, tc.bytes)
 		if tc.change != nil {
@@ -146,28 +142,5 @@ func TestPM9_SettingsAndOperatorsBoundThePolicy(t *testing.T) {
 		if got := strings.Join(kinds, " "); got != tc.want {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
 		}
-	}
-}
-
-// sizeReporter answers for nodes that report no sizes in their status.
-type sizeReporter struct{ Shards }
-
-func (sizeReporter) PrepareSplit(_ context.Context, _ shardmap.NodeID, shard shardmap.ShardID, _ bool) (*peerv1.PrepareSplitResponse, error) {
-	return &peerv1.PrepareSplitResponse{Record: &kvv1.ShardRecord{ArcEpoch: 1}, Bytes: uint64(shard)}, nil
-}
-
-func TestOnlyOlderNodesAreAskedForSizes(t *testing.T) {
-	o := observe(3, 2, 100)
-	for _, r := range o.status.Shards[2].Replicas {
-		r.DataBytes = nil
-	}
-	c, m := o.controller(t)
-	c.shards, c.loads.looked = sizeReporter{}, time.Time{}
-	if points := c.measure(t.Context(), m, o.status); len(points) != 1 {
-		t.Errorf("%d shards were asked", len(points))
-	}
-	c.measure(t.Context(), m, o.status) // the answer lasts until the next sample
-	if got := c.loads.bytes; got[2] != 100 || got[3] != 3 {
-		t.Errorf("the sizes are %v", got)
 	}
 }

@@ -23,15 +23,14 @@ func (c *Controller) measure(ctx context.Context, m *shardmap.Map, status *admin
 	earlier := c.loads
 	c.loads.forgetSizes()
 	c.loads.tables = c.loads.tables.updated(time.Now(), m, status)
-	var unreported, large []*adminv1.ShardSummary
+	var large []*adminv1.ShardSummary
 	for _, s := range status.GetShards() {
 		rec, exists := m.Shard(shardmap.ShardID(s.GetRecord().GetShard()))
 		if !exists || rec.Shard == shardmap.SystemShard {
 			continue
 		}
 		bytes, known := reportedSize(s, rec)
-		if !known { // older nodes report none
-			unreported = append(unreported, s)
+		if !known { // no replica has been measured with this slot range
 			bytes, known = earlier.size(rec)
 		} else if c.settings.SplitBytes > 0 && bytes > uint64(c.settings.SplitBytes) {
 			large = append(large, s)
@@ -47,7 +46,7 @@ func (c *Controller) measure(ctx context.Context, m *shardmap.Map, status *admin
 	c.sampleRequests(ctx, m, status)
 	c.loads.contents, _ = contentsOf(m, status) // the next sample tries again
 	c.advise(m)
-	points := c.askLeaders(ctx, append(unreported, large...))
+	points := c.askLeaders(ctx, large)
 	for shard, point := range points {
 		if rec, _ := m.Shard(shard); rec.ArcEpoch == point.GetRecord().GetArcEpoch() {
 			c.loads.setSize(rec, point.GetBytes())

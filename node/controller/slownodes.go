@@ -54,12 +54,11 @@ func (c *Controller) markSlowNode(ctx context.Context, m *shardmap.Map, status *
 	return &adminv1.Event{Kind: catalog.EventSlow, Node: string(next.Node), Detail: string(next.Cause)}
 }
 
-// paceReports leaves out nodes whose disks hang, which give up their leaderships by themselves, and
-// nodes of earlier releases.
+// paceReports leaves out nodes whose disks hang, which give up their leaderships by themselves.
 func paceReports(running map[shardmap.NodeID]*adminv1.NodeSummary) map[shardmap.NodeID]slownode.Report {
 	reports := make(map[shardmap.NodeID]slownode.Report)
 	for id, s := range running {
-		if s.GetPace() != nil && !s.GetDisk().GetHangs() {
+		if !s.GetDisk().GetHangs() {
 			reports[id] = slownode.ReportOf(s)
 		}
 	}
@@ -98,11 +97,7 @@ func (c *Controller) offSlow(m *shardmap.Map, status *adminv1.ClusterStatusRespo
 	if c.slow == "" || m.Cordoned(c.slow) { // enforceCordons has just made these transfers
 		return nil
 	}
-	running := runningMembers(m, status)
-	return slices.DeleteFunc(c.offNodes(m, status, c.isSlow), func(h placement.HandOver) bool {
-		// A controller of an earlier release would give the leaderships back.
-		return h.Shard == shardmap.SystemShard && running[h.To].GetPace() == nil
-	})
+	return c.offNodes(m, status, c.isSlow)
 }
 
 func (c *Controller) isSlow(id shardmap.NodeID) bool { return id == c.slow }

@@ -48,7 +48,6 @@ func TestSL1_NothingIsSentWithoutASlowNode(t *testing.T) {
 		"turned off":  func(o *observed) { o.cfg.AvoidSlowNodes = false },
 		"hung disk":   func(o *observed) { o.status.Nodes[0].Disk.Hangs = true },
 		"unreachable": func(o *observed) { o.status.Nodes[0].Reachable = false },
-		"older peer":  func(o *observed) { o.status.Nodes[1].Pace, o.status.Nodes[2].Reachable = nil, false },
 	} {
 		o := withSlowDisk(0)
 		change(o)
@@ -77,23 +76,18 @@ func TestSL4_WhereTheLeadersOfASlowNodeGo(t *testing.T) {
 	for name, tc := range map[string]struct {
 		slow     int
 		cordoned []int
-		older    bool // node 1
 		want     [3]int
 	}{
 		"evenly to the others":              {want: [3]int{0, 4, 3}},
 		"not to a cordoned node":            {cordoned: []int{1}, want: [3]int{0, 0, 7}},
 		"nowhere if all are cordoned":       {cordoned: []int{1, 2}},
 		"once if it is also cordoned":       {cordoned: []int{0}, want: [3]int{0, 4, 3}},
-		"only data shards to an older one":  {cordoned: []int{2}, older: true, want: [3]int{0, 6, 0}},
 		"a cordoned leader passes it over":  {slow: 1, cordoned: []int{0}, want: [3]int{0, 0, 7}},
 		"a cordoned leader has no one else": {slow: 1, cordoned: []int{0, 2}, want: [3]int{0, 7, 0}},
 	} {
 		o := withSlowDisk(tc.slow)
 		for _, i := range tc.cordoned {
 			o.spec.Nodes[i].CordonedUntil = 1
-		}
-		if tc.older {
-			o.status.Nodes[1].Pace = nil
 		}
 		c, m := o.afterPasses(t, 2)
 		var got [3]int

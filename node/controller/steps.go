@@ -8,7 +8,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
@@ -75,11 +74,8 @@ func (c *Controller) takeStep(ctx context.Context, system catalog.Catalog, step 
 }
 
 // recordMove writes a move to the catalog, because a shard's record does not say which voter a
-// learner replaces. Below MoveLevel, an interrupted move may resume with another source.
+// learner replaces.
 func (c *Controller) recordMove(ctx context.Context, system catalog.Catalog, step placement.Step) error {
-	if !feature.RecordedMoves.EnabledAt(c.cluster.Map().Level()) {
-		return nil
-	}
 	return system.Write(ctx, []registry.Entry{registry.MoveEntry(&peerv1.RecordedMove{
 		Shard: uint64(step.Shard), FromNode: string(step.From), ToNode: string(step.To), SnapshotSource: string(step.Sender),
 	})})
@@ -88,9 +84,6 @@ func (c *Controller) recordMove(ctx context.Context, system catalog.Catalog, ste
 // forgetMove deletes the entry of a move that has ended. An entry that remains does no harm: it only
 // applies while both of its nodes have a replica, and the shard's next move replaces it.
 func (c *Controller) forgetMove(ctx context.Context, system catalog.Catalog, shard shardmap.ShardID) {
-	if !feature.RecordedMoves.EnabledAt(c.cluster.Map().Level()) {
-		return
-	}
 	if err := system.Propose(ctx, []state.Op{{Kind: state.OpDelete, Key: registry.MoveKey(shard)}}); err != nil {
 		c.log.Debug("could not delete the entry of a finished move", "shard", shard, "error", err)
 	}

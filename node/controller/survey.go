@@ -10,7 +10,6 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
@@ -94,7 +93,7 @@ func (c *Controller) surveyShards(v *placement.View, m *shardmap.Map, status *ad
 		_, postponed := c.later[shard]
 		v.Later[shard] = !s.GetReady() || postponed || c.locks.busy(shard)
 		if s.GetReady() {
-			v.Senders[shard] = senders(s, rec, m.Level())
+			v.Senders[shard] = senders(s, rec)
 		} else {
 			why = append(why, fmt.Sprintf("shard %d has no leader", shard))
 		}
@@ -127,9 +126,9 @@ func (c *Controller) surveyLearners(v *placement.View, m *shardmap.Map, status *
 
 // senders returns the nodes that may send a shard's data: its leader, and the voters that have caught
 // up. If the replicas differ, a move chooses a leader that can be trusted, and only that one sends.
-func senders(s *adminv1.ShardSummary, rec shardmap.Record, level int) []shardmap.NodeID {
+func senders(s *adminv1.ShardSummary, rec shardmap.Record) []shardmap.NodeID {
 	nodes := []shardmap.NodeID{shardmap.NodeID(s.GetLeaderNode())}
-	if !feature.RecordedMoves.EnabledAt(level) || hasDiverged(s) {
+	if hasDiverged(s) {
 		return nodes
 	}
 	for _, r := range rec.Replicas {

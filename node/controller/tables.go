@@ -7,7 +7,6 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -79,7 +78,7 @@ func (t tables) fitTogether(left, right shardmap.ShardID) bool {
 // roomForTables returns how many shards may be added for the sake of tables. Their limits protect the
 // nodes' memory, so clients must not be able to raise them without end.
 func (p *policy) roomForTables() int {
-	if p.cfg.SplitBytes == 0 || !feature.TableSplits.EnabledAt(p.level) { // an older controller would merge them again
+	if p.cfg.SplitBytes == 0 {
 		return 0
 	}
 	room := placement.MostPerNode*p.members - len(p.shards)

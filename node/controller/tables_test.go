@@ -31,7 +31,6 @@ func TestFillingTablesSplitTheirShards(t *testing.T) {
 		"request results":     {shards: 1, requests: 50, want: []shardmap.Slot{ofWrites + 2}},
 		"one hash tag":        {shards: 1, ephemeral: 100, requests: 100, oneSlot: true},
 		"--split-bytes 0":     {shards: 1, ephemeral: 100, change: func(o *observed) { o.cfg.SplitBytes = 0 }},
-		"older version":       {shards: 1, ephemeral: 100, change: func(o *observed) { o.spec.Level = shardmap.TableSplitLevel - 1 }},
 		"four per node":       {shards: 12, ephemeral: 100},
 		"the last is running": {shards: 11, ephemeral: 100, change: func(o *observed) { o.view.Later = map[shardmap.ShardID]bool{2: true} }},
 		"the fullest first": {

@@ -82,7 +82,7 @@ func (o *Observer) SampleRequests(ctx context.Context, nodes []shardmap.Node) (s
 	request := &adminv1.TrafficRequest{Local: true, Sample: true}
 	answers, _ := peers.AskAll(ctx, o.Cluster.Pool, nodes, adminv1.NewAdminClient, adminv1.AdminClient.Traffic, request)
 	for _, answer := range answers {
-		if answer.GetSample() != nil { // older nodes return their hot keys instead
+		if answer.GetSample() != nil {
 			samples = append(samples, answer.GetSample())
 		}
 	}

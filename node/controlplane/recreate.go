@@ -9,7 +9,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/gossip"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/seedmark"
 	"github.com/ringfort/ringfort/node/access"
@@ -75,9 +74,6 @@ func (r *Recreator) RecreateShard(ctx context.Context, pb *adminv1.RecreateShard
 }
 
 func (r *Recreator) dataShard(ctx context.Context, req recovery.Request) (out recovery.Outcome, err error) {
-	if err := feature.Recreation.Require(r.Maps.Map().Level()); err != nil {
-		return out, err
-	}
 	if seedmark.Is(r.Maps.Map().Restoring()) { // the empty shard would pass for a seeded one (SD4)
 		return out, kverr.New(kverr.Conflict, "the cluster is still being formed from a backup: repeat kvctl cluster init --from, or %s", seedmark.StartOver)
 	}

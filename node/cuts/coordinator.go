@@ -20,7 +20,6 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/identity"
@@ -60,11 +59,6 @@ func (c *Coordinator) CreateCut(ctx context.Context, req *adminv1.CreateCutReque
 	if site := c.Site(); site.Role == shardmap.Replaced && !req.GetAllowReplaced() {
 		return nil, kverr.New(kverr.Invalid, "this cluster has been replaced by its standby, so its data is outdated: use cluster %s, or pass --allow-replaced", site.Successor)
 	}
-	if req.GetForExport() {
-		if err := feature.ConsistentExport.Require(c.Map().Level()); err != nil {
-			return nil, err
-		}
-	}
 	for limit, attempt := firstHold, 1; ; limit, attempt = 2*limit, attempt+1 {
 		cut, restoring, err := c.createCut(ctx, req.GetForExport(), limit)
 		if restoring != "" {
@@ -96,7 +90,7 @@ func (c *Coordinator) createCut(ctx context.Context, forExport bool, limit time.
 	if err == nil {
 		system, err = c.confirmAll(ctx, id, parts)
 	}
-	resp = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: c.Dir.ClusterID(), UnixUs: moment, SlotRanges: feature.SlotRanges.EnabledAt(c.Map().Level())}
+	resp = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: c.Dir.ClusterID(), UnixUs: moment, SlotRanges: true}
 	resp.Settings, resp.TimeAgreed, resp.SourceClusterId = system.GetSettings(), agreed, c.Map().Site().Source
 	if table := system.GetAccess(); table != nil {
 		resp.Access, err = proto.Marshal(table)
@@ -121,9 +115,6 @@ func (c *Coordinator) createCut(ctx context.Context, forExport bool, limit time.
 // no more until the cut is taken. It is best effort: a shard with an unfinished one cannot be held.
 func (c *Coordinator) pauseCommits(ctx context.Context, id cut.ID, limit time.Duration) {
 	m := c.Map()
-	if !feature.CrossSlotTxns.EnabledAt(m.Level()) {
-		return
-	}
 	// The pause has to last through this wait and through holdAll.
 	req := &peerv1.PauseCommitsRequest{ClusterId: c.Dir.ClusterID(), Cut: id[:], LimitUs: uint64(2 * limit / time.Microsecond)}
 	fanout.Each(fanout.AtOnce, m.Nodes(), func(_ int, node shardmap.Node) {

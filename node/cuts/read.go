@@ -40,31 +40,26 @@ func (c *Coordinator) ReadCut(ctx context.Context, req *adminv1.ReadCutRequest) 
 	if err != nil {
 		return nil, err
 	}
-	return cutRecords(&page, req.GetExtended())
+	return cutRecords(&page), nil
 }
 
-var errOldBackup = kverr.New(kverr.Invalid, "the cluster has collections or keys in databases other than 0, which this kvctl cannot back up: use a newer kvctl")
+var errOldBackup = kverr.New(kverr.Invalid, "this kvctl is too old to back up the cluster: use the kvctl of the nodes' release")
 
-// cutRecords returns a page of a cut, unless its reader would misunderstand it (BK4).
-func cutRecords(page *cut.Page, extended bool) (*adminv1.ReadCutResponse, error) {
-	resp := &adminv1.ReadCutResponse{Last: page.Last, Done: page.Done, ShardTimeUs: page.ShardTime, Records: make([]*adminv1.CutRecord, 0, len(page.Items))}
-	if extended {
-		resp.Last = append(protowire.AppendBytes(nil, page.Last), page.Within...)
-	}
+// cutRecords returns a page of a cut.
+func cutRecords(page *cut.Page) *adminv1.ReadCutResponse {
+	resp := &adminv1.ReadCutResponse{Done: page.Done, ShardTimeUs: page.ShardTime, Records: make([]*adminv1.CutRecord, 0, len(page.Items))}
+	resp.Last = append(protowire.AppendBytes(nil, page.Last), page.Within...)
 	for _, item := range page.Items {
-		if item.Ephemeral { // restored, it would have no owner; omitting it here also covers an older kvctl
+		if item.Ephemeral { // restored, it would have no owner
 			resp.EphemeralKeys++
 			continue
-		}
-		if !extended && (item.Collection || database.Prefixed(item.Key)) {
-			return nil, errOldBackup
 		}
 		if item.Collection {
 			item.Value = item.Page
 		}
 		resp.Records = append(resp.Records, &adminv1.CutRecord{Key: item.Key, Value: item.Value, Version: item.Version, Expires: item.Expires, Page: item.Collection})
 	}
-	return resp, nil
+	return resp
 }
 
 // cutSpec returns the scan that a request asks for.
@@ -86,7 +81,10 @@ func cutSpec(req *adminv1.ReadCutRequest) (spec scan.Spec, err error) {
 
 // cutPosition takes apart what cutRecords has returned as the last position.
 func cutPosition(req *adminv1.ReadCutRequest) (after, within []byte, _ error) {
-	if !req.GetExtended() || len(req.GetAfter()) == 0 {
+	if !req.GetExtended() { // the reader would misunderstand collections and databases (BK4)
+		return nil, nil, errOldBackup
+	}
+	if len(req.GetAfter()) == 0 {
 		return req.GetAfter(), nil, nil
 	}
 	after, n := protowire.ConsumeBytes(req.GetAfter())

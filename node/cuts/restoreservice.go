@@ -1,14 +1,12 @@
 package cuts
 
 import (
-	"cmp"
 	"context"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/bulk"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/maps"
@@ -40,9 +38,6 @@ type RestoreService struct {
 func (s RestoreService) SaveCheckpoint(ctx context.Context, req *adminv1.SaveCheckpointRequest) (*adminv1.SaveCheckpointResponse, error) {
 	system, err := s.Lead()
 	if err != nil {
-		return nil, err
-	}
-	if err := feature.Checkpoints.Require(s.Maps.Map().Level()); err != nil {
 		return nil, err
 	}
 	if req.GetPart() > backup.MaxParts {
@@ -98,7 +93,7 @@ func (s RestoreService) ClientActivity(ctx context.Context, req *adminv1.ClientA
 	others, _ := peers.AskAll(ctx, s.Pool, s.Maps.Others(s.Self), adminv1.NewRestoresClient, adminv1.RestoresClient.ClientActivity, &adminv1.ClientActivityRequest{Local: true})
 	for _, other := range others {
 		resp.Busy = max(resp.Busy, other.GetBusy())
-		resp.Share = min(resp.Share, cmp.Or(other.GetShare(), bulk.Share(other.GetBusy())))
+		resp.Share = min(resp.Share, other.GetShare())
 	}
 	return resp, nil
 }

@@ -73,7 +73,6 @@ func (r *runner) request(p *part) *peerv1.DeleteStepRequest {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	req.Load = r.loadLocked()
-	req.Yield = req.Load > 0
 	return req
 }
 
@@ -102,7 +101,7 @@ func (r *runner) advance(p *part, step *peerv1.DeleteStepResponse, err error) ti
 	r.deleted += step.Deleted
 	r.skipped += step.Skipped
 	now := time.Now()
-	p.load, p.loadedAt = loadOf(step.Busy, step.Load), now
+	p.load, p.loadedAt = step.Load, now
 	rate := r.adopted.Job.Spec.Rate
 	if rate == 0 || step.Deleted == 0 {
 		return 0

@@ -8,7 +8,6 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/auth"
@@ -34,7 +33,6 @@ func (s Service) StartDeleteJob(ctx context.Context, req *adminv1.StartDeleteJob
 	}
 	keys, err := authorize(ctx, s.Guard, req.Spec)
 	if err == nil && keys.From == "" && keys.To == "" && !req.Spec.All {
-		// With this kind, a kvctl that predates the field deletes the keys itself.
 		err = kverr.New(kverr.Conflict, "a delete job without bounds would delete every key: if you intend that, set the field all, or use the current kvctl with --all")
 	}
 	if err == nil { // this verb only writes the audit log
@@ -73,7 +71,7 @@ func (s Service) CancelDeleteJob(ctx context.Context, req *adminv1.DeleteJobRequ
 
 func (s Service) admit(cluster string) error {
 	m := s.Leaders.Map()
-	return cmp.Or(checkCluster(m, cmp.Or(cluster, m.ClusterID())), feature.DeleteJobs.Require(m.Level()))
+	return checkCluster(m, cmp.Or(cluster, m.ClusterID()))
 }
 
 func checkID(id string) error {

@@ -11,7 +11,6 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/rangedelete"
 	"github.com/ringfort/ringfort/node/leadersearch"
@@ -33,11 +32,7 @@ func (c *Coordinator) start(ctx context.Context, call *peerv1.DeleteJobCall) (*a
 		Job:               &adminv1.DeleteJob{Id: call.Id, Spec: call.Start, User: call.User, StartedUs: c.o.Clock.WallMicros(), Slots: uint32(keys.Slots.Len())},
 		SystemMemberEpoch: c.o.SystemShard().MemberEpoch,
 	}
-	if err := feature.DataVersions.Require(c.o.Leaders.Map().Level()); err == nil {
-		record.Job.Skipped = new(uint64)
-	} else if call.Start.IncludeChanged {
-		return nil, err
-	}
+	record.Job.Skipped = new(uint64)
 	if record.LastRepair, err = registry.LastRepair(system.Scan); err != nil {
 		return nil, err
 	}

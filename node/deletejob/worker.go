@@ -10,7 +10,6 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
@@ -86,7 +85,6 @@ func (w *Worker) Step(ctx context.Context, req *peerv1.DeleteStepRequest) (*peer
 	keys.Slots.To = min(keys.Slots.To, keys.Slots.From+stepSlots)
 	step.Error = wire.ErrorToProto(w.sweep(database.With(ctx, keys.Database), view, keys, req, step))
 	step.Load = w.budget.Load()
-	step.Busy = step.Load > 0
 	return step, nil
 }
 
@@ -155,16 +153,8 @@ func (w *Worker) admit(ctx context.Context, req *peerv1.DeleteStepRequest, keys 
 	if req.Spec.NoYield {
 		return func() {}, nil
 	}
-	w.budget.Report(bulk.Delete, loadOf(req.Yield, req.Load))
+	w.budget.Report(bulk.Delete, req.Load)
 	return w.pacer.Admit(ctx, keys)
-}
-
-// loadOf allows for release 0.6.0, which says only whether a node is busy.
-func loadOf(busy bool, load float64) float64 {
-	if busy && load == 0 {
-		return 1
-	}
-	return load
 }
 
 // deleteItems deletes or skips as many items as the user's limits allow, counts them, and returns their number.
@@ -196,10 +186,8 @@ func (w *Worker) deleteOf(item *scan.Item, db database.Number, req *peerv1.Delet
 		op.Condition = kvv1.Condition_CONDITION_PRESENT
 	case cmp.Or(item.DataVersion, item.Version) > req.Part.Version:
 		return nil
-	case feature.DataVersions.EnabledAt(w.shards.Map().Level()):
-		op.Condition, op.IfVersion = kvop.IfWrittenBy, req.Part.Version
 	default:
-		op.Condition, op.IfVersion = kvv1.Condition_CONDITION_VERSION, item.Version
+		op.Condition, op.IfVersion = kvop.IfWrittenBy, req.Part.Version
 	}
 	return op
 }

@@ -10,7 +10,6 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -85,14 +84,16 @@ func form(ctx context.Context, r Request, peers Peers, newID func() (string, err
 		return Outcome{}, false, kverr.New(kverr.Invalid, "%d nodes are alive; at most %d can form a cluster, so start the others afterwards",
 			len(live), MaxNodes)
 	}
-	if r.Backup != "" && !feature.Seeding.EnabledAt(commonLevel(holdings)) {
-		return Outcome{}, false, kverr.New(kverr.Format, "some nodes run a release that cannot form a cluster from a backup")
+	level := commonLevel(holdings)
+	if level < shardmap.OldestLevel {
+		return Outcome{}, false, kverr.New(kverr.Format,
+			"some nodes support only cluster version %d, and this one needs at least %d: start all nodes with the same release", level, shardmap.OldestLevel)
 	}
 	id, err := newID()
 	if err != nil {
 		return Outcome{}, false, err
 	}
-	plan = newPlan(id, r, live, commonLevel(holdings))
+	plan = newPlan(id, r, live, level)
 	held, err := peers.Accept(ctx, live[0], plan)
 	if err != nil {
 		return Outcome{}, false, fmt.Errorf("%s: %w", label(live[0]), err)

@@ -62,20 +62,6 @@ func TestF1FormsAndRepeatsWithoutHarm(t *testing.T) {
 	}
 }
 
-func TestPlanHasTheLevelThatAllKnow(t *testing.T) {
-	for released, want := range []uint32{shardmap.NewestLevel, shardmap.FirstLevel, shardmap.FirstLevel} {
-		w := newWorld(t, 3)
-		for _, n := range w.nodes[:released] {
-			n.level = 0 // it does not say
-			n.boot()
-		}
-		out, err := Form(t.Context(), rf3, &coordinator{w: w, calls: -1}, draw("a"))
-		if err != nil || out.Plan.GetFormat() != want {
-			t.Errorf("%d nodes of the first release: format %d, want %d, %v", released, out.Plan.GetFormat(), want, err)
-		}
-	}
-}
-
 // The coordinator dies after each possible call; another finishes its plan, or
 // makes one of its own when nothing was stored yet.
 func TestF1InterruptedAtEveryStepIsFinished(t *testing.T) {
@@ -336,4 +322,28 @@ func FuzzValidate(f *testing.F) {
 		}
 		nodesOf(plan) // must not panic on what Validate let through
 	})
+}
+
+// formWithOneNodeAt forms a cluster of three nodes, of which one knows only a cluster version.
+func formWithOneNodeAt(t *testing.T, level int) (Outcome, error) {
+	w := newWorld(t, 3)
+	w.nodes[0].level = level
+	w.nodes[0].boot()
+	return Form(t.Context(), rf3, &coordinator{w: w, calls: -1}, draw("a"))
+}
+
+func TestPlanHasTheLevelThatAllKnow(t *testing.T) {
+	for _, level := range []int{shardmap.OldestLevel, shardmap.NewestLevel} {
+		if out, err := formWithOneNodeAt(t, level); err != nil || int(out.Plan.GetFormat()) != level {
+			t.Errorf("got format %d and %v, want %d", out.Plan.GetFormat(), err, level)
+		}
+	}
+}
+
+func TestNoClusterIsFormedWithANodeThatIsTooOld(t *testing.T) {
+	for _, level := range []int{0, shardmap.OldestLevel - 1} { // The first release names no version.
+		if _, err := formWithOneNodeAt(t, level); !errors.Is(err, kverr.Format) {
+			t.Errorf("with a node at version %d: got %v", level, err)
+		}
+	}
 }

@@ -9,7 +9,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
@@ -77,16 +76,14 @@ func newPlan(clusterID string, r Request, live []shardmap.Node, level int) *peer
 		Shards:            uint32(r.Shards),
 		System:            wire.RecordToProto(system),
 		NextReplica:       uint64(len(system.Replicas) + 1),
-		Copysets:          r.Copysets && feature.Copysets.EnabledAt(level),
+		Copysets:          r.Copysets,
 		SeedBackup:        r.Backup,
-		EnforceAccess:     r.EnforceAccess && level > shardmap.FirstLevel,
+		EnforceAccess:     r.EnforceAccess,
 	}
 	if r.Shards == 0 {
-		plan.Shards = DefaultShards
-		if feature.ShardCount.EnabledAt(level) {
-			plan.Shards, plan.DefaultShards = uint32(max(DefaultShards, placement.FewestPerNode*len(live))), true
-		}
-		plan.Shards = max(plan.Shards, uint32(min(r.BackupBytes/seedShardBytes, MaxShards)))
+		forNodes := uint32(max(DefaultShards, placement.FewestPerNode*len(live)))
+		plan.Shards = max(forNodes, uint32(min(r.BackupBytes/seedShardBytes, MaxShards)))
+		plan.DefaultShards = true
 	}
 	for _, node := range live {
 		plan.Nodes = append(plan.Nodes, wire.NodeToProto(node))

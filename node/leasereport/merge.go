@@ -42,8 +42,7 @@ func Merge(reports []*adminv1.CacheLeasesResponse, limit uint32) *adminv1.CacheL
 	return ranked(all, limit)
 }
 
-// ranked sorts the lists of a report and cuts them to a limit. It also shortens the client IDs, which
-// older nodes report in full.
+// ranked sorts the lists of a report and cuts them to a limit. It also shortens the client IDs.
 func ranked(r *adminv1.CacheLeasesResponse, limit uint32) *adminv1.CacheLeasesResponse {
 	slices.SortFunc(r.Prefixes, func(a, b *adminv1.LeasePrefix) int {
 		return cmp.Or(cmp.Compare(b.Holders, a.Holders), bytes.Compare(a.Prefix, b.Prefix))

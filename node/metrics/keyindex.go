@@ -4,7 +4,7 @@ import "github.com/ringfort/ringfort/raftstore"
 
 func addKeyIndex(b *catalog, from Sources) {
 	s := section(b, "Key index",
-		"The index that keeps the node's keys in key order for scans. It exists from cluster version 4 on.",
+		"The index that keeps the node's keys in key order for scans.",
 		one(from.Store, func(store *raftstore.Store) *raftstore.Store { return store }))
 	s.gauge("ringfort_index_pending_replicas", "Replicas on this node that the key index does not cover yet.",
 		"Scans of them are slower. If it stays above 0, the node may be low on disk space.",

@@ -108,7 +108,7 @@ func addServer(b *catalog, from Sources) {
 
 func addScans(b *catalog, from Sources) {
 	s := section(b, "Scans",
-		"Scans of this node's replicas. A client's scan counts once for each node that it reads from, or once for each shard if it reads shard by shard, as older clients do.",
+		"Scans of this node's replicas. A client's scan counts once for each node that it reads from, or once for each shard if it reads shard by shard.",
 		one(from.KV, (*kvserver.Server).Counters))
 	s.counter("ringfort_kv_scans_total", "Scans started.", "",
 		func(c kvserver.Counters) float64 { return float64(c.Scans) })

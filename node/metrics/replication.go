@@ -92,7 +92,7 @@ func addReplication(b *catalog, from Sources) {
 		"The number of batches per round shows how well reads share rounds.",
 		func(s stores) float64 { return float64(s.ReadsConfirmed) })
 	s.counter("ringfort_leader_lease_reads_total", "Keys read under a leader lease, without a ReadIndex round.",
-		"It stays at zero unless leader-leases is on and the cluster version is at least 4.",
+		"It stays at zero unless leader-leases is on.",
 		func(s stores) float64 { return float64(s.ReadsLeased) })
 	s.counter("ringfort_leader_lease_waits_total", "New leaders on this node that waited for the leader lease of a predecessor.",
 		"Each wait adds up to 300 ms to the failover of a shard.",

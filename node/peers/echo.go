@@ -37,7 +37,7 @@ func (p *Pool) TestEcho(ctx context.Context, id shardmap.NodeID) linkhealth.Echo
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		_, err := peerv1.NewLinksClient(conn).Echo(ctx, &peerv1.EchoRequest{Payload: make([]byte, size)})
-		// Any other error is a response, such as that of an earlier release.
+		// Any other error is a response.
 		return status.Code(err) != codes.Unavailable && status.Code(err) != codes.DeadlineExceeded
 	}
 	dialed := time.Now()

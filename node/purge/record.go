@@ -9,7 +9,6 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -44,9 +43,6 @@ func (s Service) PurgeHistory(ctx context.Context, req *adminv1.PurgeHistoryRequ
 	err = system.Change(ctx, registry.PurgeKey(), func(replica.Value) ([]byte, error) {
 		m, err := system.Map(ctx)
 		if err != nil {
-			return nil, err
-		}
-		if err := feature.HistoryPurge.Require(m.Level()); err != nil {
 			return nil, err
 		}
 		if purge.TimeUs, err = system.Now(ctx); err != nil {

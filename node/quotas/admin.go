@@ -8,7 +8,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/node/access"
@@ -67,13 +66,6 @@ func scopeOf(db uint32, prefix []byte) prefixquota.Scope {
 func (s *Service) change(ctx context.Context, scope prefixquota.Scope, edit func(prefixquota.Table) (prefixquota.Table, error)) (uint64, error) {
 	system, err := s.opts.Controller.Lead()
 	if err != nil {
-		return 0, err
-	}
-	m, err := system.Map(ctx)
-	if err != nil {
-		return 0, err
-	}
-	if err := feature.Quotas.Require(m.Level()); err != nil {
 		return 0, err
 	}
 	before, after, err := system.ChangeQuotas(ctx, edit)

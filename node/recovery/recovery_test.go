@@ -79,7 +79,7 @@ func rebuild(t *testing.T, s *Survey) (SystemPlan, *peerv1.VersionedAccess) {
 }
 
 func TestRC1_SurvivingReplicasAreDiscardedOnlyOnRequest(t *testing.T) {
-	s := survey(t, shardmap.RecoveryLevel, whole)
+	s := survey(t, shardmap.OldestLevel, whole)
 	s.store(0, whole)
 	if _, err := s.plan(whole, false); !errors.Is(err, kverr.Conflict) {
 		t.Errorf("one replica survives: %v", err)
@@ -109,7 +109,7 @@ func (c partlyDown) Inventory(_ context.Context, id shardmap.NodeID) (Inventory,
 }
 
 func TestRC1_EveryLiveNodeMustReport(t *testing.T) {
-	c := partlyDown{survey(t, shardmap.RecoveryLevel, whole), []shardmap.Node{node(0)}}
+	c := partlyDown{survey(t, shardmap.OldestLevel, whole), []shardmap.Node{node(0)}}
 	if s, err := TakeSurvey(t.Context(), c, nil); err != nil || len(s.Unreachable) != 2 {
 		t.Errorf("two nodes are down: %+v, %v", s, err)
 	}
@@ -120,7 +120,7 @@ func TestRC1_EveryLiveNodeMustReport(t *testing.T) {
 }
 
 func TestRC4_VersionsStartAboveAllThatSurvive(t *testing.T) {
-	s := survey(t, shardmap.RecoveryLevel, whole)
+	s := survey(t, shardmap.OldestLevel, whole)
 	s.Survivors[0].WallMicros, s.Survivors[1].WallMicros = 1, 2*wall
 	if v, _ := s.firstVersion(0); v != wall+1 {
 		t.Errorf("with wrong clocks: %d", v)
@@ -134,7 +134,7 @@ func TestRC4_VersionsStartAboveAllThatSurvive(t *testing.T) {
 }
 
 func TestRC4_ALaterRebuildFencesOneThatNobodyHeardOf(t *testing.T) {
-	s := survey(t, shardmap.RecoveryLevel, whole)
+	s := survey(t, shardmap.OldestLevel, whole)
 	const twoYears = 2 * 365 * 24 * 3600 * 1e6 // for which the lost shard may write without overtaking
 	for generation := range 3 {
 		var plans [2]SystemPlan
@@ -153,7 +153,7 @@ func TestRC4_ALaterRebuildFencesOneThatNobodyHeardOf(t *testing.T) {
 }
 
 func TestRC5_AccessControlNeverFallsOpen(t *testing.T) {
-	s := survey(t, shardmap.RecoveryLevel, whole)
+	s := survey(t, shardmap.OldestLevel, whole)
 	s.Survivors[0].Authenticates = true
 	if _, access := rebuild(t, s); access.GetTable().GetMode() != adminv1.AccessMode_ACCESS_MODE_ENFORCE {
 		t.Errorf("no table survives: %v", access)
@@ -168,7 +168,7 @@ func TestRC5_AccessControlNeverFallsOpen(t *testing.T) {
 
 // A survivor that was down when the first users were created holds an empty table.
 func TestRC5_ARebuildThatLeavesTheClusterOpenSaysSo(t *testing.T) {
-	s := survey(t, shardmap.RecoveryLevel, whole)
+	s := survey(t, shardmap.OldestLevel, whole)
 	s.Survivors[0].Authenticates, s.Survivors[0].Access = true, &peerv1.VersionedAccess{}
 	if p, _ := rebuild(t, s); len(p.Warnings) != 1 {
 		t.Errorf("warnings: %q", p.Warnings)
@@ -204,7 +204,7 @@ func TestRC6_AMapOfLostSystemReplicasSupersedesNothing(t *testing.T) {
 }
 
 func TestRC6_ARecoveredShardHearsNewMembersButNoLostOnes(t *testing.T) {
-	m := survey(t, shardmap.RecoveryLevel, whole).Map // from before the recovery
+	m := survey(t, shardmap.OldestLevel, whole).Map // from before the recovery
 	alone := whole.Clone()
 	alone.MemberEpoch, alone.Replicas = Margin+1, alone.Replicas[:1] // replica 20; 21 and 22 are lost
 	joined := alone.Clone()
@@ -223,7 +223,7 @@ func TestRC6_ARecoveredShardHearsNewMembersButNoLostOnes(t *testing.T) {
 func TestASplitThatARecoveryAbandonedIsNotResolved(t *testing.T) {
 	recovered := whole.Clone()
 	recovered.MemberEpoch += 1000
-	s := survey(t, shardmap.RecoveryLevel, recovered)
+	s := survey(t, shardmap.OldestLevel, recovered)
 	parent, child := record(2, 0, 100, 2), record(3, 100, shardmap.Slots, 2)
 	s.Survivors[0].Replicas = []raftstore.StoredReplica{
 		{ID: 20, Record: parent, Lineage: state.Lineage{Child: child}, Readable: true},
@@ -231,17 +231,6 @@ func TestASplitThatARecoveryAbandonedIsNotResolved(t *testing.T) {
 	}
 	if got := s.resolve(); !reflect.DeepEqual(got, []shardmap.Record{recovered}) {
 		t.Errorf("got %v, want %v", got, recovered)
-	}
-}
-
-func TestRebuildFinishesTheUpgradeOnlyIfAllSurvivorsCan(t *testing.T) {
-	s := survey(t, shardmap.MembersLevel, whole)
-	if p, _ := rebuild(t, s); p.Map.Level() != shardmap.RecoveryLevel || len(p.Warnings) != 1 {
-		t.Errorf("level %d, warnings %q", p.Map.Level(), p.Warnings)
-	}
-	s.Survivors[2].NewestLevel = shardmap.MembersLevel
-	if _, err := PlanSystem(s, Request{}); !errors.Is(err, kverr.Conflict) {
-		t.Errorf("with an older node: %v", err)
 	}
 }
 
@@ -262,7 +251,7 @@ func TestRebuiltMapIsCompleteAndKeepsEveryCurrentShard(t *testing.T) {
 			history = append(history, now)
 		}
 		past := func() []shardmap.Record { return history[rng.IntN(len(history))] }
-		s := survey(t, shardmap.RecoveryLevel, past()...)
+		s := survey(t, shardmap.OldestLevel, past()...)
 		for n, records := range [][]shardmap.Record{history[len(history)-1], past(), past()} {
 			for _, rec := range records {
 				if rng.IntN(2) == 0 {

@@ -5,7 +5,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -43,10 +42,6 @@ func PlanSystem(s *Survey, req Request) (p SystemPlan, err error) {
 	if p.Outcome, err = s.plan(lost, req.DiscardReplicas); err != nil {
 		return p, err
 	}
-	level, err := s.level(&p.Outcome)
-	if err != nil {
-		return p, err
-	}
 	access := s.access(&p.Outcome)
 
 	// The version also serves as arc epoch and replica id. It includes the time, so a second
@@ -74,7 +69,7 @@ func PlanSystem(s *Survey, req Request) (p SystemPlan, err error) {
 		site.Epoch = version
 	}
 	p.Map, err = shardmap.NewMap(shardmap.MapSpec{
-		Epoch: version, ClusterID: s.Map.ClusterID(), ReplicationFactor: s.Map.ReplicationFactor(), Level: level, Restoring: s.Map.Restoring(),
+		Epoch: version, ClusterID: s.Map.ClusterID(), ReplicationFactor: s.Map.ReplicationFactor(), Level: s.Map.Level(), Restoring: s.Map.Restoring(),
 		Settings: s.Map.Settings(), Purged: s.Map.Purged(), Site: site,
 		Nodes: s.Map.Nodes(), Records: append(records, p.Record),
 		Fences: append(fences, shardmap.Fence{Shard: shardmap.SystemShard, Arc: shardmap.SystemArc, ArcEpoch: version}),
@@ -97,21 +92,6 @@ func PlanSystem(s *Survey, req Request) (p SystemPlan, err error) {
 		p.Seed.Data[string(e.Key)] = e.Value
 	}
 	return p, nil
-}
-
-// level is the cluster level after the rebuild. Fences need RecoveryLevel, and without a system
-// shard the upgrade cannot be finished in the usual way.
-func (s *Survey) level(out *Outcome) (int, error) {
-	if feature.Recreation.EnabledAt(s.Map.Level()) {
-		return s.Map.Level(), nil
-	}
-	for _, inv := range s.Survivors {
-		if !feature.Recreation.EnabledAt(inv.NewestLevel) {
-			return 0, kverr.New(kverr.Conflict, "rebuilding the system shard requires cluster version %d: upgrade node %s first", feature.Recreation.Level, inv.Node.Name)
-		}
-	}
-	out.warn("The cluster version (level) rises from %d to %d. Nodes that run an older version cannot rejoin.", s.Map.Level(), feature.Recreation.Level)
-	return feature.Recreation.Level, nil
 }
 
 // access returns the access table for the new system shard (RC5).

@@ -2,7 +2,7 @@ package registry
 
 import peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 
-const backupJobKey = "backup-job" // only from cluster version 4 on
+const backupJobKey = "backup-job"
 
 // BackupJobKey is the key of the backup schedule.
 func BackupJobKey() []byte { return []byte(backupJobKey) }

@@ -14,7 +14,7 @@ const copysetsKey = "copysets"
 // CopysetsKey is the key of CopysetsEntry.
 func CopysetsKey() []byte { return []byte(copysetsKey) }
 
-// CopysetsEntry stores the sets of nodes and their shards. It requires shardmap.CopysetLevel.
+// CopysetsEntry stores the sets of nodes and their shards.
 func CopysetsEntry(c placement.Copysets) Entry {
 	var stored peerv1.Copysets
 	for _, nodes := range c.Sets {

@@ -6,7 +6,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 )
 
-const deleteJobsKey = "delete-jobs" // only from cluster version 6 on
+const deleteJobsKey = "delete-jobs"
 
 // DeleteJobsKey is the key of the delete jobs.
 func DeleteJobsKey() []byte { return []byte(deleteJobsKey) }

@@ -8,7 +8,7 @@ import (
 
 const purgeKey = "history-purge"
 
-// PurgeEntry records the latest purge of the change history. It requires shardmap.HistoryPurgeLevel.
+// PurgeEntry records the latest purge of the change history.
 func PurgeEntry(floors shardmap.PurgeFloors) Entry {
 	return encode(purgeKey, &kvv1.ShardMap{Purged: wire.PurgeFloorsToProto(floors)})
 }

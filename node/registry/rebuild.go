@@ -7,7 +7,6 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -28,9 +27,7 @@ func RebuiltEntries(m *shardmap.Map, lastShard shardmap.ShardID, lastReplica sha
 		RestoringEntry(m.Restoring()),
 		{Key: ShardNumberKey(), Value: strconv.AppendUint(nil, uint64(lastShard-shardmap.SystemShard)-shards, 10)},
 		{Key: ReplicaNumberKey(), Value: strconv.AppendUint(nil, uint64(lastReplica), 10)},
-	}
-	if feature.ShardCount.EnabledAt(m.Level()) { // the number may have been deliberate
-		entries = append(entries, ShardsHeldEntry(len(m.Nodes())))
+		ShardsHeldEntry(len(m.Nodes())), // the number may have been deliberate
 	}
 	for _, node := range m.Nodes() {
 		entries = append(entries, NodeEntry(node))

@@ -7,7 +7,7 @@ const reshardKey = "reshard"
 // ReshardKey is the key of ReshardEntry.
 func ReshardKey() []byte { return []byte(reshardKey) }
 
-// ReshardEntry stores the latest reshard. It requires shardmap.ReshardLevel.
+// ReshardEntry stores the latest reshard.
 func ReshardEntry(target *adminv1.ReshardTarget) Entry { return encode(reshardKey, target) }
 
 // ReshardOf is the reverse of ReshardEntry.

@@ -12,7 +12,7 @@ import (
 
 const (
 	verificationPrefix = "verified/"
-	passPrefix         = "verifying/" // only from cluster version 4 on
+	passPrefix         = "verifying/"
 )
 
 // VerificationKey is the key of a shard's latest verification.

@@ -8,9 +8,7 @@
 // # Nodes among each other
 //
 // One that dials offers the protocol ringfort-peer/1 by ALPN, and so needs no preface, which
-// proxies could not pass on. A node of the first release does not know it and answers h2:
-// then it is dialled again, with the preface. It dials with the preface itself, which is
-// always taken.
+// proxies could not pass on. A connection without TLS begins with the preface.
 //
 // # Files that change
 //

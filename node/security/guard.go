@@ -192,12 +192,8 @@ func (g *Guard) Dialer(raw Dialer) Dialer {
 }
 
 func (g *Guard) connect(ctx context.Context, address string, raw Dialer) (net.Conn, error) {
-	conn, protocol, err := g.dial(ctx, address, raw)
-	switch plain := (tls.RecordHeaderError{}); {
-	case err == nil && protocol != peerProtocol: // a node of the first release
-		_ = conn.Close() // nothing was said on it yet
-		conn, _, err = g.dial(ctx, address, withPreface(raw))
-	case g.options.Optional && errors.As(err, &plain):
+	conn, err := g.dial(ctx, address, raw)
+	if plain := (tls.RecordHeaderError{}); g.options.Optional && errors.As(err, &plain) {
 		return withPreface(raw)(ctx, address)
 	}
 	return conn, err
@@ -217,14 +213,14 @@ func withPreface(raw Dialer) Dialer {
 	}
 }
 
-func (g *Guard) dial(ctx context.Context, address string, raw Dialer) (secured net.Conn, protocol string, err error) {
+func (g *Guard) dial(ctx context.Context, address string, raw Dialer) (net.Conn, error) {
 	conn, err := raw(ctx, address)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
-		return nil, "", errors.Join(err, conn.Close())
+		return nil, errors.Join(err, conn.Close())
 	}
 	mine := g.set.Load()
 	settings := mine.Client(host, peerProtocol, clientProtocol)
@@ -235,7 +231,7 @@ func (g *Guard) dial(ctx context.Context, address string, raw Dialer) (secured n
 	t := tls.Client(conn, settings)
 	if err := t.HandshakeContext(ctx); err != nil {
 		_ = conn.Close() // it may be closed already
-		return nil, "", err
+		return nil, err
 	}
 	state := t.ConnectionState()
 	check := func(set *certs.Set) error {
@@ -245,10 +241,10 @@ func (g *Guard) dial(ctx context.Context, address string, raw Dialer) (secured n
 	if now := g.set.Load(); now != mine { // the recheck that followed may not have seen it yet
 		if err := check(now); err != nil {
 			_ = tracked.Close()
-			return nil, "", err
+			return nil, err
 		}
 	}
-	return tracked, state.NegotiatedProtocol, nil
+	return tracked, nil
 }
 
 // outdated says why the node that was dialled refuses what it was shown: this node's certificate

@@ -116,19 +116,14 @@ func reaches(t *testing.T, address string, dial Dialer, creds credentials.Transp
 	return errors.Join(err, conn.Close())
 }
 
-// Nodes of the first release and of this build, with TLS and without, reach each other as far
-// as their settings allow.
-func TestNodesOfTwoBuildsReachEachOther(t *testing.T) {
+// Nodes with TLS and without reach each other as far as their settings allow.
+func TestNodesWithDifferentSettingsReachEachOther(t *testing.T) {
 	w := newWorld(t)
 	none := insecure.NewCredentials()
-	// The first release wrote the preface and left TLS to gRPC, on both sides.
-	firstServer := credentials.NewTLS(w.unnamed.Server())
-	firstClient := credentials.NewTLS(func() *certs.Set { s := *w.unnamed; s.Own.Certificate = nil; return &s }().Client(""))
 	tls, strict, optional := w.guard(false, false), w.guard(true, false), w.guard(true, true)
 
 	servers := []struct{ name, address string }{
-		{"first release", serve(t, nil, firstServer)},
-		{"first release, plain", serve(t, nil, none)},
+		{"plain", serve(t, nil, none)},
 		{"--tls-cert", serve(t, tls.Secure(), none)},
 		{"--certs", serve(t, strict.Secure(), none)},
 		{"--certs --certs-optional", serve(t, optional.Secure(), none)},
@@ -136,17 +131,15 @@ func TestNodesOfTwoBuildsReachEachOther(t *testing.T) {
 	for _, client := range []struct {
 		name    string
 		dial    Dialer
-		creds   credentials.TransportCredentials
 		reaches string // a + for each server that it reaches
 	}{
-		{"first release", withPreface(tcp), firstClient, "+-+-+"},
-		{"first release, plain", withPreface(tcp), none, "-+--+"},
-		{"--tls-cert", tls.Dialer(tcp), none, "+-+-+"},
-		{"--certs", strict.Dialer(tcp), none, "---++"},
-		{"--certs --certs-optional", optional.Dialer(tcp), none, "+++++"},
+		{"plain", withPreface(tcp), "+--+"},
+		{"--tls-cert", tls.Dialer(tcp), "-+-+"},
+		{"--certs", strict.Dialer(tcp), "--++"},
+		{"--certs --certs-optional", optional.Dialer(tcp), "++++"},
 	} {
 		for i, server := range servers {
-			err := reaches(t, server.address, client.dial, client.creds)
+			err := reaches(t, server.address, client.dial, none)
 			if (err == nil) != (client.reaches[i] == '+') {
 				t.Errorf("%s dials %s: %v", client.name, server.name, err)
 			}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -63,15 +62,7 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	if err != nil {
 		return nil, err
 	}
-	if err := feature.Settings.Require(m.Level()); err != nil {
-		return nil, err
-	}
-	if req.GetName() == config.Notifications && !req.GetRemove() {
-		if err := feature.Notifications.Require(m.Level()); err != nil {
-			return nil, err
-		}
-	}
-	if turnsHistoryOff(m, req.GetName(), value) { // first, so that every map with the setting has the purge
+	if turnsHistoryOff(req.GetName(), value) { // first, so that every map with the setting has the purge
 		if _, err := s.History.PurgeHistory(ctx, &adminv1.PurgeHistoryRequest{}); err != nil {
 			return nil, err
 		}
@@ -99,9 +90,9 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 
 // turnsHistoryOff reports whether a setting also purges the change history (HF10). It does so even if the
 // history is off already, because the change buffers still hold deleted values.
-func turnsHistoryOff(m *shardmap.Map, name, value string) bool {
+func turnsHistoryOff(name, value string) bool {
 	keep, err := time.ParseDuration(value)
-	return name == "history-keep" && err == nil && keep == 0 && feature.HistoryPurge.EnabledAt(m.Level())
+	return name == "history-keep" && err == nil && keep == 0
 }
 
 // validate returns the value to store, which is empty for a reset.

@@ -9,8 +9,8 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// heldFor is how long a node keeps a mark that is not renewed. A controller of an earlier release, or
-// one that cannot reach the node, would never withdraw it.
+// heldFor is how long a node keeps a mark that is not renewed. A controller that cannot reach the
+// node would never withdraw it.
 const heldFor = 2 * time.Minute
 
 // Board holds the newest mark that a node has received. The zero value is ready, and safe for

@@ -81,7 +81,7 @@ func (t *task) useLocation(ctx context.Context, location string, timeout time.Du
 // no standby can claim an epoch for that demotion.
 func (t *task) defend(ctx context.Context) (voided bool, err error) {
 	var resumed uint64
-	if t.competes() && t.site.Role == shardmap.Resuming {
+	if t.site.Role == shardmap.Resuming {
 		resumed = t.site.Epoch
 	}
 	err = t.withArbiter(ctx, 0, func(ctx context.Context, a *backup.Arbiter) error {

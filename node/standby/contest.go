@@ -24,7 +24,7 @@ func errSucceeded(successor string) error {
 }
 
 // arbitrated reports whether this standby can claim an epoch. Otherwise it only writes the notice.
-func (t *task) arbitrated() bool { return t.competes() && t.Limitation == "" }
+func (t *task) arbitrated() bool { return t.Limitation == "" }
 
 // demoted reports whether the standby has the last write of a demotion that the location has not seen canceled.
 func (p *promotion) demoted() bool { return p.Cursor.Final() && p.Cursor.Site.Epoch > p.seen.Resumed }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/backupjob"
 )
 
@@ -33,8 +32,6 @@ func (p *promotion) reliesOnLease() bool { return p.needsProof() && p.primaryLea
 // leaseObstacle returns why the primary could keep renewing its lease after a claim, or an empty string.
 func (p *promotion) leaseObstacle() string {
 	switch {
-	case !feature.PrimaryLease.EnabledAt(p.o.Map().Level()): // An older node would not wait.
-		return "the upgrade of this cluster is unfinished"
 	case p.Limitation != "":
 		return p.Limitation
 	case !p.Shared:

@@ -13,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/auth"
@@ -167,9 +166,6 @@ func (j *Job) call(ctx context.Context, do func(*task) error) (*adminv1.StandbyS
 	defer func() { <-j.turn }()
 	t, err := j.begin(ctx)
 	if err != nil {
-		return nil, err
-	}
-	if err := feature.Standby.Require(j.o.Map().Level()); err != nil {
 		return nil, err
 	}
 	j.o.Backups.Clock().Sync(ctx)

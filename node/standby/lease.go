@@ -8,7 +8,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -24,9 +23,6 @@ func (j *Job) SetLease(ctx context.Context, req *adminv1.SetLeaseRequest) (*admi
 		return nil, kverr.New(kverr.Invalid, "--force can only turn the lease off")
 	}
 	return j.call(ctx, func(t *task) error {
-		if err := feature.PrimaryLease.Require(j.o.Map().Level()); err != nil {
-			return err
-		}
 		j.o.Backups.Refresh(ctx)
 		return t.setLease(ctx, time.Duration(req.LengthUs)*time.Microsecond, req.Force)
 	})

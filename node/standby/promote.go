@@ -9,7 +9,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -37,9 +36,6 @@ func (j *Job) Promote(ctx context.Context, req *adminv1.PromoteRequest) (*adminv
 // PromoteLossless implements adminv1.StandbyServer.
 func (j *Job) PromoteLossless(ctx context.Context, _ *adminv1.PromoteLosslessRequest) (*adminv1.StandbyStatus, error) {
 	return j.call(ctx, func(t *task) error {
-		if err := feature.Arbitration.Require(j.o.Map().Level()); err != nil {
-			return err
-		}
 		p := promotion{task: t, outcome: new(adminv1.Promotion), lossless: true}
 		return p.run(ctx)
 	})

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // This file has a standby's checks of the cluster that it follows, and of its location.
@@ -17,8 +16,6 @@ const (
 	lookEvery  = 30 * time.Second
 	probeEvery = 10 * time.Minute
 )
-
-func (j *Job) competes() bool { return feature.Arbitration.EnabledAt(j.o.Map().Level()) }
 
 // withSource makes a brief use of the location.
 func (t *task) withSource(ctx context.Context, use func(context.Context, *backup.Arbiter) error) error {
@@ -81,9 +78,6 @@ func (t *task) awaitAcknowledgment(ctx context.Context) {
 
 // probe updates t.Limitation, unless the location is unreachable.
 func (t *task) probe(ctx context.Context) error {
-	if !t.competes() {
-		return nil
-	}
 	return t.withSource(ctx, func(ctx context.Context, a *backup.Arbiter) error {
 		limitation, err := a.Probe(ctx, t.probeID())
 		if err == nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
@@ -54,7 +53,7 @@ func (j *Job) Reload(ctx context.Context, req *adminv1.FollowRequest) (*adminv1.
 		case location == "":
 			return conflict("the standby has lost its location in a repair: name it with --from")
 		}
-		if err := cmp.Or(feature.Arbitration.Require(j.o.Map().Level()), backup.CheckScheduleLocation(location)); err != nil {
+		if err := backup.CheckScheduleLocation(location); err != nil {
 			return err
 		}
 		if err := t.checkReloadHelps(ctx, location); err != nil {

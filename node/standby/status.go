@@ -6,7 +6,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -66,9 +65,7 @@ func (j *Job) statusOf(site shardmap.Site, p *progress) *adminv1.StandbyStatus {
 		s.LagUs, s.MaxLagUs = p.lag(j.now()).Microseconds(), maxLag(p.Cursor.Site.Every).Microseconds()
 		s.Final, s.Limitation = p.final(j.now()), p.limitation()
 		s.Unacknowledged = p.Limitation == "" && p.unacknowledged()
-		if feature.PrimaryLease.EnabledAt(j.o.Map().Level()) { // Operators take this as proof that the lease protects them.
-			s.LeaseUs = p.Cursor.Site.Lease.Length.Microseconds()
-		}
+		s.LeaseUs = p.Cursor.Site.Lease.Length.Microseconds()
 	}
 	return s
 }

@@ -6,7 +6,6 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/leasereport"
 	"github.com/ringfort/ringfort/node/peers"
@@ -28,7 +27,7 @@ func (a *Activity) CacheLeases(ctx context.Context, req *adminv1.CacheLeasesRequ
 		})
 		resp = leasereport.Merge(reports, req.GetLimit())
 	}
-	resp.Enabled = feature.CacheLeases.EnabledAt(m.Level())
+	resp.Enabled = true // the kvctl of the previous release still reads it
 	return resp, nil
 }
 
@@ -46,9 +45,6 @@ func (a *Activity) leasesOf(ctx context.Context, node shardmap.Node) *adminv1.Ca
 	if err == nil {
 		return report
 	}
-	missing := &adminv1.LeaseNode{Name: node.Name}
-	if kverr.KindOf(err) != kverr.Format { // a node without this RPC grants no leases, so nothing is missing
-		missing.Error = err.Error()
-	}
+	missing := &adminv1.LeaseNode{Name: node.Name, Error: err.Error()}
 	return &adminv1.CacheLeasesResponse{Nodes: []*adminv1.LeaseNode{missing}}
 }

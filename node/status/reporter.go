@@ -13,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/gossip"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/backupjob"
@@ -275,9 +274,6 @@ func flowStatus(f raftstore.Flow) *adminv1.FlowStatus {
 
 // addHistoryStatus completes a status that lists the running replicas.
 func addHistoryStatus(status *adminv1.NodeStatusResponse, store *raftstore.Store) {
-	if !feature.HistoryFiles.EnabledAt(store.Engine().ClusterVersion()) {
-		return
-	}
 	h := store.Keeper().Status()
 	status.History = &adminv1.HistoryStatus{
 		KeepUs: uint64(h.Limits.Keep.Microseconds()), Bytes: uint64(h.Bytes), LimitBytes: uint64(h.Limits.Bytes),

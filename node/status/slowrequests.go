@@ -50,8 +50,5 @@ func (a *Activity) slowRequestsOf(ctx context.Context, node shardmap.Node, limit
 		return report
 	}
 	missing := &adminv1.MissingNode{NodeId: string(node.ID), Name: node.Name, Reason: err.Error()}
-	if kverr.KindOf(err) == kverr.Format {
-		missing.Reason = "its version keeps no log of slow requests"
-	}
 	return &adminv1.SlowRequestsResponse{Missing: []*adminv1.MissingNode{missing}}
 }

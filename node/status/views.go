@@ -19,7 +19,7 @@ func (c *Collector) Combine(ctx context.Context, own *adminv1.ClusterStatusRespo
 }
 
 // Confirm refuses a destructive call whose premise a peer contradicts. kvctl checks more, but the
-// caller may be an older kvctl or another program.
+// caller may be another program.
 func (c *Collector) Confirm(ctx context.Context, premise views.Premise) error {
 	p := peerViews{c.Self.ID, c.Pool, c.Status(ctx)}
 	return views.Network{Dial: p.dial}.Confirm(ctx, p.view(), premise)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/registry"
@@ -66,8 +65,8 @@ func (r *Results) Divergences() (different []*adminv1.Verification) {
 
 // verifiable reports whether background verification has anything to compare in a shard. A single
 // replica has no other to differ from, but its key index can differ from its data.
-func verifiable(shard shardmap.ShardID, replicas, level int) bool {
-	return replicas > 1 || feature.KeyIndex.EnabledAt(level) && shard != shardmap.SystemShard
+func verifiable(shard shardmap.ShardID, replicas int) bool {
+	return replicas > 1 || shard != shardmap.SystemShard
 }
 
 // OldestAge is the age in seconds of the oldest result of a verifiable shard, or NaN without one.
@@ -75,7 +74,7 @@ func (r *Results) OldestAge(now time.Time) float64 {
 	var ages []float64
 	latest, m := r.Latest(), r.maps.Map()
 	for _, rec := range m.Records() {
-		if last := latest[rec.Shard]; last != nil && verifiable(rec.Shard, len(rec.Replicas), m.Level()) {
+		if last := latest[rec.Shard]; last != nil && verifiable(rec.Shard, len(rec.Replicas)) {
 			ages = append(ages, now.Sub(time.UnixMicro(int64(last.GetUnixUs()))).Seconds())
 		}
 	}

@@ -11,7 +11,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/verify"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/config"
@@ -77,21 +76,18 @@ func (v *Verifier) Run(ctx context.Context) {
 // Candidates implements scrub.Catalog.
 func (v *Verifier) Candidates(ctx context.Context) (candidates []scrub.Candidate) {
 	recorded := v.Results.recorded()
-	level := v.Maps.Map().Level()
-	if recorded.Latest == nil || !feature.Verification.EnabledAt(level) { // earlier releases ignore the rate limit
+	if recorded.Latest == nil {
 		return nil
 	}
 	for _, s := range v.Status(ctx).GetShards() {
 		shard, members := verify.Shard{ID: s.GetRecord().GetShard(), Leader: s.GetLeaderNode()}, s.GetRecord().GetReplicas()
-		if feature.SlotRanges.EnabledAt(level) {
-			shard.From, shard.To = s.GetRecord().GetArc().GetFrom(), s.GetRecord().GetArc().GetTo()
-		}
+		shard.From, shard.To = s.GetRecord().GetArc().GetFrom(), s.GetRecord().GetArc().GetTo()
 		for _, member := range members {
 			if controller.Runs(s, member.GetId()) {
 				shard.Replicas = append(shard.Replicas, verify.Replica{ID: member.GetId(), NodeID: member.GetNodeId()})
 			}
 		}
-		if id := shardmap.ShardID(shard.ID); s.GetReady() && verifiable(id, len(members), level) && len(shard.Replicas) == len(members) {
+		if id := shardmap.ShardID(shard.ID); s.GetReady() && verifiable(id, len(members)) && len(shard.Replicas) == len(members) {
 			c := scrub.Candidate{Shard: shard, Last: recorded.Latest[id], Pass: recorded.Passes[id]}
 			for _, r := range s.GetReplicas() {
 				c.DiskBytes = max(c.DiskBytes, r.GetDataBytes())

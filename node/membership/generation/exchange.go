@@ -55,7 +55,7 @@ func (t *Tracker) exchange(ctx context.Context, peers Peers, log *slog.Logger) {
 		}
 		return t.CheckResponse(peer, answer)
 	})
-	if err := cmp.Or(errs...); err != nil { // expected while a peer is down or runs an earlier release
+	if err := cmp.Or(errs...); err != nil { // expected while a peer is down
 		log.Debug("exchanging generations", "error", err)
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -116,7 +115,7 @@ func (l *Lookout) Run(ctx context.Context) {
 
 func (l *Lookout) locations() []string {
 	m := l.o.Map()
-	if role := m.Site().Role; role == shardmap.Standby || role == shardmap.Replaced || !feature.Standby.EnabledAt(m.Level()) {
+	if role := m.Site().Role; role == shardmap.Standby || role == shardmap.Replaced || m == nil {
 		return nil
 	}
 	return backupjob.WatchedLocations(l.o.Entry())

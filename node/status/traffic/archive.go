@@ -35,7 +35,7 @@ type archive struct {
 
 // store extends the copy of a run. The report replaces the part that it overlaps.
 func (a *archive) store(report *adminv1.HistoryResponse) {
-	if report.Run == nil || len(report.Points) == 0 { // Releases before 0.4.0 do not name their run.
+	if len(report.Points) == 0 {
 		return
 	}
 	a.mu.Lock()

@@ -22,7 +22,7 @@ type timeline struct {
 func timelines(reports, copies []*adminv1.HistoryResponse, missing []*adminv1.MissingNode) (all []*timeline) {
 	byID := make(map[string]*timeline)
 	of := func(id, name string) *timeline {
-		if byID[id] == nil || id == "" { // Releases before 0.4.0 do not name themselves.
+		if byID[id] == nil {
 			byID[id] = &timeline{id: id, name: name}
 			all = append(all, byID[id])
 		}
