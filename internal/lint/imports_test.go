@@ -59,7 +59,7 @@ var directions = map[string][]string{
 	"node/blocking":        {"node/peers", "node/leadersearch", "raftstore", "raftstore/replica", "raftstore/state", "shardmap", "api", "internal"},
 	"node/rangecheck":      {"node/leadersearch", "node/watchhub", "raftstore/kvop", "raftstore/holds", "raftstore/locks", "raftstore/replica", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"raftstore/holds":      {"raftstore/state", "shardmap", "internal"},
-	"node/leadersearch":    {"shardmap", "internal"},
+	"node/leadersearch":    {"shardmap", "api", "api/wire", "internal"},
 	"node/peers":           {"shardmap", "api", "api/wire", "internal"},
 	"node/readsnapshots":   {"raftstore/replica", "internal"},
 	"node/kvserver":        {"node/readsnapshots", "node/rangecheck", "raftstore/holds", "node/leadersearch", "node/userlimit", "node/watchhub", "raftstore/lease", "raftstore/locks", "raftstore/txn", "raftstore/replica", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},

@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -67,6 +68,7 @@ type call struct {
 	began   time.Time
 	ends    time.Time // the first deadline of each lane
 	answers []*kvv1.Answer
+	only    lane // spares the usual call an allocation
 
 	routedBy      *shardmap.Map
 	syncAllowance time.Duration // added to the deadline and to each forwarded attempt
@@ -87,8 +89,8 @@ func (e *Executor) Do(ctx context.Context, ops []*kvv1.Operation, mode Mode) []*
 		c.ends = at
 	}
 	defer chargeRewritten(ctx, ops, c.answers)
-	if l, only := c.onlyLane(ops); only {
-		l.run(ctx)
+	if c.fillOnlyLane(ops) {
+		c.only.run(ctx)
 		return c.answers
 	}
 	var running errgroup.Group
@@ -109,18 +111,19 @@ func chargeRewritten(ctx context.Context, ops []*kvv1.Operation, answers []*kvv1
 	}
 }
 
-// onlyLane is lanes for the usual case, in which all operations belong to one shard.
-func (c *call) onlyLane(ops []*kvv1.Operation) (l lane, only bool) {
-	l = lane{call: c, pending: make([]pending, len(ops))}
+// fillOnlyLane is lanes for the usual case, in which all operations belong to one shard.
+func (c *call) fillOnlyLane(ops []*kvv1.Operation) bool {
+	l := &c.only
+	*l = lane{call: c, pending: make([]leadersearch.Progress, len(ops))}
 	for i, op := range ops {
 		shard := ShardOf(c.routedBy, op)
 		if i > 0 && shard != l.shard {
-			return l, false
+			return false
 		}
-		l.shard, l.pending[i].index = shard, i
+		l.shard, l.pending[i].Index = shard, i
 	}
 	l.ops = slices.Clone(ops)
-	return l, true
+	return true
 }
 
 // lanes groups operations by shard.
@@ -138,10 +141,10 @@ func (c *call) lanes(ops []*kvv1.Operation) (lanes []*lane) {
 		l.batch++ // until the lane runs and divides them
 	}
 	for _, l := range lanes {
-		l.ops, l.pending = make([]*kvv1.Operation, 0, l.batch), make([]pending, 0, l.batch)
+		l.ops, l.pending = make([]*kvv1.Operation, 0, l.batch), make([]leadersearch.Progress, 0, l.batch)
 	}
 	for i, l := range laneOf {
-		l.ops, l.pending = append(l.ops, ops[i]), append(l.pending, pending{index: i})
+		l.ops, l.pending = append(l.ops, ops[i]), append(l.pending, leadersearch.Progress{Index: i})
 	}
 	return lanes
 }
@@ -173,6 +176,9 @@ func (c *call) identify(ctx context.Context, ops []*kvv1.Operation, numbers bloc
 			op.IdempotencyKeyHash = hashOfKey(access.From(ctx).Name(), c.mode.IdempotencyKey)
 		}
 		op.NotAfterUs = notAfter
+		if c.mode.IdempotencyKey != "" { // an earlier call may have applied it
+			ops[i] = leadersearch.WithoutRefusal(op)
+		}
 	}
 	return nil
 }

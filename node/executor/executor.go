@@ -32,7 +32,7 @@ type Local interface {
 // Peers reaches the other nodes.
 type Peers interface {
 	// ForwardBatch calls ServeBatch on a node, and returns the leader that it knows as well. An error
-	// of kind Unavailable promises that the batch was not sent. Reads that fail as TooLarge need ForwardAlone.
+	// of kind Unavailable promises that the batch was not served. Reads that fail as TooLarge need ForwardAlone.
 	ForwardBatch(ctx context.Context, node shardmap.NodeID, ops []*kvv1.Operation) ([]*kvv1.Answer, *kvv1.LeaderHint, error)
 	// ForwardAlone is ForwardBatch in a call that no other batch shares, and also serves expensive reads.
 	ForwardAlone(ctx context.Context, node shardmap.NodeID, ops []*kvv1.Operation) ([]*kvv1.Answer, *kvv1.LeaderHint, error)

@@ -18,7 +18,7 @@ func (l *lane) forwardExpensive(ctx context.Context, target leadersearch.Target)
 	began := time.Now()
 	once, cancel := context.WithDeadline(ctx, l.began.Add(expensiveTimeout))
 	defer cancel()
-	once, done := l.search.Tracker.Attempt(once, target)
+	once, done := l.opts.Local.Leaders().Attempt(once, target)
 	defer done()
 	answers, leader, err := l.opts.Peers.ForwardAlone(once, target.Node, l.ops[:l.batch])
 

@@ -21,34 +21,26 @@ const minAttemptTime = 10 * time.Millisecond
 // queue and a commit. If the deadline cut it short, every write that is still waiting would end in doubt.
 const busyAttemptTime = 2 * time.Second
 
-var errTooLate = kverr.New(kverr.Deadline, "an earlier operation on the same shard did not complete in time")
-
-var errCutOff = kverr.New(kverr.Unavailable, "this node reaches no quorum and no leader of any shard; use another node, or see kvctl cluster status")
-
-// lane runs the operations of one shard, one batch after another (X2).
+// lane runs the operations of one shard, one batch after another (X2). For leadersearch.Lane, only the
+// current batch is open.
 type lane struct {
 	*call
-	shard    shardmap.ShardID
-	ops      []*kvv1.Operation   // not yet answered, in order
-	pending  []pending           // parallel to ops
-	batch    int                 // how many of them belong to the current batch
-	started  bool                // an attempt may have had an effect, so it is too late for a redirect
-	search   leadersearch.Search // for the current batch
-	deadline time.Time           // of all batches
-	until    time.Time           // the deadline of the current batch
-	idLife   uint64              // the lifetime of its request ids
-}
-
-type pending struct {
-	index   int          // in the call
-	last    *kvv1.Answer // the latest refusal
-	inDoubt bool         // an attempt may have been applied
+	shard       shardmap.ShardID
+	ops         []*kvv1.Operation       // not yet answered, in order
+	pending     []leadersearch.Progress // parallel to ops
+	batch       int                     // how many of them belong to the current batch
+	started     bool                    // an attempt may have had an effect, so it is too late for a redirect
+	deadline    time.Time               // of all batches
+	until       time.Time               // the deadline of the current batch
+	attemptEnds time.Time               // that of its current attempt
+	ids         block                   // its request ids
+	idLife      uint64                  // their lifetime
 }
 
 func (l *lane) run(ctx context.Context) {
 	l.deadline = l.ends
 	if l.mode.Waiting != nil && len(l.ops) > 0 {
-		done, first := l.mode.Waiting(l.shard), l.pending[0].index
+		done, first := l.mode.Waiting(l.shard), l.pending[0].Index
 		defer func() { done(kindOf(l.answers[first]).Decided()) }()
 	}
 	for len(l.ops) > 0 {
@@ -62,86 +54,68 @@ func (l *lane) run(ctx context.Context) {
 // runBatch returns an error if the remaining operations must not be tried.
 func (l *lane) runBatch(ctx context.Context) error {
 	if l.until.After(l.deadline) && time.Now().After(l.deadline) { // only the previous batch had more time
-		return errTooLate
+		return leadersearch.ErrTooLate
 	}
 	l.batch, l.until = l.opts.Local.BatchLen(l.ops), l.deadline
-	var numbers block
 	if isWrite(l.ops[0]) {
+		l.ids = l.numbers.open(l.shard, l.batch)
+		defer l.numbers.close(l.ids)
+		l.idLife = l.idLifetime(l.ops[:l.batch])
+		if err := l.identify(ctx, l.ops[:l.batch], l.ids, l.idLife); err != nil {
+			return err
+		}
+	}
+	search := leadersearch.Search{Skip: l.opts.Self, Tracker: l.opts.Local.Leaders()}
+	return search.Run(ctx, l)
+}
+
+// Open implements leadersearch.Lane.
+func (l *lane) Open() ([]*kvv1.Operation, []leadersearch.Progress) {
+	return l.ops[:l.batch], l.pending[:l.batch]
+}
+
+func (l *lane) inDoubt() bool { return leadersearch.InDoubt(l.pending[:l.batch]) }
+
+// RetryUntil implements leadersearch.Lane.
+func (l *lane) RetryUntil(ctx context.Context) time.Time {
+	l.extendForReservation(ctx)
+	l.extendForPops()
+	l.extendForLargeWrites(ctx)
+	if l.mode.RetryTimeout > 0 && time.Since(l.began) >= l.mode.RetryTimeout && !l.inDoubt() {
+		return time.Time{}
+	}
+	return l.until.Add(-minAttemptTime)
+}
+
+// Serve implements leadersearch.Lane.
+func (l *lane) Serve(ctx context.Context) ([]*kvv1.Answer, error) {
+	if isWrite(l.ops[0]) && !l.inDoubt() { // also for a retry, since the pops so far may have filled the memory
 		if err := l.admitResults(); err != nil {
-			return err
-		}
-		numbers, l.idLife = l.numbers.open(l.shard, l.batch), l.idLifetime(l.ops[:l.batch])
-		defer l.numbers.close(numbers)
-		if err := l.identify(ctx, l.ops[:l.batch], numbers, l.idLife); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	l.search = leadersearch.Search{Skip: l.opts.Self, Tracker: l.opts.Local.Leaders()}
-	for {
-		if err := l.dropAbandonedPops(); err != nil || l.batch == 0 {
-			return err
-		}
-		changed := l.search.Tracker.Changed()
-		if err := l.attempt(ctx); err != nil || l.batch == 0 {
-			return err
-		}
-		l.extendForReservation(ctx, numbers)
-		l.extendForPops(numbers)
-		l.extendForLargeWrites(ctx, numbers)
-		if l.search.Futile() && !l.inDoubt() {
-			return errCutOff
-		}
-		if l.retriesTimedOut() || !l.pause(ctx, changed) {
-			return errTooLate
-		}
-		if !l.inDoubt() { // the pops that have succeeded so far may have filled the memory
-			if err := l.admitResults(); err != nil {
-				return err
-			}
-		}
-	}
-}
-
-func (l *lane) retriesTimedOut() bool {
-	return l.mode.RetryTimeout > 0 && time.Since(l.began) >= l.mode.RetryTimeout && !l.inDoubt()
-}
-
-func (l *lane) inDoubt() bool {
-	return slices.ContainsFunc(l.pending[:l.batch], func(p pending) bool { return p.inDoubt })
-}
-
-// attempt tries the current batch once: on this node, and then on the leader if that is another one.
-func (l *lane) attempt(ctx context.Context) error {
-	for i, p := range l.pending[:l.batch] {
-		if p.inDoubt || l.mode.IdempotencyKey != "" {
-			l.ops[i] = kvserver.WithoutRefusal(l.ops[i])
-		}
+	if err := l.dropAbandonedPops(); err != nil || l.batch == 0 {
+		return nil, err
 	}
 	if l.batch > 1 { // A replica that is behind a merge must not take a part of the batch (X2).
 		record, _ := l.routedBy.Shard(l.shard)
 		l.ops[0].ArcEpoch = record.ArcEpoch
 	}
-	until := l.until
-	if kindOf(l.pending[0].last) == kverr.Overloaded && isWrite(l.ops[0]) && time.Until(until) < busyAttemptTime {
-		until = deadlineWithin(ctx, busyAttemptTime)
+	l.attemptEnds = l.until
+	if kindOf(l.pending[0].Last) == kverr.Overloaded && isWrite(l.ops[0]) && time.Until(l.until) < busyAttemptTime {
+		l.attemptEnds = deadlineWithin(ctx, busyAttemptTime)
 	}
-	answers := l.serveLocally(ctx, until) // X1
+	answers := l.serveLocally(ctx, l.attemptEnds) // X1
 	if l.redirects(answers) {
 		for _, p := range l.pending { // later batches must not overtake this one
-			l.answers[p.index] = answers[0]
+			l.answers[p.Index] = answers[0]
 		}
-		l.ops, l.pending, l.batch = nil, nil, 0
-		return nil
+		l.ops, l.pending = nil, nil
+		l.batch = 0
+		return nil, nil
 	}
 	l.started = true
-	if err := l.settle(ctx, answers); err != nil || l.batch == 0 {
-		return err
-	}
-	// Any other refusal may have come before the operation was authorized.
-	if slices.ContainsFunc(l.pending[:l.batch], func(p pending) bool { return !isNotLeader(p.last) }) {
-		return nil
-	}
-	return l.forward(ctx, l.pending[0].last.Record, until)
+	return answers, nil
 }
 
 // deadlineWithin returns the time after d, or the deadline of ctx if that is earlier.
@@ -164,22 +138,14 @@ func (l *lane) redirects(answers []*kvv1.Answer) bool {
 	return err == nil && hint.Node != l.opts.Self && !slices.ContainsFunc(answers, differs) && l.mode.Redirect(hint)
 }
 
-// forward sends the current batch to the node that most likely leads its shard.
-func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord, until time.Time) error {
-	leaders, shard := l.search.Tracker, shardmap.ShardID(record.GetShard())
-	node := l.search.Next(leaders.Leader(shard).Node, func() []shardmap.Replica {
-		rec, _ := wire.RecordFromProto(record) // without a descriptor there is nobody to ask
-		return rec.Replicas
-	})
-	if node == "" {
-		return nil
-	}
-	once, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now())+l.syncAllowance, time.Until(until)))
+// Send implements leadersearch.Lane.
+func (l *lane) Send(ctx context.Context, target leadersearch.Target, patience time.Duration) ([]*kvv1.Answer, error) {
+	once, cancel := context.WithTimeout(ctx, min(patience+l.syncAllowance, time.Until(l.attemptEnds)))
 	defer cancel()
-	target := leadersearch.Target{Node: node, Shard: shard}
+	leaders := l.opts.Local.Leaders()
 	target.Repeatable = !slices.ContainsFunc(l.ops[:l.batch], func(op *kvv1.Operation) bool { return !kvserver.Repeatable(op) })
 	once, done := leaders.Attempt(once, target)
-	answers, leader, err := l.opts.Peers.ForwardBatch(once, node, l.ops[:l.batch])
+	answers, leader, err := l.opts.Peers.ForwardBatch(once, target.Node, l.ops[:l.batch])
 	done()
 	if kverr.KindOf(err) == kverr.TooLarge && !isWrite(l.ops[0]) {
 		answers, leader, err = l.forwardExpensive(ctx, target)
@@ -187,27 +153,11 @@ func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord, until time
 	if hint, err := wire.HintFromProto(leader); err == nil {
 		leaders.Learn(hint)
 	}
-	if err != nil || len(answers) != l.batch {
-		kind := kverr.OutcomeUnknown
-		if kverr.KindOf(err) == kverr.Unavailable || !isWrite(l.ops[0]) {
-			kind = kverr.Unavailable
-		}
-		answers = slices.Repeat([]*kvv1.Answer{failure(kverr.New(kind, "node %s did not respond: %v", node.Short(), err))}, l.batch)
-	} else if !slices.ContainsFunc(answers, suggestsAnotherLeader) {
-		l.search.Found()
-	} else if kindOf(answers[0]) == kverr.Unavailable {
-		l.search.Unavailable(shard)
-	}
-	return l.settle(ctx, answers)
+	return answers, err
 }
 
-func suggestsAnotherLeader(a *kvv1.Answer) bool {
-	kind := kindOf(a)
-	return kind == kverr.NotLeader || kind == kverr.WrongShard || kind == kverr.Unavailable || kind == kverr.Closed
-}
-
-// settle takes the answers to the current batch. The operations that are to be tried again remain in it.
-func (l *lane) settle(ctx context.Context, answers []*kvv1.Answer) error {
+// Settle implements leadersearch.Lane.
+func (l *lane) Settle(ctx context.Context, answers []*kvv1.Answer) error {
 	answers = answers[:l.withinBudget(answers)]
 	if err := l.charge(answers); err != nil {
 		return err
@@ -218,15 +168,15 @@ func (l *lane) settle(ctx context.Context, answers []*kvv1.Answer) error {
 	l.batch = 0
 	for i, a := range answers {
 		op, p, kind := l.ops[i], l.pending[i], kindOf(a)
-		p.last, p.inDoubt = a, p.inDoubt || kind == kverr.OutcomeUnknown
-		retry := prepaid[i] || kind.Transient() || kind == kverr.NoSpace && p.inDoubt && Pops(op) // X5
-		if kind == kverr.Expired && !p.inDoubt && a.ShardTimeUs != 0 {                            // the shard's time differs from this node's
+		p.Note(a)
+		retry := prepaid[i] || kind.Transient() || kind == kverr.NoSpace && p.InDoubt && Pops(op) // X5
+		if kind == kverr.Expired && !p.InDoubt && a.ShardTimeUs != 0 {                            // the shard's time differs from this node's
 			op.NotAfterUs, retry = a.ShardTimeUs+l.idLife, true
 		}
 		switch {
 		case !isWrite(op) && omitsValue(a) && len(served) > 0:
-			p.last = failure(kverr.New(kverr.TooLarge, "the values on one shard exceed %d bytes; read fewer keys at a time", l.Limits().MaxInFlightBytes))
-		case !p.inDoubt && i < doubted[slotOf(op)]: // a later write may have been applied without this one
+			p.Last = failure(kverr.New(kverr.TooLarge, "the values on one shard exceed %d bytes; read fewer keys at a time", l.Limits().MaxInFlightBytes))
+		case !p.InDoubt && i < doubted[slotOf(op)]: // a later write may have been applied without this one
 		case retry && i >= served[slotOf(op)]: // otherwise the retry would change the order within the slot
 			l.ops[l.batch], l.pending[l.batch] = op, p
 			l.batch++
@@ -315,41 +265,15 @@ func (l *lane) charge(answers []*kvv1.Answer) error {
 }
 
 // finish gives an operation its final answer (X4).
-func (l *lane) finish(p pending) {
-	a := p.last
-	switch kind := kindOf(a); {
-	case kind.Decided() || kind == kverr.OutcomeUnknown:
-	case p.inDoubt:
-		a = failure(kverr.New(kverr.OutcomeUnknown, "an attempt was not acknowledged, and the last retry failed: %s", a.Error.Message))
-	case kind == kverr.NotLeader || kind == kverr.WrongShard: // the caller would take it for a redirect
-		a = failure(kverr.New(kverr.Unavailable, "shard %d has no reachable leader; see kvctl cluster status", l.shard))
-	}
-	l.answers[p.index] = a
-}
+func (l *lane) finish(p leadersearch.Progress) { l.answers[p.Index] = p.Final(l.shard) }
 
 // abandon ends all remaining operations. After the deadline, those that were tried keep their last refusal.
 func (l *lane) abandon(err error) {
 	abandoned := failure(err)
 	for _, p := range l.pending {
-		if p.last == nil || kverr.KindOf(err) != kverr.Deadline {
-			p.last = abandoned
+		if p.Last == nil || kverr.KindOf(err) != kverr.Deadline {
+			p.Last = abandoned
 		}
 		l.finish(p)
 	}
-}
-
-// pause waits before a retry, and reports whether there is time for one.
-func (l *lane) pause(ctx context.Context, leaderChanged <-chan struct{}) bool {
-	pause := max(l.search.Pause(), time.Duration(l.pending[0].last.Error.RetryAfterUs)*time.Microsecond)
-	if time.Until(l.until) < pause+minAttemptTime {
-		return false
-	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-leaderChanged:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

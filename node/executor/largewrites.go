@@ -23,12 +23,12 @@ func isLarge(op *kvv1.Operation) bool {
 
 // extendForLargeWrites gives the batch time for another attempt while a large transaction is in doubt (X8).
 // The shards may still be applying it, and the retry then gets its result.
-func (l *lane) extendForLargeWrites(ctx context.Context, numbers block) {
+func (l *lane) extendForLargeWrites(ctx context.Context) {
 	if time.Since(l.began) > largeWriteTimeout {
 		return
 	}
 	for i, p := range l.pending[:l.batch] {
-		if !p.inDoubt || !isLarge(l.ops[i]) {
+		if !p.InDoubt || !isLarge(l.ops[i]) {
 			continue
 		}
 		if l.mode.Abandoned != nil && l.mode.Abandoned() { // a late attempt could overwrite newer writes
@@ -36,7 +36,7 @@ func (l *lane) extendForLargeWrites(ctx context.Context, numbers block) {
 		}
 		l.until = deadlineWithin(ctx, Timeout+l.syncAllowance)
 		if time.Now().After(l.deadline) {
-			l.numbers.setAside(numbers)
+			l.numbers.setAside(l.ids)
 		}
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/leadersearch"
 )
 
 // popTimeout is how long a pop in doubt is retried. It covers the restart of a machine. A longer one would cost
@@ -22,12 +23,12 @@ var errAbandoned = kverr.New(kverr.Unavailable, "the client closed the connectio
 
 // extendForPops gives the batch time for another attempt while a pop is in doubt (X5). A client can find out
 // what became of other writes, but a popped element exists only in the reply that the shard has kept.
-func (l *lane) extendForPops(numbers block) {
+func (l *lane) extendForPops() {
 	for i, p := range l.pending[:l.batch] {
-		if p.inDoubt && Pops(l.ops[i]) {
+		if p.InDoubt && Pops(l.ops[i]) {
 			l.until = time.Now().Add(min(Timeout, popTimeout-time.Since(l.began)))
 			if time.Now().After(l.deadline) {
-				l.numbers.setAside(numbers)
+				l.numbers.setAside(l.ids)
 			}
 			return
 		}
@@ -43,7 +44,7 @@ func (l *lane) dropAbandonedPops() error {
 	kept := 0
 	for i, p := range l.pending[:l.batch] {
 		if Pops(l.ops[i]) {
-			p.last = failure(errAbandoned)
+			p.Last = failure(errAbandoned)
 			l.finish(p)
 			continue
 		}
@@ -53,7 +54,7 @@ func (l *lane) dropAbandonedPops() error {
 	l.ops, l.pending = slices.Delete(l.ops, kept, l.batch), slices.Delete(l.pending, kept, l.batch)
 	l.batch, l.until = kept, l.deadline
 	if time.Now().After(l.deadline) {
-		return errTooLate
+		return leadersearch.ErrTooLate
 	}
 	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/ringfort/ringfort/node/leadersearch"
 )
 
 // reservationTimeout is how long a write waits for renewed reservations. It covers the longest one.
@@ -11,8 +13,8 @@ const reservationTimeout = 90 * time.Second
 
 // extendForReservation starts the lane's time again while a long script holds back one of its writes (X7).
 // The producers of job queues do not retry, so a late reply is better than a refusal.
-func (l *lane) extendForReservation(ctx context.Context, numbers block) {
-	heldBack := func(p pending) bool { return p.last.GetError().GetLongReservation() }
+func (l *lane) extendForReservation(ctx context.Context) {
+	heldBack := func(p leadersearch.Progress) bool { return p.Last.GetError().GetLongReservation() }
 	if !slices.ContainsFunc(l.pending[:l.batch], heldBack) || time.Since(l.began) > reservationTimeout {
 		return
 	}
@@ -22,6 +24,6 @@ func (l *lane) extendForReservation(ctx context.Context, numbers block) {
 	}
 	l.until = l.deadline
 	if time.Now().After(l.ends) {
-		l.numbers.setAside(numbers)
+		l.numbers.setAside(l.ids)
 	}
 }

@@ -14,7 +14,7 @@ import (
 func (l *lane) serveLocally(ctx context.Context, until time.Time) []*kvv1.Answer {
 	batch := l.ops[:l.batch]
 	needsLeader := func(op *kvv1.Operation) bool { return !kvserver.MaySpread(op) }
-	if l.mode.Spread && l.pending[0].last == nil && !slices.ContainsFunc(batch, needsLeader) {
+	if l.mode.Spread && l.pending[0].Last == nil && !slices.ContainsFunc(batch, needsLeader) {
 		setSpread(batch, true)
 		defer setSpread(batch, false)
 	}

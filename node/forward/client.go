@@ -8,11 +8,11 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/forward/stepstream"
 	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
@@ -49,23 +49,14 @@ func (c *Client) Close() {
 func (c *Client) Forward(ctx context.Context, id shardmap.NodeID, op *kvv1.Operation) (*kvv1.Answer, error) {
 	conn, err := c.pool.Ready(ctx, id)
 	if err != nil {
-		return nil, err
+		return nil, kverr.New(kverr.Unavailable, "%w", err)
 	}
 	req := &peerv1.ForwardRequest{Operation: op, ClusterId: c.dir.ClusterID(), Caller: access.From(ctx).Name()}
 	resp, err := peerv1.NewPeerClient(conn).Forward(ctx, req)
-	if err == nil {
-		return resp.GetAnswer(), nil
+	if err != nil {
+		return nil, leadersearch.Classify(err)
 	}
-	err = wire.ErrorFromStatus(err, wire.MaybeSent)
-	switch kverr.KindOf(err) {
-	case kverr.Unavailable: // the caller would conclude that it was never sent
-		err = kverr.New(kverr.OutcomeUnknown, "%w", err)
-	case kverr.Unauthenticated: // this node was refused, not the user
-		err = kverr.New(kverr.Unavailable, "%w", err)
-	case kverr.NotInitialized, kverr.WrongCluster: // another node has taken the address, and has served nothing
-		err = kverr.New(kverr.Unavailable, "%w", err)
-	}
-	return nil, err
+	return resp.GetAnswer(), nil
 }
 
 // ApplyStep implements kvserver.Peers.
@@ -109,7 +100,7 @@ func (c *Client) ForwardAlone(ctx context.Context, node shardmap.NodeID, ops []*
 	}
 	response, err := peerv1.NewPeerClient(conn).ForwardBatch(ctx, c.batchRequest(ctx, ops), grpc.MaxCallRecvMsgSize(maxForwardedAnswerBytes))
 	if err != nil {
-		return nil, nil, kverr.New(kverr.OutcomeUnknown, "%w", wire.ErrorFromStatus(err, wire.MaybeSent))
+		return nil, nil, leadersearch.Classify(err)
 	}
 	return response.Answers, response.Leader, nil
 }

@@ -83,10 +83,8 @@ type View interface {
 
 // Peers reaches other nodes.
 type Peers interface {
-	// Forward has node serve op, once, without forwarding it further. An error
-	// of kind Unavailable promises that op never left this node (there was no
-	// connection to send it on). Other kinds mean what they say; an error without
-	// a kind leaves the outcome open.
+	// Forward has node serve op, once, without forwarding it further. An error of kind Unavailable
+	// promises that op was not served. Any other leaves the outcome open.
 	Forward(ctx context.Context, node shardmap.NodeID, op *kvv1.Operation) (*kvv1.Answer, error)
 	// ApplyStep calls ServeStep on a node. Errors are as for Forward.
 	ApplyStep(ctx context.Context, node shardmap.NodeID, step *peerv1.StepRequest) (*peerv1.StepResponse, error)

@@ -3,9 +3,6 @@ package kvserver
 import (
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -72,14 +69,4 @@ func isReplaced(version uint64, now *replica.Value, shardVersion uint64) bool {
 		return now.Found && now.Expires == 0 // otherwise the step might find it expired
 	}
 	return version <= shardVersion && now.Version != version
-}
-
-// WithoutRefusal returns the operation for a request that may have been applied already. Its own writes
-// would make it look outdated (TX13). An earlier attempt may still be reading op.
-func WithoutRefusal(op *kvv1.Operation) *kvv1.Operation {
-	if op.Txn.GetRefuseOutdated() {
-		op = proto.CloneOf(op)
-		op.Txn.RefuseOutdated = false
-	}
-	return op
 }

@@ -77,11 +77,18 @@ func (st *stream) leaveRelay() {
 }
 
 func (s *Server) relayTo(ctx context.Context, leader shardmap.LeaderHint, op *kvv1.Operation) *kvv1.Answer {
-	attempt, done := s.leaders.Attempt(ctx, leadersearch.Target{Node: leader.Node, Shard: leader.Shard, Repeatable: Repeatable(op)})
+	target := leadersearch.Target{Node: leader.Node, Shard: leader.Shard, Repeatable: Repeatable(op)}
+	attempt, done := s.leaders.Attempt(ctx, target)
 	defer done()
-	if a := s.forwardTo(attempt, leader.Node, op); a != nil {
+	a, err := s.forwardTo(attempt, leader.Node, op)
+	if a != nil {
 		return a
 	}
-	err := kverr.New(kverr.NotLeader, "shard %d: the leader is node %s, which this node cannot reach", leader.Shard, leader.Node.Short())
+	if kverr.KindOf(err) != kverr.Unavailable {
+		a = leadersearch.Unanswered(target, op.Kind, err)
+		a.Id = op.Id
+		return a
+	}
+	err = kverr.New(kverr.NotLeader, "shard %d: the leader is node %s, which this node cannot reach", leader.Shard, leader.Node.Short())
 	return &kvv1.Answer{Id: op.Id, Error: s.failure(leader.Shard, err), Leader: wire.HintToProto(s.Leader(leader.Shard))}
 }

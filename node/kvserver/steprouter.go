@@ -42,7 +42,7 @@ func (r stepRouter) Apply(ctx context.Context, slot shardmap.Slot, build func(sh
 			return res, nil
 		}
 		err := wire.ErrorFromProto(refusal.Error)
-		if !mayBeElection(refusal.Error) && kverr.KindOf(err) != kverr.WrongShard && kverr.KindOf(err) != kverr.Closed {
+		if !leadersearch.SuggestsAnotherLeader(refusal) {
 			return state.Result{}, err
 		}
 		if better, changed := r.learn(slot, rec, refusal); changed {
@@ -80,16 +80,13 @@ func (r stepRouter) send(ctx context.Context, shard shardmap.ShardID, node shard
 	if node == s.opts.Self || s.opts.Peers == nil {
 		return s.applyStep(ctx, op)
 	}
-	ctx, done := s.leaders.Attempt(ctx, leadersearch.Target{Node: node, Shard: shard})
+	target := leadersearch.Target{Node: node, Shard: shard}
+	ctx, done := s.leaders.Attempt(ctx, target)
 	defer done()
 	response, err := s.opts.Peers.ApplyStep(ctx, node, &peerv1.StepRequest{Step: state.EncodeStep(&op), RefuseOutdated: refusesOutdated(&op)})
-	if err == nil {
-		s.leaders.Responded(node)
-		return decodeStepResponse(response)
+	if err != nil {
+		return state.Result{}, leadersearch.Unanswered(target, kvv1.OperationKind_OPERATION_KIND_TXN, err)
 	}
-	kind := kverr.OutcomeUnknown
-	if kverr.KindOf(err) == kverr.Unavailable {
-		kind = kverr.Unavailable // it was not sent
-	}
-	return state.Result{}, &kvv1.Answer{Error: s.failure(0, kverr.New(kind, "node %s did not respond: %v", node.Short(), err))}
+	s.leaders.Responded(node)
+	return decodeStepResponse(response)
 }

@@ -117,7 +117,7 @@ func (s *Server) ServeOperation(ctx context.Context, op *kvv1.Operation) *kvv1.A
 	defer s.memory.Adjust(-charge)
 	ctx, cancel := context.WithCancel(ctx)
 	defer s.untilCut(cancel)()
-	return s.serveHere(ctx, op)
+	return s.serveHere(ctx, []*kvv1.Operation{op})
 }
 
 func (s *Server) countUnary() {
@@ -126,12 +126,13 @@ func (s *Server) countUnary() {
 }
 
 // serveHere runs a frame of one operation.
-func (s *Server) serveHere(ctx context.Context, op *kvv1.Operation) *kvv1.Answer {
+func (s *Server) serveHere(ctx context.Context, frame []*kvv1.Operation) *kvv1.Answer {
+	op := frame[0]
 	if s.opts.ClusterID() == "" {
 		return &kvv1.Answer{Id: op.Id, Error: s.failure(0, kverr.New(kverr.NotInitialized,
 			"this node does not belong to a cluster yet: wait until it has joined one, or form a new cluster with kvctl cluster init"))}
 	}
-	in := requestBatch{ops: []*kvv1.Operation{op}, caller: &caller{}, arrived: time.Now()}
+	in := requestBatch{ops: frame, caller: &caller{}, arrived: time.Now()}
 	if !isRead(op) {
 		in.owner = s.ownerOf(ctx)
 	}

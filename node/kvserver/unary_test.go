@@ -229,7 +229,6 @@ func TestK5_ForwardThatBroke(t *testing.T) {
 		{"no kind", errors.New("connection reset"), kverr.OutcomeUnknown, kverr.Unavailable, true},
 		{"context", context.DeadlineExceeded, kverr.OutcomeUnknown, kverr.Unavailable, true},
 		{"outcome unknown", kverr.New(kverr.OutcomeUnknown, "broke"), kverr.OutcomeUnknown, kverr.Unavailable, true},
-		{"refused", kverr.New(kverr.WrongCluster, "not ours"), kverr.WrongCluster, kverr.WrongCluster, true},
 		{"no answer", nil, kverr.OutcomeUnknown, kverr.Unavailable, true},
 		{"never sent", kverr.New(kverr.Unavailable, "dial"), kverr.Unavailable, kverr.Unavailable, false},
 	} {
@@ -256,6 +255,54 @@ func TestK5_ForwardThatBroke(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestK5_AUnaryWriteInDoubtIsResentUnderItsRequestID(t *testing.T) {
+	var numbers []uint64
+	to := func(_ context.Context, _ shardmap.NodeID, op *kvv1.Operation) (*kvv1.Answer, error) {
+		numbers = append(numbers, op.Number)
+		if len(numbers) == 1 {
+			return nil, errors.New("connection reset")
+		}
+		return &kvv1.Answer{}, nil
+	}
+	inBubble(t, func(o *Options) { o.Peers = fakePeers(to) }, func(e *env) {
+		e.followedBy(2)
+		op := numberedPut()
+		op.ClientId = []byte("sixteen bytes id")
+		wantKind(t, e.server.serveOrForward(e.t.Context(), op), kverr.None, "")
+		if want := []uint64{7, 7}; !cmp.Equal(numbers, want) {
+			t.Errorf("the attempts have the numbers %v, want %v", numbers, want)
+		}
+	})
+}
+
+// A voter that is silent would leave the write in doubt.
+func TestK5_AFollowerSendsAUnaryWriteOnlyToItsLeader(t *testing.T) {
+	var log []sent
+	to := peers(&log, kverr.New(kverr.Unavailable, "dial"))
+	inBubble(t, func(o *Options) { o.Peers = to }, func(e *env) {
+		e.followedBy(2)
+		wantKind(t, e.server.serveOrForward(e.t.Context(), put(1, "foo", "")), kverr.Unavailable, "dial")
+		for _, s := range log {
+			if s.node != nodeID(2) {
+				t.Fatalf("the write was sent to node %s", s.node)
+			}
+		}
+	})
+}
+
+func TestK4_AMemberIsAskedBeforeALeaderThatTheRecordLacks(t *testing.T) {
+	var log []sent
+	to := peers(&log, notLeader(hintTo(9, 4)), &kvv1.Answer{})
+	inBubble(t, func(o *Options) { o.Peers = to }, func(e *env) {
+		e.drop(3)
+		e.server.PushLeader(shardmap.LeaderHint{Shard: 3, Term: 9, Node: nodeID(4)})
+		wantKind(t, e.server.serveOrForward(e.t.Context(), put(1, "foo", "")), kverr.None, "")
+		if want := []sent{{node: nodeID(2)}, {node: nodeID(4)}}; !cmp.Equal(log, want, cmp.AllowUnexported(sent{})) {
+			t.Errorf("asked %v, want %v", log, want)
+		}
+	})
 }
 
 // TestUnaryWaitsForALeader: an election in the caller's time is waited for.
@@ -302,7 +349,7 @@ func TestUnaryWithoutALeader(t *testing.T) {
 		message string
 		took    time.Duration
 	}{
-		{kverr.New(kverr.NotLeader, "somebody else"), 2 * time.Second, "shard 3 has no known leader", time.Second},
+		{kverr.New(kverr.NotLeader, "somebody else"), 2 * time.Second, "shard 3 has no reachable leader; see kvctl cluster status", time.Second},
 		{kverr.New(kverr.Unavailable, "no quorum since 12:00"), 2 * time.Second, "no quorum since 12:00", time.Second},
 		{kverr.New(kverr.Unavailable, "no quorum since 12:00"), time.Hour, "no quorum since 12:00", 4 * time.Second},
 	} {

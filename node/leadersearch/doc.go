@@ -1,12 +1,16 @@
 // Package leadersearch is how a node calls the leader of a shard (ADR 0100).
 //
 // The node's one [Tracker] knows the leaders, and watches every attempt to reach them. It ends an attempt
-// whose node has been replaced. Control work uses [Tracker.Call]. Forwarded requests and the steps of
-// transactions, which are refused in parts or rebuilt between attempts, drive a [Search] and run each
-// attempt under [Tracker.Attempt].
+// whose node has been replaced. There are three ways to use it:
+//
+//   - The operations of clients form a [Lane], which [Search.Run] serves on this node or forwards.
+//   - Control work uses [Tracker.Call].
+//   - The steps of transactions, which are rebuilt between attempts, drive a [Search] themselves, and run
+//     each attempt under [Tracker.Attempt].
 //
 // The caller decides whether a request may be sent again. That is always safe after a refusal. After an
-// attempt without a response, it is safe only for reads and for writes with a request ID.
+// attempt without a response, it is safe only for reads and for writes with a request ID. [Classify]
+// tells the two cases apart for operations and steps, whichever call or stream has carried them.
 //
 // # Goroutines and locks
 //

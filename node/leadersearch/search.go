@@ -24,6 +24,9 @@ type Search struct {
 	Skip shardmap.NodeID
 	// Tracker, if it is set, keeps the search away from voters that may be silent, or whose links are impaired.
 	Tracker *Tracker
+	// AvoidDoubt makes Run send only to the known leader if this node has a replica. That replica will hear
+	// of an election, whereas a silent voter would leave a write in doubt.
+	AvoidDoubt bool
 
 	last    shardmap.NodeID // chosen for the previous attempt, which has failed
 	turn    int             // position among the replicas
@@ -69,8 +72,8 @@ func (s *Search) avoids(node shardmap.NodeID) bool {
 
 func (s *Search) cutOff() bool { return s.Tracker != nil && s.Tracker.opts.CutOff() }
 
-// Futile reports whether the request should be refused now, so that its client can use another node.
-func (s *Search) Futile() bool { return s.paused >= cutOffWait && s.cutOff() }
+// futile reports whether the request should be refused now, so that its client can use another node.
+func (s *Search) futile() bool { return s.paused >= cutOffWait && s.cutOff() }
 
 // Timeout returns how long to wait for an attempt that starts now. It grows with the age of the search,
 // so that a leader that is merely slow eventually gets enough time. A request that cannot be sent again
@@ -96,17 +99,14 @@ func (s *Search) Pause() time.Duration {
 // refused it may well lead.
 func (s *Search) Moved() { s.last = "" }
 
-// Found tells the search that the last node answered as the leader, although the request must be
+// found tells the search that the last node answered as the leader, although the request must be
 // retried. The retry goes to the known leader, because a follower could only delay it.
-func (s *Search) Found() { s.last = "" }
+func (s *Search) found() { s.last = "" }
 
-// Unavailable tells the search that the last node cannot serve a shard now. If this node's replica follows
+// unavailable tells the search that the last node cannot serve a shard now. If this node's replica follows
 // that node, the retry goes to the known leader too. The node is then usually a new leader that is not ready
 // yet, and another voter may be its silent predecessor. Otherwise the replica will soon hear of an election.
-func (s *Search) Unavailable(shard shardmap.ShardID) {
-	if s.Tracker == nil {
-		return
-	}
+func (s *Search) unavailable(shard shardmap.ShardID) {
 	followed, _ := s.Tracker.opts.Local(shard)
 	if followed.Node != s.last {
 		return
@@ -115,5 +115,5 @@ func (s *Search) Unavailable(shard shardmap.ShardID) {
 		s.awaited = followed
 		s.pause = 0
 	}
-	s.Found()
+	s.found()
 }

@@ -131,6 +131,11 @@ func (t *Tracker) Leader(shard shardmap.ShardID) shardmap.LeaderHint {
 	return hint
 }
 
+func (t *Tracker) hosts(shard shardmap.ShardID) bool {
+	_, here := t.opts.Local(shard)
+	return here
+}
+
 func (t *Tracker) learned(shard shardmap.ShardID) shardmap.LeaderHint {
 	t.hintsMu.Lock()
 	defer t.hintsMu.Unlock()

@@ -178,9 +178,9 @@ var permissions = []Mutant{
 		Name: "port-forwards-unauthorized",
 		Bug:  "A node that could not check a permission forwards the operation, and the leader trusts the name of its caller (X1).",
 		Edits: []Edit{{
-			File: "node/executor/lane.go",
-			Old:  "func(p pending) bool { return !isNotLeader(p.last) }",
-			New:  "func(p pending) bool { return p.last == nil }",
+			File: "node/leadersearch/lane.go",
+			Old:  "return kindOf(p.Last) != kverr.NotLeader",
+			New:  "return p.Last == nil",
 		}},
 		Suite: []string{"executor"},
 	},

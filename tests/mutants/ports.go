@@ -27,8 +27,8 @@ var ports = []Mutant{
 		Bug:  "A unary write is sent again when its leader is slow to respond, although it has no request ID (K5).",
 		Edits: []Edit{{
 			File: "node/kvserver/forward.go",
-			Old:  "if isRead(at.op) {",
-			New:  "if at.op != nil {",
+			Old:  " && l.op[0].Number != 0",
+			New:  "",
 		}},
 		Suite: []string{"kvserver"},
 	},
@@ -56,9 +56,9 @@ var ports = []Mutant{
 		Name: "port-doubt-forgotten",
 		Bug:  "The refusal of a retry is reported as \"not applied\", although an earlier attempt may have been (X4).",
 		Edits: []Edit{{
-			File: "node/executor/lane.go",
-			Old:  "p.inDoubt || kind == kverr.OutcomeUnknown",
-			New:  "kind == kverr.OutcomeUnknown",
+			File: "node/leadersearch/outcome.go",
+			Old:  "p.InDoubt || kindOf(a)",
+			New:  "kindOf(a)",
 		}},
 		Suite: []string{"redis"},
 	},

@@ -97,7 +97,7 @@ var retries = []Mutant{
 	{
 		Name:  "unary-retry-forgets-doubt",
 		Bug:   "The refusal of a retry hides that the first attempt may have been applied (HN2).",
-		Edits: []Edit{{File: "node/kvserver/forward.go", Old: "return at.inDoubt", New: "return a"}},
+		Edits: []Edit{{File: "node/kvserver/forward.go", Old: "l.progress[0].Note(a)", New: "l.progress[0].Last = a"}},
 		Suite: []string{"relays"},
 	},
 	{

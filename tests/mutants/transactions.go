@@ -134,7 +134,7 @@ var transactions = []Mutant{
 		Name: "txn-step-sent-twice",
 		Bug:  "A commit whose connection broke is sent again, finds no record, and is reported as aborted (TX2).",
 		Edits: []Edit{{
-			File: "node/kvserver/steprouter.go",
+			File: "node/leadersearch/outcome.go",
 			Old:  "kind := kverr.OutcomeUnknown",
 			New:  "kind := kverr.Unavailable",
 		}},

@@ -10,6 +10,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/peers"
 )
 
@@ -64,18 +65,10 @@ func (l *link) call(ctx context.Context, request *peerv1.StepRequest) (*peerv1.S
 		cause = ctx.Err()
 		l.remove(c.request.Id)
 	}
-	neverSent := l.out.Withdraw(c)
-	if neverSent || refusedByStranger(cause) {
+	if neverSent := l.out.Withdraw(c); neverSent {
 		return nil, kverr.New(kverr.Unavailable, "%v", cause)
 	}
-	return nil, kverr.New(kverr.OutcomeUnknown, "%v", cause)
-}
-
-// refusedByStranger reports whether a stream has reached a node outside this cluster. All messages of a
-// stream name the same cluster, so that node has refused the first one and applied nothing.
-func refusedByStranger(cause error) bool {
-	kind := kverr.KindOf(cause)
-	return kind == kverr.NotInitialized || kind == kverr.WrongCluster
+	return nil, leadersearch.Classify(cause)
 }
 
 func (l *link) enqueue(c *call) error {
