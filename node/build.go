@@ -252,7 +252,7 @@ func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
 		Dir: n.dir, Settings: n.settings, Maps: n.maps, Agent: n.agent, Replicas: n.local, Store: n.Store(), KV: n.kv,
 		Gate: n.gate, Guard: n.guard, Security: n.security, Network: n.network, Mux: mux, Ports: n.ports,
 		Controller: n.controller, Backups: n.backups, Verifications: s.results, DeleteJobs: s.deleter.Status, Standby: s.standby.Status,
-		Quotas: s.quotas, Pace: &n.pace, SlowNodes: &n.slowNodes, Verdict: n.verdict, GossipAnswered: n.gossip.Answered,
+		Quotas: s.quotas, BusyCores: n.cpu.BusyCores, Pace: &n.pace, SlowNodes: &n.slowNodes, Verdict: n.verdict, GossipAnswered: n.gossip.Answered,
 		Lacking: n.replicas.Lacking, Members: n.gossip.Members, Usage: n.deps.Usage, Now: n.now, Clock: n.deps.Clock, Logger: n.log,
 	})
 	s.admin.Collector.Own = s.admin.Reporter.Status

@@ -30,6 +30,19 @@ func TestTheShareFollowsTheLoadAndTheQuota(t *testing.T) {
 	run(0, 2*Window)
 	expect("after the load", 0)
 	cores = 0.5
-	run(0.4, coresEvery+Window)
+	run(0.4, longWindow+Window)
 	expect("after the quota was lowered", 0.8)
+}
+
+func TestBusyCoresAverageABurst(t *testing.T) {
+	var used time.Duration
+	began := time.Unix(1000, 0)
+	m := New(func() time.Duration { return used }, func() float64 { return 4 })
+	m.Observe(began)
+	m.Observe(began.Add(longWindow - Window))
+	used = longWindow / 4
+	m.Observe(began.Add(longWindow))
+	if got := m.BusyCores(); got != 0.25 {
+		t.Errorf("%v cores were busy, want 0.25", got)
+	}
 }

@@ -76,6 +76,7 @@ type Sources struct {
 	DeleteJobs    func() []*adminv1.DeleteJob
 	Quotas        *quotas.Service
 	Verifications *verification.Results
+	BusyCores     func() float64
 	Pace          *slownode.Meter
 	SlowNodes     *slownode.Board
 	Verdict       func() serving.Verdict
@@ -93,7 +94,6 @@ type Sources struct {
 // Reporter describes this node.
 type Reporter struct {
 	o          Sources
-	cpu        cpuMeter
 	clockCheck clockcheck.Checker
 }
 

@@ -3,8 +3,6 @@ package status
 import (
 	"context"
 	"runtime"
-	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -18,29 +16,11 @@ func (rep *Reporter) usage() *adminv1.NodeUsage {
 		u.Connections += uint32(port.Open)
 	}
 	if rep.o.Usage != nil {
-		cpu, memory := rep.o.Usage()
-		u.CpuCores, u.CpuLimit = rep.cpu.observe(cpu, rep.o.Clock.Mono()-rep.o.StartedAt), uint32(runtime.GOMAXPROCS(0))
+		_, memory := rep.o.Usage()
+		u.CpuCores, u.CpuLimit = rep.o.BusyCores(), uint32(runtime.GOMAXPROCS(0))
 		u.MemoryBytes, u.MemoryLimitBytes, u.CpuQuota = memory, rep.o.Memory, rep.o.CPUQuota()
 	}
 	return u
-}
-
-// cpuMeter turns readings of the CPU time into a rate. It needs no timer, because the controller asks
-// every node for its status every few seconds.
-type cpuMeter struct {
-	mu           sync.Mutex
-	used, uptime time.Duration
-	cores        float64
-}
-
-// observe returns how many cores were busy in the latest period of at least a second.
-func (m *cpuMeter) observe(used, uptime time.Duration) float64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if elapsed := uptime - m.uptime; elapsed >= time.Second && used >= m.used {
-		m.cores, m.used, m.uptime = float64(used-m.used)/float64(elapsed), used, uptime
-	}
-	return m.cores
 }
 
 func (rep *Reporter) uptimeMicros() uint64 {

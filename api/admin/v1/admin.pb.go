@@ -4481,7 +4481,7 @@ func (x *HistoryStatus) GetFetching() uint32 {
 // NodeUsage is what a node's process uses.
 type NodeUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The cores that were busy, on average since an earlier status, and how many the process may use.
+	// The cores that were busy, on average over a few seconds, and how many the process may use.
 	CpuCores float64 `protobuf:"fixed64,1,opt,name=cpu_cores,json=cpuCores,proto3" json:"cpu_cores,omitempty"`
 	CpuLimit uint32  `protobuf:"varint,2,opt,name=cpu_limit,json=cpuLimit,proto3" json:"cpu_limit,omitempty"`
 	// Resident memory, and the limit of the container or the machine; 0 if it is unknown.
