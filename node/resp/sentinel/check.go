@@ -21,7 +21,8 @@ const (
 	// started or is passing on its names. It repeats that after every dismissEvery checks.
 	dismissAt    = 2
 	dismissEvery = 4
-	// minorityChecks is how much longer a node that reaches few others must miss a master.
+	// minorityChecks is how long a node that reaches few others waits before it acts on that, which outlasts
+	// an election. It then gives up its clients, or misses a master if it reaches the leaders of most slots.
 	minorityChecks = 4
 	// graceChecks is how long a node that was cut off lets the masters reconnect.
 	graceChecks = 5
@@ -64,7 +65,12 @@ func (m *Monitor) awaitVerdict(ctx context.Context) {
 func (m *Monitor) check(ctx context.Context) {
 	began := m.opts.Clock.Boot()
 	v := m.look(ctx)
-	serves := m.opts.Verdict().NotReady == "" && !m.cutOff()
+	m.inMinority++
+	if v.mayDecide() {
+		m.inMinority = 0
+	}
+	// A minority passes the verdict if it has kept one shard, but the others replace its masters.
+	serves := m.opts.Verdict().NotReady == "" && !m.cutOff() && m.inMinority < minorityChecks
 	if !serves || !v.mayDecide() {
 		m.record(v, began, serves)
 		return

@@ -7,8 +7,8 @@
 //
 // # Invariants
 //
-//   - SE1 Nodes that have exchanged their tables name the same masters. A node that is not ready, or
-//     reaches no leader according to package serving, names none.
+//   - SE1 Nodes that have exchanged their tables name the same masters. A node names none if it is
+//     not ready, reaches no leader according to package serving, or stays in the minority of a partition.
 //   - SE2 A master changes only if it fails, stops, is drained, cordoned or slow, or if an operator asks. Neither
 //     one broken link nor a node that joins or returns changes it, unless the master has a loopback address
 //     and that node does not.

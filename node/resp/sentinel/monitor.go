@@ -66,6 +66,8 @@ type Monitor struct {
 	expect   sync.Once
 	expected chan struct{} // closed by expect, when a client waits for a promotion
 
+	inMinority int // consecutive checks in which this node could not decide; only Run uses it
+
 	mu           sync.Mutex
 	clients      Clients // nil before Run, and on a node without Redis ports
 	masters      table

@@ -135,6 +135,35 @@ func TestOnlyALastingPartitionDisconnectsClients(t *testing.T) {
 	})
 }
 
+// The verdict of a node that still leads one shard finds no problem.
+func TestSE1_OnlyALastingMinorityGivesUpItsClients(t *testing.T) {
+	withNodes(t, func(w *world, a, _, _ *node) {
+		a.masters()
+		time.Sleep(checkInterval / 2)
+		for i, step := range []struct {
+			cut            string
+			checks         time.Duration
+			named          bool
+			disconnections int
+		}{
+			{"bc", minorityChecks - 1, true, 0},
+			{"", 1, true, 0},
+			{"bc", minorityChecks - 1, true, 0},
+			{"bc", dismissAt + 1, false, 1},
+			{"", 1, true, 1},
+		} {
+			w.do(func() { a.cut, a.unaware = step.cut, true })
+			time.Sleep(step.checks * checkInterval)
+			if named := a.masters() != ""; named != step.named {
+				w.t.Fatalf("step %d: a master is named: %t", i, named)
+			}
+			if got := a.seen().abandoned; got != step.disconnections {
+				w.t.Fatalf("step %d: %d disconnections, want %d", i, got, step.disconnections)
+			}
+		}
+	})
+}
+
 func TestSE3_NamesAreBounded(t *testing.T) {
 	withNodes(t, func(w *world, a, b, c *node) {
 		for _, name := range []string{"", "mymaster a 1 elsewhere 1", "a\tb", "\xff", strings.Repeat("x", maxNameBytes+1)} {

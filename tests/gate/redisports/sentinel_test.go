@@ -110,6 +110,21 @@ func TestSentinelClientsLeaveANodeThatIsCutOff(t *testing.T) {
 	})
 }
 
+// Each node has the only replica of one shard, so it leads that shard in any partition.
+func TestSE1_SentinelClientsLeaveAMinorityThatLeadsAShard(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 3, ReplicationFactor: 1}, func(t *testing.T, c *cluster) {
+		lost := c.masterAt(0)
+		client := c.connect(plainPort, lost)
+		client.want("PING", "PONG")
+		c.Network.CutBoth(lost, (lost+1)%3)
+		c.Network.CutBoth(lost, (lost+2)%3)
+		c.eventually("the node names no master", func() bool { return c.masterAt(lost) == -1 })
+		if rest := client.rest(); rest != "" {
+			t.Errorf("the client was disconnected with %q", rest)
+		}
+	})
+}
+
 func (c *cluster) wantMaster(master int, at ...int) {
 	c.t.Helper()
 	for _, node := range at {
