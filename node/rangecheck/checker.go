@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/expiring"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/node/turns"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/holds"
 	"github.com/ringfort/ringfort/raftstore/locks"
@@ -99,7 +100,7 @@ type Options struct {
 // Checker runs the checks and holds of one node. It is safe for concurrent use.
 type Checker struct {
 	opts       Options
-	queue      holds.Queue
+	queue      turns.Queue[*holds.Request]
 	usage      holds.Usage
 	fileReads  chan struct{}                 // a semaphore
 	verdicts   [Changed + 1]atomic.Uint64    // errors have no verdict

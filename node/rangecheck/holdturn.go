@@ -6,9 +6,9 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/node/turns"
 	"github.com/ringfort/ringfort/raftstore/holds"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -32,26 +32,17 @@ func (c *Checker) awaitTurn(ctx context.Context, req *kvv1.HoldRequest, r *holds
 			return end, err
 		}
 	}
-	return c.queue.AwaitTurn(ctx, r)
+	return c.queue.Await(ctx, r)
 }
 
 func (c *Checker) awaitTurnOnPeer(ctx context.Context, node shardmap.NodeID, req *kvv1.HoldRequest) (end func(), err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer func() {
+	return turns.AwaitRemote(ctx, c.opts.Leaders, node, func(ctx context.Context) (peerv1.RangeChecks_TakeTurnClient, error) {
+		peer, err := c.peer(ctx, node)
 		if err != nil {
-			cancel()
+			return nil, err
 		}
-	}()
-	defer c.opts.Leaders.Watch(leadersearch.Target{Node: node}, cancel)()
-	peer, err := c.peer(ctx, node)
-	if err != nil {
-		return nil, err
-	}
-	stream, err := peer.TakeTurn(ctx, &peerv1.TakeTurnRequest{Hold: req, Node: string(c.opts.Self)})
-	if err == nil {
-		_, err = stream.Recv()
-	}
-	return cancel, wire.ErrorFromStatus(err, wire.Unsent)
+		return peer.TakeTurn(ctx, &peerv1.TakeTurnRequest{Hold: req, Node: string(c.opts.Self)})
+	})
 }
 
 // TakeTurn implements peerv1.RangeChecksServer.
@@ -63,14 +54,6 @@ func (p peerService) TakeTurn(req *peerv1.TakeTurnRequest, rpc peerv1.RangeCheck
 	defer cancel()
 	// A paused node would keep its turn, and its rivals would wait until its connection breaks.
 	defer p.checker.opts.Leaders.Watch(leadersearch.Target{Node: shardmap.NodeID(req.Node)}, cancel)()
-	end, err := p.checker.queue.AwaitTurn(ctx, holdRequestOf(req.Hold))
-	if err != nil {
-		return err
-	}
-	defer end()
-	if err := rpc.Send(new(kvv1.HoldResponse)); err != nil {
-		return err
-	}
-	<-ctx.Done()
-	return nil
+	grant := func() error { return rpc.Send(new(kvv1.HoldResponse)) }
+	return p.checker.queue.Serve(ctx, holdRequestOf(req.Hold), turns.NoLimit, grant)
 }

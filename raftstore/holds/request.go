@@ -17,7 +17,7 @@ const (
 	rangeOverhead = 128
 )
 
-// Request is a request for a hold, prepared for a Queue, a Usage and a Table.
+// Request is a request for a hold, prepared for a queue of turns, a Usage and a Table.
 type Request struct {
 	// Usual chooses the lane of the budget.
 	Usual Usual
@@ -62,6 +62,16 @@ func (r *Request) SetWrites(keys [][]byte) {
 	}
 	r.weight = min(r.weight+bytes/bytesPerWeight, maxWeight)
 }
+
+// Line returns the user, because only the holds of one user take turns.
+func (r *Request) Line() string { return r.user }
+
+// Weight returns what the request counts toward the limits of a queue.
+func (r *Request) Weight() int { return r.weight }
+
+// IsRivalOf reports whether one of two holders writes what the other reads. If they held their ranges
+// together, they would still conflict. Both requests must have a range.
+func (r *Request) IsRivalOf(other *Request) bool { return r.disturbs(other) || other.disturbs(r) }
 
 // disturbs reports whether the holder's commit would probably change what another holder reads.
 func (r *Request) disturbs(other *Request) bool {

@@ -2,13 +2,13 @@ package advisorylock
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/node/turns"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -31,20 +31,20 @@ type Options struct {
 // Locks takes locks for this node, and keeps those that it hosts. It is safe for concurrent use.
 type Locks struct {
 	peerv1.UnimplementedAdvisoryLocksServer
-	opts Options
-
-	mu     sync.Mutex
-	byName map[string]*lock
+	opts  Options
+	queue turns.Queue[lockName]
 }
 
-// lock exists while it has callers.
-type lock struct {
-	held    chan struct{} // capacity 1
-	callers int
-}
+// lockName is a request for a lock, which is the rival of all others for that lock. It weighs nothing,
+// because each request has a client connection that waits for it, and those are limited.
+type lockName string
+
+func (n lockName) Line() string          { return string(n) }
+func (lockName) IsRivalOf(lockName) bool { return true }
+func (lockName) Weight() int             { return 0 }
 
 // New returns Locks, which start no goroutines.
-func New(opts Options) *Locks { return &Locks{opts: opts, byName: make(map[string]*lock)} }
+func New(opts Options) *Locks { return &Locks{opts: opts} }
 
 // Acquire returns when the caller has a lock or should go on without it.
 func (ls *Locks) Acquire(name string) (release func()) {
@@ -55,55 +55,29 @@ func (ls *Locks) Acquire(name string) (release func()) {
 		defer cancel()
 		return ls.AcquireLocal(ctx, name, maxHold)
 	}
-	defer ls.opts.Leaders.Watch(leadersearch.Target{Node: host}, cancel)()
-	if conn, err := ls.opts.Dial(ctx, host); err == nil {
-		if call, err := peerv1.NewAdvisoryLocksClient(conn).Hold(ctx, &peerv1.HoldLockRequest{Name: []byte(name)}); err == nil {
-			_, _ = call.Recv() // the caller goes on in any case
+	// The caller goes on after an error too, and cancel also ends the turn.
+	_, _ = turns.AwaitRemote(ctx, ls.opts.Leaders, host, func(ctx context.Context) (peerv1.AdvisoryLocks_HoldClient, error) {
+		conn, err := ls.opts.Dial(ctx, host)
+		if err != nil {
+			return nil, err
 		}
-	}
+		return peerv1.NewAdvisoryLocksClient(conn).Hold(ctx, &peerv1.HoldLockRequest{Name: []byte(name)})
+	})
 	return cancel
 }
 
 // AcquireLocal returns when the caller has a lock of this node, or ctx has ended. The lock expires after hold.
 func (ls *Locks) AcquireLocal(ctx context.Context, name string, hold time.Duration) (release func()) {
-	unlock := sync.OnceFunc(ls.lock(ctx, name))
+	unlock, err := ls.queue.Await(ctx, lockName(name))
+	if err != nil {
+		return func() {}
+	}
 	expiry := time.AfterFunc(hold, unlock)
 	return func() { expiry.Stop(); unlock() }
 }
 
 // Hold serves another node.
-func (ls *Locks) Hold(request *peerv1.HoldLockRequest, call grpc.ServerStreamingServer[peerv1.HoldLockResponse]) error {
-	defer ls.lock(call.Context(), string(request.Name))()
-	ctx, cancel := context.WithTimeout(call.Context(), maxHold)
-	defer cancel()
-	if err := call.Send(&peerv1.HoldLockResponse{}); err != nil {
-		return err
-	}
-	<-ctx.Done()
-	return nil
-}
-
-// lock waits for a lock of this node, or until ctx ends.
-func (ls *Locks) lock(ctx context.Context, name string) (unlock func()) {
-	l := ls.addCallers(name, 1)
-	select {
-	case l.held <- struct{}{}:
-		return func() { <-l.held; ls.addCallers(name, -1) }
-	case <-ctx.Done():
-		return func() { ls.addCallers(name, -1) }
-	}
-}
-
-func (ls *Locks) addCallers(name string, n int) *lock {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	l := ls.byName[name]
-	if l == nil {
-		l = &lock{held: make(chan struct{}, 1)}
-		ls.byName[name] = l
-	}
-	if l.callers += n; l.callers == 0 {
-		delete(ls.byName, name)
-	}
-	return l
+func (ls *Locks) Hold(request *peerv1.HoldLockRequest, call peerv1.AdvisoryLocks_HoldServer) error {
+	grant := func() error { return call.Send(new(peerv1.HoldLockResponse)) }
+	return ls.queue.Serve(call.Context(), lockName(request.Name), maxHold, grant)
 }

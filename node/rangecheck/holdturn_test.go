@@ -1,7 +1,6 @@
-package holds
+package rangecheck
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,22 +12,27 @@ import (
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/turns"
+	"github.com/ringfort/ringfort/raftstore/holds"
+	"github.com/ringfort/ringfort/shardmap"
 )
+
+func singleKey(key string, db database.Number) keyrange.Range {
+	return keyrange.Range{Database: db, From: key, To: key + "\x00", Slots: shardmap.Arc{To: shardmap.Slots}}
+}
 
 // holder parses "user reads" for a reader, and "user reads writes" for a transaction. Each letter is a
 // key. The writes are "-" if there are none.
-func holder(text string, db database.Number) *Request {
+func holder(text string, db database.Number) *holds.Request {
 	fields := strings.Fields(text)
 	var ranges []keyrange.Range
 	for _, key := range fields[1] {
-		r := only(string(key))[0]
-		r.Database = db
-		ranges = append(ranges, r)
+		ranges = append(ranges, singleKey(string(key), db))
 	}
 	if len(fields) == 2 {
-		return NewRequest(fields[0], 0, ranges)
+		return holds.NewRequest(fields[0], 0, ranges)
 	}
-	r := NewRequest(fields[0], 1, ranges)
+	r := holds.NewRequest(fields[0], 1, ranges)
 	var keys [][]byte
 	for _, key := range strings.Trim(fields[2], "-") {
 		keys = append(keys, []byte{byte(key)})
@@ -53,12 +57,12 @@ func TestRG5_HoldersWaitOnlyIfOneWritesWhatTheOtherReads(t *testing.T) {
 	} {
 		for db := range database.Number(2) {
 			synctest.Test(t, func(t *testing.T) {
-				var q Queue
+				var q turns.Queue[*holds.Request]
 				var running sync.WaitGroup
 				began := time.Now()
 				for i, text := range c.holders {
 					running.Go(func() {
-						end, err := q.AwaitTurn(t.Context(), holder(text, db))
+						end, err := q.Await(t.Context(), holder(text, db))
 						if err != nil {
 							t.Error(err)
 							return
@@ -77,28 +81,17 @@ func TestRG5_HoldersWaitOnlyIfOneWritesWhatTheOtherReads(t *testing.T) {
 	}
 }
 
-func TestRG5_ACanceledHolderLeavesTheQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var q Queue
-		end, _ := q.AwaitTurn(t.Context(), holder("u a a", 0))
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if _, err := q.AwaitTurn(ctx, holder("u a a", 0)); !errors.Is(err, kverr.Deadline) {
-			t.Errorf("got %v", err)
-		}
-		if end(); len(q.byUser) > 0 || q.weight != 0 {
-			t.Errorf("the queue still has a weight of %d", q.weight)
-		}
-	})
-}
-
 func TestRG4_TheQueueIsBounded(t *testing.T) {
-	var q Queue
+	var q turns.Queue[*holds.Request]
+	var ranges []keyrange.Range
+	for i := range 600 {
+		ranges = append(ranges, singleKey(fmt.Sprintf("%s%05d", strings.Repeat("a", 4<<10), i), 0))
+	}
 	for user, want := range []int{32, 32, 32, 32, 0} {
-		r := NewRequest(fmt.Sprint(user), 0, manyKeys(strings.Repeat("a", 4<<10), 600))
+		r := holds.NewRequest(fmt.Sprint(user), 0, ranges)
 		queued := 0
-		_, err := q.AwaitTurn(t.Context(), r)
-		for ; err == nil && queued <= want; _, err = q.AwaitTurn(t.Context(), r) {
+		_, err := q.Await(t.Context(), r)
+		for ; err == nil && queued <= want; _, err = q.Await(t.Context(), r) {
 			queued++
 		}
 		if queued != want || !errors.Is(err, kverr.Overloaded) {
