@@ -12,10 +12,9 @@ import (
 // time grows with the queue for the locks, so callers pause longer the more of them compete. The
 // multiple halves with each of a caller's conflicts, which favors those that have lost most often.
 const (
-	maxPauseRuns   = 8
-	maxBacklogRuns = 32 // clients with queues waste fewer attempts if each commits several calls in a row
-	minPauseBound  = time.Millisecond
-	maxPauseBound  = time.Second
+	maxPauseRuns  = 8
+	minPauseBound = time.Millisecond
+	maxPauseBound = time.Second
 )
 
 // maxTurnKeys bounds the keys of one run for which it takes turns.
@@ -61,43 +60,18 @@ func (u *update) applyRemedy(ctx context.Context) error {
 }
 
 func (u *update) pause(ctx context.Context) error {
-	run, runs, backlog := u.lastRun, maxPauseRuns, u.ticket.Backlog()
-	if backlog > 0 {
-		run, runs = max(run, u.ticket.Usual().Run), min(runs+2*backlog, maxBacklogRuns)
-	}
-	pause := u.drawPause(run, runs)
+	pause := u.drawPause()
 	if u.ticket.Yield(pause) {
 		return u.awaitTurn(ctx)
 	}
 	paused, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
-	if backlog > 0 && !u.last.hasScanned() {
-		u.awaitQuiet(paused, max(run, minPauseBound))
-		cancel()
-	}
 	return u.await(ctx, paused.Done())
 }
 
-func (r *runner) drawPause(run time.Duration, runs int) time.Duration {
-	bound := min(time.Duration(max(runs>>(r.conflicts-1), 1))*run, maxPauseBound, r.timeout/4)
+func (r *runner) drawPause() time.Duration {
+	bound := min(time.Duration(max(maxPauseRuns>>(r.conflicts-1), 1))*r.lastRun, maxPauseBound, r.timeout/4)
 	return time.Duration(r.client.random.below(uint64(max(bound, minPauseBound))))
-}
-
-// awaitQuiet returns when the key of the last conflict has stopped changing, so that a queue does not
-// wait for an idle key. It leaves errors to the next run.
-func (u *update) awaitQuiet(ctx context.Context, interval time.Duration) {
-	seen, err := u.read(ctx, unread([]string{u.lastChanged}))
-	for ; err == nil; interval += interval / 2 {
-		before := seen[0].Version
-		slept, cancel := context.WithTimeout(ctx, interval)
-		if err = u.await(ctx, slept.Done()); err == nil {
-			seen, err = u.read(ctx, seen)
-		}
-		cancel()
-		if err == nil && seen[0].Version == before {
-			return
-		}
-	}
 }
 
 // awaitTurn waits in the queue of a key. It asks for more time than admitCommit, or under a lasting

@@ -64,28 +64,6 @@ func TestTX14_StuckCallsDelayTheirQueueOnlyBriefly(t *testing.T) {
 	})
 }
 
-func TestTX14_AQueueDoesNotWaitForAnIdleKey(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
-		const callers, commit = 50, 10 * time.Millisecond
-		s.Delay(kvtest.Match{Kind: kvtest.Txn, Times: kvtest.Forever}, commit)
-		began := time.Now()
-		var calls sync.WaitGroup
-		for range callers {
-			calls.Go(func() {
-				s.update(func(tx *client.Tx, run int) {
-					if add(tx, x, 1); run == 2 { // it has the turn, and loses once
-						s.set(x, "0")
-					}
-				})
-			})
-		}
-		calls.Wait()
-		if each := time.Since(began) / callers; each > 6*commit {
-			t.Errorf("a call took %v", each)
-		}
-	})
-}
-
 func TestTX14_AQueueGetsItsTurnsAmongPlainWrites(t *testing.T) {
 	onStage(t, func(t *testing.T, s *stage) {
 		s.Delay(kvtest.Match{Times: kvtest.Forever}, 3*time.Millisecond)

@@ -118,7 +118,7 @@ func (v *view) applyRemedy(ctx context.Context, facts runFacts) error {
 		return v.awaitHold(ctx, v.last.selections())
 	}
 	v.hold.release()
-	paused, cancel := context.WithTimeout(ctx, v.drawPause(v.lastRun, maxPauseRuns))
+	paused, cancel := context.WithTimeout(ctx, v.drawPause())
 	defer cancel()
 	return v.await(ctx, paused.Done())
 }

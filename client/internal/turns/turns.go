@@ -135,16 +135,6 @@ func (k *Ticket) StarvedWithin(d time.Duration) bool {
 	return slices.ContainsFunc(k.queues, func(q *queue) bool { return time.Since(q.starved) < d })
 }
 
-// Backlog returns how many calls wait for this one's turns.
-func (k *Ticket) Backlog() (calls int) {
-	k.table.mu.Lock()
-	defer k.table.mu.Unlock()
-	for _, q := range k.queues {
-		calls += q.waiters.Len()
-	}
-	return calls
-}
-
 // Leave gives up the call's turns or its place. It may be repeated.
 func (k *Ticket) Leave() {
 	k.table.mu.Lock()
