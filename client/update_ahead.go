@@ -11,13 +11,26 @@ import (
 )
 
 // This file fetches the gets and scans of the last run at once, before a function runs again (ADR 0107).
-// That only saves time: the results are validated like any other reads.
+// The results are validated like any other reads.
+//
+// A hold lasts for a second, so a function that spends longer than that on round trips could never commit
+// on a busy range (RG5). TestRG5_ATransactionWithManySmallScansCommitsBesideWrites has one with 2,000 scans.
+//
+// Each run records its reads as steps. Before the next one, a call is in one of these states:
+//
+//   - Fetching, at first. It fetches the steps, and the function uses the results that are still fresh.
+//   - Suspended (runner.fetchedInVain), after a fetch that took longer than it saved. A run that outlasts
+//     a hold leads back to fetching.
+//   - Off (runner.noReadAhead) for the rest of the call, after fetched scans have made a run too large.
+//
+// The constants are estimates, and have not been tuned. Each bounds the work that a fetch can waste.
 
 const (
 	// maxScansAhead is half of the scans that a node runs at once.
 	maxScansAhead = 32
 	// A scan with more than maxItemsAhead spends its time on them rather than on its round trip.
-	maxItemsAhead   = 256
+	maxItemsAhead = 256
+	// spareItemsAhead lets a range grow a little between two runs without the need for a second scan.
 	spareItemsAhead = 8
 	// minAheadWait is the least time for fetching, unless the deadline is near. The run does without whatever
 	// has not arrived.
