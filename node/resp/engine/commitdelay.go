@@ -4,7 +4,16 @@ import "time"
 
 // A queue client keeps a fixed number of scripts in flight, and sends the next ones as it handles the replies. If
 // the first of those ran at once, the others would wait for its whole commit, and each round would take two. So
-// a connection briefly waits for them (ADR 0061). It only affects speed.
+// a connection briefly waits for them (ADR 0061). It only affects speed: with BullMQ's default prefix, one commit
+// per round raised the rates by about 70 %. TestScriptsThatArriveOneByOneShareACommit counts the commits.
+//
+// After each hot job, a connection is in one of these states:
+//
+//   - It expects nothing, if the job was fast or the delay has ended, and does not wait.
+//   - It expects as many commands as the job had. If they arrive together, it does not wait either.
+//   - It has begun to wait, because fewer had arrived. Once it has that many, it waits only for burstGap.
+//
+// The constants have not been tuned. They bound what a wait in vain costs, while a useful one saves a commit.
 
 const (
 	// The delay ends once a quarter of the time of the last job has passed again, or maxCommitDelay.
