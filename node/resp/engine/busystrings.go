@@ -9,7 +9,12 @@ import (
 )
 
 // A command waits in the queue of its first key. Commands with different first keys can still all write one
-// string, such as a total. This file finds that string, so that they wait in its queue. It only affects speed.
+// string, such as a total. This file finds that string, so that they wait in its queue. It only affects speed:
+// without it, each script of such a rate limiter needed almost five attempts and a reservation, and a node
+// completed a tenth as many. TestGC9_ScriptsTakeTurnsOnAStringThatIsNotTheirFirstKey counts the attempts.
+//
+// A string is quiet until it has caused hotCommits conflicts in this hotPeriod and the last. It is then busy,
+// until those have aged. The constants are those of hot collections, and have not been tuned for strings.
 
 // noteConflict counts the key whose comparison has failed, if the transaction would also have written it.
 // Commands that only read a key do not conflict with each other.
