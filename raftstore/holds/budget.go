@@ -8,6 +8,13 @@ import (
 // This file limits the time in which holds delay a node's writes, and divides it among them (ADR 0108).
 // A delay is a debt, which passing time repays. Simultaneous delays count once, so any number
 // of ranges can share a lane. Separate lanes keep a short hold from waiting for the debt of a long one.
+//
+// A lane is open until its debt exceeds its allowance. It is then exhausted, and refuses new holds until
+// the debt is repaid completely.
+//
+// One busy range keeps its lane exhausted most of the time, so a rare hold on another range would wait for
+// a debt that it has not caused. The spare lane takes that hold instead, as
+// TestRG4_ABusyRangeDoesNotDelayRangesThatHaveRested demands.
 
 // The lanes of a budget. The last one that delays a write pays for that time.
 const (
@@ -30,7 +37,8 @@ const (
 
 // laneRules has the debt that closes each lane, and its part of the repayment. The small debts let holds
 // that arrive together share one delay. The spare lane takes a burst of two seconds, over
-// which the retries of simultaneous calls spread, and recovers slowly.
+// which the retries of simultaneous calls spread, and recovers slowly. These values are estimates. The
+// allowances are part of the burst that RG4 permits, and the priorities only divide the repayment.
 var laneRules = [laneCount]struct {
 	allowedDebt time.Duration
 	priority    float64
