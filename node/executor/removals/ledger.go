@@ -12,6 +12,8 @@ import (
 
 const (
 	// A removal counts for one to two generations. Each ends after this time or with this many elements.
+	// Both are estimates: a worker saves its job with its next request, so the time only has to cover the
+	// retries during a failover, and the number keeps a ledger at a few MiB.
 	generationTime     = time.Minute
 	generationElements = 32 << 10
 	// allowance is how much a write may add beyond the elements, as for any move.
