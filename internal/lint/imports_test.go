@@ -87,7 +87,7 @@ var testsMay = map[string][]string{
 	"node/kvserver":   {"client"},
 	"node/peers":      {"node", "raftstore"},
 	"node/watchhub":   {"raftstore/changes"},
-	"node/rangecheck": {"node/turns", "raftstore/changes"},
+	"node/rangecheck": {"raftstore/changes"},
 	"node/executor":   {"client/kvtest"},
 	"cmd/kvctl":       {"node", "node/backupjob", "raftstore", "client/kvtest", "client/readthrough", "tests"},
 	"client":          {"client/kvtest"},
