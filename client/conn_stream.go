@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/scanpool"
 	"github.com/ringfort/ringfort/client/internal/watchmux"
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/grpccodec"
@@ -73,18 +74,20 @@ type services struct {
 
 // run keeps the connection up until it is closed or no longer needed.
 func (n *conn) run() {
-	failures, limit := 0, helloTimeout
+	reconnects := backoff.Policy{First: reconnectFirst, Longest: reconnectLast}
+	hellos := backoff.Policy{First: helloTimeout, Longest: maxHelloTimeout}
+	failures, timeouts := 0, 0
 	for {
-		began := n.client.now()
+		began, limit := n.client.now(), hellos.Pause(timeouts+1)
 		reached, err := n.serveStream(limit)
 		wake.Up(n.client.topology.lost)
 		if n.ctx.Err() != nil || n.rest() {
 			return
 		}
 		if reached {
-			limit = helloTimeout
+			timeouts = 0
 		} else if n.client.now()-began >= limit {
-			limit = min(2*limit, maxHelloTimeout)
+			timeouts++
 		}
 		if reached && n.client.now()-began >= stableAfter {
 			failures = 0
@@ -100,8 +103,8 @@ func (n *conn) run() {
 		n.failed.Add(1)
 		n.client.topology.noteFailedEndpoint(n)
 		n.moveTo(phaseDown, err, eventUnsent, true)
-		pause := min(retryAfter(err), maxReconnectHint) + n.client.random.backoff(failures, reconnectFirst, reconnectLast)
 		failures++
+		pause := min(retryAfter(err), maxReconnectHint) + reconnects.Jittered(failures, n.client.random.below)
 		if clock.Sleep(n.ctx, pause) != nil {
 			return
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -289,12 +290,10 @@ func (d *driver) setTimer(at instant) {
 // makeRunnable has the next dispatch send a call again.
 func (d *driver) makeRunnable(c *call) { d.runnable = append(d.runnable, c) }
 
-const (
-	backoffFirst = 5 * time.Millisecond
-	backoffMax   = 200 * time.Millisecond
-	// maxRetryHint bounds the pause that a server may ask for. No call waits so long.
-	maxRetryHint = 24 * time.Hour
-)
+var callBackoff = backoff.Policy{First: 5 * time.Millisecond, Longest: 200 * time.Millisecond}
+
+// maxRetryHint bounds the pause that a server may ask for. No call waits so long.
+const maxRetryHint = 24 * time.Hour
 
 // retryLater makes a call runnable after a pause. The pause grows each time and is at least
 // as long as the server asked for. The server asks all callers that it refuses together for
@@ -305,7 +304,7 @@ func (d *driver) retryLater(c *call, atLeast time.Duration) {
 	if atLeast > 0 {
 		atLeast += time.Duration(d.client.random.below(uint64(atLeast/8) + 1))
 	}
-	pause := max(d.client.random.backoff(c.backoffs, backoffFirst, backoffMax), atLeast)
+	pause := max(callBackoff.Jittered(c.backoffs+1, d.client.random.below), atLeast)
 	d.client.topology.refreshMapAfter(c.lastErr)
 	d.leaveWindow(false) // an unavailable shard must not keep the transactions of others waiting (P8)
 	c.backoffs++

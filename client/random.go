@@ -6,7 +6,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"sync"
-	"time"
 )
 
 // random is the client's generator: ChaCha8 with a seed that was read once, so that nothing
@@ -38,15 +37,4 @@ func (r *random) below(n uint64) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.src.Uint64() % n
-}
-
-// backoff is the pause after the given number of failures (from 0): it doubles from first
-// to last, and is then drawn from its upper half, so that callers who failed together do
-// not return together.
-func (r *random) backoff(failures int, first, last time.Duration) time.Duration {
-	d := last
-	if failures < 16 {
-		d = min(first<<failures, last)
-	}
-	return d/2 + time.Duration(r.below(uint64(d/2)+1))
 }

@@ -222,7 +222,7 @@ func (k *Client) hasNewRoute(c *call) bool {
 // tooLateToRetry reports whether a refused write should wait for its deadline. A retry that the deadline
 // interrupts would turn "not applied" into "outcome unknown" (TX14).
 func (d *driver) tooLateToRetry(c *call, now instant) bool {
-	return c.hasEffect() && !c.inDoubt && d.deadline-now < min((d.deadline-d.began)/10, backoffMax)
+	return c.hasEffect() && !c.inDoubt && d.deadline-now < min((d.deadline-d.began)/10, callBackoff.Longest)
 }
 
 // retryNow retries at once, but pauses after maxQuickRetries.

@@ -175,7 +175,7 @@ func TestNodeComesBack(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		w.nodes[0].up()
 		began := time.Now()
-		if _, err := c.Get(ctx, "a"); err != nil || time.Since(began) > reconnectLast+backoffMax {
+		if _, err := c.Get(ctx, "a"); err != nil || time.Since(began) > reconnectLast+callBackoff.Longest {
 			t.Fatalf("%v after %v", err, time.Since(began))
 		}
 	})

@@ -81,7 +81,7 @@ func (c *Client) sendRelease(ctx context.Context, kept []keptSnapshot, ifNeeded 
 
 func (n *conn) release(ctx context.Context, req *kvv1.SnapshotReleaseRequest) error {
 	service, err := n.awaitReady(ctx)
-	for err != nil && n.inPhase(phaseConnecting) && clock.Sleep(ctx, backoffFirst) == nil { // no other node will do
+	for err != nil && n.inPhase(phaseConnecting) && clock.Sleep(ctx, callBackoff.First) == nil { // no other node will do
 		service, err = n.awaitReady(ctx)
 	}
 	if err == nil {

@@ -178,7 +178,7 @@ func (k *streamRetry) pause(ctx context.Context, atLeast time.Duration) error {
 		k.onFailure(p.lastErr)
 	}
 	k.client.topology.refreshMapAfter(p.lastErr)
-	pause := max(k.client.random.backoff(p.backoffs, backoffFirst, backoffMax), min(atLeast, maxRetryHint))
+	pause := max(callBackoff.Jittered(p.backoffs+1, k.client.random.below), min(atLeast, maxRetryHint))
 	p.backoffs++
 	p.quickRetries = 0
 	led := k.led

@@ -19,7 +19,7 @@ func TestUnreachableClusterSaysSo(t *testing.T) {
 		c := w.open("n1:7400,n2:7400")
 		took := func(began time.Time, least time.Duration) {
 			t.Helper()
-			if took := time.Since(began); took < least || took > least+backoffMax {
+			if took := time.Since(began); took < least || took > least+callBackoff.Longest {
 				t.Errorf("took %v; want %v", took, least)
 			}
 		}

@@ -5,11 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// watchBackoffMax bounds the pause between two rounds over the replicas of a shard.
-const watchBackoffMax = 500 * time.Millisecond
+// watchBackoff spaces out the rounds over the replicas of a shard.
+var watchBackoff = backoff.Policy{First: callBackoff.First, Longest: 500 * time.Millisecond}
 
 // place finds nodes for the shards of a watch, and runs until none of them has an outage.
 func (w *watch) place(changed <-chan struct{}) {
@@ -165,7 +166,7 @@ func (t *shardWatch) handleCompacted(p *placement) {
 func (p *placement) endRound(t *shardWatch) {
 	c, o := t.watch.client, t.outage
 	if p.backoff == 0 {
-		p.backoff = c.random.backoff(o.rounds, backoffFirst, watchBackoffMax)
+		p.backoff = watchBackoff.Jittered(o.rounds+1, c.random.below)
 	}
 	if o.noNode = len(o.tried) == 0; o.noNode {
 		// The replicas may have moved, and only a connected node would say so.

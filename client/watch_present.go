@@ -4,16 +4,15 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/backoff"
 )
 
 // The present of a watch is the position at which another watch of its keys would start from now. It
 // covers every acknowledged write, and stays valid through splits and merges like any token (ADR 0088).
 
-// The pause between two polls for positions doubles between these bounds.
-const (
-	minPollPause = 2 * time.Millisecond
-	maxPollPause = 250 * time.Millisecond
-)
+// pollBackoff spaces out the polls for positions.
+var pollBackoff = backoff.Policy{First: 2 * time.Millisecond, Longest: 250 * time.Millisecond}
 
 // UntilNow makes a watch end without an error once it has delivered every write that was acknowledged
 // before it began. Use it with [From] or [Since]. The last notification is a [Progress] with the token
@@ -68,8 +67,8 @@ func (w *watch) stopAtEnd() {
 // whenQueued calls then, under the lock of the watch, once every change up to goal is in the queue.
 // It returns without doing so if the watch ends first.
 func (w *watch) whenQueued(goal Token, then func()) {
-	pause := minPollPause
-	timer := time.NewTimer(pause)
+	polls := 1
+	timer := time.NewTimer(pollBackoff.Pause(polls))
 	defer timer.Stop()
 	for poll := true; ; {
 		moved := w.checkGoal(goal, poll, then)
@@ -80,8 +79,9 @@ func (w *watch) whenQueued(goal Token, then func()) {
 		case <-moved:
 			poll = false
 		case <-timer.C: // KV.Watch has no polls, and its progress wakes nobody
-			poll, pause = true, min(2*pause, maxPollPause)
-			timer.Reset(pause)
+			poll = true
+			polls++
+			timer.Reset(pollBackoff.Pause(polls))
 		case <-w.ctx.Done():
 			return
 		case <-w.client.closing:

@@ -10,13 +10,11 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/internal/clienterr"
+	"github.com/ringfort/ringfort/internal/backoff"
 )
 
-// The pause before a new listing doubles between these bounds while attempts keep failing.
-const (
-	minPause = 100 * time.Millisecond
-	maxPause = 10 * time.Second
-)
+// listBackoff spaces out the listings while attempts keep failing.
+var listBackoff = backoff.Policy{First: 100 * time.Millisecond, Longest: 10 * time.Second}
 
 // replayPause is how long a mirror that was too far behind only tries to list its keys. Another replay
 // could fill a slow connection, and make every listing time out.
@@ -41,13 +39,14 @@ type follower struct {
 
 // run returns the reason why the mirror cannot continue.
 func (f *follower) run(ctx context.Context) error {
-	for pause := minPause; ctx.Err() == nil; pause = min(2*pause, maxPause) {
+	for failures := 1; ctx.Err() == nil; failures++ {
 		began := time.Now()
 		err := f.list(ctx)
 		if err == nil {
 			listed := time.Now()
-			if err = f.followAndMonitor(ctx, listed.Sub(began)); time.Since(listed) > maxPause {
-				pause = minPause
+			err = f.followAndMonitor(ctx, listed.Sub(began))
+			if time.Since(listed) > listBackoff.Longest {
+				failures = 1
 			}
 			if errors.Is(err, ErrBehind) || errors.Is(err, client.ErrCompacted) {
 				f.gaveUp = time.Now()
@@ -57,7 +56,7 @@ func (f *follower) run(ctx context.Context) error {
 			return err
 		}
 		f.setErr(err)
-		f.pause(ctx, pause/2+rand.N(pause/2))
+		f.pause(ctx, listBackoff.Jittered(failures, rand.Uint64N))
 	}
 	return ctx.Err()
 }
@@ -78,7 +77,7 @@ func (f *follower) onlyDemoted(ctx context.Context, err error) bool {
 	if !errors.Is(err, client.ErrWrongCluster) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxPause)
+	ctx, cancel := context.WithTimeout(ctx, listBackoff.Longest)
 	defer cancel()
 	for _, err = range f.client.Watch(ctx, f.keys, client.FromNow(), client.AnyType()) {
 		break

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/atomicfile"
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/platform"
 )
@@ -183,15 +184,12 @@ func (c *Cluster) lock(ctx context.Context) (unlock func(), err error) {
 	return lockFile(ctx, filepath.Join(c.dir, "lock"))
 }
 
-const (
-	pollFirst = 5 * time.Millisecond
-	pollMax   = 200 * time.Millisecond
-)
+var pollBackoff = backoff.Policy{First: 5 * time.Millisecond, Longest: 200 * time.Millisecond}
 
 // poll calls check until it says done, returns an error, or ctx ends, with
 // growing pauses between calls.
 func poll(ctx context.Context, check func() (done bool, err error)) error {
-	for wait := pollFirst; ; wait = min(2*wait, pollMax) {
+	for failures := 1; ; failures++ {
 		done, err := check()
 		if done || err != nil {
 			return err
@@ -199,7 +197,7 @@ func poll(ctx context.Context, check func() (done bool, err error)) error {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(wait):
+		case <-time.After(pollBackoff.Pause(failures)):
 		}
 	}
 }

@@ -35,7 +35,7 @@ type replicaSum struct {
 // Step makes one attempt to compare the next range, and returns the result of all ranges so far.
 // That is Equal only after the last one. If advanced is false, the next Step repeats the range.
 func (p *Pass) Step(ctx context.Context, c Replicas, shard Shard) (result Result, advanced bool) {
-	result, advanced, _ = p.step(ctx, c, shard, firstTimeout)
+	result, advanced, _ = p.step(ctx, c, shard, roundTimeouts.First)
 	return p.qualify(result), advanced
 }
 

@@ -5,17 +5,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
-// Replicas have firstTimeout to come to the entry once it is written. The timeout doubles
-// from round to round, up to maxTimeout, and so does the pause between them: each round
-// writes an entry to the shards that are left.
-const (
-	firstTimeout = 5 * time.Second
-	maxTimeout   = 5 * time.Minute
-	firstPause   = 250 * time.Millisecond
-	longestPause = 5 * time.Second
+// The time that replicas have to come to the entry doubles from round to round, and so does the pause
+// between rounds: each writes an entry to the shards that are left.
+var (
+	roundTimeouts = backoff.Policy{First: 5 * time.Second, Longest: 5 * time.Minute}
+	roundBackoff  = backoff.Policy{First: 250 * time.Millisecond, Longest: 5 * time.Second}
 )
 
 // Run verifies the shards that c names concurrently, and resumes those that could not be
@@ -31,10 +29,10 @@ func Run(ctx context.Context, c Cluster, done func(Result)) (*Report, error) {
 	for _, shard := range shards {
 		r.jobs = append(r.jobs, &job{Shard: shard})
 	}
-	for timeout, pause := firstTimeout, firstPause; ; timeout, pause = min(2*timeout, maxTimeout), min(2*pause, longestPause) {
-		r.round(ctx, c, timeout)
+	for round := 1; ; round++ {
+		r.round(ctx, c, roundTimeouts.Pause(round))
 		open := slices.ContainsFunc(r.jobs, func(j *job) bool { return !j.settled })
-		if !open && len(r.strays()) == 0 || clock.Sleep(ctx, pause) != nil {
+		if !open && len(r.strays()) == 0 || clock.Sleep(ctx, roundBackoff.Pause(round)) != nil {
 			return r.report(), nil
 		}
 		if now, err := c.Shards(ctx); err == nil { // otherwise the next attempt says what is wrong

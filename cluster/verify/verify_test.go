@@ -142,7 +142,7 @@ func run(t *testing.T, f *fakeCluster, timeout time.Duration) (r *Report, settle
 	if f.live != 0 {
 		t.Errorf("%d waits go on after the end", f.live)
 	}
-	if limit := 2 * (8 + int(timeout/longestPause)); f.ids > limit {
+	if limit := 2 * (8 + int(timeout/roundBackoff.Longest)); f.ids > limit {
 		t.Errorf("%d entries were written in %s", f.ids, timeout)
 	}
 	return r, settled

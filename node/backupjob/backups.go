@@ -11,6 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 )
@@ -34,7 +35,8 @@ func (r *runner) backUp(ctx context.Context) {
 		// The recording must begin before the first backup (BS7), but its failure must not prevent backups.
 		pause(ctx, r.segmentInterval(), r.started)
 	}
-	for retry := minRetry; ctx.Err() == nil; {
+	retries := backoff.Policy{First: minRetry, Longest: min(every, maxRetry)}
+	for failures := 0; ctx.Err() == nil; {
 		if r.replaced() { // its data must get no new dates, and must not be pruned
 			pause(ctx, followRetry, nil)
 		} else if wait := r.untilDue(every); wait > 0 {
@@ -48,10 +50,10 @@ func (r *runner) backUp(ctx context.Context) {
 			if !unreachable && !errors.Is(err, errNoMarker) && !errors.Is(err, errNoResponse) {
 				wake.Up(r.pruning) // the location may be full, which every store reports differently
 			}
-			pause(ctx, retry, nil)
-			retry = max(minRetry, min(2*retry, every, maxRetry))
+			failures++
+			pause(ctx, retries.Pause(failures), nil)
 		} else {
-			retry = minRetry
+			failures = 0
 			wake.Up(r.pruning)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/leadersearch"
@@ -27,10 +28,11 @@ const (
 	// for yieldFor, because the cause may be one of its own links.
 	yieldAfter = 5
 	yieldFor   = 5 * pollEvery
-	// A stopping node retries the release of its lease after pauses that double within these bounds.
-	minReleaseRetry = 25 * time.Millisecond
-	maxReleaseRetry = 200 * time.Millisecond
+	// releaseRetries is how often a stopping node retries the release of its lease.
+	releaseRetries = 4
 )
+
+var releaseBackoff = backoff.Policy{First: 25 * time.Millisecond, Longest: 200 * time.Millisecond}
 
 // candidate acquires, renews and releases the lease. It belongs to one goroutine.
 type candidate struct {
@@ -61,7 +63,7 @@ func (c *candidate) run(ctx context.Context) {
 	defer cancel()
 	err := c.step(ctx, true)
 	// The node may just have handed the system shard over to a leader that is not ready yet.
-	for wait := minReleaseRetry; err != nil && wait <= maxReleaseRetry && clock.Sleep(ctx, wait) == nil; wait *= 2 {
+	for failures := 1; err != nil && failures <= releaseRetries && clock.Sleep(ctx, releaseBackoff.Pause(failures)) == nil; failures++ {
 		err = c.step(ctx, true)
 	}
 	if err != nil {

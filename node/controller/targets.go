@@ -5,12 +5,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// A node receives no replicas for avoidFor after a move to it has failed. That doubles with each further
-// failure, or two bad nodes could take turns forever.
-const avoidFor, maxAvoidFor = time.Minute, 8 * time.Minute
+// avoidFor is how long a node receives no replicas after a move to it has failed. That doubles with each
+// further failure, or two bad nodes could take turns forever.
+var avoidFor = backoff.Policy{First: time.Minute, Longest: 8 * time.Minute}
 
 // targets remembers the nodes and learners that have failed to receive replicas. It is safe for concurrent
 // use, and the zero value is ready for use.
@@ -22,7 +23,7 @@ type targets struct {
 
 type failure struct {
 	at    time.Time
-	pause time.Duration
+	count int
 }
 
 // learnerLink is the connection to a learner from the controller, or from its shard's leader.
@@ -48,8 +49,8 @@ func (t *targets) failed(node shardmap.NodeID, now time.Time) {
 	if t.failures == nil {
 		t.failures = make(map[shardmap.NodeID]failure)
 	}
-	if last := t.failures[node]; now.Sub(last.at) >= last.pause {
-		t.failures[node] = failure{now, min(max(2*last.pause, avoidFor), maxAvoidFor)}
+	if last := t.failures[node]; now.Sub(last.at) >= avoidFor.Pause(last.count) {
+		t.failures[node] = failure{now, last.count + 1}
 	}
 }
 
@@ -63,7 +64,7 @@ func (t *targets) avoids(node shardmap.NodeID, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.failures[node]
-	return now.Sub(last.at) < last.pause
+	return now.Sub(last.at) < avoidFor.Pause(last.count)
 }
 
 func (t *targets) observe(link learnerLink, works bool, now time.Time) {

@@ -54,7 +54,7 @@ func (r Request) Final(err error) bool {
 func (t *Tracker) Call(ctx context.Context, r Request, send func(context.Context, shardmap.NodeID) error) error {
 	began := time.Now()
 	var best error
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	for failures := 1; ; failures++ {
 		changed := t.Changed()
 		err := t.round(ctx, r, send)
 		if r.Final(err) {
@@ -68,7 +68,7 @@ func (t *Tracker) Call(ctx context.Context, r Request, send func(context.Context
 		}
 		select {
 		case <-changed:
-		case <-time.After(pause):
+		case <-time.After(searchBackoff.Pause(failures)):
 		case <-ctx.Done():
 			return best
 		}

@@ -3,6 +3,7 @@ package leadersearch
 import (
 	"time"
 
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -12,11 +13,11 @@ const (
 	attemptTimeout = 1500 * time.Millisecond
 	// The first retries need no pause, because a refusal usually says where to go.
 	quickRetries = 3
-	minPause     = 10 * time.Millisecond
-	maxPause     = 200 * time.Millisecond
 	// cutOffWait is how long a search lasts on a node that is cut off. Its links may just be returning.
 	cutOffWait = 500 * time.Millisecond
 )
+
+var searchBackoff = backoff.Policy{First: 10 * time.Millisecond, Longest: 200 * time.Millisecond}
 
 // Search is the state of one request's search. The zero value is ready to use.
 type Search struct {
@@ -31,7 +32,7 @@ type Search struct {
 	last    shardmap.NodeID // chosen for the previous attempt, which has failed
 	turn    int             // position among the replicas
 	retries int
-	pause   time.Duration
+	pauses  int           // since they were last reset
 	paused  time.Duration // the sum of all pauses
 	began   time.Time
 
@@ -89,10 +90,11 @@ func (s *Search) Timeout(now time.Time) time.Duration {
 // of a new leader.
 func (s *Search) Pause() time.Duration {
 	if s.retries++; s.retries > quickRetries {
-		s.pause = min(max(2*s.pause, minPause), maxPause)
+		s.pauses++
 	}
-	s.paused += s.pause
-	return s.pause
+	pause := searchBackoff.Pause(s.pauses)
+	s.paused += pause
+	return pause
 }
 
 // Moved tells the search that the request now belongs to another shard, which the node that has just
@@ -113,7 +115,7 @@ func (s *Search) unavailable(shard shardmap.ShardID) {
 	}
 	if followed != s.awaited { // The pauses have grown during the election, but a new leader is soon ready.
 		s.awaited = followed
-		s.pause = 0
+		s.pauses = 0
 	}
 	s.found()
 }

@@ -7,15 +7,15 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
+// joinBackoff spaces out the attempts that leave something to do.
+var joinBackoff = backoff.Policy{First: 100 * time.Millisecond, Longest: 5 * time.Second}
+
 const (
-	// minJoinPause and maxJoinPause bound the pause between two attempts; it doubles from
-	// one to the other while an attempt leaves something to do.
-	minJoinPause = 100 * time.Millisecond
-	maxJoinPause = 5 * time.Second
 	// seedsTimeout is how long the nodes of --join may be silent before the log says so, and
 	// seedsReminder how long until it does again.
 	seedsTimeout  = 3 * time.Second
@@ -29,8 +29,8 @@ const (
 // joins their cluster if it belongs to none, starts a plan that others have started, and
 // keeps its entry in the registry up to date. It waits while there is nothing to do.
 func (a *Agent) Run(ctx context.Context) {
-	pause, began, told := minJoinPause, time.Now(), time.Time{}
-	var registered time.Time
+	failures, began := 0, time.Now()
+	var told, registered time.Time
 	for {
 		changed, mapChanged := a.o.Changed.Next(), a.o.Maps.Changed()
 		done := a.joinOnce(ctx, &registered)
@@ -41,17 +41,17 @@ func (a *Agent) Run(ctx context.Context) {
 		}
 		var again <-chan time.Time
 		if !done {
-			again = time.After(pause/2 + rand.N(pause))
-			pause = min(2*pause, maxJoinPause)
+			failures++
+			again = time.After(joinBackoff.Jittered(failures, rand.Uint64N))
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-again:
 		case <-changed:
-			pause = minJoinPause
+			failures = 0
 		case <-mapChanged:
-			pause = minJoinPause
+			failures = 0
 		}
 	}
 }

@@ -4,18 +4,16 @@ import (
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/raftstore/group/readindex"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-const (
-	// campaignPoll is how soon the others are asked again at first: a split's new shard has
-	// callers that wait. Each pause is twice as long, up to campaignPause.
-	campaignPoll  = time.Millisecond
-	campaignPause = 16 * time.Millisecond
-	campaignTries = 64
-)
+// campaignBackoff is how soon the others are asked again: a split's new shard has callers that wait.
+var campaignBackoff = backoff.Policy{First: time.Millisecond, Longest: 16 * time.Millisecond}
+
+const campaignTries = 64
 
 // Campaign makes a replica of a new shard, which was created in the given term, stand for election
 // without waiting for the election timeout. It does not block.
@@ -24,8 +22,8 @@ func (g *Group) Campaign(term uint64) { g.workers.Go(func() { g.campaignOnceCrea
 // campaignOnceCreated campaigns as soon as a majority of the new shard's replicas run,
 // or leaves it to the election timeout after about a second.
 func (g *Group) campaignOnceCreated(term uint64) {
-	rec, pause := g.Record(), campaignPoll
-	for range campaignTries {
+	rec := g.Record()
+	for try := range campaignTries {
 		if g.role.Raft().CurrentTerm() != term {
 			return // somebody campaigned already
 		}
@@ -36,8 +34,7 @@ func (g *Group) campaignOnceCreated(term uint64) {
 		select {
 		case <-g.closing:
 			return
-		case <-time.After(pause):
-			pause = min(2*pause, campaignPause)
+		case <-time.After(campaignBackoff.Pause(try + 1)):
 		}
 	}
 }

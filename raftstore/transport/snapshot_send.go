@@ -14,6 +14,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
@@ -99,8 +100,8 @@ func (g *Group) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress,
 	return nil
 }
 
-// firstOfferPause is how soon an offer is made again at first.
-const firstOfferPause = 100 * time.Millisecond
+// offerBackoff is how soon an offer is made again.
+var offerBackoff = backoff.Policy{First: 100 * time.Millisecond, Longest: time.Second}
 
 // outgoing is one snapshot on its way to one replica.
 type outgoing struct {
@@ -146,7 +147,7 @@ func (o *outgoing) send(stop <-chan struct{}) (*peerv1.InstallSnapshotResult, er
 	o.enter()
 	defer o.leave()
 	o.until = time.Now().Add(offerTimeout)
-	for pause := firstOfferPause; ; pause = min(2*pause, maxBackoff) {
+	for failures := 1; ; failures++ {
 		conn, err := o.connect(time.Until(o.until))
 		if err != nil {
 			return nil, err
@@ -154,6 +155,7 @@ func (o *outgoing) send(stop <-chan struct{}) (*peerv1.InstallSnapshotResult, er
 		result, admitted, err := o.attempt(conn)
 		full := kverr.KindOf(err) == kverr.NoSpace
 		o.follower.setNoSpace(full)
+		pause := offerBackoff.Pause(failures)
 		switch {
 		case errors.Is(err, errSourceFailed): // chooseView decides when to give the source up
 			o.until, o.failingSince = time.Now().Add(offerTimeout), cmp.Or(o.failingSince, time.Now())
@@ -219,7 +221,7 @@ func (o *outgoing) commitSplit() error {
 func (o *outgoing) connect(limit time.Duration) (*grpc.ClientConn, error) {
 	ctx, cancel := context.WithTimeoutCause(o.ctx, limit, errLate(o.node, offerTimeout))
 	defer cancel()
-	for pause := firstOfferPause; ; pause = min(2*pause, maxBackoff) {
+	for failures := 1; ; failures++ {
 		conn, err := o.g.net.opts.Dial(ctx, o.node)
 		if err == nil {
 			for state := conn.GetState(); state != connectivity.Ready; state = conn.GetState() {
@@ -231,7 +233,7 @@ func (o *outgoing) connect(limit time.Duration) (*grpc.ClientConn, error) {
 			return conn, nil
 		}
 		// Its address may be about to be learnt.
-		if ctx.Err() != nil || clock.Sleep(o.ctx, pause) != nil {
+		if ctx.Err() != nil || clock.Sleep(o.ctx, offerBackoff.Pause(failures)) != nil {
 			return nil, errDown(o.node, err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/linkhealth"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
@@ -238,8 +239,7 @@ func (l *link) failLocked(cause error, which func(*call) bool) {
 // kept, and tries again, ever more slowly up to once a second, while it fails.
 func (l *link) run() {
 	defer l.close()
-	backoff := newBackoff(l.net.opts.Self, l.node, l.lane)
-	backoff.woken = l.woken
+	failures, spread := 0, newSpread(l.net.opts.Self, l.node, l.lane)
 	var warning linkWarning
 	for l.awaitDemand() {
 		start := time.Now()
@@ -249,7 +249,7 @@ func (l *link) run() {
 		}
 		why := wire.ErrorFromStatus(err, wire.Unsent)
 		if opened {
-			backoff.reset()
+			failures = 0
 			warning.last = time.Time{}
 		} else {
 			why = cmp.Or(l.net.failure(l.node), why)
@@ -258,7 +258,8 @@ func (l *link) run() {
 		if warning.due(why, time.Now()) {
 			l.net.opts.Logger.Warn("no stream to peer", "peer", l.node, "lane", l.lane.String(), "err", why)
 		}
-		if !backoff.sleep(l.life, start) {
+		failures++
+		if !l.sleep(start, linkBackoff.Jittered(failures, spread.Uint64N)) {
 			return
 		}
 	}
@@ -395,43 +396,29 @@ func sendAll(ctx context.Context, out *outbox, stream envelopeSender, leaving fu
 	}
 }
 
-// retryBackoff spaces out attempts to reach one peer.
-type retryBackoff struct {
-	spread *rand.Rand
-	next   time.Duration
-	woken  <-chan struct{} // ends it early
-}
+// linkBackoff is the time from the beginning of one attempt to reach a peer to that of the next.
+var linkBackoff = backoff.Policy{First: 20 * time.Millisecond, Longest: time.Second}
 
-const (
-	minBackoff = 20 * time.Millisecond
-	maxBackoff = time.Second
-)
-
-// newBackoff spreads pairs of nodes over time. It needs no randomness for that,
-// only to differ from pair to pair.
-func newBackoff(self, peer shardmap.NodeID, lane peerv1.Lane) *retryBackoff {
+// newSpread returns the source of a link's jitter. It needs no randomness, only to differ from pair to pair.
+func newSpread(self, peer shardmap.NodeID, lane peerv1.Lane) *rand.Rand {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(self))
 	_, _ = h.Write([]byte{'>'})
 	_, _ = h.Write([]byte(peer))
-	return &retryBackoff{spread: rand.New(rand.NewPCG(h.Sum64(), uint64(lane))), next: minBackoff}
+	return rand.New(rand.NewPCG(h.Sum64(), uint64(lane)))
 }
 
-func (p *retryBackoff) reset() { p.next = minBackoff }
-
-// sleep lets between half and all of a time pass since the last attempt began.
-// The time doubles. It answers false when ctx ends.
-func (p *retryBackoff) sleep(ctx context.Context, since time.Time) bool {
-	wait := p.next/2 + time.Duration(p.spread.Int64N(int64(p.next/2)))
-	p.next = min(2*p.next, maxBackoff)
-	timer := time.NewTimer(time.Until(since.Add(wait)))
+// sleep lets a pause pass since the last attempt began, unless the link is woken. It returns false if the
+// link's life ends.
+func (l *link) sleep(began time.Time, pause time.Duration) bool {
+	timer := time.NewTimer(pause - time.Since(began))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 		return true
-	case <-p.woken:
+	case <-l.woken:
 		return true
-	case <-ctx.Done():
+	case <-l.life.Done():
 		return false
 	}
 }

@@ -279,32 +279,24 @@ func (s gatedSender) Send(e *peerv1.Envelope) error {
 	return nil
 }
 
-// TestBackoff: attempts slow down to one a second, and pairs differ.
-func TestBackoff(t *testing.T) {
+func TestAnAttemptCountsTowardThePauseAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newBackoff("n1", "n2", peerv1.Lane_LANE_LOG)
-		for i := range 20 {
-			start := time.Now()
-			p.sleep(t.Context(), start)
-			full := min(minBackoff<<min(i, 10), maxBackoff)
-			if d := time.Since(start); d < full/2 || d > full {
-				t.Errorf("pause %d took %s, expected %s to %s", i, d, full/2, full)
-			}
-		}
-		start := time.Now()
-		time.Sleep(2 * maxBackoff)
-		if again := time.Now(); !p.sleep(t.Context(), start) || time.Since(again) != 0 {
-			t.Errorf("waited another %s after an attempt that took longer than the pause", time.Since(again))
-		}
-		seen := map[time.Duration]bool{}
-		for i := range 10 {
-			p := newBackoff("n1", shardmap.NodeID(fmt.Sprint("n", i)), peerv1.Lane_LANE_LOG)
-			start := time.Now()
-			p.sleep(t.Context(), start)
-			seen[time.Since(start)] = true
-		}
-		if len(seen) < 9 {
-			t.Errorf("10 pairs have only %d different pauses", len(seen))
+		l, began := &link{life: t.Context()}, time.Now()
+		time.Sleep(time.Second)
+		l.sleep(began, 3*time.Second)
+		if got := time.Since(began); got != 3*time.Second {
+			t.Errorf("the next attempt began %v after the last, want 3s", got)
 		}
 	})
+}
+
+func TestPairsOfNodesPauseDifferently(t *testing.T) {
+	seen := map[time.Duration]bool{}
+	for i := range 10 {
+		spread := newSpread("n1", shardmap.NodeID(fmt.Sprint("n", i)), peerv1.Lane_LANE_LOG)
+		seen[linkBackoff.Jittered(1, spread.Uint64N)] = true
+	}
+	if len(seen) < 9 {
+		t.Errorf("10 pairs have only %d different pauses", len(seen))
+	}
 }

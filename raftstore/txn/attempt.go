@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -103,8 +104,9 @@ func (a *attempt) begin(ctx context.Context, home Shard, own *fragment, step *st
 		op.Prepaid, op.Measured = true, false
 	}
 	res, err := home.Apply(ctx, op)
-	for pause := retryPause; err == nil && res.Verdict == state.Committed; pause = min(2*pause, recoverEvery) { // TX4
-		if err = clock.Sleep(ctx, pause); err == nil {
+	polls := backoff.Policy{First: retryPause, Longest: recoverEvery}
+	for n := 1; err == nil && res.Verdict == state.Committed; n++ { // TX4
+		if err = clock.Sleep(ctx, polls.Pause(n)); err == nil {
 			res, err = home.Apply(ctx, op)
 		}
 		if err != nil {

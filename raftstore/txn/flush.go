@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/feature"
@@ -38,11 +39,13 @@ func (c *Coordinator) Flush(ctx context.Context, databases state.Databases, slot
 		return err
 	}
 	deadline := time.Now().Add(flushTimeout)
-	for pause := retryPause; ; pause = min(2*pause, time.Second) {
+	retries := backoff.Policy{First: retryPause, Longest: time.Second}
+	for failures := 1; ; failures++ {
 		f := &flush{attempt: attempt{Coordinator: c, id: c.newAttempt(), deadline: deadline}, databases: databases}
 		err := f.run(ctx, slots)
 		f.cleanUp(ctx)
 		c.release(f.id)
+		pause := retries.Pause(failures)
 		switch {
 		case err == nil, kverr.KindOf(err) == kverr.OutcomeUnknown && f.entered, kverr.KindOf(err) == kverr.WrongCluster:
 			return err
@@ -144,12 +147,13 @@ func (f *flush) lockAll(ctx context.Context) error {
 
 // awaitVote asks again until the transactions that had locks before the flush have ended.
 func (f *flush) awaitVote(ctx context.Context, p *flushPiece) error {
-	for pause := time.Millisecond; !p.voted; pause = min(2*pause, recoverEvery) {
+	polls := backoff.Policy{First: time.Millisecond, Longest: recoverEvery}
+	for n := 1; !p.voted; n++ {
 		err := f.lock(ctx, p, state.Step{Kind: state.StepLockFlush})
 		if err != nil && !errors.Is(err, kverr.OutcomeUnknown) && !errors.Is(err, kverr.Overloaded) {
 			return err
 		}
-		if !p.voted && clock.Sleep(ctx, pause) != nil {
+		if !p.voted && clock.Sleep(ctx, polls.Pause(n)) != nil {
 			return cmp.Or(err, errors.New("a transaction has kept its locks for too long; see kvctl cluster status"))
 		}
 	}

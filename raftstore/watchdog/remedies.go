@@ -8,19 +8,16 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-const (
-	// remedyEvery is how soon a remedy may be repeated at first; the time doubles with
-	// each repetition, up to remedyEveryMax, and is as at first again when the remedy
-	// was not needed for four times as long.
-	remedyEvery    = time.Minute
-	remedyEveryMax = time.Hour
-)
+// remedyBackoff is how soon a remedy may be repeated. It starts again when the remedy was not needed for
+// four times as long.
+var remedyBackoff = backoff.Policy{First: time.Minute, Longest: time.Hour}
 
 // outcome says what became of a remedy that was begun.
 type outcome uint8
@@ -30,20 +27,19 @@ const (
 	acted
 )
 
-// backoff spaces out one remedy of one replica.
-type backoff struct {
+// repeats spaces out one remedy of one replica.
+type repeats struct {
 	last  time.Time
-	every time.Duration
+	count int
 }
 
-func (b *backoff) allows(now time.Time) bool { return b.every == 0 || now.Sub(b.last) >= b.every }
+func (b *repeats) allows(now time.Time) bool { return now.Sub(b.last) >= remedyBackoff.Pause(b.count) }
 
-func (b *backoff) spend(now time.Time) {
-	if b.every == 0 || now.Sub(b.last) > 4*b.every {
-		b.every = remedyEvery
-	} else {
-		b.every = min(2*b.every, remedyEveryMax)
+func (b *repeats) spend(now time.Time) {
+	if now.Sub(b.last) > 4*remedyBackoff.Pause(b.count) {
+		b.count = 0
 	}
+	b.count++
 	b.last = now
 }
 
@@ -52,7 +48,7 @@ func (b *backoff) spend(now time.Time) {
 func (w *Watchdog) apply(c *replicaCheck, what remedy, now time.Time, stood time.Duration, do func() outcome) bool {
 	b := c.backoffs[what]
 	if b == nil {
-		b = new(backoff)
+		b = new(repeats)
 		c.backoffs[what] = b
 	}
 	if !b.allows(now) {

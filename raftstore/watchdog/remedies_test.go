@@ -7,7 +7,7 @@ import (
 
 func TestBackoff(t *testing.T) {
 	start := time.Unix(1000, 0)
-	b := &backoff{}
+	b := &repeats{}
 	at := start
 	for i, every := range []time.Duration{1, 2, 4, 8, 16, 32, 60, 60} {
 		if !b.allows(at) {

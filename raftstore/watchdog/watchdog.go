@@ -76,7 +76,7 @@ type replicaCheck struct {
 	moved      time.Time // when one of the two last rose, or there was nothing to wait for
 	asked      time.Time // when raft was last asked for its transfer flag
 	followers  map[raft.ServerID]*stuckFollower
-	backoffs   map[remedy]*backoff
+	backoffs   map[remedy]*repeats
 }
 
 // stuckFollower is a follower that has less than its leader and does not move.
@@ -205,7 +205,7 @@ func (w *Watchdog) forgetRemoved(groups []*group.Group) {
 func (w *Watchdog) examine(g *group.Group, now time.Time) {
 	c := w.checks[g.Shard()]
 	if c == nil {
-		c = &replicaCheck{backoffs: make(map[remedy]*backoff)}
+		c = &replicaCheck{backoffs: make(map[remedy]*repeats)}
 		w.checks[g.Shard()] = c
 	}
 	// A muted replica is the stall detector's.

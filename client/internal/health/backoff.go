@@ -3,6 +3,8 @@ package health
 import (
 	"sync"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/backoff"
 )
 
 // This file keeps pings rare while responses are slow. They would otherwise add to an overload, and more
@@ -49,17 +51,21 @@ func (t *ResponseTimes) lateAfter(now time.Duration) time.Duration {
 }
 
 // verifications backs off for as long as the trouble continues.
-type verifications struct{ next, pause time.Duration }
+type verifications struct {
+	next  time.Duration
+	count int // while it has continued
+}
 
 func (v *verifications) allow(now, leastPause time.Duration) bool {
 	if now < v.next {
 		return false
 	}
-	if now >= v.next+v.pause {
-		v.pause = 0
+	policy := backoff.Policy{First: max(minVerifyPause, leastPause), Longest: maxVerifyPause}
+	if now >= v.next+policy.Pause(v.count) {
+		v.count = 0
 	}
-	v.pause = max(minVerifyPause, leastPause, min(2*v.pause, maxVerifyPause))
-	v.next = now + v.pause
+	v.count++
+	v.next = now + policy.Pause(v.count)
 	return true
 }
 

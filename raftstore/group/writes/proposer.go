@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/lease"
@@ -36,7 +37,8 @@ const deposedGrace = 500 * time.Millisecond
 // first. Raft may refuse the entry through the future that nobody reads, while a transfer of an earlier
 // term still counts as in progress, so it is proposed until one is applied.
 func (w *Writer) CommitFirstEntry(t *role.Leadership) bool {
-	wait := max(firstEntryTimeout, w.shared.Roles.ElectionTime())
+	waits := backoff.Policy{First: max(firstEntryTimeout, w.shared.Roles.ElectionTime()), Longest: maxFirstEntryTimeout}
+	timeouts := 0
 	for committed := false; !committed; {
 		p := w.propose(t, nil, 0, 0, time.Now())
 		if p == nil {
@@ -45,9 +47,9 @@ func (w *Writer) CommitFirstEntry(t *role.Leadership) bool {
 		select {
 		case <-p.done:
 			committed = p.committed
-		case <-time.After(wait):
+		case <-time.After(waits.Pause(timeouts + 1)):
 			w.proposals.forget(p) // it carries no writes, so nobody waits for its outcome
-			wait = min(2*wait, maxFirstEntryTimeout)
+			timeouts++
 		case <-t.Done():
 			return false
 		}

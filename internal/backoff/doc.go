@@ -1,0 +1,2 @@
+// Package backoff computes the pauses between attempts that keep failing.
+package backoff
