@@ -196,8 +196,8 @@ bank-backups: ## restore N backups and N points in time of a bank under cross-sh
 	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -run TestRestores -contract.backups $(or $(N),50) -contract.seed $(or $(SEED),0)
 
 .PHONY: upgrade
-upgrade: ## upgrade clusters of each release node by node, killing nodes and going back half way (ROUNDS=20 SEED=1 FROM=all)
-	$(GO) test -count=1 -v -timeout 120m ./tests/gate/upgrade -upgrade.from $(or $(FROM),all) -upgrade.rounds $(or $(ROUNDS),20) -upgrade.seed $(or $(SEED),1)
+upgrade: ## upgrade a cluster of the last release node by node, killing nodes and going back half way (ROUNDS=20 SEED=1)
+	$(GO) test -count=1 -v -timeout 120m ./tests/gate/upgrade -upgrade.rounds $(or $(ROUNDS),20) -upgrade.seed $(or $(SEED),1)
 
 REDISTEST = cd tests/redis && PATH="$$PATH:$(CURDIR)/bin" $(GO) test -vet=off -count=1 -v -timeout 30m
 

@@ -23,14 +23,21 @@ type Cluster struct {
 // Their files stay in dir.
 func New(t *testing.T, dir string, cfg local.Config) *Cluster {
 	t.Helper()
-	nodes, err := local.At(dir)
-	Check(t, err)
-	c := &Cluster{nodes, NewOperator(t, nodes.Endpoints)}
-	t.Cleanup(c.end)
+	c := At(t, dir)
 	c.Apply(cfg)
 	if certs := c.Certs(); certs != "" {
 		c.Env = []string{"RINGFORT_CERTS=" + certs}
 	}
+	return c
+}
+
+// At is like New, but starts no node.
+func At(t *testing.T, dir string) *Cluster {
+	t.Helper()
+	nodes, err := local.At(dir)
+	Check(t, err)
+	c := &Cluster{nodes, NewOperator(t, nodes.Endpoints)}
+	t.Cleanup(c.end)
 	return c
 }
 

@@ -26,6 +26,9 @@ var Releases = []Release{
 	{"0.5.0", "3d2d5c2", 5}, {"0.6.0", "c97c766", 6}, {"0.7.0", "72d4096", 7}, {"0.8.0", "c936eb8", 8},
 }
 
+// LastRelease returns the only release from which a cluster can be upgraded node by node.
+func LastRelease() Release { return Releases[len(Releases)-1] }
+
 // buildRelease builds the commit $0 into $1/bin. Releases that require Raft v1.8.0 are built with
 // v1.7.3 instead; go.mod explains the other edits.
 const buildRelease = `set -e

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
@@ -40,22 +41,15 @@ type upgrade struct {
 	kills bool   // nodes are killed, and not stopped
 }
 
-func TestEachReleaseIsUpgraded(t *testing.T) {
-	releases := slices.DeleteFunc(slices.Clone(harness.Releases), func(r harness.Release) bool { return *from != "all" && *from != r.Version })
-	if len(releases) == 0 {
-		t.Fatalf("-upgrade.from: %s is not a release; the releases are %v", *from, harness.Releases)
+func TestTheLastReleaseIsUpgradedNodeByNode(t *testing.T) {
+	release := harness.LastRelease()
+	older := release.Build(t, "./cmd/kvctl")
+	if *rounds == 0 {
+		start(t, older, false).run(release.Level, rand.New(rand.NewPCG(*seedWanted, 0)))
 	}
-	for _, release := range releases {
-		t.Run(release.Version, func(t *testing.T) {
-			older := release.Build(t, "./cmd/kvctl")
-			if *rounds == 0 {
-				start(t, older, false).run(release.Level, rand.New(rand.NewPCG(*seedWanted, 0)))
-			}
-			for i := range *rounds {
-				t.Run(fmt.Sprint(i+1), func(t *testing.T) {
-					start(t, older, true).run(release.Level, rand.New(rand.NewPCG(*seedWanted, uint64(i+1)<<32)))
-				})
-			}
+	for i := range *rounds {
+		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
+			start(t, older, true).run(release.Level, rand.New(rand.NewPCG(*seedWanted, uint64(i+1)<<32)))
 		})
 	}
 }
@@ -64,11 +58,9 @@ func TestEachReleaseIsUpgraded(t *testing.T) {
 // nothing to finish, and the way back stays open.
 func (u *upgrade) run(level int, r *rand.Rand) {
 	t, today := u.t, harness.Program(u.t, "kvnode")
-	hasCollections := level >= shardmap.CollectionLevel
 	sameLevel := level == shardmap.NewestLevel
-	inManual := level == shardmap.NewestLevel-1 // the manual shows this upgrade
 	u.fill()
-	finishLoad := u.load(r, hasCollections)
+	finishLoad := u.load(r)
 	names := []string{"n1", "n2", "n3"}
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	u.replace(names[0], today)
@@ -79,9 +71,7 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 		mixed := u.Kvctl("cluster", "upgrade")
 		mixed.Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
 			fmt.Sprintf("has level %d. Disabled until level %d: .*%s", level, shardmap.NewestLevel, regexp.QuoteMeta(feature.AddedAt(level + 1)[0].Name)))
-		if inManual {
-			harness.Check(t, manual.Check("upgrade-mixed", strings.ReplaceAll(mixed.Stdout, "-dev", "")))
-		}
+		harness.Check(t, manual.Check("upgrade-mixed", strings.ReplaceAll(mixed.Stdout, "-dev", "")))
 	}
 	for _, leader := range names[1:] { // of today's build, then of the release
 		harness.Eventually(t, leader+" leads the system shard", stepTimeout, func() bool {
@@ -92,35 +82,24 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 		} else if r := u.Kvctl("cluster", "upgrade", "finish"); r.Code != 4 || !strings.Contains(r.Stderr, names[2]) {
 			t.Fatalf("finished while %s runs the release: %v", names[2], r)
 		}
-		if level >= shardmap.PortsLevel {
-			harness.Eventually(t, leader+" leads a data shard", stepTimeout, func() bool {
-				return u.Kvctl("cluster", "move-leader", "2", "--to", leader).Code == 0
-			})
-			u.countThroughRedis(leader, names)
-		}
+		harness.Eventually(t, leader+" leads a data shard", stepTimeout, func() bool {
+			return u.Kvctl("cluster", "move-leader", "2", "--to", leader).Code == 0
+		})
+		u.countThroughRedis(leader, names)
 	}
-	if level >= shardmap.MembersLevel {
-		u.Must(0, "shard", "split", "3", "--timeout", "1m")
-		u.Must(0, "shard", "merge", "3", "--timeout", "1m")
-		u.agree("nodes of both builds split and merged a shard")
-	}
+	u.Must(0, "shard", "split", "3", "--timeout", "1m")
+	u.Must(0, "shard", "merge", "3", "--timeout", "1m")
+	u.agree("nodes of both builds split and merged a shard")
 	u.replace(names[0], u.older) // the way back is open
 	u.replace(names[0], today)
 	u.replace(names[2], today)
-	if level < shardmap.IndexLevel {
-		u.wantNoIndex(names)
-	}
-	if !hasCollections {
-		u.wantNoCollections()
-	}
 	ready := u.Must(0, "cluster", "upgrade")
 	finished := u.Must(0, "cluster", "upgrade", "finish")
-	if inManual {
+	if !sameLevel {
 		harness.Check(t, manual.Check("upgrade-ready", ready.Stdout))
 		harness.Check(t, manual.Check("upgrade-finished", finished.Stdout))
 	}
 	u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", shardmap.NewestLevel))
-	u.wantIndexed(names)
 	u.agree("the upgrade is finished")
 
 	u.Apply(local.Config{Nodes: 4})
@@ -131,14 +110,9 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	u.Must(0, "shard", "split", "2")
 	u.agree("a shard was split")
 	finishLoad()
-	u.wantIndexed(names)
 	u.wantFilled()
-	if hasCollections {
-		u.olderKvctlCopiesEverything()
-	} else {
-		u.olderKvctlMeetsCollection(level)
-		u.olderKvctlMeetsDatabase(level)
-	}
+	u.wantFilledInOrder()
+	u.olderKvctlCopiesEverything()
 	if sameLevel {
 		u.acceptsOlder(names[1])
 	} else {
@@ -228,18 +202,34 @@ func (u *upgrade) wantFilled() {
 	}
 }
 
+func (u *upgrade) wantFilledInOrder() {
+	u.t.Helper()
+	c := u.Client()
+	var got, want []string
+	for i := range filled {
+		want = append(want, fillKey(i))
+	}
+	for item, err := range c.Scan(u.t.Context(), client.Prefix("filled/"), client.KeysOnly()) {
+		if err != nil {
+			u.t.Fatal(err)
+		}
+		got = append(got, item.Key)
+	}
+	if slices.Sort(want); !slices.Equal(got, want) {
+		u.t.Errorf("a scan returns %q, want %q", got, want)
+	}
+}
+
 // load writes, reads and watches, and knows each answer beforehand, until finish is called.
-func (u *upgrade) load(r *rand.Rand, withQueue bool) (finish func()) {
+func (u *upgrade) load(r *rand.Rand) (finish func()) {
 	began, stop := time.Now(), make(chan struct{})
 	var running sync.WaitGroup
-	if withQueue {
-		c := u.Client()
-		running.Go(func() {
-			if err := workOnQueue(u.t.Context(), c, stop); err != nil {
-				u.t.Error(err)
-			}
-		})
-	}
+	c := u.Client()
+	running.Go(func() {
+		if err := workOnQueue(u.t.Context(), c, stop); err != nil {
+			u.t.Error(err)
+		}
+	})
 	var all []*model.Worker
 	for i := range workers {
 		w := model.New(model.Options{

@@ -9,5 +9,5 @@
 //
 // KEEP names a directory in which the nodes' files and logs stay. The saturation, move and repair tests
 // reuse the data that they find there. The other two need a new directory, and the demo leaves a list of
-// the calls that took long in it. With UPGRADE=1 the first release forms and fills the demo's cluster.
+// the calls that took long in it. With UPGRADE=1 the last release forms and fills the demo's cluster.
 package scale

@@ -16,7 +16,7 @@ import (
 var (
 	file    = flag.String("scale.file", "../../../deploy/sample.ndjson", "records that are there from the beginning")
 	part    = flag.String("scale.part", "", "change only the nodes, or only the shards")
-	upgrade = flag.Bool("scale.upgrade", false, "have the first release form and fill the cluster, and upgrade it under the load")
+	upgrade = flag.Bool("scale.upgrade", false, "have the last release form and fill the cluster, and upgrade it under the load")
 )
 
 const (
@@ -97,7 +97,7 @@ func TestScale(t *testing.T) {
 	needed(t, "scale-demo")
 	dir, cfg := directory(t), today(t, 3, "--repair-after", repairAfter)
 	if *upgrade {
-		cfg.Binary, cfg.NodeFlags = harness.Releases[0].Build(t), nil
+		cfg.Binary, cfg.NodeFlags = harness.LastRelease().Build(t), nil
 	}
 	c := &cluster{Cluster: harness.New(t, dir, cfg)}
 	c.Must(0, "import", *file)
