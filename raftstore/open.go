@@ -94,6 +94,7 @@ func newStore(o Options) *Store {
 		SnapshotBytesPerSecond: o.SnapshotBytesPerSecond, SnapshotFileBytes: o.SnapshotFileBytes,
 		AfterSnapshotRead: o.Hooks.AfterSnapshotRead, SnapshotPieceBytes: o.Hooks.SnapshotPieceBytes,
 		BeforeSync: o.Hooks.BeforeSync, UnlimitedMemTables: o.Hooks.UnlimitedMemTables, Failpoints: o.Hooks.Failpoints,
+		NoKeyIndex: o.Hooks.NoKeyIndex,
 	})
 	s.health = s.newDetector()
 	s.views = applied.NewViews(s.engine, o.Logger, o.MaxViews, s.waitBegun)
@@ -150,7 +151,7 @@ func (s *Store) newEnv(opened time.Duration) *group.Env {
 	env.Reads.Start(o.ReadWorkers)
 	env.Writes = &writes.Shared{
 		Engine: s.engine, Roles: env.Roles, Clock: o.Clock, Nonce: o.Nonce,
-		EntriesInFlight: o.EntriesInFlight, MaxEntryBytes: o.MaxEntryBytes, PreviousValues: o.PreviousValues,
+		EntriesInFlight: o.EntriesInFlight, MaxEntryBytes: o.MaxEntryBytes, PreviousValues: o.PreviousValues, Rules4: o.Hooks.Rules4,
 	}
 	return env
 }

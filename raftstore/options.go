@@ -204,6 +204,10 @@ type Hooks struct {
 	// UnlimitedMemTables prevents write stalls of the state database, which stop virtual time (M1).
 	// Admission control still acts at the usual sizes.
 	UnlimitedMemTables bool
+	// Rules4 proposes entries as cluster version 4 did, so that large collections get no rank index.
+	Rules4 bool
+	// NoKeyIndex leaves it to the test to enable the key index, which then has to be built.
+	NoKeyIndex bool
 	// Failpoints let a test crash the node between steps.
 	Failpoints *failpoint.Set
 	// NoWatchdog leaves the watchdog out, to show what it is needed for.

@@ -53,6 +53,7 @@ type Options struct {
 	SnapshotPieceBytes int
 	AfterSnapshotRead  func(bytes int)
 	UnlimitedMemTables bool
+	NoKeyIndex         bool
 	Failpoints         *failpoint.Set
 }
 

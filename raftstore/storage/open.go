@@ -136,7 +136,9 @@ func (e *Engine) openIndex(c *Callbacks) (err error) {
 	if err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}
-	e.index.Enable()
+	if !e.opts.NoKeyIndex {
+		e.index.Enable()
+	}
 	return nil
 }
 

@@ -57,7 +57,7 @@
 // slots, and both must return the same items (indexes.go). The summary counts these comparisons by
 // their circumstances (indexreport.go).
 //
-// Some random plans begin at the cluster version of release c907879, which has no index. They restart
+// Some random plans begin at the cluster version of the last release, and without an index. They restart
 // each node, raise the version among their faults, and crash a node as it builds its index (upgrade.go).
 // All nodes run today's code; package tests/gate/upgrade runs the released programs.
 //

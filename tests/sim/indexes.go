@@ -58,7 +58,7 @@ func (c *indexChecker) run(stop <-chan struct{}) {
 func (c *indexChecker) finish() error {
 	deadline := time.Now().Add(time.Minute)
 	for _, srv := range c.s.cluster.Servers {
-		for store := srv.Node().Store(); store.Engine().ClusterVersion() < shardmap.IndexLevel || slices.ContainsFunc(store.Groups(), (*group.Group).Indexing); {
+		for store := srv.Node().Store(); slices.ContainsFunc(store.Groups(), (*group.Group).Indexing); {
 			if time.Now().After(deadline) {
 				return fmt.Errorf("%s has not indexed its replicas a minute after the last fault", srv.Name)
 			}
@@ -87,7 +87,7 @@ func (c *indexChecker) compare(srv *nodetest.Server) error {
 	if n == nil {
 		return nil
 	}
-	past.old = n.Store().Engine().ClusterVersion() < shardmap.IndexLevel
+	past.old = c.s.upgrader.withholdsIndex()
 	var records []shardmap.Record
 	view, err := n.Store().Scans().NodeView(context.Background(), &replica.NodeReadSpec{
 		ReadSpec: replica.ReadSpec{Level: replica.Any, Range: new(replica.KeyRange)},
@@ -100,9 +100,6 @@ func (c *indexChecker) compare(srv *nodetest.Server) error {
 	parts := view.Info().Parts
 	merged := slices.Clone(parts)
 	for i := range merged {
-		if parts[i].Indexed && n.Store().Engine().ClusterVersion() < shardmap.IndexLevel {
-			return fmt.Errorf("slots %s are indexed at cluster version %d", parts[i].Slots, n.Store().Engine().ClusterVersion())
-		}
 		merged[i].Indexed = false
 	}
 	spec := scan.Spec{Order: scan.ByKey, Reverse: c.rng.IntN(2) == 0, Locked: view.Info().Locked}

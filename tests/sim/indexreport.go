@@ -33,7 +33,7 @@ const (
 	afterSplit  circumstance = "after a split"
 	afterMerge  circumstance = "after a merge"
 
-	beforeUpgrade circumstance = "before the upgrade" // nothing is indexed, which is checked
+	beforeUpgrade circumstance = "before the upgrade" // nothing is indexed
 	duringUpgrade circumstance = "during its build"   // the node's first index was incomplete
 )
 
@@ -73,7 +73,7 @@ type comparison struct {
 // nodePast is what has happened to a node so far.
 type nodePast struct {
 	crashes, snapshots int
-	old                bool // it is at oldLevel
+	old                bool // its index is withheld until the upgrade
 }
 
 // indexTally finds the circumstances of one node's comparisons.

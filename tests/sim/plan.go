@@ -189,7 +189,7 @@ func (p Plan) String() string {
 	fmt.Fprintf(&b, "seed %d: %d nodes, %d shards, %d clients, sluggish %d, tiny logs %t, slow snapshots %t, loads %v, cuts %v, %s\n",
 		p.Seed, p.Nodes, p.Shards, p.Clients, p.Sluggish, p.Storage.TinyLogs, p.Storage.SlowSnapshots, p.Loads, p.Cuts, p.Length)
 	if p.Upgrade > 0 {
-		fmt.Fprintf(&b, "cluster version %d until %s\n", oldLevel, p.Upgrade)
+		fmt.Fprintf(&b, "cluster version %d until %s\n", shardmap.OldestLevel, p.Upgrade)
 	}
 	if p.Retention != "" {
 		fmt.Fprintf(&b, "small change buffers, and the history files retain %s\n", p.Retention)

@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/respclient"
@@ -36,9 +37,9 @@ const (
 func TestCO7_RanksThroughAnUpgrade(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		b := &board{scenario: &scenario{t: t}, random: rand.New(rand.NewPCG(seed, 0))}
-		b.level.Store(shardmap.LargeCollectionLevel - 1)
 		b.cluster = nodetest.Start(t, nodetest.Options{
-			Seed: seed, Latency: 2 * time.Millisecond, NewestLevel: func(int) int { return int(b.level.Load()) },
+			Seed: seed, Latency: 2 * time.Millisecond,
+			Tune:      func(_ int, o *raftstore.Options) { o.Hooks.Rules4 = !b.upgraded },
 			Configure: func(_ int, c *config.Config) { openPorts(c) },
 		})
 		b.fill()
@@ -67,10 +68,10 @@ func TestCO7_RanksThroughAnUpgrade(t *testing.T) {
 
 type board struct {
 	*scenario
-	random  *rand.Rand
-	level   atomic.Int32
-	over    atomic.Bool
-	checked [boardPlayers]atomic.Int64
+	random   *rand.Rand
+	upgraded bool
+	over     atomic.Bool
+	checked  [boardPlayers]atomic.Int64
 }
 
 func (b *board) must(err error) {
@@ -122,19 +123,12 @@ func (b *board) fill() {
 }
 
 func (b *board) upgrade() {
-	b.level.Store(shardmap.NewestLevel)
+	b.upgraded = true
 	for _, server := range b.cluster.Servers {
 		b.must(server.Stop())
 		b.must(server.Start())
 	}
 	b.must(b.cluster.AwaitLeaders(b.t.Context()))
-	b.await("the upgrade is finished", time.Second, func() bool {
-		err := b.cluster.AskController(b.t.Context(), func(admin adminv1.AdminClient) error {
-			_, err := admin.FinishUpgrade(b.t.Context(), new(adminv1.FinishUpgradeRequest))
-			return err
-		})
-		return err == nil
-	})
 }
 
 func (b *board) shard() shardmap.Record {

@@ -135,6 +135,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 				o.DiskExitTimeout = 2 * slowestTable // a slow disk must not count as hung
 			}
 			o.Hooks.UnlimitedMemTables = p.Liveness == nil // the liveness plans must avoid a write stall by themselves
+			o.Hooks.NoKeyIndex = s.upgrader.withholdsIndex()
 			o.Hooks.BatchDespiteReaders = p.Seed%2 == 1
 			o.Hooks.AfterSnapshotRead = func(int) { s.notePiece(i) }
 			p.Storage.tune(o)

@@ -19,8 +19,6 @@ import (
 )
 
 const (
-	// oldLevel is the cluster version of release c907879, which has no key index.
-	oldLevel = shardmap.IndexLevel - 1
 	// restartEvery is the time between two nodes of the rolling restart.
 	restartEvery = 500 * time.Millisecond
 	// buildTime is about how long a node takes to index its replicas, in virtual time.
@@ -29,8 +27,9 @@ const (
 	oldPrefix, oldKeys = "old/", 40
 )
 
-// withUpgrade turns two in seven plans into ones that begin at oldLevel. A rolling restart precedes
-// their faults, and the cluster version is raised among these.
+// withUpgrade turns two in seven plans into ones that begin at shardmap.OldestLevel. A rolling restart
+// precedes their faults, and the cluster version is raised among these. Only then do the nodes get a key
+// index, so that its build, which the migration of an older cluster needs, also meets faults.
 func withUpgrade(p Plan) Plan {
 	if !slices.Contains([]uint64{0, 4}, p.Seed%7) {
 		return p
@@ -56,16 +55,27 @@ type upgrader struct {
 	installed atomic.Bool // a node that starts now knows the newest version
 	client    *client.Client
 	keys      []string // sorted
-	raised    bool
+	raised    atomic.Bool
 	differ    error // the first wrong listing
 }
 
 // newestLevel is the highest cluster version that a node knows if it starts now.
 func (u *upgrader) newestLevel(int) int {
 	if u.s.plan.Upgrade > 0 && !u.installed.Load() {
-		return oldLevel
+		return shardmap.OldestLevel
 	}
 	return shardmap.NewestLevel
+}
+
+// withholdsIndex reports whether a node that starts now has to wait for enableIndexes.
+func (u *upgrader) withholdsIndex() bool { return u.s.plan.Upgrade > 0 && !u.raised.Load() }
+
+func (u *upgrader) enableIndexes() {
+	for _, srv := range u.s.cluster.Servers {
+		if n := srv.Running(); n != nil && u.raised.Load() {
+			n.Store().Engine().Index().Enable()
+		}
+	}
 }
 
 // start writes the old keys, and installs the new release for each node's next life.
@@ -97,7 +107,7 @@ func (u *upgrader) awaitBuild(at time.Duration) {
 	s := u.s
 	s.after(fault.Step{At: at}, func() error {
 		for _, i := range u.rng.Perm(s.plan.Nodes) {
-			if n := s.cluster.Servers[i].Running(); n != nil && slices.ContainsFunc(n.Store().Groups(), (*group.Group).Indexing) {
+			if n := s.cluster.Servers[i].Running(); n != nil && u.raised.Load() && slices.ContainsFunc(n.Store().Groups(), (*group.Group).Indexing) {
 				s.indexes.hurry <- struct{}{}
 				cut := fault.Step{At: at + between(u.rng, 0, 2*buildTime), For: restartEvery, Nodes: []int{i}}
 				s.after(fault.Step{At: cut.At}, func() error { return s.crash(cut, 50*u.rng.IntN(3)) })
@@ -118,11 +128,12 @@ func (u *upgrader) run(quit <-chan struct{}) {
 			return
 		case <-time.After(250 * time.Millisecond):
 		}
-		if !u.raised && u.s.work.Now() >= u.s.plan.Upgrade {
+		if !u.raised.Load() && u.s.work.Now() >= u.s.plan.Upgrade {
 			if err := u.raise(); err != nil {
 				u.s.logger.Info("the upgrade was not finished", "err", err)
 			}
 		}
+		u.enableIndexes()
 		_ = u.list(time.Second) // faults may make it fail
 	}
 }
@@ -146,7 +157,7 @@ func (u *upgrader) raise() error {
 	defer cancel()
 	conn := u.s.cluster.Conn(leader)
 	_, err := adminv1.NewAdminClient(conn).FinishUpgrade(ctx, request)
-	u.raised = err == nil
+	u.raised.Store(err == nil)
 	return errors.Join(wire.ErrorFromStatus(err, wire.MaybeSent), conn.Close())
 }
 
@@ -169,12 +180,13 @@ func (u *upgrader) list(timeout time.Duration) error {
 
 // finish raises the cluster version once the faults are over, if they have prevented that.
 func (u *upgrader) finish(ctx context.Context) error {
-	for u.s.plan.Upgrade > 0 && !u.raised {
+	for u.s.plan.Upgrade > 0 && !u.raised.Load() {
 		if err := u.raise(); err != nil && ctx.Err() != nil {
 			return fmt.Errorf("finish the upgrade: %w", err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
+	u.enableIndexes()
 	return nil
 }
 

@@ -182,6 +182,9 @@ func (w *Writer) propose(t *role.Leadership, calls []*writeCall, bytes int, tick
 	if prefixes := w.shared.PreviousValues; prefixes != nil && w.shard != shardmap.SystemShard {
 		entry.Previous = prefixes().For(entry.Ops)
 	}
+	if w.shared.Rules4 {
+		entry.Rules = state.Rules4
+	}
 	entry.ProlongIdempotency()
 	t.LeaderLease.Writes.Proposed(entry.Proposal.Counter, entry.Ops)
 	data := encode(&entry, bytes)

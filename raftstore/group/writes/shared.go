@@ -23,6 +23,8 @@ type Shared struct {
 	MaxEntryBytes int
 	// PreviousValues returns the prefixes whose previous values new entries record. It may be nil.
 	PreviousValues func() state.PreviousPrefixes
+	// Rules4 is raftstore.Hooks.Rules4.
+	Rules4 bool
 
 	proposalCount atomic.Uint64 // for their IDs, which must not repeat after a restart in place
 	counters      struct{ entriesProposed, writesProposed, overloaded atomic.Uint64 }

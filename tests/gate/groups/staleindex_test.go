@@ -10,7 +10,6 @@ import (
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/storetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const month = 30 * 24 * time.Hour
@@ -33,19 +32,10 @@ func writeSessions(t *testing.T, g *group.Group, opOn func(key string) state.Op)
 
 func refresh(key string) state.Op { return storetest.PutTTL(key, month) }
 
-func raiseLevel(t *testing.T, c *storetest.Cluster, level int) {
-	for _, n := range c.Nodes {
-		if err := n.Store.Engine().RaiseClusterVersion(level); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 func TestRS8_TheExpirationIndexFollowsTheLiveKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 3)
 		defer c.Stop()
-		raiseLevel(t, c, shardmap.UnindexLevel-1)
 		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
 		wantEntries := func(when string, want int) {
 			t.Helper()
@@ -59,14 +49,7 @@ func TestRS8_TheExpirationIndexFollowsTheLiveKeys(t *testing.T) {
 		for range 10 {
 			keys = writeSessions(t, c.Leader(2), refresh)
 		}
-		wantEntries("while older nodes may be members", 10*keys)
-		for _, n := range c.Nodes {
-			n.Stop()
-			n.Listen()
-			n.Start()
-		}
-		raiseLevel(t, c, shardmap.UnindexLevel)
-		wantEntries("after the upgrade", keys)
+		wantEntries("after ten refreshes", keys)
 		writeSessions(t, c.Leader(2), func(key string) state.Op { return state.Op{Kind: state.OpDelete, Key: []byte(key)} })
 		wantEntries("without keys", 0)
 	})
@@ -97,7 +80,6 @@ func TestMT4_ACompactionWaitsForStaleIndexEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := storetest.NewCluster(t, 1)
 		defer c.Stop()
-		raiseLevel(t, c, shardmap.UnindexLevel)
 		c.Create(storetest.Record(2, storetest.WholeRing, 1))
 		g := c.Leader(2)
 		writeSessions(t, g, refresh)

@@ -5,16 +5,14 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/raftstore"
 )
 
 // fillBoard adds the members from 0 to 5999, each with itself as its score.
@@ -26,12 +24,12 @@ func (s *session) fillBoard(key string) {
 	s.want("ZADD "+key+add.String(), "6000")
 }
 
-// withOldBoards fills sorted sets at cluster version 4, and then upgrades their node.
+// withOldBoards fills sorted sets as release 0.4.0 did, without a rank index, and then restarts their node.
 func withOldBoards(t *testing.T, keys []string, test func(*session, *quotafs.FS)) {
-	var level atomic.Int32
 	var disk *quotafs.FS
-	level.Store(shardmap.LargeCollectionLevel - 1)
-	options := nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return int(level.Load()) }, WrapDisk: func(_ int, below vfs.FS) vfs.FS {
+	old := true
+	tune := func(_ int, o *raftstore.Options) { o.Hooks.Rules4 = old }
+	options := nodetest.Options{Nodes: 1, Tune: tune, WrapDisk: func(_ int, below vfs.FS) vfs.FS {
 		var err error
 		if disk, err = quotafs.New(below, "/data", 300<<20); err != nil {
 			t.Error(err)
@@ -42,14 +40,10 @@ func withOldBoards(t *testing.T, keys []string, test func(*session, *quotafs.FS)
 		for _, key := range keys {
 			c.connect(plainPort, 0).fillBoard(key)
 		}
-		level.Store(shardmap.NewestLevel)
+		old = false
 		c.must(c.Servers[0].Stop())
 		c.must(c.Servers[0].Start())
 		c.must(c.AwaitLeaders(t.Context()))
-		c.eventually("the upgrade is finished", func() bool {
-			_, _ = c.adminAt(shardmap.SystemShard).FinishUpgrade(t.Context(), new(adminv1.FinishUpgradeRequest))
-			return c.Servers[0].Node().Store().Engine().ClusterVersion() == shardmap.NewestLevel
-		})
 		test(c.connect(plainPort, 0), disk)
 	})
 }
