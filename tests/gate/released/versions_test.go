@@ -5,9 +5,12 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/version"
+	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -38,5 +41,27 @@ func TestVersionsAgreeEverywhere(t *testing.T) {
 		if !slices.Equal(got, place.want) {
 			t.Errorf("%s has %q, want %q", place.file, got, place.want)
 		}
+	}
+}
+
+// This test and the next two fail when a release is recorded, until the code for its predecessor is gone.
+func TestNodesServeFromTheClusterVersionOfTheLastRelease(t *testing.T) {
+	if last := harness.LastRelease(); shardmap.OldestLevel != last.Level {
+		t.Errorf("shardmap.OldestLevel is %d, but %s has cluster version %d: see Recording a release in CONTRIBUTING.md",
+			shardmap.OldestLevel, last.Version, last.Level)
+	}
+}
+
+func TestNoFeatureHasAGateThatIsAlwaysOpen(t *testing.T) {
+	for level := range shardmap.OldestLevel + 1 {
+		for _, f := range feature.AddedAt(level) {
+			t.Errorf("every cluster has cluster version %d: delete the row %q of internal/feature, with its gates and its constant", level, f.Name)
+		}
+	}
+}
+
+func TestTheWayForwardLeadsThroughTheLastRelease(t *testing.T) {
+	if last := harness.LastRelease().Version; !strings.Contains(feature.WaysForward, last) {
+		t.Errorf("feature.WaysForward does not name %s: %s", last, feature.WaysForward)
 	}
 }
