@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/node/maintenance"
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/membership"
+	"github.com/ringfort/ringfort/node/migrate"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/node/portmux"
@@ -55,8 +56,11 @@ func (n *Node) buildMembership(s *services, seeds *membership.Seeds) {
 	cluster := &status.Collector{Self: n.self, Dir: n.dir, Maps: n.maps, Pool: n.pool, Members: n.gossip.Members} // buildStatus sets Own
 	registrar := membership.NewRegistrar(membership.RegistrarOptions{
 		Self: n.self, NewestLevel: n.deps.NewestLevel, Dir: n.dir, Maps: n.maps, Replicas: n.local, Catalog: n.replicas.Catalog,
-		Cluster: cluster, Pool: n.pool, Leaders: n.kv.Leaders(), Forwarder: n.forwarder, Clock: n.deps.Clock, Logger: n.log,
+		Cluster: cluster, Pool: n.pool, Leaders: n.kv.Leaders(), Logger: n.log,
 	})
+	s.migrator = &migrate.Migrator{
+		Maps: n.maps, Catalog: n.replicas.Catalog, Leadership: n.changed, Pool: n.pool, Leaders: n.kv.Leaders(), Poll: cluster.Poll, Logger: n.log,
+	}
 	n.agent = membership.NewAgent(membership.Options{
 		Self: n.self, NewestLevel: n.deps.NewestLevel, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
 		Replicas: n.local, Registrar: registrar, Seeds: seeds, Gossip: n.gossip, Pool: n.pool, Addresses: n.addresses, Network: n.network,

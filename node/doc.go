@@ -52,6 +52,7 @@
 //   - N5: nothing is written, to disks or to other nodes, that a build of the cluster's
 //     level does not know. The level rises when all nodes know the next one, and never
 //     falls; then a node that does not know it is let in by nobody (package membership).
+//     A level below shardmap.OldestLevel counts as that one (package migrate).
 //   - N6: a shard that has lost its majority is recovered from one replica only, the one
 //     that is written down first (package controller).
 package node

@@ -31,6 +31,7 @@ func (n *Node) startLoops(ctx context.Context, s *services) {
 		n.replicas.EnforceFences,
 		n.replicas.OpenRestored,
 		n.agent.WriteFirstEntries,
+		s.migrator.Run,
 		n.agent.Run,
 		n.controller.Run,
 		func(ctx context.Context) { membership.CheckAdvertised(ctx, n.self.Address, n.deps.Resolver, n.log) },

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/node/maintenance"
 	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/membership"
+	"github.com/ringfort/ringfort/node/migrate"
 	"github.com/ringfort/ringfort/node/ports"
 	"github.com/ringfort/ringfort/node/purge"
 	"github.com/ringfort/ringfort/node/quotas"
@@ -32,6 +33,7 @@ import (
 
 // services are the handlers of the node's gRPC services. They are complete before anything is served.
 type services struct {
+	migrator     *migrate.Migrator
 	admin        adminService
 	peer         peerService
 	settings     settings.Service

@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/node/forward"
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/membership"
+	"github.com/ringfort/ringfort/node/migrate"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/ports"
 	"github.com/ringfort/ringfort/node/replicas"
@@ -107,14 +108,18 @@ type startFacts struct {
 	adminAddr string
 }
 
-// openDir locks the data directory and checks that it is neither a copy nor rolled back.
+// openDir locks the data directory and checks that it may be migrated, and is neither a copy nor rolled back.
 func (n *Node) openDir(ctx context.Context) (err error) {
 	if n.dir, err = identity.Open(n.deps.FS, n.cfg.DataDir, n.deps.Random, n.deps.Failpoints); err != nil {
 		return err
 	}
 	n.closers.push("data directory", n.dir)
+	dial := n.security.Dialer(n.deps.Dial)
+	if err := migrate.CheckMembers(ctx, n.dir, dial, n.log); err != nil {
+		return err
+	}
 	n.generations, err = membership.CheckData(ctx, membership.DataOptions{
-		Config: &n.cfg, Dir: n.dir, Dial: n.security.Dialer(n.deps.Dial), Now: n.now, OnStale: n.fail, Logger: n.log,
+		Config: &n.cfg, Dir: n.dir, Dial: dial, Now: n.now, OnStale: n.fail, Logger: n.log,
 	})
 	if err != nil {
 		return err

@@ -26,6 +26,6 @@
 //   - DB1 Different keys, or keys of different databases, never share a stored key.
 //   - DB2 A stored key has the slot of its key, and the keys of one database keep their order.
 //   - DB3 A request for one database neither sees nor changes another.
-//   - DB4 A key with the marker that an older release has stored is reported, not taken for another key.
+//   - DB4 A key with the marker that an older release has stored stays a key of database 0 (package migrate).
 //   - DB5 A permission for keys applies only to the databases that it names.
 package database

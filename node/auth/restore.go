@@ -24,6 +24,9 @@ func (g *Guard) Restoring() error {
 
 // checkPrimary says why a primary refuses the use of keys, or returns nil.
 func (g *Guard) checkPrimary(ctx context.Context) error {
+	if err := g.checkMigrated(ctx); err != nil {
+		return err
+	}
 	if err := g.checkLease(); err != nil {
 		return err
 	}

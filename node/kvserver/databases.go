@@ -1,6 +1,7 @@
 package kvserver
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"strings"
@@ -59,8 +60,8 @@ type databaseStream struct {
 // Context implements grpc.ServerStream.
 func (s databaseStream) Context() context.Context { return s.ctx }
 
-// checkMarkedKeys refuses the stored keys with the marker that no database has. Those that exist already
-// can be read and deleted untranslated (DB4).
+// checkMarkedKeys refuses the stored keys with the marker that no database has. Those of an older
+// release can be read and deleted untranslated, which is how package migrate moves them (DB4).
 func checkMarkedKeys(ctx context.Context, op *kvv1.Operation) (err error) {
 	if !kvop.MayHaveMarkedKey(op) {
 		return nil
@@ -68,12 +69,22 @@ func checkMarkedKeys(ctx context.Context, op *kvv1.Operation) (err error) {
 	kvop.VisitKeys(op, func(key *[]byte) {
 		switch {
 		case !database.Marked(*key), database.Valid(*key):
-		case database.From(ctx) == database.All && (isRead(op) || op.Kind == kvv1.OperationKind_OPERATION_KIND_DELETE):
+		case database.From(ctx) == database.All && onlyReadsOrDeletes(op, *key):
 		default:
 			err = kverr.New(kverr.Invalid, "a key begins with %s, but is not the stored key of any database; write it to database 0", database.Marker)
 		}
 	})
 	return err
+}
+
+func onlyReadsOrDeletes(op *kvv1.Operation, key []byte) bool {
+	if op.Kind != kvv1.OperationKind_OPERATION_KIND_TXN {
+		return isRead(op) || op.Kind == kvv1.OperationKind_OPERATION_KIND_DELETE
+	}
+	return !slices.ContainsFunc(slices.Concat(op.GetTxn().GetThen(), op.GetTxn().GetOtherwise()), func(leaf *kvv1.Leaf) bool {
+		harmless := leaf.Kind == kvv1.OperationKind_OPERATION_KIND_GET || leaf.Kind == kvv1.OperationKind_OPERATION_KIND_DELETE
+		return !harmless && bytes.Equal(leaf.Key, key)
+	})
 }
 
 // confineScan limits a scan to the database of its call, and returns a range that contains its stored keys.

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -9,6 +10,8 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/migrate"
+	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -148,7 +151,15 @@ func (a *Agent) startIfOthersHave(ctx context.Context) {
 // joinThroughSeed makes this node a member of the cluster of a seed.
 func (a *Agent) joinThroughSeed(ctx context.Context) {
 	for _, seed := range a.o.Seeds.inCluster() {
-		resp, err := a.o.Seeds.join(ctx, seed, a.joinRequest())
+		err := migrate.CheckSeed(ctx, a.o.Pool.ToAddress(seed, peers.StatusTimeout, wire.Unsent))
+		if errors.Is(err, kverr.Format) {
+			a.o.Fail(err)
+			return
+		}
+		var resp *peerv1.JoinResponse
+		if err == nil {
+			resp, err = a.o.Seeds.join(ctx, seed, a.joinRequest())
+		}
 		if err != nil {
 			a.o.Logger.Warn("joining", "seed", seed, "error", err)
 			continue

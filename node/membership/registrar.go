@@ -11,10 +11,8 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/views"
-	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
-	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/node/maps"
@@ -56,8 +54,6 @@ type RegistrarOptions struct {
 	Cluster     Cluster
 	Pool        *peers.Pool
 	Leaders     *leadersearch.Tracker
-	Forwarder   executor.Peers
-	Clock       clock.Clock
 	Logger      *slog.Logger
 }
 
@@ -138,9 +134,9 @@ func (r *Registrar) writeEntry(ctx context.Context, node shardmap.Node, newest i
 	if err != nil {
 		return err
 	}
-	if m.Level() > max(newest, shardmap.FirstLevel) {
+	if level := max(m.Level(), shardmap.OldestLevel); newest < level {
 		return kverr.New(kverr.Format, "node %s runs an older release that does not support cluster version %d: upgrade it to the release that the other nodes run",
-			node.Name, m.Level())
+			node.Name, level)
 	}
 	return system.Change(ctx, registry.NodeKey(node.ID), func(was replica.Value) ([]byte, error) {
 		if !was.Found {

@@ -67,7 +67,11 @@ func (e *Engine) OpenDatabases(c Callbacks) (err error) {
 		MemTableBytes: e.fitDisk(logstore.DefaultMemTableBytes), BeforeSync: e.opts.BeforeSync,
 	})
 	if err == nil {
-		err = e.openState(fs, &c)
+		// Replicas write the formats of OldestLevel as soon as they start, so older releases must be shut out first.
+		err = e.log.RaiseLevel(shardmap.OldestLevel)
+		if err == nil {
+			err = e.openState(fs, &c)
+		}
 		if err != nil {
 			err = errors.Join(err, e.log.Close())
 		}

@@ -359,6 +359,7 @@ func (n *Network) hello(to shardmap.NodeID, lane peerv1.Lane) (*peerv1.Hello, er
 // lanes. The format comes first: in an unknown one no other field can be trusted.
 func (n *Network) checkHello(h *peerv1.Hello, from shardmap.NodeID, lanes ...peerv1.Lane) error {
 	cluster := n.opts.ClusterID()
+	level := max(n.opts.Level(), shardmap.OldestLevel) // the map is lower until the migration is complete
 	switch {
 	case h == nil:
 		return kverr.New(kverr.Format, "the first envelope of the stream carries no hello")
@@ -373,9 +374,9 @@ func (n *Network) checkHello(h *peerv1.Hello, from shardmap.NodeID, lanes ...pee
 		return kverr.New(kverr.Unavailable, "the peer expected node %q, but this is node %q", h.GetToNode(), n.opts.Self)
 	case h.GetFromNode() != string(from) || from == "" || from == n.opts.Self:
 		return kverr.New(kverr.Invalid, "hello from node %q, expected %q", h.GetFromNode(), from)
-	case max(int(h.GetNewestLevel()), shardmap.FirstLevel) < n.opts.Level():
+	case int(h.GetNewestLevel()) < level:
 		return kverr.New(kverr.Format, "node %s runs an older release that does not support cluster version %d: upgrade it to the release that the other nodes run",
-			from.Short(), n.opts.Level())
+			from.Short(), level)
 	case !slices.Contains(lanes, h.GetLane()):
 		return kverr.New(kverr.Format, "lane %s, expected one of %s", h.GetLane(), lanes)
 	}

@@ -4,5 +4,8 @@
 // added to, by -released.record, when a build is released. Flags, settings and
 // metrics have such lists beside the code that has them.
 //
+// The data of releases before the last one needs package migrate. Its tests run on the recordings in
+// testdata/*/migration, which the command in record has made, and beside released programs.
+//
 // It also checks the versions that kvnode links, and that another module can import the client.
 package released

@@ -83,6 +83,7 @@ func TestWorkersDrainFullDisks(t *testing.T) {
 }
 
 // Release 0.4.0 keeps a copy of each large job that is popped, until the disk has no room for a flush.
+// Today's build then has to migrate the node on that full disk.
 func TestAStuckNodeRecoversWhenItIsUpgraded(t *testing.T) {
 	needed(t)
 	old := harness.Releases[slices.IndexFunc(harness.Releases, func(r harness.Release) bool { return r.Version == "0.4.0" })]

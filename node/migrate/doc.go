@@ -1,0 +1,18 @@
+// Package migrate brings a cluster whose version is below shardmap.OldestLevel up to that version
+// (ADR 0128). No node serves below it, and no node works with a release that does.
+//
+// Almost nothing has to be converted. Every log entry and intent names the rules under which it is
+// applied, and the stores build missing indexes in the background. The steps are:
+//
+//  1. [CheckMembers] refuses the start while another member runs below OldestLevel.
+//  2. The store stamps its log database with OldestLevel before any replica starts. From then on, older
+//     releases refuse the data directory, and this node refuses their streams and joins.
+//  3. Below cluster version 4, the leader of the system shard escapes the keys that begin with
+//     database.Marker.
+//  4. That leader writes OldestLevel into the system shard. Until a node's map has it, the node refuses
+//     operations on keys (package auth). Administrative calls stay open, because a repair may have to
+//     come first.
+//
+// A [Migrator] performs the last two steps. It stores no progress, so after a crash the next leader
+// simply repeats them.
+package migrate

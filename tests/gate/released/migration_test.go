@@ -1,0 +1,333 @@
+package released
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/status"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/node/auth"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/storetest"
+	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/respclient"
+)
+
+const (
+	// One secure node that was killed after it had written markedKeys.
+	marked = "level3/migration/marked"
+	// One node that has written 100 keys ten times, each time with a later expiration.
+	expirations = "level5/migration/expirations"
+	// Three nodes that were killed when two of them had been upgraded to 0.8.0.
+	unfinished = "level7/migration/unfinished"
+)
+
+// markedKeys each have the value "value of KEY". The first one expires.
+var markedKeys = []string{
+	database.Marker + "expiring", "plain", database.Marker, database.Marker + "{a}", database.Marker + "{b}", database.Marker + "\xff\x01",
+	string(database.Number(1).Store([]byte("k"))),
+	database.Marker + "taken", string(database.Number(0).Store([]byte(database.Marker + "taken"))),
+}
+
+// wantMarkedKeys compares everything that is stored, in any database.
+func (r recording) wantMarkedKeys() {
+	t := r.t
+	t.Helper()
+	all, err := client.Open(t.Context(), r.Servers[0].Address(), client.WithDialer(r.Dial),
+		client.WithTransportCredentials(credentials.NewTLS(r.TLS(nodetest.Root, 0))),
+		client.WithDialOptions(grpc.WithPerRPCCredentials(database.Selection(database.All))))
+	harness.Check(t, err)
+	defer all.Close()
+	got, want := make(map[string]string), make(map[string]string)
+	for item, err := range all.Scan(t.Context(), client.All()) {
+		harness.Check(t, err)
+		got[item.Key] = string(item.Value)
+	}
+	for _, key := range markedKeys {
+		want[string(database.Number(0).Store([]byte(key)))] = "value of " + key
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("the stored keys are\n%q, want\n%q", got, want)
+	}
+}
+
+func TestDB4_MarkedKeysStayInDatabase0(t *testing.T) {
+	withRecording(t, marked, secure(t), func(t *testing.T, r recording) {
+		r.migrate()
+		r.wantMarkedKeys()
+		for i, key := range markedKeys {
+			got, err := r.kv().Get(t.Context(), &kvv1.GetRequest{Key: []byte(key)})
+			left := time.Until(time.UnixMicro(int64(got.GetExpiresUs()))).Round(time.Hour)
+			if err != nil || !got.GetFound() || (i == 0) != (left == 24*time.Hour) {
+				t.Errorf("%q is %v, %v", key, got, err)
+			}
+		}
+	})
+}
+
+// Only a sync changes what a power cut leaves, so one cut before each sync covers every step.
+func TestDB4_TheMigrationSurvivesACrashAtEachStep(t *testing.T) {
+	o := secure(t)
+	for step, crashed := 1, true; crashed && !t.Failed(); step++ {
+		var server *nodetest.Server
+		var syncs atomic.Int64
+		o.WrapDisk = func(_ int, disk vfs.FS) vfs.FS {
+			return errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+				isSync := op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData
+				if isSync && syncs.Add(1) == int64(step) {
+					server.CutPowerNow(0, nil)
+				}
+				return nil
+			}))
+		}
+		t.Run(fmt.Sprint("before sync ", step), func(t *testing.T) {
+			withRecording(t, marked, o, func(t *testing.T, r recording) {
+				server = r.Servers[0]
+				nodetest.StartNodes(t, server)
+				nodetest.Await(t, "the crash or the end of the migration", func() bool { return server.PowerCut() || r.migrated() })
+				crashed = server.PowerCut()
+				syncs.Store(int64(step)) // the next life is spared
+				server.Crash(0, nil)
+				r.migrate()
+				r.wantMarkedKeys()
+			})
+		})
+	}
+}
+
+// withStalledMigration keeps the node from reading its own data shards, which it does through the network.
+func withStalledMigration(t *testing.T, test func(*testing.T, recording)) {
+	withRecording(t, marked, secure(t), func(t *testing.T, r recording) {
+		r.Network.Cut(0, 0)
+		nodetest.StartNodes(t, r.Servers...)
+		time.Sleep(30 * time.Second)
+		test(t, r)
+	})
+}
+
+func TestDB4_TheMigrationWaitsForASilentShard(t *testing.T) {
+	withStalledMigration(t, func(t *testing.T, r recording) {
+		if r.migrated() {
+			t.Fatal("the cluster was migrated although its shards could not be searched")
+		}
+		r.Network.Heal(0, 0)
+		r.awaitMigration()
+		r.wantMarkedKeys()
+	})
+}
+
+func TestDB4_FinishingAnUpgradeCannotSkipTheMigration(t *testing.T) {
+	withStalledMigration(t, func(t *testing.T, r recording) {
+		if _, err := r.FinishUpgrade(t); !errors.Is(err, kverr.Unavailable) || !strings.Contains(err.Error(), "being migrated") {
+			t.Errorf("finishing the upgrade returns %v", err)
+		}
+	})
+}
+
+func TestDB4_TheMigrationDoesNotWaitForAQuarantinedShard(t *testing.T) {
+	withStalledMigration(t, func(t *testing.T, r recording) {
+		r.LoseReplicas(2)
+		r.Network.Heal(0, 0)
+		nodetest.Await(t, "the cluster is migrated", r.migrated)
+		r.wantValue("value of "+database.Marker+"{a}", database.Marker+"{a}") // in the other shard
+	})
+}
+
+func TestKeysAreRefusedUntilTheMigrationIsComplete(t *testing.T) {
+	withStalledMigration(t, func(t *testing.T, r recording) {
+		_, errGet := r.kv().Get(t.Context(), &kvv1.GetRequest{Key: []byte("plain"), Level: kvv1.ReadLevel_READ_LEVEL_ANY})
+		_, errPut := r.kv().Put(t.Context(), &kvv1.PutRequest{Key: []byte("plain")})
+		_, errHeader := r.kv().Put(auth.AsMigration(t.Context()), &kvv1.PutRequest{Key: []byte("plain")}) // only nodes may
+		for _, err := range []error{errGet, errPut, errHeader} {
+			if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "migrated") {
+				t.Errorf("an operation returns %v", err)
+			}
+		}
+	})
+}
+
+func TestN5_TheDiskIsStampedBeforeTheClusterAgrees(t *testing.T) {
+	withRecording(t, unfinished, nodetest.Options{}, func(t *testing.T, r recording) {
+		nodetest.StartNodes(t, r.Servers[0])
+		conn := r.Conn(0)
+		defer conn.Close()
+		got, err := adminv1.NewAdminClient(conn).NodeStatus(t.Context(), new(adminv1.NodeStatusRequest))
+		if err != nil || got.GetStoredLevel() != shardmap.OldestLevel || r.migrated() {
+			t.Errorf("the disk has cluster version %d, and the map %d; error: %v", got.GetStoredLevel(), r.Servers[0].Node().Map().Level(), err)
+		}
+	})
+}
+
+func TestAnUnfinishedUpgradeIsMigratedWithoutOneOfItsNodes(t *testing.T) {
+	withRecording(t, unfinished, nodetest.Options{}, func(t *testing.T, r recording) {
+		nodetest.StartNodes(t, r.Servers[0], r.Servers[2])
+		r.awaitMigration()
+		r.wantValue("before", "{a}")
+		r.wantValue("during", "{b}")
+		nodetest.StartNodes(t, r.Servers[1])
+		r.awaitMigration()
+	})
+}
+
+// onFullDisk leaves so many bytes of the disk free.
+func onFullDisk(t *testing.T, o nodetest.Options, free int64) nodetest.Options {
+	o.WrapDisk = func(_ int, below vfs.FS) vfs.FS {
+		disk, err := quotafs.New(below, "/data", 300<<20)
+		harness.Check(t, err)
+		disk.FillUp(free)
+		return disk
+	}
+	return o
+}
+
+func (r recording) wantSpace(want diskspace.Level) {
+	r.t.Helper()
+	if got := r.Servers[0].Node().Store().Engine().Space().Level(); got != want {
+		r.t.Errorf("the disk is %v, want %v", got, want)
+	}
+}
+
+func TestDB4_MarkedKeysAreMovedOnALowDisk(t *testing.T) {
+	withRecording(t, marked, onFullDisk(t, secure(t), 50<<20), func(t *testing.T, r recording) {
+		r.migrate()
+		r.wantSpace(diskspace.Low)
+		r.wantMarkedKeys()
+	})
+}
+
+func TestAMigrationOnACriticalDiskAllowsDeletes(t *testing.T) {
+	withRecording(t, expirations, onFullDisk(t, nodetest.Options{}, 12<<20), func(t *testing.T, r recording) {
+		r.migrate()
+		r.wantSpace(diskspace.Critical)
+		_, err := r.kv().Delete(t.Context(), &kvv1.DeleteRequest{Key: []byte("session/1")})
+		harness.Check(t, err)
+	})
+}
+
+// Each node crashed at a step of a transaction that changes keys in all of its shards from old to new.
+func TestTX1_OpenTransactionsEndAsAWhole(t *testing.T) {
+	keys := []string{"{a}", "{b}", "{c}", "{d}"}
+	for _, tc := range []struct {
+		name, want string
+		keys       []string
+	}{
+		{"level3/migration/prepared", "old", keys},
+		{"level3/migration/committed", "new", append([]string{database.Marker + "{a}"}, keys...)},
+		{"level4/migration/delegated", "old", keys},
+		{"level4/migration/decided", "new", keys},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			withRecording(t, tc.name, nodetest.Options{}, func(t *testing.T, r recording) {
+				r.migrate()
+				r.wantValue(tc.want, tc.keys...)
+				for _, key := range tc.keys { // a lock would block these
+					_, err := r.kv().Put(t.Context(), &kvv1.PutRequest{Key: []byte(key)})
+					harness.Check(t, err)
+				}
+			})
+		})
+	}
+}
+
+// The user root has sent these three requests to 0.3.0, which recorded neither their user nor their contents.
+func TestP3_RetriesAcrossTheMigrationCountOnce(t *testing.T) {
+	withRecording(t, "level3/migration/retries", secure(t), func(t *testing.T, r recording) {
+		add := func(user string, number, lowestOpen uint64, keys ...string) {
+			t.Helper()
+			txn := &kvv1.Txn{CrossSlot: true}
+			for _, key := range keys {
+				txn.Then = append(txn.Then, &kvv1.Leaf{Kind: kvv1.OperationKind_OPERATION_KIND_ADD, Key: []byte(key), Delta: 1})
+			}
+			id := &kvv1.RequestId{
+				ClientId: []byte("a billing client"), Number: number, LowestOpen: lowestOpen, NotAfterUs: uint64(time.Now().Add(time.Minute).UnixMicro()),
+			}
+			_, err := kvv1.NewKVClient(r.ConnAs(user, 0)).Txn(t.Context(), &kvv1.TxnRequest{Txn: txn, RequestId: id})
+			harness.Check(t, err)
+		}
+		r.migrate()
+		add("guest", 1<<63, 1<<63, "guest/{a}") // this must not close the requests of others
+		add("guest", 1<<63, 1<<63, "guest/{b}")
+		add(nodetest.Root, 1, 1, "{a}")
+		add(nodetest.Root, 2, 1, "{a}", "{b}")
+		r.wantValue("2", "{a}")
+		r.wantValue("1", "{b}")
+
+		request, err := http.NewRequestWithContext(t.Context(), "POST", "https://"+httpAddress+"/v1/counters/orders", nil)
+		harness.Check(t, err)
+		request.Header.Set("Idempotency-Key", "order-1")
+		dial := func(ctx context.Context, _, address string) (net.Conn, error) { return r.Dial(ctx, address) }
+		transport := &http.Transport{TLSClientConfig: r.TLS(nodetest.Root, 0), DisableKeepAlives: true, DialContext: dial}
+		response, err := transport.RoundTrip(request)
+		harness.Check(t, err)
+		harness.Check(t, response.Body.Close())
+		if response.StatusCode != http.StatusOK {
+			t.Errorf("the retry over HTTP returns %s", response.Status)
+		}
+		r.wantValue("1", "orders")
+	})
+}
+
+// The sorted set has the members 0 to 5999, each with itself as its score. The stream has 1-0 to 6000-0.
+func TestCO7_CollectionsOfVersion4GetTheirRankIndexes(t *testing.T) {
+	withRecording(t, "level4/migration/ranks", nodetest.Options{}, func(t *testing.T, r recording) {
+		r.migrate()
+		for _, key := range []string{"board", "stream"} {
+			if !r.needsRankIndex(key) {
+				t.Errorf("%s was recorded with an index", key)
+			}
+		}
+		redis := respclient.New(r.Dial, redisAddress)
+		defer redis.Close()
+		for _, tc := range []struct {
+			command string
+			want    int64
+		}{{"ZREVRANK board 3000", 2999}, {"ZCARD board", 6000}, {"XTRIM stream MINID 5001", 5000}, {"XLEN stream", 1000}} {
+			if got, err := redis.Do(t.Context(), strings.Fields(tc.command)...); err != nil || got.Int != tc.want {
+				t.Errorf("%s returns %v, %v; want %d", tc.command, got, err, tc.want)
+			}
+		}
+	})
+}
+
+func (r recording) needsRankIndex(key string) bool {
+	g, _ := r.Servers[0].Node().Store().Group(2)
+	value, err := storetest.Get(g, key)
+	harness.Check(r.t, err)
+	head, err := collection.DecodeHead(value.Data)
+	harness.Check(r.t, err)
+	return head.NeedsIndex()
+}
+
+func TestRS8_StaleExpirationsOfVersion5AreRemoved(t *testing.T) {
+	withRecording(t, expirations, nodetest.Options{}, func(t *testing.T, r recording) {
+		r.migrate()
+		g, _ := r.Servers[0].Node().Store().Group(2)
+		before := storetest.CountDeadlines(t, g)
+		time.Sleep(80 * time.Second)
+		if after := storetest.CountDeadlines(t, g); before != 1000 || after != 100 {
+			t.Errorf("the index of 100 keys had %d entries, and now has %d", before, after)
+		}
+	})
+}
