@@ -22,34 +22,6 @@ func TestHF2_ConsumersMissNothing(t *testing.T) {
 	}
 }
 
-func TestHF10_PurgedValuesStayGone(t *testing.T) {
-	eachSeed(t, func(t *testing.T, seed uint64) {
-		p := newConsumerPlan(seed)
-		p.Purges = true
-		runPlan(t, p)
-	})
-}
-
-func TestDJ1_DJ2_DeleteJobsUnderFaults(t *testing.T) {
-	total := newTotal()
-	eachSeed(t, func(t *testing.T, seed uint64) {
-		p := newConsumerPlan(seed)
-		p.DeleteJobs = true
-		total.add(runPlan(t, p))
-	})
-	summarize(t, "%d splits, %d merges, %d moves, faults %v", total.Splits, total.Merges, total.Moves, total.Faults)
-}
-
-func TestQU4_QU6_QuotasUnderFaults(t *testing.T) {
-	total := newTotal()
-	eachSeed(t, func(t *testing.T, seed uint64) {
-		p := newConsumerPlan(seed)
-		p.Quotas = true
-		total.add(runPlan(t, p))
-	})
-	summarize(t, "%d splits, %d merges, %d moves, faults %v", total.Splits, total.Merges, total.Moves, total.Faults)
-}
-
 func newConsumerPlan(seed uint64) Plan {
 	rng := rand.New(rand.NewPCG(seed, 0x4157))
 	p := Plan{

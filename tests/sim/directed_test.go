@@ -64,6 +64,24 @@ func TestALaggingLeaderServesNothingOld(t *testing.T) {
 	})
 }
 
+// Scripts stay linearizable on the node of a deposed leader, and then on that of a lagging follower.
+func TestLR1_ScriptsOnStaleReplicas(t *testing.T) {
+	direct(t, func() Plan {
+		return Plan{
+			Nodes: 3, Shards: 2, Clients: 1, Sluggish: 0, Length: deposeLength + 5*time.Second,
+			Ports: true, Scripts: true, NoMirrors: true, Loads: []string{"registers"},
+			Steps: []fault.Step{
+				{At: 2 * time.Second, Kind: fault.Depose, Nodes: []int{0}, For: deposeLength},
+				{At: deposeLength + 2*time.Second, Kind: fault.Lag, Nodes: []int{1}, For: 2 * time.Second, Amount: 600},
+			},
+		}
+	}, func(t *testing.T, r Report) {
+		if err := enoughScripts(r, 1); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // A node misses more than the others' logs keep and has no disk space for a snapshot
 // either. It costs nobody a leader or an answer, and catches up when it has room.
 func TestAFullNodeIsOfferedSnapshots(t *testing.T) {

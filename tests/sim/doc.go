@@ -33,8 +33,9 @@
 // A plan with leases (leases.go) runs the cache workload, whose clients are paused, cut off in one
 // direction and delayed, while the monotonic clocks of clients and nodes run at wrong rates.
 //
-// A plan with ports (ports.go) is a random plan whose registers and counters are shared by gRPC, HTTP
-// and Redis clients.
+// Each random plan also has three features (features.go), such as changing settings, a delete job or a
+// job queue on the Redis port, because faults lie where features meet. Six consecutive seeds have all of
+// them, and -sim.features chooses them instead. The table coverage says what each must have exercised.
 //
 // A plan with transactions (transactions.go) is a random plan with all cross-shard workloads, in which
 // coordinators lose power after each step. In all plans, coordinators stall between their steps, and no

@@ -19,15 +19,6 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// Under random faults, no key of a live client expires, and that of a dead one does.
-func TestEphemeralKeysUnderFaults(t *testing.T) {
-	eachSeed(t, func(t *testing.T, seed uint64) {
-		plan := newPlan(seed)
-		plan.Owners = 2
-		runPlan(t, plan)
-	})
-}
-
 // Idle keys add no log entries. They survive a failover, a split, a merge and a minute without quorum,
 // and go within the TTL plus a second when their client is killed.
 func TestEphemeralKeysOfManyClients(t *testing.T) {

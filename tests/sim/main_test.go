@@ -13,13 +13,14 @@ import (
 )
 
 var (
-	onlyKind   = flag.String("sim.kind", "", "run only this kind of scenario, and print a summary; see tests/simkinds")
-	scenarios  = flag.Int("sim.n", 0, "seeds of each kind; 0 takes the number from tests/simkinds")
-	firstSeed  = flag.Uint64("sim.seed", 1, "seed of the first scenario; the others follow")
-	repeat     = flag.Int("sim.repeat", 1, "runs of each seed: a seed fixes the plan, not the schedule")
-	wanted     = flag.String("sim.workload", "", "a workload that every random scenario has, in place of one that its seed drew")
-	withLeases = flag.Bool("sim.leases", false, "give every plan leader leases and a client with cache leases")
-	keep       = flag.String("sim.dir", filepath.Join(os.TempDir(), "ringfort-sim"), "where histories and logs of failures go")
+	onlyKind     = flag.String("sim.kind", "", "run only this kind of scenario, and print a summary; see tests/simkinds")
+	scenarios    = flag.Int("sim.n", 0, "seeds of each kind; 0 takes the number from tests/simkinds")
+	firstSeed    = flag.Uint64("sim.seed", 1, "seed of the first scenario; the others follow")
+	repeat       = flag.Int("sim.repeat", 1, "runs of each seed: a seed fixes the plan, not the schedule")
+	wanted       = flag.String("sim.workload", "", "a workload that every random scenario has, in place of one that its seed drew")
+	onlyFeatures = flag.String("sim.features", "", "the features of every random scenario, separated by commas, or none; see features.go")
+	withLeases   = flag.Bool("sim.leases", false, "give every plan leader leases and a client with cache leases")
+	keep         = flag.String("sim.dir", filepath.Join(os.TempDir(), "ringfort-sim"), "where histories and logs of failures go")
 )
 
 func TestMain(m *testing.M) {
@@ -86,6 +87,9 @@ func repeatCommand(kind simkinds.Kind, seed uint64) string {
 	command := fmt.Sprintf("make sim KIND=%s N=1 SEED=%d REPEAT=20", kind.Name, seed)
 	if *withLeases {
 		command += " ARGS+=-sim.leases"
+	}
+	if *onlyFeatures != "" {
+		command += " ARGS+=-sim.features=" + *onlyFeatures
 	}
 	if *wanted != "" {
 		command += " ARGS+=-sim.workload=" + *wanted

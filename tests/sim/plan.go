@@ -31,6 +31,7 @@ type Plan struct {
 	// SplitPause is about the time between two splits if it is not splitPause.
 	SplitPause time.Duration
 	Loads      []string // workloads of package workload
+	Features   []string // that a random plan was dealt
 	Ports      bool     // the loads go through the HTTP and Redis ports as well
 	Scripts    bool     // the registers go only through scripts
 	Owners     int      // clients that keep ephemeral keys alive
@@ -188,6 +189,9 @@ func (p Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d nodes, %d shards, %d clients, sluggish %d, tiny logs %t, slow snapshots %t, loads %v, cuts %v, %s\n",
 		p.Seed, p.Nodes, p.Shards, p.Clients, p.Sluggish, p.Storage.TinyLogs, p.Storage.SlowSnapshots, p.Loads, p.Cuts, p.Length)
+	if len(p.Features) > 0 {
+		fmt.Fprintf(&b, "features %v\n", p.Features)
+	}
 	if p.Upgrade > 0 {
 		fmt.Fprintf(&b, "cluster version %d until %s\n", shardmap.OldestLevel, p.Upgrade)
 	}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"net"
+	"slices"
 
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/tests/workload"
@@ -15,13 +16,6 @@ const queueWorkers = 16
 
 // portNumbers are where every node of a plan with Ports listens.
 var portNumbers = map[workload.Port]string{workload.HTTP: "7601", workload.Redis: "7701", workload.RedisCluster: "7801"}
-
-// newPortPlan is the seed's random plan, with the workloads that run through all ports.
-func newPortPlan(seed uint64) Plan {
-	p := newPlan(seed)
-	p.Ports, p.Loads = true, workload.PortNames()
-	return p
-}
 
 // portAddress returns the address of a port on the node with this gRPC address.
 func portAddress(listen string, port workload.Port) string {
@@ -48,7 +42,7 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 		return workload.New(name, workers)
 	}
 	network := s.portNetwork()
-	if s.plan.Scripts {
+	if s.plan.Scripts && name == "registers" {
 		return workload.NewScripts(network), nil
 	}
 	if name == workload.Queues {
@@ -72,7 +66,25 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 	if name == workload.Pipelines {
 		return workload.NewPipelines(network, len(s.plan.Cuts) == 0), nil
 	}
-	return workload.NewThrough(name, workload.Ports(), network, workersPerPort)
+	if slices.Contains(workload.PortNames(), name) {
+		return workload.NewThrough(name, workload.Ports(), network, workersPerPort)
+	}
+	return workload.New(name, workers)
+}
+
+// portLoad is the part of a workload that goes through one port.
+type portLoad struct {
+	port workload.Port
+	load string
+}
+
+// activity adds up what some workloads have done through a port.
+func (r Report) activity(port workload.Port, loads ...string) workload.PortActivity {
+	sum := workload.PortActivity{Port: port}
+	for _, load := range loads {
+		sum.Add(r.Ports[portLoad{port, load}])
+	}
+	return sum
 }
 
 func (s *scenario) portNetwork() workload.Network {

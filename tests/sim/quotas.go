@@ -23,7 +23,7 @@ const (
 )
 
 // tenant writes against its storage quota, and deletes whenever it is refused. The other workloads are its
-// neighbors. It needs a plan that keeps the history.
+// neighbors.
 type tenant struct {
 	s        *scenario
 	kv       *client.Client

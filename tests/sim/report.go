@@ -45,15 +45,15 @@ type Report struct {
 	Cache                                  workload.CacheActivity
 	Queues                                 workload.QueueActivity
 	Ranges                                 workload.RangeActivity
-	Ports                                  map[workload.Port]workload.PortActivity // of one plan with Ports
-	Traffic                                map[string]int                          // operations of each workload of package workload
+	Ports                                  map[portLoad]workload.PortActivity
+	Traffic                                map[string]int // operations of each workload of package workload
 }
 
 func (s *scenario) report(ops []history.Op) Report {
 	r := Report{
 		AskedDeposed: int(s.asked.deposed.Load()), AskedLagging: int(s.asked.lagging.Load()),
 		Compared: s.comparer.pairs, Faults: s.injected, Messages: s.messageFaults.tally(), Mirror: s.mirrors.report, Index: s.indexes.report,
-		Traffic: make(map[string]int), Ports: make(map[workload.Port]workload.PortActivity), Waits: s.waits,
+		Traffic: make(map[string]int), Ports: make(map[portLoad]workload.PortActivity), Waits: s.waits,
 	}
 	s.visits(&r)
 	if s.mover != nil {
@@ -129,6 +129,10 @@ func (r *Report) add(o Report) {
 	r.DeposedLeasedReads += o.DeposedLeasedReads
 	r.FactorChanges += o.FactorChanges
 	r.SettingChanges += o.SettingChanges
+	r.Cordons += o.Cordons
+	r.Compactions += o.Compactions
+	r.Failovers += o.Failovers
+	r.MovesAtOnce = max(r.MovesAtOnce, o.MovesAtOnce)
 	r.Transfers += o.Transfers
 	r.Splits += o.Splits
 	r.Purges += o.Purges
@@ -149,6 +153,12 @@ func (r *Report) add(o Report) {
 	addCounts(r.CutAt, o.CutAt)
 	addCounts(r.Traffic, o.Traffic)
 	addCounts(r.Messages, o.Messages)
+	addCounts(r.Queues, o.Queues)
+	for through, more := range o.Ports {
+		sum := r.Ports[through]
+		sum.Add(more)
+		r.Ports[through] = sum
+	}
 }
 
 func addCounts[K comparable](sums, more map[K]int) {

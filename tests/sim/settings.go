@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -39,7 +40,10 @@ func (c *settingChanger) run(quit <-chan struct{}) {
 		case <-time.After(settingPause):
 		}
 		next := settingValues[rng.IntN(len(settingValues))]
-		if c.s.plan.LeaderLeases {
+		if next[0] == "notify-keyspace-events" && slices.Contains(c.s.plan.Loads, notifiedClients) {
+			continue // the subscribers rely on their own value
+		}
+		if c.s.plan.LeaderLeases && rng.IntN(2) == 0 {
 			next = [2]string{"leader-leases", []string{"on", "off", ""}[rng.IntN(3)]}
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 2*settingPause)

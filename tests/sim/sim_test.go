@@ -30,12 +30,25 @@ const (
 
 // newTotal returns an empty report to which others can be added.
 func newTotal() Report {
-	return Report{Faults: make(map[fault.Kind]int), Messages: make(map[string]int), Failpoints: make(map[failpoint.Name]int), CutAt: make(map[failpoint.Name]int), Traffic: make(map[string]int), Index: make(IndexReport)}
+	return Report{
+		Faults: make(map[fault.Kind]int), Messages: make(map[string]int), Traffic: make(map[string]int), Index: make(IndexReport),
+		Failpoints: make(map[failpoint.Name]int), CutAt: make(map[failpoint.Name]int),
+		Queues: make(workload.QueueActivity), Ports: make(map[portLoad]workload.PortActivity),
+	}
 }
 
 func TestRandomScenarios(t *testing.T) {
 	total := newTotal()
-	runs := eachSeed(t, func(t *testing.T, seed uint64) { total.add(runSeed(t, seed)) })
+	byFeature := make(map[string][]Report)
+	runs := eachSeed(t, func(t *testing.T, seed uint64) {
+		plan := randomPlanOf(t, seed)
+		report := runPlan(t, plan)
+		total.add(report)
+		for _, name := range plan.Features {
+			byFeature[name] = append(byFeature[name], report)
+		}
+	})
+	checkCoverage(t, byFeature)
 	t.Logf("%d scenarios: %d operations, %d acknowledged (%d writes), %d unknown, %d not applied\n"+
 		"replicas compared meanwhile %d, moved %d, shards split %d, merged %d (%d refused); reads asked of deposed leaders %d, of lagging ones %d\nfaults %v\nmessages %v\nfailpoints %v\npower cut at %v\nmirrors %+v\ntraffic %v",
 		runs**repeat, total.Ops, total.Acknowledged, total.Writes, total.Unknown, total.NotApplied,
@@ -97,12 +110,20 @@ func summarizeTotal(t *testing.T, total Report) {
 	summarize(t, "index compared with the slot merge: %v\n%d operations checked, %d faults of %d kinds", total.Index, ops, faults, len(total.Faults))
 }
 
-func runSeed(t *testing.T, seed uint64) Report {
-	plan := withRetention(withUpgrade(newPlan(seed)))
+// randomPlanOf applies the flags to the plan of a seed.
+func randomPlanOf(t *testing.T, seed uint64) Plan {
+	hand := dealFeatures(seed)
+	if *onlyFeatures != "" {
+		var err error
+		if hand, err = featuresNamed(*onlyFeatures); err != nil {
+			t.Fatal(err)
+		}
+	}
+	plan := newRandomPlan(seed, hand)
 	if *wanted != "" && !slices.Contains(plan.Loads, *wanted) {
 		plan.Loads[0] = *wanted
 	}
-	return runPlan(t, plan)
+	return plan
 }
 
 // stuck is when a scenario, which takes seconds, is taken for one that never ends. Virtual time
@@ -173,7 +194,7 @@ func runPlan(t *testing.T, plan Plan) Report {
 
 func TestAPlanIsFixedByItsSeed(t *testing.T) {
 	for seed := range uint64(50) {
-		if a, b := withUpgrade(newPlan(seed)).String(), withUpgrade(newPlan(seed)).String(); a != b {
+		if a, b := randomPlanOf(t, seed).String(), randomPlanOf(t, seed).String(); a != b {
 			t.Fatalf("seed %d gives two plans:\n%s\n%s", seed, a, b)
 		}
 	}

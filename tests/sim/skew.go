@@ -12,10 +12,12 @@ import (
 // an idempotency key's lifetime, and -33 little of another request ID's. With an hour, shards refuse both.
 var skews = []int{-320, 120, -33, 3600, -120, 30, -3600}
 
-// newSkewPlan is the seed's plan for the ports, in which one node's clock is wrong throughout. It keeps
-// the faults under which shard time must still be right.
+// newSkewPlan runs the loads of the ports while one node's clock is wrong throughout. It keeps those
+// of the seed's faults under which shard time must still be right.
 func newSkewPlan(seed uint64) Plan {
-	p := newPortPlan(seed)
+	p := newPlan(seed)
+	p.Ports = true
+	p.Loads = workload.PortNames()
 	p.Suspect = rand.New(rand.NewPCG(seed, 0x5ce3)).IntN(p.Nodes)
 	skew := fault.Step{Kind: fault.ClockJump, Nodes: []int{p.Suspect}, Amount: skews[(seed-1)%uint64(len(skews))], For: p.Length}
 	p.Steps = slices.Insert(slices.DeleteFunc(p.Steps, func(s fault.Step) bool {

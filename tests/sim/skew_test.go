@@ -8,22 +8,15 @@ import (
 
 // One node's wrong clock shows in no answer of the HTTP and Redis ports (T1).
 func TestClockSkew(t *testing.T) {
-	activities := make(map[workload.Port]*workload.PortActivity)
+	total := newTotal()
+	runs := eachSeed(t, func(t *testing.T, seed uint64) { total.add(runPlan(t, newSkewPlan(seed))) })
 	forms := map[workload.Port]string{
 		workload.HTTP: workload.FormRetriedLate, workload.Redis: workload.FormExpiration, workload.RedisCluster: workload.FormExpiration,
 	}
-	for port := range forms {
-		activities[port] = &workload.PortActivity{Port: port}
-	}
-	runs := eachSeed(t, func(t *testing.T, seed uint64) {
-		report := runPlan(t, newSkewPlan(seed))
-		for port, activity := range activities {
-			activity.Add(report.Ports[port])
-		}
-	})
-	for port, activity := range activities {
-		if t.Logf("%+v", *activity); activity.Forms[forms[port]] < runs {
-			t.Errorf("port %s acknowledged too few writes of the form %q", port, forms[port])
+	for port, form := range forms {
+		activity := total.activity(port, append(workload.PortNames(), workload.Clocks)...)
+		if activity.Forms[form] < runs {
+			t.Errorf("port %s acknowledged too few writes of the form %q: %+v", port, form, activity)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"runtime"
 	"sync"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
-	"github.com/ringfort/ringfort/tests/workload"
 )
 
 const (
@@ -21,28 +19,6 @@ const (
 	// passesPerSpreadWrite leaves a key with a TTL due for a while before it is written again.
 	passesPerSpreadWrite = 3 * spreadKeys
 )
-
-// newSpreadPlan is a random plan in which every node says that it is busy, so that clients spread their
-// gets. It has keys that expire and transactions across shards. Every other plan has five nodes, on which
-// replicas move, and half of those raise the replication factor to five for a while.
-func newSpreadPlan(seed uint64) Plan {
-	p := drawPlan(seed, false)
-	rng := rand.New(rand.NewPCG(seed, 0x5b7ead))
-	cross := workload.CrossNames()
-	p.Spread = true
-	p.NoMirrors = true
-	p.Backups = false
-	p.LeaderLeases = seed%5 == 0
-	p.Loads = []string{"deadlines", cross[rng.IntN(len(cross))]}
-	p.Shards = 1 + rng.IntN(2)
-	if seed%2 == 1 {
-		p.Nodes = 5
-	}
-	if seed%4 == 1 {
-		p.Factors = []int{5, 5, 5, 3}
-	}
-	return p
-}
 
 // usage makes the nodes of a plan with Spread use all of their CPU time. It is nil for other plans.
 func (p *Plan) usage() func() (time.Duration, uint64) {

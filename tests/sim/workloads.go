@@ -146,9 +146,7 @@ func (l *loads) finish(well bool, p *Plan, quiet time.Duration, report *Report) 
 			report.Cache = workload.CacheActivityOf(ops, l.holders)
 		}
 		for _, port := range run.Ports {
-			activity := report.Ports[port]
-			activity.Add(workload.PortActivityOf(port, ops, quiet))
-			report.Ports[port] = activity
+			report.Ports[portLoad{port, one.name}] = workload.PortActivityOf(port, ops, quiet)
 		}
 		for _, j := range workload.Checkers(one.name, run) {
 			errs = append(errs, j.Check(ops).Err())

@@ -30,6 +30,9 @@ func TestEveryKindHasATestAndGetsNewSeeds(t *testing.T) {
 		if !tested[k] {
 			t.Errorf("kind %s has no test of its own", k.Name)
 		}
+		if k.Gate < 1 {
+			t.Errorf("kind %s has no seed in the gate", k.Name)
+		}
 		if min(k.Full, k.Round, k.Share) < 1 {
 			t.Errorf("kind %s is left out of the fixed or the new seeds of the soak", k.Name)
 		}
