@@ -1,4 +1,5 @@
-# Ringfort. `make help` lists what there is.
+# The targets for everyday work, which make help lists. The single suites, the benchmarks and the steps
+# of CI are in tests/suites.mk.
 
 GO         ?= go
 VERSION    ?= 0.9.0-dev
@@ -42,360 +43,29 @@ $(PREBUILT): export TEST_PROGRAMS := $(CURDIR)/bin
 # Tests with real processes mostly wait, so more packages run at once than there are cores.
 OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 
-# CI runs these packages under the race detector, without the slowest of their property tests.
-CONCURRENT := ./raftstore/statedb/gaps ./client ./client/readthrough ./node/kvserver ./raftstore/holds ./node/executor ./node/peers ./internal/clientmem/...
-RACESKIP   := ThroughTrouble|AmongWrites|RandomHistories|TellsOfStalls|AccountsForEveryKey
-RACESKIP   := $(RACESKIP)|TakesFewLogEntries|PlainCommandsStarve|ALargeBusyList|EveryOutcomeWith
-
-# Of the store and the Redis engine, it runs the tests of these invariants, which move little data.
-RACERULES  := D|R|S|V|CL|LL|TX|BL|GC|PS
-RACERULED  := ./tests/gate/store ./tests/gate/groups ./node/resp/engine
-
 comma := ,
 
 .DEFAULT_GOAL := help
 
-# make help shows these groups. make help-all adds every other target that has a description.
-HELP_RUN     := build cluster cluster-down clean
-HELP_CHECK   := test test-gate test-all lint race verify soak
-HELP_FAULTS  := sim fault fault-network fuzz mutants upgrade
-HELP_SUITES  := test-redis redis-clients redis-apps redis-backlogs test-console test-examples kubernetes
-HELP_MEASURE := bench bench-peers bench-scale bench-large bench-backups bench-stalls bench-bullmq growth
-HELP_RELEASE := generate manifest cross dist dist-check
-HELP_MAIN    := $(HELP_RUN) $(HELP_CHECK) $(HELP_FAULTS) $(HELP_SUITES) $(HELP_MEASURE) $(HELP_RELEASE)
-TARGETS       = $(shell sed -n 's/^.PHONY: //p' Makefile)
-
-# $(call describe,TITLE,TARGETS) prints a group. Notes in parentheses are shown only with DETAILS.
-define describe
-@echo '$(1)'; for target in $(2); do \
-	sed -n "s/^$$target:.*## //p" Makefile | $(if $(DETAILS),cat,sed 's/ (.*)$$//') | fold -s -w 78 | \
-		awk -v name=$$target '{printf "  %-19s %s\n", NR == 1 ? name : "", $$0}'; \
-done; echo
-endef
+# $(call describe,FILE) lists the targets that have a description after ##, below the headings that
+# begin with ##@.
+describe = awk -F ':.*\#\# ' '/^\#\#@ / {print "\n" substr($$0, 5)} /^[a-z-]+:.*\#\# / {printf "  %-20s %s\n", $$1, $$2}' $(1)
 
 .PHONY: help
 help:
-	$(call describe,Build and run,$(HELP_RUN))
-	$(call describe,Check a change,$(HELP_CHECK))
-	$(call describe,Search for bugs,$(HELP_FAULTS))
-	$(call describe,Test with other software,$(HELP_SUITES))
-	$(call describe,Measure,$(HELP_MEASURE))
-	$(call describe,Generate and release,$(HELP_RELEASE))
-	$(if $(DETAILS),,@echo 'make help-all lists all targets with their variables.')
+	@echo 'make help-all adds the single suites, the benchmarks and the variables of each target.'
+	@$(call describe,Makefile) | sed 's/ (.*)$$//'
 
 .PHONY: help-all
-help-all: DETAILS := 1
-help-all: help
-	$(call describe,Other suites and steps,$(filter-out $(HELP_MAIN),$(TARGETS)))
+help-all:
+	@$(call describe,Makefile tests/suites.mk)
+
+##@ Build and run
 
 .PHONY: build
 build: ## build bin/kvnode and bin/kvctl, static
 	@mkdir -p bin
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/kvnode ./cmd/kvctl
-
-# tests/cli comes first, because it takes longest and mostly waits. With -short, the property tests of
-# rapid try fewer cases.
-.PHONY: test
-test: ## run the unit tests, a real cluster through crashes, and a simulator scenario (ARGS=-count=1)
-	@TEST_TIER=quick $(TESTSUM) -short -p $(OVERLAP) -timeout 15m $(ARGS) ./tests/cli ./tests/sim $(QUICK)
-
-.PHONY: test-gate
-test-gate: ## run the tests that CI adds: clusters in virtual time, all command-line scripts and an upgrade (ARGS=-count=1)
-	@TEST_TIER=gate $(TESTSUM) -short -p $(OVERLAP) -timeout 30m $(ARGS) ./tests/cli ./tests/sim $(GATE)
-
-.PHONY: test-long
-test-long: test-gate ## the same as test-gate
-
-.PHONY: test-soaked
-test-soaked: ## run the tests that CI leaves to make soak, including the whole simulator with fixed seeds
-	@TEST_TIER=soak $(TESTSUM) -count=1 -timeout 60m ./tests/sim $(SOAK)
-
-.PHONY: test-all
-test-all: test test-gate test-soaked ## run the Go tests of all three tiers
-
-.PHONY: race
-race: ## run tests under the race detector; all take hours on two cores (PACKAGES=./... ONLY=TestA,TestB SKIP=pattern; needs a C compiler)
-	CGO_ENABLED=1 $(TESTSUM) -race -timeout 3h $(if $(SKIP),-skip '$(SKIP)') $(if $(ONLY),-run '^($(subst $(comma),|,$(ONLY)))$$') $(or $(PACKAGES),./...)
-
-.PHONY: race-quick
-race-quick: ## run the most concurrent packages under the race detector, as CI does
-	@$(MAKE) --no-print-directory race TEST_TIER=gate PACKAGES='$(CONCURRENT)' SKIP='$(RACESKIP)'
-	@$(MAKE) --no-print-directory race TEST_TIER=gate PACKAGES='$(RACERULED)' ONLY='Test($(RACERULES))[0-9]+_.*' SKIP='$(RACESKIP)'
-
-# These compile the whole server again, so CI leaves them to the soak. kvnode differs with cgo.
-.PHONY: race-server
-race-server: ## run kvnode and the invariants of the Redis ports under the race detector
-	@$(MAKE) --no-print-directory race PACKAGES=./cmd/kvnode
-	@$(MAKE) --no-print-directory race PACKAGES=./tests/gate/redisports ONLY='Test($(RACERULES))[0-9]+_.*' SKIP='$(RACESKIP)'
-
-.PHONY: soak
-soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=random,fuzz JOBS=2)
-	@$(GO) build -o bin/ ./internal/cmd/soak
-	@bin/soak -duration $(or $(DURATION),30m) -seed $(or $(SEED),0) -only '$(ONLY)' -jobs $(or $(JOBS),2)
-
-# Go 1.26 can report the end of -fuzztime as a failure without an input (https://go.dev/issue/75804).
-# Only that is tried again.
-.PHONY: fuzz
-fuzz: ## run each fuzz test for a time; a failing input is saved in its package's testdata (FUZZTIME=1m ONLY=pattern)
-	@tests=$$(git grep -oE '^func Fuzz[A-Za-z0-9_]*' -- '*_test.go' | sed 's|/[^/]*:func |:|' | grep -E '$(ONLY)') || \
-		{ echo 'no fuzz test matches $(ONLY)' >&2; exit 1; }; \
-	for test in $$tests; do \
-		echo "$$test"; \
-		for attempt in 1 2 3; do \
-			out=$$($(GO) test -vet=off -run '^$$' -fuzz "^$${test#*:}$$" -fuzztime $(or $(FUZZTIME),1m) "./$${test%:*}" 2>&1); code=$$?; \
-			echo "$$out"; \
-			echo "$$out" | grep -qx '    context deadline exceeded' || break; \
-		done; \
-		test $$code = 0 || exit 1; \
-	done
-
-.PHONY: sim
-sim: ## run N simulator scenarios of a kind from tests/simkinds, and print a summary (KIND=random N=100 SEED=1 REPEAT=1 ARGS=-v)
-	cd tests/sim && $(GO) test -vet=off -timeout 240m -sim.kind=$(or $(KIND),random) -sim.n=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.repeat=$(or $(REPEAT),1) $(ARGS)
-
-.PHONY: txn-model
-txn-model: ## search the model of cross-shard transactions, with all protocols in every scenario
-	$(GO) test -count=1 ./tests/gate/txnmodel -txnmodel.full
-
-.PHONY: operator
-operator: ## let a simulated operator follow every hint of the status through N partitions (N=200 SEED=0)
-	$(GO) test -count=1 -v -timeout 120m -run NoCommandLosesWrites ./cmd/kvctl/tests/gate/operator -operator.n $(or $(N),200) -operator.seed $(or $(SEED),0)
-
-.PHONY: client-diff
-client-diff: ## demand of the Go client what the last two released ones finish, in N draws (N=200 SEED=drawn CANDIDATE=commit)
-	$(GO) test -count=1 -v -timeout 120m ./tests/soak/clientdiff -clientdiff.n $(or $(N),200) -clientdiff.seed $(or $(SEED),0) -clientdiff.candidate '$(CANDIDATE)'
-
-.PHONY: restart
-restart: ## restart real nodes in turn under saturating writes, paced by the documented checks (ROUNDS=3 SEED=1)
-	$(GO) test -count=1 -v -timeout 120m ./tests/soak/restart -restart.rounds $(or $(ROUNDS),3) -restart.seed $(or $(SEED),1)
-
-.PHONY: overload
-overload: linux-only ## open N stalled or greedy connections on each port of a node with 1 GiB of memory (N=500 SEED=drawn)
-	$(GO) test -count=1 -v -timeout 30m ./tests/soak/overload -overload.conns $(or $(N),500) -overload.seed $(or $(SEED),0)
-
-.PHONY: flood
-flood: ## count the nodes' work per refusal while a user floods every port (ROUNDS=5 RATE=100 CONNECTIONS=10 FACTOR=10 EACH=2)
-	$(GO) test -count=1 -v -timeout 30m ./tests/soak/flood -flood.rounds $(or $(ROUNDS),5) -flood.rate $(or $(RATE),100) -flood.connections $(or $(CONNECTIONS),10) -flood.factor $(or $(FACTOR),10) -flood.each $(or $(EACH),2)
-
-.PHONY: damage
-damage: ## damage files of a stopped node; N=trials SEED=first
-	$(GO) test -count=1 -v -timeout 120m ./tests/soak/damage -damage.n $(or $(N),200) -damage.seed $(or $(SEED),1)
-	$(GO) test -count=1 -timeout 120m -run RandomFaults ./tests/gate/seeding -seeding.n $(or $(N),200) -seeding.seed $(or $(SEED),1)
-	$(GO) test -count=1 -run TestBK7 ./cluster/backup
-
-.PHONY: contract
-contract: ## counters and watches through kill -9 and lost answers (ADDS=100000 EVENTS=1000000 SEED=drawn)
-	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -contract.adds $(or $(ADDS),100000) -contract.events $(or $(EVENTS),1000000) -contract.seed $(or $(SEED),0)
-
-.PHONY: filetree
-filetree: ## check the file tree example through kills, pauses, splits and merges (DURATION=2m SEED=drawn)
-	$(GO) test -count=1 -v -timeout 120m ./tests/soak/contract -run FileTrees -contract.tree-duration $(or $(DURATION),2m) -contract.seed $(or $(SEED),0)
-
-.PHONY: bank-backups
-bank-backups: ## restore N backups and N points in time of a bank under cross-shard transfers (N=50 SEED=drawn)
-	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -run TestRestores -contract.backups $(or $(N),50) -contract.seed $(or $(SEED),0)
-
-.PHONY: upgrade
-upgrade: ## upgrade a cluster of the last release node by node, killing nodes and going back half way (ROUNDS=20 SEED=1)
-	$(GO) test -count=1 -v -timeout 120m ./tests/gate/upgrade -upgrade.rounds $(or $(ROUNDS),20) -upgrade.seed $(or $(SEED),1)
-
-REDISTEST = cd tests/redis && PATH="$$PATH:$(CURDIR)/bin" $(GO) test -vet=off -count=1 -v -timeout 30m
-
-.PHONY: test-redis
-test-redis: test-redis-go ## compare replies with redis-server, run the Go Redis clients through faults, and follow the tutorials; needs redis-server (COMMANDS=100000 SEED=1)
-	$(REDISTEST) ./tours
-	$(REDISTEST) ./differential -redis.commands $(or $(COMMANDS),100000) -redis.seed $(or $(SEED),1)
-
-.PHONY: test-redis-go
-test-redis-go: ## run the Go Redis clients through faults, and a job queue that is driven by scripts
-	$(REDISTEST) ./clients -run '^TestGo'
-	$(REDISTEST) ./internal/ledger
-	$(REDISTEST) ./apps -run TestApplications/GoQueue/Ringfort
-
-.PHONY: redis-clients
-redis-clients: lint-redis test-redis ## install what is missing, then run test-redis and the Python, JavaScript and command-line clients (PYTHON=/usr/bin/python3)
-	$(REDISTEST) ./clients -skip '^TestGo' $(if $(PYTHON),-redis.python $(PYTHON))
-	$(REDISTEST) ./migration -run TestTheCheck $(if $(PYTHON),-redis.python $(PYTHON))
-
-.PHONY: redis-migration
-redis-migration: redis-packages ## run the procedure of docs/redis/migrate.md with live writes; needs redis-shake 4.2.0
-	$(REDISTEST) ./migration
-
-.PHONY: redis-apps
-redis-apps: redis-apps-packages ## run ten job queues and other applications on Ringfort and on Redis; needs micromamba (ONLY=Celery)
-	$(REDISTEST) ./apps -run 'TestApplications/$(ONLY)'
-
-.PHONY: redis-apps-faults
-redis-apps-faults: redis-apps-packages ## account for the jobs of Sidekiq, Celery and BullMQ under faults, also on Redis (JOBS=10000 ROUNDS=3 ONLY=Celery/Ringfort)
-	$(REDISTEST) -timeout 90m -parallel 4 ./apps -run 'TestFaults/$(ONLY)' $(JOBS:%=-apps.jobs %) $(ROUNDS:%=-apps.rounds %)
-
-# The programs are built first, because a delayed network cannot download their modules.
-APPSTEST = $(REDISTEST) -timeout 6h ./apps $(DELAY:%=-apps.delay %) $(NODES:%=-apps.nodes %)
-
-.PHONY: redis-backlogs
-redis-backlogs: build redis-apps-packages ## run job queues with large backlogs on Ringfort and on Redis (ONLY=BullMQ-drain/Ringfort SKIP=backlog JOBS=100000 DELAY=2ms)
-	$(APPSTEST) -run 'TestBacklogs/$(ONLY)' $(if $(SKIP),-skip 'TestBacklogs/($(SKIP))') $(JOBS:%=-apps.backlog %)
-
-.PHONY: bench-bullmq
-bench-bullmq: build redis-apps-packages ## benchmark BullMQ beside Redis (ONLY=tag-leader ROUNDS=3 DURATION=3s DELAY=2ms NODES=5 BEFORE=path/to/kvnode)
-	$(APPSTEST) -run 'TestBullMQRates/./($(ONLY))' $(ROUNDS:%=-apps.rounds %) $(DURATION:%=-apps.duration %) $(if $(BEFORE),-apps.before $(abspath $(BEFORE)))
-
-.PHONY: redis-groups-faults
-redis-groups-faults: ## account for the entries of a consumer group under faults (ENTRIES=100000 ROUNDS=3)
-	$(REDISTEST) ./apps -run TestCG1 $(ENTRIES:%=-apps.entries %) $(ROUNDS:%=-apps.rounds %)
-
-.PHONY: redis-apps-packages
-redis-apps-packages: ## install the applications from Debian, conda-forge and npm; starts no service
-	tests/redis/install.sh apps
-
-.PHONY: lint-redis-apps
-lint-redis-apps: ## check the programs that run the applications
-	tests/redis/install.sh lint-apps
-	cd tests/redis/apps/programs && node_modules/.bin/tsc && mypy *.py && ruby -wc sidekiq_app.rb && printf '%s\n' *.php | xargs -n 1 php -l
-
-.PHONY: redis-packages
-redis-packages: ## install the Debian and npm packages that the Redis tests need; starts no service
-	tests/redis/install.sh
-
-.PHONY: lint-redis
-lint-redis: redis-packages ## type-check the JavaScript and Python of the Redis tests
-	cd tests/redis/drivers && node_modules/.bin/tsc && mypy --strict --cache-dir /dev/null driver.py ../../../deploy/redis-migrate.py
-
-.PHONY: secure
-secure: ## run the command-line tests against a cluster with certificates
-	$(GO) test -count=1 -timeout 30m ./tests/cli -cli.secure
-
-.PHONY: fault
-fault: build ## run real processes under faults and judge what clients saw (DURATION=5m SEED=drawn NODES=5 WORKLOADS= REPORT=torture.html)
-	bin/kvctl torture --nodes $(or $(NODES),5) --duration $(or $(DURATION),5m) --seed $(or $(SEED),0) --report $(or $(REPORT),torture.html) $(if $(WORKLOADS),--workloads $(WORKLOADS))
-
-.PHONY: leases
-leases: build ## check cache lease hits under faults on real processes (HITS=1000000 DURATION=4m SEED=1 REPORT=torture.html ARGS=--secure)
-	bin/kvctl torture --leases --min-hits $(or $(HITS),1000000) --duration $(or $(DURATION),4m) --seed $(or $(SEED),1) --report $(or $(REPORT),torture.html) $(ARGS)
-
-SCALETEST = $(GO) test -count=1 -v -timeout 4h ./tests/soak/scale -scale.run $(if $(SIZE),-scale.size $(SIZE)) $(if $(RATE),-scale.rate $(RATE)) $(if $(KEEP),-scale.keep $(abspath $(KEEP))) $(ARGS)
-
-.PHONY: scale-demo
-scale-demo: ## grow, shrink, heal and split a cluster under load, and check what clients saw (FILE=records.ndjson PART=nodes|shards UPGRADE=1 RATE=64MiB KEEP=new-directory)
-	$(SCALETEST) -run TestScale $(if $(FILE),-scale.file $(abspath $(FILE))) $(if $(PART),-scale.part $(PART)) $(if $(UPGRADE),-scale.upgrade)
-
-.PHONY: scale-growth
-scale-growth: ## grow from three to nine nodes under load; all must lead data in time, and no request may fail (SIZE=256MiB WITHIN=3m)
-	$(SCALETEST) -run TestGrowth $(if $(WITHIN),-scale.within $(WITHIN))
-
-.PHONY: scale-saturation
-scale-saturation: linux-only ## saturate nodes whose data is 200 times their cache, through an outage and a move (SIZE=5GiB per node, MINUTES=30 KEEP=directory to reuse the data)
-	$(SCALETEST) -run TestSaturation $(if $(MINUTES),-scale.minutes $(MINUTES))
-
-.PHONY: scale-move
-scale-move: ## move a large shard while its receiver, its leader and its sender are killed (SIZE=4GiB RATE=64MiB KEEP=directory to reuse the data)
-	$(SCALETEST) -run TestInterruptedMove
-
-.PHONY: scale-repair
-scale-repair: ## measure the time of repairs, and the rate and latency of clients meanwhile (SIZE=1GiB CALLERS=16,2,0 BEFORE=path/to/an/earlier/kvnode KEEP=directory to reuse the data)
-	$(SCALETEST) -run TestRepairUnderLoad $(if $(CALLERS),-scale.callers $(CALLERS)) $(if $(BEFORE),-scale.before $(abspath $(BEFORE)))
-
-.PHONY: growth
-growth: ## count the work of operations, growth, repairs and moves with up to 96 nodes on the virtual clock; needs 8 GiB of memory (ONLY=pattern NODES=3,6,9,12,48,96 RATE=10000 SEED=1)
-	$(GO) test -count=1 -v -cpu 1 -timeout 120m -run '$(ONLY)' ./tests/gate/growth -growth.costs $(or $(NODES),3$(comma)6$(comma)9$(comma)12$(comma)48$(comma)96) \
-		-growth.rate $(or $(RATE),10000) -growth.ops 1000 -growth.grow 48 -growth.repair 30 -growth.bulk 65536 -growth.idle 12 -growth.idle-shards 256 -growth.seed $(or $(SEED),1)
-
-.PHONY: drill
-drill: ## back a secure cluster up to SeaweedFS under load, destroy it and restore it; needs weed and promtool on the PATH (FILE=records.ndjson)
-	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 30m ./tests/soak/drill -drill.run $(if $(FILE),-drill.file $(abspath $(FILE)))
-
-.PHONY: drill-recording
-drill-recording: ## kill the node that records changes, take its location away, and restore random times (SIZE=full or short, SEED=1)
-	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 45m ./tests/soak/drill -run RecordingDrill -recording.size $(or $(SIZE),full) -recording.seed $(or $(SEED),1)
-
-.PHONY: drill-standby
-drill-standby: ## lose a site and switch sites under load; ONLY=Races makes commands compete, ONLY=Measure reports times, and both need weed (ROUNDS=20 SEED=1 KEYS=10000 ONLY=pattern)
-	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 90m ./tests/soak/drill -run '$(or $(ONLY),TestStandby)' \
-		-standby.rounds $(or $(ROUNDS),20) -standby.seed $(or $(SEED),1) -standby.keys $(or $(KEYS),10000)
-
-.PHONY: fault-disk
-fault-disk: linux-only ## let disks of real nodes hang and run full, also with job queues; needs root, npm and 7 GiB of disk, and can take hours (ONLY=pattern JOBS=40000)
-	cd tests/redis/apps/programs && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci; }
-	$(GO) test -count=1 -v -timeout 6h ./tests/soak/disk -disk.faults -run '$(ONLY)' $(JOBS:%=-disk.jobs %)
-
-# $(call networktest,DIRECTORY) runs the network suite as root, on the programs in that directory.
-networktest = $(GO) test -vet=off -count=1 -v -timeout 6h \
-	-exec "$$(test $$(id -u) = 0 || echo sudo) env 'PATH=$$PATH:/usr/sbin:$(CURDIR)/bin' 'TEST_PROGRAMS=$(abspath $(1))'" \
-	./tests/soak/network $(if $(KEEP),-network.keep $(abspath $(KEEP)))
-
-.PHONY: fault-network
-fault-network: network-packages $(if $(TEST_PROGRAMS),,build) ## drop real packets between nodes in network namespaces, behind HAProxy; needs root or sudo (ONLY=pattern PARALLEL=2 KEEP=directory TEST_PROGRAMS=directory of another build)
-	$(call networktest,$(or $(TEST_PROGRAMS),bin)) -network.faults -run '$(if $(value ONLY),,TestProxies|)TestFaults/($(value ONLY))' -parallel $(or $(PARALLEL),2)
-
-.PHONY: network-stability
-network-stability: network-packages $(if $(TEST_PROGRAMS),,build) ## demand no more elections and failed calls than the last release has; needs root or sudo (ONLY=load|loss|delay|busy DURATION=10m PARALLEL=1 BEFORE=path/to/kvnode KEEP=directory)
-	$(call networktest,$(or $(TEST_PROGRAMS),bin)) -network.stability $(or $(DURATION),10m) -run 'TestStability/($(ONLY))' -parallel $(or $(PARALLEL),1) \
-		$(if $(BEFORE),-network.before $(abspath $(dir $(BEFORE))))
-
-.PHONY: network-packages
-network-packages: linux-only promtool
-	@tests/soak/network/install.sh
-
-.PHONY: fault-power
-fault-power: linux-only ## cut the power of real nodes under load; needs root (CUTS=25 SEED=drawn, MUTANT=nosync or nosync-history to see it fail)
-	$(GO) test -count=1 -v -timeout 60m -run TestPowerCuts ./tests/power -power.cuts $(or $(CUTS),25) -power.seed $(or $(SEED),0) $(if $(MUTANT),-power.mutant $(MUTANT))
-
-.PHONY: resume
-resume: linux-only ## resume a watch after many writes, a power cut, splits, merges and moves; needs root, and disk for six times the writes (MIB=2048 SEED=drawn KVCTL=released/kvctl, KILL=1 for kill -9 without root)
-	$(GO) test -count=1 -v -timeout 120m -run TestResume ./tests/power -power.resume $(or $(MIB),2048) -power.seed $(or $(SEED),0) $(if $(KILL),-power.kill) $(if $(KVCTL),-power.kvctl $(abspath $(KVCTL)))
-
-.PHONY: mutants
-mutants: ## put known bugs back, one at a time, and see each caught; all can take hours on two cores (ONLY=names)
-	$(GO) run ./internal/cmd/mutants $(if $(ONLY),-only $(ONLY))
-
-.PHONY: mutants-list
-mutants-list: ## list the bugs that `make mutants` puts back
-	@$(GO) run ./internal/cmd/mutants -list
-
-.PHONY: lint
-lint: ## gofmt, vet, staticcheck, import directions and package docs
-	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); echo 'run gofmt -w on these'; exit 1; }
-	$(GO) vet ./...
-	$(TOOL) staticcheck ./...
-	for module in $(MODULES); do (cd $$module && $(GO) vet ./... && $(TOOL) staticcheck ./...) || exit 1; done
-	$(TESTSUM) -short -timeout 15m ./internal/lint
-
-.PHONY: vulncheck
-vulncheck: ## check the programs and the client for known vulnerabilities; downloads the Go vulnerability database (DB=directory with a copy)
-	$(TOOL) govulncheck $(if $(DB),-db file://$(abspath $(DB))) ./cmd/... ./client/...
-
-.PHONY: lint-workflows
-lint-workflows: ## check the workflows in .github (needs actionlint)
-	actionlint
-
-.PHONY: typecheck
-typecheck: ## type-check code and tests for macOS and Windows (TYPECHECK=% for all PLATFORMS)
-	$(GO) build -trimpath -o bin/ ./internal/cmd/typecheck
-	for p in $(filter-out windows/%,$(filter $(TYPECHECK),$(PLATFORMS))); do bin/typecheck $$p -test ./... || exit 1; done
-	for p in $(filter windows/%,$(filter $(TYPECHECK),$(PLATFORMS))); do \
-		bin/typecheck $$p ./cmd/kvctl && bin/typecheck $$p -test ./client/... $(OSPACKAGES) || exit 1; \
-	done
-
-# Compiling takes about two CPU minutes per platform even without optimization, so by default
-# only one architecture of macOS and of Windows is compiled. make dist compiles all.
-.PHONY: cross
-cross: ## type-check all PLATFORMS, then build the programs for those in COMPILE
-	@$(MAKE) --no-print-directory typecheck TYPECHECK=%
-	for p in $(filter $(COMPILE),$(PLATFORMS)); do \
-		export CGO_ENABLED=0 GOGC=400 GOOS=$${p%/*} GOARCH=$${p#*/}; \
-		for program in kvctl $$(test $$GOOS = windows || echo kvnode); do \
-			$(GO) build $(CROSSFLAGS) -ldflags '-s -w' -o /dev/null ./cmd/$$program || exit 1; \
-		done; \
-		$(GO) vet $(CROSSFLAGS) $(OSPACKAGES) || exit 1; \
-	done
-
-.PHONY: linux-only
-linux-only:
-	@test "$$(uname -s)" = Linux || { echo 'make $(MAKECMDGOALS) needs Linux: see docs/operate/install.md' >&2; exit 1; }
-
-.PHONY: generate
-generate: ## regenerate the protobuf code beside the .proto files
-	cd api && $(TOOL) buf lint && $(TOOL) buf generate
 
 .PHONY: cluster
 cluster: build ## build, start three nodes, load sample keys; may be repeated
@@ -417,139 +87,86 @@ cluster-down: bin/kvctl ## stop the cluster of `make cluster`; WIPE=1 deletes it
 bin/kvctl:
 	@$(MAKE) build
 
-.PHONY: bench
-bench: ## micro-benchmarks of the hot path
-	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./tests/gate/groups ./client ./node/kvserver
+.PHONY: clean
+clean: ## remove what the build made
+	rm -rf bin dist
 
-.PHONY: bench-age
-bench-age: build ## measure the CPU time of the backup commands on locations of 10 and 30 days (SHARDS=6 BEFORE=path/to/kvctl to compare the output)
-	$(GO) test -count=1 -v -timeout 30m ./cluster/backup -run '^TestKvctl' -age.kvctl $(CURDIR)/bin/kvctl $(SHARDS:%=-age.shards %) $(if $(BEFORE),-age.before $(abspath $(BEFORE)))
+##@ Check a change
 
-.PHONY: bench-catchup
-bench-catchup: linux-only ## benchmark watches that read the history files (MIB=2048 DURATION=10s)
-	$(GO) test -count=1 -v -timeout 30m ./tests/soak/catchup -catchup.mib $(or $(MIB),2048) $(DURATION:%=-catchup.duration %)
+# tests/cli comes first, because it takes longest and mostly waits. With -short, the property tests of
+# rapid try fewer cases.
+.PHONY: test
+test: ## run the unit tests, a real cluster through crashes, and a simulator scenario (ARGS=-count=1)
+	@TEST_TIER=quick $(TESTSUM) -short -p $(OVERLAP) -timeout 15m $(ARGS) ./tests/cli ./tests/sim $(QUICK)
 
-.PHONY: bench-ranges
-bench-ranges: ## benchmark consistent scans and ranges in transactions on three nodes (ONLY=list|create|busy|break|full|slow|snapshot|quota ROUNDS=3 DURATION=1s)
-	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -run 'TestRangeRates/($(ONLY))' -contract.bench-rounds $(or $(ROUNDS),3) $(DURATION:%=-contract.bench-duration %)
+.PHONY: test-gate
+test-gate: ## run the tests that CI adds: clusters in virtual time, all command-line scripts and an upgrade (ARGS=-count=1)
+	@TEST_TIER=gate $(TESTSUM) -short -p $(OVERLAP) -timeout 30m $(ARGS) ./tests/cli ./tests/sim $(GATE)
 
-.PHONY: bench-peers
-bench-peers: linux-only build peers-tool bin/etcd ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|turns|txn|prefixes|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
-	$(if $(CLIENTS),$(error CLIENTS=256 is now SHAPES=256/1, callers and client objects))
-	cd tests/peers && $(GO) build -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
-	bin/peers $(strip $(SUITE) $(DELAY:%=-delay %) $(SHAPES:%=-shapes %) $(LOADS:%=-loads %) $(PARTS:%=-parts %) $(KEYS:%=-keys %) \
-		$(RATE:%=-rate %) $(ROUNDS:%=-rounds %) $(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(CHART:%=-chart %) $(JSON:%=-json %)) $(ARGS)
+.PHONY: lint
+lint: ## gofmt, vet, staticcheck, import directions and package docs
+	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); echo 'run gofmt -w on these'; exit 1; }
+	$(GO) vet ./...
+	$(TOOL) staticcheck ./...
+	for module in $(MODULES); do (cd $$module && $(GO) vet ./... && $(TOOL) staticcheck ./...) || exit 1; done
+	$(TESTSUM) -short -timeout 15m ./internal/lint
 
-.PHONY: bench-large
-bench-large: linux-only build peers-tool bin/etcd ## benchmark restores, deletes, scans and requests on millions of keys; needs 30 GB of disk and hours (KEYS=1000000,4000000 ROWS=load,list-tag|all SYSTEMS=etcd,ringfort ROUNDS=3 BEFORE=path/to/kvnode JSON=large.json ARGS=-h)
-	bin/peers large $(strip $(KEYS:%=-keys %) $(ROWS:%=-rows %) $(SYSTEMS:%=-systems %) $(ROUNDS:%=-rounds %) \
-		$(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(JSON:%=-json %)) $(ARGS)
-
-.PHONY: bench-scale
-bench-scale: linux-only build peers-tool bin/etcd ## measure throughput by cluster size, with an equal CPU quota for each node; needs root (NODES=3,6,9 LOADS=get,list SYSTEMS=new,grown,etcd ROUNDS=5 BEFORE=path/to/kvnode CHART=scaling.svg JSON=scaling.json ARGS=-h)
-	bin/peers scale $(strip $(NODES:%=-nodes %) $(LOADS:%=-loads %) $(SYSTEMS:%=-systems %) $(ROUNDS:%=-rounds %) \
-		$(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(CHART:%=-chart %) $(JSON:%=-json %)) $(ARGS)
-
-.PHONY: bench-backups
-bench-backups: linux-only build peers-tool ## measure backups to a directory and to SeaweedFS by cluster size, with an equal CPU quota for each node; needs root, and weed on the PATH (NODES=3,6 ROUNDS=3 ARGS=-h)
-	$(GO) test -count=1 -v -timeout 60m ./tests/seaweed -seaweed.command \
-		'$(CURDIR)/bin/peers backups -bin $(CURDIR)/bin -to directory,s3://drill/speed $(NODES:%=-nodes %) $(ROUNDS:%=-rounds %) $(ARGS)'
-
-.PHONY: bench-stalls
-bench-stalls: linux-only build peers-tool bin/etcd ## measure what a killed, paused or slow leader costs clients, beside etcd (FAULTS=kill,pause,restart,cut,slow-cpu,slow-disk PAUSES=50 SYSTEMS=etcd,ringfort ARGS=-h)
-	bin/peers stalls $(strip $(FAULTS:%=-faults %) $(PAUSES:%=-pauses %) $(SYSTEMS:%=-systems %)) $(ARGS)
-
-.PHONY: bench-stability
-bench-stability: linux-only build peers-tool ## count needless elections and failed calls, beside the last release; needs root (CONDITIONS=load,disks,delay,busy DURATION=10m BEFORE=path/to/kvnode ARGS=-h)
-	bin/peers stability $(strip $(CONDITIONS:%=-conditions %) $(DURATION:%=-duration %) $(BEFORE:%=-ringfort before=% -ringfort Ringfort=)) $(ARGS)
-
-bin/etcd: tests/peers/go.mod
-	cd tests/peers && $(GO) build -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
-
-# Built without cgo like kvnode, so that Pebble alone allocates as it does in a node.
-.PHONY: peers-tool
-peers-tool:
-	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/peers .
-
-.PHONY: generate-check
-generate-check: generate ## check that the committed protobuf code is up to date
-	@git diff --exit-code -- api || { echo 'generated code is stale: commit the result of make generate'; exit 1; }
+.PHONY: race
+race: ## run tests under the race detector; all take hours on two cores (PACKAGES=./... ONLY=TestA,TestB SKIP=pattern; needs a C compiler)
+	CGO_ENABLED=1 $(TESTSUM) -race -timeout 3h $(if $(SKIP),-skip '$(SKIP)') $(if $(ONLY),-run '^($(subst $(comma),|,$(ONLY)))$$') $(or $(PACKAGES),./...)
 
 .PHONY: verify
 verify: generate-check ## check the generated code and run the gate of CI; needs Node.js, a C compiler and sudo
 	.ci/run
 
+##@ Search for bugs
+
+.PHONY: soak
+soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=random,fuzz JOBS=2)
+	@$(GO) build -o bin/ ./internal/cmd/soak
+	@bin/soak -duration $(or $(DURATION),30m) -seed $(or $(SEED),0) -only '$(ONLY)' -jobs $(or $(JOBS),2)
+
+.PHONY: sim
+sim: ## run N simulator scenarios of a kind from tests/simkinds, and print a summary (KIND=random N=100 SEED=1 REPEAT=1 ARGS=-v)
+	cd tests/sim && $(GO) test -vet=off -timeout 240m -sim.kind=$(or $(KIND),random) -sim.n=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.repeat=$(or $(REPEAT),1) $(ARGS)
+
+# Go 1.26 can report the end of -fuzztime as a failure without an input (https://go.dev/issue/75804).
+# Only that is tried again.
+.PHONY: fuzz
+fuzz: ## run each fuzz test for a time; a failing input is saved in its package's testdata (FUZZTIME=1m ONLY=pattern)
+	@tests=$$(git grep -oE '^func Fuzz[A-Za-z0-9_]*' -- '*_test.go' | sed 's|/[^/]*:func |:|' | grep -E '$(ONLY)') || \
+		{ echo 'no fuzz test matches $(ONLY)' >&2; exit 1; }; \
+	for test in $$tests; do \
+		echo "$$test"; \
+		for attempt in 1 2 3; do \
+			out=$$($(GO) test -vet=off -run '^$$' -fuzz "^$${test#*:}$$" -fuzztime $(or $(FUZZTIME),1m) "./$${test%:*}" 2>&1); code=$$?; \
+			echo "$$out"; \
+			echo "$$out" | grep -qx '    context deadline exceeded' || break; \
+		done; \
+		test $$code = 0 || exit 1; \
+	done
+
+##@ Generate and release
+
+.PHONY: generate
+generate: ## regenerate the protobuf code beside the .proto files
+	cd api && $(TOOL) buf lint && $(TOOL) buf generate
+
+# Compiling takes about two CPU minutes per platform even without optimization, so by default
+# only one architecture of macOS and of Windows is compiled. make dist compiles all.
+.PHONY: cross
+cross: ## type-check all PLATFORMS, then build the programs for those in COMPILE
+	@$(MAKE) --no-print-directory typecheck TYPECHECK=%
+	for p in $(filter $(COMPILE),$(PLATFORMS)); do \
+		export CGO_ENABLED=0 GOGC=400 GOOS=$${p%/*} GOARCH=$${p#*/}; \
+		for program in kvctl $$(test $$GOOS = windows || echo kvnode); do \
+			$(GO) build $(CROSSFLAGS) -ldflags '-s -w' -o /dev/null ./cmd/$$program || exit 1; \
+		done; \
+		$(GO) vet $(CROSSFLAGS) $(OSPACKAGES) || exit 1; \
+	done
+
 .PHONY: dist
 dist: ## make what people install, in dist/: archives, Debian packages, container images (VERSION=0.9.0)
 	cd deploy/dist && $(GO) run . -out $(CURDIR)/dist -platforms '$(PLATFORMS)' -version $(VERSION) -date $(DATE) -ldflags '$(LDFLAGS)'
 
-.PHONY: dist-check
-dist-check: linux-only ## make a release and try it: unit, package, image, Compose file, arm64, Kubernetes manifests; needs root and the programs in docs/operate/install.md (ONLY=pattern)
-	cd deploy/dist && $(GO) test -count=1 -v -timeout 30m -run '$(ONLY)' .
-
-.PHONY: manifest
-manifest: ## generate deploy/kubernetes.yaml from the Helm chart (needs helm)
-	$(GO) test -count=1 ./tests/kubernetes -run TestManifestIsUpToDate -update
-
-.PHONY: kubernetes
-kubernetes: linux-only build ## install, upgrade and scale the Helm chart on a real control plane; needs root and the programs in docs/operate/kubernetes.md (ONLY=pattern DNSTTL=30s)
-	helm lint --strict deploy/helm
-	$(GO) test -count=1 -v -timeout 60m ./tests/kubernetes -run '$(ONLY)' -kubernetes.run $(if $(DNSTTL),-kubernetes.dns-ttl $(DNSTTL))
-
-.PHONY: test-grpcurl
-test-grpcurl: ## scan and watch seven nodes with grpcurl, through kills and splits; needs grpcurl (GRPCURL=executable)
-	$(GO) test -count=1 -v ./tests/soak/contract -run Grpcurl -contract.grpcurl $(or $(GRPCURL),grpcurl)
-
-.PHONY: test-console
-test-console: build console-packages ## drive the web console in headless Chromium; installs it and nginx if they are missing (ONLY=pattern CHROMIUM=executable SCREENSHOTS=dir)
-	tests/console/install.sh
-	cd tests/console && node --test --test-concurrency=4 --test-reporter=spec $(if $(ONLY),--test-name-pattern='$(ONLY)') *.test.js
-
-.PHONY: lint-console
-lint-console: console-packages ## type-check the JavaScript of the web console and of its tests
-	cd tests/console && node_modules/.bin/tsc -p tsconfig.static.json && node_modules/.bin/tsc
-
-.PHONY: console-packages
-console-packages:
-	cd tests/console && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci; }
-
-EXAMPLES := docs/examples/typescript
-
-.PHONY: test-examples
-test-examples: build tests/httpdocs/generated ## run the TypeScript examples through failovers, and the code of the HTTP page (ONLY=pattern FIRST_PORT=free)
-	cd tests/httpdocs && node --import tsx --test --test-concurrency=1 --test-reporter=spec $(if $(ONLY),--test-name-pattern='$(ONLY)') *.test.ts
-
-.PHONY: lint-examples
-lint-examples: tests/httpdocs/generated ## generate, lint and type-check the TypeScript examples and their tests
-	cd $(EXAMPLES) && npm run --silent check
-	cd tests/httpdocs && ../../$(EXAMPLES)/node_modules/.bin/biome ci && node_modules/.bin/tsc
-
-$(EXAMPLES)/generated: api/kv/v1/*.proto $(EXAMPLES)/buf.gen.yaml
-tests/httpdocs/generated: docs/develop/http.md tests/httpdocs/extract.ts $(EXAMPLES)/generated
-$(EXAMPLES)/generated tests/httpdocs/generated: %/generated: %/package.json %/package-lock.json node/httpapi/openapi.yaml
-	cd $* && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --ignore-scripts; }
-	cd $* && { npm run --silent generate && touch generated || { rm -rf generated; exit 1; }; }
-
-.PHONY: alerts-check
-alerts-check: ## test deploy/alerts.yaml (needs promtool, which comes with Prometheus)
-	promtool check rules deploy/alerts.yaml
-	promtool test rules deploy/alerts_test.yaml
-
-# The package is unpacked, not installed, so that no service starts. Debian 13 has a package for
-# promtool alone, and Debian 12 has it in prometheus.
-.PHONY: promtool
-promtool:
-	@test -x bin/promtool || command -v promtool >/dev/null || { \
-		set -e; mkdir -p bin; dir=$$(mktemp -d); trap 'rm -rf $$dir' EXIT; cd $$dir; \
-		download() { apt-get -qq download promtool 2>/dev/null || apt-get -qq download prometheus; }; \
-		download || { apt-get -qq update; download; }; \
-		dpkg-deb -x *.deb .; mv usr/bin/promtool '$(CURDIR)/bin/'; \
-	}
-
-.PHONY: alerts-debian
-alerts-debian: promtool ## alerts-check, after unpacking Debian's promtool into bin/ if there is none
-	@PATH="$$PATH:$(CURDIR)/bin" $(MAKE) --no-print-directory alerts-check
-
-.PHONY: clean
-clean: ## remove what the build made
-	rm -rf bin dist
+include tests/suites.mk

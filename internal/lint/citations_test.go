@@ -121,7 +121,7 @@ func TestReleasedLinksResolve(t *testing.T) {
 
 func TestSourceLinksResolve(t *testing.T) {
 	tree := os.DirFS("../..")
-	extensions := []string{".go", ".proto", ".yaml", ".json", ".service", ".sh", ".txt", ".js", ".html"}
+	extensions := []string{".go", ".proto", ".yaml", ".json", ".service", ".sh", ".txt", ".js", ".html", ".mk"}
 	found := 0
 	err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {

@@ -84,6 +84,11 @@ func TestStagesUseExistingTargetsAndNewSeeds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	suites, err := os.ReadFile("tests/suites.mk")
+	if err != nil {
+		t.Fatal(err)
+	}
+	makefile = append(makefile, suites...)
 	tests, err := listTests()
 	if err != nil {
 		t.Fatal(err)

@@ -59,6 +59,7 @@ func newUser(t *testing.T, firstPort int) *user {
 	u := &user{t: t, clone: t.TempDir(), prelude: shellFunctions}
 	for name, text := range map[string]string{
 		"Makefile":             readFile(t, "Makefile"),
+		"tests/suites.mk":      readFile(t, "tests/suites.mk"),
 		"deploy/sample.ndjson": readFile(t, "deploy/sample.ndjson"),
 		"bin/kvctl":            fmt.Sprintf(kvctlScript, firstPort, harness.Program(t, "kvctl")),
 	} {
