@@ -130,20 +130,13 @@ soak: build ## divide a time among new seeds, the fuzz tests and the suites that
 sim: ## run N simulator scenarios of a kind from tests/simkinds, and print a summary (KIND=random N=100 SEED=1 REPEAT=1 ARGS=-v)
 	cd tests/sim && $(GO) test -vet=off -timeout 240m -sim.kind=$(or $(KIND),random) -sim.n=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.repeat=$(or $(REPEAT),1) $(ARGS)
 
-# Go 1.26 can report the end of -fuzztime as a failure without an input (https://go.dev/issue/75804).
-# Only that is tried again.
 .PHONY: fuzz
 fuzz: ## run each fuzz test for a time; a failing input is saved in its package's testdata (FUZZTIME=1m ONLY=pattern)
 	@tests=$$(git grep -oE '^func Fuzz[A-Za-z0-9_]*' -- '*_test.go' | sed 's|/[^/]*:func |:|' | grep -E '$(ONLY)') || \
 		{ echo 'no fuzz test matches $(ONLY)' >&2; exit 1; }; \
 	for test in $$tests; do \
 		echo "$$test"; \
-		for attempt in 1 2 3; do \
-			out=$$($(GO) test -vet=off -run '^$$' -fuzz "^$${test#*:}$$" -fuzztime $(or $(FUZZTIME),1m) "./$${test%:*}" 2>&1); code=$$?; \
-			echo "$$out"; \
-			echo "$$out" | grep -qx '    context deadline exceeded' || break; \
-		done; \
-		test $$code = 0 || exit 1; \
+		$(GO) test -vet=off -run '^$$' -fuzz "^$${test#*:}$$" -fuzztime $(or $(FUZZTIME),1m) "./$${test%:*}" || exit 1; \
 	done
 
 ##@ Generate and release
