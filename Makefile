@@ -27,13 +27,12 @@ export GOFLAGS     += -trimpath -gcflags=all=-dwarf=false
 # make cluster keep Go's default.
 build lint typecheck test test-gate race-quick test-redis: export GOGC ?= 400
 
-# A package's folder decides its first tier. One that uses internal/testtier runs again in later tiers.
-# The targets of single suites run them at full size.
+# A package's folder decides its first tier. The gate includes the quick tier, and the soak repeats the
+# packages that do more there. The targets of single suites run them at full size.
 export TEST_TIER ?= soak
-using  = $(sort $(dir $(shell find . -name node_modules -prune -o -name '*_test.go' -exec grep -lE 'testtier\.($(1))' {} +)))
-QUICK  = $(shell $(GO) list -e -find ./... | grep -vE '/tests/(gate|soak)/')
-GATE   = ./tests/gate/... ./cmd/kvctl/tests/gate/... $(call using,Gate|Pick)
-SOAK   = ./tests/soak/... $(call using,Soak|Pick)
+QUICK = $(shell $(GO) list -e -find ./... | grep -vE '/tests/(gate|soak)/')
+GATE  = ./tests/gate/... ./cmd/kvctl/tests/gate/... $(QUICK)
+SOAK  = ./tests/soak/... $(sort $(dir $(shell find . -name node_modules -prune -o -name '*_test.go' -exec grep -lE 'testtier\.(Soak|Pick)' {} +)))
 
 # These suites use the programs in bin instead of linking their own.
 PREBUILT := test test-gate test-soaked test-redis test-redis-go upgrade
@@ -42,6 +41,10 @@ $(PREBUILT): export TEST_PROGRAMS := $(CURDIR)/bin
 
 # Tests with real processes mostly wait, so more packages run at once than there are cores.
 OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
+
+# With -short, the property tests of rapid try fewer cases. Go reuses a result only if the flags are
+# the same, so test, test-gate and lint share them.
+TESTFLAGS  := -short -timeout 30m
 
 comma := ,
 
@@ -93,15 +96,14 @@ clean: ## remove what the build made
 
 ##@ Check a change
 
-# tests/cli comes first, because it takes longest and mostly waits. With -short, the property tests of
-# rapid try fewer cases.
+# tests/cli comes first, because it takes longest and mostly waits.
 .PHONY: test
 test: ## run the unit tests, a real cluster through crashes, and a simulator scenario (ARGS=-count=1)
-	@TEST_TIER=quick $(TESTSUM) -short -p $(OVERLAP) -timeout 15m $(ARGS) ./tests/cli ./tests/sim $(QUICK)
+	@TEST_TIER=quick $(TESTSUM) $(TESTFLAGS) -p $(OVERLAP) $(ARGS) ./tests/cli ./tests/sim $(QUICK)
 
 .PHONY: test-gate
-test-gate: ## run the tests that CI adds: clusters in virtual time, all command-line scripts and an upgrade (ARGS=-count=1)
-	@TEST_TIER=gate $(TESTSUM) -short -p $(OVERLAP) -timeout 30m $(ARGS) ./tests/cli ./tests/sim $(GATE)
+test-gate: ## add clusters in virtual time, all command-line scripts and an upgrade, as CI does (ARGS=-count=1)
+	@TEST_TIER=gate $(TESTSUM) $(TESTFLAGS) -p $(OVERLAP) $(ARGS) ./tests/cli ./tests/sim $(GATE)
 
 .PHONY: lint
 lint: ## gofmt, vet, staticcheck, import directions and package docs
@@ -109,7 +111,7 @@ lint: ## gofmt, vet, staticcheck, import directions and package docs
 	$(GO) vet ./...
 	$(TOOL) staticcheck ./...
 	for module in $(MODULES); do (cd $$module && $(GO) vet ./... && $(TOOL) staticcheck ./...) || exit 1; done
-	$(TESTSUM) -short -timeout 15m ./internal/lint
+	$(TESTSUM) $(TESTFLAGS) ./internal/lint
 
 .PHONY: race
 race: ## run tests under the race detector; all take hours on two cores (PACKAGES=./... ONLY=TestA,TestB SKIP=pattern; needs a C compiler)

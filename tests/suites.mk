@@ -17,7 +17,7 @@ test-soaked: ## run the tests that CI leaves to make soak, including the whole s
 	@TEST_TIER=soak $(TESTSUM) -count=1 -timeout 60m ./tests/sim $(SOAK)
 
 .PHONY: test-all
-test-all: test test-gate test-soaked ## run the Go tests of all three tiers
+test-all: test-gate test-soaked ## run the Go tests of all three tiers
 
 .PHONY: race-quick
 race-quick: ## run the most concurrent packages under the race detector, as CI does

@@ -2,8 +2,8 @@
 //
 // A package's folder decides its first tier: tests/gate, tests/soak, or make test for all others.
 // This package is for the exceptions, such as a slow test that needs private names, or one that
-// tries more seeds in a later tier. The Makefile finds the packages that use it, and runs them again
-// in those tiers.
+// tries more seeds in a later tier. The gate includes the quick packages, and the Makefile finds
+// those that must run again in the soak.
 //
 // The variable TEST_TIER is quick, gate or soak. A plain go test runs at the size of the gate.
 package testtier
