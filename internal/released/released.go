@@ -1,6 +1,6 @@
-// Package released keeps what was released, for tests: lists of names, flags and
-// fields, one a line, that every later build must still have, unless a second list
-// says that it was removed on purpose.
+// Package released keeps what the last release has, for tests: lists of names, flags and
+// fields, one a line, that a build must still have, unless a second list says that it was
+// removed on purpose.
 package released
 
 import (
@@ -14,35 +14,40 @@ import (
 	"testing"
 )
 
-var record = flag.Bool("released.record", false, "add this version's names to the released lists; run once, on the release commit")
+var record = flag.Bool("released.record", false, "replace the released lists with this version's names; run once, on the release commit")
 
 // Check fails for each line of testdata/NAME that is not among now, unless testdata/removed-NAME lists
 // it. More may have come.
 func Check(t *testing.T, name string, now []string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
+	removedPath := filepath.Join("testdata", "removed-"+name)
+	if *record {
+		if err := replace(path, removedPath, now); err != nil {
+			t.Fatal(err)
+		}
+	}
 	raw, err := os.ReadFile(path)
-	if err != nil && !*record {
+	if err != nil {
 		t.Fatal(err)
 	}
 	then := strings.Split(strings.TrimSuffix(string(raw), "\n"), "\n")
-	if *record {
-		then = slices.Compact(slices.Sorted(slices.Values(append(then, now...))))
-		if err := os.MkdirAll("testdata", 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(strings.TrimPrefix(strings.Join(then, "\n"), "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	removed, err := os.ReadFile(filepath.Join("testdata", "removed-"+name))
+	removed, err := os.ReadFile(removedPath)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)
 	}
 	for _, fault := range compare(then, now, string(removed)) {
 		t.Errorf("%s: %s", name, fault)
 	}
+}
+
+// replace writes the list of a new release, from which nothing has been removed yet.
+func replace(path, removedPath string, now []string) error {
+	lines := slices.Compact(slices.Sorted(slices.Values(now)))
+	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
+		return err
+	}
+	return os.RemoveAll(removedPath)
 }
 
 // compare returns what is wrong with the lists. In removed, each paragraph begins with a comment that gives

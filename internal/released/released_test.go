@@ -1,8 +1,10 @@
 package released
 
 import (
+	"os"
 	"slices"
 	"testing"
+	"testing/fstest"
 )
 
 func TestMissing(t *testing.T) {
@@ -36,5 +38,19 @@ func TestARemovalMustBeListedTruthfully(t *testing.T) {
 		if faults := compare(then, now, removed); len(faults) != want {
 			t.Errorf("with the list %q, the faults are %q, want %d", removed, faults, want)
 		}
+	}
+}
+
+func TestARecordForgetsEarlierReleases(t *testing.T) {
+	t.Chdir(t.TempDir())
+	earlier := fstest.MapFS{"list": {Data: []byte("a\nb\n")}, "removed-list": {Data: []byte("# 0.9.0: c replaces it.\nb\n")}}
+	if err := os.CopyFS("testdata", earlier); err != nil {
+		t.Fatal(err)
+	}
+	*record = true
+	defer func() { *record = false }()
+	Check(t, "list", []string{"c", "a"})
+	if list, err := os.ReadFile("testdata/list"); err != nil || string(list) != "a\nc\n" {
+		t.Errorf("the list is %q: %v", list, err)
 	}
 }

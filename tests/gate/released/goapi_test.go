@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,14 +18,16 @@ import (
 
 const module = "github.com/ringfort/ringfort/"
 
-// packages are those that programs of others may import.
+// packages are those whose names are promised to programs of others.
 var packages = []string{
 	"client", "client/kvtest", "client/lock", "client/mirror", "client/readthrough", "client/kvotel", "shardmap", "cluster/local",
-	"api/kv/v1", "api/admin/v1", "api/peer/v1", "api/wire",
+	"api/kv/v1",
 }
 
-// TestGoNamesAreStillThere compares the exported names of the public packages, with
-// their types, to those that were released.
+// ofShardmap is all that is promised of that package: what the client's signatures and the guides use.
+var ofShardmap = []string{"Arc", "Slot", "SlotOf", "Slots"}
+
+// TestGoNamesAreStillThere compares the promised names, with their types, to those of the last release.
 func TestGoNamesAreStillThere(t *testing.T) {
 	exports := exportData(t)
 	imported := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
@@ -70,15 +73,11 @@ func namesOf(path string, p *types.Package) (lines []string) {
 		lines = append(lines, path+": "+fmt.Sprintf(format, args...))
 	}
 	for _, name := range p.Scope().Names() {
-		if !token.IsExported(name) {
+		if !token.IsExported(name) || path == "shardmap" && !slices.Contains(ofShardmap, name) {
 			continue
 		}
 		switch o := p.Scope().Lookup(name).(type) {
 		case *types.Const:
-			if path == "shardmap" && name == "NewestLevel" { // its value is defined to rise with new releases
-				say("const %s %s", name, types.TypeString(o.Type(), short))
-				continue
-			}
 			say("const %s %s = %s", name, types.TypeString(o.Type(), short), o.Val().ExactString())
 		case *types.TypeName:
 			typeLines(say, short, o)
