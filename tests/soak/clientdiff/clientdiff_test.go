@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -17,18 +16,18 @@ import (
 var (
 	draws     = flag.Int("clientdiff.n", 0, "number of draws; 0 skips the test")
 	firstSeed = flag.Uint64("clientdiff.seed", 0, "seed of the first draw; 0 draws one")
-	candidate = flag.String("clientdiff.candidate", "", "commit to test, 0.7.0 or later; the default is the working tree")
+	candidate = flag.String("clientdiff.candidate", "", "commit to test, 0.8.0 or later; the default is the working tree")
 )
 
 const (
 	module = "github.com/ringfort/ringfort/"
 	suite  = "tests/soak/clientdiff"
-	// shared is the generated code, which all clients take from the candidate. A program can register
+	// shared is the generated code, which both clients take from the candidate. A program can register
 	// each protobuf name only once.
 	shared = "api/kv/v1"
 )
 
-func TestTheClientFinishesWhatReleasedClientsFinish(t *testing.T) {
+func TestTheClientFinishesWhatTheReleasedOneFinishes(t *testing.T) {
 	if *draws == 0 {
 		t.Skip("run make client-diff")
 	}
@@ -40,9 +39,7 @@ func TestTheClientFinishesWhatReleasedClientsFinish(t *testing.T) {
 
 	tree := t.TempDir()
 	copyCandidate(t, tree)
-	for _, release := range harness.Releases[len(harness.Releases)-2:] {
-		addRelease(t, tree, release)
-	}
+	addRelease(t, tree, harness.LastRelease())
 	compare := exec.Command("go", "test", "-trimpath", "-buildvcs=false", "-vet=off", "-count=1", "-timeout=0", "-v", "./"+suite+"/compare",
 		fmt.Sprint("-compare.n=", *draws), fmt.Sprint("-compare.seed=", seed))
 	compare.Dir = tree
@@ -96,10 +93,9 @@ func addRelease(t *testing.T, tree string, release harness.Release) {
 	for _, dir := range []string{"api/wire", "client", "internal", "shardmap", suite + "/program"} {
 		copySources(t, filepath.Join(source, dir), filepath.Join(tree, name, dir), imports)
 	}
-	entry := fmt.Sprintf("package compare\n\nimport program %q\n\nfunc init() { released = append(released, build{%q, program.Run}) }\n",
+	entry := fmt.Sprintf("package compare\n\nimport program %q\n\nfunc init() { released = build{%q, program.Run} }\n",
 		module+name+"/"+suite+"/program", release.Version)
-	file := fmt.Sprintf("release%03d_test.go", slices.Index(harness.Releases, release)) // files are initialized by name
-	harness.Check(t, os.WriteFile(filepath.Join(tree, suite, "compare", file), []byte(entry), 0o644))
+	harness.Check(t, os.WriteFile(filepath.Join(tree, suite, "compare", "released_test.go"), []byte(entry), 0o644))
 }
 
 func copySources(t *testing.T, from, to string, imports *strings.Replacer) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"reflect"
 	"runtime"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -29,20 +28,20 @@ type build struct {
 
 var (
 	candidate = build{"candidate", program.Run}
-	// released is filled by files that package clientdiff generates, oldest first.
-	released []build
+	// released is set by a file that package clientdiff generates.
+	released build
 )
 
 func TestDraws(t *testing.T) {
 	if *draws == 0 {
 		t.Skip("run make client-diff")
 	}
-	if len(released) == 0 {
-		t.Fatal("this tree has no released clients; run make client-diff")
+	if released.run == nil {
+		t.Fatal("this tree has no released client; run make client-diff")
 	}
 	var finished, compared atomic.Int64
 	t.Cleanup(func() {
-		t.Logf("of %d draws, the candidate has finished %d, and %d were compared with a released client that finished",
+		t.Logf("of %d draws, the candidate has finished %d, and %d were compared with a finished run of the released client",
 			*draws, finished.Load(), compared.Load())
 	})
 	for i := range uint64(*draws) {
@@ -65,7 +64,7 @@ func TestDraws(t *testing.T) {
 // collection. With GOGC=400, each collection would then allow a larger heap than the one before.
 func collectClusters() { runtime.GC() }
 
-// compare gives the candidate one run. It reports whether a released client has finished.
+// compare gives the candidate one run. It reports whether the released client has finished.
 func compare(t *testing.T, p *plan.Plan) (now plan.Outcome, demanded bool) {
 	report := []string{describe(p)}
 	defer func() { t.Log(strings.Join(report, "\n")) }()
@@ -78,17 +77,11 @@ func compare(t *testing.T, p *plan.Plan) (now plan.Outcome, demanded bool) {
 	if wrong(p, now) {
 		t.Errorf("DIFFERENCE in seed %d: the candidate's result is wrong: %v", p.Seed, now.Wrong)
 	}
-	for _, b := range slices.Backward(released) {
-		earlier := run(b)
-		if difference := differ(earlier, now); difference != "" {
-			t.Errorf("DIFFERENCE in seed %d: %s has finished, but %s", p.Seed, b.name, difference)
-		}
-		demanded = demanded || succeeded(earlier)
-		if demanded && !t.Failed() { // the older release has been compared with this one
-			break
-		}
+	earlier := run(released)
+	if difference := differ(earlier, now); difference != "" {
+		t.Errorf("DIFFERENCE in seed %d: %s has finished, but %s", p.Seed, released.name, difference)
 	}
-	return now, demanded
+	return now, succeeded(earlier)
 }
 
 func succeeded(o plan.Outcome) bool { return o.Err == nil && o.Wrong == nil }

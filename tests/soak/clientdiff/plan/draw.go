@@ -141,11 +141,6 @@ func (p *Plan) drawTransaction(d dice) {
 	if p.Call == Update && work+p.WorkFirst > 600*time.Millisecond {
 		p.Fault = NoFault
 	}
-	// Release 0.6.0 finishes such an Update only if a late hold happens to begin during its first work, which
-	// depends on the exact deadline. Later releases stop delaying writers for a function that outlasts a hold.
-	if total := work + p.WorkFirst; p.Call == Update && work > 0 && total > time.Second && total < 2*time.Second {
-		p.WorkFirst += time.Second
-	}
 	p.Steps = make([]Step, 1+d.IntN(3))
 	for i := range p.Steps {
 		p.Steps[i].Read = pick(d, GetBusy, GetManyBusy, GetQuiet, ScanRange, ScanRange)

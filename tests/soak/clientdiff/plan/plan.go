@@ -158,7 +158,7 @@ type World struct {
 	Generation func() int
 	// Start is when the call begins, and SessionExpired a time at which the session has expired.
 	Start, SessionExpired time.Time
-	// Strict halves the allowance and the client's timeout. Released clients run like this, so that a call
+	// Strict halves the allowance and the client's timeout. The released client runs like this, so that a call
 	// which they only just finish is not demanded of the candidate.
 	Strict bool
 }
