@@ -56,7 +56,7 @@ func omittedCollection(key, typeName string) error {
 }
 
 // checkTypes returns an error if the scan would have to return a collection as a value. The client checks
-// this itself, because nodes may take a request without any_type for the export of an older kvctl.
+// this itself, because nodes of 0.8.0 may take a request without any_type for the export of an older kvctl.
 func (s *scan) checkTypes(items []*kvv1.ScanItem) error {
 	if !s.needsValues() {
 		return nil

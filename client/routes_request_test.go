@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 )
 
-// onDemand connects a client to all nodes of a world. They announce the layout unless they are released.
+// onDemand connects a client to all nodes of a world. They announce the layout.
 func onDemand(t *testing.T, nodes int) (*world, *Client) {
 	w := newWorld(t, nodes)
 	for _, n := range w.nodes {

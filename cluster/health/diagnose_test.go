@@ -111,7 +111,7 @@ func TestDiagnose(t *testing.T) {
 		"some zones":    {func(r *response) { r.Nodes[0].Node.Zone, r.Nodes[1].Node.Zone = "", "" }, "warning zone_missing [id1 id2] []", "not on n1, n2"},
 		"settings":      {func(r *response) { r.Nodes[1].SharedSettings["balance"] = "off" }, "warning settings_differ [id1 id2 id3 id4] []", "(n2: off; n1, n3, n4: on)"},
 		"slow node":     {func(r *response) { r.Nodes[1].Pace = &adminv1.NodePace{SlowCause: "cpu"} }, "warning node_slow [id2] []", "n2 because its CPU"},
-		"older version": {func(r *response) { r.Nodes[1].SharedSettings = nil }, "", ""},
+		"no settings":   {func(r *response) { r.Nodes[1].SharedSettings = nil }, "", ""},
 		"removed node":  {func(r *response) { r.Nodes[3].Phase, r.Nodes[3].SharedSettings["balance"] = phaseRemoved, "off" }, "", ""},
 		"CA expires":    {certificate(&adminv1.Certificate{Renew: true, ExpiringCa: "CN=x"}), "warning certificate_expiring [id1] []", "--new-ca"},
 		"expired":       {certificate(&adminv1.Certificate{Renew: true, Problem: "expired"}), "error certificate_invalid [id1] []", "expired"},

@@ -13,7 +13,7 @@ func TestTheHistoryIsThatOfTheBestReplicaOfTheWorstShard(t *testing.T) {
 	const minute = uint64(time.Minute / time.Microsecond)
 	r := healthy()
 	if h := Diagnose(r, time.Time{}).History; h != nil {
-		t.Errorf("older nodes have the history %s", h)
+		t.Errorf("nodes that report none have the history %s", h)
 	}
 	r.Shards = append(r.Shards, proto.CloneOf(r.Shards[0]))
 	for i, reaches := range [][]uint64{{1, 1440, 0}, {5, 192, 30}} {

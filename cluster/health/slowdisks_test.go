@@ -19,7 +19,7 @@ func TestSlowSyncsAreReportedWhenElectionsKeepFailing(t *testing.T) {
 		"no quorum":      {func(r *response) { r.Nodes[0].Reachable, r.Nodes[1].Reachable = false, false }, ""},
 		"fresh election": {func(r *response) { r.Shards[0].NoQuorumUs = 1e6 }, ""},
 		"elected":        {func(r *response) { r.Shards[0].LeaderNode, r.Shards[0].NoQuorumUs = "id1", 0 }, ""},
-		"older nodes":    {func(r *response) { r.Nodes[0].Disk, r.Nodes[2].Disk = nil, nil }, ""},
+		"no disk report": {func(r *response) { r.Nodes[0].Disk, r.Nodes[2].Disk = nil, nil }, ""},
 	} {
 		r := healthy()
 		r.Shards[0].LeaderNode, r.Shards[0].Ready, r.Shards[0].NoQuorumUs = "", false, 5e6

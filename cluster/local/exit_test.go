@@ -10,20 +10,20 @@ import (
 
 func TestTheLogSaysWhyANodeDied(t *testing.T) {
 	const why = `the disk of "/a b" is stalled; exit_code=1`
-	var text, asJSON, older strings.Builder
+	var text, asJSON, noCode strings.Builder
 	slog.New(slog.NewTextHandler(&text, nil)).Error("disk failure: kvnode is exiting immediately", "error", why, "exit_code", 7)
 	slog.New(slog.NewJSONHandler(&asJSON, nil)).Error("kvnode is exiting because of an error", "error", why, "exit_code", 5)
-	slog.New(slog.NewTextHandler(&older, nil)).Error("kvnode is exiting because of an error", "error", "broken")
+	slog.New(slog.NewTextHandler(&noCode, nil)).Error("kvnode is exiting because of an error", "error", "broken")
 	for name, tc := range map[string]struct {
 		log  string
 		want Exit
 	}{
-		"text":            {text.String() + "level=WARN msg=later\n", Exit{7, why}},
-		"JSON":            {asJSON.String(), Exit{5, why}},
-		"earlier release": {older.String(), Exit{0, "broken"}},
-		"panic":           {"panic: oops\n" + strings.Repeat("goroutine 1 [running]:\n", 10000), Exit{0, "panic: oops"}},
-		"flags":           {"kvnode: unknown flag\nkvnode: see kvnode --help\n", Exit{0, "kvnode: unknown flag"}},
-		"killed":          {"level=INFO msg=\"node started\"\n", Exit{0, noReason}},
+		"text":         {text.String() + "level=WARN msg=later\n", Exit{7, why}},
+		"JSON":         {asJSON.String(), Exit{5, why}},
+		"no exit code": {noCode.String(), Exit{0, "broken"}},
+		"panic":        {"panic: oops\n" + strings.Repeat("goroutine 1 [running]:\n", 10000), Exit{0, "panic: oops"}},
+		"flags":        {"kvnode: unknown flag\nkvnode: see kvnode --help\n", Exit{0, "kvnode: unknown flag"}},
+		"killed":       {"level=INFO msg=\"node started\"\n", Exit{0, noReason}},
 	} {
 		path, earlierRun := filepath.Join(t.TempDir(), "log"), text.String()
 		if err := os.WriteFile(path, []byte(earlierRun+tc.log), 0o600); err != nil {

@@ -24,7 +24,7 @@ const (
 
 // checks is the state that the mutex of a Record guards.
 type checks struct {
-	answersPings  bool
+	answersPings  bool          // from the node's hello on, since no ping can be sent before it
 	idlePing      time.Duration // as the node has asked
 	newlyDegraded bool
 

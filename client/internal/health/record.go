@@ -99,8 +99,8 @@ func (r *Record) Heard(now time.Duration) {
 	}
 }
 
-// TimedOut notes that the node has answered no call for a whole attempt. Only this makes a node of a
-// release without pings count as silent.
+// TimedOut notes that the node has answered no call for a whole attempt. Only this makes a node that
+// connects but sends no hello count as silent.
 func (r *Record) TimedOut(now time.Duration) { r.timedOutUntil.Store(int64(now + timedOutFor)) }
 
 // Refused notes that the node has failed or refused a scan.

@@ -18,10 +18,10 @@ type node struct {
 	proven   bool
 }
 
-func connect(knowsPings bool) *node {
+func connect(saidHello bool) *node {
 	n := &node{Record: NewRecord(new(ResponseTimes))}
 	n.Dialing(0, 0)
-	if n.Heard(0); knowsPings {
+	if n.Heard(0); saidHello {
 		n.Report(0, false, 0)
 	}
 	n.pass(time.Second)
@@ -80,17 +80,17 @@ func TestHN3_AnAbandonedCallFindsASilentNode(t *testing.T) {
 }
 
 func TestHN3_ASlowRequestIsNotSilence(t *testing.T) {
-	busy, old, slowLine := connect(true), connect(false), connect(true)
+	busy, connecting, slowLine := connect(true), connect(false), connect(true)
 	busy.answers, slowLine.load.Bytes = true, 4<<20
-	for _, n := range []*node{busy, old, slowLine} {
+	for _, n := range []*node{busy, connecting, slowLine} {
 		n.load.Calls = 1
 		n.Expect(n.now)
 	}
 	want(t, "a node that answers pings", busy.pass(time.Minute), Good)
-	want(t, "a node without pings", old.pass(time.Minute), Suspect)
+	want(t, "a node before its hello", connecting.pass(time.Minute), Suspect)
 	want(t, "behind 4 MiB", slowLine.pass(3*time.Second), Suspect)
-	if busy.proven || old.proven || old.pings > 0 {
-		t.Errorf("requests were told to leave: %t, %t; %d useless pings", busy.proven, old.proven, old.pings)
+	if busy.proven || connecting.proven || connecting.pings > 0 {
+		t.Errorf("requests were told to leave: %t, %t; %d useless pings", busy.proven, connecting.proven, connecting.pings)
 	}
 }
 
@@ -105,11 +105,11 @@ func TestAPauseOfTheClientIsNotSilence(t *testing.T) {
 
 func TestAConsideredNodeGetsFewPings(t *testing.T) {
 	for _, tc := range []struct {
-		knowsPings bool
-		idlePing   time.Duration
-		pings      int
+		saidHello bool
+		idlePing  time.Duration
+		pings     int
 	}{{true, 0, 150}, {true, 10 * time.Second, 6}, {false, 0, 0}} {
-		n := connect(tc.knowsPings)
+		n := connect(tc.saidHello)
 		n.answers, n.idlePing = true, tc.idlePing
 		for range 6000 {
 			n.Considered(n.now)

@@ -21,8 +21,7 @@ import (
 const (
 	// bytesAhead covers what gRPC's buffers hold of a scan that is not paced: the window and one page.
 	bytesAhead = 5 << 20
-	// maxFarAhead bounds the memory of a connection, at the scans that a node of release 0.6.0 ran at once.
-	// Further streams stay one page ahead.
+	// maxFarAhead bounds the memory of a connection. Further streams stay one page ahead.
 	maxFarAhead = 64
 	// remindAfter is below the 30 s of silence after which a node ends a scan. The only message that a
 	// node accepts as a reminder is the grant of another page.

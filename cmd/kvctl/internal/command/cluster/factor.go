@@ -36,7 +36,7 @@ The command waits until every shard has exactly N voting replicas. If it is inte
 change continues; run it again to resume waiting.
 
 -o json prints replication_factor, and after a change also previous. Exit code 4 means that the
-cluster has too few nodes, or that an upgrade has not been finished.`,
+cluster has too few nodes.`,
 		Example: "  kvctl cluster replication-factor 3",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

@@ -59,9 +59,8 @@ reshard continues; run the command again to resume waiting.
 
 -o json prints shards, dry_run and warnings. It describes the latest reshard with state (none, planned,
 running, done, failed, canceled), target, automatic, previous, splits_left, merges_left and reason.
-Exit code 4 means that the number was refused or an upgrade has not been finished, or with --wait that
-the reshard has failed or was canceled or replaced. Exit code 6 means that it was still running after
---timeout.`,
+Exit code 4 means that the number was refused, or with --wait that the reshard has failed or was
+canceled or replaced. Exit code 6 means that it was still running after --timeout.`,
 		Example: "  kvctl cluster reshard 1 --dry-run\n  kvctl cluster reshard 1 --wait\n  kvctl cluster reshard auto",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

@@ -52,7 +52,7 @@ and each of its shards has a quorum of current replicas on nodes that are not co
 
 Stop the node only after exit code 0. Exit code 5 means that it is not safe to stop; a cordon that
 was stored stays in force. Exit code 4 means that nothing was changed, because other nodes of its
-shards are already cordoned or an upgrade is not finished.`,
+shards are already cordoned.`,
 		Example:           "  kvctl node cordon n2 --for 1h && ssh n2 sudo reboot",
 		Args:              cmdline.Arguments("NODE"),
 		ValidArgsFunction: completeClusterNodes(env),

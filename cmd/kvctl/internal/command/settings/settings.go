@@ -54,7 +54,7 @@ syntax and bounds. The command returns when the running nodes have applied it. A
 named in a warning and applies it when it returns. It needs the operate permission.
 
 -o json prints previous and the fields of kvctl settings get. Exit code 2 means that the name or the
-value is invalid, and 4 that an upgrade has not been finished. In both cases nothing has changed.`,
+value is invalid, and that nothing has changed.`,
 		Example: "  kvctl settings set repair-after 30m\n  kvctl settings set max-value-bytes 4MiB\n  kvctl settings set balance off",
 		Args:    cmdline.Arguments("NAME", "VALUE"),
 		RunE: func(cmd *cobra.Command, args []string) error {

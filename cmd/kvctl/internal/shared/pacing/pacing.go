@@ -33,7 +33,7 @@ func AsBulk() client.Option {
 }
 
 // Start polls the activity of clients until stop is called, and shows beside the bar whether the writes
-// yield. share returns the last answer. Nodes of release 0.5 and earlier give none, and so count as idle.
+// yield. share returns the last answer. Until there is one, the cluster counts as idle.
 func Start(ctx context.Context, cluster *admin.Cluster, out *output.Printer, bar *output.Bar) (share func() float64, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var last atomic.Uint64
