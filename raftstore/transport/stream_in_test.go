@@ -12,11 +12,12 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestHello_Mismatch(t *testing.T) {
 	good := func() *peerv1.Hello {
-		return &peerv1.Hello{Format: Format, ClusterId: "c1", FromNode: "n1", ToNode: "n2", Lane: peerv1.Lane_LANE_LOG}
+		return &peerv1.Hello{Format: Format, ClusterId: "c1", FromNode: "n1", ToNode: "n2", Lane: peerv1.Lane_LANE_LOG, NewestLevel: shardmap.OldestLevel}
 	}
 	for _, c := range []struct {
 		name string
@@ -28,6 +29,7 @@ func TestHello_Mismatch(t *testing.T) {
 		{"no cluster", func(h *peerv1.Hello) { h.ClusterId = "" }, codes.FailedPrecondition, kverr.WrongCluster},
 		{"newer format", func(h *peerv1.Hello) { h.Format++ }, codes.Unimplemented, kverr.Format},
 		{"before entries of format 3", func(h *peerv1.Hello) { h.Format = 1 }, codes.Unimplemented, kverr.Format},
+		{"too old, whatever the map says", func(h *peerv1.Hello) { h.NewestLevel-- }, codes.Unimplemented, kverr.Format},
 		{"unknown lane", func(h *peerv1.Hello) { h.Lane = 9 }, codes.Unimplemented, kverr.Format},
 		{"bulk lane", func(h *peerv1.Hello) { h.Lane = peerv1.Lane_LANE_BULK }, codes.Unimplemented, kverr.Format},
 		{"other node", func(h *peerv1.Hello) { h.ToNode = "n9" }, codes.Unavailable, kverr.Unavailable},

@@ -21,6 +21,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
@@ -28,6 +30,7 @@ import (
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/node/nodetest/fixture"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -117,12 +120,16 @@ func TestDB4_TheMigrationSurvivesACrashAtEachStep(t *testing.T) {
 	}
 }
 
-// withStalledMigration keeps the node from reading its own data shards, which it does through the network.
+// stallMigration starts a node that cannot search its own data shards, which it does through the network.
+func (r recording) stallMigration() {
+	r.Network.Cut(0, 0)
+	nodetest.StartNodes(r.t, r.Servers...)
+	time.Sleep(30 * time.Second)
+}
+
 func withStalledMigration(t *testing.T, test func(*testing.T, recording)) {
 	withRecording(t, marked, secure(t), func(t *testing.T, r recording) {
-		r.Network.Cut(0, 0)
-		nodetest.StartNodes(t, r.Servers...)
-		time.Sleep(30 * time.Second)
+		r.stallMigration()
 		test(t, r)
 	})
 }
@@ -152,6 +159,29 @@ func TestDB4_TheMigrationDoesNotWaitForAQuarantinedShard(t *testing.T) {
 		r.Network.Heal(0, 0)
 		nodetest.Await(t, "the cluster is migrated", r.migrated)
 		r.wantValue("value of "+database.Marker+"{a}", database.Marker+"{a}") // in the other shard
+	})
+}
+
+func TestDB4_ALostSystemShardIsRebuiltAndThenMigrated(t *testing.T) {
+	withStalledMigration(t, func(t *testing.T, r recording) {
+		r.LoseReplicas(shardmap.SystemShard)
+		r.Network.Heal(0, 0)
+		r.RebuildSystem(t, func(i int) adminv1.AdminClient { return r.Client(t, i) })
+		r.awaitMigration()
+		r.wantMarkedKeys()
+	})
+}
+
+func TestN5_AnOlderNodeCannotJoinDuringTheMigration(t *testing.T) {
+	withRecording(t, "level3/migration/prepared", nodetest.Options{}, func(t *testing.T, r recording) {
+		r.stallMigration()
+		conn := r.Conn(0)
+		defer conn.Close()
+		older := wire.NodeToProto(shardmap.Node{ID: fixture.NodeID(2), Name: "n2", Address: "n2.test:7401"})
+		_, err := peerv1.NewPeerClient(conn).Join(t.Context(), &peerv1.JoinRequest{Format: 2, Node: older, NewestLevel: shardmap.OldestLevel - 1})
+		if r.migrated() || err == nil || !strings.Contains(err.Error(), "n2 runs an older release") {
+			t.Errorf("the join returns %v; migrated: %t", err, r.migrated())
+		}
 	})
 }
 
