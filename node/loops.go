@@ -66,6 +66,6 @@ func (n *Node) applyMap(m *shardmap.Map) {
 	n.kv.PushMap(m)
 	n.gossip.SetEpoch(m.Epoch())
 	if err := n.Store().Engine().RaiseClusterVersion(m.Level()); err != nil {
-		n.log.Error("could not save the cluster version", "level", m.Level(), "error", err)
+		n.log.Error("could not save the cluster version", "cluster_version", m.Level(), "error", err)
 	}
 }

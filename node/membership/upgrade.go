@@ -72,6 +72,6 @@ func (r *Registrar) finishUpgrade(ctx context.Context, without []string) (was in
 		return 0, kverr.New(kverr.Conflict, "the cluster version remains %d because not all nodes have confirmed that they support cluster version %d: %s",
 			m.Level(), r.o.NewestLevel, strings.Join(behind, "; "))
 	}
-	r.o.Logger.Info("the upgrade is finished", "level", r.o.NewestLevel, "was", m.Level(), "without", without)
+	r.o.Logger.Info("the upgrade is finished", "cluster_version", r.o.NewestLevel, "was", m.Level(), "without", without)
 	return m.Level(), system.Write(ctx, []registry.Entry{registry.LevelEntry(r.o.NewestLevel)})
 }

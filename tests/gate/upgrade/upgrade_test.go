@@ -66,11 +66,11 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	u.replace(names[0], today)
 	u.replace(names[1], today)
 	if sameLevel {
-		u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", level))
+		u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("cluster version is %d, the highest", level))
 	} else {
 		mixed := u.Kvctl("cluster", "upgrade")
 		mixed.Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
-			fmt.Sprintf("has level %d. Disabled until level %d: .*%s", level, shardmap.NewestLevel, regexp.QuoteMeta(feature.AddedAt(level + 1)[0].Name)))
+			fmt.Sprintf("cluster version is %d. Disabled until cluster version %d: .*%s", level, shardmap.NewestLevel, regexp.QuoteMeta(feature.AddedAt(level + 1)[0].Name)))
 		harness.Check(t, manual.Check("upgrade-mixed", strings.ReplaceAll(mixed.Stdout, "-dev", "")))
 	}
 	for _, leader := range names[1:] { // of today's build, then of the release
@@ -99,7 +99,7 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 		harness.Check(t, manual.Check("upgrade-ready", ready.Stdout))
 		harness.Check(t, manual.Check("upgrade-finished", finished.Stdout))
 	}
-	u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", shardmap.NewestLevel))
+	u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("cluster version is %d, the highest", shardmap.NewestLevel))
 	u.agree("the upgrade is finished")
 
 	u.Apply(local.Config{Nodes: 4})

@@ -48,13 +48,12 @@ func clusterUpgradeCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `Show the version that each node runs, the features that stay disabled until the upgrade is
 finished, and what prevents finishing it.
 
-The cluster version, which the output calls the level, determines the features in use. While nodes
-run two different versions, the cluster uses only the features that both support, and any node can
-be rolled back to the older version.
+The cluster version determines the features in use. While nodes run two different releases, the
+cluster uses only the features that both support, and any node can be rolled back to the older one.
 
--o json prints cluster_id, level, newest_level (the highest that any node supports), finished, off
-(the disabled features) and nodes. Each node has name, id, address, version, newest_level,
-stored_level and problem.`,
+-o json prints cluster_id, level (the cluster version), newest_level (the highest that any node
+supports), finished, off (the disabled features) and nodes. Each node has name, id, address, version,
+newest_level, stored_level and problem.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			env.Cluster.AnyVersion = true
@@ -74,15 +73,15 @@ func finishUpgradeCommand(env *cmdenv.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "finish",
 		Short: "Finish an upgrade and enable the new version's features",
-		Long: `Finish an upgrade after all nodes run the new version. This raises the cluster version (level) to
+		Long: `Finish an upgrade after all nodes run the new version. This raises the cluster version to
 the highest that all nodes support. It cannot be undone: the older version then refuses to open
 the nodes' data and cannot join the cluster. If the upgrade is already finished, nothing changes.
 
 Use --without to skip a node that is permanently lost, and remove it afterwards with kvctl node
 remove. kvctl contacts that node first, and exits with 4 if it is running.
 
-The command prints the new level. -o json prints level and was (the previous level). Exit code 4
-means that a node is unreachable or runs an older version; the message lists all such nodes.`,
+The command prints the new cluster version. -o json prints it as level, and the previous one as was.
+Exit code 4 means that a node is unreachable or runs an older version; the message lists all such nodes.`,
 		Example: `  kvctl cluster upgrade
   kvctl cluster upgrade finish`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -121,7 +120,7 @@ func finishUpgrade(ctx context.Context, env *cmdenv.Env, without []string) error
 			return err
 		}
 		if status.Newest > done.GetLevel() {
-			return kverr.New(kverr.Conflict, "the cluster stays at level %d, because not all nodes support a higher level: %s", status.Level, status.waiting())
+			return kverr.New(kverr.Conflict, "the cluster version stays %d, because not all nodes support a higher one: %s", status.Level, status.waiting())
 		}
 	}
 	if err != nil {
@@ -130,9 +129,9 @@ func finishUpgrade(ctx context.Context, env *cmdenv.Env, without []string) error
 	if err := awaitStored(ctx, env, done.GetLevel(), gone); err != nil {
 		return err
 	}
-	text := "the upgrade is finished: the cluster has level %d, and older versions can no longer open its data"
+	text := "the upgrade is finished: the cluster version is %d, and older releases can no longer open the data"
 	if done.GetLevel() == done.GetWas() {
-		text = "the upgrade was already finished: the cluster has level %d"
+		text = "the upgrade was already finished: the cluster version is %d"
 	}
 	return env.Out.Result(output.Object{{"level", done.GetLevel()}, {"was", done.GetWas()}}, fmt.Sprintf(text, done.GetLevel()))
 }
@@ -143,7 +142,7 @@ func awaitStored(ctx context.Context, env *cmdenv.Env, level uint32, without []s
 	for deadline := time.Now().Add(min(clusterops.MaxSettle, env.Timeout)); ; {
 		status, err := askUpgrade(ctx, env)
 		if err != nil {
-			return fmt.Errorf("the upgrade is finished, but kvctl could not confirm that all nodes have stored the new level: %w", err)
+			return fmt.Errorf("the upgrade is finished, but kvctl could not confirm that all nodes have stored the new cluster version: %w", err)
 		}
 		var late []string
 		for _, n := range status.Nodes {
@@ -155,7 +154,7 @@ func awaitStored(ctx context.Context, env *cmdenv.Env, level uint32, without []s
 			return nil
 		}
 		if time.Now().After(deadline) {
-			env.Out.Note("warning: %s has not stored the new level yet: do not start an older version there", strings.Join(late, ", "))
+			env.Out.Note("warning: %s has not stored the new cluster version yet: do not start an older release there", strings.Join(late, ", "))
 			return nil
 		}
 		if err := clock.Sleep(ctx, clusterops.SettlePause); err != nil {
@@ -222,17 +221,17 @@ func printUpgrade(out *output.Printer, s *upgradeStatus) error {
 	for _, n := range s.Nodes {
 		rows = append(rows, output.Fields(n.Label(), cmp.Or(n.Version, "-"), levelCell(n.Newest), n.Problem))
 	}
-	if err := out.Table("NODE\tVERSION\tKNOWS LEVEL\tNOTE", rows); err != nil {
+	if err := out.Table("NODE\tVERSION\tKNOWS CLUSTER VERSION\tNOTE", rows); err != nil {
 		return err
 	}
 	if s.Finished {
-		return out.Println(fmt.Sprintf("\nThe cluster has level %d, the highest that its nodes support: no upgrade is in progress.", s.Level))
+		return out.Println(fmt.Sprintf("\nThe cluster version is %d, the highest that the nodes support: no upgrade is in progress.", s.Level))
 	}
 	next := "All nodes are ready. To finish the upgrade, which cannot be undone, run: kvctl cluster upgrade finish"
 	if waiting := s.waiting(); waiting != "" {
 		next = "The upgrade cannot be finished yet: " + waiting + "."
 	}
-	return out.Println(fmt.Sprintf("\nThe cluster has level %d. Disabled until level %d: %s.\n%s", s.Level, s.Newest, strings.Join(s.Off, ", "), next))
+	return out.Println(fmt.Sprintf("\nThe cluster version is %d. Disabled until cluster version %d: %s.\n%s", s.Level, s.Newest, strings.Join(s.Off, ", "), next))
 }
 
 func levelCell(level uint32) string {
