@@ -85,7 +85,7 @@ operator: ## let a simulated operator follow every hint of the status through N 
 	$(GO) test -count=1 -v -timeout 120m -run NoCommandLosesWrites ./cmd/kvctl/tests/gate/operator -operator.n $(or $(N),200) -operator.seed $(or $(SEED),0)
 
 .PHONY: client-diff
-client-diff: ## demand of the Go client what the last two released ones finish, in N draws (N=200 SEED=drawn CANDIDATE=commit)
+client-diff: ## demand of the Go client what that of the last release finishes, in N draws (N=200 SEED=drawn CANDIDATE=commit)
 	$(GO) test -count=1 -v -timeout 120m ./tests/soak/clientdiff -clientdiff.n $(or $(N),200) -clientdiff.seed $(or $(SEED),0) -clientdiff.candidate '$(CANDIDATE)'
 
 .PHONY: damage
