@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/tokenbucket"
 	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -102,14 +103,10 @@ func (r *runner) advance(p *part, step *peerv1.DeleteStepResponse, err error) ti
 	r.skipped += step.Skipped
 	now := time.Now()
 	p.load, p.loadedAt = step.Load, now
-	rate := r.adopted.Job.Spec.Rate
-	if rate == 0 || step.Deleted == 0 {
+	if step.Deleted == 0 {
 		return 0
 	}
-	cost := time.Duration(step.Deleted * uint64(time.Second) / rate)
-	debt := max(r.paidAt.Sub(now), -stepTime/2) + cost
-	r.paidAt = now.Add(debt)
-	return debt
+	return max(r.rate.Take(float64(step.Deleted), now.Sub(r.began), tokenbucket.AnyDebt), 0)
 }
 
 // obstacleOf describes the error of a step for the status, where no key may appear.

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/tokenbucket"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/registry"
@@ -46,21 +47,24 @@ type runner struct {
 	adopted  *peerv1.DeleteJobRecord // never modified
 	canceled chan error
 	done     chan struct{}
+	rate     *tokenbucket.Bucket // of deleted keys; nil if the job has no rate
+	began    time.Time           // the origin of its time
 
 	mu           sync.Mutex
 	parts        []part
 	deleted      uint64
 	skipped      uint64
 	undercounted bool
-	unsaved      error     // why the job waits for the system shard
-	refused      error     // why it waits for this node to serve again
-	paidAt       time.Time // when the job's rate allows the next step
+	unsaved      error // why the job waits for the system shard
+	refused      error // why it waits for this node to serve again
 }
 
 func newRunner(o *Options, record *peerv1.DeleteJobRecord) *runner {
+	perSecond := float64(record.Job.GetSpec().GetRate())
 	r := &runner{
 		o: o, id: record.Job.Id, adopted: record, canceled: make(chan error, 1), done: make(chan struct{}),
 		deleted: record.Job.Deleted, skipped: record.Job.GetSkipped(), undercounted: record.Job.Undercounted,
+		rate: tokenbucket.New(perSecond, perSecond*stepTime.Seconds()/2, 0), began: time.Now(),
 	}
 	for _, p := range record.Parts {
 		r.parts = append(r.parts, part{slots: slotsOf(p), version: p.Version})

@@ -43,5 +43,5 @@ func (u *User) floods() bool {
 		return false
 	}
 	l := u.limits.Load()
-	return l.flood.debt(u.now(l)) > 0
+	return l.flood.Debt(u.now(l)) > 0
 }

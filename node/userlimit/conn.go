@@ -66,7 +66,7 @@ func (c *Conn) refuseLocked(u *User) *Refusal {
 	if c.refused || c.user.Load() != nil { // this request has cost no handshake, and gains the connection no time
 		return u.refuse(l, connections, 1, slotRetry, u.Denied())
 	}
-	retry, delay := max(l.refusedConns.take(1, u.now(l), maxBacklog), slotRetry), time.Duration(0)
+	retry, delay := max(l.refusedConns.Take(1, u.now(l), maxBacklog), slotRetry), time.Duration(0)
 	if retry == maxBacklog && !c.port.Crowded() {
 		delay = maxBacklog
 	}

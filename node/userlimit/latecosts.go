@@ -21,8 +21,8 @@ func (u *User) ChargeRewritten(bytes int, kind Renewal) {
 	u.Charge(Cost{Bytes: bytes})
 	l := u.limits.Load()
 	now := u.now(l)
-	if debt := l.bytes.debt(now); debt > 0 && kind != NoRenewal {
-		l.renewals[kind].take(bytes/renewalBytes, now, debt)
+	if debt := l.bytes.Debt(now); debt > 0 && kind != NoRenewal {
+		l.renewals[kind].Take(float64(bytes/renewalBytes), now, debt)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/tokenbucket"
 )
 
 // Renewal classifies a request that only sets the TTL of one key. A user who is over a rate limit
@@ -68,7 +69,7 @@ func renewalIn(txn *kvv1.Txn) Renewal {
 }
 
 // allowances has a bucket for each kind of renewal.
-type allowances [renewalKinds]*bucket
+type allowances [renewalKinds]*tokenbucket.Bucket
 
 func newAllowances(maxRate uint64, now time.Duration) allowances {
 	perSecond := max(maxRate, minRenewalRate)
@@ -76,9 +77,9 @@ func newAllowances(maxRate uint64, now time.Duration) allowances {
 }
 
 func (a *allowances) cover(c Cost, now time.Duration) bool {
-	return c.Renewal != NoRenewal && a[c.Renewal].debt(now) < 0
+	return c.Renewal != NoRenewal && a[c.Renewal].Debt(now) < 0
 }
 
 func (a *allowances) take(c Cost, now time.Duration) {
-	a[c.Renewal].take(1+c.Bytes/renewalBytes, now, maxDebt)
+	a[c.Renewal].Take(float64(1+c.Bytes/renewalBytes), now, maxDebt)
 }

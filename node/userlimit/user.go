@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/tokenbucket"
 )
 
 const (
@@ -62,10 +63,18 @@ type User struct {
 // limits are the limits in force, with their buckets. The zero value has none.
 type limits struct {
 	*adminv1.UserLimits
-	requests, bytes                *bucket
-	exempt, refusals, refusedConns *bucket // their debt is a delay
-	flood                          *bucket // counts refused messages
+	requests, bytes                *tokenbucket.Bucket
+	exempt, refusals, refusedConns *tokenbucket.Bucket // their debt is a delay
+	flood                          *tokenbucket.Bucket // counts refused messages
 	renewals                       allowances
+}
+
+// burst is how much unused time a bucket saves up.
+const burst = time.Second
+
+// newBucket returns a full bucket, which can go into debt (UL2), or nil if the rate is 0.
+func newBucket(perSecond uint64, now time.Duration) *tokenbucket.Bucket {
+	return tokenbucket.New(float64(perSecond), float64(perSecond)*burst.Seconds(), now)
 }
 
 // setLimits starts with full buckets, so that raising a limit helps at once.
@@ -118,9 +127,9 @@ func (u *User) AdmitBatch(n int, cost func(i int) Cost) (admitted int, refusal *
 			for admitted+refused < n && !l.renewals.cover(cost(admitted+refused), now) {
 				refused++
 			}
-			refusal = u.refuse(l, which, refused, debt, l.refusals.take(refused, now, maxRefusalDelay))
+			refusal = u.refuse(l, which, refused, debt, l.refusals.Take(float64(refused), now, maxRefusalDelay))
 			refusal.Requests = refused
-			l.flood.take(1, now, burst)
+			l.flood.Take(1, now, burst)
 			u.count(total)
 			return admitted, refusal
 		}
@@ -153,12 +162,12 @@ func (u *User) count(c Cost) {
 }
 
 func (l *limits) take(c Cost, now time.Duration) {
-	l.requests.take(c.Requests, now, maxDebt)
-	l.bytes.take(c.Bytes, now, maxDebt)
+	l.requests.Take(float64(c.Requests), now, maxDebt)
+	l.bytes.Take(float64(c.Bytes), now, maxDebt)
 }
 
 func (l *limits) largestDebt(now time.Duration) (limit, time.Duration) {
-	requests, bytes := l.requests.debt(now), l.bytes.debt(now)
+	requests, bytes := l.requests.Debt(now), l.bytes.Debt(now)
 	if bytes > requests {
 		return bandwidth, bytes
 	}
@@ -177,7 +186,7 @@ func (u *User) ExemptDelay(reads Cost) time.Duration {
 	}
 	u.count(reads)
 	l := u.limits.Load()
-	return max(l.exempt.take(max(reads.Requests, 1), u.now(l), maxExemptDelay), 0)
+	return max(l.exempt.Take(float64(max(reads.Requests, 1)), u.now(l), maxExemptDelay), 0)
 }
 
 // Denied notes a request that was rejected for another reason than a limit, and returns a delay like that
@@ -187,7 +196,7 @@ func (u *User) Denied() time.Duration {
 		return 0
 	}
 	l := u.limits.Load()
-	return max(l.refusals.take(1, u.now(l), maxRefusalDelay), 0)
+	return max(l.refusals.Take(1, u.now(l), maxRefusalDelay), 0)
 }
 
 // Wait lets a delay of this user pass.
@@ -206,7 +215,7 @@ func (u *User) Pace(ctx context.Context, bytes int) error {
 	}
 	for waited := time.Duration(0); ; {
 		l := u.limits.Load()
-		debt := l.bytes.debt(u.now(l))
+		debt := l.bytes.Debt(u.now(l))
 		wait := max(debt+burst/2, 0)
 		if waited += wait; waited > maxStreamDelay {
 			return u.refuse(l, bandwidth, 1, debt, 0)
@@ -222,7 +231,7 @@ func (u *User) chargeStream(bytes int) bool {
 	if l := u.limits.Load(); l.bytes != nil {
 		u.pacing.Lock()
 		defer u.pacing.Unlock()
-		if l.bytes.debt(u.now(l)) > maxStreamDebt {
+		if l.bytes.Debt(u.now(l)) > maxStreamDebt {
 			return false
 		}
 	}

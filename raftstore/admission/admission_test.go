@@ -52,11 +52,12 @@ func (n *testNode) Level() diskspace.Level {
 }
 
 func (n *testNode) controller() *Controller {
-	n.now = time.Unix(1e9, 0)
+	began := time.Unix(1e9, 0)
+	n.now = began
 	c := New(Options{
 		Disk: n, Stalling: func() bool { return n.stalling },
 		Now: func() time.Time { return n.now }, Logger: slog.New(slog.DiscardHandler),
-		Mono: func() time.Duration { return 0 }, Writes: Limits{ShardOps: 100, ShardBytes: 1 << 20, NodeOps: 1000, NodeBytes: 1 << 30},
+		Mono: func() time.Duration { return n.now.Sub(began) }, Writes: Limits{ShardOps: 100, ShardBytes: 1 << 20, NodeOps: 1000, NodeBytes: 1 << 30},
 	})
 	c.stateNearStall.Store(n.nearStall)
 	c.logsFull.Store(n.logsFull)

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/ringfort/ringfort/internal/tokenbucket"
 	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/shardmap"
@@ -49,7 +50,7 @@ type Controller struct {
 	// On a critical disk, leaders and followers have separate limiters, because clients may ask for
 	// more deletes than there can be, and the node must still follow.
 	deletes, entries *rate.Limiter
-	copies           copyBudget
+	copies           *tokenbucket.Bucket
 	// The same pair for the system shard. A follower takes more, so that it keeps up with its leader.
 	systemWrites, systemEntries *rate.Limiter
 
@@ -65,6 +66,7 @@ func New(o Options) *Controller {
 	return &Controller{
 		opts: o, Flow: flow.NewNode(o.Node, o.MemTableBytes, o.MaxBacklogBytes),
 		deletes: rate.NewLimiter(reserveRate, reserveBurst), entries: rate.NewLimiter(reserveRate, reserveBurst),
+		copies:       tokenbucket.New(1, maxCredit.Seconds(), 0),
 		systemWrites: rate.NewLimiter(systemRate, systemBurst), systemEntries: rate.NewLimiter(2*systemRate, 2*systemBurst),
 		writes: nodeBound{
 			Limits: o.Writes, begun: o.Queued, shardFull: "the shard's write queue is full; try again shortly",

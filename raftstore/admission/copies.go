@@ -1,9 +1,6 @@
 package admission
 
-import (
-	"sync"
-	"time"
-)
+import "time"
 
 // This file paces the writes that need space only until the next compactions (AD1). Their rate is
 // proportional to the space that is left above critical, so it falls until compactions keep up.
@@ -19,25 +16,13 @@ const (
 	copyRetry = 50 * time.Millisecond
 )
 
-// copyBudget is a token bucket that allows debt, since the size of a pop is known only afterwards.
-type copyBudget struct {
-	mu     sync.Mutex
-	paidAt time.Time // when everything that was charged is paid for
+// chargeCopy allows debt, since the size of a pop is known only afterwards. The tokens are seconds, because
+// the rate changes with every write.
+func (c *Controller) chargeCopy(bytes int) {
+	c.copies.Take(float64(bytes)/c.copyRate(), c.opts.Mono(), maxDebt)
 }
 
-func (b *copyBudget) charge(now time.Time, bytesPerSecond float64, bytes int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	cost := time.Duration(float64(bytes) / bytesPerSecond * float64(time.Second))
-	debt := max(b.paidAt.Sub(now), -maxCredit) + cost
-	b.paidAt = now.Add(min(debt, maxDebt))
-}
-
-func (c *Controller) hasCopyBudget() bool {
-	c.copies.mu.Lock()
-	defer c.copies.mu.Unlock()
-	return !c.copies.paidAt.After(c.opts.Now())
-}
+func (c *Controller) hasCopyBudget() bool { return c.copies.Debt(c.opts.Mono()) <= 0 }
 
 // copyRate returns bytes per second. If only the followers are low, it assumes that they have just
 // crossed this node's threshold.
@@ -50,6 +35,6 @@ func (c *Controller) copyRate() float64 {
 // Applied charges what entries of a shard that this node leads have written beyond their own size.
 func (r *Replica) Applied(entryBytes, writtenBytes int) {
 	if writtenBytes > entryBytes && r.ShortOfSpace() {
-		r.node.copies.charge(r.node.opts.Now(), r.node.copyRate(), writtenBytes-entryBytes)
+		r.node.chargeCopy(writtenBytes - entryBytes)
 	}
 }

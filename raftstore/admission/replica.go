@@ -80,7 +80,7 @@ func (r *Replica) admitEffects(ops []state.Op) error {
 			ops[i].Measured = true
 		}
 		if effect >= Copies {
-			r.node.copies.charge(r.node.opts.Now(), r.node.copyRate(), state.OpSize(&ops[i]))
+			r.node.chargeCopy(state.OpSize(&ops[i]))
 		}
 	}
 	return nil

@@ -6,9 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/tokenbucket"
 )
 
 // Limiter bounds the bytes per second of all transfers that share it, and decides which of them goes
@@ -18,6 +17,7 @@ type Limiter struct {
 	suspended atomic.Bool
 	lastPiece atomic.Pointer[time.Time] // of a snapshot
 	began     chan struct{}             // see Began
+	origin    time.Time                 // of the buckets' time
 
 	mu struct {
 		sync.Mutex
@@ -26,31 +26,33 @@ type Limiter struct {
 	}
 }
 
-// limit is one setting of the rate.
+// limit is one setting of the rate. It is replaced while Limiter.mu is held.
 type limit struct {
 	bytesPerSecond int64
 	piece          int
-	tokens         *rate.Limiter // at that rate times the speedup
+	speedup        float64
+	tokens         *tokenbucket.Bucket // at that rate times the speedup
 }
-
-func (l *limit) speedup() float64 { return float64(l.tokens.Limit()) / float64(l.bytesPerSecond) }
 
 // NewLimiter returns a limiter with a rate as for SetRate.
 func NewLimiter(bytesPerSecond int64) *Limiter {
-	l := &Limiter{began: make(chan struct{}, 1)}
+	l := &Limiter{began: make(chan struct{}, 1), origin: time.Now()}
 	l.SetRate(bytesPerSecond)
 	return l
 }
 
 // SetRate changes the rate, also for transfers in progress. Zero or less means no limit.
 func (l *Limiter) SetRate(bytesPerSecond int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if bytesPerSecond <= 0 {
 		l.limit.Store(nil)
 		return
 	}
 	// Slow transfers go in smaller pieces, so that some arrive several times a second.
 	piece := int(min(max(bytesPerSecond/8, 1<<10), maxPiece))
-	l.limit.Store(&limit{bytesPerSecond, piece, rate.NewLimiter(rate.Limit(bytesPerSecond), piece)})
+	tokens := tokenbucket.New(float64(bytesPerSecond), float64(piece), l.elapsed())
+	l.limit.Store(&limit{bytesPerSecond, piece, 1, tokens})
 }
 
 // SetSuspended lifts the limit or restores it, also for transfers in progress.
@@ -83,19 +85,24 @@ func (l *Limiter) SetSpeedup(times float64) {
 }
 
 func (l *Limiter) setSpeedupLocked(times float64) {
-	if now := l.limit.Load(); now != nil {
-		now.tokens.SetLimit(rate.Limit(times * float64(now.bytesPerSecond)))
-		now.tokens.SetBurst(int(times * float64(now.piece))) // a piece then takes less time than a timer can measure
+	now := l.limit.Load()
+	if now == nil || now.speedup == times {
+		return
 	}
+	// The burst grows too, because a piece then takes less time than a timer can measure.
+	tokens := now.tokens.WithRate(times*float64(now.bytesPerSecond), times*float64(now.piece), l.elapsed())
+	l.limit.Store(&limit{now.bytesPerSecond, now.piece, times, tokens})
 }
 
 // Rate returns the bytes per second that may be sent now, or 0 if there is no limit.
 func (l *Limiter) Rate() float64 {
 	if now := l.current(); now != nil {
-		return float64(now.tokens.Limit())
+		return now.tokens.Rate()
 	}
 	return 0
 }
+
+func (l *Limiter) elapsed() time.Duration { return time.Since(l.origin) }
 
 func (l *Limiter) current() *limit {
 	if l == nil || l.suspended.Load() {
@@ -142,8 +149,12 @@ func (l *Limiter) TakeSpare(ctx context.Context, n int) (int, error) {
 // take lets a piece of n bytes pass. One that was cut for a higher rate counts as a piece of the
 // current size, because a long pause would make the receiver give up.
 func (l *Limiter) take(ctx context.Context, n int) error {
-	if now := l.current(); now != nil {
-		return now.tokens.WaitN(ctx, min(n, now.piece))
+	now := l.current()
+	if now == nil || ctx.Err() != nil {
+		return ctx.Err()
 	}
-	return ctx.Err()
+	if debt := now.tokens.Take(float64(min(n, now.piece)), l.elapsed(), tokenbucket.AnyDebt); debt > 0 {
+		return clock.Sleep(ctx, debt)
+	}
+	return nil
 }

@@ -126,12 +126,11 @@ func (t *transfer) wait(ctx context.Context, n int) error {
 		}
 		pause := repairCheck
 		if repair { // it gets what the first one does not use
-			n = min(n, now.piece)
-			if now.tokens.AllowN(time.Now(), n) {
-				return ctx.Err()
+			delay := now.tokens.Delay(float64(min(n, now.piece)), l.elapsed())
+			if delay == 0 {
+				break
 			}
-			lacking := float64(n) - now.tokens.Tokens()
-			pause = max(time.Millisecond, time.Duration(lacking/float64(now.tokens.Limit())*float64(time.Second)))
+			pause = max(time.Millisecond, delay)
 		}
 		if err := clock.Sleep(ctx, min(pause, time.Until(until))); err != nil {
 			return err
@@ -144,6 +143,6 @@ func (t *transfer) wait(ctx context.Context, n int) error {
 // than the default rate.
 func (t *transfer) step(job *throttle.Job) {
 	if now := t.limiter.current(); now != nil && now.bytesPerSecond <= DefaultRate {
-		job.StepFaster(now.speedup())
+		job.StepFaster(now.speedup)
 	}
 }

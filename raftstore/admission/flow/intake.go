@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"sync"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/tokenbucket"
 )
 
 const (
@@ -41,7 +43,8 @@ type Intake struct {
 	commits []commit      // that it has not reached, oldest first
 
 	mu      sync.Mutex
-	allowed bucket // has no rate while there is no limit
+	allowed *tokenbucket.Bucket // nil while there is no limit
+	at      time.Duration       // the latest time that it was told
 }
 
 type commit struct {
@@ -97,22 +100,23 @@ func (in *Intake) allow(share, burst float64) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if share == Unlimited {
-		in.allowed = bucket{}
+		in.allowed = nil
 		return
 	}
-	in.allowed.set(in.last.At, share*declineMargin, share+burst)
+	in.at = max(in.at, in.last.At)
+	in.allowed = in.allowed.WithRate(share*declineMargin, share+burst, in.at)
 }
 
 func (in *Intake) allowedRate() float64 {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return cmp.Or(in.allowed.rate, Unlimited)
+	return cmp.Or(in.allowed.Rate(), Unlimited)
 }
 
 func (in *Intake) inDebt() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return in.allowed.tokens < 0
+	return in.allowed.Debt(in.at) > 0
 }
 
 // Takes reports whether the replica accepts so many bytes of entries now, and charges them if it does.
@@ -120,13 +124,10 @@ func (in *Intake) inDebt() bool {
 func (in *Intake) Takes(now time.Duration, bytes int) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.allowed.rate == 0 {
-		return true
-	}
-	in.allowed.refill(now)
-	if in.allowed.tokens < 0 {
+	in.at = max(in.at, now)
+	if in.allowed.Debt(in.at) > 0 {
 		return false
 	}
-	in.allowed.tokens -= float64(bytes)
+	in.allowed.Take(float64(bytes), in.at, tokenbucket.AnyDebt)
 	return true
 }

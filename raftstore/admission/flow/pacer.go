@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/tokenbucket"
 )
 
 const (
@@ -19,8 +21,9 @@ type Pacer struct {
 	limit atomic.Pointer[Limit]
 
 	mu      sync.Mutex
-	allowed bucket
-	urgent  float64 // bytes that are charged with the next entry that waited its turn
+	allowed *tokenbucket.Bucket
+	at      time.Duration // the latest time that it was told
+	urgent  float64       // bytes that are charged with the next entry that waited its turn
 }
 
 // Limit returns the current limit, if there is one.
@@ -39,11 +42,12 @@ func (p *Pacer) Set(now time.Duration, l Limit) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.Rate == Unlimited {
-		p.allowed, p.urgent = bucket{}, 0
+		p.allowed, p.urgent = nil, 0
 		p.limit.Store(nil)
 		return
 	}
-	p.allowed.set(now, l.Rate, l.Rate*slice.Seconds())
+	p.at = max(p.at, now)
+	p.allowed = p.allowed.WithRate(l.Rate, l.Rate*slice.Seconds(), p.at)
 	p.limit.Store(new(l))
 }
 
@@ -54,11 +58,8 @@ func (p *Pacer) Delay(now time.Duration, ahead int) time.Duration {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.allowed.refill(now)
-	if p.allowed.rate == 0 || p.allowed.tokens >= float64(ahead) {
-		return 0
-	}
-	return time.Duration((float64(ahead) - p.allowed.tokens) / p.allowed.rate * float64(time.Second))
+	p.at = max(p.at, now)
+	return p.allowed.Delay(float64(ahead), p.at)
 }
 
 // EntryBytes is the size at which merging writes into one entry stops, at most the given one.
@@ -75,11 +76,11 @@ func (p *Pacer) Charge(bytes int, urgent bool) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	b := &p.allowed
 	if urgent {
 		p.urgent += float64(bytes)
 		return
 	}
-	b.tokens -= float64(bytes) + min(p.urgent, b.rate*maxUrgentDebt.Seconds())
+	urgentBytes := min(p.urgent, p.allowed.Rate()*maxUrgentDebt.Seconds())
+	p.allowed.Take(float64(bytes)+urgentBytes, p.at, tokenbucket.AnyDebt)
 	p.urgent = 0
 }

@@ -37,24 +37,3 @@ func (m *meter) rate() float64 {
 	}
 	return m.bytes / m.seconds
 }
-
-// bucket is a token bucket that may go into debt, so that an entry of any size can pass.
-type bucket struct {
-	rate, burst, tokens float64
-	at                  time.Duration
-}
-
-func (b *bucket) refill(now time.Duration) {
-	if now > b.at {
-		b.tokens, b.at = min(b.tokens+b.rate*(now-b.at).Seconds(), b.burst), now
-	}
-}
-
-// set changes the rate. A bucket that had none starts full.
-func (b *bucket) set(now time.Duration, rate, burst float64) {
-	b.refill(now)
-	if b.rate == 0 {
-		b.tokens = burst
-	}
-	b.rate, b.burst = rate, burst
-}
