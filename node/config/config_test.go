@@ -74,7 +74,7 @@ func TestFlagBeforeVariableBeforeDefault(t *testing.T) {
 
 func TestSizes(t *testing.T) {
 	for text, want := range map[string]int64{
-		"8388608": 8 << 20, "8MiB": 8 << 20, "9 GiB": 9 << 30, "1TiB": 1 << 40, "10485760B": 10 << 20,
+		"8388608": 8 << 20, "8MiB": 8 << 20, "9 GiB": 9 << 30, "1TiB": 1 << 40, "10485760B": 10 << 20, "100MB": 100e6, "1.5GiB": 3 << 29,
 	} {
 		c, err := parse(nil, "--max-log-bytes", text)
 		if err != nil || c.MaxLogBytes != want {
@@ -82,7 +82,7 @@ func TestSizes(t *testing.T) {
 		}
 	}
 	for text, problem := range map[string]string{
-		"8MB": "is not a size", "": "is not a size", "-1": "is not a size", "MiB": "is not a size", "1.5GiB": "is not a size",
+		"8MiB/s": "is not a size", "": "is not a size", "-1": "is not a size", "MiB": "is not a size", "1,5GiB": "has a comma", "0.5": "less than a byte",
 		"9999999999999TiB": "is not a size", "1KiB": "between 8388608 and",
 	} {
 		if _, err := parse(nil, "--max-log-bytes="+text); err == nil || !strings.Contains(err.Error(), problem) {

@@ -77,7 +77,7 @@ misspelled setting. Other variables with that prefix are ignored, because Kubern
 
 | Type | Format |
 |---|---|
-| 'SIZE' | an integer with an optional unit: 'B', 'KiB', 'MiB', 'GiB' or 'TiB' |
+| 'SIZE' | a number with an optional unit: '4096', '100MB' or '1.5GiB'. 'KB' to 'TB' are powers of 1000, and 'KiB' to 'TiB' of 1024. A rate may end in '/s'. |
 | 'DURATION' | a Go duration, which may begin with whole days or weeks: '500ms', '1h30m', '1d12h' or '2w' |
 | 'N' | an integer |
 | 'HOST:PORT,…' and 'HOST,…' | a comma-separated list; in the file, also a YAML list |
@@ -154,11 +154,7 @@ func shortest(kind, value string) string {
 	switch kind {
 	case "SIZE":
 		n, _ := strconv.ParseInt(value, 10, 64)
-		for _, unit := range slices.Backward(sizeUnits) {
-			if unit.factor > 1 && n%unit.factor == 0 {
-				return fmt.Sprint(n/unit.factor, unit.name)
-			}
-		}
+		return sizeText(n)
 	case "DURATION":
 		switch d, _ := time.ParseDuration(value); {
 		case d > 0 && d%time.Hour == 0:

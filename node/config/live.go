@@ -181,13 +181,22 @@ func (s setting) format(c *Config) string {
 	case time.Duration:
 		return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(text)
 	case int64:
-		for _, unit := range sizeUnits { // the largest unit that fits comes last
-			if unit.factor > 1 && value != 0 && value%unit.factor == 0 {
-				text = fmt.Sprint(value/unit.factor, unit.name)
-			}
-		}
+		return sizeText(value)
 	}
 	return text
+}
+
+// sizeText is exact, and has the largest binary unit that fits. Cluster settings are stored in this form, which
+// nodes of every release can read.
+func sizeText(bytes int64) string {
+	unit := ""
+	for _, larger := range []string{"KiB", "MiB", "GiB", "TiB"} {
+		if bytes == 0 || bytes%1024 != 0 {
+			break
+		}
+		bytes, unit = bytes/1024, larger
+	}
+	return fmt.Sprint(bytes, unit)
 }
 
 func plainText(value any) string {

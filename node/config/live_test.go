@@ -18,6 +18,11 @@ func TestNormalize(t *testing.T) {
 		{"repair-after", "0", "0s", ""},
 		{"split-bytes", "2048MiB", "2GiB", ""},
 		{"split-bytes", "0", "0", ""},
+		{"split-bytes", "1.5GiB", "1536MiB", ""}, // older nodes know only whole numbers of binary units
+		{"split-bytes", "100MB", "100000000", ""},
+		{"snapshot-rate", "64MiB/s", "64MiB", ""},
+		{"verify-rate", "1.024MB/s", "1000KiB", ""},
+		{"max-key-bytes", "1KiB", "1024", ""},
 		{"max-value-bytes", "4MiB", "4194304", ""},
 		{"copysets", "on", "on", ""},
 		{"copysets", "yes", "", "not auto, on or off"},

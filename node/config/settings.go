@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/internal/sizes"
 	"github.com/ringfort/ringfort/node/placement"
 )
 
@@ -182,7 +182,7 @@ var settings = []setting{
 		live: func(c *Config) any { return c.LeaderLeases }, shared: true},
 	{name: "max-key-bytes", value: "N", def: "4096",
 		help: "Maximum size of a key that can be written, in bytes (at most 4096).",
-		set:  number(func(c *Config) *int { return &c.MaxKeyBytes }),
+		set:  size(func(c *Config) *int { return &c.MaxKeyBytes }),
 		live: func(c *Config) any { return c.MaxKeyBytes }, shared: true},
 	{name: "max-value-bytes", value: "N", def: "1048576",
 		help: "Maximum size of a value, in bytes or with a unit such as 4MiB (at most 8MiB). Below the default, it also limits the elements of collections.",
@@ -244,7 +244,7 @@ var settings = []setting{
 	{name: "snapshot-rate", value: "SIZE", def: "64MiB",
 		help: "Maximum bytes per second at which this node sends snapshots. Unless this is set, a repair goes faster as long as " +
 			"clients keep about 80% of their rate. 0 means no limit.",
-		set:  size(func(c *Config) *int64 { return &c.SnapshotRate }),
+		set:  rate(func(c *Config) *int64 { return &c.SnapshotRate }),
 		live: func(c *Config) any { return c.SnapshotRate }},
 	{name: "low-space", value: "SIZE", def: "auto",
 		help: "Free disk space below which the node rejects puts. Below half of it, the node also throttles deletes. auto is 5% of " +
@@ -296,7 +296,7 @@ var settings = []setting{
 	{name: "verify-rate", value: "SIZE", def: "16MiB",
 		help: "Maximum bytes per second that a node reads for background verification. 0 means no limit. Unless it is set, it " +
 			"rises to as much as 128MiB if the data cannot otherwise be read within --verify-interval.",
-		set:  size(func(c *Config) *int64 { return &c.VerifyRate }),
+		set:  rate(func(c *Config) *int64 { return &c.VerifyRate }),
 		live: func(c *Config) any { return c.VerifyRate }, shared: true},
 	{name: "ignore-cluster-settings", value: "NAME,…", absent: "not set: none",
 		help: "Comma-separated settings for which this node keeps its own value, even if kvctl settings set has stored one for the " +
@@ -352,29 +352,27 @@ func number(field func(*Config) *int) func(*Config, string) error {
 	return parsed(field, strconv.Atoi, "not an integer")
 }
 
-// sizeUnits are what a size may end in.
-var sizeUnits = []struct {
-	name   string
-	factor int64
-}{
-	{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"TiB", 1 << 40}, {"B", 1}, {"", 1},
+func size[T int | int64](field func(*Config) *T) func(*Config, string) error {
+	return bytesOf(field, sizes.Parse[T])
 }
 
-func size[T int | int64](field func(*Config) *T) func(*Config, string) error {
+func rate(field func(*Config) *int64) func(*Config, string) error {
+	return bytesOf(field, sizes.ParseRate[int64])
+}
+
+func bytesOf[T int | int64](field func(*Config) *T, parse func(string) (T, error)) func(*Config, string) error {
 	return func(c *Config, v string) error {
-		for _, unit := range sizeUnits {
-			digits, ok := strings.CutSuffix(v, unit.name)
-			if !ok {
-				continue
-			}
-			n, err := strconv.ParseInt(strings.TrimSpace(digits), 10, 64)
-			if err != nil || n < 0 || n > math.MaxInt64/unit.factor {
-				break
-			}
-			*field(c) = T(n * unit.factor)
-			return nil
+		n, err := parse(v)
+		switch {
+		case err != nil:
+			return err
+		case strings.Contains(v, ","): // 1,5GiB would be 15GiB
+			return fmt.Errorf("%q has a comma; write a fraction with a point, as in 1.5GiB", v)
+		case n == 0 && strings.ContainsAny(v, "123456789"): // 0 would turn a limit off
+			return fmt.Errorf("%q is less than a byte; add a unit, as in 0.5GiB", v)
 		}
-		return fmt.Errorf("%q is not a size such as 64MiB or 1GiB", v)
+		*field(c) = n
+		return nil
 	}
 }
 

@@ -3,6 +3,7 @@ package cmdline
 import (
 	"cmp"
 	"errors"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/internal/sizes"
 )
 
 // Given reports whether a flag asks for something.
@@ -48,6 +50,29 @@ type durationValue struct{ pflag.Value }
 
 // Set implements pflag.Value.
 func (v durationValue) Set(text string) error { return v.Value.Set(durations.InGoSyntax(text)) }
+
+// AcceptSize lets an integer flag take a size with a unit too.
+func AcceptSize(flags *pflag.FlagSet, name string) {
+	flag := flags.Lookup(name)
+	flag.Value = sizeValue{flag.Value}
+}
+
+type sizeValue struct{ pflag.Value }
+
+// Type implements pflag.Value.
+func (sizeValue) Type() string { return "size" }
+
+// Set implements pflag.Value.
+func (v sizeValue) Set(text string) error {
+	if v.Value.Set(text) == nil {
+		return nil
+	}
+	bytes, err := sizes.Parse[int64](text)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(strconv.FormatInt(bytes, 10))
+}
 
 // DatabaseFlag is the value of --database.
 type DatabaseFlag struct {

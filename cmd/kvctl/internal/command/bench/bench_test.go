@@ -30,6 +30,16 @@ func TestBenchReportUsesSingularAndPlural(t *testing.T) {
 	}
 }
 
+func TestTheValueSizeTakesAUnit(t *testing.T) {
+	flags := Command(&cmdenv.Env{}).Flags()
+	if err := flags.Set("value-size", "1.5KiB"); err != nil {
+		t.Fatal(err)
+	}
+	if got := flags.Lookup("value-size").Value.String(); got != "1536" {
+		t.Errorf("the size is %s", got)
+	}
+}
+
 func TestBenchErrorsNameTheFlag(t *testing.T) {
 	for flag, value := range map[string]string{
 		"load": "x", "distribution": "x", "rate": "-1", "clients": "0", "connections": "0",

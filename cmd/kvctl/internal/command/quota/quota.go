@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/prefixquota"
+	"github.com/ringfort/ringfort/internal/sizes"
 )
 
 // Command returns kvctl quota.
@@ -73,7 +74,7 @@ apply. The command needs the permission to grant.
 			if err != nil {
 				return err
 			}
-			limit, err := humanize.ParseBytes(args[1])
+			limit, err := sizes.Parse[uint64](args[1])
 			if err != nil {
 				return exit.Usagef("write for example 500MB or 10GiB", "SIZE: %q is not a size", args[1])
 			}

@@ -12,6 +12,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
+	"github.com/ringfort/ringfort/internal/sizes"
 )
 
 // Limit is one of the --max flags of kvctl user set.
@@ -48,7 +49,7 @@ func (l Limit) Format(n uint64) string {
 
 func (l Limit) parse(text string) (uint64, error) {
 	if text = strings.TrimSuffix(text, l.per); l.size {
-		return humanize.ParseBytes(text)
+		return sizes.Parse[uint64](text)
 	}
 	return strconv.ParseUint(text, 10, 64)
 }
