@@ -108,10 +108,11 @@ func (n *Node) buildControlPlane(s *services) {
 	}
 	live := func() controller.Settings {
 		c := n.settings.Current()
+		splitLoad, ifBusy := c.SplitLoadLimit()
 		return controller.Settings{
 			Copysets:    c.Copysets,
-			RepairAfter: c.RepairAfter, Balance: c.Balance, AvoidSlowNodes: c.AvoidSlowNodes, SplitBytes: c.SplitBytes, SplitLoad: c.SplitLoad,
-			DefaultSplitLoad: c.HasDefaultSplitLoad(),
+			RepairAfter: c.RepairAfter, Balance: c.Balance, AvoidSlowNodes: c.AvoidSlowNodes, SplitBytes: c.SplitBytes, SplitLoad: splitLoad,
+			DefaultSplitLoad: ifBusy,
 		}
 	}
 	n.controller = controller.New(controller.Config{Self: n.self, Settings: live, Clock: n.deps.Clock, Logger: n.log},

@@ -21,11 +21,13 @@ func (n *Node) subscribeToSettings() {
 		if now.HistoryKeep == 0 && before.HistoryKeep != 0 { // the operator may be purging a secret
 			store.ClearChangeBuffers()
 		}
-		if now.SnapshotRate != before.SnapshotRate {
-			store.SetSnapshotRate(now.SnapshotRate)
+		rate, elastic := now.SnapshotLimit()
+		rateBefore, elasticBefore := before.SnapshotLimit()
+		if rate != rateBefore {
+			store.SetSnapshotRate(rate)
 		}
-		if now.HasDefaultSnapshotRate() != before.HasDefaultSnapshotRate() {
-			store.SetElasticSnapshotRate(now.HasDefaultSnapshotRate())
+		if elastic != elasticBefore {
+			store.SetElasticSnapshotRate(elastic)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/node/slownode"
@@ -49,10 +50,10 @@ func (n *Node) openStore(ctx context.Context) error {
 			Started: n.local.Started, Tick: n.tick,
 		},
 	}
-	if !n.cfg.DefaultMaxLogBytes {
+	if n.cfg.MaxLogBytes != config.Auto {
 		options.MaxLogBytes = n.cfg.MaxLogBytes
 	}
-	if !n.cfg.DefaultFlushInterval {
+	if n.cfg.FlushInterval != config.Auto {
 		options.FlushInterval = n.cfg.FlushInterval
 	}
 	options.CacheBytes, options.MaxRetainedLogBytes = n.cfg.CacheSize, n.cfg.MaxRetainedLogBytes
@@ -71,10 +72,10 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.DiskStallTimeout, options.DiskExitTimeout = n.cfg.DiskStallTimeout, n.cfg.DiskExitTimeout
 	options.FullDiskTimeout = n.cfg.DiskExitTimeout * 2 / 3 // a full disk must not be taken for a hung one
 	options.MaxOpenTables = openTables(n.deps.OpenFiles)
-	if options.SnapshotBytesPerSecond = n.settings.Current().SnapshotRate; options.SnapshotBytesPerSecond == 0 {
+	options.SnapshotBytesPerSecond, options.ElasticSnapshotRate = n.settings.Current().SnapshotLimit()
+	if options.SnapshotBytesPerSecond == 0 {
 		options.SnapshotBytesPerSecond = -1
 	}
-	options.ElasticSnapshotRate = n.settings.Current().HasDefaultSnapshotRate()
 	options.ReplicationFactor = func() int { return n.maps.Map().ReplicationFactor() }
 	if n.deps.TuneStore != nil {
 		n.deps.TuneStore(&options)

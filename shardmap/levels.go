@@ -135,6 +135,8 @@ const (
 	SuspectQuarantineLevel = 9
 	// OldestLevel is the lowest at which this build serves: that of the last release.
 	OldestLevel = 8
+	// AutoSettingsLevel is needed to store auto for a rate or a load, which an older node could not read.
+	AutoSettingsLevel = 9
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 9
 )

@@ -109,14 +109,12 @@ type Config struct {
 	// meanwhile is merged, so more is slower unless the network is.
 	EntriesInFlight int
 	// MaxLogBytes bounds the Raft logs of all shards on disk; LogBytesPerShard is
-	// what is kept of each for followers that were away.
+	// what is kept of each for followers that were away. The first may be Auto.
 	MaxLogBytes, LogBytesPerShard int64
 	// MaxRetainedLogBytes is how much more a shard keeps while a member needs it; 0 is none.
 	MaxRetainedLogBytes int64
-	// FlushInterval bounds how long a change of state may be in the logs only.
+	// FlushInterval bounds how long a change of state may be in the logs only. It may be Auto.
 	FlushInterval time.Duration
-	// DefaultMaxLogBytes and DefaultFlushInterval say that nobody has set those, so a large node may raise them.
-	DefaultMaxLogBytes, DefaultFlushInterval bool
 	// LowSpace is the free disk space below which this node takes no new values; 0 is a
 	// part of the disk, -1 never. BallastSize is that of the reserve file that is deleted
 	// when the disk is full; 0 is a part of the disk, -1 none.
@@ -129,9 +127,9 @@ type Config struct {
 	PreviousValues []string
 	// SplitBytes is what a shard may have before it is split, 0 for any size.
 	SplitBytes int64
-	// SplitLoad is how many keys a second a shard may serve before it is split, 0 for any number.
+	// SplitLoad is how many keys a second a shard may serve before it is split, 0 for any number, or Auto.
 	SplitLoad int
-	// SnapshotRate is the bytes per second sent of snapshots, 0 for no limit.
+	// SnapshotRate is the bytes per second sent of snapshots, 0 for no limit, or Auto.
 	SnapshotRate int64
 	// RepairAfter is how long a node may be silent before others get its replicas; 0 is for
 	// ever. Balance has replicas and leaderships spread evenly over the nodes. Both count on
@@ -243,12 +241,16 @@ func (c *Config) problems() []string {
 	f.size("--entries-in-flight", c.EntriesInFlight, 16)
 	f.bytes("--max-client-memory", c.MaxClientMemory, 32<<20, 1<<40)
 	f.bytes("--cache-size", c.CacheSize, 8<<20, 1<<40)
-	f.bytes("--max-log-bytes", c.MaxLogBytes, 8<<20, 1<<40)
+	if c.MaxLogBytes != Auto {
+		f.bytes("--max-log-bytes", c.MaxLogBytes, 8<<20, 1<<40)
+	}
 	f.bytes("--log-bytes-per-shard", c.LogBytesPerShard, 64<<10, 1<<40)
 	if c.MaxRetainedLogBytes != 0 {
 		f.bytes("--max-retained-log-bytes", c.MaxRetainedLogBytes, 64<<10, 1<<50)
 	}
-	f.duration("--flush-interval", c.FlushInterval, 100*time.Millisecond, time.Hour)
+	if c.FlushInterval != Auto {
+		f.duration("--flush-interval", c.FlushInterval, 100*time.Millisecond, time.Hour)
+	}
 	if c.LowSpace > 0 {
 		f.bytes("--low-space", c.LowSpace, 1<<20, 1<<50)
 	}
@@ -264,10 +266,10 @@ func (c *Config) problems() []string {
 	if c.SplitBytes != 0 {
 		f.bytes("--split-bytes", c.SplitBytes, 8<<20, 1<<50)
 	}
-	if c.SplitLoad != 0 {
+	if c.SplitLoad != 0 && c.SplitLoad != Auto {
 		f.size("--split-load", c.SplitLoad, 1<<30)
 	}
-	if c.SnapshotRate != 0 {
+	if c.SnapshotRate > 0 {
 		f.bytes("--snapshot-rate", c.SnapshotRate, 64<<10, 1<<40)
 	}
 	if c.RepairAfter != 0 {
@@ -276,7 +278,7 @@ func (c *Config) problems() []string {
 	if c.VerifyInterval != 0 {
 		f.duration("--verify-interval", c.VerifyInterval, time.Second, 365*24*time.Hour)
 	}
-	if c.VerifyRate != 0 {
+	if c.VerifyRate > 0 {
 		f.bytes("--verify-rate", c.VerifyRate, 64<<10, 1<<40)
 	}
 	if c.SlowRequestThreshold != 0 {

@@ -46,8 +46,7 @@ func TestDefaults(t *testing.T) {
 		LogLevel:    slog.LevelInfo, LogFormat: "text", ElectionTimeout: 500 * time.Millisecond,
 		DiskStallTimeout: 2 * time.Second, DiskExitTimeout: 15 * time.Second,
 		MaxKeyBytes: 4096, MaxValueBytes: 1 << 20, MaxClientMemory: 512 << 20, CacheSize: 128 << 20, StopTimeout: 10 * time.Second, EntriesInFlight: 1,
-		DefaultMaxLogBytes: true, DefaultFlushInterval: true,
-		MaxLogBytes: 256 << 20, LogBytesPerShard: 16 << 20, MaxRetainedLogBytes: 64 << 30, FlushInterval: 30 * time.Second, SnapshotRate: 64 << 20, SplitBytes: 64 << 30, SplitLoad: 10000, HistoryKeep: 24 * time.Hour, VerifyInterval: 24 * time.Hour, VerifyRate: 16 << 20, SlowRequestThreshold: 100 * time.Millisecond, RepairAfter: 5 * time.Minute, Balance: true, AvoidSlowNodes: true,
+		MaxLogBytes: Auto, LogBytesPerShard: 16 << 20, MaxRetainedLogBytes: 64 << 30, FlushInterval: Auto, SnapshotRate: Auto, SplitBytes: 64 << 30, SplitLoad: Auto, HistoryKeep: 24 * time.Hour, VerifyInterval: 24 * time.Hour, VerifyRate: Auto, SlowRequestThreshold: 100 * time.Millisecond, RepairAfter: 5 * time.Minute, Balance: true, AvoidSlowNodes: true,
 	}
 	if d := cmp.Diff(want, c); d != "" {
 		t.Fatal(d)
@@ -320,16 +319,5 @@ func TestANodeStepsDownWellBeforeItExits(t *testing.T) {
 	}
 	if _, err := parse(nil, "--disk-stall-timeout", "10s", "--disk-exit-timeout", "20s"); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestSettingsThatWereGivenAreNotRaised(t *testing.T) {
-	byDefault, err := parse(nil)
-	if err != nil || byDefault.MaxVerifyRate() != 128<<20 {
-		t.Fatalf("the default verification rate cannot rise: %v", err)
-	}
-	c, err := parse(nil, "--verify-rate=16MiB", "--max-log-bytes=256MiB", "--flush-interval=30s")
-	if err != nil || c.MaxVerifyRate() != c.VerifyRate || c.DefaultMaxLogBytes || c.DefaultFlushInterval {
-		t.Errorf("got %+v, %v", c, err)
 	}
 }

@@ -45,39 +45,19 @@ func (c *Config) Live() (live []LiveSetting) {
 	return live
 }
 
-// MaxVerifyRate is how far the cluster may raise VerifyRate to finish within VerifyInterval. Only the
-// default is raised.
-func (c *Config) MaxVerifyRate() int64 {
-	const byDefault, raised = 16 << 20, 128 << 20
-	if _, set := c.LiveSources["verify-rate"]; set || c.VerifyRate != byDefault {
-		return c.VerifyRate
-	}
-	return raised
-}
-
-// HasDefaultSplitLoad reports whether nobody has set SplitLoad, not even to its default value.
-func (c *Config) HasDefaultSplitLoad() bool {
-	const byDefault = 10000
-	_, set := c.LiveSources["split-load"]
-	return !set && c.SplitLoad == byDefault
-}
-
-// HasDefaultSnapshotRate reports whether nobody has set SnapshotRate, not even to its default value.
-// Only then may repairs exceed it.
-func (c *Config) HasDefaultSnapshotRate() bool {
-	const byDefault = 64 << 20
-	_, set := c.LiveSources["snapshot-rate"]
-	return !set && c.SnapshotRate == byDefault
-}
-
 // Shared returns the settings that should be equal on all nodes, by flag name. If they differ,
 // the behavior of the cluster depends on which node leads.
 func (c *Config) Shared() map[string]string {
 	shared := make(map[string]string)
 	for _, s := range settings {
-		if s.shared {
-			shared[s.name] = plainText(s.live(c)) // in one form on all nodes, for comparison
+		if !s.shared {
+			continue
 		}
+		value := s.live(c)
+		if isAuto(value) {
+			value = s.sharedAuto
+		}
+		shared[s.name] = plainText(value) // in one form on all nodes, for comparison
 	}
 	return shared
 }
@@ -176,6 +156,9 @@ func (s setting) kindOf(source string) Source {
 
 // format returns the value of a live setting as a person would type it: 64GiB, 5m.
 func (s setting) format(c *Config) string {
+	if isAuto(s.live(c)) {
+		return "auto"
+	}
 	text := plainText(s.live(c))
 	switch value := s.live(c).(type) {
 	case time.Duration:

@@ -108,17 +108,6 @@ func TestEveryDurationSettingTakesDays(t *testing.T) {
 	}
 }
 
-func TestSplitLoadIsExplicitEvenAtItsDefaultValue(t *testing.T) {
-	own, _, err := Explain(nil, Sources{Hostname: "n1", Env: func(string) (string, bool) { return "", false }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	set, err := own.Override(map[string]string{"split-load": fmt.Sprint(own.SplitLoad)})
-	if err != nil || !own.HasDefaultSplitLoad() || set.HasDefaultSplitLoad() {
-		t.Errorf("it is the default before it is set: %t, and after: %t (%v)", own.HasDefaultSplitLoad(), set.HasDefaultSplitLoad(), err)
-	}
-}
-
 func TestSN10_ASnapshotRateFromAnySourceIsExplicit(t *testing.T) {
 	explain := func(args []string, variable, file string) *Config {
 		c, _, err := Explain(append([]string{"--name", "n1", "--data-dir", "/data", "--config", "kvnode.yaml"}, args...), Sources{
@@ -132,8 +121,11 @@ func TestSN10_ASnapshotRateFromAnySourceIsExplicit(t *testing.T) {
 	}
 	own := explain(nil, "", "")
 	stored, err := own.Override(map[string]string{"snapshot-rate": "64MiB"})
-	if err != nil || !own.HasDefaultSnapshotRate() {
-		t.Fatalf("a rate that nobody has set is explicit (%v)", err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, elastic := own.SnapshotLimit(); !elastic {
+		t.Error("a rate that nobody has set is explicit")
 	}
 	for source, c := range map[Source]*Config{
 		FromCluster:     stored,
@@ -141,8 +133,8 @@ func TestSN10_ASnapshotRateFromAnySourceIsExplicit(t *testing.T) {
 		FromEnvironment: explain(nil, "RINGFORT_NODE_SNAPSHOT_RATE", ""),
 		FromFile:        explain(nil, "", "snapshot-rate: 64MiB\n"),
 	} {
-		if c.HasDefaultSnapshotRate() {
-			t.Errorf("the rate from the source %q counts as the default", source)
+		if _, elastic := c.SnapshotLimit(); elastic {
+			t.Errorf("the rate from the source %q counts as auto", source)
 		}
 	}
 }

@@ -30,19 +30,6 @@ type Sources struct {
 	Memory   uint64                       // bytes that the process may use; 0: unknown
 }
 
-// The default cache is this share of the memory, because the garbage collector may double it and the
-// kernel caches the same files. It is never smaller than the default in settings.
-const (
-	cacheShare      = 16
-	minDefaultCache = 128 << 20
-)
-
-// defaultClientMemory gives clients half of what exceeds the 1 GiB that a node needs, within the default
-// in settings. More would let them take a small node beyond its memory.
-func defaultClientMemory(memory uint64) uint64 {
-	return min(max((max(memory, 1<<30)-1<<30)/2, 64<<20), 512<<20)
-}
-
 // credentialSettings may be empty only in the file. An empty flag or variable comes from an unset shell
 // variable, and would turn off the TLS that the file asks for, or trust the system's CAs.
 var credentialSettings = []string{"certs", "tls-cert", "tls-key", "tls-ca"}
@@ -86,18 +73,7 @@ func Explain(args []string, from Sources) (*Config, []Origin, error) {
 			origins = append(origins, origin)
 			continue
 		}
-		if s.name == "cache-size" && source == "default" && from.Memory/cacheShare > minDefaultCache {
-			value = fmt.Sprintf("%dMiB", from.Memory/cacheShare>>20)
-		}
-		if s.name == "max-client-memory" && source == "default" && from.Memory != 0 {
-			value = fmt.Sprintf("%dMiB", defaultClientMemory(from.Memory)>>20)
-		}
-		switch s.name {
-		case "max-log-bytes":
-			c.DefaultMaxLogBytes = source == "default"
-		case "flush-interval":
-			c.DefaultFlushInterval = source == "default"
-		}
+		value = s.sizedFor(from.Memory, value)
 		origins = append(origins, Origin{Name: s.name, Value: value, Source: source})
 		c.noteSource(s, s.kindOf(source))
 		if v, ok := file[s.name]; ok && v.source == source {
@@ -110,7 +86,7 @@ func Explain(args []string, from Sources) (*Config, []Origin, error) {
 			problems.add(lines[s.name].line, fmt.Sprintf("%s: %v", source, err))
 			// The default stands in, so that the rest can still be checked.
 			if s.def != "" {
-				_ = s.set(c, s.def)
+				_ = s.set(c, s.sizedFor(from.Memory, s.def))
 			}
 		}
 	}

@@ -25,6 +25,10 @@ type setting struct {
 	live func(*Config) any
 	// shared marks a live setting that should be equal on all nodes.
 	shared bool
+	// sharedAuto is what a node reports for auto, so that it agrees with one of 0.8.0 that has the default.
+	sharedAuto any
+	// autoSize returns what auto means for a size that depends on the process's memory.
+	autoSize func(memory uint64) uint64
 }
 
 // envPrefix is what every variable starts with.
@@ -188,13 +192,13 @@ var settings = []setting{
 		help: "Maximum size of a value, in bytes or with a unit such as 4MiB (at most 8MiB). Below the default, it also limits the elements of collections.",
 		set:  size(func(c *Config) *int { return &c.MaxValueBytes }),
 		live: func(c *Config) any { return c.MaxValueBytes }, shared: true},
-	{name: "max-client-memory", value: "SIZE", def: "512MiB",
+	{name: "max-client-memory", value: "SIZE", def: "auto", autoSize: autoClientMemory,
 		help: "Memory limit for the requests and unread responses of all clients (at least 32MiB). Writes that are queued in shards " +
-			"may use half of it. If the process may use less than 2GiB of memory, the default is half of what exceeds 1GiB, and at least 64MiB.",
+			"may use half of it. auto is half of the memory above 1GiB that the process may use, between 64MiB and 512MiB.",
 		set: size(func(c *Config) *int64 { return &c.MaxClientMemory })},
-	{name: "cache-size", value: "SIZE", def: "128MiB",
-		help: "Size of the cache for stored data (at least 8MiB). If the process may use more than 2GiB of memory, the default is one " +
-			"sixteenth of that memory. See docs/operate/sizing.md.",
+	{name: "cache-size", value: "SIZE", def: "auto", autoSize: autoCacheSize,
+		help: "Size of the cache for stored data (at least 8MiB). auto is one sixteenth of the memory that the process may " +
+			"use, and at least 128MiB. See docs/operate/sizing.md.",
 		set: size(func(c *Config) *int64 { return &c.CacheSize })},
 	{name: "slow-request-threshold", value: "DURATION", def: "100ms",
 		help: "Requests that spend at least this long on the node are kept in its log of slow requests, which kvctl slowlog shows. " +
@@ -209,10 +213,10 @@ var settings = []setting{
 		help: "Maximum number of small Raft entries that a shard replicates at a time (at most 16). Writes that have to wait are " +
 			"batched into the next entry.",
 		set: number(func(c *Config) *int { return &c.EntriesInFlight })},
-	{name: "max-log-bytes", value: "SIZE", def: "256MiB",
+	{name: "max-log-bytes", value: "SIZE", def: "auto",
 		help: "Disk space for the Raft logs of all shards on this node. Above it, logs are truncated earlier. At 1.5 times this size, " +
-			"the node rejects writes as overloaded. On a large node, the default is 1GiB. See docs/reference/storage.md.",
-		set: size(func(c *Config) *int64 { return &c.MaxLogBytes })},
+			"the node rejects writes as overloaded. auto is 256MiB, or 1GiB on a large node. See docs/reference/storage.md.",
+		set: orAuto(size, func(c *Config) *int64 { return &c.MaxLogBytes })},
 	{name: "log-bytes-per-shard", value: "SIZE", def: "16MiB",
 		help: "Amount of Raft log that each shard keeps for lagging followers, within --max-log-bytes. --max-retained-log-bytes " +
 			"covers followers that are further behind.",
@@ -222,10 +226,10 @@ var settings = []setting{
 			"without a snapshot. It does not count towards --max-log-bytes, and is also limited by the size of the shard and by " +
 			"the free disk space. 0 disables it.",
 		set: size(func(c *Config) *int64 { return &c.MaxRetainedLogBytes })},
-	{name: "flush-interval", value: "DURATION", def: "30s",
+	{name: "flush-interval", value: "DURATION", def: "auto",
 		help: "Maximum time between flushes of the state database while it has changes. It limits how much of the Raft log a restart " +
-			"replays. On a large node, the default grows with the data, up to 8m. See docs/reference/storage.md.",
-		set: duration(func(c *Config) *time.Duration { return &c.FlushInterval })},
+			"replays. auto is 30s, and on a large node it grows with the data, up to 8m. See docs/reference/storage.md.",
+		set: orAuto(duration, func(c *Config) *time.Duration { return &c.FlushInterval })},
 	{name: "previous-values", value: "PREFIX,…", def: "off",
 		help: "Comma-separated key prefixes, or * for all keys, whose changes record the string that they replace, for watches and " +
 			"kvctl history. They apply in every database, and each write under them costs a read.",
@@ -235,16 +239,16 @@ var settings = []setting{
 			"size, splitting for new nodes or full tables, and merging.",
 		set:  size(func(c *Config) *int64 { return &c.SplitBytes }),
 		live: func(c *Config) any { return c.SplitBytes }, shared: true},
-	{name: "split-load", value: "N", def: "10000",
+	{name: "split-load", value: "N", def: "auto", sharedAuto: autoSplitLoad,
 		help: "Split a shard whose sustained load exceeds both this many keys per second and 1.25 times one node's share of the " +
-			"cluster's load, if sampled requests predict a gain. Unless this is set, the leader's CPU or the shard's apply loop must " +
-			"also be over 70% busy. 0 disables splitting by load.",
-		set:  number(func(c *Config) *int { return &c.SplitLoad }),
+			"cluster's load, if sampled requests predict a gain. auto is 10000, but the leader's CPU or the shard's apply loop must " +
+			"then also be over 70% busy. 0 disables splitting by load.",
+		set:  orAuto(number, func(c *Config) *int { return &c.SplitLoad }),
 		live: func(c *Config) any { return c.SplitLoad }, shared: true},
-	{name: "snapshot-rate", value: "SIZE", def: "64MiB",
-		help: "Maximum bytes per second at which this node sends snapshots. Unless this is set, a repair goes faster as long as " +
+	{name: "snapshot-rate", value: "SIZE", def: "auto",
+		help: "Maximum bytes per second at which this node sends snapshots. auto is 64MiB, but a repair goes faster as long as " +
 			"clients keep about 80% of their rate. 0 means no limit.",
-		set:  rate(func(c *Config) *int64 { return &c.SnapshotRate }),
+		set:  orAuto(rate, func(c *Config) *int64 { return &c.SnapshotRate }),
 		live: func(c *Config) any { return c.SnapshotRate }},
 	{name: "low-space", value: "SIZE", def: "auto",
 		help: "Free disk space below which the node rejects puts. Below half of it, the node also throttles deletes. auto is 5% of " +
@@ -293,10 +297,10 @@ var settings = []setting{
 		help: "How often the replicas of each shard are compared in the background. 0s disables background verification.",
 		set:  duration(func(c *Config) *time.Duration { return &c.VerifyInterval }),
 		live: func(c *Config) any { return c.VerifyInterval }, shared: true},
-	{name: "verify-rate", value: "SIZE", def: "16MiB",
-		help: "Maximum bytes per second that a node reads for background verification. 0 means no limit. Unless it is set, it " +
+	{name: "verify-rate", value: "SIZE", def: "auto", sharedAuto: autoVerifyRate,
+		help: "Maximum bytes per second that a node reads for background verification. 0 means no limit. auto is 16MiB, and " +
 			"rises to as much as 128MiB if the data cannot otherwise be read within --verify-interval.",
-		set:  rate(func(c *Config) *int64 { return &c.VerifyRate }),
+		set:  orAuto(rate, func(c *Config) *int64 { return &c.VerifyRate }),
 		live: func(c *Config) any { return c.VerifyRate }, shared: true},
 	{name: "ignore-cluster-settings", value: "NAME,…", absent: "not set: none",
 		help: "Comma-separated settings for which this node keeps its own value, even if kvctl settings set has stored one for the " +

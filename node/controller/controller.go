@@ -39,7 +39,7 @@ type Settings struct {
 	// disables a limit, and a zero SplitBytes also the splits for new nodes and for tables, and all merges.
 	SplitBytes int64
 	SplitLoad  int
-	// DefaultSplitLoad is set if no operator chose SplitLoad. See loads.dueForLoad.
+	// DefaultSplitLoad is set if the setting is auto. See loads.dueForLoad.
 	DefaultSplitLoad bool
 }
 

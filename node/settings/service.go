@@ -62,6 +62,9 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	if err != nil {
 		return nil, err
 	}
+	if err := config.CheckStorable(req.GetName(), value, m.Level()); err != nil {
+		return nil, err
+	}
 	if turnsHistoryOff(req.GetName(), value) { // first, so that every map with the setting has the purge
 		if _, err := s.History.PurgeHistory(ctx, &adminv1.PurgeHistoryRequest{}); err != nil {
 			return nil, err

@@ -51,15 +51,16 @@ func (v *Verifier) Run(ctx context.Context) {
 	}
 	changed := make(chan struct{}, 1)
 	v.Settings.Subscribe(func(before, now *config.Config) {
-		if now.VerifyInterval != before.VerifyInterval || now.VerifyRate != before.VerifyRate || now.MaxVerifyRate() != before.MaxVerifyRate() {
+		if now.VerifyInterval != before.VerifyInterval || now.VerifyRate != before.VerifyRate {
 			wake.Up(changed)
 		}
 	})
 	for ctx.Err() == nil { // a new scrubber continues from the progress that the last one recorded
 		cfg := v.Settings.Current()
+		least, most := cfg.VerifyRates()
 		scrubber := scrub.Scrubber{
 			Catalog: v, Replicas: func(rate uint64) verify.Replicas { return verify.Remote{Dial: dial, BytesPerSecond: rate} },
-			Interval: cfg.VerifyInterval, Rate: uint64(cfg.VerifyRate), MaxRate: uint64(cfg.MaxVerifyRate()), Now: v.Now, Logger: v.Logger,
+			Interval: cfg.VerifyInterval, Rate: uint64(least), MaxRate: uint64(most), Now: v.Now, Logger: v.Logger,
 		}
 		current, stop := context.WithCancel(ctx)
 		var running sync.WaitGroup

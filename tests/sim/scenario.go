@@ -25,7 +25,6 @@ import (
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/checker"
 	"github.com/ringfort/ringfort/tests/fault"
@@ -117,7 +116,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 				openPorts(c)
 			}
 			if p.Storage.FastRepairs {
-				c.SnapshotRate = snapshot.DefaultRate
+				c.SnapshotRate = config.Auto
 			}
 			if i == p.Sluggish {
 				c.ElectionTimeout = 4 * time.Second

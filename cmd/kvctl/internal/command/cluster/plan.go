@@ -180,7 +180,7 @@ func noteSnapshotRate(ctx context.Context, env *cmdenv.Env) {
 	var limited []string
 	for _, setting := range report.GetSettings() {
 		for _, n := range setting.GetNodes() {
-			if n.GetSource() != "default" && n.GetValue() != "0" {
+			if n.GetSource() != "default" && n.GetValue() != "auto" && n.GetValue() != "0" {
 				limited = append(limited, output.NodeLabel(n.GetNodeName(), n.GetNodeId()))
 			}
 		}

@@ -114,6 +114,7 @@ func TestThePlanSaysThatASetRateLimitsRepairs(t *testing.T) {
 		{"missing", false, "64MiB", "flag", true},
 		{"leave", true, "64MiB", "default", false},
 		{"leave", true, "0", "flag", false},
+		{"leave", true, "auto", "file", false},
 		{"leave", false, "1MiB", "cluster", false}, // a drain
 	} {
 		c := &repairingCluster{reason: tc.reason, dead: tc.dead, rate: &adminv1.NodeSetting{NodeName: "n1", Value: tc.value, Source: tc.source}}
