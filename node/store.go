@@ -57,7 +57,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		options.FlushInterval = n.cfg.FlushInterval
 	}
 	options.CacheBytes, options.MaxRetainedLogBytes = n.cfg.CacheSize, n.cfg.MaxRetainedLogBytes
-	options.HistoryLimits, options.Clients = n.historyLimits, n.kv.Activity()
+	options.HistoryLimits, options.Budget = n.historyLimits, n.kv.Budget()
 	options.Purged = func() shardmap.PurgeFloors { return n.maps.Map().Purged() }
 	options.PreviousValues = func() state.PreviousPrefixes { return n.settings.Current().PreviousValues }
 	options.MaybeRolledBack = n.cfg.AllowStaleData

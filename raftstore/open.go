@@ -88,7 +88,7 @@ func newStore(o Options) *Store {
 	s.watchShare.Store(min(o.WatchBytesPerShard, o.MaxWatchBytes))
 	s.engine = storage.New(storage.Options{
 		Dir: o.Dir, FS: o.FS, Self: o.Self, Nonce: o.Nonce, Logger: o.Logger, Fatal: o.Fatal,
-		LogEvents: &s.events.log, StateEvents: &s.events.state, Clients: o.Clients,
+		LogEvents: &s.events.log, StateEvents: &s.events.state, Budget: o.Budget,
 		CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, MaxOpenTables: o.MaxOpenTables, SyncPacing: o.SyncPacing,
 		LowSpaceBytes: o.LowSpaceBytes, BallastBytes: o.BallastBytes, FullDiskTimeout: o.FullDiskTimeout,
 		SnapshotBytesPerSecond: o.SnapshotBytesPerSecond, SnapshotFileBytes: o.SnapshotFileBytes,

@@ -51,8 +51,8 @@ type Options struct {
 	Clock  clock.Clock
 	Nonce  uint64 // random, new for every process start (rule L6)
 	Logger *slog.Logger
-	// Clients is what background work yields to. It may be nil.
-	Clients *bulk.Activity
+	// Budget makes background work yield. The default knows of no requests.
+	Budget  *bulk.Budget
 	Network *transport.Network
 	Events  Events
 	Locks   *locks.Monitor // gives each replica its lock table; default: one that nobody watches

@@ -122,7 +122,7 @@ func (s *Store) sample(last storage.Databases) storage.Databases {
 	d := s.engine.Metrics()
 	d.IndexBytes, _ = s.engine.State().EstimateDiskUsage(keyindex.Bounds())
 	s.admission.Observe(d.State, s.engine.Log().NearStall(d.Log))
-	s.engine.SetThrottle(d, s.env.Reads.Stats().Keys(), s.views.Uses(), s.admission.Flow.Budget() != 0)
+	s.engine.UpdateBudget(d, s.admission.Flow.Budget() != 0)
 	compacted := s.compactions.ended.Swap(false)
 	if compacted {
 		last.Sizes = nil

@@ -144,7 +144,7 @@ func (s *Store) Stop(ctx context.Context) error {
 	s.mu.groups, s.mu.sorted = make(map[shardmap.ShardID]*group.Group), nil
 	s.mu.Unlock()
 
-	defer s.engine.Throttle().Hurry()()
+	defer s.engine.Budget().Hurry()()
 	s.health.Leave()
 	s.engine.BeginStop()
 	groupsStopped := make(chan struct{})

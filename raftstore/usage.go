@@ -12,7 +12,7 @@ import (
 // NewUsageMeter returns a meter of the store's data shards, for storage quotas. The caller runs it.
 func (s *Store) NewUsageMeter(seed uint64) *usage.Meter {
 	return usage.NewMeter(usage.Options{
-		Replicas: s.meteredReplicas, Reserve: s.env.WatchReserve, Load: s.engine.Budget().Load, Seed: seed, Logger: s.opts.Logger,
+		Replicas: s.meteredReplicas, Reserve: s.env.WatchReserve, Load: s.engine.Budget().RequestPressure, Seed: seed, Logger: s.opts.Logger,
 	})
 }
 

@@ -106,6 +106,36 @@ func TestRunningWorkDividesTheBudget(t *testing.T) {
 	})
 }
 
+func TestWritesAreAPressureExceptForWorkThatWrites(t *testing.T) {
+	for w, want := range map[Work]float64{Restore: 1, Delete: 1, Verify: 0.25, Backup: 0.25} {
+		b := NewBudget(new(Activity), 2)
+		b.SetStorage(Storage{Applied: busyWrites})
+		if got := b.Share(w); got != want {
+			t.Errorf("work %d has a share of %.3f, want %.3f", w, got, want)
+		}
+	}
+}
+
+func TestANodeIsIdleDespiteTheClustersOwnTraffic(t *testing.T) {
+	b := NewBudget(new(Activity), 2)
+	b.SetStorage(Storage{Applied: 4 << 10})
+	if got := b.Pressure(); got != 0 {
+		t.Errorf("the pressure is %.2f", got)
+	}
+}
+
+func TestASpeedupFallsToTheFloorAndNoFurther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBudget(new(Activity), 2)
+		for pressure, want := range map[float64]float64{0: 64, 0.5: 8, 1: 1, 2: 1} {
+			b.Report(CatchUp, pressure)
+			if got := b.Speedup(CatchUp); got != want {
+				t.Errorf("at a pressure of %v, the speedup is %v, want %v", pressure, got, want)
+			}
+		}
+	})
+}
+
 func TestASingleWorkerRestsForItsShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, began := NewPacer(1, func() float64 { return 0.25 }), time.Now()

@@ -1,6 +1,6 @@
-// Package bulk lets bulk work, such as a restore or an import, yield to other clients (ADR 0095).
+// Package bulk makes a node's background work yield to its clients (ADR 0103).
 //
-// Each node records in an [Activity] when it serves requests, leaving out those with the [Header].
-// Its [Budget] gives each kind of background work a share of the time (ADR 0103), and a [Pacer] turns that
-// into pauses.
+// Each node records in an [Activity] when it serves requests, leaving out those with the [Header]. From
+// that, its [Budget] computes one pressure, and tells each kind of [Work] what it may take. Work follows
+// that with a [Pacer] if it sends requests or reads in batches, and with a [Job] if it only computes.
 package bulk

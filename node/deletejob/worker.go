@@ -84,7 +84,7 @@ func (w *Worker) Step(ctx context.Context, req *peerv1.DeleteStepRequest) (*peer
 	step := &peerv1.DeleteStepResponse{Shard: newPart(keys.Slots, view.Info().Version), NextSlot: uint32(keys.Slots.From), After: req.After}
 	keys.Slots.To = min(keys.Slots.To, keys.Slots.From+stepSlots)
 	step.Error = wire.ErrorToProto(w.sweep(database.With(ctx, keys.Database), view, keys, req, step))
-	step.Load = w.budget.Load()
+	step.Load = w.budget.RequestPressure()
 	return step, nil
 }
 

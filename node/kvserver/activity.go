@@ -12,6 +12,9 @@ import (
 // Activity records when operations and scans were served, other than those of bulk work.
 func (s *Server) Activity() *bulk.Activity { return &s.activity }
 
+// Budget makes the background work of the node yield to that activity.
+func (s *Server) Budget() *bulk.Budget { return s.budget }
+
 func isBulk(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, bulk.Header)) > 0
 }

@@ -2,6 +2,7 @@ package kvserver
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -37,6 +38,7 @@ type Server struct {
 	load             nodeLoad
 	measures         measures
 	activity         bulk.Activity
+	budget           *bulk.Budget
 	observer         Observer // may be nil
 	memory           *clientmem.Pool
 	relays           atomic.Int32
@@ -109,6 +111,7 @@ func New(opts Options) (*Server, error) {
 	s.valueDropped = s.failure(0, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: overflowRetry,
 		Message: "the values exceed this stream's limit for unread responses; read fewer keys at a time"})
 	s.memory = clientmem.NewPool(s.limits.MaxClientMemory, s.refuseForMemory)
+	s.budget = bulk.NewBudget(&s.activity, runtime.GOMAXPROCS(0))
 	s.hub, s.checker = s.newHub(), s.newChecker()
 	s.pacedTurns = make(chan struct{}, s.limits.MaxScans)
 	s.mu.streams = make(map[*stream]struct{})

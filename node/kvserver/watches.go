@@ -29,9 +29,8 @@ func (s *Server) newHub() *watchhub.Hub {
 	return watchhub.New(watchhub.Options{
 		Self: s.opts.Self, MaxWatches: s.limits.MaxNodeWatches, MaxStreamWatches: s.limits.MaxStreamWatches,
 		MaxWatchBytes: s.limits.MaxClientMemory / watchMemoryShare, QueueBytes: watchQueueBytes,
-		Memory: s.memory, History: s.opts.History, Cores: runtime.GOMAXPROCS(0),
+		Memory: s.memory, History: s.opts.History, Budget: s.budget, Cores: runtime.GOMAXPROCS(0),
 		Leads:    func(shard shardmap.ShardID) bool { return s.Leader(shard).Node == s.opts.Self },
-		Requests: func() uint64 { return s.counters.reads.Load() + s.counters.writes.Load() },
 		NoMemory: func() error { return s.noteRefusal(watchStream, s.refuseForMemory()) },
 		AtLimit:  func(format string, args ...any) error { return s.atLimit(watchStream, format, args...) },
 	})

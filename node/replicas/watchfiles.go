@@ -21,9 +21,6 @@ func (w WatchFiles) files() *history.Store { return w.local.store.Load().Engine(
 // Recording implements watchhub.History.
 func (w WatchFiles) Recording() bool { return w.files().Recording() }
 
-// Written implements watchhub.History.
-func (w WatchFiles) Written() uint64 { return w.files().Stats().Written }
-
 // Floor implements watchhub.History.
 func (w WatchFiles) Floor(slots shardmap.Arc, upTo uint64) uint64 {
 	return w.files().Floor(slots, upTo)

@@ -25,8 +25,6 @@ type History interface {
 	// Expired returns the highest version that is too old for a watch from a token or from a time. It may
 	// be too low unless known is true.
 	Expired(shard shardmap.ShardID, fromTime bool) (version uint64, known bool)
-	// Written counts the bytes that have been recorded.
-	Written() uint64
 }
 
 // Query selects the changes of some slots in the versions (After, UpTo]. No ranges means all keys.

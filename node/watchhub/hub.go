@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -63,10 +64,9 @@ type Options struct {
 	History History
 	// Leads reports whether this node is thought to lead a shard.
 	Leads func(shardmap.ShardID) bool
-	// Requests counts the node's reads and writes. With the number of Cores, it sets the pace at which
-	// History is read.
-	Requests func() uint64
-	Cores    int
+	// Budget and the number of Cores set the pace at which History is read.
+	Budget *bulk.Budget
+	Cores  int
 }
 
 // Hub has the watches of a node. It is safe for concurrent use.

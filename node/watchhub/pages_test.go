@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/changes"
@@ -27,14 +28,14 @@ type testFiles struct {
 	fetching  bool
 	readTime  time.Duration
 	pageBytes int
-	writeRate float64
 	began     time.Time
 }
 
 func (n *testNode) recordFiles() *testFiles {
 	f := &testFiles{node: n, pageBytes: 256 << 10, began: time.Now()}
 	o := &n.hub.opts
-	o.History, o.Cores, o.Requests = f, 2, func() uint64 { return f.Written() / 256 }
+	o.History, o.Cores = f, 2
+	o.Budget = bulk.NewBudget(new(bulk.Activity), o.Cores)
 	n.hub.reads = newReadPool(*o)
 	return f
 }
@@ -46,7 +47,6 @@ func (f *testFiles) Purged(shardmap.Arc) uint64        { return 0 }
 func (f *testFiles) Expired(shardmap.ShardID, bool) (uint64, bool) { return 0, true }
 
 func (f *testFiles) Expects(shardmap.ShardID, shardmap.Arc, uint64) bool { return f.fetching }
-func (f *testFiles) Written() uint64                                     { return uint64(time.Since(f.began).Seconds() * f.writeRate) }
 
 func (f *testFiles) Read(_ context.Context, q Query) (Page, error) {
 	time.Sleep(f.readTime)
@@ -216,7 +216,8 @@ func TestReadsShareAPaceThatYieldsToWritesButOutrunsThem(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newTestNode(1, 1<<20)
 			files := n.recordFiles()
-			files.writeRate, files.pageBytes, files.readTime = float64(c.writeRate), pageCost*scanDiscount, time.Microsecond
+			files.pageBytes, files.readTime = pageCost*scanDiscount, time.Microsecond
+			n.hub.opts.Budget.SetStorage(bulk.Storage{Applied: float64(c.writeRate)})
 			ctx, cancel := context.WithTimeout(t.Context(), seconds*time.Second)
 			defer cancel()
 			var readers sync.WaitGroup
@@ -246,6 +247,7 @@ func TestReadsShareAPaceThatYieldsToWritesButOutrunsThem(t *testing.T) {
 				})
 			}
 			readers.Wait()
+			t.Logf("%+v: %d bytes per second", c, bytes.Load()/seconds)
 			if rate := int(bytes.Load() / seconds); rate < c.least || rate > c.most {
 				t.Errorf("%+v: %d bytes per second", c, rate)
 			}
@@ -262,31 +264,12 @@ func TestReadsShareAPaceThatYieldsToWritesButOutrunsThem(t *testing.T) {
 }
 
 func TestASlowFavoriteGivesWay(t *testing.T) {
-	pace := newReadPace(1, func() work { return work{} })
+	pace := newReadPace(nil, 1)
 	slow, other := new(Stream), new(Stream)
 	for elapsed := time.Duration(0); elapsed <= favoriteLapse; elapsed += favoriteLapse / 4 {
-		now := pace.adjustedAt.Add(elapsed)
-		pace.favor(slow, now)
-		if _, favored := pace.favor(other, now); favored != (elapsed == favoriteLapse) {
+		pace.favor(slow, elapsed)
+		if favored := pace.favor(other, elapsed); favored != (elapsed == favoriteLapse) {
 			t.Errorf("after %v, the other stream is favored: %t", elapsed, favored)
-		}
-	}
-}
-
-func TestThePaceBacksOffWhileReadsAreSlow(t *testing.T) {
-	pace := newReadPace(1, func() work { return work{} })
-	now := pace.adjustedAt
-	for _, phase := range []struct {
-		readTime time.Duration
-		want     float64
-	}{{time.Millisecond, maxSpare}, {slowRead, minSpare}, {time.Millisecond, maxSpare}} {
-		for range 100 {
-			due := pace.due(now)
-			now = due.Add(phase.readTime)
-			pace.pay(256<<10, false, due, now)
-		}
-		if pace.spare != phase.want {
-			t.Errorf("with reads of %v, the rate is %.0f, want %.0f", phase.readTime, pace.spare, phase.want)
 		}
 	}
 }

@@ -2,8 +2,6 @@ package watchhub
 
 import (
 	"context"
-	"runtime"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -27,20 +25,23 @@ type readPool struct {
 	pace        *readPace
 	turns       chan struct{} // a semaphore
 	favoredTurn chan struct{} // one more, for the favorite
-	watched     atomic.Uint64 // bytes that the feeds have seen
+	began       time.Time
 }
 
 func newReadPool(opts Options) *readPool {
-	p := &readPool{history: opts.History, turns: make(chan struct{}, concurrentReads), favoredTurn: make(chan struct{}, 1)}
-	p.pace = newReadPace(opts.Cores, func() work { return work{opts.Requests(), opts.History.Written(), p.watched.Load()} })
-	return p
+	return &readPool{
+		history: opts.History, pace: newReadPace(opts.Budget, opts.Cores), began: time.Now(),
+		turns: make(chan struct{}, concurrentReads), favoredTurn: make(chan struct{}, 1),
+	}
 }
 
 // noteWrites counts new changes of a watched shard, with which its readers have to keep up.
-func (p *readPool) noteWrites(changes []state.Change) { p.watched.Add(uint64(recordBytes(changes))) }
+func (p *readPool) noteWrites(changes []state.Change) {
+	p.pace.watched.Add(uint64(recordBytes(changes)))
+}
 
 func (p *readPool) read(ctx context.Context, s *Stream, q Query) (Page, error) {
-	due, favored := p.pace.favor(s, time.Now())
+	favored := p.pace.favor(s, time.Since(p.began))
 	turns := p.turns
 	if favored {
 		turns = p.favoredTurn
@@ -51,21 +52,17 @@ func (p *readPool) read(ctx context.Context, s *Stream, q Query) (Page, error) {
 	case <-ctx.Done():
 		return Page{}, ctx.Err()
 	}
-	if !favored {
-		due = p.pace.due(time.Now())
-	}
 	select {
-	case <-time.After(time.Until(due)):
+	case <-time.After(p.pace.delay(favored, time.Since(p.began))):
 	case <-ctx.Done():
 		return Page{}, ctx.Err()
 	}
-	runtime.Gosched() // a timer jumps the run queue, whose length the pace needs to feel
 	for skips := 0; ; skips++ {
 		page, err := p.history.Read(ctx, q)
 		// The next file could cover slots for which this one has not vouched.
 		partial := page.Slots != q.Around
 		if err != nil || page.Read > 0 || page.UpTo == q.UpTo || skips == skipsPerTurn || partial {
-			p.pace.pay(recordBytes(page.Changes)+page.Read/scanDiscount, favored, due, time.Now())
+			p.pace.pay(recordBytes(page.Changes)+page.Read/scanDiscount, favored, time.Since(p.began))
 			return page, err
 		}
 		q.After = page.UpTo

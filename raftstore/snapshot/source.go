@@ -5,11 +5,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/hashicorp/raft"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
-	"github.com/ringfort/ringfort/raftstore/throttle"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -22,9 +22,9 @@ type SourceOptions struct {
 	Options *pebble.Options
 	// Limiter bounds what all snapshots together stream. Nil: no limit.
 	Limiter *Limiter
-	// Throttle has the building of tables give way to clients, unless the rate is above
+	// Budget has the building of tables give way to clients, unless the rate is above
 	// DefaultRate. Nil: it does not.
-	Throttle *throttle.Throttle
+	Budget *bulk.Budget
 	// FileBytes is about how much of keys and values goes into one table. Default
 	// 32 MiB.
 	FileBytes int

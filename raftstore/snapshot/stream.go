@@ -15,10 +15,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/objstorage"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/throttle"
 )
 
 // maxPiece is the largest piece of a file that is handed to a Sink.
@@ -209,7 +209,7 @@ type pipe struct {
 	ctx      context.Context
 	opts     *SourceOptions
 	transfer *transfer
-	job      *throttle.Job
+	job      *bulk.Job
 	to       Sink
 	buf      []byte
 	bytes    uint64
@@ -221,7 +221,7 @@ type pipe struct {
 var _ objstorage.Writable = (*pipe)(nil)
 
 func (s *Source) newPipe(ctx context.Context, t *transfer, to Sink) *pipe {
-	p := &pipe{ctx: ctx, opts: &s.opts, transfer: t, job: s.opts.Throttle.NewJob(), to: to, sum: xxhash.New()}
+	p := &pipe{ctx: ctx, opts: &s.opts, transfer: t, job: s.opts.Budget.NewJob(bulk.Snapshot), to: to, sum: xxhash.New()}
 	p.buf = make([]byte, 0, p.pieceBytes())
 	return p
 }

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/wake"
-	"github.com/ringfort/ringfort/raftstore/throttle"
 )
 
 // This file orders the snapshots that share a Limiter (SN11).
@@ -141,8 +141,8 @@ func (t *transfer) wait(ctx context.Context, n int) error {
 
 // step has the transfer rest for the clients of a small machine, unless the operator has asked for more
 // than the default rate.
-func (t *transfer) step(job *throttle.Job) {
+func (t *transfer) step(job *bulk.Job) {
 	if now := t.limiter.current(); now != nil && now.bytesPerSecond <= DefaultRate {
-		job.StepFaster(now.speedup)
+		job.Step(now.speedup)
 	}
 }

@@ -19,13 +19,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/internal/dbformat"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/pebblefix"
 	"github.com/ringfort/ringfort/raftstore/statedb/gaps"
-	"github.com/ringfort/ringfort/raftstore/throttle"
 )
 
 // StopMemTables is how many memtables' worth of bytes the database may hold before
@@ -39,17 +39,17 @@ const (
 	LargeBaseLevel = 1 << 30
 )
 
-// Options configure a DB. All are required but DiskBytes, Processors, Throttle, LowSpace and BeforeFlush.
+// Options configure a DB. All are required but DiskBytes, Processors, Budget, LowSpace and BeforeFlush.
 type Options struct {
 	FS            vfs.FS
 	Dir           string
 	Cache         *pebble.Cache
 	Tables        *pebble.FileCache
 	MemTableBytes uint64
-	DiskBytes     uint64             // size of the disk; 0 if it is not known
-	Processors    int                // of the machine; compactions may use half of them
-	Throttle      *throttle.Throttle // of compactions
-	LowSpace      func() bool        // whether the disk is short of space; it must not block
+	DiskBytes     uint64       // size of the disk; 0 if it is not known
+	Processors    int          // of the machine; compactions may use half of them
+	Budget        *bulk.Budget // of compactions; it may be nil
+	LowSpace      func() bool  // whether the disk is short of space; it must not block
 	Logger        *slog.Logger
 	Events        *dbevents.Counter
 
@@ -157,7 +157,7 @@ func (db *DB) pebbleOptions() *pebble.Options {
 	deletions := newDeletionPacer(pebblefix.BufferTables(pebblefix.OrderManifests(db.opts.FS)), db)
 	beforeFlush := &beforeFlushFS{FS: deletions, call: db.opts.BeforeFlush}
 	o := &pebble.Options{
-		FS:                          idleWhenFailed{throttledFS{beforeFlush, db.opts.Throttle}, db},
+		FS:                          idleWhenFailed{throttledFS{beforeFlush, db.opts.Budget}, db},
 		Cache:                       db.opts.Cache,
 		FileCache:                   db.opts.Tables,
 		FormatMajorVersion:          dbformat.Version,

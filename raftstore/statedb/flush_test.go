@@ -14,9 +14,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/dbevents"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
-	"github.com/ringfort/ringfort/raftstore/throttle"
 )
 
 // fullDisk has no room for tables until it is freed.
@@ -58,7 +58,7 @@ func TestFlushesThatWaitForTheDiskStallNoWrites(t *testing.T) {
 	})
 }
 
-func openOn(t *testing.T, disk vfs.FS, th *throttle.Throttle) *DB {
+func openOn(t *testing.T, disk vfs.FS, budget *bulk.Budget) *DB {
 	t.Helper()
 	cache, failed, stopping := pebble.NewCache(1<<20), make(chan struct{}), make(chan struct{})
 	t.Cleanup(cache.Unref)
@@ -68,7 +68,7 @@ func openOn(t *testing.T, disk vfs.FS, th *throttle.Throttle) *DB {
 	db, err := Open(Options{
 		FS: disk, Dir: "state", Cache: cache, Tables: files, MemTableBytes: 256 << 10, Logger: slog.New(slog.DiscardHandler),
 		Events: events, Fatal: func(err error) { t.Error(err) }, Flushed: func() {}, Damaged: func(pebble.DataCorruptionInfo) {},
-		Failed: failed, Stopping: stopping, Throttle: th,
+		Failed: failed, Stopping: stopping, Budget: budget,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -83,17 +83,17 @@ func openOn(t *testing.T, disk vfs.FS, th *throttle.Throttle) *DB {
 
 func TestOnlyCompactionsAreThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		th := throttle.New(2)
+		budget := bulk.NewBudget(new(bulk.Activity), 2)
 		db := openOn(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, ".sst") {
 				time.Sleep(time.Millisecond) // work takes no virtual time
 			}
 			return nil
-		})), th)
+		})), budget)
 		value := make([]byte, 200<<10)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(value)
 		timed := func(throttled bool) (flush, compaction time.Duration) {
-			th.Set(throttled)
+			budget.SetStorage(bulk.Storage{Applied: 1, Behind: !throttled})
 			began := time.Now()
 			for range 2 { // two tables, or the compaction would only move one
 				if err := errors.Join(db.Set([]byte("k"), value, pebble.NoSync), db.FlushUntil(t.Context(), nil)); err != nil {

@@ -5,14 +5,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ringfort/ringfort/raftstore/throttle"
+	"github.com/ringfort/ringfort/internal/bulk"
 )
 
 // throttledFS has compactions rest between the blocks that they write. Pebble holds
 // none of its locks then.
 type throttledFS struct {
 	vfs.FS
-	throttle *throttle.Throttle
+	budget *bulk.Budget
 }
 
 // compactionCategory is Pebble's name for what a compaction writes.
@@ -24,16 +24,16 @@ func (fs throttledFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 	if err != nil || category != compactionCategory || !strings.HasSuffix(name, ".sst") {
 		return f, err
 	}
-	return throttledTable{f, fs.throttle.NewSlowJob()}, nil
+	return throttledTable{f, fs.budget.NewJob(bulk.Compaction)}, nil
 }
 
 type throttledTable struct {
 	vfs.File
-	job *throttle.Job
+	job *bulk.Job
 }
 
 // Write implements vfs.File.
 func (f throttledTable) Write(p []byte) (int, error) {
-	f.job.Step()
+	f.job.Step(1)
 	return f.File.Write(p)
 }

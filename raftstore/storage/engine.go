@@ -21,19 +21,18 @@ import (
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/raftstore/storage/keyindex"
-	"github.com/ringfort/ringfort/raftstore/throttle"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Options configure an Engine. They have no defaults, and mean the same as those of raftstore.
 type Options struct {
-	Dir     string
-	FS      vfs.FS
-	Self    shardmap.NodeID
-	Nonce   uint64
-	Logger  *slog.Logger
-	Clients *bulk.Activity // it may be nil
-	Fatal   func(error)
+	Dir    string
+	FS     vfs.FS
+	Self   shardmap.NodeID
+	Nonce  uint64
+	Logger *slog.Logger
+	Budget *bulk.Budget // it may be nil
+	Fatal  func(error)
 	// LogEvents and StateEvents count what the two databases report.
 	LogEvents, StateEvents *dbevents.Counter
 
@@ -79,10 +78,7 @@ type Engine struct {
 	staging      *snapshot.Staging
 	snapshotRate *snapshot.Limiter
 
-	throttle     *throttle.Throttle
-	budget       *bulk.Budget
-	idle         atomic.Bool // it has no clients to yield to
-	sampled      activity    // at the latest call of SetThrottle
+	sampled      appliedSample // at the latest call of UpdateBudget
 	appliedBytes atomic.Uint64
 	compacting   atomic.Bool
 
@@ -96,9 +92,8 @@ type Engine struct {
 
 // New returns an engine that has not touched the disk yet.
 func New(o Options) *Engine {
-	e := &Engine{opts: o, throttle: throttle.New(runtime.GOMAXPROCS(0)), died: make(chan struct{}), stopping: make(chan struct{})}
-	e.opts.Clients = cmp.Or(o.Clients, new(bulk.Activity))
-	e.budget = bulk.NewBudget(e.opts.Clients, runtime.GOMAXPROCS(0))
+	e := &Engine{opts: o, died: make(chan struct{}), stopping: make(chan struct{})}
+	e.opts.Budget = cmp.Or(o.Budget, bulk.NewBudget(new(bulk.Activity), runtime.GOMAXPROCS(0)))
 	e.running, e.cancel = context.WithCancel(context.Background())
 	return e
 }
@@ -133,15 +128,8 @@ func (e *Engine) Staging() *snapshot.Staging { return e.staging }
 // SnapshotRate returns the rate limit of outgoing snapshots.
 func (e *Engine) SnapshotRate() *snapshot.Limiter { return e.snapshotRate }
 
-// Throttle returns the throttle of compactions and snapshots.
-func (e *Engine) Throttle() *throttle.Throttle { return e.throttle }
-
-// Budget returns the time for background work. No write depends on that, so unlike Throttle it also applies
-// under heavy load.
-func (e *Engine) Budget() *bulk.Budget { return e.budget }
-
-// Clients returns what the node has served.
-func (e *Engine) Clients() *bulk.Activity { return e.opts.Clients }
+// Budget returns what background work may take.
+func (e *Engine) Budget() *bulk.Budget { return e.opts.Budget }
 
 // AddAppliedBytes counts a batch that a replica writes to the state database.
 func (e *Engine) AddAppliedBytes(n uint64) { e.appliedBytes.Add(n) }

@@ -93,7 +93,7 @@ func (e *Engine) openState(fs vfs.FS, c *Callbacks) (err error) {
 	}
 	e.state, err = statedb.Open(statedb.Options{
 		FS: fs, Dir: fs.PathJoin(e.opts.Dir, "state"), Cache: e.cache, Tables: e.files, MemTableBytes: e.MemTableBytes(),
-		DiskBytes: e.space.Status().Total, Throttle: e.throttle, Logger: e.opts.Logger, Events: e.opts.StateEvents,
+		DiskBytes: e.space.Status().Total, Budget: e.Budget(), Logger: e.opts.Logger, Events: e.opts.StateEvents,
 		Processors: runtime.GOMAXPROCS(0), LowSpace: func() bool { return e.space.Level() > diskspace.OK },
 		Fatal: e.Fatal, Flushed: c.Flushed, Damaged: c.Damaged, Failed: e.died, Stopping: e.stopping,
 		UnlimitedMemTables: e.opts.UnlimitedMemTables,
@@ -121,7 +121,7 @@ const failedOpenWait = 100 * time.Millisecond
 func (e *Engine) openSnapshots() (err error) {
 	e.snapshotRate = snapshot.NewLimiter(e.opts.SnapshotBytesPerSecond)
 	source := snapshot.SourceOptions{
-		DB: e.state.DB, Options: e.state.Options(), Limiter: e.snapshotRate, Throttle: e.throttle,
+		DB: e.state.DB, Options: e.state.Options(), Limiter: e.snapshotRate, Budget: e.Budget(),
 		FileBytes: e.opts.SnapshotFileBytes, PieceBytes: e.opts.SnapshotPieceBytes, Failpoints: e.opts.Failpoints, AfterRead: e.opts.AfterSnapshotRead,
 	}
 	e.source, e.sending = snapshot.NewSource(source), snapshot.NewViews(e.opts.Nonce)
@@ -135,7 +135,8 @@ func (e *Engine) openSnapshots() (err error) {
 func (e *Engine) openIndex(c *Callbacks) (err error) {
 	e.index, err = keyindex.Open(keyindex.Options{
 		DB: e.state, KnownKeysBytes: e.opts.knownKeysBytes(), Wanted: c.SlotsWithData, Flush: e.FlushWithin, Logger: e.opts.Logger,
-		Paused: func() bool { return e.space.Level() > diskspace.OK || c.NearStall() }, Idle: e.idle.Load,
+		Paused: func() bool { return e.space.Level() > diskspace.OK || c.NearStall() },
+		Idle:   func() bool { return e.Budget().Pressure() == 0 },
 	})
 	if err != nil {
 		return fmt.Errorf("raftstore: %w", err)

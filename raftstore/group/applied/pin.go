@@ -88,7 +88,6 @@ func (v *Pin) Use(fn func() error) error {
 	if v.mu.why != nil {
 		return v.mu.why
 	}
-	v.views.uses.Add(1)
 	err := fn()
 	work := v.mu.work()
 	v.views.work.Add(work - v.mu.counted)

@@ -21,7 +21,6 @@ import (
 type Views struct {
 	engine  *storage.Engine
 	logger  *slog.Logger
-	uses    atomic.Uint64
 	work    atomic.Uint64
 	refused atomic.Uint64
 	max     int
@@ -66,9 +65,6 @@ func (vs *Views) Open(v *Pin, shard shardmap.ShardID, replicas []*Replica, open 
 
 // Refused returns how many views were not admitted.
 func (vs *Views) Refused() uint64 { return vs.refused.Load() }
-
-// Uses returns how often views were read, which is about once for each page of a scan.
-func (vs *Views) Uses() uint64 { return vs.uses.Load() }
 
 // Work returns the seeks of all views, plus the records that they have passed, whether live or deleted.
 func (vs *Views) Work() uint64 { return vs.work.Load() }

@@ -72,7 +72,7 @@ func (h *Host) OpenView(ctx context.Context, r *peerv1.ViewRequest) (view snapsh
 	if err != nil || !g.Role().Votes(route.To) {
 		return view, err
 	}
-	return hurriedView{view, h.engine.Throttle().Hurry()}, nil
+	return hurriedView{view, h.engine.Budget().Hurry()}, nil
 }
 
 // hurriedView is a view for a voter, which a majority may need.

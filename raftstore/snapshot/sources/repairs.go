@@ -25,7 +25,7 @@ type answers map[shardmap.NodeID]*peerv1.HeadroomResponse
 
 // Headroom implements transport.SnapshotHost.
 func (h *Host) Headroom() *peerv1.HeadroomResponse {
-	clients := h.engine.Clients()
+	clients := h.engine.Budget().Clients()
 	answer := &peerv1.HeadroomResponse{
 		Reads: servedToProto(clients.Reads.Total()), Writes: servedToProto(clients.Writes.Total()), Strained: h.opts.Strained(),
 	}
