@@ -173,7 +173,7 @@ func (s *Store) buildServices() {
 	})
 	s.sources = sources.New(s.engine, sources.Options{
 		Group: s.Group, MayRun: s.refuseRetiredOrQuarantined, Logger: o.Logger,
-		Self: o.Self, Clock: o.Clock, Network: o.Network, Groups: s.Groups, ReplicationFactor: o.ReplicationFactor,
+		Self: o.Self, Network: o.Network, Groups: s.Groups, ReplicationFactor: o.ReplicationFactor,
 		Strained: func() bool { return s.admission.Flow.Budget() != 0 || s.admission.NearStall() },
 	})
 	s.SetElasticSnapshotRate(o.ElasticSnapshotRate)

@@ -49,6 +49,10 @@ var maxSpeedup = [kinds]float64{
 	CatchUp: 64, // 32 MiB per second and core, at which one consumer gets 255,000 events per second
 }
 
+// Speedup returns the multiple of its floor that a repair or a catch-up may use. It falls geometrically,
+// because the capacity of a disk or a link is not known even to an order of magnitude.
+func (w Work) Speedup(pressure float64) float64 { return math.Pow(maxSpeedup[w], 1-pressure) }
+
 func ramp(value, from, to float64) float64 { return min(max(0, value-from)/(to-from), 1) }
 
 // shareAt falls from all the time to the floor, in proportion to the pressure.
@@ -60,7 +64,7 @@ func Share(busy float64) float64 { return shareAt(ramp(busy, idleBelow, busyAbov
 
 // Budget decides how much background work one node does. It is safe for concurrent use.
 //
-// Its one signal is the pressure: how much clients need the node, from 0 to 1. That is the larger of the
+// Its signal is the pressure: how much clients need the node, from 0 to 1. That is the larger of the
 // time in which the node serves requests, and the rate at which it applies writes, which is all that a
 // follower sees of its leaders' clients. It measures whether clients are there, not whether they suffer,
 // so it needs no baseline and cannot oscillate around one. It forgets after a second, and has three states:
@@ -71,8 +75,10 @@ func Share(busy float64) float64 { return shareAt(ramp(busy, idleBelow, busyAbov
 //   - Busy, at 1. Each kind keeps its floor, so that all work ends however long the clients stay.
 //
 // The floors differ, because a second of each kind costs the clients a different amount.
-// docs/reference/performance.md has what clients keep beside a catch-up, and scaling.md beside a repair.
-// TestARepairYieldsToClients checks the latter for slow disks and a slow network.
+// docs/reference/performance.md has what clients keep beside each.
+//
+// A shard that lacks a copy is in danger, so a repair must not stay at its floor on a large node merely
+// because it has clients. [Budget.RepairPressure] therefore corrects the pressure by what they lose.
 type Budget struct {
 	clients *Activity
 	floor   [kinds]float64 // the share of the time that each kind keeps
@@ -83,7 +89,8 @@ type Budget struct {
 	mu       sync.Mutex
 	storage  Storage
 	asked    [Backup + 1]time.Time
-	reported [kinds]report
+	reported [Backup + 1]report
+	slowdown slowdown
 }
 
 // Storage is a sample of a node's databases.
@@ -111,9 +118,6 @@ func NewBudget(clients *Activity, processors int) *Budget {
 		Snapshot:   eighth,
 	}}
 }
-
-// Clients returns what the node has served.
-func (b *Budget) Clients() *Activity { return b.clients }
 
 // SetStorage replaces the sample of the databases.
 func (b *Budget) SetStorage(s Storage) {
@@ -174,10 +178,6 @@ func (b *Budget) Share(w Work) float64 {
 	}
 	return shareAt(pressure, b.floor[w]/float64(running))
 }
-
-// Speedup returns the multiple of its floor that a repair or a catch-up may use. It falls geometrically,
-// because the capacity of a disk or a link is not known even to an order of magnitude.
-func (b *Budget) Speedup(w Work) float64 { return math.Pow(maxSpeedup[w], 1-b.pressureOn(w)) }
 
 // NewPacer returns the pacer for all work of one kind on the node.
 func (b *Budget) NewPacer(w Work, maxKeys int) *Pacer {

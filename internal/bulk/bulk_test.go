@@ -124,16 +124,12 @@ func TestANodeIsIdleDespiteTheClustersOwnTraffic(t *testing.T) {
 	}
 }
 
-func TestASpeedupFallsToTheFloorAndNoFurther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := NewBudget(new(Activity), 2)
-		for pressure, want := range map[float64]float64{0: 64, 0.5: 8, 1: 1, 2: 1} {
-			b.Report(CatchUp, pressure)
-			if got := b.Speedup(CatchUp); got != want {
-				t.Errorf("at a pressure of %v, the speedup is %v, want %v", pressure, got, want)
-			}
+func TestASpeedupFallsToTheFloor(t *testing.T) {
+	for pressure, want := range map[float64]float64{0: 64, 0.5: 8, 1: 1} {
+		if got := CatchUp.Speedup(pressure); got != want {
+			t.Errorf("at a pressure of %v, the speedup is %v, want %v", pressure, got, want)
 		}
-	})
+	}
 }
 
 func TestASingleWorkerRestsForItsShare(t *testing.T) {

@@ -77,7 +77,7 @@ func (p *readPace) delay(favored bool, now time.Duration) time.Duration {
 
 // pay accounts for a read that has ended.
 func (p *readPace) pay(bytes int, favored bool, now time.Duration) {
-	spare := minSpare * p.cores * p.budget.Speedup(bulk.CatchUp)
+	spare := minSpare * p.cores * bulk.CatchUp.Speedup(p.budget.Pressure())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if elapsed := now - p.measuredAt; elapsed >= measureEvery {

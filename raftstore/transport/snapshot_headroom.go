@@ -25,7 +25,7 @@ func (s headroomService) Measure(_ context.Context, r *peerv1.HeadroomRequest) (
 	return host.Headroom(), nil
 }
 
-// AskHeadroom asks a peer how its clients fare. The question shares its connection with the heartbeats,
+// AskHeadroom asks a peer what it can spare. The question shares its connection with the heartbeats,
 // and fails long before a delay on that connection could cause an election.
 func (n *Network) AskHeadroom(ctx context.Context, node shardmap.NodeID) (*peerv1.HeadroomResponse, error) {
 	hello, err := n.hello(node, peerv1.Lane_LANE_BULK)

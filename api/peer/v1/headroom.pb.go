@@ -71,11 +71,11 @@ func (x *HeadroomRequest) GetHello() *Hello {
 type HeadroomResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The shards that this node leads and that lack a copy.
-	LackingShards []uint64        `protobuf:"varint,1,rep,packed,name=lacking_shards,json=lackingShards,proto3" json:"lacking_shards,omitempty"`
-	Reads         *ServedRequests `protobuf:"bytes,2,opt,name=reads,proto3" json:"reads,omitempty"`
-	Writes        *ServedRequests `protobuf:"bytes,3,opt,name=writes,proto3" json:"writes,omitempty"`
-	// The node's databases are behind, so it slows writes down.
-	Strained      bool `protobuf:"varint,4,opt,name=strained,proto3" json:"strained,omitempty"`
+	LackingShards []uint64 `protobuf:"varint,1,rep,packed,name=lacking_shards,json=lackingShards,proto3" json:"lacking_shards,omitempty"`
+	// Set if spare is below 1. A sender of 0.8.0 knows only this, and then slows down.
+	Strained bool `protobuf:"varint,4,opt,name=strained,proto3" json:"strained,omitempty"`
+	// 1 minus the pressure on the repairs that affect the node. A node of 0.8.0 leaves it at 0.
+	Spare         float64 `protobuf:"fixed64,5,opt,name=spare,proto3" json:"spare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -117,20 +117,6 @@ func (x *HeadroomResponse) GetLackingShards() []uint64 {
 	return nil
 }
 
-func (x *HeadroomResponse) GetReads() *ServedRequests {
-	if x != nil {
-		return x.Reads
-	}
-	return nil
-}
-
-func (x *HeadroomResponse) GetWrites() *ServedRequests {
-	if x != nil {
-		return x.Writes
-	}
-	return nil
-}
-
 func (x *HeadroomResponse) GetStrained() bool {
 	if x != nil {
 		return x.Strained
@@ -138,56 +124,9 @@ func (x *HeadroomResponse) GetStrained() bool {
 	return false
 }
 
-// ServedRequests are totals since the process started. They leave out bulk work, such as restores.
-type ServedRequests struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Count uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	// The sum of their latencies, which may have overflowed.
-	LatencyNs     int64 `protobuf:"varint,2,opt,name=latency_ns,json=latencyNs,proto3" json:"latency_ns,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ServedRequests) Reset() {
-	*x = ServedRequests{}
-	mi := &file_peer_v1_headroom_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ServedRequests) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ServedRequests) ProtoMessage() {}
-
-func (x *ServedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_headroom_proto_msgTypes[2]
+func (x *HeadroomResponse) GetSpare() float64 {
 	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ServedRequests.ProtoReflect.Descriptor instead.
-func (*ServedRequests) Descriptor() ([]byte, []int) {
-	return file_peer_v1_headroom_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *ServedRequests) GetCount() uint64 {
-	if x != nil {
-		return x.Count
-	}
-	return 0
-}
-
-func (x *ServedRequests) GetLatencyNs() int64 {
-	if x != nil {
-		return x.LatencyNs
+		return x.Spare
 	}
 	return 0
 }
@@ -198,16 +137,11 @@ const file_peer_v1_headroom_proto_rawDesc = "" +
 	"\n" +
 	"\x16peer/v1/headroom.proto\x12\apeer.v1\x1a\x12peer/v1/peer.proto\"7\n" +
 	"\x0fHeadroomRequest\x12$\n" +
-	"\x05hello\x18\x01 \x01(\v2\x0e.peer.v1.HelloR\x05hello\"\xb5\x01\n" +
+	"\x05hello\x18\x01 \x01(\v2\x0e.peer.v1.HelloR\x05hello\"\x86\x01\n" +
 	"\x10HeadroomResponse\x12%\n" +
-	"\x0elacking_shards\x18\x01 \x03(\x04R\rlackingShards\x12-\n" +
-	"\x05reads\x18\x02 \x01(\v2\x17.peer.v1.ServedRequestsR\x05reads\x12/\n" +
-	"\x06writes\x18\x03 \x01(\v2\x17.peer.v1.ServedRequestsR\x06writes\x12\x1a\n" +
-	"\bstrained\x18\x04 \x01(\bR\bstrained\"E\n" +
-	"\x0eServedRequests\x12\x14\n" +
-	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1d\n" +
-	"\n" +
-	"latency_ns\x18\x02 \x01(\x03R\tlatencyNs2J\n" +
+	"\x0elacking_shards\x18\x01 \x03(\x04R\rlackingShards\x12\x1a\n" +
+	"\bstrained\x18\x04 \x01(\bR\bstrained\x12\x14\n" +
+	"\x05spare\x18\x05 \x01(\x01R\x05spareJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04R\x05readsR\x06writes2J\n" +
 	"\bHeadroom\x12>\n" +
 	"\aMeasure\x12\x18.peer.v1.HeadroomRequest\x1a\x19.peer.v1.HeadroomResponseB1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
 
@@ -223,24 +157,21 @@ func file_peer_v1_headroom_proto_rawDescGZIP() []byte {
 	return file_peer_v1_headroom_proto_rawDescData
 }
 
-var file_peer_v1_headroom_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_peer_v1_headroom_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_peer_v1_headroom_proto_goTypes = []any{
 	(*HeadroomRequest)(nil),  // 0: peer.v1.HeadroomRequest
 	(*HeadroomResponse)(nil), // 1: peer.v1.HeadroomResponse
-	(*ServedRequests)(nil),   // 2: peer.v1.ServedRequests
-	(*Hello)(nil),            // 3: peer.v1.Hello
+	(*Hello)(nil),            // 2: peer.v1.Hello
 }
 var file_peer_v1_headroom_proto_depIdxs = []int32{
-	3, // 0: peer.v1.HeadroomRequest.hello:type_name -> peer.v1.Hello
-	2, // 1: peer.v1.HeadroomResponse.reads:type_name -> peer.v1.ServedRequests
-	2, // 2: peer.v1.HeadroomResponse.writes:type_name -> peer.v1.ServedRequests
-	0, // 3: peer.v1.Headroom.Measure:input_type -> peer.v1.HeadroomRequest
-	1, // 4: peer.v1.Headroom.Measure:output_type -> peer.v1.HeadroomResponse
-	4, // [4:5] is the sub-list for method output_type
-	3, // [3:4] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	2, // 0: peer.v1.HeadroomRequest.hello:type_name -> peer.v1.Hello
+	0, // 1: peer.v1.Headroom.Measure:input_type -> peer.v1.HeadroomRequest
+	1, // 2: peer.v1.Headroom.Measure:output_type -> peer.v1.HeadroomResponse
+	2, // [2:3] is the sub-list for method output_type
+	1, // [1:2] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_headroom_proto_init() }
@@ -255,7 +186,7 @@ func file_peer_v1_headroom_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_headroom_proto_rawDesc), len(file_peer_v1_headroom_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/group"
@@ -36,7 +35,6 @@ type Options struct {
 
 	// The rest is only for the pace of repairs.
 	Self    shardmap.NodeID
-	Clock   clock.Clock
 	Network *transport.Network
 	Groups  func() []*group.Group
 	// ReplicationFactor returns how many copies each shard should have.

@@ -10,25 +10,26 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
-	"github.com/ringfort/ringfort/raftstore/snapshot/headroom"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file finds out which transfers are repairs, and sets their rate (ADR 0125).
 
-// answerWithin leaves a part of each window after the slowest answer.
-const answerWithin = headroom.WindowLength * 4 / 5
+const (
+	// answerWithin leaves a part of each window after the slowest answer.
+	answerWithin = bulk.RepairWindow * 4 / 5
+	// A sender's ceiling changes by these factors in each window.
+	ceilingRise, ceilingFall = 1.5, 5
+)
 
 // answers has nil for a node that did not answer in time.
 type answers map[shardmap.NodeID]*peerv1.HeadroomResponse
 
 // Headroom implements transport.SnapshotHost.
 func (h *Host) Headroom() *peerv1.HeadroomResponse {
-	clients := h.engine.Budget().Clients()
-	answer := &peerv1.HeadroomResponse{
-		Reads: servedToProto(clients.Reads.Total()), Writes: servedToProto(clients.Writes.Total()), Strained: h.opts.Strained(),
-	}
+	pressure := h.engine.Budget().RepairPressure(h.opts.Strained())
+	answer := &peerv1.HeadroomResponse{Spare: 1 - pressure, Strained: pressure > 0}
 	factor := h.opts.ReplicationFactor()
 	for _, g := range h.opts.Groups() {
 		if g.LacksCopy(factor) {
@@ -53,26 +54,23 @@ func (h *Host) PaceRepairs(ctx context.Context) {
 // paceTransfers makes one decision per window, until no transfer is left.
 func (h *Host) paceTransfers(ctx context.Context) {
 	limiter := h.engine.SnapshotRate()
-	var governor headroom.Governor
+	ceiling := 1.0
 	for {
-		window, left := headroom.WindowAt(time.Duration(h.opts.Clock.WallMicros()) * time.Microsecond)
-		now := time.Now()
+		next := time.Now().Add(bulk.RepairWindow)
 		transfers, repairs := limiter.Transfers()
 		if len(transfers) == 0 {
 			return
 		}
-		if window.Calm() {
-			limiter.SetSpeedup(1) // without waiting for the answers
-		}
 		if len(repairs) > 0 && limiter.Elastic() {
 			got := h.ask(ctx, h.affectedBy(transfers))
 			h.markRepairs(transfers, got)
-			limiter.SetSpeedup(governor.Next(window, now, got.reports()))
+			ceiling = got.nextCeiling(ceiling)
+			limiter.SetSpeedup(min(ceiling, bulk.Repair.Speedup(got.pressure())))
 		} else {
-			governor = headroom.Governor{}
+			ceiling = 1
 			h.markRepairs(transfers, h.ask(ctx, h.leadersOf(transfers)))
 		}
-		if clock.Sleep(ctx, left-time.Since(now)) != nil {
+		if clock.Sleep(ctx, time.Until(next)) != nil {
 			return
 		}
 	}
@@ -145,23 +143,24 @@ func (h *Host) markRepairs(transfers []snapshot.Route, got answers) {
 	}
 }
 
-func (a answers) reports() map[shardmap.NodeID]*headroom.Report {
-	reports := make(map[shardmap.NodeID]*headroom.Report, len(a))
-	for node, answer := range a {
-		reports[node] = nil
+// pressure is the highest of any node that has answered (SN12).
+func (a answers) pressure() float64 {
+	spare := 1.0
+	for _, answer := range a {
 		if answer != nil {
-			reports[node] = &headroom.Report{
-				Reads: servedFromProto(answer.GetReads()), Writes: servedFromProto(answer.GetWrites()), Strained: answer.GetStrained(),
-			}
+			spare = min(spare, answer.GetSpare())
 		}
 	}
-	return reports
+	return 1 - spare
 }
 
-func servedToProto(s bulk.Served) *peerv1.ServedRequests {
-	return &peerv1.ServedRequests{Count: s.Count, LatencyNs: int64(s.Latency)}
-}
-
-func servedFromProto(s *peerv1.ServedRequests) bulk.Served {
-	return bulk.Served{Count: s.GetCount(), Latency: time.Duration(s.GetLatencyNs())}
+// nextCeiling bounds the speedup even where no client would notice. It rises gradually and falls quickly, so
+// that a link which the repair fills makes an answer late before it delays the heartbeats for long (SN12).
+func (a answers) nextCeiling(ceiling float64) float64 {
+	for _, answer := range a {
+		if answer == nil {
+			return max(ceiling/ceilingFall, 1)
+		}
+	}
+	return min(ceiling*ceilingRise, bulk.Repair.Speedup(0))
 }

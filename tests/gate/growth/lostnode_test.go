@@ -41,7 +41,7 @@ const (
 type repairCase struct {
 	nodes       int
 	mode        placement.CopysetMode
-	explicit    bool          // snapshot-rate is set to its default value
+	explicit    bool          // snapshot-rate is set to the rate at which auto begins
 	replicaTime time.Duration // for sending one replica at the default rate
 	callers     repairCallers
 	filled      int // how many of the node's shards hold data; 0 is all
