@@ -130,7 +130,7 @@ func TestAllProblemsAtOnce(t *testing.T) {
 		`--log-level: "loud" is not`,
 		`--log-format is "xml"`,
 		"--election-timeout is 1ms; it must be between 100ms and 1m0s",
-		`RINGFORT_NODE_MAX_KEY_BYTES: "many" is not an integer`,
+		`RINGFORT_NODE_MAX_KEY_BYTES: "many" is not a size`,
 		"--max-value-bytes is 9000000; it must be between 1 and 8388608",
 		`--sync-pacing: "soon" is not a duration`,
 		`--zone "a b" contains a space`,
