@@ -58,10 +58,6 @@ func ramp(value, from, to float64) float64 { return min(max(0, value-from)/(to-f
 // shareAt falls from all the time to the floor, in proportion to the pressure.
 func shareAt(pressure, floor float64) float64 { return 1 - (1-floor)*pressure }
 
-// Share returns the fraction of the time for a restore into a node of release 0.6.0, which reports only
-// the result of [Activity.Busy].
-func Share(busy float64) float64 { return shareAt(ramp(busy, idleBelow, busyAbove), restoreShare) }
-
 // Budget decides how much background work one node does. It is safe for concurrent use.
 //
 // Its signal is the pressure: how much clients need the node, from 0 to 1. That is the larger of the

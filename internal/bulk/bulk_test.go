@@ -51,7 +51,8 @@ func work(t *testing.T, p *Pacer, writers int, each time.Duration) (share float6
 func TestAllWritersTogetherTakeTheirShare(t *testing.T) {
 	for busy, want := range map[float64]float64{0: 1, 0.1: 1, 0.45: 0.575, 1: 0.15} {
 		synctest.Test(t, func(t *testing.T) {
-			if got, _ := work(t, NewPacer(4096, func() float64 { return Share(busy) }), 12, 10*time.Millisecond); math.Abs(got-want) > 0.02 {
+			share := func() float64 { return shareAt(ramp(busy, idleBelow, busyAbove), restoreShare) }
+			if got, _ := work(t, NewPacer(4096, share), 12, 10*time.Millisecond); math.Abs(got-want) > 0.02 {
 				t.Errorf("busy %v: a share of %.3f, want %v", busy, got, want)
 			}
 		})
@@ -72,7 +73,7 @@ func TestTheWindowFollowsTheLatency(t *testing.T) {
 
 func TestAStuckWriteDoesNotStopTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPacer(4096, func() float64 { return Share(1) })
+		p := NewPacer(4096, func() float64 { return restoreShare })
 		if _, err := p.Admit(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
