@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// following returns the budget of a node that applies a trickle of writes.
+// following returns the budget of a node that applies a few writes.
 func following(processors int) *Budget {
 	b := NewBudget(new(Activity), processors)
 	b.SetStorage(Storage{Applied: 100})

@@ -53,7 +53,8 @@ const (
 // RepairPressure returns the pressure on the repairs that can delay this node's clients. It begins at
 // [Budget.Pressure], and then follows what the clients lose. A strained node counts as losing everything.
 func (b *Budget) RepairPressure(strained bool) float64 {
-	reads, writes, start := b.clients.Reads.Total(), b.clients.Writes.Total(), b.Pressure()
+	reads, writes := b.clients.Reads.Total(), b.clients.Writes.Total()
+	start := b.Pressure()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s, now := &b.slowdown, time.Now()
@@ -83,7 +84,8 @@ type clients struct {
 func (c *clients) endWindow(state slowdownState, length time.Duration, total Served, strained bool) {
 	served := total.Since(c.total)
 	c.total = total
-	count, waited, seconds := float64(served.Count), served.Latency.Seconds(), length.Seconds()
+	count, waited := float64(served.Count), served.Latency.Seconds()
+	seconds := length.Seconds()
 	switch {
 	case strained:
 		c.adjust(1)
