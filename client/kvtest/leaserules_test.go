@@ -159,7 +159,7 @@ func TestNodesThatIgnoreLeasesServeOrdinaryReads(t *testing.T) {
 		s := kvtest.NewServer(t, kvtest.WithShards(1))
 		reader, writer := openHolder(t, s, withTap(func(frame any) {
 			if f, ok := frame.(*kvv1.ClientFrame); ok && f.Hello != nil {
-				f.Hello.LeasePrefixes = nil // then the node ignores want_lease, as an old one does
+				f.Hello.LeasePrefixes = nil // then the node ignores want_lease
 			}
 		})), s.Client()
 		for _, value := range []string{"old", "new"} {
