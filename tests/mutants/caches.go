@@ -57,7 +57,7 @@ var caches = []Mutant{
 		Bug:  "A scan skips a lost shard silently, so a partial export passes for a complete one.",
 		Edits: []Edit{{
 			File: "client/scan_partial.go",
-			Old:  "s.missing(src.arc, err)",
+			Old:  "st.scan.missing(slots, cause)",
 			New:  "",
 		}},
 		Suite: []string{"client"},
