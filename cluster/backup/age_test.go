@@ -201,8 +201,8 @@ func TestARestoreReadsOnlyTheSegmentsAfterItsBackup(t *testing.T) {
 					p, err = FindPast(t.Context(), a.store, m, at)
 				}
 				a.must(err)
-				a.must(p.VerifySelected(t.Context(), a.store, Selection{}, true))
-				_, err = p.Restore(t.Context(), a.store, nil, restored, func(int) {})
+				a.must(VerifySelected(t.Context(), p, a.store, Selection{}, true))
+				_, err = Restore(t.Context(), p, a.store, nil, restored, RestoreOptions{})
 				a.must(err)
 			})
 			if t.Logf("%v: %+v", at, got); got.segments > most || got.packs > 4*most {

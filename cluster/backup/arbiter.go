@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -191,4 +192,13 @@ func (a *Arbiter) Probe(ctx context.Context, id string) (limitation string, _ er
 // IsLimitation reports whether an error comes from a missing permission or feature, and not from an outage.
 func IsLimitation(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, kverr.Denied) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
+}
+
+// EnsureNotice writes the notice that a successor has yet to write. A missing one then means that an operator
+// has deleted it to give that successor up.
+func (a *Arbiter) EnsureNotice(ctx context.Context, s Standing, now time.Time) error {
+	if s.Announced {
+		return nil
+	}
+	return Announce(ctx, a.Location, a.Cluster, s.Successor, now)
 }

@@ -145,7 +145,7 @@ func restore(t *testing.T, from Storage) *memory {
 		t.Fatal(err)
 	}
 	got := newMemory(1)
-	if _, err := m.Restore(t.Context(), from, nil, got, func(int) {}); err != nil {
+	if _, err := Restore(t.Context(), &Past{Manifest: m}, from, nil, got, RestoreOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	return got
@@ -240,7 +240,7 @@ func refused(t *testing.T, dir, path, what string) {
 	errs := []error{err}
 	if err == nil {
 		target := newMemory(1)
-		_, restored := found.Restore(t.Context(), Dir(dir), nil, target, func(int) {})
+		_, restored := Restore(t.Context(), &Past{Manifest: found}, Dir(dir), nil, target, RestoreOptions{})
 		errs = []error{found.Verify(t.Context(), Dir(dir), true, func(int) {}), restored}
 		if what != "flipped" && len(target.records) > 0 {
 			t.Errorf("%s %s: %d keys were written", what, path, len(target.records))
@@ -369,7 +369,7 @@ func TestAnEncryptedBackup(t *testing.T) {
 		t.Fatalf("%+v, %v", second, err)
 	}
 	got := newMemory(1)
-	if _, err := second.Restore(t.Context(), storage, Keys{key}, got, func(int) {}); err != nil {
+	if _, err := Restore(t.Context(), &Past{Manifest: second.Manifest}, storage, Keys{key}, got, RestoreOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	same(t, got, m)
@@ -379,7 +379,7 @@ func TestAnEncryptedBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, keys := range []Keys{nil, {other}} {
-		if _, err := second.Restore(t.Context(), storage, keys, newMemory(1), func(int) {}); err == nil {
+		if _, err := Restore(t.Context(), &Past{Manifest: second.Manifest}, storage, keys, newMemory(1), RestoreOptions{}); err == nil {
 			t.Errorf("restored with %v", keys)
 		}
 	}
@@ -411,7 +411,7 @@ func TestBackupsOfTwoClustersInOnePlace(t *testing.T) {
 				t.Errorf("%s was read again, and nothing was written to it since its last backup", id)
 			}
 			got := newMemory(1)
-			if _, err := made[id].Restore(t.Context(), storage, Keys{identity}, got, func(int) {}); err != nil {
+			if _, err := Restore(t.Context(), &Past{Manifest: made[id].Manifest}, storage, Keys{identity}, got, RestoreOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			same(t, got, m)

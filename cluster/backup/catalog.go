@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// segmentsAtOnce is how many small objects are read or deleted concurrently.
-	segmentsAtOnce = 32
 	// listTries is how often objects are listed if some disappear before they are read.
 	listTries = 10
 )

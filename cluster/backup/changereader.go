@@ -59,13 +59,6 @@ func (r *changeReader) fetch(ctx context.Context, segments []*Segment) iter.Seq[
 	}
 }
 
-func (s *Segment) packBytes() (total int64) {
-	for _, pack := range s.Packs {
-		total += pack.Bytes
-	}
-	return total
-}
-
 func (r *changeReader) load(ctx context.Context, f *fetched) {
 	defer close(f.done)
 	for _, pack := range f.Packs {

@@ -115,7 +115,7 @@ func TestBK7_OnlyIntactBlocksAreSkipped(t *testing.T) {
 		defer func() { saved = checkpoint.Encode() }()
 		to.puts.Store(0)
 		storage.gets.Store(0)
-		return p.RestoreWith(t.Context(), storage, nil, to, RestoreOptions{Checkpoint: checkpoint, Resumed: true, Progress: func(int) {}})
+		return Restore(t.Context(), p, storage, nil, to, RestoreOptions{Checkpoint: checkpoint, Resumed: true, Progress: func(int) {}})
 	}
 	resume := func(after, source string, puts int, reads bool) {
 		t.Helper()
@@ -155,22 +155,22 @@ func TestBK7_ResumedAndSeededRestoresEqualFreshOnes(t *testing.T) {
 			}
 			p.Now = func() time.Time { return base.At }
 			run := func(to *sharded, o RestoreOptions, indexBytes int) Restored {
-				o.Progress = func(int) {}
-				r := newRestoring(t.Context(), storage, nil, to, o)
-				l.must(r.run(t.Context(), p, indexBytes))
-				r.done.Present = 0
-				return r.done
+				o.IndexBytes = indexBytes
+				done, err := Restore(t.Context(), p, storage, nil, to, o)
+				l.must(err)
+				done.Present = 0
+				return done
 			}
 			fresh, seeded := newSharded(), newSharded()
-			want := run(fresh, RestoreOptions{}, maxIndexBytes)
-			_, err := (&Past{Manifest: p.Manifest, Now: p.Now}).Restore(t.Context(), storage, nil, seeded, func(int) {})
+			want := run(fresh, RestoreOptions{}, 0)
+			_, err := Restore(t.Context(), &Past{Manifest: p.Manifest, Now: p.Now}, storage, nil, seeded, RestoreOptions{})
 			l.must(err)
 			seeded.puts.Store(0)
 			if i%2 == 1 {
 				clear(resumed.records)
 			}
 			for to, o := range map[*sharded]RestoreOptions{resumed: {Checkpoint: checkpoint, Resumed: true}, seeded: {Seeded: true}} {
-				if got := run(to, o, []int{maxIndexBytes, maxIndexBytes, 10 * indexEntryBytes}[i%3]); got != want {
+				if got := run(to, o, []int{0, 0, 10 * indexEntryBytes}[i%3]); got != want {
 					t.Errorf("attempt %d, seeded %t: %+v, want %+v", i, o.Seeded, got, want)
 				}
 				same(t, to.memory, fresh.memory)
@@ -180,19 +180,4 @@ func TestBK7_ResumedAndSeededRestoresEqualFreshOnes(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestBK7_ADamagedCheckpointIsIgnored(t *testing.T) {
-	c, slots := NewCheckpoint("a", nil), shardmap.Arc{To: blockSlots}
-	c.set(slots, tally{Records: 12, Digest: 34})
-	saved := c.Encode()
-	for bit := range 8 * len(saved) {
-		flipped := bytes.Clone(saved)
-		flipped[bit/8] ^= 1 << (bit % 8)
-		for _, data := range [][]byte{saved, flipped, saved[:bit/8]} {
-			if _, found := NewCheckpoint("a", data).get(slots); found != bytes.Equal(data, saved) {
-				t.Fatalf("%q is used: %t", data, found)
-			}
-		}
-	}
 }

@@ -18,6 +18,10 @@ const (
 	ownTolerance = 100 * time.Millisecond
 )
 
+// clocksApart is how far the clocks of the nodes and of this machine may be apart, so that what is said to be
+// there up to a time is there.
+const clocksApart = time.Second
+
 // Reading is the time of a cluster.
 type Reading struct {
 	Time time.Time // zero if it is unknown

@@ -18,15 +18,15 @@ func TestBK3_OnePageIsNotReusedForAnother(t *testing.T) {
 	defer z.Close()
 	p, stored := newPacker(1, recipients{}), make(map[string]Pack)
 	p.salt = "scheduled"
-	for backup := range 2 {
+	for round := range 2 {
 		for i := range byte(3) {
 			page := collection.Patch{Type: collection.Set, Replace: i == 0, Elements: []collection.Element{{Name: []byte{i}}}}
 			if _, err := p.add(&adminv1.CutRecord{Key: []byte("k"), Version: 1, Page: true, Value: page.Encode()}); err != nil {
 				t.Fatal(err)
 			}
 			pack, data, err := p.end(z, func(of string) (Pack, bool) { return stored[of], stored[of].Records > 0 })
-			if stored[pack.Of] = pack; err != nil || (data == nil) != (backup == 1) {
-				t.Errorf("backup %d writes %d bytes for page %d: %v", backup, len(data), i, err)
+			if stored[pack.Of] = pack; err != nil || (data == nil) != (round == 1) {
+				t.Errorf("backup %d writes %d bytes for page %d: %v", round, len(data), i, err)
 			}
 		}
 	}
@@ -81,7 +81,7 @@ func TestBK3_AnIndexedBackupKeepsItsCollectionsThroughAPrune(t *testing.T) {
 			l.Errorf("%d backups were pruned", len(pruned.Backups))
 		}
 		got := joining{newMemory(1)}
-		if _, err := made.Restore(l.Context(), l.storage, nil, got, func(int) {}); err != nil {
+		if _, err := Restore(l.Context(), &Past{Manifest: made.Manifest}, l.storage, nil, got, RestoreOptions{}); err != nil {
 			l.Fatal(err)
 		}
 		same(l.T, got.memory, l.memory)

@@ -38,7 +38,7 @@ func TestAnEphemeralKeyIsRestoredAsAbsent(t *testing.T) {
 			past, err := w.find(at)
 			w.must(err)
 			got := newMemory(1)
-			done, err := past.Restore(w.Context(), w.store, nil, got, func(int) {})
+			done, err := Restore(w.Context(), past, w.store, nil, got, RestoreOptions{})
 			w.must(err)
 			record, exists := got.records["service"]
 			if exists != (want.value != "") || !bytes.Equal(record.GetValue(), []byte(want.value)) || done.EphemeralWrites != want.writes {
@@ -66,7 +66,7 @@ func TestABackupCountsTheEphemeralKeysThatItLeavesOut(t *testing.T) {
 		_ = m.Put(t.Context(), fmt.Sprint("k", i), nil, 0) // it never fails
 	}
 	const pages = 6
-	for _, backup := range []string{"a new backup", "one that reuses its shards"} {
+	for _, which := range []string{"a new backup", "one that reuses its shards"} {
 		if _, err := Create(t.Context(), withEphemeralKeys{m}, dir, Options{}); err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestABackupCountsTheEphemeralKeysThatItLeavesOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := stored.EphemeralKeys(); got != 2*pages || m.reads != pages {
-			t.Errorf("%s counts %d keys after %d pages, want %d after %d", backup, got, m.reads, 2*pages, pages)
+			t.Errorf("%s counts %d keys after %d pages, want %d after %d", which, got, m.reads, 2*pages, pages)
 		}
 	}
 }

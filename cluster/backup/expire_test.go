@@ -105,7 +105,7 @@ func TestBS2_ALateDeleteDamagesNoLaterBackup(t *testing.T) {
 					w.must(in.Storage.Delete(w.Context(), <-in.deleted))
 				}
 				got := newMemory(1)
-				_, err = last.Restore(w.Context(), in, nil, got, func(int) {})
+				_, err = Restore(w.Context(), &Past{Manifest: last.Manifest}, in, nil, got, RestoreOptions{})
 				w.must(err)
 				same(t, got, &memory{records: w.cluster.state(Latest)})
 			})

@@ -41,14 +41,6 @@ func (i *SiteInfo) fate(state Interval) Fate {
 	return f
 }
 
-// Fate returns that of the cursor's cluster.
-func (c *Cursor) Fate() Fate {
-	if c.Final() {
-		return c.Site.fate(Interval{Latest, Latest})
-	}
-	return c.Site.fate(Interval{c.Until, c.Until.Add(2 * clocksApart)})
-}
-
 // ReadFates returns the warnings about the latest state of each cluster. Later entries allow for its fate.
 func (c *Catalog) ReadFates(ctx context.Context) (warnings []string) {
 	c.fates = make(map[string]Fate)

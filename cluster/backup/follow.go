@@ -26,19 +26,12 @@ import (
 )
 
 const (
-	// segmentBytes of changes, and at most one set more, make a segment.
-	segmentBytes = 4 << 20
-	// clocksApart is how far the clocks of the nodes and of this machine may be apart, so that what is said to be
-	// there up to a time is there.
-	clocksApart = time.Second
 	// finishWithin bounds how long the last changes are waited for at the end.
 	finishWithin = 10 * time.Second
 	// tryAgain is the pause after a failure that will pass.
 	tryAgain = 5 * time.Second
 	// markBusyEvery is how often a recording that fills segments looks for a mark, whatever its interval.
 	markBusyEvery = 5 * time.Second
-	// recheckAfter is how long the frequent segments of a schedule rely on a check of the location.
-	recheckAfter = 30 * time.Second
 )
 
 // FollowOptions are those of Follow, and of the backups that it makes.

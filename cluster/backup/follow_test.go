@@ -186,7 +186,7 @@ func (l *live) past(from Storage, keys Keys, at time.Time) error {
 		return err
 	}
 	got, want := newMemory(1), l.state(at)
-	if _, err := p.Restore(l.t.Context(), from, keys, got, func(int) {}); err != nil {
+	if _, err := Restore(l.t.Context(), p, from, keys, got, RestoreOptions{}); err != nil {
 		return err
 	}
 	for key, w := range want {
@@ -603,19 +603,19 @@ func TestChangesBeforeTheBackupAreNotRepeated(t *testing.T) {
 	if _, err := Create(t.Context(), twoShards{m, [2]uint64{90, 60}}, dir, Options{}); err != nil {
 		t.Fatal(err)
 	}
-	z, err := newEncoder()
+	f, err := NewManual(dir, "c", token(t, [2]uint64{40, 40}), time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &follower{to: dir, z: z, o: FollowOptions{ClusterID: "c", Now: time.Now, Options: Options{keyring: &keyring{}}}, auditor: &auditor{}, from: token(t, [2]uint64{40, 40})}
+	defer f.Close()
 	for i, version := range []uint64{100, 50} {
 		ch := client.Changes{Kind: client.ChangeSet, Version: version, Events: []client.Event{{Type: client.EventPut, Key: keys[i], Value: []byte("of the changes")}}}
 		ch.Token = token(t, [2]uint64{100, 50})
-		if err := f.take(t.Context(), ch); err != nil {
+		if err := f.Take(t.Context(), ch); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := f.write(t.Context()); err != nil {
+	if _, err := f.Write(t.Context(), time.Time{}); err != nil {
 		t.Fatal(err)
 	}
 	b, err := Find(t.Context(), dir, "")
@@ -627,7 +627,7 @@ func TestChangesBeforeTheBackupAreNotRepeated(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := newMemory(1)
-	if _, err := p.Restore(t.Context(), dir, nil, got, func(int) {}); err != nil {
+	if _, err := Restore(t.Context(), p, dir, nil, got, RestoreOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if a, b := string(got.records[keys[0]].GetValue()), string(got.records[keys[1]].GetValue()); a != "of the changes" || b != "of the backup" {

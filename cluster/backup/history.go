@@ -181,3 +181,12 @@ func (h *history) damagedSince(t time.Time) error {
 
 // Interval is a range of time.
 type Interval struct{ From, To time.Time }
+
+// retired reports whether a key was in use before the newest backup replaced it with another.
+func (h *history) retired(toKey string) bool {
+	if len(h.backups) == 0 || h.backups[0].ToKey == toKey || h.backups[0].ToKey == "" {
+		return false
+	}
+	return slices.ContainsFunc(h.backups, func(m *Manifest) bool { return m.ToKey == toKey }) ||
+		slices.ContainsFunc(h.segments, func(s *Segment) bool { return s.ToKey == toKey && written(s.ID).Before(h.backups[0].Time) })
+}

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,7 +9,6 @@ import (
 	"io/fs"
 	"slices"
 	"sync"
-	"time"
 )
 
 // ErrKeyNeeded means that a backup would be unencrypted among encrypted data, and has no key to
@@ -23,66 +21,6 @@ type KeyConflictError struct{ Backup *Manifest }
 func (e *KeyConflictError) Error() string {
 	return fmt.Sprintf("the encryption key has changed: the newest backup, %s, is encrypted for %s", e.Backup.ID, DescribeKeys(e.Backup.ToKey))
 }
-
-// precedent is what earlier backups say about the encryption of a cluster's next one.
-type precedent struct {
-	newest  *Manifest // the cluster's newest readable manifest, or nil
-	other   *Manifest // the newest one of another cluster, if that is newer
-	damaged error     // newer manifests that cannot be read
-}
-
-// findPrecedent usually reads one manifest. A wrong clock can hide the newest one behind names from the
-// future or among older names, so it also reads the former, and the one that was stored last.
-func findPrecedent(ctx context.Context, from Storage, cluster string, now time.Time) (p precedent, _ error) {
-	listed, err := listOwn(ctx, from, manifestPrefix)
-	if err != nil || len(listed) == 0 {
-		return p, err
-	}
-	slices.Reverse(listed)
-	storedLast := slices.MaxFunc(listed, func(a, b Object) int { return a.Modified.Compare(b.Modified) })
-	var candidates []loaded[Manifest]
-	var first *Manifest // the only one that keeps its contents
-	enough := false
-	for _, o := range listed {
-		if enough && o.Name != storedLast.Name {
-			continue
-		}
-		l, found, err := loadListed(ctx, from, o)
-		if err != nil {
-			return p, err
-		}
-		if !found {
-			continue
-		}
-		candidates = append(candidates, l)
-		if l.value != nil && l.value.ClusterID == cluster {
-			first, enough = cmp.Or(first, l.value), enough || !l.value.Time.After(now)
-		}
-		if l.value != first {
-			l.value.dropContents()
-		}
-	}
-	slices.Reverse(candidates)
-	redate(candidates, nil)
-	for _, l := range slices.Backward(candidates) {
-		switch m := l.value; {
-		case l.damage != nil:
-			p.damaged = errors.Join(p.damaged, l.damage)
-		case m == first:
-			p.newest = m
-			return p, nil
-		case m.ClusterID == cluster:
-			p.newest, err = m.whole(ctx, from)
-			return p, err
-		case p.other == nil:
-			p.other = m
-		}
-	}
-	return p, nil
-}
-
-// timeline returns that of the cluster's newest backup.
-func (p precedent) timeline() int { return cmp.Or(p.newest, &Manifest{}).Timeline }
 
 // keyring decides which key new data is encrypted for. Unless the user chose one, that is the key
 // of the cluster's newest backup, or else the cluster's own. It never drops encryption. Safe for concurrent use.
@@ -197,13 +135,4 @@ func (k *keyring) update(newest *Manifest) (recipients, error) {
 	}
 	k.seen = new(*newest) // a catalog may go on correcting its own
 	return k.key, nil
-}
-
-// retired reports whether a key was in use before the newest backup replaced it with another.
-func (h *history) retired(toKey string) bool {
-	if len(h.backups) == 0 || h.backups[0].ToKey == toKey || h.backups[0].ToKey == "" {
-		return false
-	}
-	return slices.ContainsFunc(h.backups, func(m *Manifest) bool { return m.ToKey == toKey }) ||
-		slices.ContainsFunc(h.segments, func(s *Segment) bool { return s.ToKey == toKey && written(s.ID).Before(h.backups[0].Time) })
 }

@@ -2,9 +2,17 @@ package backup
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
+)
+
+// The folders of a backup location.
+const (
+	manifestPrefix = "backups/"
+	segmentPrefix  = "changes/"
+	packPrefix     = "packs/"
 )
 
 // Size limits of the objects in a backup location. Each is well above what kvctl writes.
@@ -14,6 +22,9 @@ const (
 	maxPackBytes     = 128 << 20 // compressed or not; also for an index
 	maxWindowBytes   = 32 << 20  // the memory that a zstd frame may ask for
 )
+
+// segmentsAtOnce is how many small objects are read or deleted concurrently.
+const segmentsAtOnce = 32
 
 func maxBytes(name string) int64 {
 	switch {
@@ -36,4 +47,17 @@ func readObject(name string, r io.Reader, size int64) ([]byte, error) {
 		}
 	}
 	return nil, &DamagedError{name, fmt.Sprintf("is larger than the limit of %d MiB", limit>>20)}
+}
+
+// DamagedError says which object of a backup is not what it was.
+type DamagedError struct{ Object, What string }
+
+func (e *DamagedError) Error() string { return e.Object + " " + e.What }
+
+// InPack reports whether the object is a pack, as opposed to a manifest or a segment.
+func (e *DamagedError) InPack() bool { return strings.Contains(e.Object, packPrefix) }
+
+func isDamage(err error) bool {
+	_, is := errors.AsType[*DamagedError](err)
+	return is
 }

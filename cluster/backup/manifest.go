@@ -27,9 +27,7 @@ const (
 	// extension5 is added instead if it has patches that need cluster version 5.
 	extension5 = 2 * extension
 
-	manifestPrefix = "backups/"
 	manifestSuffix = ".json"
-	packPrefix     = "packs/"
 	timeInName     = "20060102T150405.000Z"
 	sumInName      = 16 // hexadecimal digits
 )
@@ -135,19 +133,6 @@ func (m *Manifest) packs() []Pack {
 		all = append(all, r.Packs...)
 	}
 	return all
-}
-
-// DamagedError says which object of a backup is not what it was.
-type DamagedError struct{ Object, What string }
-
-func (e *DamagedError) Error() string { return e.Object + " " + e.What }
-
-// InPack reports whether the object is a pack, as opposed to a manifest or a segment.
-func (e *DamagedError) InPack() bool { return strings.Contains(e.Object, packPrefix) }
-
-func isDamage(err error) bool {
-	_, is := errors.AsType[*DamagedError](err)
-	return is
 }
 
 func sum(data []byte) string {

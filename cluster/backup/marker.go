@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// recheckAfter is how long the frequent segments of a schedule rely on a check of the location.
+const recheckAfter = 30 * time.Second
+
 // MarkDirectory leaves a marker for Follow in a directory, and returns a Storage that is unavailable
 // without it. An empty mount point would otherwise pass for a location that has lost its backups.
 func MarkDirectory(ctx context.Context, dir Storage) (Storage, error) {

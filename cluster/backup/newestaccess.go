@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/internal/fanout"
 )
 
-// This file records each change of the users and roles, and finds the newest ones for a restore. Rolling the
+// This file finds the newest users and roles for a restore. Rolling the
 // data back must not undo a revocation (BK12).
 
 // accessVersion returns that of the users and roles when the segment was written, or 0 if it is unknown.
@@ -31,24 +31,6 @@ func (s *Segment) storeAccess(table *adminv1.AccessTable, key recipients) error 
 	}
 	s.Access = &StoredAccess{data}
 	return err
-}
-
-// recordAccess is describeSite for a recording without a site. The changes of keys do not wait for the system
-// shard, so a later segment may have to bring the table.
-func (f *follower) recordAccess(ctx context.Context, s *Segment, key recipients) error {
-	if f.o.Access == nil {
-		return nil
-	}
-	now, err := f.o.Access(ctx, f.storedAccess)
-	if err != nil && !f.accessFailed {
-		f.o.note("warning: changes to users and roles are not recorded until this is resolved: %v", err)
-	}
-	f.accessFailed = err != nil
-	s.AccessVersion = now.GetVersion()
-	if f.accessFailed || s.AccessVersion == f.storedAccess {
-		return nil
-	}
-	return s.storeAccess(now.GetTable(), key)
 }
 
 // Newest is what a restore takes from the newest data of a cluster, whichever time it restores.

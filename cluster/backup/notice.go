@@ -31,15 +31,6 @@ func Announce(ctx context.Context, location Storage, cluster, successor string, 
 	return location.Put(ctx, NoticeName(cluster), data)
 }
 
-// EnsureNotice writes the notice that a successor has yet to write. A missing one then means that an operator
-// has deleted it to give that successor up.
-func (a *Arbiter) EnsureNotice(ctx context.Context, s Standing, now time.Time) error {
-	if s.Announced {
-		return nil
-	}
-	return Announce(ctx, a.Location, a.Cluster, s.Successor, now)
-}
-
 func readNotice(ctx context.Context, location Storage, cluster string) (n notice, _ error) {
 	data, err := location.Get(ctx, NoticeName(cluster))
 	if err == nil && (json.Unmarshal(data, &n) != nil || !isClusterID(n.Successor)) {

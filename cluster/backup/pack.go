@@ -171,3 +171,6 @@ func decodePack[T any, M interface {
 		}
 	}
 }
+
+// skippedFrame is an empty frame that zstd passes over. It gives a pack another name.
+const skippedFrame = "\x50\x2a\x4d\x18\x00\x00\x00\x00"

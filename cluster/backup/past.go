@@ -194,3 +194,6 @@ func (p *Past) MissingKey(keys Keys) string {
 	}
 	return ""
 }
+
+// HasChanges reports whether any recorded changes follow the backup.
+func (p *Past) HasChanges() bool { return len(packsOf(p.steps)) > 0 }

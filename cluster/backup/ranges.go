@@ -297,15 +297,3 @@ func (c *creation) progress(bytes int) {
 		c.options.Progress(bytes)
 	}
 }
-
-// waitFor waits until a limit allows so many bytes.
-func waitFor(ctx context.Context, limit *rate.Limiter, size int) error {
-	for size > 0 && limit.Limit() != rate.Inf {
-		n := min(size, limit.Burst())
-		if err := limit.WaitN(ctx, n); err != nil {
-			return err
-		}
-		size -= n
-	}
-	return nil
-}

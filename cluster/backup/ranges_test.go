@@ -107,15 +107,6 @@ func TestBK1_RangesAreReadInParallelAndLoseNoKey(t *testing.T) {
 	}
 }
 
-func TestBK1_AShardWithAMissingRangeIsRefused(t *testing.T) {
-	shard := &adminv1.CutShard{From: 4, To: 16}
-	for _, parts := range [][]Range{{{}, {From: 8, To: 16}}, {{From: 4, To: 8}}, {{From: 4, To: 8}, {From: 12, To: 16}}} {
-		if _, err := join(shard, parts); err == nil {
-			t.Errorf("%v was accepted", parts)
-		}
-	}
-}
-
 func TestOnlyTheRangeThatFailedIsReadAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, storage, failures := newSpread(1, 1, 4*rangeBytes), newObjects(), rangeTries-1

@@ -21,20 +21,6 @@ func receiptName(prefix string, p *Pack) string {
 	return fmt.Sprintf("%s%s-%s-%d", prefix, p.Of, p.SHA256, p.Bytes)
 }
 
-// readReceipts finds the packs that they name, and that can be used.
-func (s *shelf) readReceipts(listed []Object) {
-	for _, o := range listed {
-		rest, ours := strings.CutPrefix(o.Name, s.receipts)
-		parts := strings.Split(rest, "-")
-		if !ours || len(parts) != 3 {
-			continue
-		}
-		if p := (Pack{Of: parts[0], SHA256: parts[1], Bytes: s.there[packPrefix+parts[1]]}); receiptName(s.receipts, &p) == o.Name {
-			s.same[p.Of] = p
-		}
-	}
-}
-
 // packsWithReceipts returns the packs that the receipts among some objects name, for any cluster and key.
 func packsWithReceipts(objects map[string]Object) map[string]bool {
 	packs := make(map[string]bool)

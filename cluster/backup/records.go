@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -78,3 +79,15 @@ func (m *Manifest) readRecords(ctx context.Context, from Storage, keys Keys, pac
 // Seedable reports whether a record can be stored as it is. The others are pages of collections, and
 // keys from before the databases that need another name.
 func Seedable(c *adminv1.CutRecord) bool { return !c.GetPage() && !needsTranslation(c.GetKey()) }
+
+// stored translates a key that began with the marker of the databases before they existed.
+func stored(key string) string {
+	if !needsTranslation(key) {
+		return key
+	}
+	return string(database.Number(0).Store([]byte(key)))
+}
+
+func needsTranslation[K string | []byte](key K) bool {
+	return database.Marked(key) && !database.Valid([]byte(key))
+}

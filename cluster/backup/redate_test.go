@@ -212,7 +212,7 @@ func TestBS9_MisdatedLocationsOfAReleaseAreUsable(t *testing.T) {
 						past, err := FindPast(w.Context(), w.store, newest, at)
 						w.must(err)
 						got := newMemory(1)
-						_, err = past.Restore(w.Context(), w.store, nil, got, func(int) {})
+						_, err = Restore(w.Context(), past, w.store, nil, got, RestoreOptions{})
 						w.must(err)
 						same(w.T, got, want)
 					}
@@ -230,12 +230,12 @@ func TestBS9_MisdatedLocationsOfAReleaseAreUsable(t *testing.T) {
 }
 
 func (w *world) unzip(dir string, copiedAfter time.Duration) {
-	locations, err := zip.OpenReader("testdata/misdated.zip")
+	archive, err := zip.OpenReader("testdata/misdated.zip")
 	w.must(err)
-	defer locations.Close()
-	for _, f := range locations.File {
+	defer archive.Close()
+	for _, f := range archive.File {
 		if name, found := strings.CutPrefix(f.Name, dir); found {
-			data, err := fs.ReadFile(locations, f.Name)
+			data, err := fs.ReadFile(archive, f.Name)
 			w.must(err)
 			w.store.all[name] = &storedObject{Object{Name: name, Bytes: int64(len(data)), Modified: f.Modified.Add(copiedAfter)}, data}
 		}

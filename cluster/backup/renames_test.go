@@ -67,8 +67,9 @@ func TestBK3_RenamedCollectionsAreRestoredUnderTheirFinalNames(t *testing.T) {
 				tape.must(want.Put(t.Context(), key, []byte(elements), 0))
 			}
 		}
-		r := newRestoring(t.Context(), tape.store, nil, got, RestoreOptions{Only: only, Progress: func(int) {}})
-		tape.must(r.run(t.Context(), tape.past(time.UnixMicro(int64(at))), []int{maxIndexBytes, 6000}[seed/2%2]))
+		o := RestoreOptions{Only: only, IndexBytes: []int{0, 6000}[seed/2%2]}
+		_, err := Restore(t.Context(), tape.past(time.UnixMicro(int64(at))), tape.store, nil, got, o)
+		tape.must(err)
 		if same(t, got.memory, want); t.Failed() {
 			t.Fatalf("seed %d, at version %d", seed, at)
 		}

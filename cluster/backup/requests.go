@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 )
 
 const (
@@ -72,3 +73,15 @@ func eachObject[T any](ctx context.Context, what string, items []T, size func(T)
 func sizeOfObject(o Object) int64 { return o.Bytes }
 
 func noSize[T any](T) int64 { return 0 }
+
+// waitFor waits until a limit allows so many bytes.
+func waitFor(ctx context.Context, limit *rate.Limiter, size int) error {
+	for size > 0 && limit.Limit() != rate.Inf {
+		n := min(size, limit.Burst())
+		if err := limit.WaitN(ctx, n); err != nil {
+			return err
+		}
+		size -= n
+	}
+	return nil
+}

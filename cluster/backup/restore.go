@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,15 +93,17 @@ func (r *Restored) Include(other Restored) {
 	r.Txns.include(other.Txns)
 }
 
-// RestoreOptions control RestoreWith. Only Progress is required.
+// RestoreOptions control Restore. The zero value restores all keys at full speed.
 type RestoreOptions struct {
 	Only Selection
-	// Progress is told of the bytes that were read, from several goroutines.
+	// Progress is told of the bytes that were read, from several goroutines. It may be nil.
 	Progress func(int)
 	// Rate limits the bytes of keys and values that are written per second, unless it is 0.
 	Rate int64
 	// Share makes the restore yield to clients; see bulk.NewPacer.
 	Share func() float64
+	// IndexBytes bounds the memory for the index of the changes. 0 stands for the default.
+	IndexBytes int
 
 	// The other options are for full restores, and their parts, into a ShardedTarget.
 
@@ -113,61 +116,29 @@ type RestoreOptions struct {
 	Seeded bool
 }
 
-// Restore writes all keys of a backup. keys are for an encrypted one.
-func (m *Manifest) Restore(ctx context.Context, from Storage, keys Keys, to Target, progress func(int)) (Restored, error) {
-	return (&Past{Manifest: m}).Restore(ctx, from, keys, to, progress)
-}
-
-// Restore writes all keys as they were at p.At.
-func (p *Past) Restore(ctx context.Context, from Storage, keys Keys, to Target, progress func(int)) (Restored, error) {
-	return p.RestoreSelected(ctx, from, keys, Selection{}, to, progress)
-}
-
-// RestoreSelected writes the selected keys at full speed.
-func (p *Past) RestoreSelected(ctx context.Context, from Storage, keys Keys, only Selection, to Target, progress func(int)) (Restored, error) {
-	return p.RestoreWith(ctx, from, keys, to, RestoreOptions{Only: only, Progress: progress})
-}
-
-// RestoreWith writes the selected keys as they were at p.At, with their expiration times. Each
+// Restore writes the selected keys as they were at p.At, with their expiration times. Each
 // key is written once, so clients of a live target never see an intermediate value. Nothing is
 // written if a pack is missing, and each pack's checksum is verified before it is used. Cross-slot
 // transactions are kept whole, regardless of the selection, so separate restores of one time agree.
-func (p *Past) RestoreWith(ctx context.Context, from Storage, keys Keys, to Target, o RestoreOptions) (Restored, error) {
+func Restore(ctx context.Context, p *Past, from Storage, keys Keys, to Target, o RestoreOptions) (Restored, error) {
 	if p.MissingKey(keys) != "" {
 		return Restored{}, fmt.Errorf("backup %s or its changes are encrypted, and the private key is missing", p.ID)
 	}
-	if err := p.VerifySelected(ctx, from, o.Only, false); err != nil {
+	if err := VerifySelected(ctx, p, from, o.Only, false); err != nil {
 		return Restored{}, fmt.Errorf("nothing was written: %w", err)
 	}
+	if o.Progress == nil {
+		o.Progress = func(int) {}
+	}
 	r := newRestoring(ctx, from, keys, to, o)
-	err := r.run(ctx, p, maxIndexBytes)
+	err := r.run(ctx, p, cmp.Or(o.IndexBytes, maxIndexBytes))
 	return r.done, err
 }
 
-// VerifySelected is Verify for the packs that RestoreSelected reads.
-func (p *Past) VerifySelected(ctx context.Context, from Storage, only Selection, read bool) error {
+// VerifySelected is Verify for the packs that Restore reads.
+func VerifySelected(ctx context.Context, p *Past, from Storage, only Selection, read bool) error {
 	packs := append(p.packsIn(orAllSlots(only.Slots)), packsOf(p.steps)...)
 	return verify(ctx, from, packs, read, func(int) {})
-}
-
-// HasChanges reports whether any recorded changes follow the backup.
-func (p *Past) HasChanges() bool { return len(packsOf(p.steps)) > 0 }
-
-func orAllSlots(slots shardmap.Arc) shardmap.Arc {
-	if slots == (shardmap.Arc{}) {
-		slots.To = shardmap.Slots
-	}
-	return slots
-}
-
-// packsIn returns the packs that may have records in the given slots.
-func (m *Manifest) packsIn(slots shardmap.Arc) (packs []Pack) {
-	for _, r := range m.Ranges {
-		if slots.Overlaps(shardmap.Arc{From: shardmap.Slot(r.From), To: shardmap.Slot(r.To)}) {
-			packs = append(packs, r.Packs...)
-		}
-	}
-	return slices.DeleteFunc(packs, func(p Pack) bool { return p.isIndex() && !slots.Contains(shardmap.Slot(p.Slot)) })
 }
 
 // restoring is a restore under way.

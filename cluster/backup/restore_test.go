@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -66,10 +65,11 @@ func TestSelectedKeysAreWrittenOnceWithTheirFinalValue(t *testing.T) {
 				return !strings.HasPrefix(key, prefix) || !slots.Contains(shardmap.SlotOf([]byte(key)))
 			})
 			got := &writeOnce{memory: newMemory(1)}
-			r := newRestoring(t.Context(), storage, nil, got, RestoreOptions{Only: Selection{Prefix: []byte(prefix), Slots: slots}, Progress: func(int) {}})
-			l.must(r.run(t.Context(), p, l.rng.IntN(40*indexEntryBytes)))
-			if len(got.records) != len(want) || int(r.done.Records) != len(want) {
-				t.Fatalf("%q in %v: %d keys, reported as %d; want %d", prefix, slots, len(got.records), r.done.Records, len(want))
+			o := RestoreOptions{Only: Selection{Prefix: []byte(prefix), Slots: slots}, IndexBytes: 1 + l.rng.IntN(40*indexEntryBytes)}
+			done, err := Restore(t.Context(), p, storage, nil, got, o)
+			l.must(err)
+			if len(got.records) != len(want) || int(done.Records) != len(want) {
+				t.Fatalf("%q in %v: %d keys, reported as %d; want %d", prefix, slots, len(got.records), done.Records, len(want))
 			}
 			for key, w := range want {
 				if g := got.records[key]; string(g.GetValue()) != w.value || (g.GetExpires() == 0) != w.expires.IsZero() {
@@ -92,22 +92,12 @@ func TestAResumedRestoreRemovesWhatWasDeletedSince(t *testing.T) {
 		for i := range 10 {
 			fresh := newMemory(1)
 			for _, to := range []*memory{fresh, resumed} {
-				_, err := at(float64(i)/10).Restore(t.Context(), storage, nil, to, func(int) {})
+				_, err := Restore(t.Context(), at(float64(i)/10), storage, nil, to, RestoreOptions{})
 				l.must(err)
 			}
 			same(t, resumed, fresh)
 		}
 	})
-}
-
-func TestTheChangeIndexStaysWithinItsLimit(t *testing.T) {
-	index := newChangeIndex(Selection{Slots: shardmap.Arc{To: shardmap.Slots}}, 100*indexEntryBytes)
-	for n := range int64(5000) {
-		index.add(n+1, &kvv1.Change{Kind: kvv1.ChangeKind_CHANGE_KIND_PUT, Key: []byte{byte(n), byte(n >> 8)}})
-	}
-	if n := len(index.keys); n < 25 || n > 100 {
-		t.Errorf("%d keys in slots %v, want 25 to 100", n, index.Slots)
-	}
 }
 
 func TestSlotsAreRestoredDespiteDamageElsewhere(t *testing.T) {
@@ -118,11 +108,11 @@ func TestSlotsAreRestoredDespiteDamageElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	only := Selection{Slots: shardmap.Arc{To: shardmap.Slots / 2}}
-	if done, err := p.RestoreSelected(t.Context(), storage, nil, only, newMemory(1), func(int) {}); err != nil || done.Records == 0 {
+	if done, err := Restore(t.Context(), p, storage, nil, newMemory(1), RestoreOptions{Only: only}); err != nil || done.Records == 0 {
 		t.Errorf("the intact slots: %+v, %v", done, err)
 	}
 	only.Slots.To++
-	done, err := p.RestoreSelected(t.Context(), storage, nil, only, newMemory(1), func(int) {})
+	done, err := Restore(t.Context(), p, storage, nil, newMemory(1), RestoreOptions{Only: only})
 	if _, damaged := errors.AsType[*DamagedError](err); !damaged || done.Records > 0 {
 		t.Errorf("one slot more: %+v, %v", done, err)
 	}

@@ -5,9 +5,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"slices"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -52,41 +49,6 @@ func (f *follower) resume(ctx context.Context, cluster Cluster) error {
 	f.continueAfter(last)
 	f.timeline = max(last.Timeline, earlier.timeline())
 	return nil
-}
-
-// findLastSegment returns the newest readable segment of a cluster, however old it is, or nil.
-func findLastSegment(ctx context.Context, from Storage, cluster string) (*Segment, error) {
-	objects, err := listOwn(ctx, from, segmentPrefix)
-	if err != nil {
-		return nil, err
-	}
-	return lastSegmentAmong(ctx, from, objects, cluster)
-}
-
-// lastSegmentAmong is findLastSegment for a sorted listing, which it reverses.
-func lastSegmentAmong(ctx context.Context, from Storage, objects []Object, cluster string) (*Segment, error) {
-	slices.Reverse(objects)
-	for batch := range slices.Chunk(objects, segmentsAtOnce) {
-		segments := make([]*Segment, len(batch))
-		var loading errgroup.Group
-		for i, o := range batch {
-			loading.Go(func() (err error) {
-				segments[i], err = loadSegment(ctx, from, idOf(o.Name))
-				if isDamage(err) || errors.Is(err, fs.ErrNotExist) {
-					return nil
-				}
-				return err
-			})
-		}
-		if err := loading.Wait(); err != nil {
-			return nil, err
-		}
-		if i := slices.IndexFunc(segments, func(s *Segment) bool { return s != nil && s.ClusterID == cluster }); i >= 0 {
-			segments[i].redate(batch[i].Modified, Latest)
-			return segments[i], nil
-		}
-	}
-	return nil, nil
 }
 
 // errRewound ends a watch whose follower has returned to a stored position.

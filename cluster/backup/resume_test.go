@@ -237,7 +237,7 @@ func TestBS10_ABackupAfterARollbackGetsNoLostChanges(t *testing.T) {
 		p, err := w.find(lost)
 		w.must(err)
 		got := newMemory(1)
-		_, err = p.Restore(w.Context(), w.store, nil, got, func(int) {})
+		_, err = Restore(w.Context(), p, w.store, nil, got, RestoreOptions{})
 		w.must(err)
 		same(w.T, got, &memory{records: was})
 	})

@@ -22,12 +22,6 @@ const probesAtOnce = 16
 
 var errRolledBack = errors.New("the cluster has lost writes that were already recorded")
 
-// ChangeID identifies a change set without revealing a key.
-type ChangeID struct {
-	Slot    shardmap.Slot `json:"slot"`
-	Version uint64        `json:"version"`
-}
-
 // lastChanges has the last recorded change of each shard.
 type lastChanges struct {
 	all     []ChangeID

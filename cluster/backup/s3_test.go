@@ -1,11 +1,8 @@
 package backup
 
 import (
-	"context"
-	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -67,17 +64,6 @@ func openBucket(t *testing.T) *S3 {
 	server := httptest.NewServer(b)
 	t.Cleanup(server.Close)
 	return openStore(t, server)
-}
-
-// dialOnly refuses to dial anything but the server, so that no test can reach a metadata service.
-func dialOnly(t *testing.T, server *httptest.Server) DialFunc {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		if own := server.Listener.Addr().String(); address != own {
-			t.Errorf("%s was dialled, and only %s may be", address, own)
-			return nil, fmt.Errorf("%s is out of bounds", address)
-		}
-		return (&net.Dialer{}).DialContext(ctx, network, address)
-	}
 }
 
 // openStore is the storage in a server's bucket. Whoever dials anybody else is refused.

@@ -20,6 +20,9 @@ import (
 	"github.com/aws/smithy-go/logging"
 )
 
+// S3Scheme starts the locations that are in an S3 bucket.
+const S3Scheme = "s3://"
+
 const (
 	// envCredentials chooses where S3 credentials come from: env, the default, or chain.
 	envCredentials = "RINGFORT_S3_CREDENTIALS"

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -15,13 +14,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/s3test"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
-
-// serve starts a server on loopback, and returns it with a dialer that reaches nothing else.
-func serve(t *testing.T, handler http.HandlerFunc) (*httptest.Server, DialFunc) {
-	server := httptest.NewServer(handler)
-	t.Cleanup(server.Close)
-	return server, dialOnly(t, server)
-}
 
 // Buckets with Object Lock retention refuse uploads without a checksum.
 func TestS3UploadsCarryContentMD5(t *testing.T) {

@@ -11,9 +11,6 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// S3Scheme starts the locations that are in an S3 bucket.
-const S3Scheme = "s3://"
-
 const (
 	maxLocationBytes = 800 // S3 allows 1,024 for a key
 	year             = 365 * 24 * time.Hour

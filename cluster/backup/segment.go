@@ -3,11 +3,17 @@ package backup
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+	"slices"
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -18,9 +24,11 @@ const (
 	// flushExtension takes the place of the other extensions in a segment with a change of the kind FLUSH.
 	flushExtension = 3 * extension
 
-	segmentPrefix = "changes/"
-	segmentTime   = "20060102T150405.000000Z"
+	segmentTime = "20060102T150405.000000Z"
 )
+
+// segmentBytes of changes, and at most one set more, make a segment.
+const segmentBytes = 4 << 20
 
 // Segment says where changes are that followed a backup, or another segment.
 type Segment struct {
@@ -130,4 +138,52 @@ func packsOf(segments []*Segment) (all []Pack) {
 		all = append(all, s.Packs...)
 	}
 	return all
+}
+
+// findLastSegment returns the newest readable segment of a cluster, however old it is, or nil.
+func findLastSegment(ctx context.Context, from Storage, cluster string) (*Segment, error) {
+	objects, err := listOwn(ctx, from, segmentPrefix)
+	if err != nil {
+		return nil, err
+	}
+	return lastSegmentAmong(ctx, from, objects, cluster)
+}
+
+// lastSegmentAmong is findLastSegment for a sorted listing, which it reverses.
+func lastSegmentAmong(ctx context.Context, from Storage, objects []Object, cluster string) (*Segment, error) {
+	slices.Reverse(objects)
+	for batch := range slices.Chunk(objects, segmentsAtOnce) {
+		segments := make([]*Segment, len(batch))
+		var loading errgroup.Group
+		for i, o := range batch {
+			loading.Go(func() (err error) {
+				segments[i], err = loadSegment(ctx, from, idOf(o.Name))
+				if isDamage(err) || errors.Is(err, fs.ErrNotExist) {
+					return nil
+				}
+				return err
+			})
+		}
+		if err := loading.Wait(); err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(segments, func(s *Segment) bool { return s != nil && s.ClusterID == cluster }); i >= 0 {
+			segments[i].redate(batch[i].Modified, Latest)
+			return segments[i], nil
+		}
+	}
+	return nil, nil
+}
+
+// ChangeID identifies a change set without revealing a key.
+type ChangeID struct {
+	Slot    shardmap.Slot `json:"slot"`
+	Version uint64        `json:"version"`
+}
+
+func (s *Segment) packBytes() (total int64) {
+	for _, pack := range s.Packs {
+		total += pack.Bytes
+	}
+	return total
 }

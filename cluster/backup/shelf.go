@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -11,8 +12,7 @@ import (
 const (
 	// reusable is how young a pack must be that no backup names, to become part of one. Prune leaves
 	// those alone that are younger than orphanAge: longer than that and the longest backup.
-	reusable  = 12 * time.Hour
-	orphanAge = 48 * time.Hour
+	reusable = 12 * time.Hour
 )
 
 // shelf is one directory of packs, as a backup finds it. It is not changed by what the backup writes.
@@ -71,9 +71,6 @@ func (s *shelf) doomed(p *Pack) bool {
 	return found && s.now.Sub(modified) > orphanAge-reusable
 }
 
-// skippedFrame is an empty frame that zstd passes over. It gives a pack another name.
-const skippedFrame = "\x50\x2a\x4d\x18\x00\x00\x00\x00"
-
 // packDir is one directory of packs, as a task writes to it. Its shelf may be in another process.
 type packDir struct {
 	to       Storage
@@ -130,4 +127,18 @@ func (d *packDir) store(ctx context.Context, pack *Pack, data []byte, padding st
 		return pack.Bytes, d.to.Put(ctx, receiptName(d.receipts, pack), nil)
 	}
 	return pack.Bytes, nil
+}
+
+// readReceipts finds the packs that they name, and that can be used.
+func (s *shelf) readReceipts(listed []Object) {
+	for _, o := range listed {
+		rest, ours := strings.CutPrefix(o.Name, s.receipts)
+		parts := strings.Split(rest, "-")
+		if !ours || len(parts) != 3 {
+			continue
+		}
+		if p := (Pack{Of: parts[0], SHA256: parts[1], Bytes: s.there[packPrefix+parts[1]]}); receiptName(s.receipts, &p) == o.Name {
+			s.same[p.Of] = p
+		}
+	}
 }

@@ -40,31 +40,6 @@ type SiteInfo struct {
 // SiteFunc returns the current description of a cluster, and its users and roles.
 type SiteFunc func() (SiteInfo, *adminv1.AccessTable)
 
-// describeSite completes a segment. Only the first one with a version of the users and roles has their table.
-func (f *follower) describeSite(s *Segment, key recipients) error {
-	if f.o.Site == nil {
-		return nil
-	}
-	if f.next != nil && f.next.at.within(positionOf(f.at)) {
-		f.reachedSite = f.next.site
-	}
-	info, table := f.o.Site()
-	info.Final = info.Final && info.Epoch == f.reachedSite.Epoch
-	info.Epoch, info.Every = f.reachedSite.Epoch, f.o.Every
-	info.ListsNewest = f.listsNewest()
-	s.Site = &info
-	if info.AccessVersion == f.storedAccess {
-		return nil
-	}
-	return s.storeAccess(table, key)
-}
-
-// repeatsReplacement reports whether a segment would only give a replaced cluster's data a later date.
-func (f *follower) repeatsReplacement(s *Segment) bool {
-	return f.raw.Len() == 0 && s.Site != nil && s.Site.Successor != "" &&
-		f.idle != nil && f.idle.Site != nil && f.idle.Site.Successor == s.Site.Successor
-}
-
 // CheckNotSource keeps a former standby from adding its backups to those of the cluster that it followed.
 func CheckNotSource(ctx context.Context, location Storage, source string) error {
 	if source == "" {

@@ -1,13 +1,6 @@
 package backup
 
-import (
-	"context"
-	"sync"
-	"time"
-
-	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/database"
-)
+import "github.com/ringfort/ringfort/internal/database"
 
 // Sizes are the lengths of a key and of a value or element, as max-key-bytes and max-value-bytes count them.
 type Sizes struct {
@@ -27,56 +20,3 @@ func (s *Sizes) raise(to Sizes) { s.Key, s.Value = max(s.Key, to.Key), max(s.Val
 func sizesOf(key, value []byte) Sizes {
 	return Sizes{len(database.Key(stored(string(key)))), len(value)}
 }
-
-// RequiredLimits returns the limits of a target, raised as far as RestoreSelected needs. It reads the packs
-// unless the manifest and the segments show that the limits suffice.
-func (p *Past) RequiredLimits(ctx context.Context, from Storage, keys Keys, only Selection, limits Sizes, rules collection.Rules, progress func(int)) (Sizes, error) {
-	if p.knownToFit(Sizes{limits.Key - only.growth(), limits.Value}) {
-		return limits, nil
-	}
-	g := &gauge{rules: rules, largest: limits}
-	_, err := p.RestoreSelected(ctx, from, keys, only, g, progress)
-	return g.largest, err
-}
-
-func (p *Past) knownToFit(limits Sizes) bool {
-	fit := func(packs []Pack, largest Sizes) bool {
-		return len(packs) == 0 || largest.known() && largest.Within(limits)
-	}
-	for _, r := range p.Ranges {
-		if !fit(r.Packs, r.Largest) {
-			return false
-		}
-	}
-	for _, s := range p.steps {
-		if !fit(s.Packs, s.Largest) {
-			return false
-		}
-	}
-	return true
-}
-
-// gauge is a CollectionTarget that only measures what it is given.
-type gauge struct {
-	rules   collection.Rules // of the target
-	mu      sync.Mutex
-	largest Sizes
-}
-
-func (g *gauge) measure(key string, valueBytes int) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.largest.raise(Sizes{len(database.Key(stored(key))), valueBytes})
-}
-
-func (g *gauge) Put(_ context.Context, key string, value []byte, _ time.Duration) error {
-	g.measure(key, len(value))
-	return nil
-}
-
-func (g *gauge) Patch(_ context.Context, key string, patch collection.Patch, _ time.Duration, _ uint64) (uint64, error) {
-	g.measure(key, g.rules.ValueLimitFor(patch.Largest()))
-	return 0, nil
-}
-
-func (*gauge) Delete(context.Context, string) error { return nil }

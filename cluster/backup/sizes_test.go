@@ -15,7 +15,7 @@ func TestRequiredLimitsReadsPacksOnlyIfTheyMightNotFit(t *testing.T) {
 	check := func(limits Sizes, wantRead bool) {
 		t.Helper()
 		read := false
-		got, err := past.RequiredLimits(t.Context(), store, nil, Selection{}, limits, collection.Rules5, func(int) { read = true })
+		got, err := RequiredLimits(t.Context(), past, store, nil, Selection{}, limits, collection.Rules5, func(int) { read = true })
 		if err != nil || got != exact || read != wantRead {
 			t.Errorf("with the limits %v: got %v, %v; read the packs: %t", limits, got, err, read)
 		}

@@ -190,3 +190,20 @@ func (c *Catalog) usesSlots(ctx context.Context) (bool, error) {
 	markers, err := c.from.List(ctx, markerPrefix)
 	return len(markers) > 0, err
 }
+
+func orAllSlots(slots shardmap.Arc) shardmap.Arc {
+	if slots == (shardmap.Arc{}) {
+		slots.To = shardmap.Slots
+	}
+	return slots
+}
+
+// packsIn returns the packs that may have records in the given slots.
+func (m *Manifest) packsIn(slots shardmap.Arc) (packs []Pack) {
+	for _, r := range m.Ranges {
+		if slots.Overlaps(shardmap.Arc{From: shardmap.Slot(r.From), To: shardmap.Slot(r.To)}) {
+			packs = append(packs, r.Packs...)
+		}
+	}
+	return slices.DeleteFunc(packs, func(p Pack) bool { return p.isIndex() && !slots.Contains(shardmap.Slot(p.Slot)) })
+}

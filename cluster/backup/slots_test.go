@@ -127,7 +127,7 @@ func TestALargeBackupHasBoundedListingsAndWritesWhatIsNew(t *testing.T) {
 
 		got, slot := newMemory(1), shardmap.SlotOf([]byte("{5}"))
 		only := Selection{Slots: shardmap.Arc{From: slot, To: slot + 1}}
-		_, err := (&Past{Manifest: first.Manifest}).RestoreSelected(l.Context(), l.storage, nil, only, got, func(int) {})
+		_, err := Restore(l.Context(), &Past{Manifest: first.Manifest}, l.storage, nil, got, RestoreOptions{Only: only})
 		if err != nil || len(got.records) != keysPerSlot || len(first.packsIn(only.Slots)) != 1 {
 			t.Errorf("one slot has %d keys: %v", len(got.records), err)
 		}
@@ -155,7 +155,7 @@ func TestDamageInASlotDirectoryIsNamed(t *testing.T) {
 		}
 		l.storage.all[path.Dir(name)][name].data[0] ^= 1
 		named("verify --read", made.Verify(l.Context(), l.storage, true, func(int) {}))
-		_, err := made.Restore(l.Context(), l.storage, nil, newMemory(1), func(int) {})
+		_, err := Restore(l.Context(), &Past{Manifest: made.Manifest}, l.storage, nil, newMemory(1), RestoreOptions{})
 		named("restore", err)
 		delete(l.storage.all[path.Dir(name)], name)
 		named("verify", made.Verify(l.Context(), l.storage, false, func(int) {}))
@@ -301,7 +301,7 @@ func TestALargeEncryptedBackupResumesAndStaysEncrypted(t *testing.T) {
 			t.Errorf("without a key: %v", err)
 		}
 		made, got := l.backUp(), newMemory(1)
-		_, err := made.Restore(l.Context(), l.storage, Keys{key}, got, func(int) {})
+		_, err := Restore(l.Context(), &Past{Manifest: made.Manifest}, l.storage, Keys{key}, got, RestoreOptions{})
 		if err != nil || made.Written != 0 || len(l.storage.inSlots()) != largeSlots*keysPerSlot {
 			t.Errorf("%d bytes were written again, and %d objects are left: %v", made.Written, len(l.storage.inSlots()), err)
 		}

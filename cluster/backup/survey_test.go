@@ -236,7 +236,7 @@ func TestBS9_ARestoreFromAnExcerptHasTheChangesOfASecondRecordingWithASlowClock(
 			p, err := FindPast(t.Context(), from, &Manifest{ClusterID: "c"}, Latest)
 			first.must(err)
 			restored := newMemory(1)
-			_, err = p.Restore(t.Context(), from, nil, restored, func(int) {})
+			_, err = Restore(t.Context(), p, from, nil, restored, RestoreOptions{})
 			first.must(err)
 			first.checkState(restored, second.now)
 		}

@@ -13,6 +13,9 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
+// orphanAge is how old a pack that no backup names must be before Prune removes it.
+const orphanAge = 48 * time.Hour
+
 // maxFailedDeletes is the number of consecutive failures after which a store is taken to refuse all deletes.
 const maxFailedDeletes = 100
 

@@ -227,14 +227,14 @@ func (t *Tail) accept(a *Advance, s *Segment, unreadable error, now time.Time) e
 	// A late read underestimates the lead, so only new changes that are read at once can show that a clock
 	// has been corrected.
 	prompt := adds && len(s.Packs) > 0 && now.Sub(t.idleAt).Abs() < 2*clocksApart
-	if lead := s.lead(now); lead > c.Lead || prompt && lead < c.Lead-leadTolerance {
+	if lead := leadOf(s, now); lead > c.Lead || prompt && lead < c.Lead-leadTolerance {
 		c.Lead = lead
 	}
 	return nil
 }
 
-// lead returns how far the versions of a segment's cluster are at least ahead of a clock.
-func (s *Segment) lead(now time.Time) time.Duration {
+// leadOf returns how far the versions of a segment's cluster are at least ahead of a clock.
+func leadOf(s *Segment, now time.Time) time.Duration {
 	newest := timeOf(positionOf(s.To).newest())
 	if !s.TimeAgreed {
 		return max(0, newest.Sub(now))
@@ -406,4 +406,12 @@ func (c *Cursor) NewerBackup(ctx context.Context, from Storage) (string, error) 
 		return m.ID, nil
 	}
 	return "", err
+}
+
+// Fate returns that of the cursor's cluster.
+func (c *Cursor) Fate() Fate {
+	if c.Final() {
+		return c.Site.fate(Interval{Latest, Latest})
+	}
+	return c.Site.fate(Interval{c.Until, c.Until.Add(2 * clocksApart)})
 }

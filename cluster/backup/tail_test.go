@@ -25,7 +25,7 @@ func TestSB2_AMomentWithHalfATransactionIsHeldBack(t *testing.T) {
 		{[]client.Changes{put(20, 1, "b")}, "a@10 a@12 b@20"},
 	} {
 		primary.receive(step.recorded...)
-		primary.moment = positionOf(primary.at)
+		primary.MarkMoment()
 		primary.segment()
 		advance, err := tail.Next(t.Context(), cursor, tape.now, true)
 		if err != nil || advance == nil {

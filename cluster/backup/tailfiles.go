@@ -109,7 +109,7 @@ func (f *tailFiles) pollOnce(ctx context.Context, c *Cursor, now time.Time, mayH
 
 func (f *tailFiles) list(ctx context.Context, c *Cursor, now time.Time, mayHint bool) error {
 	if mayHint {
-		if ids := newestSince(ctx, f.Storage, c); ids != nil {
+		if ids := newestSince(ctx, f.Storage, c.Cluster, c.Last); ids != nil {
 			f.listed, f.hinted = ids, true
 			return nil
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -26,18 +25,6 @@ type ClusterTarget struct {
 
 // ErrUnfinished marks a failed Patch that has already replaced the key's previous value.
 var ErrUnfinished = errors.New("refuses commands until it is written again or deleted")
-
-// stored translates a key that began with the marker of the databases before they existed.
-func stored(key string) string {
-	if !needsTranslation(key) {
-		return key
-	}
-	return string(database.Number(0).Store([]byte(key)))
-}
-
-func needsTranslation[K string | []byte](key K) bool {
-	return database.Marked(key) && !database.Valid([]byte(key))
-}
 
 // acceptedTTL raises the remaining time of a key that is about to expire to the client's minimum.
 func acceptedTTL(left time.Duration) time.Duration {

@@ -113,7 +113,7 @@ func TestAnEncryptedBackupThatWasCutShortGoesOn(t *testing.T) {
 			t.Errorf("%d objects are left over", surplus)
 		}
 		got := newMemory(1)
-		if _, err := made.Restore(t.Context(), storage, Keys{next.key}, got, func(int) {}); err != nil {
+		if _, err := Restore(t.Context(), &Past{Manifest: made.Manifest}, storage, Keys{next.key}, got, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		same(t, got, m)

@@ -63,7 +63,7 @@ func (r *restoring) wholeTxns(ctx context.Context, p *Past, tableBytes int) (lim
 	if p.PartialTxns {
 		return limits, false, nil
 	}
-	unaware := p.unawareUntil()
+	unaware := unawareUntil(p)
 	for {
 		// needed covers the transactions that were whole when a table forgot them. If a limit
 		// has dropped below it since, they must be read again.
@@ -91,17 +91,6 @@ func (r *restoring) wholeTxns(ctx context.Context, p *Past, tableBytes int) (lim
 
 func hasTxns(s *Segment) bool { return baseFormat(s.Format) == txnFormat }
 
-// unawareUntil returns the version up to which a transaction may have parts that an older follower
-// recorded as ordinary changes, or 0 if there was no such follower.
-func (p *Past) unawareUntil() (version uint64) {
-	for _, s := range p.steps {
-		if !s.TxnAware && len(s.Packs) > 0 {
-			version = max(version, positionOf(s.To).newest()+uint64(unawareMargin.Microseconds()))
-		}
-	}
-	return version
-}
-
 // ranTxns looks for signs of cross-slot transactions. The only one that an older follower leaves is
 // a change set with a put and several slots.
 func (r *restoring) ranTxns(ctx context.Context, p *Past) (found bool, err error) {
@@ -120,4 +109,15 @@ func slotsOf(set *kvv1.ChangeSet) (slots []shardmap.Slot) {
 	}
 	slices.Sort(slots)
 	return slices.Compact(slots)
+}
+
+// unawareUntil returns the version up to which a transaction may have parts that an older follower
+// recorded as ordinary changes, or 0 if there was no such follower.
+func unawareUntil(p *Past) (version uint64) {
+	for _, s := range p.steps {
+		if !s.TxnAware && len(s.Packs) > 0 {
+			version = max(version, positionOf(s.To).newest()+uint64(unawareMargin.Microseconds()))
+		}
+	}
+	return version
 }

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/shardmap"
@@ -59,18 +57,12 @@ func quarterOf(key string) int { return int(slotOfKey(key)) / (shardmap.Slots / 
 type tape struct {
 	*testing.T
 	store Storage
-	z     *zstd.Encoder
 	now   time.Time
 	base  *Manifest
 }
 
 func newTape(t *testing.T) *tape {
-	z, err := newEncoder()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { z.Close() })
-	return &tape{T: t, store: newObjects(), z: z}
+	return &tape{T: t, store: newObjects()}
 }
 
 func (t *tape) must(err error) {
@@ -101,18 +93,19 @@ func (t *tape) backUp(records map[string]*adminv1.CutRecord, versions [quarters]
 	t.base = made.Manifest
 }
 
-// recorder is a follower that receives and writes when the test says so.
+// recorder is a recording that receives and writes when the test says so.
 type recorder struct {
-	*follower
+	Manual
 	tape     *tape
 	versions [quarters]uint64
 }
 
 func (t *tape) follow(from [quarters]uint64) *recorder {
 	now := func() time.Time { t.now = t.now.Add(time.Second); return t.now }
-	start := tokenOf(t.T, from[:])
-	o := FollowOptions{ClusterID: "c", Now: now, Options: Options{keyring: &keyring{}}}
-	return &recorder{&follower{to: t.store, z: t.z, o: o, auditor: &auditor{}, from: start, at: start}, t, from}
+	m, err := NewManual(t.store, "c", tokenOf(t.T, from[:]), now)
+	t.must(err)
+	t.Cleanup(func() { t.must(m.Close()) })
+	return &recorder{m, t, from}
 }
 
 // receive takes change sets, each of which lies in one quarter.
@@ -120,16 +113,14 @@ func (r *recorder) receive(sets ...client.Changes) {
 	for _, ch := range sets {
 		r.versions[quarterOf(ch.Events[0].Key)] = ch.Version
 		ch.Token = tokenOf(r.tape.T, r.versions[:])
-		r.tape.must(r.take(r.tape.Context(), ch))
+		r.tape.must(r.Take(r.tape.Context(), ch))
 	}
 }
 
 // segment writes one with the given sets, and returns it.
 func (r *recorder) segment(sets ...client.Changes) *Segment {
 	r.receive(sets...)
-	r.until = time.UnixMicro(int64(slices.Max(r.versions[:])))
-	r.tape.must(r.write(r.tape.Context()))
-	s, err := loadSegment(r.tape.Context(), r.to, r.previous)
+	s, err := r.Write(r.tape.Context(), time.UnixMicro(int64(slices.Max(r.versions[:]))))
 	r.tape.must(err)
 	return s
 }
@@ -140,10 +131,8 @@ func (r *recorder) oldSegment(sets ...client.Changes) {
 		r.receive(client.Changes{Version: ch.Version, Events: ch.Events})
 	}
 	s := r.segment()
-	r.tape.must(r.to.Delete(r.tape.Context(), segmentPrefix+s.ID+manifestSuffix))
 	s.TxnAware = false
-	r.tape.must(s.write(r.tape.Context(), r.to, r.written))
-	r.previous = s.ID
+	r.tape.must(r.Replace(r.tape.Context(), s))
 }
 
 func (t *tape) past(at time.Time) *Past {
@@ -276,12 +265,13 @@ func TestTransactionsAreRestoredWhole(t *testing.T) {
 			only := Selection{Prefix: []byte([]string{"", "1"}[m.rng.IntN(2)]), Slots: shardmap.Arc{From: shardmap.Slot(m.rng.IntN(2) * 5000), To: shardmap.Slots}}
 			maps.DeleteFunc(want, func(key string, _ *adminv1.CutRecord) bool { return !only.has([]byte(key)) })
 			got := newMemory(1)
-			r := newRestoring(t.Context(), tape.store, nil, got, RestoreOptions{Only: only, Progress: func(int) {}})
-			tape.must(r.run(t.Context(), tape.past(at), []int{maxIndexBytes, 16 * txnBytes}[m.rng.IntN(2)]))
+			o := RestoreOptions{Only: only, IndexBytes: []int{0, 16 * txnBytes}[m.rng.IntN(2)]}
+			done, err := Restore(t.Context(), tape.past(at), tape.store, nil, got, o)
+			tape.must(err)
 			if same(t, got, &memory{records: want}); t.Failed() {
 				t.Fatalf("at %d; repeat with -model.seed=%d -model.runs=1", at.UnixMicro(), seed)
 			}
-			wentBack += uint64(min(1, r.done.Txns.Omitted))
+			wentBack += uint64(min(1, done.Txns.Omitted))
 		}
 	}
 	if runs >= 10 && wentBack < runs {
@@ -355,7 +345,7 @@ func TestWhatARestoreReportsAboutTransactions(t *testing.T) {
 			tc.record(tape.follow([quarters]uint64{}))
 			p := tape.past(time.UnixMicro(tc.at))
 			p.PartialTxns = tc.partial
-			done, err := p.RestoreSelected(t.Context(), tape.store, nil, Selection{Prefix: []byte(tc.prefix)}, got, func(int) {})
+			done, err := Restore(t.Context(), p, tape.store, nil, got, RestoreOptions{Only: Selection{Prefix: []byte(tc.prefix)}})
 			tape.must(err)
 			var keys []string
 			for _, key := range slices.Sorted(maps.Keys(got.records)) {

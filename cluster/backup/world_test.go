@@ -364,7 +364,7 @@ func (w *world) restores(at time.Time, keys Keys) {
 func (w *world) yields(p *Past, at time.Time, keys Keys) {
 	w.Helper()
 	got := newMemory(1)
-	_, err := p.Restore(w.Context(), w.store, keys, got, func(int) {})
+	_, err := Restore(w.Context(), p, w.store, keys, got, RestoreOptions{})
 	w.must(err)
 	same(w.T, got, &memory{records: w.cluster.state(at)})
 }

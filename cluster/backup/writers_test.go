@@ -47,6 +47,7 @@ type member struct {
 	delay  time.Duration                              // of the answers to it
 	pause  time.Duration                              // for clients, after each page
 	puts   atomic.Int64
+	read   Reader
 }
 
 // withCrew has two shards per node, each of which is two ranges. An indexed crew has 32 slots with keys.
@@ -68,7 +69,11 @@ func withCrew(t *testing.T, nodes int, indexed bool, test func(*crew)) {
 		for range nodes {
 			m := &member{crew: c, sees: c.storage, before: func(context.Context, string) error { return nil }}
 			rest := func(ctx context.Context, _ time.Duration) { _ = clock.Sleep(ctx, m.pause) }
-			m.worker = NewWorker(WorkerOptions{Open: m.open, Read: c.Read, Rest: rest, Clock: clock.NewVirtual()})
+			m.read = c.Read
+			read := func(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {
+				return m.read(ctx, cut, of, after)
+			}
+			m.worker = NewWorker(WorkerOptions{Open: m.open, Read: read, Rest: rest, Clock: clock.NewVirtual()})
 			c.members = append(c.members, m)
 		}
 		test(c)
@@ -87,7 +92,7 @@ func (c *crew) backUp(to Storage, keys ...age.Identity) *Created {
 	c.Helper()
 	made := c.create(c.T, to, c.options)
 	got := newMemory(1)
-	if _, err := made.Restore(c.Context(), c.storage, keys, got, func(int) {}); err != nil {
+	if _, err := Restore(c.Context(), &Past{Manifest: made.Manifest}, c.storage, keys, got, RestoreOptions{}); err != nil {
 		c.Fatal(err)
 	}
 	same(c.T, got, c.memory)
@@ -360,7 +365,7 @@ func TestWritersWhoseReadsHangAreGivenUp(t *testing.T) {
 	withCrew(t, 2, false, func(c *crew) {
 		released := make(chan struct{})
 		defer close(released)
-		c.members[0].worker.o.Read = func(context.Context, []byte, *adminv1.CutShard, []byte) (*adminv1.ReadCutResponse, error) {
+		c.members[0].read = func(context.Context, []byte, *adminv1.CutShard, []byte) (*adminv1.ReadCutResponse, error) {
 			<-released
 			return nil, kverr.Closed
 		}

@@ -61,16 +61,16 @@ func (e Environment) Location(location string) (backup.Storage, error) {
 
 // ProcessEnvironment returns the environment of a real node, which may use memory bytes.
 func ProcessEnvironment(getenv func(string) string, memory uint64) Environment {
-	l := &locations{getenv: getenv, maxListed: max(minListed, int(memory/memoryPerObject))}
-	source := &locations{getenv: getenv, maxListed: l.maxListed}
+	l := &opener{getenv: getenv, maxListed: max(minListed, int(memory/memoryPerObject))}
+	source := &opener{getenv: getenv, maxListed: l.maxListed}
 	return Environment{Open: l.open, openSource: source.open, ToKey: strings.TrimSpace(getenv(EnvToKey)), KeyFile: getenv(EnvKeyFile), maxListed: l.maxListed}
 }
 
 // maxOpenLocations allows for the schedule, a request, and the earlier locations that a primary watches.
 const maxOpenLocations = 2 + MaxWatched
 
-// locations remembers the latest locations, and with them connections, credentials and blocked threads.
-type locations struct {
+// opener remembers the latest locations, and with them connections, credentials and blocked threads.
+type opener struct {
 	getenv    func(string) string
 	maxListed int
 
@@ -83,7 +83,7 @@ type openLocation struct {
 	storage backup.Storage
 }
 
-func (l *locations) open(name string) (_ backup.Storage, err error) {
+func (l *opener) open(name string) (_ backup.Storage, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	used := openLocation{name: name}
@@ -98,7 +98,7 @@ func (l *locations) open(name string) (_ backup.Storage, err error) {
 	return used.storage, nil
 }
 
-func (l *locations) connect(name string) (backup.Storage, error) {
+func (l *opener) connect(name string) (backup.Storage, error) {
 	switch {
 	case strings.HasPrefix(name, backup.S3Scheme):
 		bucket, err := backup.OpenS3(name, l.getenv, nil)

@@ -22,7 +22,7 @@ func TestADataDirectoryIsRefused(t *testing.T) {
 		refused["link/backups"] = true
 	}
 	for name, want := range refused {
-		to, err := new(locations).open(filepath.Join(root, name))
+		to, err := new(opener).open(filepath.Join(root, name))
 		if err == nil {
 			err = to.Put(t.Context(), "object", nil)
 		}
@@ -33,7 +33,7 @@ func TestADataDirectoryIsRefused(t *testing.T) {
 }
 
 func TestADirectoryNeedsItsParent(t *testing.T) {
-	to, err := new(locations).open(filepath.Join(t.TempDir(), "mistyped", "backups"))
+	to, err := new(opener).open(filepath.Join(t.TempDir(), "mistyped", "backups"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestADirectoryNeedsItsParent(t *testing.T) {
 }
 
 func TestListingsAreBounded(t *testing.T) {
-	to, err := (&locations{maxListed: 2}).open(t.TempDir())
+	to, err := (&opener{maxListed: 2}).open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -60,11 +60,11 @@ func (t *task) finishCancellation(ctx context.Context, began time.Time, force bo
 
 // withArbiter makes a brief use of one of the watched locations, if the cluster has that many.
 func (t *task) withArbiter(ctx context.Context, i int, use func(context.Context, *backup.Arbiter) error) error {
-	locations := backupjob.WatchedLocations(t.o.Backups.Held())
-	if i >= len(locations) {
+	watched := backupjob.WatchedLocations(t.o.Backups.Held())
+	if i >= len(watched) {
 		return errNotRecorded
 	}
-	return t.useLocation(ctx, locations[i], noticeTimeout, use)
+	return t.useLocation(ctx, watched[i], noticeTimeout, use)
 }
 
 func (t *task) useLocation(ctx context.Context, location string, timeout time.Duration, use func(context.Context, *backup.Arbiter) error) error {

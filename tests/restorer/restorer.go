@@ -150,7 +150,7 @@ func (r *Restorer) restore(ctx context.Context, past *backup.Past, part *sharedr
 	defer kv.Close() // its writes have ended
 	o := backup.RestoreOptions{Only: backup.Selection{Slots: part.Slots}, Resumed: part.Resumed, Rate: r.Rate, Progress: r.Progress}
 	part.Pace(&o)
-	return past.RestoreWith(ctx, r.from, nil, backup.ClusterTarget{Client: kv, Timeout: restoreTimeout, Resumed: part.Resumed}, o)
+	return backup.Restore(ctx, past, r.from, nil, backup.ClusterTarget{Client: kv, Timeout: restoreTimeout, Resumed: part.Resumed}, o)
 }
 
 func (r *Restorer) count(ctx context.Context, slots shardmap.Arc) (uint64, error) {

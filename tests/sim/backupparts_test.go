@@ -265,7 +265,7 @@ func (p *backupParts) checkBackups() {
 		last, err = backup.Load(ctx, &p.bucket, e.ID)
 		p.must(err)
 		got := &restoredValues{values: make(map[string]string)}
-		_, err = last.Restore(ctx, &p.bucket, p.keys, got, func(int) {})
+		_, err = backup.Restore(ctx, &backup.Past{Manifest: last}, &p.bucket, p.keys, got, backup.RestoreOptions{})
 		p.must(err)
 		if err := p.ledger.check(got.values, last.Time); err != nil || last.ToKey != p.toKey {
 			p.t.Errorf("backup %s, encrypted for %q: %v", e.ID, last.ToKey, err)

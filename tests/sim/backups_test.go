@@ -199,7 +199,7 @@ func (b *scheduledBackups) checkRestores() {
 
 func (b *scheduledBackups) checkRestore(past *backup.Past, at time.Time) {
 	var got restoredKeys
-	_, err := past.Restore(b.t.Context(), &b.bucket, nil, &got, func(int) {})
+	_, err := backup.Restore(b.t.Context(), past, &b.bucket, nil, &got, backup.RestoreOptions{})
 	b.must(err)
 	for n, when := range b.acknowledged {
 		_, found := got.keys.Load(strconv.Itoa(n))

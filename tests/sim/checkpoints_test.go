@@ -110,8 +110,7 @@ func (r *resumedRestore) attempt(ctx context.Context, checkpoint *backup.Checkpo
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		done, err = r.past.RestoreWith(ctx, &r.cluster.Bucket, nil, backup.ClusterTarget{Client: r.kv, Timeout: time.Minute, Resumed: true},
-			backup.RestoreOptions{Checkpoint: checkpoint, Resumed: true, Rate: 6000, Progress: func(int) {}})
+		done, err = backup.Restore(ctx, r.past, &r.cluster.Bucket, nil, backup.ClusterTarget{Client: r.kv, Timeout: time.Minute, Resumed: true}, backup.RestoreOptions{Checkpoint: checkpoint, Resumed: true, Rate: 6000, Progress: func(int) {}})
 	}()
 	time.Sleep(between(r.rng, 2*time.Second, 5*time.Second))
 	fault()

@@ -112,7 +112,7 @@ func (b *queueBackups) restore(past *backup.Past, at time.Time) (elements int) {
 	if reply, err := redis.Do(b.t.Context(), "FLUSHALL"); err != nil || reply.Text != "OK" {
 		b.t.Fatalf("FLUSHALL: %v, %v", reply, err)
 	}
-	restored, err := past.Restore(b.t.Context(), &b.bucket, nil, backup.ClusterTarget{Client: b.kv, Timeout: time.Minute}, func(int) {})
+	restored, err := backup.Restore(b.t.Context(), past, &b.bucket, nil, backup.ClusterTarget{Client: b.kv, Timeout: time.Minute}, backup.RestoreOptions{})
 	b.must(err)
 	return b.compare(fmt.Sprintf("backup %s (with changes: %t, %+v)", past.ID, past.HasChanges(), restored), at)
 }

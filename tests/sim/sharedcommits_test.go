@@ -187,7 +187,7 @@ func (s *sharedCommits) restoreWithinCommits(jobs map[int]watchedJob) {
 		past, err := backup.FindPast(ctx, &s.bucket, e.Manifest, timeOfVersion(jobs[id].whole))
 		s.must(err)
 		s.ask("FLUSHALL")
-		_, err = past.Restore(ctx, &s.bucket, nil, backup.ClusterTarget{Client: s.kv, Timeout: time.Minute}, func(int) {})
+		_, err = backup.Restore(ctx, past, &s.bucket, nil, backup.ClusterTarget{Client: s.kv, Timeout: time.Minute}, backup.RestoreOptions{})
 		s.must(err)
 		want := id // unless an earlier job became whole later
 		for earlier, j := range jobs {

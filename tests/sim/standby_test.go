@@ -229,7 +229,7 @@ func (s *site) restoreLatest(t *testing.T, location backup.Storage) sites.Conten
 	past, err := backup.FindPast(ctx, location, newest, backup.Latest)
 	s.must(err)
 	past.LimitToOneMoment()
-	_, err = past.Restore(ctx, location, nil, backup.ClusterTarget{Client: kv, Timeout: time.Minute}, func(int) {})
+	_, err = backup.Restore(ctx, past, location, nil, backup.ClusterTarget{Client: kv, Timeout: time.Minute}, backup.RestoreOptions{})
 	s.must(err)
 	contents, err := sites.Read(ctx, kv)
 	s.must(err)

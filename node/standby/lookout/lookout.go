@@ -136,10 +136,10 @@ func (l *Lookout) watchLocked(location string) *watch {
 func (l *Lookout) takeDue() (due []*watch, pause time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	locations := l.locations()
-	maps.DeleteFunc(l.watches, func(location string, _ *watch) bool { return !slices.Contains(locations, location) })
+	watched := l.locations()
+	maps.DeleteFunc(l.watches, func(location string, _ *watch) bool { return !slices.Contains(watched, location) })
 	pause = Every
-	for _, location := range locations {
+	for _, location := range watched {
 		w := l.watchLocked(location)
 		if w == nil {
 			continue

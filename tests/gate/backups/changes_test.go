@@ -74,7 +74,7 @@ func (s *site) wantRestorable(moments ...moment) {
 		past, err := backup.FindPast(s.Context(), &s.shared, newest, m.at)
 		s.must(err)
 		var got keyList
-		_, err = past.Restore(s.Context(), &s.shared, nil, &got, func(int) {})
+		_, err = backup.Restore(s.Context(), past, &s.shared, nil, &got, backup.RestoreOptions{})
 		s.must(err)
 		slices.Sort(got.keys)
 		if !slices.Equal(got.keys, m.keys) {

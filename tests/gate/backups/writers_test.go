@@ -76,7 +76,7 @@ func (s *site) wantComplete(keys ...age.Identity) *backup.Manifest {
 	s.Helper()
 	m, err := backup.Find(s.Context(), &s.shared, "")
 	s.must(err)
-	restored, err := m.Restore(s.Context(), &s.shared, keys, discard{}, func(int) {})
+	restored, err := backup.Restore(s.Context(), &backup.Past{Manifest: m}, &s.shared, keys, discard{}, backup.RestoreOptions{})
 	if err != nil || restored.Records != 4 {
 		s.Fatalf("restored %d of 4 keys: %v", restored.Records, err)
 	}

@@ -88,7 +88,7 @@ func (c *cluster) restoreAll(from backup.Storage) {
 	ctx := c.within(time.Hour)
 	catalog, err := backup.OpenCatalog(ctx, from)
 	c.must(err)
-	restored, err := catalog.Entries()[0].Manifest.Restore(ctx, from, nil, backup.ClusterTarget{Client: c.client(), Timeout: time.Minute}, func(int) {})
+	restored, err := backup.Restore(ctx, &backup.Past{Manifest: catalog.Entries()[0].Manifest}, from, nil, backup.ClusterTarget{Client: c.client(), Timeout: time.Minute}, backup.RestoreOptions{})
 	if err != nil || restored.Records != int64(*bulkKeys) {
 		c.t.Fatalf("restored %d of %d keys: %v", restored.Records, *bulkKeys, err)
 	}

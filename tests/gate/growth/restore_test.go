@@ -51,7 +51,7 @@ func TestBulkRestoreHasNoSingleBottleneck(t *testing.T) {
 func (c *cluster) restoreAlone(from backup.Storage, past *backup.Past) {
 	process := c.NewProcess()
 	to := backup.ClusterTarget{Client: c.clientOf(process), Timeout: time.Minute}
-	restored, err := past.Restore(c.within(time.Hour), process.Location(from), nil, to, func(int) {})
+	restored, err := backup.Restore(c.within(time.Hour), past, process.Location(from), nil, to, backup.RestoreOptions{})
 	if err != nil || restored.Records != int64(*bulkKeys) {
 		c.t.Fatalf("restored %d of %d keys: %v", restored.Records, *bulkKeys, err)
 	}

@@ -191,7 +191,7 @@ func TestFL3_ABackupHasAFlushWholeOrNotAtAll(t *testing.T) {
 			})
 			catalog, err := backup.OpenCatalog(t.Context(), bucket)
 			c.must(err)
-			restored, err := catalog.Entries()[0].Manifest.Restore(t.Context(), bucket, nil, backup.ClusterTarget{Client: c.goClient(), Timeout: time.Minute}, func(int) {})
+			restored, err := backup.Restore(t.Context(), &backup.Past{Manifest: catalog.Entries()[0].Manifest}, bucket, nil, backup.ClusterTarget{Client: c.goClient(), Timeout: time.Minute}, backup.RestoreOptions{})
 			c.must(err)
 			if restored.Records != map[failpoint.Name]int64{failpoint.TxnPrepared: 2}[at] {
 				t.Errorf("a backup at %v has %d of 2 keys", at, restored.Records)

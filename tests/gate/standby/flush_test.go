@@ -64,7 +64,7 @@ func TestFL3_RestoresAreOnOneSideOfAFlush(t *testing.T) {
 			checks = append(checks, func(m *backup.Manifest) {
 				past, err := backup.FindPast(p.Context(), &p.location, m, at)
 				p.must(err)
-				p.must(errorOf(past.Restore(p.Context(), &p.location, nil, backup.ClusterTarget{Client: p.b.kv(), Timeout: time.Minute, Resumed: true}, func(int) {})))
+				p.must(errorOf(backup.Restore(p.Context(), past, &p.location, nil, backup.ClusterTarget{Client: p.b.kv(), Timeout: time.Minute, Resumed: true}, backup.RestoreOptions{})))
 				if err := want.Check(p.Context(), p.b.kv()); err != nil {
 					p.Errorf("after %s: %v", commands, err)
 				}

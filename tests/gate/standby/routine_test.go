@@ -311,7 +311,7 @@ func TestARestoreFetchesEachPackOnceAndAhead(t *testing.T) {
 		p.must(err)
 		past, err := backup.FindPast(p.Context(), from, newest, backup.Latest)
 		p.must(err)
-		p.must(errorOf(past.Restore(p.Context(), from, nil, backup.ClusterTarget{Client: p.b.kv(), Timeout: time.Minute}, func(int) {})))
+		p.must(errorOf(backup.Restore(p.Context(), past, from, nil, backup.ClusterTarget{Client: p.b.kv(), Timeout: time.Minute}, backup.RestoreOptions{})))
 		requests, roundTrips := int(from.Requests.Load()), int(time.Since(began)/from.Delay)
 		if p.Logf("%d segments: %d requests in %v", segments, requests, time.Since(began)); requests > 2*segments+50 || roundTrips > segments/4 {
 			p.Fail()

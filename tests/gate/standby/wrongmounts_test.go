@@ -93,9 +93,9 @@ func followFormerLocation(t *testing.T, beforeTheMove bool) {
 	var former sites.Mount
 	inPairWith(t, func(p *pair, o *nodetest.Options) {
 		former.Location = &sites.Copy{Source: &p.location}
-		locations := map[string]backup.Storage{"/former": &former, "/backups": &p.a.mount}
+		mounts := map[string]backup.Storage{"/former": &former, "/backups": &p.a.mount}
 		o.Backups = func(int) backupjob.Environment {
-			return backupjob.Environment{Open: func(name string) (backup.Storage, error) { return locations[name], nil }}
+			return backupjob.Environment{Open: func(name string) (backup.Storage, error) { return mounts[name], nil }}
 		}
 	}, func(p *pair) {
 		p.b.mount.Location = former.Location

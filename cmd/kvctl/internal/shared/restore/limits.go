@@ -65,7 +65,7 @@ func exceededLimits(ctx context.Context, env *cmdenv.Env, source *Source, only b
 	}
 	limits, rules := backup.Sizes{Key: key.Lowest, Value: value.Lowest}, collection.NewestRules
 	bar := env.Out.NewBar("checking", -1, true)
-	required, err := source.Past.RequiredLimits(ctx, source.storage, source.keys, only, limits, rules, bar.Add)
+	required, err := backup.RequiredLimits(ctx, source.Past, source.storage, source.keys, only, limits, rules, bar.Add)
 	bar.Finish()
 	if err != nil {
 		return nil, backups.ExplainDamage(err)

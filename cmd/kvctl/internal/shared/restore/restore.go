@@ -199,7 +199,7 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 	if source.part != nil {
 		source.part.Pace(&o)
 	}
-	done, err := source.Past.RestoreWith(ctx, source.storage, source.keys, to, o)
+	done, err := backup.Restore(ctx, source.Past, source.storage, source.keys, to, o)
 	stop()
 	bar.Finish()
 	noteCounts(env.Out, done, time.Since(began))

@@ -124,7 +124,7 @@ func (s *Source) Verify(ctx context.Context, only backup.Selection, read bool) e
 	if err := s.checkKeys(); err != nil {
 		return err
 	}
-	return backups.ExplainDamage(s.Past.VerifySelected(ctx, s.storage, only, read))
+	return backups.ExplainDamage(backup.VerifySelected(ctx, s.Past, s.storage, only, read))
 }
 
 func (s *Source) checkKeys() error {

@@ -326,7 +326,7 @@ func TestBK3_AnInterruptedRestoreIsCompletedByAnother(t *testing.T) {
 		manifest, err := backup.Load(ctx, backup.Dir(dir), id)
 		s.must(nil, err)
 		to := interrupted{backup.ClusterTarget{Client: s.kv, Timeout: time.Minute}}
-		if _, err := manifest.Restore(ctx, backup.Dir(dir), nil, to, func(int) {}); !errors.Is(err, exit.ErrInterrupted) {
+		if _, err := backup.Restore(ctx, &backup.Past{Manifest: manifest}, backup.Dir(dir), nil, to, backup.RestoreOptions{}); !errors.Is(err, exit.ErrInterrupted) {
 			t.Fatalf("the restore returns %v", err)
 		}
 		if _, err := s.redis("rpush q new"); !errors.Is(err, client.ErrWrongType) {

@@ -80,7 +80,7 @@ func restoreLatest(ctx context.Context, dir string, keys backup.Keys) (map[strin
 		return nil, err
 	}
 	restored := &restoredValues{values: make(map[string]string)}
-	_, err = past.Restore(ctx, from, keys, restored, func(int) {})
+	_, err = backup.Restore(ctx, past, from, keys, restored, backup.RestoreOptions{})
 	return restored.values, err
 }
 

@@ -3,8 +3,6 @@ package backup
 import (
 	"testing"
 	"time"
-
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 )
 
 func TestSB5_OnlyTheNewestSegmentConfirmsADemotion(t *testing.T) {
@@ -21,18 +19,6 @@ func TestSB5_OnlyTheNewestSegmentConfirmsADemotion(t *testing.T) {
 			if err != nil || a.To.Final() != (n != 2) || a.To.Manual != (n == 2 && site == nil) {
 				t.Errorf("%s: after %d segments, the cursor is %+v: %v", name, n, a.To, err)
 			}
-		}
-	}
-}
-
-func TestSB5_ASegmentIsFinalOnlyDuringItsDemotion(t *testing.T) {
-	reached := SiteInfo{Epoch: 7, Final: true}
-	for i, current := range []SiteInfo{reached, {Epoch: 8}, {Epoch: 9, Final: true}} {
-		f := follower{reachedSite: reached}
-		f.o.Site = func() (SiteInfo, *adminv1.AccessTable) { return current, nil }
-		var s Segment
-		if err := f.describeSite(&s, recipients{}); err != nil || s.Site.Final != (i == 0) || s.Site.Epoch != reached.Epoch {
-			t.Errorf("a cluster with %+v is described as %+v: %v", current, s.Site, err)
 		}
 	}
 }
