@@ -92,7 +92,7 @@ client-diff: ## demand of the Go client what that of the last release finishes, 
 damage: ## damage files of a stopped node; N=trials SEED=first
 	$(GO) test -count=1 -v -timeout 120m ./tests/soak/damage -damage.n $(or $(N),200) -damage.seed $(or $(SEED),1)
 	$(GO) test -count=1 -timeout 120m -run RandomFaults ./tests/gate/seeding -seeding.n $(or $(N),200) -seeding.seed $(or $(SEED),1)
-	$(GO) test -count=1 -run TestBK7 ./cluster/backup
+	$(GO) test -count=1 -run TestBK7 ./cluster/backup/...
 
 .PHONY: growth
 growth: ## count the work of operations, growth, repairs and moves with up to 96 nodes on the virtual clock; needs 8 GiB of memory (ONLY=pattern NODES=3,6,9,12,48,96 RATE=10000 SEED=1)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/bounded"
 )
 
@@ -22,12 +23,12 @@ type StoredAccess struct {
 // ErrNoAccess means that a backup is from a release that did not include them.
 var ErrNoAccess = errors.New("the backup does not contain users and roles")
 
-// storeAccess returns nil if the cut has no access table, which differs from having an empty one.
-func storeAccess(cut *adminv1.CreateCutResponse, to recipients) (*StoredAccess, error) {
+// StoreAccess returns nil if the cut has no access table, which differs from having an empty one.
+func StoreAccess(cut *adminv1.CreateCutResponse, to Recipients) (*StoredAccess, error) {
 	if cut.Access == nil {
 		return nil, nil
 	}
-	table, err := to.seal(cut.GetAccess())
+	table, err := to.Seal(cut.GetAccess())
 	return &StoredAccess{table}, err
 }
 
@@ -40,7 +41,7 @@ func (m *Manifest) ReadAccess(keys Keys) (*adminv1.AccessTable, error) {
 	if m.ToKey != "" {
 		plain, err := age.Decrypt(bytes.NewReader(data), keys...)
 		if err == nil {
-			data, err = bounded.ReadAll(plain, maxManifestBytes)
+			data, err = bounded.ReadAll(plain, locations.MaxManifestBytes)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("decrypt the users and roles of backup %s: %w", m.ID, err)
@@ -48,7 +49,7 @@ func (m *Manifest) ReadAccess(keys Keys) (*adminv1.AccessTable, error) {
 	}
 	table := &adminv1.AccessTable{}
 	if err := proto.Unmarshal(data, table); err != nil {
-		return nil, &DamagedError{manifestPrefix + m.ID + manifestSuffix, "has an invalid access table: " + err.Error()}
+		return nil, &locations.DamagedError{locations.ManifestPrefix + m.ID + ManifestSuffix, "has an invalid access table: " + err.Error()}
 	}
 	return table, nil
 }

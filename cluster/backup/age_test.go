@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -14,6 +14,11 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/testtier"
 )
 
@@ -66,15 +71,15 @@ var wholeLocationCommands = []struct {
 	{"list", func(a *aging) {
 		for _, e := range a.open().Entries() {
 			if e.ChangesProblem != nil {
-				_, _ = FirstDamage(e.ChangesProblem)
+				_, _ = backup.FirstDamage(e.ChangesProblem)
 			}
 		}
 	}},
 	{"verify", func(a *aging) {
-		m, err := Find(a.Context(), a.store, "")
+		m, err := backup.Find(a.Context(), a.store, "")
 		a.must(err)
 		c := a.open()
-		a.must(c.Inspect(a.Context(), c.Packs([]Entry{c.Entry(m)})))
+		a.must(c.Inspect(a.Context(), c.Packs([]backup.Entry{c.Entry(m)})))
 		c.Entries()
 	}},
 	{"verify --all --read", func(a *aging) {
@@ -83,21 +88,21 @@ var wholeLocationCommands = []struct {
 		c.Entries()
 	}},
 	{"prune --dry-run", func(a *aging) {
-		_, err := Prune(a.Context(), a.store, Keep{Within: a.keep, Weeks: 4, Months: 6}, true)
+		_, err := backup.Prune(a.Context(), a.store, backup.Keep{Within: a.keep, Weeks: 4, Months: 6}, true)
 		a.must(err)
 	}},
 	{"the schedule's pruning", func(a *aging) {
-		_, err := Expire(a.Context(), a.store, a.cluster, a.keep, time.Now(), true)
+		_, err := backup.Expire(a.Context(), a.store, a.cluster, a.keep, time.Now(), true)
 		a.must(err)
 	}},
 	{"prune", func(a *aging) {
-		_, err := Prune(a.Context(), a.store, Keep{Last: 1, FreeNow: true}, false)
+		_, err := backup.Prune(a.Context(), a.store, backup.Keep{Last: 1, FreeNow: true}, false)
 		a.must(err)
 	}},
 }
 
-func (a *aging) open() *Catalog {
-	c, err := OpenCatalog(a.Context(), a.store)
+func (a *aging) open() *backup.Catalog {
+	c, err := backup.OpenCatalog(a.Context(), a.store)
 	a.must(err)
 	c.ReadFates(a.Context())
 	return c
@@ -108,20 +113,20 @@ func TestCommandsReadAnAgedLocationOnceAndConcurrently(t *testing.T) {
 		s, age := testAge(t, s, 20)
 		a := agedLocation(t, s, age, 6)
 		for _, command := range wholeLocationCommands {
-			manifests, segments, packs := a.store.count(manifestPrefix), a.store.count(segmentPrefix), a.store.count(packPrefix)
+			manifests, segments, packs := a.store.count(locations.ManifestPrefix), a.store.count(locations.SegmentPrefix), a.store.count(locations.PackPrefix)
 			got := costOf(a.store, func() { command.run(a) })
 			t.Logf("%s, on %d backups and %d segments: %+v", command.name, manifests, segments, got)
-			if got.manifests > 2*manifests+a.backupsPerPruning() || got.segments > segments+segmentsAtOnce || got.packs > packs {
+			if got.manifests > 2*manifests+a.backupsPerPruning() || got.segments > segments+locations.ObjectsAtOnce || got.packs > packs {
 				t.Errorf("%s reads objects more than once", command.name)
 			}
 			if !strings.HasSuffix(command.name, "--read") && got.packs > 2*len(a.keys) {
 				t.Errorf("%s reads more packs than those of one backup", command.name)
 			}
-			if got.roundTrips > 30+2*manifests+(2*segments+packs)/segmentsAtOnce {
+			if got.roundTrips > 30+2*manifests+(2*segments+packs)/locations.ObjectsAtOnce {
 				t.Errorf("%s waits for too many requests in a row", command.name)
 			}
 		}
-		if left := a.store.count(segmentPrefix); left > int(s.every/s.changesEvery) {
+		if left := a.store.count(locations.SegmentPrefix); left > int(s.every/s.changesEvery) {
 			t.Errorf("pruning has left %d segments", left)
 		}
 	})
@@ -145,16 +150,16 @@ func TestCommandsCostTheSumOfBackupsAndSegments(t *testing.T) {
 	}{
 		"intact":                {shards: 6},
 		"many shards":           {shards: testtier.Pick(t, 24, 24, 200)},
-		"a gap in each hour":    {shards: 6, after: lose(segmentPrefix, 20)},
+		"a gap in each hour":    {shards: 6, after: lose(locations.SegmentPrefix, 20)},
 		"one wrong clock first": {shards: 6, before: func(a *aging) { a.unagreed, a.lead = true, 400*day }},
 		"only the newest backup is restorable": {shards: 6, after: func(a *aging) {
-			for _, e := range a.open().Entries()[:a.store.count(manifestPrefix)-1] {
-				delete(a.store.dirs[packPrefix], e.Manifest.packs()[0].name())
+			for _, e := range a.open().Entries()[:a.store.count(locations.ManifestPrefix)-1] {
+				delete(a.store.dirs[locations.PackPrefix], e.Manifest.Packs()[0].Name())
 			}
 		}},
 		"archived changes": {shards: 6, after: func(a *aging) {
-			for _, p := range packsOf(a.open().history("c").segments) {
-				delete(a.store.dirs[packPrefix], p.name())
+			for _, p := range backup.PacksOf(a.open().History("c").Segments) {
+				delete(a.store.dirs[locations.PackPrefix], p.Name())
 			}
 		}},
 	} {
@@ -188,28 +193,28 @@ func TestARestoreReadsOnlyTheSegmentsAfterItsBackup(t *testing.T) {
 	eachManualSchedule(t, func(t *testing.T, s agedSchedule) {
 		s, age := testAge(t, s, 100)
 		a := agedLocation(t, s, age, 6)
-		most := int((s.every+2*segmentMargin)/s.changesEvery) + segmentsAtOnce + 3
-		for _, at := range []time.Time{time.Now().Add(-s.keep), time.Now().Add(-s.keep / 2), time.Now().Add(-2 * s.changesEvery), Latest, {}} {
+		most := int((s.every+2*backup.SegmentMargin)/s.changesEvery) + locations.ObjectsAtOnce + 3
+		for _, at := range []time.Time{time.Now().Add(-s.keep), time.Now().Add(-s.keep / 2), time.Now().Add(-2 * s.changesEvery), backup.Latest, {}} {
 			restored := newMemory(1)
 			got := costOf(a.store, func() {
-				m, err := Find(t.Context(), a.store, "")
+				m, err := backup.Find(t.Context(), a.store, "")
 				a.must(err)
-				p := &Past{Manifest: m}
+				p := &backup.Past{Manifest: m}
 				if at.IsZero() {
-					_, _, err = Followed(t.Context(), a.store, m)
+					_, _, err = backup.Followed(t.Context(), a.store, m)
 				} else {
-					p, err = FindPast(t.Context(), a.store, m, at)
+					p, err = backup.FindPast(t.Context(), a.store, m, at)
 				}
 				a.must(err)
-				a.must(VerifySelected(t.Context(), p, a.store, Selection{}, true))
-				_, err = Restore(t.Context(), p, a.store, nil, restored, RestoreOptions{})
+				a.must(restores.VerifySelected(t.Context(), p, a.store, restores.Selection{}, true))
+				_, err = restores.Restore(t.Context(), p, a.store, nil, restored, restores.RestoreOptions{})
 				a.must(err)
 			})
 			if t.Logf("%v: %+v", at, got); got.segments > most || got.packs > 4*most {
 				t.Errorf("a restore of %v reads %+v, and needs at most %d segments", at, got, most)
 			}
 			if !at.IsZero() {
-				a.checkState(restored, minTime(at, a.now))
+				a.checkState(restored, backup.MinTime(at, a.now))
 			}
 		}
 	})
@@ -222,8 +227,8 @@ func (a *aging) checkState(restored *memory, at time.Time) {
 	for _, key := range a.keys {
 		var version uint64
 		_, err := fmt.Sscan(string(restored.records[key].GetValue()), &version)
-		if behind := at.Sub(timeOf(version)); err != nil || behind < 0 || behind >= cycle {
-			a.Errorf("%s is from %v instead of just before %v: %v", key, timeOf(version), at, err)
+		if behind := at.Sub(backup.VersionTime(version)); err != nil || behind < 0 || behind >= cycle {
+			a.Errorf("%s is from %v instead of just before %v: %v", key, backup.VersionTime(version), at, err)
 		}
 	}
 }
@@ -246,8 +251,8 @@ func continueAged(t *testing.T, s agedSchedule, age time.Duration) *continued {
 // agedJob is the Schedule of a continued location.
 type agedJob struct{ c *continued }
 
-func (j agedJob) Create(ctx context.Context, o Options) (*Created, error) {
-	return Create(ctx, j.c.cluster, j.c.aged.store, o)
+func (j agedJob) Create(ctx context.Context, o writing.Options) (*writing.Created, error) {
+	return writing.Create(ctx, j.c.cluster, j.c.aged.store, o)
 }
 func (j agedJob) Latest() time.Time            { return j.c.aged.backedUp }
 func (j agedJob) Gap(_ time.Time, text string) { j.c.Error(text) }
@@ -256,16 +261,16 @@ func (agedJob) Started()                       {}
 func (agedJob) Recorded(time.Time)             {}
 
 // follow resumes the recording in a location, until the returned function is called.
-func (c *continued) follow(to Storage) (stop func()) {
-	o := FollowOptions{ClusterID: "c", Every: c.aged.changesEvery, Now: time.Now, Sync: func(context.Context) bool { return true }}
+func (c *continued) follow(to locations.Storage) (stop func()) {
+	o := recording.FollowOptions{ClusterID: "c", Every: c.aged.changesEvery, Now: time.Now, Sync: func(context.Context) bool { return true }}
 	o.Note = c.note
 	if !c.aged.byKvctl {
 		o.Scheduled, o.Schedule, o.InDirectory, o.AuditUnit = true, agedJob{c}, true, time.Minute
-		o.Site = func() (SiteInfo, *adminv1.AccessTable) { return SiteInfo{}, nil }
+		o.Site = func() (backup.SiteInfo, *adminv1.AccessTable) { return backup.SiteInfo{}, nil }
 	}
 	ctx, cancel := context.WithCancel(c.Context())
 	done := make(chan error, 1)
-	go func() { done <- follow(ctx, c.cluster, c.cluster, to, o) }()
+	go func() { done <- recording.FollowFeed(ctx, c.cluster, c.cluster, to, o) }()
 	return func() {
 		cancel()
 		c.must(<-done)
@@ -288,18 +293,18 @@ func TestFollowAndCreateReadOnlyTheNewestObjects(t *testing.T) {
 	eachManualSchedule(t, func(t *testing.T, s agedSchedule) {
 		s, age := testAge(t, s, 60)
 		c := continueAged(t, s, age)
-		store, backups := c.aged.store, c.aged.store.count(manifestPrefix)
-		recent := int((s.every + segmentMargin) / s.changesEvery)
+		store, backups := c.aged.store, c.aged.store.count(locations.ManifestPrefix)
+		recent := int((s.every + backup.SegmentMargin) / s.changesEvery)
 		stop := c.follow(store)
 		time.Sleep(time.Second / 2)
-		if started := store.take(); started.segments > recent+2*segmentsAtOnce || started.manifests > 10 {
+		if started := store.take(); started.segments > recent+2*locations.ObjectsAtOnce || started.manifests > 10 {
 			t.Errorf("the recording starts with %+v", started)
 		}
 		c.put("new")
-		time.Sleep(auditEvery*time.Minute + time.Second)
+		time.Sleep(recording.AuditEvery*time.Minute + time.Second)
 		stop()
 		// Besides two audits, each segment lists the backups.
-		written := int(auditEvery*time.Minute/s.changesEvery) + 2
+		written := int(recording.AuditEvery*time.Minute/s.changesEvery) + 2
 		if audits := store.take(); audits.segments > 40 || audits.examined > 4*(recent+10)+(written+6)*backups {
 			t.Errorf("the audits take %+v", audits)
 		}
@@ -307,7 +312,7 @@ func TestFollowAndCreateReadOnlyTheNewestObjects(t *testing.T) {
 			t.Error(c.noted())
 		}
 		got := costOf(store, func() {
-			made, err := Create(t.Context(), c.cluster, store, Options{Scheduled: !s.byKvctl})
+			made, err := writing.Create(t.Context(), c.cluster, store, writing.Options{Scheduled: !s.byKvctl})
 			c.must(err)
 			store.take()
 			c.must(made.Verify(t.Context(), store, false, func(int) {}))
@@ -323,11 +328,11 @@ func TestFollowKeepsAnOlderBackupThatLeadsToItsChanges(t *testing.T) {
 		s := agedSchedule{every: time.Hour, changesEvery: time.Minute, byKvctl: true}
 		c := continueAged(t, s, 150*time.Minute)
 		entries := c.aged.open().Entries()
-		delete(c.aged.store.dirs[packPrefix], entries[len(entries)-1].Manifest.packs()[0].name())
+		delete(c.aged.store.dirs[locations.PackPrefix], entries[len(entries)-1].Manifest.Packs()[0].Name())
 		stop := c.follow(c.aged.store)
-		time.Sleep(3 * auditEvery * time.Minute)
+		time.Sleep(3 * recording.AuditEvery * time.Minute)
 		stop()
-		if used := c.aged.store.take(); c.noted() != "" || used.segments > 3*c.aged.store.count(segmentPrefix) {
+		if used := c.aged.store.take(); c.noted() != "" || used.segments > 3*c.aged.store.count(locations.SegmentPrefix) {
 			t.Errorf("%+v: %s", used, c.noted())
 		}
 	})
@@ -336,15 +341,15 @@ func TestFollowKeepsAnOlderBackupThatLeadsToItsChanges(t *testing.T) {
 // standby polls a location as node/standby does.
 type standby struct {
 	*continued
-	tail   *Tail
-	cursor Cursor
+	tail   *restores.Tail
+	cursor restores.Cursor
 	value  string // the last that was applied
 }
 
 func (c *continued) newStandby() *standby {
-	m, err := Find(c.Context(), c.aged.store, "")
+	m, err := backup.Find(c.Context(), c.aged.store, "")
 	c.must(err)
-	s := &standby{continued: c, tail: NewTail(c.aged.store, nil)}
+	s := &standby{continued: c, tail: restores.NewTail(c.aged.store, nil)}
 	s.cursor, err = s.tail.Begin(c.Context(), m, time.Now())
 	c.must(err)
 	return s
@@ -357,7 +362,7 @@ func (s *standby) poll(promoting bool) {
 		if s.must(err); a == nil {
 			return
 		}
-		s.must(s.tail.Changes(s.Context(), &s.cursor, a, func(changes []SlotChange) error {
+		s.must(s.tail.Changes(s.Context(), &s.cursor, a, func(changes []restores.SlotChange) error {
 			s.value = string(changes[len(changes)-1].GetValue())
 			return nil
 		}))
@@ -377,11 +382,11 @@ func TestSB5_AStandbyPollsWithoutReadingTheDirectoryAndMissesNothing(t *testing.
 			s = c.newStandby()
 			s.poll(false)
 		})
-		if needed := int((schedule.every + 2*segmentMargin) / time.Second); start.segments > needed+100 || start.roundTrips > needed/4+20 {
+		if needed := int((schedule.every + 2*backup.SegmentMargin) / time.Second); start.segments > needed+100 || start.roundTrips > needed/4+20 {
 			t.Errorf("the start takes %+v, and needs %d segments", start, needed)
 		}
-		defer c.follow(writing{store, func(name string, data []byte) error {
-			if stale.Load() && strings.HasPrefix(name, newestPrefix) {
+		defer c.follow(watchedPuts{store, func(name string, data []byte) error {
+			if stale.Load() && strings.HasPrefix(name, backup.NewestPrefix) {
 				return nil
 			}
 			return store.Put(t.Context(), name, data)
@@ -409,7 +414,7 @@ func TestSB5_AStandbyPollsWithoutReadingTheDirectoryAndMissesNothing(t *testing.
 				t.Fatalf("poll %d reads %d names", i, names)
 			}
 		}
-		time.Sleep(2 * newestListed * time.Second)
+		time.Sleep(2 * backup.NewestListed * time.Second)
 		step(1, false)
 		stale.Store(true)
 		step(1, true)
@@ -424,11 +429,11 @@ func TestLongReadsAndDeletesShowProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := agedLocation(t, manualSchedules["hourly"], 6*time.Hour, 2)
 		var steps []string
-		ctx := WithProgress(t.Context(), func(what string, objects int) (func(int), func()) {
+		ctx := backup.WithProgress(t.Context(), func(what string, objects int) (func(int), func()) {
 			var done atomic.Int64
 			return func(n int) { done.Add(int64(n)) }, func() { steps = append(steps, fmt.Sprint(what, " ", int(done.Load()) == objects)) }
 		})
-		_, err := Prune(ctx, a.store, Keep{Last: 1}, false)
+		_, err := backup.Prune(ctx, a.store, backup.Keep{Last: 1}, false)
 		if want := []string{"reading change segments true", "removing change segments true", "removing packs true"}; err != nil || !slices.Equal(steps, want) {
 			t.Errorf("got %q, %v", steps, err)
 		}

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"bytes"
@@ -22,6 +22,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -77,18 +79,18 @@ func (s *agedStore) Put(_ context.Context, name string, data []byte) error {
 	if s.dirs[prefixOf(name)] == nil {
 		s.dirs[prefixOf(name)] = make(map[string]storedObject)
 	}
-	s.dirs[prefixOf(name)][name] = storedObject{Object{Name: name, Bytes: int64(len(data)), Modified: s.now()}, data}
+	s.dirs[prefixOf(name)][name] = storedObject{locations.Object{Name: name, Bytes: int64(len(data)), Modified: s.now()}, data}
 	return nil
 }
 
 func (s *agedStore) Get(_ context.Context, name string) ([]byte, error) {
 	defer s.request()()
 	switch prefixOf(name) {
-	case manifestPrefix:
+	case locations.ManifestPrefix:
 		s.used.manifests++
-	case segmentPrefix:
+	case locations.SegmentPrefix:
 		s.used.segments++
-	case packPrefix:
+	case locations.PackPrefix:
 		s.used.packs++
 	}
 	o, found := s.dirs[prefixOf(name)][name]
@@ -104,14 +106,14 @@ func (s *agedStore) Delete(_ context.Context, name string) error {
 	return nil
 }
 
-func (s *agedStore) List(ctx context.Context, prefix string) ([]Object, error) {
-	return s.ListPart(ctx, prefix, Part{})
+func (s *agedStore) List(ctx context.Context, prefix string) ([]locations.Object, error) {
+	return s.ListPart(ctx, prefix, locations.Part{})
 }
 
-func (s *agedStore) ListPart(_ context.Context, prefix string, part Part) (found []Object, _ error) {
+func (s *agedStore) ListPart(_ context.Context, prefix string, part locations.Part) (found []locations.Object, _ error) {
 	defer s.request()()
 	for name, o := range s.dirs[prefix] {
-		if part.has(name) {
+		if part.Has(name) {
 			found = append(found, o.Object)
 		}
 	}
@@ -168,8 +170,8 @@ type aging struct {
 	now      time.Time
 	versions []uint64
 	turn     int
-	last     Segment   // of the recording
-	earlier  []Segment // the few before it
+	last     backup.Segment   // of the recording
+	earlier  []backup.Segment // the few before it
 	backedUp time.Time
 
 	// Faults change these.
@@ -178,7 +180,7 @@ type aging struct {
 	lead      time.Duration // of the versions
 	unagreed  bool
 	timeline  int
-	site      SiteInfo
+	site      backup.SiteInfo
 	idleUntil time.Time
 }
 
@@ -245,16 +247,16 @@ func (a *aging) runFor(d time.Duration) {
 }
 
 // pack stores some messages.
-func (a *aging) pack(messages ...proto.Message) []Pack {
+func (a *aging) pack(messages ...proto.Message) []backup.Pack {
 	var raw bytes.Buffer
 	for _, m := range messages {
 		_, err := protodelim.MarshalTo(&raw, m)
 		a.must(err)
 	}
 	data := a.z.EncodeAll(raw.Bytes(), nil)
-	p := Pack{SHA256: sum(data), Bytes: int64(len(data)), Records: int64(len(messages)), Data: int64(raw.Len())}
-	a.must(a.store.Put(a.Context(), p.name(), data))
-	return []Pack{p}
+	p := backup.Pack{SHA256: backup.Checksum(data), Bytes: int64(len(data)), Records: int64(len(messages)), Data: int64(raw.Len())}
+	a.must(a.store.Put(a.Context(), p.Name(), data))
+	return []backup.Pack{p}
 }
 
 // write makes the writes of one interval, which ends now.
@@ -271,8 +273,8 @@ func (a *aging) write() (sets []proto.Message) {
 
 func (a *aging) record() {
 	clock := a.now.Add(a.skew)
-	s := Segment{
-		Format: segmentFormat, ClusterID: a.cluster, Previous: a.last.ID, From: a.last.To, Until: clock.Add(-clocksApart),
+	s := backup.Segment{
+		Format: backup.SegmentFormat, ClusterID: a.cluster, Previous: a.last.ID, From: a.last.To, Until: clock.Add(-backup.ClocksApart),
 		TxnAware: true, Scheduled: !a.byKvctl, TimeAgreed: !a.unagreed, Timeline: a.timeline, Written: clock,
 	}
 	if s.From.IsZero() {
@@ -286,7 +288,7 @@ func (a *aging) record() {
 		s.Site.Every = a.changesEvery
 	}
 	a.trouble.alter(a, &s)
-	a.must(s.write(a.Context(), a.store, maxTime(clock, written(a.last.ID).Add(time.Microsecond))))
+	a.must(s.Write(a.Context(), a.store, backup.MaxTime(clock, backup.WrittenAt(a.last.ID).Add(time.Microsecond))))
 	a.earlier = append(a.earlier[max(0, len(a.earlier)-40):], a.last)
 	a.last = s
 }
@@ -295,16 +297,16 @@ func (a *aging) backUp() {
 	a.backedUp = a.now
 	access, err := proto.Marshal(&adminv1.AccessTable{})
 	a.must(err)
-	m := &Manifest{
-		Format: flatFormat, Time: a.now.Add(a.skew + time.Millisecond), ClusterID: a.cluster,
-		Scheduled: !a.byKvctl, TimeAgreed: !a.unagreed, Timeline: a.timeline, Access: &StoredAccess{access},
+	m := &backup.Manifest{
+		Format: backup.FlatFormat, Time: a.now.Add(a.skew + time.Millisecond), ClusterID: a.cluster,
+		Scheduled: !a.byKvctl, TimeAgreed: !a.unagreed, Timeline: a.timeline, Access: &backup.StoredAccess{access},
 	}
 	for shard, version := range a.versions {
 		record := &adminv1.CutRecord{Key: []byte(a.keys[shard]), Value: fmt.Append(nil, version), Version: version}
 		arc := a.arc(shard)
-		m.Ranges = append(m.Ranges, Range{From: uint32(arc.From), To: uint32(arc.To), Version: version, Packs: a.pack(record)})
+		m.Ranges = append(m.Ranges, backup.Range{From: uint32(arc.From), To: uint32(arc.To), Version: version, Packs: a.pack(record)})
 	}
-	a.must(m.write(a.Context(), a.store))
+	a.must(m.Write(a.Context(), a.store))
 }
 
 // trouble makes random faults while a location is generated. A nil one makes none.
@@ -338,7 +340,7 @@ func (t *trouble) strike(a *aging) {
 	}
 	if t.happens("rollback") && len(a.earlier) > 10 && !a.earlier[5].To.IsZero() {
 		for shard := range a.versions {
-			a.versions[shard] = positionOf(a.earlier[5].To).at(uint32(a.arc(shard).From))
+			a.versions[shard] = backup.PositionOf(a.earlier[5].To).At(uint32(a.arc(shard).From))
 		}
 		a.timeline++
 		a.last.To, a.earlier, a.backedUp = client.Token{}, nil, time.Time{}
@@ -358,7 +360,7 @@ func (t *trouble) strike(a *aging) {
 		a.backedUp = time.Time{}
 	}
 	if t.happens("restore") {
-		a.site.Restore = &RestorePeriod{Backup: a.last.ID, From: a.now.Add(-a.changesEvery), To: a.now}
+		a.site.Restore = &backup.RestorePeriod{Backup: a.last.ID, From: a.now.Add(-a.changesEvery), To: a.now}
 	}
 	if t.happens("replaced") {
 		a.site.Successor = "successor"
@@ -366,14 +368,14 @@ func (t *trouble) strike(a *aging) {
 }
 
 // alter changes a segment before it is written.
-func (t *trouble) alter(a *aging, s *Segment) {
+func (t *trouble) alter(a *aging, s *backup.Segment) {
 	if t.happens("overlap") && len(a.earlier) > 0 {
 		if from := a.earlier[t.rng.IntN(len(a.earlier))].To; !from.IsZero() {
 			s.From = from
 		}
 	}
 	if t.happens("behind") {
-		s.Until, s.Moment = minTime(s.Until, a.last.Until), positionOf(s.From)
+		s.Until, s.Moment = backup.MinTime(s.Until, a.last.Until), backup.PositionOf(s.From)
 	}
 	if t.happens("earlier timeline") {
 		s.Timeline = max(0, s.Timeline-1)
@@ -383,7 +385,7 @@ func (t *trouble) alter(a *aging, s *Segment) {
 // spoil loses and damages objects, and may give them the times of a late copy.
 func (t *trouble) spoil(s *agedStore) {
 	copied := t.rng.IntN(6) == 0
-	for _, prefix := range []string{manifestPrefix, segmentPrefix, packPrefix} {
+	for _, prefix := range []string{locations.ManifestPrefix, locations.SegmentPrefix, locations.PackPrefix} {
 		for _, name := range slices.Sorted(maps.Keys(s.dirs[prefix])) {
 			o := s.dirs[prefix][name]
 			if t.happens("truncated " + prefix) {

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -7,6 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 )
 
 // followBy records by the cluster's clock: that of a majority, or of a single node with a schedule.
@@ -14,20 +18,20 @@ import (
 func (w *world) followBy(majority, localDisk bool) (set func(time.Duration)) {
 	var off atomic.Int64
 	now := func() time.Time { return time.Now().Add(time.Duration(off.Load())) }
-	store := writing{w.store, func(name string, data []byte) error {
+	store := watchedPuts{w.store, func(name string, data []byte) error {
 		err := w.store.Put(w.Context(), name, data)
 		if localDisk {
-			w.store.each(name, func(o *storedObject) { o.Modified, o.onDisk = now(), true })
+			w.store.each(name, func(o *storedObject) { o.Modified, o.OnDisk = now(), true })
 		}
 		return err
 	}}
-	o := FollowOptions{
-		Options: Options{Scheduled: !majority}, ClusterID: "c", Every: 25 * time.Second,
+	o := recording.FollowOptions{
+		Options: writing.Options{Scheduled: !majority}, ClusterID: "c", Every: 25 * time.Second,
 		Now: now, Sync: func(context.Context) bool { return majority },
 	}
 	ctx, cancel := context.WithCancel(w.Context())
 	done := make(chan error, 1)
-	go func() { done <- follow(ctx, w.cluster, w.cluster, store, o) }()
+	go func() { done <- recording.FollowFeed(ctx, w.cluster, w.cluster, store, o) }()
 	w.stop = func() error { w.stop = nil; cancel(); return <-done }
 	w.pass(0)
 	return func(by time.Duration) { off.Store(int64(by)) }
@@ -51,7 +55,7 @@ func eachCorrectedClock(t *testing.T, by time.Duration, test func(w *world, stor
 					}
 					w.must(w.stop())
 					if store == "copy" {
-						w.store.each("", func(o *storedObject) { o.Modified = time.Now().Add(year) })
+						w.store.each("", func(o *storedObject) { o.Modified = time.Now().Add(backup.Year) })
 					}
 					test(w, store, times)
 				})
@@ -62,21 +66,21 @@ func eachCorrectedClock(t *testing.T, by time.Duration, test func(w *world, stor
 
 func TestBS9_VersionsThatStayAheadRestoreNothingStaleSilently(t *testing.T) {
 	eachCorrectedClock(t, day, func(w *world, store string, times []time.Time) {
-		if _, err := w.find(time.Now().Add(time.Hour)); !errors.As(err, new(*GapError)) {
+		if _, err := w.find(time.Now().Add(time.Hour)); !errors.As(err, new(*backup.GapError)) {
 			w.Errorf("a restore of the future returned %v", err)
 		}
-		p, err := w.find(Latest)
+		p, err := w.find(backup.Latest)
 		if w.must(err); p.Spread() > time.Minute || p.Until.After(time.Now()) || !p.VersionsAhead() {
 			w.Errorf("the latest time is %s, with shards %s apart", p.Until, p.Spread())
 		}
-		w.restores(Latest, nil)
+		w.restores(backup.Latest, nil)
 		w.restores(times[0], nil)
 		wantWarning := func(at, state time.Time) {
 			w.Helper()
 			p, err := w.find(at)
 			w.must(err)
 			lead, since := p.Lead()
-			if (day-lead).Abs() > 10*time.Minute || since.After(state) || state.Sub(since) > time.Minute+clocksApart {
+			if (day-lead).Abs() > 10*time.Minute || since.After(state) || state.Sub(since) > time.Minute+backup.ClocksApart {
 				w.Errorf("at %s: a lead of %s since %s, want about a day since %s", at, lead, since, state)
 			}
 			w.yields(p, state.Add(day), nil)

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -59,7 +60,7 @@ func (e *LostError) Error() string {
 // Each decision is a conditional write that follows the one which its writer has read. An outdated listing
 // therefore only loses. Only objects that are known to exist are read, because NFS remembers missing ones.
 type Arbiter struct {
-	Location Storage
+	Location locations.Storage
 	Cluster  string
 
 	last Decision // saves a request, because decisions never change
@@ -71,7 +72,7 @@ func (a *Arbiter) nameOf(epoch uint64) string { return fmt.Sprintf("%s%06d", a.p
 
 // Read returns the current standing. It may name a successor together with an error.
 func (a *Arbiter) Read(ctx context.Context) (s Standing, _ error) {
-	names, err := NamesAfter(ctx, a.Location, "", noticePrefix)
+	names, err := locations.NamesAfter(ctx, a.Location, "", noticePrefix)
 	if err != nil {
 		return s, err
 	}
@@ -83,7 +84,7 @@ func (a *Arbiter) Read(ctx context.Context) (s Standing, _ error) {
 		}
 	}
 	s.Announced = slices.Contains(names, NoticeName(a.Cluster))
-	if s.Decision, err = a.load(ctx, newest); err == nil && s.Primary != a.Cluster {
+	if s.Decision, err = a.Load(ctx, newest); err == nil && s.Primary != a.Cluster {
 		s.Successor = s.Primary
 	} else if s.Announced { // also if the decision is damaged
 		n, unread := readNotice(ctx, a.Location, a.Cluster)
@@ -92,7 +93,7 @@ func (a *Arbiter) Read(ctx context.Context) (s Standing, _ error) {
 	return s, err
 }
 
-func (a *Arbiter) load(ctx context.Context, epoch uint64) (Decision, error) {
+func (a *Arbiter) Load(ctx context.Context, epoch uint64) (Decision, error) {
 	if epoch == 0 {
 		a.last = Decision{Primary: a.Cluster}
 	}
@@ -105,7 +106,7 @@ func (a *Arbiter) load(ctx context.Context, epoch uint64) (Decision, error) {
 	}
 	d := Decision{Epoch: epoch}
 	if json.Unmarshal(data, &d) != nil || !isClusterID(d.Primary) {
-		return Decision{}, &DamagedError{a.nameOf(epoch), "does not name a cluster"}
+		return Decision{}, &locations.DamagedError{a.nameOf(epoch), "does not name a cluster"}
 	}
 	a.last = d
 	return d, nil
@@ -122,10 +123,10 @@ func (a *Arbiter) propose(ctx context.Context, seen, next Decision) (Decision, e
 	next.Lease = seen.Lease
 	data, err := json.Marshal(next)
 	if err == nil {
-		err = PutNew(ctx, a.Location, a.nameOf(next.Epoch), data)
+		err = locations.PutNew(ctx, a.Location, a.nameOf(next.Epoch), data)
 	}
 	if errors.Is(err, fs.ErrExist) {
-		return a.load(ctx, next.Epoch)
+		return a.Load(ctx, next.Epoch)
 	}
 	return next, err
 }
@@ -176,7 +177,7 @@ func (a *Arbiter) Probe(ctx context.Context, id string) (limitation string, _ er
 	_, err := a.Read(ctx)
 	err = cmp.Or(err, RequireBackups(ctx, a.Location))
 	for try := 0; try < 2 && err == nil; try++ {
-		err = PutNew(ctx, a.Location, name, text)
+		err = locations.PutNew(ctx, a.Location, name, text)
 	}
 	switch {
 	case err == nil:

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/s3test"
 )
 
@@ -41,15 +43,15 @@ func (e *explorer) advance() bool {
 // modelLocation lets other sites act before each listing and write. A listing may be outdated, and a write
 // may be repeated because its response was lost.
 type modelLocation struct {
-	Storage
+	locations.Storage
 	*explorer
 	names   []string // in the order of their writes
 	objects map[string][]byte
 	pause   func()
 }
 
-func (l *modelLocation) List(context.Context, string) ([]Object, error) {
-	return []Object{{Name: manifestPrefix + "20270101T000000.000Z-" + strings.Repeat("0", sumInName) + manifestSuffix}}, nil
+func (l *modelLocation) List(context.Context, string) ([]locations.Object, error) {
+	return []locations.Object{{Name: locations.ManifestPrefix + "20270101T000000.000Z-" + strings.Repeat("0", backup.SumInName) + backup.ManifestSuffix}}, nil
 }
 
 func (l *modelLocation) NamesAfter(context.Context, string, string) ([]string, error) {
@@ -73,7 +75,7 @@ func (l *modelLocation) PutNew(_ context.Context, name string, data []byte) erro
 }
 
 // contender is a command or a running primary. It reports whether its cluster may serve.
-type contender func(a *Arbiter, self string) bool
+type contender func(a *backup.Arbiter, self string) bool
 
 func (l *modelLocation) race(contenders []contender) (winners []int) {
 	var running []func() (struct{}, bool)
@@ -81,7 +83,7 @@ func (l *modelLocation) race(contenders []contender) (winners []int) {
 		step, stop := iter.Pull(func(yield func(struct{}) bool) {
 			var pause func()
 			pause = func() { yield(struct{}{}); l.pause = pause }
-			if l.pause = pause; run(&Arbiter{Location: l, Cluster: "old"}, fmt.Sprint("standby", i)) {
+			if l.pause = pause; run(&backup.Arbiter{Location: l, Cluster: "old"}, fmt.Sprint("standby", i)) {
 				winners = append(winners, i)
 			}
 		})
@@ -101,28 +103,28 @@ func (l *modelLocation) race(contenders []contender) (winners []int) {
 func TestSB7_EveryInterleavingHasOneWinner(t *testing.T) {
 	const demotion = 5
 	ctx := t.Context()
-	wins := func(_ Decision, err error) bool { return err == nil }
-	cancel := func(a *Arbiter, _ string) bool {
+	wins := func(_ backup.Decision, err error) bool { return err == nil }
+	cancel := func(a *backup.Arbiter, _ string) bool {
 		s, err := a.Defend(ctx, demotion+1)
 		return err == nil && s.Successor == ""
 	}
-	lossless := func(a *Arbiter, self string) bool {
+	lossless := func(a *backup.Arbiter, self string) bool {
 		s, err := a.Read(ctx)
-		return err == nil && s.Successor == "" && s.Resumed < demotion && wins(a.Claim(ctx, s.Decision, Decision{Primary: self}, true))
+		return err == nil && s.Successor == "" && s.Resumed < demotion && wins(a.Claim(ctx, s.Decision, backup.Decision{Primary: self}, true))
 	}
-	failOver := func(a *Arbiter, self string) bool {
+	failOver := func(a *backup.Arbiter, self string) bool {
 		s, err := a.Read(ctx)
 		if err != nil || s.Successor != "" {
 			return false
 		}
 		challenge, err := a.Challenge(ctx, s.Decision, self)
-		return err == nil && wins(a.Claim(ctx, challenge, Decision{Primary: self}, false))
+		return err == nil && wins(a.Claim(ctx, challenge, backup.Decision{Primary: self}, false))
 	}
-	answer := func(a *Arbiter, _ string) bool {
+	answer := func(a *backup.Arbiter, _ string) bool {
 		s, err := a.Defend(ctx, 0)
 		return err == nil && s.Successor == "" && s.Epoch > 0
 	}
-	demoted := func(a *Arbiter, self string) bool { answer(a, self); return false }
+	demoted := func(a *backup.Arbiter, self string) bool { answer(a, self); return false }
 	for name, contenders := range map[string][]contender{
 		"two switches and a cancellation": {lossless, lossless, cancel},
 		"two failovers and a switch":      {failOver, failOver, lossless},
@@ -145,7 +147,7 @@ func TestSB7_EveryInterleavingHasOneWinner(t *testing.T) {
 }
 
 func TestADirectoryWritesConditionally(t *testing.T) {
-	ctx, dir := t.Context(), Dir(t.TempDir())
+	ctx, dir := t.Context(), locations.Dir(t.TempDir())
 	first, second := dir.PutNew(ctx, "a", []byte("1")), dir.PutNew(ctx, "a", []byte("2"))
 	data, _ := dir.Get(ctx, "a")
 	names, err := dir.NamesAfter(ctx, "", "")
@@ -165,7 +167,7 @@ func TestS3WritesConditionally(t *testing.T) {
 			answers <- status
 		}
 		close(answers)
-		server, _ := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		server, _ := s3test.Listen(t, func(w http.ResponseWriter, r *http.Request) {
 			if status := <-answers; r.Header.Get("If-None-Match") == "*" && status != http.StatusOK {
 				s3test.Answer(status, "Refused")(w, r)
 			}

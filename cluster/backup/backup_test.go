@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"bytes"
@@ -20,6 +20,10 @@ import (
 	"filippo.io/age"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -129,23 +133,23 @@ func same(t *testing.T, got, want *memory) {
 	}
 }
 
-func create(t *testing.T, m *memory, to Storage) *Created {
+func create(t *testing.T, m *memory, to locations.Storage) *writing.Created {
 	t.Helper()
-	made, err := Create(t.Context(), m, to, Options{packBytes: 64 << 10})
+	made, err := writing.Create(t.Context(), m, to, writing.Options{PackBytes: 64 << 10})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return made
 }
 
-func restore(t *testing.T, from Storage) *memory {
+func restore(t *testing.T, from locations.Storage) *memory {
 	t.Helper()
-	m, err := Find(t.Context(), from, "")
+	m, err := backup.Find(t.Context(), from, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	got := newMemory(1)
-	if _, err := Restore(t.Context(), &Past{Manifest: m}, from, nil, got, RestoreOptions{}); err != nil {
+	if _, err := restores.Restore(t.Context(), &backup.Past{Manifest: m}, from, nil, got, restores.RestoreOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	return got
@@ -153,7 +157,7 @@ func restore(t *testing.T, from Storage) *memory {
 
 // Each backup is whole by itself, and costs what is new.
 func TestABackupWritesWhatIsNew(t *testing.T) {
-	dir, rng, m := Dir(t.TempDir()), rand.New(rand.NewPCG(1, 2)), newMemory(3)
+	dir, rng, m := locations.Dir(t.TempDir()), rand.New(rand.NewPCG(1, 2)), newMemory(3)
 	m.fill(rng, 2<<20)
 	first := create(t, m, dir)
 	if _, data, _ := first.Totals(); first.Written < data {
@@ -178,7 +182,7 @@ func TestABackupWritesWhatIsNew(t *testing.T) {
 }
 
 func TestDueKeysAreLeftOut(t *testing.T) {
-	dir, m := Dir(t.TempDir()), newMemory(1)
+	dir, m := locations.Dir(t.TempDir()), newMemory(1)
 	_ = m.Put(t.Context(), "gone", nil, -time.Second) // it never fails
 	_ = m.Put(t.Context(), "there", nil, time.Hour)
 	create(t, m, dir)
@@ -193,7 +197,7 @@ func TestDueKeysAreLeftOut(t *testing.T) {
 func TestDamageIsNamed(t *testing.T) {
 	dir, m := t.TempDir(), newMemory(3)
 	m.fill(rand.New(rand.NewPCG(1, 2)), 500<<10)
-	create(t, m, Dir(dir))
+	create(t, m, locations.Dir(dir))
 	objects := 0
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
@@ -225,14 +229,14 @@ func TestDamageIsNamed(t *testing.T) {
 	if err != nil || objects < 4 {
 		t.Fatalf("%d objects, %v", objects, err)
 	}
-	same(t, restore(t, Dir(dir)), m)
+	same(t, restore(t, locations.Dir(dir)), m)
 }
 
 func refused(t *testing.T, dir, path, what string) {
 	t.Helper()
-	found, err := Find(t.Context(), Dir(dir), "")
-	if what == "removed" && strings.HasSuffix(path, manifestSuffix) {
-		if !errors.Is(err, ErrNone) {
+	found, err := backup.Find(t.Context(), locations.Dir(dir), "")
+	if what == "removed" && strings.HasSuffix(path, backup.ManifestSuffix) {
+		if !errors.Is(err, backup.ErrNone) {
 			t.Errorf("without its manifest: %v", err)
 		}
 		return
@@ -240,14 +244,14 @@ func refused(t *testing.T, dir, path, what string) {
 	errs := []error{err}
 	if err == nil {
 		target := newMemory(1)
-		_, restored := Restore(t.Context(), &Past{Manifest: found}, Dir(dir), nil, target, RestoreOptions{})
-		errs = []error{found.Verify(t.Context(), Dir(dir), true, func(int) {}), restored}
+		_, restored := restores.Restore(t.Context(), &backup.Past{Manifest: found}, locations.Dir(dir), nil, target, restores.RestoreOptions{})
+		errs = []error{found.Verify(t.Context(), locations.Dir(dir), true, func(int) {}), restored}
 		if what != "flipped" && len(target.records) > 0 {
 			t.Errorf("%s %s: %d keys were written", what, path, len(target.records))
 		}
 	}
 	for _, err := range errs {
-		if bad := (*DamagedError)(nil); !errors.As(err, &bad) || !strings.HasSuffix(path, filepath.FromSlash(bad.Object)) {
+		if bad := (*locations.DamagedError)(nil); !errors.As(err, &bad) || !strings.HasSuffix(path, filepath.FromSlash(bad.Object)) {
 			t.Errorf("%s %s: %v", what, path, err)
 		}
 	}
@@ -282,12 +286,12 @@ func (o *objects) Get(_ context.Context, name string) ([]byte, error) {
 	return nil, fs.ErrNotExist
 }
 
-func (o *objects) List(_ context.Context, prefix string) (found []Object, _ error) {
+func (o *objects) List(_ context.Context, prefix string) (found []locations.Object, _ error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(o.all)) {
 		if strings.HasPrefix(name, prefix) {
-			found = append(found, Object{Name: name, Bytes: int64(len(o.all[name])), Modified: time.Now()})
+			found = append(found, locations.Object{Name: name, Bytes: int64(len(o.all[name])), Modified: time.Now()})
 		}
 	}
 	return found, nil
@@ -302,7 +306,7 @@ func (o *objects) Delete(_ context.Context, name string) error {
 
 // dying is a storage whose user is killed before some write.
 type dying struct {
-	Storage
+	locations.Storage
 	left int
 	mu   sync.Mutex
 }
@@ -327,14 +331,14 @@ func TestABackupThatWasCutShortGoesOn(t *testing.T) {
 	for range 100 {
 		storage := newObjects()
 		for {
-			made, err := Create(t.Context(), m, &dying{Storage: storage, left: rng.IntN(8)}, Options{packBytes: 64 << 10})
+			made, err := writing.Create(t.Context(), m, &dying{Storage: storage, left: rng.IntN(8)}, writing.Options{PackBytes: 64 << 10})
 			if err == nil {
 				if fmt.Sprint(made.Ranges) != fmt.Sprint(whole.Ranges) {
 					t.Fatal("the backup is another one")
 				}
 				break
 			}
-			if ids, _ := IDs(t.Context(), storage); !errors.Is(err, errKilled) || len(ids) > 0 {
+			if ids, _ := backup.IDs(t.Context(), storage); !errors.Is(err, errKilled) || len(ids) > 0 {
 				t.Fatalf("%v, backups %v", err, ids)
 			}
 		}
@@ -355,8 +359,8 @@ func TestAnEncryptedBackup(t *testing.T) {
 	m.fill(rng, 400<<10)
 	_ = m.Put(t.Context(), "secret", []byte("open sesame"), 0) // it never fails
 	create(t, m, storage)
-	o := Options{packBytes: 64 << 10, ToKey: key.Recipient().String()}
-	first, err := Create(t.Context(), m, storage, o)
+	o := writing.Options{PackBytes: 64 << 10, ToKey: key.Recipient().String()}
+	first, err := writing.Create(t.Context(), m, storage, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -364,12 +368,12 @@ func TestAnEncryptedBackup(t *testing.T) {
 		t.Errorf("%d of %d bytes were written: packs for everybody were used", first.Written, data)
 	}
 	m.fill(rng, 1)
-	second, err := Create(t.Context(), m, storage, o)
+	second, err := writing.Create(t.Context(), m, storage, o)
 	if err != nil || second.Written == 0 || second.Written > first.Written/2 {
 		t.Fatalf("%+v, %v", second, err)
 	}
 	got := newMemory(1)
-	if _, err := Restore(t.Context(), &Past{Manifest: second.Manifest}, storage, Keys{key}, got, RestoreOptions{}); err != nil {
+	if _, err := restores.Restore(t.Context(), &backup.Past{Manifest: second.Manifest}, storage, backup.Keys{key}, got, restores.RestoreOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	same(t, got, m)
@@ -378,8 +382,8 @@ func TestAnEncryptedBackup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, keys := range []Keys{nil, {other}} {
-		if _, err := Restore(t.Context(), &Past{Manifest: second.Manifest}, storage, keys, newMemory(1), RestoreOptions{}); err == nil {
+	for _, keys := range []backup.Keys{nil, {other}} {
+		if _, err := restores.Restore(t.Context(), &backup.Past{Manifest: second.Manifest}, storage, keys, newMemory(1), restores.RestoreOptions{}); err == nil {
 			t.Errorf("restored with %v", keys)
 		}
 	}
@@ -393,8 +397,8 @@ func TestBackupsOfTwoClustersInOnePlace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	storage, clusters := Dir(t.TempDir()), map[string]*memory{"a": newMemory(1), "b": newMemory(1)}
-	made := make(map[string]*Created)
+	storage, clusters := locations.Dir(t.TempDir()), map[string]*memory{"a": newMemory(1), "b": newMemory(1)}
+	made := make(map[string]*writing.Created)
 	for range 2 {
 		for _, id := range []string{"a", "b"} {
 			m := clusters[id]
@@ -404,24 +408,24 @@ func TestBackupsOfTwoClustersInOnePlace(t *testing.T) {
 			}
 			m.reads = 0
 			again := made[id] != nil
-			if made[id], err = Create(t.Context(), m, storage, Options{ToKey: identity.Recipient().String()}); err != nil {
+			if made[id], err = writing.Create(t.Context(), m, storage, writing.Options{ToKey: identity.Recipient().String()}); err != nil {
 				t.Fatal(err)
 			}
 			if again && m.reads > 0 {
 				t.Errorf("%s was read again, and nothing was written to it since its last backup", id)
 			}
 			got := newMemory(1)
-			if _, err := Restore(t.Context(), &Past{Manifest: made[id].Manifest}, storage, Keys{identity}, got, RestoreOptions{}); err != nil {
+			if _, err := restores.Restore(t.Context(), &backup.Past{Manifest: made[id].Manifest}, storage, backup.Keys{identity}, got, restores.RestoreOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			same(t, got, m)
 		}
 	}
-	several := (*SeveralError)(nil)
-	if _, err := Find(t.Context(), storage, ""); !errors.As(err, &several) || !strings.Contains(err.Error(), made["a"].ID+" of cluster a") {
+	several := (*backup.SeveralError)(nil)
+	if _, err := backup.Find(t.Context(), storage, ""); !errors.As(err, &several) || !strings.Contains(err.Error(), made["a"].ID+" of cluster a") {
 		t.Errorf("the newest of two clusters: %v", err)
 	}
-	if m, err := Find(t.Context(), storage, made["a"].ID); err != nil || m.ClusterID != "a" {
+	if m, err := backup.Find(t.Context(), storage, made["a"].ID); err != nil || m.ClusterID != "a" {
 		t.Errorf("%+v, %v", m, err)
 	}
 }

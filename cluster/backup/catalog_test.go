@@ -1,25 +1,30 @@
-package backup
+package backup_test
 
 import (
 	"errors"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 )
 
 func TestPruneKeepsTheLastRestorableBackup(t *testing.T) {
 	for i := range 4 {
 		inWorld(t, 1, func(w *world) {
-			intact := w.create(Options{})
+			intact := w.create(writing.Options{})
 			w.write(1)
-			damaged := w.create(Options{})
-			w.store.each(except(damaged.packs(), intact.packs())[0].name(), []func(*storedObject){w.store.lose, archive, truncate, corrupt}[i])
-			w.pass(orphanAge)
-			if done := w.prune(Keep{Days: 7}); len(done.Backups) != 0 || len(done.Unrestorable) != 1 {
+			damaged := w.create(writing.Options{})
+			w.store.each(backup.Except(damaged.Packs(), intact.Packs())[0].Name(), []func(*storedObject){w.store.lose, archive, truncate, corrupt}[i])
+			w.pass(backup.OrphanAge)
+			if done := w.prune(backup.Keep{Days: 7}); len(done.Backups) != 0 || len(done.Unrestorable) != 1 {
 				w.Errorf("damage %d: %+v", i, done)
 			}
 			w.restores(intact.Time, nil)
-			if _, err := w.find(Latest); i < 3 && !isDamage(err) {
+			if _, err := w.find(backup.Latest); i < 3 && !locations.IsDamage(err) {
 				w.Errorf("damage %d: the older backup passes for the latest state: %v", i, err)
 			}
 		})
@@ -28,25 +33,25 @@ func TestPruneKeepsTheLastRestorableBackup(t *testing.T) {
 
 func TestPruneKeepsChangesThatLeadPastDamagedBackups(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
-		intact := w.create(Options{})
-		w.follow(Options{})
+		intact := w.create(writing.Options{})
+		w.follow(writing.Options{})
 		for range 2 {
 			w.record()
 			w.record()
-			w.store.each(except(w.create(Options{}).packs(), intact.packs())[0].name(), w.store.lose)
+			w.store.each(backup.Except(w.create(writing.Options{}).Packs(), intact.Packs())[0].Name(), w.store.lose)
 		}
 		w.must(w.stop())
-		w.prune(Keep{})
-		w.restores(Latest, nil)
+		w.prune(backup.Keep{})
+		w.restores(backup.Latest, nil)
 	})
 }
 
 func TestPruneRefusesALocationWithoutBackups(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
-		m := w.create(Options{})
-		w.store.each(manifestPrefix, w.store.lose)
-		w.pass(orphanAge)
-		if _, err := Prune(w.Context(), w.store, Keep{Days: 7}, false); !errors.Is(err, ErrNone) {
+		m := w.create(writing.Options{})
+		w.store.each(locations.ManifestPrefix, w.store.lose)
+		w.pass(backup.OrphanAge)
+		if _, err := backup.Prune(w.Context(), w.store, backup.Keep{Days: 7}, false); !errors.Is(err, backup.ErrNone) {
 			w.Error(err)
 		}
 		w.must(m.Verify(w.Context(), w.store, true, func(int) {}))
@@ -55,28 +60,28 @@ func TestPruneRefusesALocationWithoutBackups(t *testing.T) {
 
 func TestPruneKeepsThePacksOfArchivedSegments(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
-		w.follow(Options{})
+		w.follow(writing.Options{})
 		w.record()
 		w.must(w.stop())
-		w.store.each(segmentPrefix, archive)
-		w.pass(orphanAge)
-		w.prune(Keep{})
-		w.store.each(segmentPrefix, func(o *storedObject) { o.Archived = false })
-		w.restores(Latest, nil)
+		w.store.each(locations.SegmentPrefix, archive)
+		w.pass(backup.OrphanAge)
+		w.prune(backup.Keep{})
+		w.store.each(locations.SegmentPrefix, func(o *storedObject) { o.Archived = false })
+		w.restores(backup.Latest, nil)
 	})
 }
 
 func TestKeepWithinKeepsTheWayBackFromAnAccident(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
-		w.follow(Options{})
+		w.follow(writing.Options{})
 		w.record()
 		before := time.Now()
 		w.write(1)
-		w.create(Options{})
+		w.create(writing.Options{})
 		w.must(w.stop())
-		w.prune(Keep{Days: 7, Within: time.Hour})
+		w.prune(backup.Keep{Days: 7, Within: time.Hour})
 		w.restores(before, nil)
-		if lost := w.prune(Keep{Days: 7}).Lost["c"]; len(lost) != 1 || lost[0].From.After(before) || lost[0].To.Before(before) {
+		if lost := w.prune(backup.Keep{Days: 7}).Lost["c"]; len(lost) != 1 || lost[0].From.After(before) || lost[0].To.Before(before) {
 			w.Errorf("%s is not reported as lost: %v", before, lost)
 		}
 	})
@@ -86,11 +91,11 @@ func TestArchivedPacksAreWrittenAgain(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		for _, key := range []string{"", w.newKey()} {
 			for _, age := range []func(*storedObject){archive, func(o *storedObject) { o.Retrieved = true }} {
-				w.create(Options{ToKey: key})
-				w.pass(orphanAge)
-				w.store.each(packPrefix, age)
-				m := w.create(Options{})
-				w.store.each(packPrefix, func(o *storedObject) { o.Archived = o.Archived || o.Retrieved })
+				w.create(writing.Options{ToKey: key})
+				w.pass(backup.OrphanAge)
+				w.store.each(locations.PackPrefix, age)
+				m := w.create(writing.Options{})
+				w.store.each(locations.PackPrefix, func(o *storedObject) { o.Archived = o.Archived || o.Retrieved })
 				w.restores(m.Time, w.keys[key])
 			}
 		}
@@ -98,15 +103,15 @@ func TestArchivedPacksAreWrittenAgain(t *testing.T) {
 }
 
 func TestFollowReplacesWhatDisappears(t *testing.T) {
-	for prefix, within := range map[string]time.Duration{"": 0, manifestPrefix: 0, packPrefix: auditEvery, segmentPrefix: auditEvery} {
+	for prefix, within := range map[string]time.Duration{"": 0, locations.ManifestPrefix: 0, locations.PackPrefix: recording.AuditEvery, locations.SegmentPrefix: recording.AuditEvery} {
 		inWorld(t, 1, func(w *world) {
-			key := w.create(Options{ToKey: w.newKey()}).ToKey
-			w.follow(Options{})
+			key := w.create(writing.Options{ToKey: w.newKey()}).ToKey
+			w.follow(writing.Options{})
 			w.record()
 			w.store.each(prefix, w.store.lose)
 			w.record()
 			w.pass(within * worldEvery)
-			w.restores(Latest, w.keys[key])
+			w.restores(backup.Latest, w.keys[key])
 			w.encryptedSince(time.Time{})
 			if n := strings.Count(w.noted(), "warning"); n != 1 {
 				w.Errorf("%d warnings after the loss of %q:\n%s", n, prefix, w.noted())
@@ -119,11 +124,11 @@ func TestFollowNeedsNoPermissionToDelete(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.store.noDelete = true
 		key := w.newKey()
-		w.follow(Options{ToKey: key})
+		w.follow(writing.Options{ToKey: key})
 		w.pass(5 * worldEvery)
 		w.write(1)
 		w.must(w.stop())
-		w.restores(Latest, w.keys[key])
+		w.restores(backup.Latest, w.keys[key])
 		if n := strings.Count(w.noted(), "cannot delete"); n != 1 {
 			w.Errorf("%d notes:\n%s", n, w.noted())
 		}

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"bytes"
@@ -15,6 +15,9 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -53,7 +56,7 @@ func (s *sharded) Scan(_ context.Context, slots shardmap.Arc, _ ...client.ScanOp
 		for _, r := range s.within(slots) {
 			item := client.Item{Key: string(r.GetKey()), Value: r.GetValue(), Version: r.GetVersion()}
 			if r.GetExpires() != 0 {
-				item.Expires = timeOf(r.GetExpires())
+				item.Expires = backup.VersionTime(r.GetExpires())
 			}
 			if !yield(item, nil) {
 				return
@@ -75,7 +78,7 @@ func (m *memory) within(slots shardmap.Arc) (records []*adminv1.CutRecord) {
 }
 
 type countedGets struct {
-	Storage
+	locations.Storage
 	gets atomic.Int64
 }
 
@@ -100,7 +103,7 @@ func TestEachRecordReadsOnlyItsSlots(t *testing.T) {
 			t.Errorf("%v: %d of %d records, %v", slots, len(got), len(m.within(slots)), err)
 		}
 		if gets := storage.gets.Load(); len(got) < 50 && gets > 8 {
-			t.Errorf("%v: read %d of %d packs", slots, gets, len(made.packs()))
+			t.Errorf("%v: read %d of %d packs", slots, gets, len(made.Packs()))
 		}
 	}
 }
@@ -108,19 +111,19 @@ func TestEachRecordReadsOnlyItsSlots(t *testing.T) {
 func TestBK7_OnlyIntactBlocksAreSkipped(t *testing.T) {
 	storage, m, to := &countedGets{Storage: newObjects()}, newMemory(2), newSharded()
 	m.fill(rand.New(rand.NewPCG(1, 2)), 1<<20)
-	p, keys := &Past{Manifest: create(t, m, storage).Manifest}, slices.Sorted(maps.Keys(m.records))
+	p, keys := &backup.Past{Manifest: create(t, m, storage).Manifest}, slices.Sorted(maps.Keys(m.records))
 	var saved []byte
-	attempt := func(source string) (Restored, error) {
-		checkpoint := NewCheckpoint(source, saved)
+	attempt := func(source string) (restores.Restored, error) {
+		checkpoint := restores.NewCheckpoint(source, saved)
 		defer func() { saved = checkpoint.Encode() }()
 		to.puts.Store(0)
 		storage.gets.Store(0)
-		return Restore(t.Context(), p, storage, nil, to, RestoreOptions{Checkpoint: checkpoint, Resumed: true, Progress: func(int) {}})
+		return restores.Restore(t.Context(), p, storage, nil, to, restores.RestoreOptions{Checkpoint: checkpoint, Resumed: true, Progress: func(int) {}})
 	}
 	resume := func(after, source string, puts int, reads bool) {
 		t.Helper()
 		done, err := attempt(source)
-		if want := (Restored{Records: int64(len(keys)), Present: int64(len(keys) - puts)}); err != nil || done != want || to.puts.Load() != int64(puts) || storage.gets.Load() > 0 != reads {
+		if want := (restores.Restored{Records: int64(len(keys)), Present: int64(len(keys) - puts)}); err != nil || done != want || to.puts.Load() != int64(puts) || storage.gets.Load() > 0 != reads {
 			t.Errorf("after %s: %+v with %d puts and %d packs, want %+v: %v", after, done, to.puts.Load(), storage.gets.Load(), want, err)
 		}
 		same(t, to.memory, m)
@@ -146,7 +149,7 @@ func TestBK7_OnlyIntactBlocksAreSkipped(t *testing.T) {
 func TestBK7_ResumedAndSeededRestoresEqualFreshOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, storage, resumed := newLive(t), newObjects(), newSharded()
-		at, checkpoint := followedFor(l, storage, 200), NewCheckpoint("", nil)
+		at, checkpoint := followedFor(l, storage, 200), restores.NewCheckpoint("", nil)
 		base := at(0)
 		for i := range 24 {
 			p := at(float64(max(0, i-12)) / 12)
@@ -154,23 +157,23 @@ func TestBK7_ResumedAndSeededRestoresEqualFreshOnes(t *testing.T) {
 				p.At = base.Time.Add(base.At.Sub(base.Time) * time.Duration(i/2) / 12)
 			}
 			p.Now = func() time.Time { return base.At }
-			run := func(to *sharded, o RestoreOptions, indexBytes int) Restored {
+			run := func(to *sharded, o restores.RestoreOptions, indexBytes int) restores.Restored {
 				o.IndexBytes = indexBytes
-				done, err := Restore(t.Context(), p, storage, nil, to, o)
+				done, err := restores.Restore(t.Context(), p, storage, nil, to, o)
 				l.must(err)
 				done.Present = 0
 				return done
 			}
 			fresh, seeded := newSharded(), newSharded()
-			want := run(fresh, RestoreOptions{}, 0)
-			_, err := Restore(t.Context(), &Past{Manifest: p.Manifest, Now: p.Now}, storage, nil, seeded, RestoreOptions{})
+			want := run(fresh, restores.RestoreOptions{}, 0)
+			_, err := restores.Restore(t.Context(), &backup.Past{Manifest: p.Manifest, Now: p.Now}, storage, nil, seeded, restores.RestoreOptions{})
 			l.must(err)
 			seeded.puts.Store(0)
 			if i%2 == 1 {
 				clear(resumed.records)
 			}
-			for to, o := range map[*sharded]RestoreOptions{resumed: {Checkpoint: checkpoint, Resumed: true}, seeded: {Seeded: true}} {
-				if got := run(to, o, []int{0, 0, 10 * indexEntryBytes}[i%3]); got != want {
+			for to, o := range map[*sharded]restores.RestoreOptions{resumed: {Checkpoint: checkpoint, Resumed: true}, seeded: {Seeded: true}} {
+				if got := run(to, o, []int{0, 0, 10 * restores.IndexEntryBytes}[i%3]); got != want {
 					t.Errorf("attempt %d, seeded %t: %+v, want %+v", i, o.Seeded, got, want)
 				}
 				same(t, to.memory, fresh.memory)

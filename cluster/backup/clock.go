@@ -18,9 +18,9 @@ const (
 	ownTolerance = 100 * time.Millisecond
 )
 
-// clocksApart is how far the clocks of the nodes and of this machine may be apart, so that what is said to be
+// ClocksApart is how far the clocks of the nodes and of this machine may be apart, so that what is said to be
 // there up to a time is there.
-const clocksApart = time.Second
+const ClocksApart = time.Second
 
 // Reading is the time of a cluster.
 type Reading struct {

@@ -8,9 +8,9 @@ import (
 
 // This file passes the encryption of a cluster on to its standby and to a cluster that is restored from it.
 
-// withKeys returns the settings that accompany data which is encrypted for toKey. The data knows better
+// WithKeys returns the settings that accompany data which is encrypted for toKey. The data knows better
 // than the settings, which lack the keys from the nodes' environment and those of earlier releases.
-func withKeys(settings map[string]string, toKey string) map[string]string {
+func WithKeys(settings map[string]string, toKey string) map[string]string {
 	if toKey == "" {
 		return settings
 	}
@@ -23,7 +23,7 @@ func withKeys(settings map[string]string, toKey string) map[string]string {
 // KeysToInherit returns the public keys of the newest encrypted data that p restores, or "" if there is none.
 func (p *Past) KeysToInherit() string {
 	toKey := p.ToKey
-	for _, s := range p.steps {
+	for _, s := range p.Steps {
 		if s.ToKey != "" {
 			toKey = s.ToKey
 		}

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -7,24 +7,27 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/collection"
 )
 
 func TestBK3_OnePageIsNotReusedForAnother(t *testing.T) {
-	z, err := newEncoder()
+	z, err := backup.NewEncoder()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer z.Close()
-	p, stored := newPacker(1, recipients{}), make(map[string]Pack)
-	p.salt = "scheduled"
+	p, stored := backup.NewPacker(1, backup.Recipients{}), make(map[string]backup.Pack)
+	p.Salt = "scheduled"
 	for round := range 2 {
 		for i := range byte(3) {
 			page := collection.Patch{Type: collection.Set, Replace: i == 0, Elements: []collection.Element{{Name: []byte{i}}}}
-			if _, err := p.add(&adminv1.CutRecord{Key: []byte("k"), Version: 1, Page: true, Value: page.Encode()}); err != nil {
+			if _, err := p.Add(&adminv1.CutRecord{Key: []byte("k"), Version: 1, Page: true, Value: page.Encode()}); err != nil {
 				t.Fatal(err)
 			}
-			pack, data, err := p.end(z, func(of string) (Pack, bool) { return stored[of], stored[of].Records > 0 })
+			pack, data, err := p.End(z, func(of string) (backup.Pack, bool) { return stored[of], stored[of].Records > 0 })
 			if stored[pack.Of] = pack; err != nil || (data == nil) != (round == 1) {
 				t.Errorf("backup %d writes %d bytes for page %d: %v", round, len(data), i, err)
 			}
@@ -69,19 +72,19 @@ func TestBK3_AnIndexedBackupKeepsItsCollectionsThroughAPrune(t *testing.T) {
 		l.put(0, listElements)
 		l.backUp()
 		l.put(1, "second")
-		made, err := Create(l.Context(), withList{l.spread}, l.storage, l.options)
+		made, err := writing.Create(l.Context(), withList{l.spread}, l.storage, l.options)
 		if err != nil {
 			l.Fatal(err)
 		}
-		if keys, _, _ := made.Totals(); made.Format != indexedFormat+extension || keys != largeSlots*keysPerSlot {
+		if keys, _, _ := made.Totals(); made.Format != backup.IndexedFormat+backup.Extension || keys != largeSlots*keysPerSlot {
 			l.Errorf("the backup has format %d and %d keys", made.Format, keys)
 		}
-		time.Sleep(2 * orphanAge)
-		if pruned := l.prune(Keep{Last: 1}); len(pruned.Backups) != 1 {
+		time.Sleep(2 * backup.OrphanAge)
+		if pruned := l.prune(backup.Keep{Last: 1}); len(pruned.Backups) != 1 {
 			l.Errorf("%d backups were pruned", len(pruned.Backups))
 		}
 		got := joining{newMemory(1)}
-		if _, err := Restore(l.Context(), &Past{Manifest: made.Manifest}, l.storage, nil, got, RestoreOptions{}); err != nil {
+		if _, err := restores.Restore(l.Context(), &backup.Past{Manifest: made.Manifest}, l.storage, nil, got, restores.RestoreOptions{}); err != nil {
 			l.Fatal(err)
 		}
 		same(l.T, got.memory, l.memory)

@@ -1,4 +1,14 @@
-// Package backup keeps copies of a cluster in a storage, and writes them back into another one.
+// Package backup defines what a backup location holds: its formats, what is restorable from it, what
+// retention may remove, and which site is the primary. The work on it is in the subfolders:
+//
+//   - locations stores the objects in a directory or an S3 bucket.
+//   - writing creates backups.
+//   - recording records the changes between backups.
+//   - restores writes both into a cluster, also for a standby.
+//
+// The tests in this folder take data through all of them.
+//
+// # Backups
 //
 // A backup is a manifest, which names packs. A pack is some records in the order of their slots and keys: messages of
 // type admin.v1.CutRecord, each behind its length, compressed by zstd. Its name is the SHA-256 of its bytes, so it never changes,
@@ -16,24 +26,6 @@
 // packs lie in one directory per slot, and the manifest names one index per slot, which lists them.
 // Every command handles a few such directories at a time. Indexes are stored like packs, so
 // retention and the history of changes do not tell the two formats apart (ADR 0036).
-//
-// # Tasks
-//
-// Create coordinates: it takes the cut, divides the work into tasks and writes the manifest. An execution
-// carries out one task, in the same process or, with Writers, in the Worker of a node. It asks the
-// coordinator about the rate limit, the lease and the packs in packs/ (ADR 0123).
-//
-// # Changes
-//
-// Follow writes what a watch of all keys brings, as segments: each is a pack of messages of type kv.v1.ChangeSet, and an object that
-// names it and says from which position up to which it has every change. A position has a version for each slot, as a backup
-// has. So what follows what is not decided by a clock, nor by who wrote it: a segment may be applied to whatever has
-// everything up to its beginning, and changes that are there already are known by their versions. Where none fits there is a
-// gap, and nobody restores anything behind it.
-//
-// Up to which time the changes are there is known by marks: a position that a second watch begins at, and so has all that was
-// acknowledged before it was asked for. While Follow catches up, the oldest version among the slots
-// that have not reached the mark decides. A segment's id only says when it was written.
 //
 // # Clocks
 //
@@ -57,25 +49,6 @@
 // its pages, and a change to it is a patch. A restore applies them in order, starting at the last one that
 // replaced the key (assembler). Only the manifests and segments that have either get a newer format.
 //
-// # Transactions
-//
-// Each shard applies its part of a cross-slot transaction under a version of its own, so a time, or the end of
-// the recorded changes, can fall between two parts. The change sets name their transaction and the number of
-// slots that it wrote. Before it writes anything, a restore lowers the version limit of each slot until every
-// transaction is either wholly within the limits or wholly beyond them (wholeTxns).
-//
-// # Restores
-//
-// A restore has as many rounds as its index of the changes needs. In each, one stream per target shard reads
-// the backup, and a writer sends its values in batches. Progress is counted in blocks of slots, which enter
-// the Checkpoint when their last write is acknowledged (ADR 0095). Processes that share a restore each select
-// some slots of the Past that one Pin names (ADR 0124).
-//
-// # Standby clusters
-//
-// A Tail follows the recording from a backup on. Each Advance ends at limits that a restore of the latest
-// time would have chosen, so nothing ever has to be undone (package node/standby).
-//
 // # What is restorable
 //
 // A pack is usable if it is listed with the right size, is not archived, and has not failed a
@@ -88,8 +61,5 @@
 //
 // # Goroutines
 //
-// Create has one for each slot range that it reads at a time and up to two for each node, Restore one
-// for each stream and each write under way, Follow one for the watch, one for a mark and one for its auditor. Checking
-// and pruning have one for each slot directory and each object in hand. A Worker has one for each task, which
-// reports to the coordinator. All wait for theirs.
+// Checking and pruning have one for each slot directory and each object in hand, and wait for them.
 package backup

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"bytes"
@@ -12,6 +12,10 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 )
 
 func TestAnEphemeralKeyIsRestoredAsAbsent(t *testing.T) {
@@ -23,7 +27,7 @@ func TestAnEphemeralKeyIsRestoredAsAbsent(t *testing.T) {
 			return time.Now()
 		}
 		change(client.Event{Type: client.EventPut, Value: []byte("stored")})
-		w.follow(Options{})
+		w.follow(writing.Options{})
 		stored := time.Now()
 		registered := change(client.Event{Type: client.EventPut, Value: []byte("ephemeral"), Ephemeral: true})
 		withTTL := change(client.Event{Type: client.EventDeadline, Expires: time.Now().Add(1000 * time.Hour), Ephemeral: true})
@@ -38,7 +42,7 @@ func TestAnEphemeralKeyIsRestoredAsAbsent(t *testing.T) {
 			past, err := w.find(at)
 			w.must(err)
 			got := newMemory(1)
-			done, err := Restore(w.Context(), past, w.store, nil, got, RestoreOptions{})
+			done, err := restores.Restore(w.Context(), past, w.store, nil, got, restores.RestoreOptions{})
 			w.must(err)
 			record, exists := got.records["service"]
 			if exists != (want.value != "") || !bytes.Equal(record.GetValue(), []byte(want.value)) || done.EphemeralWrites != want.writes {
@@ -61,16 +65,16 @@ func (m withEphemeralKeys) Read(ctx context.Context, cut []byte, of *adminv1.Cut
 }
 
 func TestABackupCountsTheEphemeralKeysThatItLeavesOut(t *testing.T) {
-	dir, m := Dir(t.TempDir()), newMemory(2)
+	dir, m := locations.Dir(t.TempDir()), newMemory(2)
 	for i := range 500 {
 		_ = m.Put(t.Context(), fmt.Sprint("k", i), nil, 0) // it never fails
 	}
 	const pages = 6
 	for _, which := range []string{"a new backup", "one that reuses its shards"} {
-		if _, err := Create(t.Context(), withEphemeralKeys{m}, dir, Options{}); err != nil {
+		if _, err := writing.Create(t.Context(), withEphemeralKeys{m}, dir, writing.Options{}); err != nil {
 			t.Fatal(err)
 		}
-		stored, err := Find(t.Context(), dir, "")
+		stored, err := backup.Find(t.Context(), dir, "")
 		if err != nil {
 			t.Fatal(err)
 		}

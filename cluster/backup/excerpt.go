@@ -5,33 +5,35 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 // An excerpt is a history with all backups, but only the segments from one of them up to some time. A
 // restore uses it if the other segments cannot change the result, and otherwise reads them all (ADR 0122).
 type excerpt struct {
-	*history
+	*History
 	base *Manifest
 	last *Segment // of the cluster, if that follows the excerpt
 }
 
 // window is a location whose listing has only the segments around a range of time.
 type window struct {
-	Storage
+	locations.Storage
 	Interval
-	earlier, later []Object // those that the last listing has left out
+	earlier, later []locations.Object // those that the last listing has left out
 }
 
 // List implements Storage, for segments. It adds one at each end, because their interval may exceed the margin.
-func (w *window) List(ctx context.Context, prefix string) ([]Object, error) {
-	all, err := listOwn(ctx, w.Storage, prefix)
+func (w *window) List(ctx context.Context, prefix string) ([]locations.Object, error) {
+	all, err := ListOwn(ctx, w.Storage, prefix)
 	index := func(t time.Time) int {
 		name := nameBefore(prefix, t)
 		return sort.Search(len(all), func(i int) bool { return all[i].Name > name })
 	}
-	start, end := max(0, index(w.From.Add(-segmentMargin))-1), len(all)
+	start, end := max(0, index(w.From.Add(-SegmentMargin))-1), len(all)
 	if !w.To.Equal(Latest) {
-		end = max(start, min(end, index(w.To.Add(segmentMargin))+1))
+		end = max(start, min(end, index(w.To.Add(SegmentMargin))+1))
 	}
 	w.earlier, w.later = all[:start], all[end:]
 	return all[start:end], err
@@ -40,61 +42,61 @@ func (w *window) List(ctx context.Context, prefix string) ([]Object, error) {
 // excerpt loads the segments from a backup up to a time. If base is nil, that is the newest backup which is not
 // later. It returns nil if an excerpt does not suffice. c keeps what was read, uncorrected, for its refresh.
 func (c *Catalog) excerpt(ctx context.Context, cluster string, base *Manifest, at time.Time) (_ *excerpt, err error) {
-	if c.manifests, err = loadAll(ctx, c.from, manifestPrefix, Load, nil); err != nil {
+	if c.Manifests, err = loadAll(ctx, c.From, locations.ManifestPrefix, Load, nil); err != nil {
 		return nil, err
 	}
 	chosen := base != nil
 	if !chosen {
-		if base = c.corrected().history(cluster).newestBy(at); base == nil {
+		if base = c.corrected().History(cluster).newestBy(at); base == nil {
 			return nil, nil
 		}
 	}
-	w := &window{Storage: c.from, Interval: Interval{base.Time, at}}
-	if c.segments, err = loadAll(ctx, w, segmentPrefix, loadSegment, nil); err != nil {
+	w := &window{Storage: c.From, Interval: Interval{base.Time, at}}
+	if c.Segments, err = loadAll(ctx, w, locations.SegmentPrefix, LoadSegment, nil); err != nil {
 		return nil, err
 	}
 	part := c.corrected()
-	x := &excerpt{history: part.history(cluster), base: base}
+	x := &excerpt{History: part.History(cluster), base: base}
 	if !chosen {
 		if x.base = x.newestBy(at); x.base == nil || x.base.ID != base.ID {
 			return nil, nil
 		}
 	}
-	if !x.beginsBeforeBase() || x.followsSlowWriter(part.segments, w.earlier) {
+	if !x.beginsBeforeBase() || x.followsSlowWriter(part.Segments, w.earlier) {
 		return nil, nil
 	}
-	if len(w.later) > 0 && !(x.timesAreFinal(part.segments, w.later, at) && x.describesRestores()) {
+	if len(w.later) > 0 && !(x.timesAreFinal(part.Segments, w.later, at) && x.describesRestores()) {
 		return nil, nil
 	}
-	if x.last, err = lastSegmentAmong(ctx, c.from, w.later, cluster); err != nil || !x.datesReplacement(ctx, c.from) {
+	if x.last, err = LastSegmentAmong(ctx, c.From, w.later, cluster); err != nil || !x.datesReplacement(ctx, c.From) {
 		return nil, err
 	}
 	err = part.listNamedPacks(ctx)
-	x.packs = part.packs
+	x.Packs = part.packs
 	return x, err
 }
 
 // corrected returns a copy of the catalog's manifests and segments with their times corrected.
 func (c *Catalog) corrected() *Catalog {
-	fixed := &Catalog{from: c.from, manifests: copies(c.manifests), segments: copies(c.segments)}
-	redate(fixed.manifests, fixed.segments)
+	fixed := &Catalog{From: c.From, Manifests: copies(c.Manifests), Segments: copies(c.Segments)}
+	redate(fixed.Manifests, fixed.Segments)
 	return fixed
 }
 
 func copies[T any](all []loaded[T]) []loaded[T] {
 	all = slices.Clone(all)
 	for i, l := range all {
-		if l.value != nil {
-			all[i].value = new(*l.value)
+		if l.Value != nil {
+			all[i].Value = new(*l.Value)
 		}
 	}
 	return all
 }
 
 // newestBy returns the newest backup that is not from after a time, or nil.
-func (h *history) newestBy(at time.Time) *Manifest {
-	if i := slices.IndexFunc(h.backups, func(m *Manifest) bool { return !m.Time.After(at) }); i >= 0 {
-		return h.backups[i]
+func (h *History) newestBy(at time.Time) *Manifest {
+	if i := slices.IndexFunc(h.Backups, func(m *Manifest) bool { return !m.Time.After(at) }); i >= 0 {
+		return h.Backups[i]
 	}
 	return nil
 }
@@ -102,55 +104,55 @@ func (h *history) newestBy(at time.Time) *Manifest {
 // beginsBeforeBase reports whether earlier segments can add nothing to the base. No segment claims a time
 // after that in its name, and positions go back only with a new timeline, except in releases without Written.
 func (x *excerpt) beginsBeforeBase() bool {
-	if len(x.segments) == 0 || x.base.Time.Sub(timeInID(x.base.ID)).Abs() > time.Millisecond { // a clock was wrong
+	if len(x.Segments) == 0 || x.base.Time.Sub(TimeInID(x.base.ID)).Abs() > time.Millisecond { // a clock was wrong
 		return false
 	}
-	first := x.segments[0]
-	return !first.Written.IsZero() && first.Timeline == x.base.Timeline && first.before(x.base) && !written(first.ID).After(x.base.Time)
+	first := x.Segments[0]
+	return !first.Written.IsZero() && first.Timeline == x.base.Timeline && first.Before(x.base) && !WrittenAt(first.ID).After(x.base.Time)
 }
 
 // followsSlowWriter reports whether the store may have received an earlier segment after the first one of the
 // excerpt. A second recording with a slow clock gives such names to changes that the base lacks. The times of
 // a copy that was made after the base cannot rule that out.
-func (x *excerpt) followsSlowWriter(segments []loaded[Segment], earlier []Object) bool {
-	first := slices.IndexFunc(segments, func(l loaded[Segment]) bool { return l.value == x.segments[0] })
+func (x *excerpt) followsSlowWriter(segments []loaded[Segment], earlier []locations.Object) bool {
+	first := slices.IndexFunc(segments, func(l loaded[Segment]) bool { return l.Value == x.Segments[0] })
 	stored := segments[first].Modified
-	if stored.Sub(x.base.Time) > segmentMargin {
+	if stored.Sub(x.base.Time) > SegmentMargin {
 		return true
 	}
-	return slices.ContainsFunc(earlier, func(o Object) bool { return o.Modified.Sub(stored) > storeApart })
+	return slices.ContainsFunc(earlier, func(o locations.Object) bool { return o.Modified.Sub(stored) > storeApart })
 }
 
 // timesAreFinal reports whether no later segment can correct a time that matters. That takes a majority of
 // clocks, and a store that confirms them and has received nothing later at an earlier time (dateRecording).
-func (x *excerpt) timesAreFinal(segments []loaded[Segment], later []Object, at time.Time) bool {
+func (x *excerpt) timesAreFinal(segments []loaded[Segment], later []locations.Object, at time.Time) bool {
 	byStore := Latest
 	for _, o := range later {
-		byStore = minTime(byStore, o.Modified)
+		byStore = MinTime(byStore, o.Modified)
 	}
 	for _, l := range slices.Backward(segments) {
-		byStore = minTime(byStore, l.Modified)
-		if s := l.value; s != nil && s.ClusterID == x.base.ClusterID {
+		byStore = MinTime(byStore, l.Modified)
+		if s := l.Value; s != nil && s.ClusterID == x.base.ClusterID {
 			if !s.TimeAgreed || l.Modified.Sub(s.Written) > storeApart || s.Written.Sub(byStore) > storeApart {
 				return false
 			}
 		}
 	}
 	// A correction lowers the time of a backup, but not below that of its last write.
-	return !slices.ContainsFunc(x.backups, func(m *Manifest) bool {
-		earlier := m.Time.Before(x.base.Time) && m.position().within(x.base.position())
-		return !m.TimeAgreed && !earlier && !minTime(m.Time, timeOfLast(m.position())).After(at)
+	return !slices.ContainsFunc(x.Backups, func(m *Manifest) bool {
+		earlier := m.Time.Before(x.base.Time) && m.Position().Within(x.base.Position())
+		return !m.TimeAgreed && !earlier && !MinTime(m.Time, timeOfLast(m.Position())).After(at)
 	})
 }
 
 // describesRestores reports whether a restore into the cluster during the excerpt would show in it.
 func (x *excerpt) describesRestores() bool {
-	return x.lastSegment().Site != nil || !slices.ContainsFunc(x.backups, func(m *Manifest) bool { return m.Scheduled })
+	return x.LastSegment().Site != nil || !slices.ContainsFunc(x.Backups, func(m *Manifest) bool { return m.Scheduled })
 }
 
 // datesReplacement reports false if only the segments tell since when the cluster has had a successor.
-func (x *excerpt) datesReplacement(ctx context.Context, from Storage) bool {
-	if site := x.withLast().lastSegment().Site; site == nil || site.Successor == "" {
+func (x *excerpt) datesReplacement(ctx context.Context, from locations.Storage) bool {
+	if site := x.withLast().LastSegment().Site; site == nil || site.Successor == "" {
 		return true
 	}
 	n, err := readNotice(ctx, from, x.base.ClusterID)
@@ -158,9 +160,9 @@ func (x *excerpt) datesReplacement(ctx context.Context, from Storage) bool {
 }
 
 // withLast returns a history that tells the cluster's fate.
-func (x *excerpt) withLast() *history {
+func (x *excerpt) withLast() *History {
 	if x.last == nil {
-		return x.history
+		return x.History
 	}
-	return &history{backups: x.backups, segments: append(slices.Clone(x.segments), x.last)}
+	return &History{Backups: x.Backups, Segments: append(slices.Clone(x.Segments), x.last)}
 }

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -8,30 +8,34 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/testtier"
 )
 
 const retained = 72 * time.Hour
 
-var scheduled = Options{Scheduled: true}
+var scheduled = writing.Options{Scheduled: true}
 
 func (w *world) expire() (int, error) {
-	return Expire(w.Context(), w.store, "c", retained, time.Now(), false)
+	return backup.Expire(w.Context(), w.store, "c", retained, time.Now(), false)
 }
 
 // createOld changes some keys and creates a backup, which then outlives the retention period.
-func (w *world) createOld(o Options) *Manifest {
+func (w *world) createOld(o writing.Options) *backup.Manifest {
 	w.write(3)
 	defer w.pass(retained)
 	return w.create(o)
 }
 
 // wantIntact checks that the location has exactly these backups, and reads them.
-func (w *world) wantIntact(want ...*Manifest) {
+func (w *world) wantIntact(want ...*backup.Manifest) {
 	w.Helper()
-	ids, err := IDs(w.Context(), w.store)
+	ids, err := backup.IDs(w.Context(), w.store)
 	w.must(err)
-	if !slices.EqualFunc(ids, want, func(id string, m *Manifest) bool { return id == m.ID }) {
+	if !slices.EqualFunc(ids, want, func(id string, m *backup.Manifest) bool { return id == m.ID }) {
 		w.Fatalf("the location has the backups %v instead of the %d expected ones", ids, len(want))
 	}
 	for _, m := range want {
@@ -43,7 +47,7 @@ func TestExpireKeepsEveryTimeOfThePeriodAndLittleElse(t *testing.T) {
 	testtier.Require(t, testtier.Gate)
 	for seed := range uint64(5) {
 		inWorld(t, seed, func(w *world) {
-			w.create(Options{}) // it stays, but must not keep the schedule's changes
+			w.create(writing.Options{}) // it stays, but must not keep the schedule's changes
 			w.follow(scheduled)
 			for round := range 80 {
 				if w.record(); round%3 == 0 {
@@ -60,7 +64,7 @@ func TestExpireKeepsEveryTimeOfThePeriodAndLittleElse(t *testing.T) {
 				w.must(e.Problem)
 				w.must(e.ChangesProblem)
 			}
-			if m, s, p := w.store.count(manifestPrefix), w.store.count(segmentPrefix), w.store.count(packPrefix); m > 7 || s > 18 || p > 32 {
+			if m, s, p := w.store.count(locations.ManifestPrefix), w.store.count(locations.SegmentPrefix), w.store.count(locations.PackPrefix); m > 7 || s > 18 || p > 32 {
 				w.Errorf("%d backups, %d segments and %d packs remain", m, s, p)
 			}
 		})
@@ -69,7 +73,7 @@ func TestExpireKeepsEveryTimeOfThePeriodAndLittleElse(t *testing.T) {
 
 // echoing remembers its deletes, so that they can arrive again.
 type echoing struct {
-	Storage
+	locations.Storage
 	deleted chan string
 }
 
@@ -84,9 +88,9 @@ func TestBS2_ALateDeleteDamagesNoLaterBackup(t *testing.T) {
 		t.Run(fmt.Sprint("flatBytes=", flat), func(t *testing.T) {
 			inWorld(t, 1, func(w *world) {
 				in := echoing{&directories{all: make(map[string]map[string]storedObject)}, make(chan string, 1000)}
-				create := func(scheduled bool, change client.EventType, key string) *Created {
+				create := func(scheduled bool, change client.EventType, key string) *writing.Created {
 					w.apply(client.Changes{Events: []client.Event{{Type: change, Key: key, Value: []byte("v")}}})
-					made, err := Create(w.Context(), w.cluster, in.Storage, Options{Scheduled: scheduled, flatBytes: flat})
+					made, err := writing.Create(w.Context(), w.cluster, in.Storage, writing.Options{Scheduled: scheduled, FlatBytes: flat})
 					w.must(err)
 					w.pass(retained)
 					return made
@@ -96,7 +100,7 @@ func TestBS2_ALateDeleteDamagesNoLaterBackup(t *testing.T) {
 				if same := create(true, client.EventDelete, "{slot}absent"); same.Written != 0 {
 					w.Errorf("a backup of unchanged records wrote %d bytes", same.Written)
 				}
-				_, err := Expire(w.Context(), in, "c", retained, time.Now(), false)
+				_, err := backup.Expire(w.Context(), in, "c", retained, time.Now(), false)
 				if w.must(err); len(in.deleted) < 2 {
 					w.Fatal("no pack was pruned")
 				}
@@ -105,9 +109,9 @@ func TestBS2_ALateDeleteDamagesNoLaterBackup(t *testing.T) {
 					w.must(in.Storage.Delete(w.Context(), <-in.deleted))
 				}
 				got := newMemory(1)
-				_, err = Restore(w.Context(), &Past{Manifest: last.Manifest}, in, nil, got, RestoreOptions{})
+				_, err = restores.Restore(w.Context(), &backup.Past{Manifest: last.Manifest}, in, nil, got, restores.RestoreOptions{})
 				w.must(err)
-				same(t, got, &memory{records: w.cluster.state(Latest)})
+				same(t, got, &memory{records: w.cluster.state(backup.Latest)})
 			})
 		})
 	}
@@ -118,9 +122,9 @@ func TestBS3_ExpireKeepsTheLastRestorableBackup(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, 1, func(w *world) {
 				good := w.createOld(scheduled)
-				for _, m := range []*Manifest{w.createOld(scheduled), w.createOld(scheduled)} {
-					for _, p := range except(m.packs(), good.packs()) {
-						w.store.each(p.name(), damage)
+				for _, m := range []*backup.Manifest{w.createOld(scheduled), w.createOld(scheduled)} {
+					for _, p := range backup.Except(m.Packs(), good.Packs()) {
+						w.store.each(p.Name(), damage)
 					}
 				}
 				if removed, err := w.expire(); removed != 0 || (err != nil) != (name == "corrupt") {
@@ -135,7 +139,7 @@ func TestBS3_ExpireKeepsTheLastRestorableBackup(t *testing.T) {
 func TestBS3_AClockThatIsAheadExpiresNothing(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		first, second := w.create(scheduled), w.create(scheduled)
-		_, err := Expire(w.Context(), w.store, "c", retained, time.Now().Add(year), false)
+		_, err := backup.Expire(w.Context(), w.store, "c", retained, time.Now().Add(backup.Year), false)
 		w.must(err)
 		w.wantIntact(first, second)
 	})
@@ -144,10 +148,10 @@ func TestBS3_AClockThatIsAheadExpiresNothing(t *testing.T) {
 func TestBS3_AnUnreadableManifestKeepsItsPacks(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		m := w.create(scheduled)
-		w.pass(orphanAge)
+		w.pass(backup.OrphanAge)
 		w.createOld(scheduled)
-		w.store.each(manifestPrefix+m.ID, corrupt)
-		if _, err := w.expire(); !isDamage(err) {
+		w.store.each(locations.ManifestPrefix+m.ID, corrupt)
+		if _, err := w.expire(); !locations.IsDamage(err) {
 			w.Errorf("got %v, want damage", err)
 		}
 		w.must(m.Verify(w.Context(), w.store, true, func(int) {}))
@@ -159,7 +163,7 @@ func TestBS4_ExpireRemovesOnlyTheClustersScheduledBackups(t *testing.T) {
 		w.cluster.cut.id = "other"
 		other := w.createOld(scheduled)
 		w.cluster.cut.id = "c"
-		w.follow(Options{})
+		w.follow(writing.Options{})
 		w.record()
 		recorded := time.Now()
 		w.record()
@@ -183,9 +187,9 @@ func TestARecentCatalogOmitsOlderObjects(t *testing.T) {
 		w.pass(time.Hour)
 		last := w.create(scheduled)
 		w.record()
-		c := &Catalog{from: w.store}
-		if w.must(c.refreshSince(w.Context(), last.Time)); len(c.manifests) != 1 || len(c.segments) != 1 || c.Entry(last).Until.IsZero() {
-			w.Errorf("%d manifests and %d segments, which reach %v", len(c.manifests), len(c.segments), c.Entry(last).Until)
+		c := &backup.Catalog{From: w.store}
+		if w.must(c.RefreshSince(w.Context(), last.Time)); len(c.Manifests) != 1 || len(c.Segments) != 1 || c.Entry(last).Until.IsZero() {
+			w.Errorf("%d manifests and %d segments, which reach %v", len(c.Manifests), len(c.Segments), c.Entry(last).Until)
 		}
 	})
 }
@@ -197,17 +201,17 @@ func TestADamagedSegmentKeepsOnlyThePacksOfItsTime(t *testing.T) {
 		w.follow(scheduled)
 		w.record()
 		w.must(w.stop())
-		c, err := OpenCatalog(w.Context(), w.store)
+		c, err := backup.OpenCatalog(w.Context(), w.store)
 		w.must(err)
-		w.store.each(segmentPrefix, corrupt)
+		w.store.each(locations.SegmentPrefix, corrupt)
 		for range 3 {
 			w.createOld(scheduled)
 		}
-		before := w.store.count(packPrefix)
-		if _, err := w.expire(); err != nil || w.store.count(packPrefix) >= before {
+		before := w.store.count(locations.PackPrefix)
+		if _, err := w.expire(); err != nil || w.store.count(locations.PackPrefix) >= before {
 			w.Errorf("no pack was removed: %v", err)
 		}
-		_, err = w.store.Get(w.Context(), packsOf(c.history("c").segments)[0].name())
+		_, err = w.store.Get(w.Context(), backup.PacksOf(c.History("c").Segments)[0].Name())
 		w.must(err)
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"slices"
 	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 // Fate is what has happened to a recorded cluster. The zero value is a cluster that was serving.
@@ -32,8 +34,8 @@ type RestorePeriod struct {
 	To     time.Time `json:"to,omitzero"` // zero while it is unfinished
 }
 
-// fate describes a state that has all writes until state.From, and none from after state.To.
-func (i *SiteInfo) fate(state Interval) Fate {
+// Fate describes a state that has all writes until state.From, and none from after state.To.
+func (i *SiteInfo) Fate(state Interval) Fate {
 	f := Fate{Ended: i.Ended, Successor: i.Successor}
 	if r := i.Restore; r != nil && !r.From.After(state.To) && (r.To.IsZero() || r.To.After(state.From)) {
 		f.Restoring = r.Backup
@@ -44,35 +46,35 @@ func (i *SiteInfo) fate(state Interval) Fate {
 // ReadFates returns the warnings about the latest state of each cluster. Later entries allow for its fate.
 func (c *Catalog) ReadFates(ctx context.Context) (warnings []string) {
 	c.fates = make(map[string]Fate)
-	for _, cluster := range c.clusters() {
-		c.fates[cluster] = c.history(cluster).fate(ctx, c.from, cluster, Latest)
+	for _, cluster := range c.Clusters() {
+		c.fates[cluster] = c.History(cluster).Fate(ctx, c.From, cluster, Latest)
 		warnings = append(warnings, c.fates[cluster].Warnings(cluster)...)
 	}
 	return warnings
 }
 
 // FateOf returns the fate of a backup's cluster, as far as that is known without its recorded changes.
-func FateOf(ctx context.Context, from Storage, m *Manifest) Fate {
-	return new(history).fate(ctx, from, m.ClusterID, m.Time)
+func FateOf(ctx context.Context, from locations.Storage, m *Manifest) Fate {
+	return new(History).Fate(ctx, from, m.ClusterID, m.Time)
 }
 
-func (h *history) fate(ctx context.Context, from Storage, cluster string, at time.Time) (f Fate) {
+func (h *History) Fate(ctx context.Context, from locations.Storage, cluster string, at time.Time) (f Fate) {
 	state := Interval{at, at}
-	if last := h.lastSegment(); last != nil && last.Site != nil {
+	if last := h.LastSegment(); last != nil && last.Site != nil {
 		if at.Equal(Latest) && !last.Site.Final {
 			state.From = last.Until
 		}
-		f = last.Site.fate(state)
-		f.Ended = f.Ended && at.Equal(Latest) && !slices.ContainsFunc(h.backups, func(m *Manifest) bool { return m.Time.After(last.Written) })
+		f = last.Site.Fate(state)
+		f.Ended = f.Ended && at.Equal(Latest) && !slices.ContainsFunc(h.Backups, func(m *Manifest) bool { return m.Time.After(last.Written) })
 	}
 	newer := Latest
-	for _, s := range slices.Backward(h.segments) {
+	for _, s := range slices.Backward(h.Segments) {
 		if s.Site == nil {
 			continue
 		}
 		// Only the newest description of each restore has its end.
 		if r := s.Site.Restore; r != nil && r.From.Before(newer) {
-			newer, f.Restoring = r.From, cmp.Or(f.Restoring, s.Site.fate(state).Restoring)
+			newer, f.Restoring = r.From, cmp.Or(f.Restoring, s.Site.Fate(state).Restoring)
 		}
 		if f.Successor != "" && s.Site.Successor == f.Successor {
 			f.ReplacedAt = s.Until
@@ -92,7 +94,7 @@ func (f Fate) Limit(t time.Time) time.Time {
 	if f.ReplacedAt.IsZero() {
 		return t
 	}
-	return minTime(t, f.ReplacedAt)
+	return MinTime(t, f.ReplacedAt)
 }
 
 // Warnings says why the recorded data is not what an operator may take it for.

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"cmp"
@@ -25,6 +25,11 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/internal/testtier"
@@ -69,7 +74,7 @@ func (l *live) write(n int) {
 	for range n {
 		time.Sleep(time.Duration(l.rng.IntN(40)) * time.Millisecond)
 		w := change{key: fmt.Sprint("k", l.rng.IntN(60))}
-		now := l.state(Latest)[w.key]
+		now := l.state(backup.Latest)[w.key]
 		switch l.rng.IntN(8) {
 		case 0:
 			r, err := l.Delete(ctx, w.key)
@@ -158,35 +163,35 @@ func (*live) Release(context.Context, []byte, *adminv1.CutShard) {}
 func (l *live) End([]byte) { <-l.cutting }
 
 // follow runs until the returned function is called, which says how it ended.
-func (l *live) follow(to Storage, o FollowOptions) (end func() error) {
+func (l *live) follow(to locations.Storage, o recording.FollowOptions) (end func() error) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	done := make(chan error, 1)
 	o.ClusterID, o.Every, o.Now = "c", cmp.Or(o.Every, 2*time.Second), time.Now
 	if o.Note == nil {
 		o.Note = l.t.Logf
 	}
-	go func() { done <- Follow(ctx, l, l, to, o) }()
+	go func() { done <- recording.Follow(ctx, l, l, to, o) }()
 	return func() error { cancel(); return <-done }
 }
 
-func segmentsIn(t *testing.T, from Storage) ([]*Segment, error) {
-	c, err := OpenCatalog(t.Context(), from)
-	return c.history("c").segments, err
+func segmentsIn(t *testing.T, from locations.Storage) ([]*backup.Segment, error) {
+	c, err := backup.OpenCatalog(t.Context(), from)
+	return c.History("c").Segments, err
 }
 
 // past restores a time, and compares it with what was written.
-func (l *live) past(from Storage, keys Keys, at time.Time) error {
+func (l *live) past(from locations.Storage, keys backup.Keys, at time.Time) error {
 	l.t.Helper()
-	m, err := Find(l.t.Context(), from, "")
+	m, err := backup.Find(l.t.Context(), from, "")
 	if err != nil {
 		return err
 	}
-	p, err := FindPast(l.t.Context(), from, m, at)
+	p, err := backup.FindPast(l.t.Context(), from, m, at)
 	if err != nil {
 		return err
 	}
 	got, want := newMemory(1), l.state(at)
-	if _, err := Restore(l.t.Context(), p, from, keys, got, RestoreOptions{}); err != nil {
+	if _, err := restores.Restore(l.t.Context(), p, from, keys, got, restores.RestoreOptions{}); err != nil {
 		return err
 	}
 	for key, w := range want {
@@ -213,19 +218,19 @@ func TestAnyTimeCanBeRestored(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l, dir := newLive(t), Dir(t.TempDir())
+		l, dir := newLive(t), locations.Dir(t.TempDir())
 		l.write(50)
 		var began time.Time
 		for life := range 6 {
 			storage := &breaking{Storage: dir, left: 1 << 30}
-			end := l.follow(storage, FollowOptions{Options: Options{ToKey: identity.Recipient().String()}})
+			end := l.follow(storage, recording.FollowOptions{Options: writing.Options{ToKey: identity.Recipient().String()}})
 			l.write(100)
 			if life == 0 {
 				began = time.Now()
 			}
 			l.write(100)
 			if life == 3 {
-				_, err := Create(t.Context(), l, dir, Options{ToKey: identity.Recipient().String()}) // as somebody does each night
+				_, err := writing.Create(t.Context(), l, dir, writing.Options{ToKey: identity.Recipient().String()}) // as somebody does each night
 				l.must(err)
 			}
 			if life%2 == 1 { // as by kill -9
@@ -241,12 +246,12 @@ func TestAnyTimeCanBeRestored(t *testing.T) {
 			}
 			l.write(20)
 		}
-		l.must(l.follow(dir, FollowOptions{})())
-		l.must(l.past(dir, Keys{identity}, Latest))
-		last := time.Now().Add(-clocksApart)
+		l.must(l.follow(dir, recording.FollowOptions{})())
+		l.must(l.past(dir, backup.Keys{identity}, backup.Latest))
+		last := time.Now().Add(-backup.ClocksApart)
 		for range 1000 {
 			at := began.Add(time.Duration(l.rng.Int64N(int64(last.Sub(began))))).Truncate(time.Microsecond)
-			l.must(l.past(dir, Keys{identity}, at))
+			l.must(l.past(dir, backup.Keys{identity}, at))
 		}
 	})
 }
@@ -255,7 +260,7 @@ var errBroken = errors.New("broken")
 
 // breaking is a storage to which nothing can be written any more from some time on.
 type breaking struct {
-	Storage
+	locations.Storage
 	mu   sync.Mutex
 	left int
 }
@@ -281,15 +286,15 @@ func (b *breaking) Put(ctx context.Context, name string, data []byte) error {
 // in it hears which ones there are.
 func TestAGapInTheChangesIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, dir := newLive(t, kvtest.WithWatchHistory(50)), Dir(t.TempDir())
-		end := l.follow(dir, FollowOptions{})
+		l, dir := newLive(t, kvtest.WithWatchHistory(50)), locations.Dir(t.TempDir())
+		end := l.follow(dir, recording.FollowOptions{})
 		l.write(100)
 		l.must(end())
 		l.write(200)
 		within := time.Now()
 		time.Sleep(time.Minute)
 		told := make(chan string, 10)
-		end = l.follow(dir, FollowOptions{Options: Options{Note: func(format string, args ...any) { told <- fmt.Sprintf(format, args...) }}})
+		end = l.follow(dir, recording.FollowOptions{Options: writing.Options{Note: func(format string, args ...any) { told <- fmt.Sprintf(format, args...) }}})
 		if note := <-told; !strings.Contains(note, "recording resumes from a new backup") {
 			t.Error(note)
 		}
@@ -298,13 +303,13 @@ func TestAGapInTheChangesIsTold(t *testing.T) {
 		}
 		l.write(100)
 		l.must(end())
-		gap := (*GapError)(nil)
+		gap := (*backup.GapError)(nil)
 		if err := l.past(dir, nil, within); !errors.As(err, &gap) || gap.Before.IsZero() || gap.After.IsZero() {
 			t.Fatalf("%+v", err)
 		}
 		l.must(l.past(dir, nil, gap.Before))
 		l.must(l.past(dir, nil, gap.After))
-		l.must(l.past(dir, nil, Latest))
+		l.must(l.past(dir, nil, backup.Latest))
 		if err := l.past(dir, nil, gap.Before.Add(time.Microsecond)); err == nil {
 			t.Error("a later time than the nearest one can be had")
 		}
@@ -315,22 +320,22 @@ func TestAGapInTheChangesIsTold(t *testing.T) {
 func TestDamagedChangesAreNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, dir := newLive(t), t.TempDir()
-		end := l.follow(Dir(dir), FollowOptions{})
+		end := l.follow(locations.Dir(dir), recording.FollowOptions{})
 		l.write(500)
 		l.must(end())
-		m, err := Find(t.Context(), Dir(dir), "")
+		m, err := backup.Find(t.Context(), locations.Dir(dir), "")
 		l.must(err)
-		_, until, err := Followed(t.Context(), Dir(dir), m)
+		_, until, err := backup.Followed(t.Context(), locations.Dir(dir), m)
 		l.must(err)
-		segments, err := segmentsIn(t, Dir(dir))
+		segments, err := segmentsIn(t, locations.Dir(dir))
 		l.must(err)
 		changes := 0
 		err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 			if err != nil || e.IsDir() {
 				return err
 			}
-			i := slices.IndexFunc(segments, func(s *Segment) bool { return strings.Contains(path, s.ID) })
-			if i >= 0 && (len(segments[i].Packs) == 0 || segments[i].before(m)) {
+			i := slices.IndexFunc(segments, func(s *backup.Segment) bool { return strings.Contains(path, s.ID) })
+			if i >= 0 && (len(segments[i].Packs) == 0 || segments[i].Before(m)) {
 				return nil // nobody needs it
 			}
 			if i >= 0 {
@@ -345,16 +350,16 @@ func TestDamagedChangesAreNoticed(t *testing.T) {
 				if damaged != nil {
 					l.must(os.WriteFile(path, damaged, 0o600))
 				}
-				if err := l.past(Dir(dir), nil, until); err == nil {
+				if err := l.past(locations.Dir(dir), nil, until); err == nil {
 					t.Errorf("%s was %s, and the last time can be restored", path, what)
 				}
 				found, left := error(nil), until
-				if m, err := Find(t.Context(), Dir(dir), ""); err != nil {
+				if m, err := backup.Find(t.Context(), locations.Dir(dir), ""); err != nil {
 					found = err
-				} else if p, until, err := Followed(t.Context(), Dir(dir), m); err != nil {
+				} else if p, until, err := backup.Followed(t.Context(), locations.Dir(dir), m); err != nil {
 					found = err
 				} else {
-					found, left = p.Verify(t.Context(), Dir(dir), true, func(int) {}), until
+					found, left = p.Verify(t.Context(), locations.Dir(dir), true, func(int) {}), until
 				}
 				if found == nil && !left.Before(until) {
 					t.Errorf("%s was %s, and verify finds nothing", path, what)
@@ -366,21 +371,21 @@ func TestDamagedChangesAreNoticed(t *testing.T) {
 		if err != nil || changes < 3 {
 			t.Fatalf("%d segments, %v", changes, err)
 		}
-		l.must(l.past(Dir(dir), nil, until))
+		l.must(l.past(locations.Dir(dir), nil, until))
 	})
 }
 
 // Changes go with the backup that they follow. Those of the others stay.
 func TestPruneRemovesChangesWithTheirBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, dir := newLive(t), Dir(t.TempDir())
+		l, dir := newLive(t), locations.Dir(t.TempDir())
 		var times []time.Time // one for each day
 		for range 4 {
-			end := l.follow(dir, FollowOptions{})
+			end := l.follow(dir, recording.FollowOptions{})
 			l.write(100)
 			times = append(times, time.Now())
 			l.write(100)
-			_, err := Create(t.Context(), l, dir, Options{})
+			_, err := writing.Create(t.Context(), l, dir, writing.Options{})
 			l.must(err)
 			l.write(100)
 			l.must(end())
@@ -392,7 +397,7 @@ func TestPruneRemovesChangesWithTheirBackup(t *testing.T) {
 		before, err := segmentsIn(t, dir)
 		l.must(err)
 		for range 2 { // again changes nothing
-			_, err := Prune(t.Context(), dir, Keep{Days: 2}, false)
+			_, err := backup.Prune(t.Context(), dir, backup.Keep{Days: 2}, false)
 			l.must(err)
 		}
 		after, err := segmentsIn(t, dir)
@@ -402,31 +407,31 @@ func TestPruneRemovesChangesWithTheirBackup(t *testing.T) {
 		}
 		for day, at := range times {
 			err := l.past(dir, nil, at)
-			if gap := (*GapError)(nil); day < 3 && !errors.As(err, &gap) || day == 3 && err != nil {
+			if gap := (*backup.GapError)(nil); day < 3 && !errors.As(err, &gap) || day == 3 && err != nil {
 				t.Errorf("day %d: %v", day, err)
 			}
 		}
-		l.must(l.past(dir, nil, Latest))
-		ids, err := IDs(t.Context(), dir)
+		l.must(l.past(dir, nil, backup.Latest))
+		ids, err := backup.IDs(t.Context(), dir)
 		l.must(err)
 		for _, id := range ids {
-			m, err := Load(t.Context(), dir, id)
+			m, err := backup.Load(t.Context(), dir, id)
 			l.must(err)
-			if _, _, err := Followed(t.Context(), dir, m); err != nil {
+			if _, _, err := backup.Followed(t.Context(), dir, m); err != nil {
 				t.Errorf("what was pruned passes for damage: %v", err)
 			}
 		}
 
 		// Who follows goes on from the last change, though the last backup has it and everything before.
-		_, err = Create(t.Context(), l, dir, Options{})
+		_, err = writing.Create(t.Context(), l, dir, writing.Options{})
 		l.must(err)
-		_, err = Prune(t.Context(), dir, Keep{}, false)
+		_, err = backup.Prune(t.Context(), dir, backup.Keep{}, false)
 		l.must(err)
 		l.write(100)
 		within := time.Now()
-		l.must(l.follow(dir, FollowOptions{Options: Options{Note: func(format string, args ...any) { t.Errorf(format, args...) }}})())
+		l.must(l.follow(dir, recording.FollowOptions{Options: writing.Options{Note: func(format string, args ...any) { t.Errorf(format, args...) }}})())
 		time.Sleep(time.Minute)
-		l.must(l.follow(dir, FollowOptions{})())
+		l.must(l.follow(dir, recording.FollowOptions{})())
 		l.must(l.past(dir, nil, within))
 	})
 }
@@ -434,8 +439,8 @@ func TestPruneRemovesChangesWithTheirBackup(t *testing.T) {
 // Changes wait in memory for a while, but not many.
 func TestP9_ChangesInMemoryAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, dir := newLive(t), Dir(t.TempDir())
-		end := l.follow(dir, FollowOptions{Every: 24 * time.Hour})
+		l, dir := newLive(t), locations.Dir(t.TempDir())
+		end := l.follow(dir, recording.FollowOptions{Every: 24 * time.Hour})
 		time.Sleep(time.Minute)
 		value := make([]byte, 200<<10)
 		for i := range 100 {
@@ -448,7 +453,7 @@ func TestP9_ChangesInMemoryAreBounded(t *testing.T) {
 		full := 0
 		for _, s := range segments {
 			for _, p := range s.Packs {
-				if full++; p.Data > segmentBytes+int64(len(value)) {
+				if full++; p.Data > backup.SegmentBytes+int64(len(value)) {
 					t.Errorf("%d bytes were in memory", p.Data)
 				}
 			}
@@ -464,7 +469,7 @@ func TestP9_ChangesInMemoryAreBounded(t *testing.T) {
 func TestABurstDuringASlowUploadLeavesNoGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, storage := newLive(t, kvtest.WithWatchHistory(50)), newObjects()
-		end := l.follow(slow{storage}, FollowOptions{})
+		end := l.follow(slow{storage}, recording.FollowOptions{})
 		time.Sleep(time.Minute)
 		for range 400 {
 			_, err := l.Put(t.Context(), "k", make([]byte, 100_000))
@@ -473,7 +478,7 @@ func TestABurstDuringASlowUploadLeavesNoGap(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		l.must(end())
-		if ids, err := IDs(t.Context(), storage); err != nil || len(ids) != 1 {
+		if ids, err := backup.IDs(t.Context(), storage); err != nil || len(ids) != 1 {
 			t.Errorf("a gap needed another backup: %v, %v", ids, err)
 		}
 	})
@@ -483,24 +488,24 @@ func TestABurstDuringASlowUploadLeavesNoGap(t *testing.T) {
 func TestTwoFollowAtOnce(t *testing.T) {
 	testtier.Require(t, testtier.Gate)
 	synctest.Test(t, func(t *testing.T) {
-		l, dir := newLive(t), Dir(t.TempDir())
-		ends := []func() error{l.follow(dir, FollowOptions{}), l.follow(slow{dir}, FollowOptions{Every: 3 * time.Second})}
+		l, dir := newLive(t), locations.Dir(t.TempDir())
+		ends := []func() error{l.follow(dir, recording.FollowOptions{}), l.follow(slow{dir}, recording.FollowOptions{Every: 3 * time.Second})}
 		l.write(100)
 		began := time.Now()
 		l.write(500)
-		last := time.Now().Add(-clocksApart)
+		last := time.Now().Add(-backup.ClocksApart)
 		for _, end := range ends {
 			l.must(end())
 		}
 		for range 200 {
 			l.must(l.past(dir, nil, began.Add(time.Duration(l.rng.Int64N(int64(last.Sub(began)))))))
 		}
-		l.must(l.past(dir, nil, Latest))
+		l.must(l.past(dir, nil, backup.Latest))
 	})
 }
 
 // slow is a storage that takes its time.
-type slow struct{ Storage }
+type slow struct{ locations.Storage }
 
 func (s slow) Put(ctx context.Context, name string, data []byte) error {
 	time.Sleep(300 * time.Millisecond)
@@ -510,19 +515,19 @@ func (s slow) Put(ctx context.Context, name string, data []byte) error {
 // What was acknowledged before the end is written, though it was still under way.
 func TestFollowEndsWithEverythingWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, dir := newLive(t), Dir(t.TempDir())
+		l, dir := newLive(t), locations.Dir(t.TempDir())
 		for i := range 20 {
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error, 1)
 			go func() {
-				done <- Follow(ctx, l, late{l}, dir, FollowOptions{ClusterID: "c", Every: time.Second, Now: time.Now, Options: Options{Note: t.Logf}})
+				done <- recording.Follow(ctx, l, late{l}, dir, recording.FollowOptions{ClusterID: "c", Every: time.Second, Now: time.Now, Options: writing.Options{Note: t.Logf}})
 			}()
 			l.write(50)
 			time.Sleep(time.Duration(i) * 100 * time.Millisecond)
 			l.write(1)
 			cancel()
 			l.must(<-done)
-			l.must(l.past(dir, nil, Latest))
+			l.must(l.past(dir, nil, backup.Latest))
 		}
 	})
 }
@@ -592,7 +597,7 @@ func tokenOf(t *testing.T, versions []uint64) client.Token {
 // Whoever followed was behind in one shard when it was killed, and a backup was made after that. What the backup has of
 // that shard is newer, and stays.
 func TestChangesBeforeTheBackupAreNotRepeated(t *testing.T) {
-	dir, m, keys := Dir(t.TempDir()), newMemory(2), [2]string{}
+	dir, m, keys := locations.Dir(t.TempDir()), newMemory(2), [2]string{}
 	for i := 0; keys[0] == "" || keys[1] == ""; i++ {
 		key := fmt.Sprint("k", i)
 		keys[int(shardmap.SlotOf([]byte(key)))/(shardmap.Slots/2)] = key
@@ -600,10 +605,10 @@ func TestChangesBeforeTheBackupAreNotRepeated(t *testing.T) {
 	for _, key := range keys {
 		_ = m.Put(t.Context(), key, []byte("of the backup"), 0) // it never fails
 	}
-	if _, err := Create(t.Context(), twoShards{m, [2]uint64{90, 60}}, dir, Options{}); err != nil {
+	if _, err := writing.Create(t.Context(), twoShards{m, [2]uint64{90, 60}}, dir, writing.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	f, err := NewManual(dir, "c", token(t, [2]uint64{40, 40}), time.Now)
+	f, err := recording.NewManual(dir, "c", token(t, [2]uint64{40, 40}), time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -618,16 +623,16 @@ func TestChangesBeforeTheBackupAreNotRepeated(t *testing.T) {
 	if _, err := f.Write(t.Context(), time.Time{}); err != nil {
 		t.Fatal(err)
 	}
-	b, err := Find(t.Context(), dir, "")
+	b, err := backup.Find(t.Context(), dir, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := FindPast(t.Context(), dir, b, Latest)
+	p, err := backup.FindPast(t.Context(), dir, b, backup.Latest)
 	if err != nil {
 		t.Fatal(err)
 	}
 	got := newMemory(1)
-	if _, err := Restore(t.Context(), p, dir, nil, got, RestoreOptions{}); err != nil {
+	if _, err := restores.Restore(t.Context(), p, dir, nil, got, restores.RestoreOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if a, b := string(got.records[keys[0]].GetValue()), string(got.records[keys[1]].GetValue()); a != "of the changes" || b != "of the backup" {
@@ -637,7 +642,7 @@ func TestChangesBeforeTheBackupAreNotRepeated(t *testing.T) {
 
 // fastClock is a cluster whose backups get their time from a clock that is ahead.
 type fastClock struct {
-	Cluster
+	writing.Cluster
 	ahead time.Duration
 }
 
@@ -651,10 +656,10 @@ func (c fastClock) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) 
 
 func TestAnEarlierBackupWithALaterTimeDoesNotHideARecording(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
-		_, err := Create(w.Context(), fastClock{w.cluster, 10 * time.Minute}, w.store, Options{})
+		_, err := writing.Create(w.Context(), fastClock{w.cluster, 10 * time.Minute}, w.store, writing.Options{})
 		w.must(err)
 		w.write(1)
-		w.follow(Options{})
+		w.follow(writing.Options{})
 		w.pass(10 * time.Minute)
 		w.record()
 		at := time.Now()
@@ -665,7 +670,7 @@ func TestAnEarlierBackupWithALaterTimeDoesNotHideARecording(t *testing.T) {
 
 // uncut is a cluster that lets no backup begin.
 type uncut struct {
-	Cluster
+	writing.Cluster
 	why error
 }
 
@@ -676,10 +681,10 @@ func (u uncut) Cut(context.Context) (*adminv1.CreateCutResponse, error) { return
 func TestFollowEndsWithARefusal(t *testing.T) {
 	for kind, ends := range map[kverr.Kind]bool{kverr.Denied: true, kverr.Unauthenticated: true, kverr.Unavailable: false} {
 		synctest.Test(t, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 3*tryAgain)
+			ctx, cancel := context.WithTimeout(t.Context(), 3*recording.TryAgain)
 			defer cancel()
-			err := Follow(ctx, uncut{why: kverr.New(kind, "no")}, newLive(t), Dir(t.TempDir()),
-				FollowOptions{ClusterID: "c", Every: time.Minute, Options: Options{Note: t.Logf}, Now: time.Now})
+			err := recording.Follow(ctx, uncut{why: kverr.New(kind, "no")}, newLive(t), locations.Dir(t.TempDir()),
+				recording.FollowOptions{ClusterID: "c", Every: time.Minute, Options: writing.Options{Note: t.Logf}, Now: time.Now})
 			if byItself := ctx.Err() == nil; byItself != ends || errors.Is(err, kind) != ends {
 				t.Errorf("%v: it ended with %v; by itself: %v", kind, err, byItself)
 			}

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -11,15 +11,18 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
 )
 
 // outages is a feed whose first watches stall and then fail, each with the next error.
 type outages struct {
-	feed
+	recording.Feed
 	ends []error
 }
 
-func (o *outages) changes(ctx context.Context, after client.Token) iter.Seq2[client.Changes, error] {
+func (o *outages) Changes(ctx context.Context, after client.Token) iter.Seq2[client.Changes, error] {
 	return func(yield func(client.Changes, error) bool) {
 		if !yield(client.Changes{Kind: client.Stalled, Shard: 4, Err: client.ErrUnavailable}, nil) {
 			return
@@ -30,7 +33,7 @@ func (o *outages) changes(ctx context.Context, after client.Token) iter.Seq2[cli
 			time.Sleep(time.Minute)
 			yield(client.Changes{Token: after}, err)
 		} else if yield(client.Changes{Kind: client.Resumed, Shard: 4}, nil) {
-			o.feed.changes(ctx, after)(yield)
+			o.Feed.Changes(ctx, after)(yield)
 		}
 	}
 }
@@ -38,14 +41,14 @@ func (o *outages) changes(ctx context.Context, after client.Token) iter.Seq2[cli
 // followThrough follows a cluster, and follows it again through watches that end with the given
 // errors. It returns the notes of the second run.
 func followThrough(t *testing.T, ends ...error) string {
-	l, dir := newLive(t), Dir(t.TempDir())
-	end := l.follow(dir, FollowOptions{})
+	l, dir := newLive(t), locations.Dir(t.TempDir())
+	end := l.follow(dir, recording.FollowOptions{})
 	l.write(20)
 	l.must(end())
 
 	var mu sync.Mutex
 	var notes strings.Builder
-	o := FollowOptions{ClusterID: "c", Every: 10 * time.Second, Now: time.Now}
+	o := recording.FollowOptions{ClusterID: "c", Every: 10 * time.Second, Now: time.Now}
 	o.Note = func(format string, args ...any) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -53,13 +56,13 @@ func followThrough(t *testing.T, ends ...error) string {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- follow(ctx, l, &outages{watchFeed{l}, ends}, dir, o) }()
+	go func() { done <- recording.FollowFeed(ctx, l, &outages{recording.WatchFeed{l}, ends}, dir, o) }()
 	l.write(20)
-	time.Sleep(time.Duration(len(ends)) * (time.Minute + 2*tryAgain))
+	time.Sleep(time.Duration(len(ends)) * (time.Minute + 2*recording.TryAgain))
 	l.write(20)
 	cancel()
 	l.must(<-done)
-	l.must(l.past(dir, nil, Latest))
+	l.must(l.past(dir, nil, backup.Latest))
 	return notes.String()
 }
 

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"os"
@@ -7,6 +7,8 @@ import (
 
 	"filippo.io/age"
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/ringfort/ringfort/cluster/backup"
 )
 
 // Windows PowerShell writes UTF-16 for age-keygen > key.txt.
@@ -24,7 +26,7 @@ func TestAKeyFileMayBeInUTF16(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if keys, err := ReadKeys(path); err != nil || !keys.open(key.Recipient().String()) {
+	if keys, err := backup.ReadKeys(path); err != nil || !keys.Open(key.Recipient().String()) {
 		t.Errorf("the key was not read: %v", err)
 	}
 }

@@ -41,8 +41,8 @@ func hasPrivateKey(text string) bool {
 	return strings.Contains(strings.ToUpper(text), "AGE-SECRET-KEY-")
 }
 
-// open reports whether one of the keys decrypts data that is encrypted for toKey.
-func (k Keys) open(toKey string) bool {
+// Open reports whether one of the keys decrypts data that is encrypted for toKey.
+func (k Keys) Open(toKey string) bool {
 	public := strings.Split(toKey, keySeparator)
 	return slices.ContainsFunc(k, func(key age.Identity) bool {
 		switch key := key.(type) {
@@ -57,7 +57,7 @@ func (k Keys) open(toKey string) bool {
 
 // CheckPublicKey validates an Options.ToKey. The error never quotes it, since it may be a secret.
 func CheckPublicKey(toKey string) error {
-	_, err := parseRecipients(toKey)
+	_, err := ParseRecipients(toKey)
 	return err
 }
 
@@ -76,13 +76,13 @@ func AbbreviateKeys(toKey string, n int) string {
 	return strings.Join(public, keySeparator)
 }
 
-// recipients are the public keys that data is encrypted for. The zero value does not encrypt.
-type recipients struct {
-	toKey string // sorted and without duplicates, so that equal sets compare equal
+// Recipients are the public keys that data is encrypted for. The zero value does not encrypt.
+type Recipients struct {
+	ToKey string // sorted and without duplicates, so that equal sets compare equal
 	keys  []age.Recipient
 }
 
-func parseRecipients(toKey string) (r recipients, err error) {
+func ParseRecipients(toKey string) (r Recipients, err error) {
 	if toKey == "" {
 		return r, nil
 	}
@@ -109,15 +109,15 @@ func parseRecipients(toKey string) (r recipients, err error) {
 		return r, errors.New("post-quantum keys (age1pq1...) cannot be combined with classic keys")
 	}
 	slices.Sort(public)
-	r.toKey = strings.Join(slices.Compact(public), keySeparator)
+	r.ToKey = strings.Join(slices.Compact(public), keySeparator)
 	return r, nil
 }
 
-func (r recipients) encrypts() bool { return len(r.keys) > 0 }
+func (r Recipients) Encrypts() bool { return len(r.keys) > 0 }
 
-// seal encrypts data, or returns it unchanged if there are no recipients.
-func (r recipients) seal(data []byte) ([]byte, error) {
-	if !r.encrypts() {
+// Seal encrypts data, or returns it unchanged if there are no recipients.
+func (r Recipients) Seal(data []byte) ([]byte, error) {
+	if !r.Encrypts() {
 		return data, nil
 	}
 	var out bytes.Buffer

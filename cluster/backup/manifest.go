@@ -13,23 +13,24 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
 	// A manifest of flatFormat names packs. One of indexedFormat names one index per slot instead,
 	// and earlier releases refuse it.
-	flatFormat    = 1
-	indexedFormat = 2
-	// extension is added to the format of a manifest or segment that has collections or other databases,
+	FlatFormat    = 1
+	IndexedFormat = 2
+	// Extension is added to the format of a manifest or segment that has collections or other databases,
 	// so that earlier releases neither restore nor prune it (BK4).
-	extension = 2
-	// extension5 is added instead if it has patches that need cluster version 5.
-	extension5 = 2 * extension
+	Extension = 2
+	// Extension5 is added instead if it has patches that need cluster version 5.
+	Extension5 = 2 * Extension
 
-	manifestSuffix = ".json"
-	timeInName     = "20060102T150405.000Z"
-	sumInName      = 16 // hexadecimal digits
+	ManifestSuffix   = ".json"
+	BackupTimeLayout = "20060102T150405.000Z"
+	SumInName        = 16 // hexadecimal digits
 )
 
 // Manifest says what a backup is made of.
@@ -79,10 +80,10 @@ type Range struct {
 }
 
 // Large reports whether the backup has the format for large clusters.
-func (m *Manifest) Large() bool { return m.indexed() }
+func (m *Manifest) Large() bool { return m.Indexed() }
 
-func (m *Manifest) indexed() bool {
-	return baseFormat(m.Format) == indexedFormat
+func (m *Manifest) Indexed() bool {
+	return BaseFormat(m.Format) == IndexedFormat
 }
 
 // Pack is an object with records, or the index of a slot, whose Records and Data are those of the packs
@@ -103,14 +104,14 @@ type Pack struct {
 // Stored returns the bytes of the object and of those that it lists.
 func (p *Pack) Stored() int64 { return p.Bytes + p.Listed }
 
-func (p *Pack) name() string { return packPrefix + p.SHA256 }
+func (p *Pack) Name() string { return locations.PackPrefix + p.SHA256 }
 
-// hasUniqueName reports whether a backup's pack is salted or encrypted.
-func (p *Pack) hasUniqueName() bool { return p.Of != "" }
+// HasUniqueName reports whether a backup's pack is salted or encrypted.
+func (p *Pack) HasUniqueName() bool { return p.Of != "" }
 
 // Totals are those of all packs: the records, the bytes of their keys and values, and those of the objects.
 func (m *Manifest) Totals() (records, data, stored int64) {
-	for _, p := range m.packs() {
+	for _, p := range m.Packs() {
 		records, data, stored = records+p.Records, data+p.Data, stored+p.Stored()
 	}
 	for _, r := range m.Ranges {
@@ -127,7 +128,7 @@ func (m *Manifest) EphemeralKeys() (n int64) {
 	return n
 }
 
-func (m *Manifest) packs() []Pack {
+func (m *Manifest) Packs() []Pack {
 	var all []Pack
 	for _, r := range m.Ranges {
 		all = append(all, r.Packs...)
@@ -135,53 +136,53 @@ func (m *Manifest) packs() []Pack {
 	return all
 }
 
-func sum(data []byte) string {
+func Checksum(data []byte) string {
 	s := sha256.Sum256(data)
 	return hex.EncodeToString(s[:])
 }
 
-// write puts the manifest beside the others, and gives it its id.
-func (m *Manifest) write(ctx context.Context, to Storage) error {
+// Write puts the manifest beside the others, and gives it its id.
+func (m *Manifest) Write(ctx context.Context, to locations.Storage) error {
 	data, err := json.MarshalIndent(m, "", " ")
 	if err != nil {
 		return err
 	}
-	if len(data) > maxManifestBytes {
-		return fmt.Errorf("the manifest would exceed the limit of %d MiB and could not be read back", maxManifestBytes>>20)
+	if len(data) > locations.MaxManifestBytes {
+		return fmt.Errorf("the manifest would exceed the limit of %d MiB and could not be read back", locations.MaxManifestBytes>>20)
 	}
-	m.ID = m.Time.UTC().Format(timeInName) + "-" + sum(data)[:sumInName]
-	return to.Put(ctx, manifestPrefix+m.ID+manifestSuffix, data)
+	m.ID = m.Time.UTC().Format(BackupTimeLayout) + "-" + Checksum(data)[:SumInName]
+	return to.Put(ctx, locations.ManifestPrefix+m.ID+ManifestSuffix, data)
 }
 
 // IDs are the backups in a storage, in the order of their names.
-func IDs(ctx context.Context, from Storage) ([]string, error) {
-	objects, err := listOwn(ctx, from, manifestPrefix)
+func IDs(ctx context.Context, from locations.Storage) ([]string, error) {
+	objects, err := ListOwn(ctx, from, locations.ManifestPrefix)
 	var ids []string
 	for _, o := range objects {
-		ids = append(ids, idOf(o.Name))
+		ids = append(ids, IDOf(o.Name))
 	}
 	return ids, err
 }
 
 // Load reads a backup's manifest. The error is a *DamagedError if it is not as it was written.
-func Load(ctx context.Context, from Storage, id string) (*Manifest, error) {
-	name := manifestPrefix + id + manifestSuffix
+func Load(ctx context.Context, from locations.Storage, id string) (*Manifest, error) {
+	name := locations.ManifestPrefix + id + ManifestSuffix
 	data, err := from.Get(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	if !strings.HasSuffix(id, "-"+sum(data)[:sumInName]) {
-		return nil, &DamagedError{name, "is damaged: its contents do not match the checksum in its name"}
+	if !strings.HasSuffix(id, "-"+Checksum(data)[:SumInName]) {
+		return nil, &locations.DamagedError{name, "is damaged: its contents do not match the checksum in its name"}
 	}
 	m := &Manifest{}
 	if err := json.Unmarshal(data, m); err != nil {
-		return nil, &DamagedError{name, "is not a valid manifest: " + err.Error()}
+		return nil, &locations.DamagedError{name, "is not a valid manifest: " + err.Error()}
 	}
-	if m.Format < flatFormat || m.Format > indexedFormat+extension5 {
-		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, m.Format, indexedFormat+extension5)
+	if m.Format < FlatFormat || m.Format > IndexedFormat+Extension5 {
+		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, m.Format, IndexedFormat+Extension5)
 	}
-	if err := m.covers(); err != nil {
-		return nil, &DamagedError{name, err.Error()}
+	if err := m.Covers(); err != nil {
+		return nil, &locations.DamagedError{name, err.Error()}
 	}
 	m.ID = id
 	return m, nil
@@ -203,7 +204,7 @@ func (e *SeveralError) Error() string {
 
 // Find loads the backup whose id begins with what is given. Without that it is the newest one, and the
 // error is a *SeveralError if there are backups of several clusters.
-func Find(ctx context.Context, from Storage, begin string) (*Manifest, error) {
+func Find(ctx context.Context, from locations.Storage, begin string) (*Manifest, error) {
 	if begin == "" {
 		return findNewest(ctx, from)
 	}
@@ -221,8 +222,8 @@ func Find(ctx context.Context, from Storage, begin string) (*Manifest, error) {
 	return nil, fmt.Errorf("%d backup ids start with %q: %s", len(ids), begin, strings.Join(ids, ", "))
 }
 
-func findNewest(ctx context.Context, from Storage) (*Manifest, error) {
-	listed, err := listOwn(ctx, from, manifestPrefix)
+func findNewest(ctx context.Context, from locations.Storage) (*Manifest, error) {
+	listed, err := ListOwn(ctx, from, locations.ManifestPrefix)
 	if err != nil {
 		return nil, err
 	}
@@ -232,10 +233,10 @@ func findNewest(ctx context.Context, from Storage) (*Manifest, error) {
 	}
 	var newest []*Manifest // of each cluster
 	for _, l := range slices.Backward(all) {
-		switch m := l.value; {
-		case l.damage != nil && len(newest) > 0: // the one that is wanted is there
-		case l.damage != nil:
-			return nil, l.damage
+		switch m := l.Value; {
+		case l.Damage != nil && len(newest) > 0: // the one that is wanted is there
+		case l.Damage != nil:
+			return nil, l.Damage
 		case !slices.ContainsFunc(newest, func(n *Manifest) bool { return n.ClusterID == m.ClusterID }):
 			newest = append(newest, m)
 		}
@@ -249,16 +250,16 @@ func findNewest(ctx context.Context, from Storage) (*Manifest, error) {
 	return nil, &SeveralError{newest}
 }
 
-// precedes reports whether m is older than another backup of its cluster.
-func (m *Manifest) precedes(other *Manifest) bool {
+// Precedes reports whether m is older than another backup of its cluster.
+func (m *Manifest) Precedes(other *Manifest) bool {
 	if m.Timeline != other.Timeline || m.TimeAgreed && other.TimeAgreed {
 		return m.Time.Before(other.Time)
 	}
-	return cmp.Or(m.position().compare(other.position()), m.Time.Compare(other.Time)) < 0
+	return cmp.Or(m.Position().Compare(other.Position()), m.Time.Compare(other.Time)) < 0
 }
 
-// covers wants every slot to be in one range.
-func (m *Manifest) covers() error {
+// Covers wants every slot to be in one range.
+func (m *Manifest) Covers() error {
 	next := uint32(0)
 	for _, r := range m.Ranges {
 		if r.From != next || r.To <= r.From {
@@ -274,23 +275,23 @@ func (m *Manifest) covers() error {
 
 // Verify finds what of a backup is missing or has another length, and with read what has other bytes.
 // done hears of the bytes that were read.
-func (m *Manifest) Verify(ctx context.Context, from Storage, read bool, done func(int)) error {
-	return verify(ctx, from, m.packs(), read, done)
+func (m *Manifest) Verify(ctx context.Context, from locations.Storage, read bool, done func(int)) error {
+	return VerifyPacks(ctx, from, m.Packs(), read, done)
 }
 
-// load reads a pack and compares its sum.
-func (p *Pack) load(ctx context.Context, from Storage) ([]byte, error) {
-	data, err := from.Get(ctx, p.name())
+// Load reads a pack and compares its sum.
+func (p *Pack) Load(ctx context.Context, from locations.Storage) ([]byte, error) {
+	data, err := from.Get(ctx, p.Name())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, &DamagedError{p.name(), "is missing"}
+		return nil, &locations.DamagedError{p.Name(), "is missing"}
 	case err != nil:
-		return nil, fmt.Errorf("%s: %w", p.name(), err)
-	case sum(data) != p.SHA256:
-		return nil, &DamagedError{p.name(), "is damaged: its contents do not match the checksum in its name"}
+		return nil, fmt.Errorf("%s: %w", p.Name(), err)
+	case Checksum(data) != p.SHA256:
+		return nil, &locations.DamagedError{p.Name(), "is damaged: its contents do not match the checksum in its name"}
 	}
 	return data, nil
 }
 
-// baseFormat returns the format of a manifest or segment without any extension.
-func baseFormat(format int) int { return (format-1)%extension + 1 }
+// BaseFormat returns the format of a manifest or segment without any extension.
+func BaseFormat(format int) int { return (format-1)%Extension + 1 }

@@ -9,14 +9,16 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
-// recheckAfter is how long the frequent segments of a schedule rely on a check of the location.
-const recheckAfter = 30 * time.Second
+// RecheckAfter is how long the frequent segments of a schedule rely on a check of the location.
+const RecheckAfter = 30 * time.Second
 
 // MarkDirectory leaves a marker for Follow in a directory, and returns a Storage that is unavailable
 // without it. An empty mount point would otherwise pass for a location that has lost its backups.
-func MarkDirectory(ctx context.Context, dir Storage) (Storage, error) {
+func MarkDirectory(ctx context.Context, dir locations.Storage) (locations.Storage, error) {
 	const marker = "follow-marker"
 	_, err := dir.Get(ctx, marker)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -38,17 +40,17 @@ func MarkDirectory(ctx context.Context, dir Storage) (Storage, error) {
 const WriterRecheck = time.Second
 
 // Marked returns a location that can be changed only while check finds its marker (BS5).
-func Marked(location Storage, bucket bool, check func(context.Context) error) Storage {
-	return marked{inner: location, bucket: bucket, check: check, relaxed: segmentPrefix, recent: recheckAfter, found: new(atomic.Pointer[time.Time])}
+func Marked(location locations.Storage, bucket bool, check func(context.Context) error) locations.Storage {
+	return marked{inner: location, bucket: bucket, check: check, relaxed: locations.SegmentPrefix, recent: RecheckAfter, found: new(atomic.Pointer[time.Time])}
 }
 
 // MarkedForWriter is Marked for the marker of one backup (BS11), which all nodes read.
-func MarkedForWriter(location Storage, bucket bool, check func(context.Context) error) Storage {
+func MarkedForWriter(location locations.Storage, bucket bool, check func(context.Context) error) locations.Storage {
 	return marked{inner: location, bucket: bucket, check: check, recent: WriterRecheck, found: new(atomic.Pointer[time.Time])}
 }
 
 type marked struct {
-	inner   Storage
+	inner   locations.Storage
 	bucket  bool
 	check   func(context.Context) error
 	relaxed string // the prefix of the names for which a recent look suffices
@@ -105,17 +107,17 @@ func (m marked) Get(ctx context.Context, name string) ([]byte, error) {
 	return data, err
 }
 
-func (m marked) List(ctx context.Context, prefix string) ([]Object, error) {
+func (m marked) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	objects, err := m.inner.List(ctx, prefix)
 	return m.confirmListing(ctx, objects, err)
 }
 
-func (m marked) ListPart(ctx context.Context, prefix string, part Part) ([]Object, error) {
-	objects, err := ListPart(ctx, m.inner, prefix, part)
+func (m marked) ListPart(ctx context.Context, prefix string, part locations.Part) ([]locations.Object, error) {
+	objects, err := locations.ListPart(ctx, m.inner, prefix, part)
 	return m.confirmListing(ctx, objects, err)
 }
 
-func (m marked) confirmListing(ctx context.Context, objects []Object, err error) ([]Object, error) {
+func (m marked) confirmListing(ctx context.Context, objects []locations.Object, err error) ([]locations.Object, error) {
 	if err == nil && len(objects) == 0 || errors.Is(err, fs.ErrNotExist) {
 		return nil, cmp.Or(m.confirm(ctx), err)
 	}
@@ -123,9 +125,9 @@ func (m marked) confirmListing(ctx context.Context, objects []Object, err error)
 }
 
 // Unused reports whether a location has neither backups nor recorded changes.
-func Unused(ctx context.Context, location Storage) (bool, error) {
-	for _, prefix := range []string{manifestPrefix, segmentPrefix} {
-		if objects, err := listOwn(ctx, location, prefix); err != nil || len(objects) > 0 {
+func Unused(ctx context.Context, location locations.Storage) (bool, error) {
+	for _, prefix := range []string{locations.ManifestPrefix, locations.SegmentPrefix} {
+		if objects, err := ListOwn(ctx, location, prefix); err != nil || len(objects) > 0 {
 			return false, err
 		}
 	}

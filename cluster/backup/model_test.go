@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"errors"
@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/testtier"
 )
 
@@ -55,7 +58,7 @@ func (m *model) run() {
 	}{
 		{"create", func() { m.backUp("") }}, {"create", func() { m.backUp("") }}, {"key change", func() { m.backUp(m.newKey()) }},
 		{"write", m.record}, {"write", m.record}, {"transactions", func() { m.transact(); m.pass(worldEvery) }},
-		{"wait", func() { m.pass(orphanAge) }},
+		{"wait", func() { m.pass(backup.OrphanAge) }},
 		{"follow", m.toggleFollow}, {"prune", m.checkPrune}, {"prune", m.checkPrune}, {"damage", m.damage}, {"damage", m.damage},
 	}
 	if m.rng.IntN(4) > 0 {
@@ -79,7 +82,7 @@ func (m *model) run() {
 	}
 }
 
-func (m *model) allKeys() Keys { return slices.Concat(slices.Collect(maps.Values(m.keys))...) }
+func (m *model) allKeys() backup.Keys { return slices.Concat(slices.Collect(maps.Values(m.keys))...) }
 
 func (m *model) newestKey() (key string) {
 	for _, e := range m.list() {
@@ -92,10 +95,10 @@ func (m *model) newestKey() (key string) {
 
 // keyIsLost reports whether damage has left encrypted data, but no key to inherit.
 func (m *model) keyIsLost() bool {
-	earlier, err := findPrecedent(m.Context(), m.store, "c", time.Now())
+	earlier, err := backup.FindPrecedent(m.Context(), m.store, "c", time.Now())
 	m.must(err)
-	_, err = newKeyring(m.Context(), m.store, Options{}, earlier, "")
-	return m.damaged && len(m.keys) > 0 && errors.Is(err, ErrKeyNeeded)
+	_, err = writing.NewKeyring(m.Context(), m.store, writing.Options{}, earlier, "")
+	return m.damaged && len(m.keys) > 0 && errors.Is(err, writing.ErrKeyNeeded)
 }
 
 func (m *model) backUp(key string) {
@@ -106,7 +109,7 @@ func (m *model) backUp(key string) {
 	if m.rng.IntN(3) == 0 {
 		meanwhile = m.record
 	}
-	if made := m.createWhile(Options{ToKey: key}, meanwhile); key == "" && made.ToKey != before {
+	if made := m.createWhile(writing.Options{ToKey: key}, meanwhile); key == "" && made.ToKey != before {
 		m.Errorf("the key changed from %q to %q", before, made.ToKey)
 	}
 }
@@ -120,7 +123,7 @@ func (m *model) toggleFollow() {
 		if m.keyIsLost() {
 			m.backUp(m.newKey())
 		}
-		m.follow(Options{})
+		m.follow(writing.Options{})
 		return
 	}
 	m.must(m.stop())
@@ -128,26 +131,26 @@ func (m *model) toggleFollow() {
 	if m.damaged { // the backup that introduced the key may be gone
 		keys = m.allKeys()
 	}
-	m.restores(Latest, keys)
+	m.restores(backup.Latest, keys)
 }
 
 // damage spoils one object. It is chosen by position, since encrypted objects have random names.
 func (m *model) damage() {
-	c, err := OpenCatalog(m.Context(), m.store)
+	c, err := backup.OpenCatalog(m.Context(), m.store)
 	m.must(err)
 	var names []string
-	add := func(name string, packs []Pack) {
+	add := func(name string, packs []backup.Pack) {
 		names = append(names, name)
 		for _, p := range packs {
-			names = append(names, p.name())
+			names = append(names, p.Name())
 		}
 	}
-	h := c.history("c")
-	for _, b := range h.backups {
-		add(manifestPrefix+b.ID, b.packs())
+	h := c.History("c")
+	for _, b := range h.Backups {
+		add(locations.ManifestPrefix+b.ID, b.Packs())
 	}
-	for _, s := range h.segments {
-		add(segmentPrefix+s.ID, s.Packs)
+	for _, s := range h.Segments {
+		add(locations.SegmentPrefix+s.ID, s.Packs)
 	}
 	if len(names) > 0 {
 		m.damaged = true
@@ -156,7 +159,7 @@ func (m *model) damage() {
 }
 
 // listedTimes returns the start, the end and a random time of everything listed as restorable.
-func (m *model) listedTimes(entries []Entry) (times []time.Time) {
+func (m *model) listedTimes(entries []backup.Entry) (times []time.Time) {
 	for _, e := range entries {
 		if e.Problem == nil {
 			times = append(times, e.Manifest.Time)
@@ -188,10 +191,10 @@ func (m *model) checkList() {
 			continue
 		}
 		m.tally["backups restored"]++
-		m.yields(&Past{Manifest: e.Manifest}, e.Manifest.Time, m.keys[e.Manifest.ToKey])
+		m.yields(&backup.Past{Manifest: e.Manifest}, e.Manifest.Time, m.keys[e.Manifest.ToKey])
 	}
 	for _, at := range m.listedTimes(entries) {
-		if !slices.ContainsFunc(entries, func(e Entry) bool { return strings.HasPrefix(e.ID, at.UTC().Format(timeInName)) }) {
+		if !slices.ContainsFunc(entries, func(e backup.Entry) bool { return strings.HasPrefix(e.ID, at.UTC().Format(backup.BackupTimeLayout)) }) {
 			m.tally["times restored"]++
 			m.restores(at, m.allKeys())
 		}
@@ -200,11 +203,11 @@ func (m *model) checkList() {
 
 // checkPrune checks that pruning loses exactly the times it reports, and none that it must keep.
 func (m *model) checkPrune() {
-	keep := []Keep{{}, {Days: 2}, {Last: 2}, {Weeks: 2}, {Within: 20 * time.Hour}}[m.rng.IntN(5)]
+	keep := []backup.Keep{{}, {Days: 2}, {Last: 2}, {Weeks: 2}, {Within: 20 * time.Hour}}[m.rng.IntN(5)]
 	entries, objects := m.list(), m.store.count("")
 	times := m.listedTimes(entries)
-	done, err := Prune(m.Context(), m.store, keep, false)
-	if len(times) == 0 || slices.ContainsFunc(entries, func(e Entry) bool { return e.Manifest == nil }) {
+	done, err := backup.Prune(m.Context(), m.store, keep, false)
+	if len(times) == 0 || slices.ContainsFunc(entries, func(e backup.Entry) bool { return e.Manifest == nil }) {
 		if err == nil || m.store.count("") != objects {
 			m.Errorf("prune should have refused: %+v, %v", done, err)
 		}
@@ -215,11 +218,11 @@ func (m *model) checkPrune() {
 	m.tally["packs pruned"] += len(done.Packs)
 	entries = m.list()
 	for i, at := range times {
-		listed := slices.ContainsFunc(entries, func(e Entry) bool {
+		listed := slices.ContainsFunc(entries, func(e backup.Entry) bool {
 			return e.Problem == nil && (at.Equal(e.Manifest.Time) || at.After(e.Manifest.Time) && !at.After(e.Until))
 		})
 		lost := func(margin time.Duration) bool {
-			return slices.ContainsFunc(done.Lost["c"], func(in Interval) bool { return at.Sub(in.From) >= margin && in.To.Sub(at) >= margin })
+			return slices.ContainsFunc(done.Lost["c"], func(in backup.Interval) bool { return at.Sub(in.From) >= margin && in.To.Sub(at) >= margin })
 		}
 		switch {
 		case listed && lost(1):
@@ -227,7 +230,7 @@ func (m *model) checkPrune() {
 		case listed:
 		case i == len(times)-1 || time.Since(at) <= keep.Within:
 			m.Errorf("%+v lost %s", keep, at)
-		case !lost(0) && !slices.ContainsFunc(done.Backups, func(b *Manifest) bool { return b.Time.Equal(at) }):
+		case !lost(0) && !slices.ContainsFunc(done.Backups, func(b *backup.Manifest) bool { return b.Time.Equal(at) }):
 			m.Errorf("%s was lost without a report: %v", at, done.Lost)
 		}
 	}

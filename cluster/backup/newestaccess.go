@@ -10,24 +10,25 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/fanout"
 )
 
 // This file finds the newest users and roles for a restore. Rolling the
 // data back must not undo a revocation (BK12).
 
-// accessVersion returns that of the users and roles when the segment was written, or 0 if it is unknown.
-func (s *Segment) accessVersion() uint64 {
+// KnownAccessVersion returns that of the users and roles when the segment was written, or 0 if it is unknown.
+func (s *Segment) KnownAccessVersion() uint64 {
 	if s.Site != nil {
 		return s.Site.AccessVersion
 	}
 	return s.AccessVersion
 }
 
-func (s *Segment) storeAccess(table *adminv1.AccessTable, key recipients) error {
+func (s *Segment) StoreAccess(table *adminv1.AccessTable, key Recipients) error {
 	data, err := proto.Marshal(table)
 	if err == nil {
-		data, err = key.seal(data)
+		data, err = key.Seal(data)
 	}
 	s.Access = &StoredAccess{data}
 	return err
@@ -44,26 +45,26 @@ type Newest struct {
 }
 
 // FindNewest looks at what a location has for the cluster of a backup.
-func FindNewest(ctx context.Context, from Storage, of *Manifest) (Newest, error) {
-	backups, err := findPrecedent(ctx, from, of.ClusterID, Latest)
+func FindNewest(ctx context.Context, from locations.Storage, of *Manifest) (Newest, error) {
+	backups, err := FindPrecedent(ctx, from, of.ClusterID, Latest)
 	if err != nil {
 		return Newest{}, err
 	}
-	base := cmp.Or(backups.newest, of)
+	base := cmp.Or(backups.Newest, of)
 	newest := Newest{Access: accessOf(base.ID, base.ToKey, base.Access), ToKey: base.ToKey}
-	segments, err := listOwn(ctx, from, segmentPrefix)
+	segments, err := ListOwn(ctx, from, locations.SegmentPrefix)
 	if err != nil {
 		return Newest{}, err
 	}
 	slices.Reverse(segments)
-	search := accessSearch{Newest: &newest, base: base, unexplained: backups.damaged}
-	for batch := range slices.Chunk(segments, segmentsAtOnce) {
-		loaded, errs := fanout.Try(fanout.AtOnce, batch, func(o Object) (*Segment, error) { return loadSegment(ctx, from, idOf(o.Name)) })
+	search := accessSearch{Newest: &newest, base: base, unexplained: backups.Damaged}
+	for batch := range slices.Chunk(segments, locations.ObjectsAtOnce) {
+		loaded, errs := fanout.Try(fanout.AtOnce, batch, func(o locations.Object) (*Segment, error) { return LoadSegment(ctx, from, IDOf(o.Name)) })
 		for i, s := range loaded {
 			switch err := errs[i]; {
 			case errors.Is(err, fs.ErrNotExist):
-			case isDamage(err):
-				search.noteDamage(idOf(batch[i].Name), err)
+			case locations.IsDamage(err):
+				search.noteDamage(IDOf(batch[i].Name), err)
 			case err != nil:
 				return Newest{}, err
 			case s.ClusterID == of.ClusterID && search.endsAt(s):
@@ -85,21 +86,21 @@ type accessSearch struct {
 
 // noteDamage ignores damage before an intact segment, because the versions show whether it mattered.
 func (a *accessSearch) noteDamage(segment string, damage error) {
-	if !a.metIntact && !written(segment).Before(a.base.Time) {
+	if !a.metIntact && !WrittenAt(segment).Before(a.base.Time) {
 		a.unexplained = cmp.Or(a.unexplained, damage)
 	}
 }
 
 func (a *accessSearch) endsAt(s *Segment) bool {
-	beforeBase := cmp.Or(s.Written, written(s.ID)).Before(a.base.Time)
+	beforeBase := cmp.Or(s.Written, WrittenAt(s.ID)).Before(a.base.Time)
 	if !a.metIntact && !beforeBase {
 		a.ToKey = s.ToKey
 	}
 	a.metIntact = true
 	// A hole that ends before the backup, as pruning leaves, has no change that the backup lacks.
-	if a.passed != nil && s.accessVersion() != 0 && s.accessVersion() != a.passed.accessVersion() &&
-		(a.passed.Previous == "" || !written(a.passed.Previous).Before(a.base.Time)) {
-		a.Lost = &DamagedError{segmentPrefix + a.passed.ID + manifestSuffix, "follows a change of the users and roles whose segment is missing or damaged"}
+	if a.passed != nil && s.KnownAccessVersion() != 0 && s.KnownAccessVersion() != a.passed.KnownAccessVersion() &&
+		(a.passed.Previous == "" || !WrittenAt(a.passed.Previous).Before(a.base.Time)) {
+		a.Lost = &locations.DamagedError{locations.SegmentPrefix + a.passed.ID + ManifestSuffix, "follows a change of the users and roles whose segment is missing or damaged"}
 	}
 	switch {
 	case beforeBase:
@@ -107,7 +108,7 @@ func (a *accessSearch) endsAt(s *Segment) bool {
 	case s.Access != nil:
 		a.Access = accessOf(s.ID, s.ToKey, s.Access)
 		return true
-	case s.accessVersion() != 0:
+	case s.KnownAccessVersion() != 0:
 		a.passed = s
 	}
 	return false

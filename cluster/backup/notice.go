@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 // This file has the notice of a promotion. Restores, clusters of version 6 and locations without
@@ -20,7 +22,7 @@ type notice struct {
 }
 
 // Announce tells a cluster, through its location, that another one has replaced it at some time.
-func Announce(ctx context.Context, location Storage, cluster, successor string, at time.Time) error {
+func Announce(ctx context.Context, location locations.Storage, cluster, successor string, at time.Time) error {
 	if err := RequireBackups(ctx, location); err != nil {
 		return err
 	}
@@ -31,10 +33,10 @@ func Announce(ctx context.Context, location Storage, cluster, successor string, 
 	return location.Put(ctx, NoticeName(cluster), data)
 }
 
-func readNotice(ctx context.Context, location Storage, cluster string) (n notice, _ error) {
+func readNotice(ctx context.Context, location locations.Storage, cluster string) (n notice, _ error) {
 	data, err := location.Get(ctx, NoticeName(cluster))
 	if err == nil && (json.Unmarshal(data, &n) != nil || !isClusterID(n.Successor)) {
-		return notice{}, &DamagedError{NoticeName(cluster), "does not name a cluster"}
+		return notice{}, &locations.DamagedError{NoticeName(cluster), "does not name a cluster"}
 	}
 	return n, err
 }
@@ -42,7 +44,7 @@ func readNotice(ctx context.Context, location Storage, cluster string) (n notice
 func isClusterID(id string) bool { return id != "" && len(id) <= 64 }
 
 // RequireBackups keeps an empty mount point, which no other site sees, from passing for the location.
-func RequireBackups(ctx context.Context, location Storage) error {
+func RequireBackups(ctx context.Context, location locations.Storage) error {
 	ids, err := IDs(ctx, location)
 	if err == nil && len(ids) == 0 {
 		return ErrNone

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"errors"
@@ -6,25 +6,28 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 func TestEachStorageListsAPart(t *testing.T) {
 	s3 := openBucket(t)
-	for kind, store := range map[string]Storage{"directory": Dir(t.TempDir()), "S3": s3, "without support": newObjects()} {
+	for kind, store := range map[string]locations.Storage{"directory": locations.Dir(t.TempDir()), "S3": s3, "without support": newObjects()} {
 		for _, name := range []string{"packs/a", "packs/b", "packs/c", "packs/d", "packs/e", "slots/f"} {
 			if err := store.Put(t.Context(), name, []byte(name)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for _, test := range []struct {
-			part Part
+			part locations.Part
 			want []string
 		}{
-			{Part{After: "packs/c", Limit: 2}, []string{"packs/d", "packs/e"}},
-			{Part{Names: setOf([]string{"packs/a", "packs/e", "packs/missing"})}, []string{"packs/a", "packs/e"}},
-			{Part{Names: map[string]bool{}}, nil},
+			{locations.Part{After: "packs/c", Limit: 2}, []string{"packs/d", "packs/e"}},
+			{locations.Part{Names: backup.SetOf([]string{"packs/a", "packs/e", "packs/missing"})}, []string{"packs/a", "packs/e"}},
+			{locations.Part{Names: map[string]bool{}}, nil},
 		} {
-			objects, err := ListPart(t.Context(), store, packPrefix, test.part)
+			objects, err := locations.ListPart(t.Context(), store, locations.PackPrefix, test.part)
 			var got []string
 			for _, o := range objects {
 				if o.Bytes == int64(len(o.Name)) && !o.Modified.IsZero() {
@@ -35,14 +38,14 @@ func TestEachStorageListsAPart(t *testing.T) {
 				t.Errorf("%s, %+v: got %v, %v", kind, test.part, objects, err)
 			}
 		}
-		if lister, capable := store.(PartLister); capable {
-			if _, err := lister.ListPart(t.Context(), packPrefix, Part{After: "packs/b", Limit: 2}); !errors.Is(err, ErrTooManyObjects) {
+		if lister, capable := store.(locations.PartLister); capable {
+			if _, err := lister.ListPart(t.Context(), locations.PackPrefix, locations.Part{After: "packs/b", Limit: 2}); !errors.Is(err, locations.ErrTooManyObjects) {
 				t.Errorf("%s exceeds the limit: %v", kind, err)
 			}
 		}
 	}
-	gone := Dir(filepath.Join(t.TempDir(), "gone"))
-	if _, err := gone.ListPart(t.Context(), packPrefix, Part{Names: setOf([]string{"packs/a"})}); !errors.Is(err, fs.ErrNotExist) {
+	gone := locations.Dir(filepath.Join(t.TempDir(), "gone"))
+	if _, err := gone.ListPart(t.Context(), locations.PackPrefix, locations.Part{Names: backup.SetOf([]string{"packs/a"})}); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing location passes for one without the packs: %v", err)
 	}
 }

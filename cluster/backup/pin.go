@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 // Pin names a Past exactly, so that other processes can restore the same one while the recording goes on (BK8).
@@ -28,23 +30,23 @@ type Pin struct {
 var ErrPinned = errors.New("the location has other recorded changes than the restore began with")
 
 // Pin names p. To restore the same as the other processes, its caller must use the result of Open too.
-func (p *Past) Pin(ctx context.Context, from Storage) (Pin, error) {
+func (p *Past) Pin(ctx context.Context, from locations.Storage) (Pin, error) {
 	pin := Pin{Backup: p.ID, Until: p.Until, PartialTxns: p.PartialTxns, Fate: p.Fate, Quotas: p.quotas}
 	pin.Fate.Unknown = nil
 	if !p.At.IsZero() {
 		pin.AtUs = p.At.UnixMicro()
 	}
-	if len(p.steps) == 0 {
+	if len(p.Steps) == 0 {
 		return pin, nil
 	}
 	// p may skip segments that have nothing before its time. Including them saves listing the others.
-	pin.Last = p.steps[len(p.steps)-1].ID
+	pin.Last = p.Steps[len(p.Steps)-1].ID
 	steps, err := pin.steps(ctx, from, p.Manifest)
 	if err != nil {
 		return Pin{}, err
 	}
-	for reached := position(nil); !p.floor.within(reached) && pin.Floor < len(steps); pin.Floor++ {
-		reached = reached.with(positionOf(steps[pin.Floor].To))
+	for reached := Position(nil); !p.Floor.Within(reached) && pin.Floor < len(steps); pin.Floor++ {
+		reached = reached.With(PositionOf(steps[pin.Floor].To))
 	}
 	pin.Sum = sumOfIDs(steps)
 	return pin, nil
@@ -59,7 +61,7 @@ func (pin Pin) At() time.Time {
 }
 
 // Open returns the pinned Past of m, which must be the pin's backup.
-func (pin Pin) Open(ctx context.Context, from Storage, m *Manifest) (*Past, error) {
+func (pin Pin) Open(ctx context.Context, from locations.Storage, m *Manifest) (*Past, error) {
 	p := &Past{Manifest: m, At: pin.At(), Until: pin.Until, PartialTxns: pin.PartialTxns, Fate: pin.Fate, quotas: pin.Quotas}
 	if pin.Last == "" {
 		return p, nil
@@ -71,24 +73,24 @@ func (pin Pin) Open(ctx context.Context, from Storage, m *Manifest) (*Past, erro
 	if sumOfIDs(steps) != pin.Sum || pin.Floor > len(steps) {
 		return nil, fmt.Errorf("%w: the segments before %s differ", ErrPinned, pin.Last)
 	}
-	p.steps = steps
+	p.Steps = steps
 	for _, s := range steps[:pin.Floor] {
-		p.floor = p.floor.with(positionOf(s.To))
+		p.Floor = p.Floor.With(PositionOf(s.To))
 	}
 	return p, nil
 }
 
 // steps returns the segments that follow a backup, up to the pin's last. Damage beyond that does not matter.
-func (pin Pin) steps(ctx context.Context, from Storage, m *Manifest) ([]*Segment, error) {
+func (pin Pin) steps(ctx context.Context, from locations.Storage, m *Manifest) ([]*Segment, error) {
 	all, _, damage := Followed(ctx, from, m)
 	if all == nil {
 		return nil, damage
 	}
-	last := slices.IndexFunc(all.steps, func(s *Segment) bool { return s.ID == pin.Last })
+	last := slices.IndexFunc(all.Steps, func(s *Segment) bool { return s.ID == pin.Last })
 	if last < 0 {
 		return nil, errors.Join(fmt.Errorf("%w: they do not reach segment %s", ErrPinned, pin.Last), damage)
 	}
-	return all.steps[:last+1], nil
+	return all.Steps[:last+1], nil
 }
 
 func sumOfIDs(segments []*Segment) string {
@@ -96,5 +98,5 @@ func sumOfIDs(segments []*Segment) string {
 	for _, s := range segments {
 		ids = append(ids, s.ID...)
 	}
-	return sum(ids)
+	return Checksum(ids)
 }

@@ -11,136 +11,136 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-// span is a version of the slots [from, to).
-type span struct {
-	from, to uint32
-	version  uint64
+// Span is a version of the slots [from, to).
+type Span struct {
+	From, To uint32
+	Version  uint64
 }
 
-// position says of every slot up to which version somebody has its changes. Spans are in order.
-type position []span
+// Position says of every slot up to which version somebody has its changes. Spans are in order.
+type Position []Span
 
-func positionOf(t client.Token) (p position) {
+func PositionOf(t client.Token) (p Position) {
 	for arc, version := range t.Versions() {
-		p = append(p, span{uint32(arc.From), uint32(arc.To), version})
+		p = append(p, Span{uint32(arc.From), uint32(arc.To), version})
 	}
 	return p
 }
 
-// position is what a backup has.
-func (m *Manifest) position() (p position) {
+// Position is what a backup has.
+func (m *Manifest) Position() (p Position) {
 	for _, r := range m.Ranges {
-		p = append(p, span{r.From, r.To, r.Version})
+		p = append(p, Span{r.From, r.To, r.Version})
 	}
 	return p
 }
 
-// at is the version of a slot, 0 where there is none.
-func (p position) at(slot uint32) uint64 {
-	i, _ := slices.BinarySearchFunc(p, slot, func(s span, slot uint32) int {
+// At is the version of a slot, 0 where there is none.
+func (p Position) At(slot uint32) uint64 {
+	i, _ := slices.BinarySearchFunc(p, slot, func(s Span, slot uint32) int {
 		switch {
-		case s.to <= slot:
+		case s.To <= slot:
 			return -1
-		case s.from > slot:
+		case s.From > slot:
 			return 1
 		}
 		return 0
 	})
-	if i < len(p) && p[i].from <= slot {
-		return p[i].version
+	if i < len(p) && p[i].From <= slot {
+		return p[i].Version
 	}
 	return 0
 }
 
 // beside divides the slots so that p and q have one version each in every part. It yields each part with
 // the version of p, and the version of q.
-func (p position) beside(q position) iter.Seq2[span, uint64] {
-	return func(yield func(span, uint64) bool) {
+func (p Position) beside(q Position) iter.Seq2[Span, uint64] {
+	return func(yield func(Span, uint64) bool) {
 		p, q := p, q
 		for from := min(p.start(), q.start()); len(p)+len(q) > 0; {
 			own, other := p.first(from), q.first(from)
-			own.to = min(own.to, other.to)
-			if !yield(own, other.version) {
+			own.To = min(own.To, other.To)
+			if !yield(own, other.Version) {
 				return
 			}
-			from = own.to
+			from = own.To
 			p, q = p.rest(from), q.rest(from)
 		}
 	}
 }
 
-func (p position) start() uint32 {
+func (p Position) start() uint32 {
 	if len(p) == 0 {
 		return math.MaxUint32
 	}
-	return p[0].from
+	return p[0].From
 }
 
 // first returns the slots with one version that begin at a slot. No span may end before that slot.
-func (p position) first(from uint32) span {
-	if len(p) == 0 || p[0].from > from {
-		return span{from, p.start(), 0}
+func (p Position) first(from uint32) Span {
+	if len(p) == 0 || p[0].From > from {
+		return Span{from, p.start(), 0}
 	}
-	return span{from, p[0].to, p[0].version}
+	return Span{from, p[0].To, p[0].Version}
 }
 
 // rest drops the first span if it ends before a slot.
-func (p position) rest(from uint32) position {
-	if len(p) > 0 && p[0].to <= from {
+func (p Position) rest(from uint32) Position {
+	if len(p) > 0 && p[0].To <= from {
 		return p[1:]
 	}
 	return p
 }
 
 // combine chooses a version for each part of beside.
-func (p position) combine(q position, choose func(own, other uint64) uint64) position {
-	parts := slices.Grow(position(nil), max(len(p), len(q)))
+func (p Position) combine(q Position, choose func(own, other uint64) uint64) Position {
+	parts := slices.Grow(Position(nil), max(len(p), len(q)))
 	for part, other := range p.beside(q) {
-		part.version = choose(part.version, other)
+		part.Version = choose(part.Version, other)
 		parts = append(parts, part)
 	}
 	return parts
 }
 
-// common returns the parts of beside, without versions.
-func (p position) common(q position) []span {
+// Common returns the parts of beside, without versions.
+func (p Position) Common(q Position) []Span {
 	return p.combine(q, func(_, _ uint64) uint64 { return 0 })
 }
 
-// within reports whether q is at least as far as p everywhere.
-func (p position) within(q position) bool {
+// Within reports whether q is at least as far as p everywhere.
+func (p Position) Within(q Position) bool {
 	for part, other := range p.beside(q) {
-		if part.version > other {
+		if part.Version > other {
 			return false
 		}
 	}
 	return true
 }
 
-// newest returns the highest version of any slot.
-func (p position) newest() (version uint64) {
+// Newest returns the highest version of any slot.
+func (p Position) Newest() (version uint64) {
 	for _, s := range p {
-		version = max(version, s.version)
+		version = max(version, s.Version)
 	}
 	return version
 }
 
-// with is the farther one of two, slot by slot.
-func (p position) with(q position) position {
+// With is the farther one of two, slot by slot.
+func (p Position) With(q Position) Position {
 	return p.combine(q, func(own, other uint64) uint64 { return max(own, other) })
 }
 
-// upTo is the nearer one of two, slot by slot.
-func (p position) upTo(q position) position {
+// UpTo is the nearer one of two, slot by slot.
+func (p Position) UpTo(q Position) Position {
 	return p.combine(q, func(own, other uint64) uint64 { return min(own, other) })
 }
 
-// compare is a total order in which p comes before every position that it is within.
-func (p position) compare(q position) int {
-	order := cmp.Compare(p.newest(), q.newest())
+// Compare is a total order in which p comes before every position that it is within.
+func (p Position) Compare(q Position) int {
+	order := cmp.Compare(p.Newest(), q.Newest())
 	if order == 0 {
-		for _, s := range p.common(q) {
-			order = cmp.Or(order, cmp.Compare(p.at(s.from), q.at(s.from)))
+		for _, s := range p.Common(q) {
+			order = cmp.Or(order, cmp.Compare(p.At(s.From), q.At(s.From)))
 		}
 	}
 	return order
@@ -148,23 +148,23 @@ func (p position) compare(q position) int {
 
 // lacksBy returns the time of the oldest version of q that p has not reached, or Latest. It skips those
 // that p has in other slots, because a merge spreads a version long after its write.
-func (p position) lacksBy(q position) time.Time {
+func (p Position) lacksBy(q Position) time.Time {
 	oldest := Latest
-	for _, s := range p.common(q) {
-		version := q.at(s.from)
-		if version > p.at(s.from) && timeOf(version).Before(oldest) && !slices.ContainsFunc(p, func(s span) bool { return s.version == version }) {
-			oldest = timeOf(version)
+	for _, s := range p.Common(q) {
+		version := q.At(s.From)
+		if version > p.At(s.From) && VersionTime(version).Before(oldest) && !slices.ContainsFunc(p, func(s Span) bool { return s.Version == version }) {
+			oldest = VersionTime(version)
 		}
 	}
 	return oldest
 }
 
-// compact joins neighboring spans with the same version, in place.
-func (p position) compact() position {
+// Compact joins neighboring spans with the same version, in place.
+func (p Position) Compact() Position {
 	joined := p[:0]
 	for _, s := range p {
-		if n := len(joined); n > 0 && joined[n-1].to == s.from && joined[n-1].version == s.version {
-			joined[n-1].to = s.to
+		if n := len(joined); n > 0 && joined[n-1].To == s.From && joined[n-1].Version == s.Version {
+			joined[n-1].To = s.To
 		} else {
 			joined = append(joined, s)
 		}
@@ -173,12 +173,12 @@ func (p position) compact() position {
 }
 
 // MarshalText implements encoding.TextMarshaler.
-func (s span) MarshalText() ([]byte, error) {
-	return fmt.Appendf(nil, "%d %d %d", s.from, s.to, s.version), nil
+func (s Span) MarshalText() ([]byte, error) {
+	return fmt.Appendf(nil, "%d %d %d", s.From, s.To, s.Version), nil
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (s *span) UnmarshalText(text []byte) error {
-	_, err := fmt.Sscan(string(text), &s.from, &s.to, &s.version)
+func (s *Span) UnmarshalText(text []byte) error {
+	_, err := fmt.Sscan(string(text), &s.From, &s.To, &s.Version)
 	return err
 }

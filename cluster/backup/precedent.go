@@ -6,24 +6,26 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
-// precedent is what earlier backups say about the encryption of a cluster's next one.
-type precedent struct {
-	newest  *Manifest // the cluster's newest readable manifest, or nil
-	other   *Manifest // the newest one of another cluster, if that is newer
-	damaged error     // newer manifests that cannot be read
+// Precedent is what earlier backups say about the encryption of a cluster's next one.
+type Precedent struct {
+	Newest  *Manifest // the cluster's newest readable manifest, or nil
+	Other   *Manifest // the newest one of another cluster, if that is newer
+	Damaged error     // newer manifests that cannot be read
 }
 
-// findPrecedent usually reads one manifest. A wrong clock can hide the newest one behind names from the
+// FindPrecedent usually reads one manifest. A wrong clock can hide the newest one behind names from the
 // future or among older names, so it also reads the former, and the one that was stored last.
-func findPrecedent(ctx context.Context, from Storage, cluster string, now time.Time) (p precedent, _ error) {
-	listed, err := listOwn(ctx, from, manifestPrefix)
+func FindPrecedent(ctx context.Context, from locations.Storage, cluster string, now time.Time) (p Precedent, _ error) {
+	listed, err := ListOwn(ctx, from, locations.ManifestPrefix)
 	if err != nil || len(listed) == 0 {
 		return p, err
 	}
 	slices.Reverse(listed)
-	storedLast := slices.MaxFunc(listed, func(a, b Object) int { return a.Modified.Compare(b.Modified) })
+	storedLast := slices.MaxFunc(listed, func(a, b locations.Object) int { return a.Modified.Compare(b.Modified) })
 	var candidates []loaded[Manifest]
 	var first *Manifest // the only one that keeps its contents
 	enough := false
@@ -39,31 +41,31 @@ func findPrecedent(ctx context.Context, from Storage, cluster string, now time.T
 			continue
 		}
 		candidates = append(candidates, l)
-		if l.value != nil && l.value.ClusterID == cluster {
-			first, enough = cmp.Or(first, l.value), enough || !l.value.Time.After(now)
+		if l.Value != nil && l.Value.ClusterID == cluster {
+			first, enough = cmp.Or(first, l.Value), enough || !l.Value.Time.After(now)
 		}
-		if l.value != first {
-			l.value.dropContents()
+		if l.Value != first {
+			l.Value.dropContents()
 		}
 	}
 	slices.Reverse(candidates)
 	redate(candidates, nil)
 	for _, l := range slices.Backward(candidates) {
-		switch m := l.value; {
-		case l.damage != nil:
-			p.damaged = errors.Join(p.damaged, l.damage)
+		switch m := l.Value; {
+		case l.Damage != nil:
+			p.Damaged = errors.Join(p.Damaged, l.Damage)
 		case m == first:
-			p.newest = m
+			p.Newest = m
 			return p, nil
 		case m.ClusterID == cluster:
-			p.newest, err = m.whole(ctx, from)
+			p.Newest, err = m.whole(ctx, from)
 			return p, err
-		case p.other == nil:
-			p.other = m
+		case p.Other == nil:
+			p.Other = m
 		}
 	}
 	return p, nil
 }
 
-// timeline returns that of the cluster's newest backup.
-func (p precedent) timeline() int { return cmp.Or(p.newest, &Manifest{}).Timeline }
+// Timeline returns that of the cluster's newest backup.
+func (p Precedent) Timeline() int { return cmp.Or(p.Newest, &Manifest{}).Timeline }

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"math/rand/v2"
@@ -7,15 +7,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestKeepIsRead(t *testing.T) {
-	if k, err := ParseKeep("24h,7d,4w,6m"); err != nil || k != (Keep{Within: 24 * time.Hour, Days: 7, Weeks: 4, Months: 6}) {
+	if k, err := backup.ParseKeep("24h,7d,4w,6m"); err != nil || k != (backup.Keep{Within: 24 * time.Hour, Days: 7, Weeks: 4, Months: 6}) {
 		t.Errorf("%+v, %v", k, err)
 	}
 	for _, text := range []string{"", "7", "d", "0d", "-1d", "7x", "7d,", "7d,8d"} {
-		if k, err := ParseKeep(text); err == nil {
+		if k, err := backup.ParseKeep(text); err == nil {
 			t.Errorf("%q is %+v", text, k)
 		}
 	}
@@ -24,15 +26,15 @@ func TestKeepIsRead(t *testing.T) {
 // A year of two backups a day: those that stay are the newest of their days, weeks and months.
 func TestSurplusBackups(t *testing.T) {
 	newest := time.Date(2026, 12, 23, 18, 0, 0, 0, time.UTC) // a Wednesday
-	var all []*Manifest
+	var all []*backup.Manifest
 	for i := range 730 {
-		all = append(all, &Manifest{Time: newest.Add(-time.Duration(i) * 12 * time.Hour)})
+		all = append(all, &backup.Manifest{Time: newest.Add(-time.Duration(i) * 12 * time.Hour)})
 	}
 	stays := make(map[string]bool)
 	for _, m := range all {
 		stays[m.Time.Format("01-02 15h")] = true
 	}
-	for _, m := range (Keep{Days: 3, Weeks: 3, Months: 3}).surplus(all, all, newest) {
+	for _, m := range (backup.Keep{Days: 3, Weeks: 3, Months: 3}).Surplus(all, all, newest) {
 		delete(stays, m.Time.Format("01-02 15h"))
 	}
 	want := []string{"12-23 18h", "12-22 18h", "12-21 18h", "12-20 18h", "12-13 18h", "11-30 18h", "10-31 18h"}
@@ -44,7 +46,7 @@ func TestSurplusBackups(t *testing.T) {
 			t.Errorf("%s is gone", day)
 		}
 	}
-	if gone := (Keep{}).surplus(all, all, newest); len(gone) != len(all)-1 {
+	if gone := (backup.Keep{}).Surplus(all, all, newest); len(gone) != len(all)-1 {
 		t.Errorf("%d of %d go without a rule", len(gone), len(all))
 	}
 }
@@ -54,14 +56,14 @@ func TestPruneLeavesTheOtherClustersBackups(t *testing.T) {
 	night := time.Date(2026, 12, 23, 1, 0, 0, 0, time.UTC)
 	storage := newObjects()
 	for i := range 14 {
-		m := &Manifest{Format: flatFormat, ClusterID: []string{"a", "b"}[i%2], Time: night.AddDate(0, 0, -i/2), Ranges: []Range{{To: shardmap.Slots}}}
-		if err := m.write(t.Context(), storage); err != nil {
+		m := &backup.Manifest{Format: backup.FlatFormat, ClusterID: []string{"a", "b"}[i%2], Time: night.AddDate(0, 0, -i/2), Ranges: []backup.Range{{To: shardmap.Slots}}}
+		if err := m.Write(t.Context(), storage); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for keep, want := range map[Keep]int{{Days: 7}: 7, {Days: 3}: 3, {}: 1} {
+	for keep, want := range map[backup.Keep]int{{Days: 7}: 7, {Days: 3}: 3, {}: 1} {
 		left := map[string]int{"a": 7, "b": 7}
-		done, err := Prune(t.Context(), storage, keep, true)
+		done, err := backup.Prune(t.Context(), storage, keep, true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -78,10 +80,10 @@ func TestPruneLeavesTheOtherClustersBackups(t *testing.T) {
 func TestPruneRemovesWhatNobodyNeeds(t *testing.T) {
 	dir, rng, m := t.TempDir(), rand.New(rand.NewPCG(5, 6)), newMemory(2)
 	m.fill(rng, 400<<10)
-	create(t, m, Dir(dir))
+	create(t, m, locations.Dir(dir))
 	m.records = newMemory(1).records
 	m.fill(rng, 400<<10)
-	create(t, m, Dir(dir))
+	create(t, m, locations.Dir(dir))
 	packs := func() int {
 		found, err := filepath.Glob(filepath.Join(dir, "packs", "*"))
 		if err != nil {
@@ -90,18 +92,18 @@ func TestPruneRemovesWhatNobodyNeeds(t *testing.T) {
 		return len(found)
 	}
 	before := packs()
-	if done, err := Prune(t.Context(), Dir(dir), Keep{Days: 1}, false); err != nil || len(done.Backups) != 1 || packs() != before {
+	if done, err := backup.Prune(t.Context(), locations.Dir(dir), backup.Keep{Days: 1}, false); err != nil || len(done.Backups) != 1 || packs() != before {
 		t.Fatalf("%+v, %v; %d of %d young packs are left", done, err, packs(), before)
 	}
-	old := time.Now().Add(-orphanAge)
+	old := time.Now().Add(-backup.OrphanAge)
 	found, _ := filepath.Glob(filepath.Join(dir, "packs", "*")) // the pattern is good
 	for _, path := range found {
 		if err := os.Chtimes(path, old, old); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := Prune(t.Context(), Dir(dir), Keep{Days: 1}, false); err != nil || packs() >= before {
+	if _, err := backup.Prune(t.Context(), locations.Dir(dir), backup.Keep{Days: 1}, false); err != nil || packs() >= before {
 		t.Errorf("%v; %d of %d old packs are left", err, packs(), before)
 	}
-	same(t, restore(t, Dir(dir)), m)
+	same(t, restore(t, locations.Dir(dir)), m)
 }

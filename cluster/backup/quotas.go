@@ -18,8 +18,8 @@ func (s *Segment) quotas() *string {
 	return new(s.Site.Settings[prefixquota.Setting])
 }
 
-// sameQuotas reports whether two segments say the same about the quotas.
-func sameQuotas(a, b *Segment) bool {
+// SameQuotas reports whether two segments say the same about the quotas.
+func SameQuotas(a, b *Segment) bool {
 	x, y := a.quotas(), b.quotas()
 	return x == y || x != nil && y != nil && *x == *y
 }

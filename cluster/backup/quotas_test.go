@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -8,23 +8,26 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 )
 
 // followQuotas records the given table with each segment, as a schedule does.
 func (w *world) followQuotas(table *atomic.Value) {
-	o := FollowOptions{ClusterID: "c", Every: worldEvery, Now: time.Now}
+	o := recording.FollowOptions{ClusterID: "c", Every: worldEvery, Now: time.Now}
 	o.Note = w.note
-	o.Site = func() (SiteInfo, *adminv1.AccessTable) {
+	o.Site = func() (backup.SiteInfo, *adminv1.AccessTable) {
 		settings := map[string]string{"other": "later"}
 		if quotas := table.Load().(string); quotas != "" {
 			settings[prefixquota.Setting] = quotas
 		}
-		return SiteInfo{Settings: settings}, nil
+		return backup.SiteInfo{Settings: settings}, nil
 	}
 	ctx, cancel := context.WithCancel(w.Context())
 	done := make(chan error, 1)
-	go func() { done <- follow(ctx, w.cluster, w.cluster, w.store, o) }()
+	go func() { done <- recording.FollowFeed(ctx, w.cluster, w.cluster, w.store, o) }()
 	w.stop = func() error { w.stop = nil; cancel(); return <-done }
 	w.pass(0)
 }
@@ -39,11 +42,11 @@ func (w *world) wantQuotas(at time.Time, want string) {
 	w.must(err)
 	sent, err := json.Marshal(pin)
 	w.must(err)
-	var received Pin
+	var received backup.Pin
 	w.must(json.Unmarshal(sent, &received))
 	pinned, err := received.Open(w.Context(), w.store, p.Manifest)
 	w.must(err)
-	for _, past := range []*Past{p, pinned} {
+	for _, past := range []*backup.Past{p, pinned} {
 		if got := past.SettingsToRestore(); got[prefixquota.Setting] != want || got["other"] != "first" {
 			w.Errorf("at %v: got the settings %q, want the quotas %q", at, got, want)
 		}
@@ -52,7 +55,7 @@ func (w *world) wantQuotas(at time.Time, want string) {
 
 func TestAPointInTimeHasItsOwnQuotas(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
-		w.create(Options{})
+		w.create(writing.Options{})
 		var table atomic.Value
 		table.Store("first")
 		w.followQuotas(&table)
@@ -64,7 +67,7 @@ func TestAPointInTimeHasItsOwnQuotas(t *testing.T) {
 			}
 			times[quotas] = time.Now()
 			w.pass(2 * worldEvery)
-			w.wantQuotas(Latest, quotas)
+			w.wantQuotas(backup.Latest, quotas)
 		}
 		for quotas, at := range times {
 			w.wantQuotas(at, quotas)
@@ -73,10 +76,10 @@ func TestAPointInTimeHasItsOwnQuotas(t *testing.T) {
 		table.Store("before a backup")
 		w.record()
 		w.must(w.stop())
-		w.create(Options{})
-		w.wantQuotas(Latest, "of the backup")
-		w.follow(Options{}) // as kvctl does, which records no quotas
+		w.create(writing.Options{})
+		w.wantQuotas(backup.Latest, "of the backup")
+		w.follow(writing.Options{}) // as kvctl does, which records no quotas
 		w.record()
-		w.wantQuotas(Latest, "of the backup")
+		w.wantQuotas(backup.Latest, "of the backup")
 	})
 }

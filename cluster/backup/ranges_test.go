@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -12,6 +12,9 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -82,9 +85,9 @@ func (s *spread) Release(_ context.Context, _ []byte, of *adminv1.CutShard) {
 	s.released[of.GetShard()] = true
 }
 
-func (s *spread) create(t *testing.T, to Storage, o Options) *Created {
+func (s *spread) create(t *testing.T, to locations.Storage, o writing.Options) *writing.Created {
 	t.Helper()
-	made, err := Create(t.Context(), s, to, o)
+	made, err := writing.Create(t.Context(), s, to, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,15 +95,15 @@ func (s *spread) create(t *testing.T, to Storage, o Options) *Created {
 }
 
 func TestBK1_RangesAreReadInParallelAndLoseNoKey(t *testing.T) {
-	for nodes, want := range map[int]int{1: fewestRanges, 3: 6, 10: 20, 40: rangesPerNode * nodesAtOnce} {
+	for nodes, want := range map[int]int{1: writing.FewestRanges, 3: 6, 10: 20, 40: writing.RangesPerNode * writing.NodesAtOnce} {
 		synctest.Test(t, func(t *testing.T) {
-			s, storage := newSpread(nodes, nodes+2, 3*rangeBytes), newObjects()
-			made := s.create(t, storage, Options{})
+			s, storage := newSpread(nodes, nodes+2, 3*writing.RangeBytes), newObjects()
+			made := s.create(t, storage, writing.Options{})
 			same(t, restore(t, storage), s.memory)
-			if s.most != want || s.onNode != max(rangesPerNode, fewestRanges/nodes) {
+			if s.most != want || s.onNode != max(writing.RangesPerNode, writing.FewestRanges/nodes) {
 				t.Errorf("%d nodes served %d ranges at a time, and one node %d; want %d", nodes, s.most, s.onNode, want)
 			}
-			if len(s.released) != s.shards || len(s.begun) < 3*s.shards || made.Format != flatFormat {
+			if len(s.released) != s.shards || len(s.begun) < 3*s.shards || made.Format != backup.FlatFormat {
 				t.Errorf("%d of %d shards were released after %d ranges, in format %d", len(s.released), s.shards, len(s.begun), made.Format)
 			}
 		})
@@ -109,7 +112,7 @@ func TestBK1_RangesAreReadInParallelAndLoseNoKey(t *testing.T) {
 
 func TestOnlyTheRangeThatFailedIsReadAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, storage, failures := newSpread(1, 1, 4*rangeBytes), newObjects(), rangeTries-1
+		s, storage, failures := newSpread(1, 1, 4*writing.RangeBytes), newObjects(), writing.RangeTries-1
 		s.fail = func(of *adminv1.CutShard) error {
 			if of.GetFrom() == 4096 && failures > 0 {
 				failures--
@@ -117,7 +120,7 @@ func TestOnlyTheRangeThatFailedIsReadAgain(t *testing.T) {
 			}
 			return nil
 		}
-		s.create(t, storage, Options{})
+		s.create(t, storage, writing.Options{})
 		same(t, restore(t, storage), s.memory)
 		if got, want := fmt.Sprint(s.begun), "map[0:1 4096:3 8192:1 12288:1]"; got != want {
 			t.Errorf("the ranges were read %s times, want %s", got, want)
@@ -134,18 +137,18 @@ func TestANodeMayFailOnceItsShardsAreRead(t *testing.T) {
 			}
 			return nil
 		}
-		slow := writing{storage, func(name string, data []byte) error {
-			if strings.HasPrefix(name, manifestPrefix) {
+		slow := watchedPuts{storage, func(name string, data []byte) error {
+			if strings.HasPrefix(name, locations.ManifestPrefix) {
 				time.Sleep(time.Hour)
 			}
 			return storage.Put(t.Context(), name, data)
 		}}
-		s.create(t, contextual{slow}, Options{})
+		s.create(t, contextual{slow}, writing.Options{})
 	})
 }
 
 // contextual is a storage whose Put fails if its context has ended meanwhile.
-type contextual struct{ Storage }
+type contextual struct{ locations.Storage }
 
 func (c contextual) Put(ctx context.Context, name string, data []byte) error {
 	return errors.Join(c.Storage.Put(ctx, name, data), context.Cause(ctx))

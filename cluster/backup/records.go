@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -14,7 +15,7 @@ var errEnough = errors.New("no more records are needed")
 
 // EachRecord calls fn for the backup's records in some slots, by slot and key, until it fails. It holds
 // one pack in memory, and is safe for concurrent use. fn may keep the records.
-func (m *Manifest) EachRecord(ctx context.Context, from Storage, keys Keys, slots shardmap.Arc, fn func(*adminv1.CutRecord) error) error {
+func (m *Manifest) EachRecord(ctx context.Context, from locations.Storage, keys Keys, slots shardmap.Arc, fn func(*adminv1.CutRecord) error) error {
 	visit := func(c *adminv1.CutRecord) error {
 		switch slot := shardmap.SlotOf(c.GetKey()); {
 		case slot >= slots.To:
@@ -24,7 +25,7 @@ func (m *Manifest) EachRecord(ctx context.Context, from Storage, keys Keys, slot
 		}
 		return fn(c)
 	}
-	packs := m.packsIn(slots)
+	packs := m.PacksIn(slots)
 	first, err := m.firstPack(ctx, from, keys, slots)
 	for i := first; err == nil && i < len(packs); i++ {
 		err = m.readRecords(ctx, from, keys, packs[i], visit)
@@ -37,10 +38,10 @@ func (m *Manifest) EachRecord(ctx context.Context, from Storage, keys Keys, slot
 
 // firstPack returns how many of packsIn(slots) can be skipped. A manifest without indexes does not say where
 // its packs begin, so it bisects them for the last one that begins before the slots.
-func (m *Manifest) firstPack(ctx context.Context, from Storage, keys Keys, slots shardmap.Arc) (int, error) {
+func (m *Manifest) firstPack(ctx context.Context, from locations.Storage, keys Keys, slots shardmap.Arc) (int, error) {
 	var packs []Pack
 	for _, r := range m.Ranges {
-		if !m.indexed() && r.From < uint32(slots.From) && uint32(slots.From) < r.To {
+		if !m.Indexed() && r.From < uint32(slots.From) && uint32(slots.From) < r.To {
 			packs = r.Packs
 		}
 	}
@@ -64,14 +65,14 @@ func (m *Manifest) firstPack(ctx context.Context, from Storage, keys Keys, slots
 }
 
 // readRecords calls fn for the records of a pack, or of all packs that an index lists.
-func (m *Manifest) readRecords(ctx context.Context, from Storage, keys Keys, pack Pack, fn func(*adminv1.CutRecord) error) error {
-	if !pack.isIndex() {
-		return readPack(ctx, from, keys, &pack, m.ToKey, fn)
+func (m *Manifest) readRecords(ctx context.Context, from locations.Storage, keys Keys, pack Pack, fn func(*adminv1.CutRecord) error) error {
+	if !pack.IsIndex() {
+		return ReadPack(ctx, from, keys, &pack, m.ToKey, fn)
 	}
-	dir := dirOf(from, pack.Slot)
-	listed, err := pack.listed(ctx, from)
+	dir := DirOf(from, pack.Slot)
+	listed, err := pack.ListedPacks(ctx, from)
 	for i := 0; err == nil && i < len(listed); i++ {
-		err = dir.locate(readPack(ctx, dir, keys, &listed[i], m.ToKey, fn))
+		err = dir.Locate(ReadPack(ctx, dir, keys, &listed[i], m.ToKey, fn))
 	}
 	return err
 }
@@ -80,8 +81,8 @@ func (m *Manifest) readRecords(ctx context.Context, from Storage, keys Keys, pac
 // keys from before the databases that need another name.
 func Seedable(c *adminv1.CutRecord) bool { return !c.GetPage() && !needsTranslation(c.GetKey()) }
 
-// stored translates a key that began with the marker of the databases before they existed.
-func stored(key string) string {
+// StoredKey translates a key that began with the marker of the databases before they existed.
+func StoredKey(key string) string {
 	if !needsTranslation(key) {
 		return key
 	}

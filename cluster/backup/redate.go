@@ -9,6 +9,8 @@ import (
 	"sort"
 	"strings"
 	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 // This file corrects, in memory, the times that one wrong clock has written to a location (ADR 0080).
@@ -17,16 +19,16 @@ import (
 // storeApart is how far a store's times may be from the cluster's. Some stores round them to 2 s.
 const storeApart = 5 * time.Second
 
-func timeOf(version uint64) time.Time { return time.UnixMicro(int64(version)).UTC() }
+func VersionTime(version uint64) time.Time { return time.UnixMicro(int64(version)).UTC() }
 
-func minTime(a, b time.Time) time.Time {
+func MinTime(a, b time.Time) time.Time {
 	if b.Before(a) {
 		return b
 	}
 	return a
 }
 
-func maxTime(a, b time.Time) time.Time {
+func MaxTime(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
 	}
@@ -34,8 +36,8 @@ func maxTime(a, b time.Time) time.Time {
 }
 
 // credible reports whether a store can have received an object with position p at this time.
-func credible(stored time.Time, p position) bool {
-	return !stored.Add(storeApart).Before(timeOf(p.newest()))
+func credible(stored time.Time, p Position) bool {
+	return !stored.Add(storeApart).Before(VersionTime(p.Newest()))
 }
 
 // redate lowers Until if it is after limit, or after the time at which the segment was stored.
@@ -43,42 +45,42 @@ func (s *Segment) redate(stored, limit time.Time) {
 	if s.TimeAgreed {
 		return
 	}
-	if to := positionOf(s.To); s.Until.After(limit) || s.Until.Sub(stored) > storeApart && credible(stored, to) {
-		s.Until = minTime(s.Until, minTime(limit, timeOf(to.newest())).Add(-clocksApart))
+	if to := PositionOf(s.To); s.Until.After(limit) || s.Until.Sub(stored) > storeApart && credible(stored, to) {
+		s.Until = MinTime(s.Until, MinTime(limit, VersionTime(to.Newest())).Add(-ClocksApart))
 	}
 }
 
 // redateSegments corrects the segments of one timeline, which are in the order of their names.
 func redateSegments(segments []loaded[Segment], backups []loaded[Manifest]) {
-	limit, end := Latest, positionOf(segments[len(segments)-1].value.To)
+	limit, end := Latest, PositionOf(segments[len(segments)-1].Value.To)
 	for _, m := range backups {
-		if at := m.value.position(); end.within(at) {
-			limit = minTime(limit, end.lacksBy(at))
+		if at := m.Value.Position(); end.Within(at) {
+			limit = MinTime(limit, end.lacksBy(at))
 		}
 	}
 	for i, l := range slices.Backward(segments) {
-		s := l.value
+		s := l.Value
 		if s.TimeAgreed {
 			limit = Latest
 			continue
 		}
 		if i+1 < len(segments) {
-			next := segments[i+1].value
-			if to, beyond := positionOf(s.To), positionOf(next.To); to.within(beyond) {
-				limit = minTime(limit, to.lacksBy(beyond))
+			next := segments[i+1].Value
+			if to, beyond := PositionOf(s.To), PositionOf(next.To); to.Within(beyond) {
+				limit = MinTime(limit, to.lacksBy(beyond))
 			} else {
 				limit = Latest
 			}
 			if next.Previous == s.ID { // a recording lowers its time only to correct it
-				limit = minTime(limit, next.claimed)
+				limit = MinTime(limit, next.claimed)
 			}
 		}
 		s.redate(l.Modified, limit)
 	}
 	// Earlier releases repeat a wrong time until their clock has reached it.
 	for i := 1; i < len(segments); i++ {
-		if was, s := segments[i-1].value, segments[i].value; was.Until.Before(was.claimed) && s.claimed.Equal(was.claimed) {
-			s.redate(segments[i].Modified, timeOf(positionOf(s.To).newest()))
+		if was, s := segments[i-1].Value, segments[i].Value; was.Until.Before(was.claimed) && s.claimed.Equal(was.claimed) {
+			s.redate(segments[i].Modified, VersionTime(PositionOf(s.To).Newest()))
 		}
 	}
 }
@@ -86,32 +88,32 @@ func redateSegments(segments []loaded[Segment], backups []loaded[Manifest]) {
 // redateBackups corrects the backups of one timeline, so that their times are in the order of their positions.
 func redateBackups(backups []loaded[Manifest], segments []loaded[Segment]) {
 	slices.SortStableFunc(backups, func(a, b loaded[Manifest]) int {
-		return cmp.Or(a.value.position().compare(b.value.position()), a.Modified.Compare(b.Modified))
+		return cmp.Or(a.Value.Position().Compare(b.Value.Position()), a.Modified.Compare(b.Modified))
 	})
 	limit := Latest // a time by which the cluster had left the position
 	for i, l := range slices.Backward(backups) {
-		m, at := l.value, l.value.position()
+		m, at := l.Value, l.Value.Position()
 		if i+1 < len(backups) {
 			next := backups[i+1]
-			if beyond := next.value.position(); at.within(beyond) {
-				limit = minTime(limit, at.lacksBy(beyond))
+			if beyond := next.Value.Position(); at.Within(beyond) {
+				limit = MinTime(limit, at.lacksBy(beyond))
 			} else {
 				limit = Latest
 			}
 			// The store and the next backup outvote a clock that has taken the versions with it.
-			if t := next.value.Time; m.Time.After(t) && !l.Modified.After(t) && t.Sub(next.Modified) <= storeApart {
+			if t := next.Value.Time; m.Time.After(t) && !l.Modified.After(t) && t.Sub(next.Modified) <= storeApart {
 				m.Time = l.Modified.UTC().Truncate(time.Microsecond)
 			}
 		}
 		if m.TimeAgreed {
 			continue
 		}
-		limit = minTime(limit, leftBy(at, segments))
+		limit = MinTime(limit, leftBy(at, segments))
 		if m.Time.Sub(l.Modified) > storeApart && credible(l.Modified, at) {
 			m.Time = l.Modified.UTC().Truncate(time.Microsecond)
 		}
-		if m.Time.Sub(limit) > clocksApart {
-			m.Time = minTime(m.Time, cmp.Or(timeOfLast(at), limit.Add(-time.Microsecond)))
+		if m.Time.Sub(limit) > ClocksApart {
+			m.Time = MinTime(m.Time, cmp.Or(timeOfLast(at), limit.Add(-time.Microsecond)))
 		}
 	}
 	orderTimes(backups)
@@ -119,7 +121,7 @@ func redateBackups(backups []loaded[Manifest], segments []loaded[Segment]) {
 
 // versionsAhead reports whether more than one clock says that a backup is older than its versions.
 func versionsAhead(l loaded[Manifest]) bool {
-	m, at := l.value, l.value.position()
+	m, at := l.Value, l.Value.Position()
 	return !credible(m.Time, at) && (m.TimeAgreed || !credible(l.Modified, at))
 }
 
@@ -128,16 +130,16 @@ func orderTimes(backups []loaded[Manifest]) {
 	ahead := slices.ContainsFunc(backups, versionsAhead)
 	var before *Manifest // the one with the latest time so far
 	for _, l := range backups {
-		m, at := l.value, l.value.position()
-		newest := timeOf(at.newest())
+		m, at := l.Value, l.Value.Position()
+		newest := VersionTime(at.Newest())
 		behind := !ahead && !credible(m.Time, at)
 		if behind {
 			m.Time = newest
 		}
-		if before != nil && !m.Time.After(before.Time) && before.position().within(at) {
+		if before != nil && !m.Time.After(before.Time) && before.Position().Within(at) {
 			// Between agreed times, a higher position may have writes that the cluster has lost since.
-			if behind || !at.within(before.position()) && (!m.TimeAgreed || !before.TimeAgreed || newest.After(before.Time)) {
-				m.Time = maxTime(newest, before.Time.Add(time.Microsecond))
+			if behind || !at.Within(before.Position()) && (!m.TimeAgreed || !before.TimeAgreed || newest.After(before.Time)) {
+				m.Time = MaxTime(newest, before.Time.Add(time.Microsecond))
 			}
 		}
 		if before == nil || !m.Time.Before(before.Time) {
@@ -147,20 +149,20 @@ func orderTimes(backups []loaded[Manifest]) {
 }
 
 // timeOfLast returns the time of the last write in a position, or zero if there is none.
-func timeOfLast(p position) time.Time {
-	if p.newest() == 0 {
+func timeOfLast(p Position) time.Time {
+	if p.Newest() == 0 {
 		return time.Time{}
 	}
-	return timeOf(p.newest())
+	return VersionTime(p.Newest())
 }
 
 // leftBy returns a time by which the segments have a version that p lacks, or Latest.
-func leftBy(p position, segments []loaded[Segment]) time.Time {
-	i := sort.Search(len(segments), func(i int) bool { return !positionOf(segments[i].value.To).within(p) })
-	if i == len(segments) || !p.within(positionOf(segments[i].value.To)) {
+func leftBy(p Position, segments []loaded[Segment]) time.Time {
+	i := sort.Search(len(segments), func(i int) bool { return !PositionOf(segments[i].Value.To).Within(p) })
+	if i == len(segments) || !p.Within(PositionOf(segments[i].Value.To)) {
 		return Latest
 	}
-	return p.lacksBy(positionOf(segments[i].value.To))
+	return p.lacksBy(PositionOf(segments[i].Value.To))
 }
 
 // redate corrects all times, and sorts the backups oldest first. Both lists are in the order of their names.
@@ -179,23 +181,23 @@ func redate(backups []loaded[Manifest], segments []loaded[Segment]) {
 	changes, copies := make(map[timeline][]loaded[Segment]), make(map[timeline][]loaded[Manifest])
 	begun := make(map[timeline]time.Time)
 	for _, s := range segments {
-		if s.damage == nil {
-			t := continued(s.value.ClusterID, &s.value.Timeline)
+		if s.Damage == nil {
+			t := continued(s.Value.ClusterID, &s.Value.Timeline)
 			if t.number > 0 && changes[t] == nil {
-				begun[t] = begunBy(s.value, segments)
+				begun[t] = begunBy(s.Value, segments)
 			}
 			changes[t] = append(changes[t], s)
 		}
 	}
 	clear(current)
 	for _, m := range backups {
-		if m.damage == nil {
+		if m.Damage == nil {
 			for t, since := range begun { // the backups that name it may have been pruned
-				if t.cluster == m.value.ClusterID && m.value.Time.After(since) {
+				if t.cluster == m.Value.ClusterID && m.Value.Time.After(since) {
 					current[t.cluster] = max(current[t.cluster], t.number)
 				}
 			}
-			t := continued(m.value.ClusterID, &m.value.Timeline)
+			t := continued(m.Value.ClusterID, &m.Value.Timeline)
 			copies[t] = append(copies[t], m)
 		}
 	}
@@ -211,55 +213,55 @@ func redate(backups []loaded[Manifest], segments []loaded[Segment]) {
 
 // begunBy returns a time by which a timeline had begun, given the first of its segments that is left.
 func begunBy(first *Segment, all []loaded[Segment]) time.Time {
-	if first.Previous == "" || slices.ContainsFunc(all, func(s loaded[Segment]) bool { return idOf(s.Name) == first.Previous }) {
-		return written(first.ID)
+	if first.Previous == "" || slices.ContainsFunc(all, func(s loaded[Segment]) bool { return IDOf(s.Name) == first.Previous }) {
+		return WrittenAt(first.ID)
 	}
-	return written(first.Previous)
+	return WrittenAt(first.Previous)
 }
 
 // age returns how old a backup is for its retention. A correction alone does not make it old.
 func (m *Manifest) age(now time.Time) time.Duration {
-	if claimed := timeInID(m.ID); !claimed.After(now) {
-		return now.Sub(maxTime(claimed, m.Time))
+	if claimed := TimeInID(m.ID); !claimed.After(now) {
+		return now.Sub(MaxTime(claimed, m.Time))
 	}
 	return now.Sub(m.Time)
 }
 
 // dateOf returns the time of a backup, or that in its name if it is unreadable.
 func dateOf(l loaded[Manifest]) time.Time {
-	if l.value != nil {
-		return l.value.Time
+	if l.Value != nil {
+		return l.Value.Time
 	}
-	return timeInID(idOf(l.Name))
+	return TimeInID(IDOf(l.Name))
 }
 
-func timeInID(id string) time.Time {
+func TimeInID(id string) time.Time {
 	text, _, _ := strings.Cut(id, "-")
-	t, _ := time.Parse(timeInName, text) // an impossible date sorts first
+	t, _ := time.Parse(BackupTimeLayout, text) // an impossible date sorts first
 	return t
 }
 
 // loadListed loads a manifest, or notes its damage. It returns false if Prune has removed it since the listing.
-func loadListed(ctx context.Context, from Storage, o Object) (_ loaded[Manifest], found bool, _ error) {
-	m, err := Load(ctx, from, idOf(o.Name))
-	if isDamage(err) {
-		return loaded[Manifest]{Object: o, damage: err}, true, nil
+func loadListed(ctx context.Context, from locations.Storage, o locations.Object) (_ loaded[Manifest], found bool, _ error) {
+	m, err := Load(ctx, from, IDOf(o.Name))
+	if locations.IsDamage(err) {
+		return loaded[Manifest]{Object: o, Damage: err}, true, nil
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		if now, e := IDs(ctx, from); e == nil && !slices.Contains(now, idOf(o.Name)) {
+		if now, e := IDs(ctx, from); e == nil && !slices.Contains(now, IDOf(o.Name)) {
 			return loaded[Manifest]{}, false, nil
 		}
 	}
-	return loaded[Manifest]{Object: o, value: m}, err == nil, err
+	return loaded[Manifest]{Object: o, Value: m}, err == nil, err
 }
 
 // outlines returns the listed backups oldest first. They lack their packs, so that they take little memory.
-func outlines(ctx context.Context, from Storage, listed []Object) ([]loaded[Manifest], error) {
+func outlines(ctx context.Context, from locations.Storage, listed []locations.Object) ([]loaded[Manifest], error) {
 	all := make([]loaded[Manifest], len(listed))
-	err := eachObject(ctx, readingSteps[manifestPrefix], listed, sizeOfObject, func(ctx context.Context, i int, o Object) error {
+	err := eachObject(ctx, readingSteps[locations.ManifestPrefix], listed, sizeOfObject, func(ctx context.Context, i int, o locations.Object) error {
 		l, found, err := loadListed(ctx, from, o)
 		if found {
-			l.value.dropContents()
+			l.Value.dropContents()
 			all[i] = l
 		}
 		return err
@@ -283,7 +285,7 @@ func (m *Manifest) dropContents() {
 }
 
 // whole loads the manifest of an outline, with its corrections.
-func (m *Manifest) whole(ctx context.Context, from Storage) (*Manifest, error) {
+func (m *Manifest) whole(ctx context.Context, from locations.Storage) (*Manifest, error) {
 	whole, err := Load(ctx, from, m.ID)
 	if err == nil {
 		whole.Time, whole.Timeline = m.Time, m.Timeline

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/collection"
 )
 
@@ -60,15 +61,15 @@ func TestBK3_RenamedCollectionsAreRestoredUnderTheirFinalNames(t *testing.T) {
 		tape.follow([quarters]uint64{1, 1, 1, 1}).segment(log[2:]...) // the backup already has the first renames
 
 		at := backedUp + rng.IntN(last-backedUp+1)
-		only := Selection{Prefix: []byte([]string{"", "1"}[seed%2])}
+		only := restores.Selection{Prefix: []byte([]string{"", "1"}[seed%2])}
 		want, got := newMemory(1), joining{newMemory(1)}
 		for key, elements := range states[at] {
 			if len(only.Prefix) == 0 || key[0] == only.Prefix[0] {
 				tape.must(want.Put(t.Context(), key, []byte(elements), 0))
 			}
 		}
-		o := RestoreOptions{Only: only, IndexBytes: []int{0, 6000}[seed/2%2]}
-		_, err := Restore(t.Context(), tape.past(time.UnixMicro(int64(at))), tape.store, nil, got, o)
+		o := restores.RestoreOptions{Only: only, IndexBytes: []int{0, 6000}[seed/2%2]}
+		_, err := restores.Restore(t.Context(), tape.past(time.UnixMicro(int64(at))), tape.store, nil, got, o)
 		tape.must(err)
 		if same(t, got.memory, want); t.Failed() {
 			t.Fatalf("seed %d, at version %d", seed, at)

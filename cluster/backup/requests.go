@@ -8,6 +8,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
+
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 const (
@@ -46,7 +48,7 @@ func eachObject[T any](ctx context.Context, what string, items []T, size func(T)
 	all, running := errgroup.WithContext(ctx)
 	shares, _ := ctx.Value(sharesKey{}).(int)
 	shares = max(1, shares)
-	all.SetLimit(max(1, segmentsAtOnce/shares))
+	all.SetLimit(max(1, locations.ObjectsAtOnce/shares))
 	capacity := int64(readingBytes / shares)
 	room := semaphore.NewWeighted(capacity)
 	var failed atomic.Bool
@@ -70,12 +72,12 @@ func eachObject[T any](ctx context.Context, what string, items []T, size func(T)
 	return all.Wait()
 }
 
-func sizeOfObject(o Object) int64 { return o.Bytes }
+func sizeOfObject(o locations.Object) int64 { return o.Bytes }
 
 func noSize[T any](T) int64 { return 0 }
 
-// waitFor waits until a limit allows so many bytes.
-func waitFor(ctx context.Context, limit *rate.Limiter, size int) error {
+// WaitForBytes waits until a limit allows so many bytes.
+func WaitForBytes(ctx context.Context, limit *rate.Limiter, size int) error {
 	for size > 0 && limit.Limit() != rate.Inf {
 		n := min(size, limit.Burst())
 		if err := limit.WaitN(ctx, n); err != nil {

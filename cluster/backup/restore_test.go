@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -11,6 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -34,19 +39,19 @@ func (w *writeOnce) Put(ctx context.Context, key string, value []byte, ttl time.
 func (w *writeOnce) Delete(_ context.Context, key string) error { return w.touch(key) }
 
 // followedFor backs l up, follows n random writes, and returns a function that finds a time among them.
-func followedFor(l *live, storage Storage, n int) (at func(fraction float64) *Past) {
+func followedFor(l *live, storage locations.Storage, n int) (at func(fraction float64) *backup.Past) {
 	l.write(100)
-	end := l.follow(storage, FollowOptions{})
+	end := l.follow(storage, recording.FollowOptions{})
 	l.write(100)
 	began := time.Now()
 	l.write(n)
 	took := time.Since(began)
 	l.write(100)
 	l.must(end())
-	m, err := Find(l.t.Context(), storage, "")
+	m, err := backup.Find(l.t.Context(), storage, "")
 	l.must(err)
-	return func(fraction float64) *Past {
-		p, err := FindPast(l.t.Context(), storage, m, began.Add(time.Duration(fraction*float64(took))).Truncate(time.Microsecond))
+	return func(fraction float64) *backup.Past {
+		p, err := backup.FindPast(l.t.Context(), storage, m, began.Add(time.Duration(fraction*float64(took))).Truncate(time.Microsecond))
 		l.must(err)
 		return p
 	}
@@ -65,8 +70,8 @@ func TestSelectedKeysAreWrittenOnceWithTheirFinalValue(t *testing.T) {
 				return !strings.HasPrefix(key, prefix) || !slots.Contains(shardmap.SlotOf([]byte(key)))
 			})
 			got := &writeOnce{memory: newMemory(1)}
-			o := RestoreOptions{Only: Selection{Prefix: []byte(prefix), Slots: slots}, IndexBytes: 1 + l.rng.IntN(40*indexEntryBytes)}
-			done, err := Restore(t.Context(), p, storage, nil, got, o)
+			o := restores.RestoreOptions{Only: restores.Selection{Prefix: []byte(prefix), Slots: slots}, IndexBytes: 1 + l.rng.IntN(40*restores.IndexEntryBytes)}
+			done, err := restores.Restore(t.Context(), p, storage, nil, got, o)
 			l.must(err)
 			if len(got.records) != len(want) || int(done.Records) != len(want) {
 				t.Fatalf("%q in %v: %d keys, reported as %d; want %d", prefix, slots, len(got.records), done.Records, len(want))
@@ -92,7 +97,7 @@ func TestAResumedRestoreRemovesWhatWasDeletedSince(t *testing.T) {
 		for i := range 10 {
 			fresh := newMemory(1)
 			for _, to := range []*memory{fresh, resumed} {
-				_, err := Restore(t.Context(), at(float64(i)/10), storage, nil, to, RestoreOptions{})
+				_, err := restores.Restore(t.Context(), at(float64(i)/10), storage, nil, to, restores.RestoreOptions{})
 				l.must(err)
 			}
 			same(t, resumed, fresh)
@@ -103,17 +108,17 @@ func TestAResumedRestoreRemovesWhatWasDeletedSince(t *testing.T) {
 func TestSlotsAreRestoredDespiteDamageElsewhere(t *testing.T) {
 	storage, m := newObjects(), newMemory(2)
 	m.fill(rand.New(rand.NewPCG(1, 2)), 100<<10)
-	p := &Past{Manifest: create(t, m, storage).Manifest}
-	if err := storage.Delete(t.Context(), p.Ranges[1].Packs[0].name()); err != nil {
+	p := &backup.Past{Manifest: create(t, m, storage).Manifest}
+	if err := storage.Delete(t.Context(), p.Ranges[1].Packs[0].Name()); err != nil {
 		t.Fatal(err)
 	}
-	only := Selection{Slots: shardmap.Arc{To: shardmap.Slots / 2}}
-	if done, err := Restore(t.Context(), p, storage, nil, newMemory(1), RestoreOptions{Only: only}); err != nil || done.Records == 0 {
+	only := restores.Selection{Slots: shardmap.Arc{To: shardmap.Slots / 2}}
+	if done, err := restores.Restore(t.Context(), p, storage, nil, newMemory(1), restores.RestoreOptions{Only: only}); err != nil || done.Records == 0 {
 		t.Errorf("the intact slots: %+v, %v", done, err)
 	}
 	only.Slots.To++
-	done, err := Restore(t.Context(), p, storage, nil, newMemory(1), RestoreOptions{Only: only})
-	if _, damaged := errors.AsType[*DamagedError](err); !damaged || done.Records > 0 {
+	done, err := restores.Restore(t.Context(), p, storage, nil, newMemory(1), restores.RestoreOptions{Only: only})
+	if _, damaged := errors.AsType[*locations.DamagedError](err); !damaged || done.Records > 0 {
 		t.Errorf("one slot more: %+v, %v", done, err)
 	}
 }
@@ -122,12 +127,12 @@ func TestVersionsAheadOfTheClockAreReported(t *testing.T) {
 	for _, lead := range []time.Duration{0, time.Hour} {
 		inWorld(t, 1, func(w *world) {
 			w.cluster.lead = lead
-			w.follow(Options{})
+			w.follow(writing.Options{})
 			w.write(1)
 			at := time.Now()
 			w.write(1)
 			w.must(w.stop())
-			for at, want := range map[time.Time]time.Duration{at: lead, Latest: 0} {
+			for at, want := range map[time.Time]time.Duration{at: lead, backup.Latest: 0} {
 				p, err := w.find(at)
 				w.must(err)
 				if got, _ := p.Lead(); got > want || got < want/2 {

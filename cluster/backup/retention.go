@@ -70,10 +70,10 @@ func splitUnit(text string) (n int, unit string) {
 	return n, text[i:]
 }
 
-// surplus returns the backups of one cluster that the policy does not keep. Lists are newest first.
+// Surplus returns the backups of one cluster that the policy does not keep. Lists are newest first.
 // The policy is applied twice. A damaged backup must not displace a restorable one, and it must
 // not be removed early either, since its packs may only be archived.
-func (k Keep) surplus(all, restorable []*Manifest, now time.Time) []*Manifest {
+func (k Keep) Surplus(all, restorable []*Manifest, now time.Time) []*Manifest {
 	if len(restorable) == 0 {
 		return nil
 	}
@@ -82,10 +82,10 @@ func (k Keep) surplus(all, restorable []*Manifest, now time.Time) []*Manifest {
 	newest := restorable[0]
 	peer := slices.IndexFunc(restorable, func(m *Manifest) bool { return m.TimeAgreed || !m.Time.After(now) })
 	var unordered []*Manifest
-	if peer > 0 && newest.position().within(restorable[peer].position()) {
+	if peer > 0 && newest.Position().Within(restorable[peer].Position()) {
 		unordered = restorable[peer : peer+1]
 	}
-	return except(all, slices.Concat(unordered, k.selects(all, now), k.selects(restorable, now)))
+	return Except(all, slices.Concat(unordered, k.selects(all, now), k.selects(restorable, now)))
 }
 
 // selects applies the policy by two dates, so that a correction alone removes no backup (BS9).

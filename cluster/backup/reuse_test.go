@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"cmp"
@@ -14,13 +14,16 @@ import (
 	"filippo.io/age"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // corruptFirstPack changes a byte of a pack with records, and returns its name.
-func (c *crew) corruptFirstPack(m *Manifest) string {
-	name := m.packs()[0].name()
-	if m.indexed() {
+func (c *crew) corruptFirstPack(m *backup.Manifest) string {
+	name := m.Packs()[0].Name()
+	if m.Indexed() {
 		name = c.storage.inSlots()[0]
 	}
 	c.storage.all[path.Dir(name)][name].data[9] ^= 1
@@ -44,7 +47,7 @@ func TestBS12_ACorruptPackIsNotReused(t *testing.T) {
 					older := c.backUp(c.storage, key)
 					name := c.corruptFirstPack(older.Manifest)
 					if c.options.Scheduled {
-						time.Sleep(TrustedFor)
+						time.Sleep(writing.TrustedFor)
 					}
 					var named atomic.Bool
 					c.options.Note = func(format string, args ...any) {
@@ -66,13 +69,13 @@ func TestBS12_ACorruptPackIsNotReused(t *testing.T) {
 
 // metered counts the bytes of the packs with records that are read from a storage.
 type metered struct {
-	Storage
+	locations.Storage
 	read *atomic.Int64
 }
 
 func (m metered) Get(ctx context.Context, name string) ([]byte, error) {
 	data, err := m.Storage.Get(ctx, name)
-	if isIndex := len(data) > 0 && data[0] == '{'; strings.Contains(name, packPrefix) && !isIndex {
+	if isIndex := len(data) > 0 && data[0] == '{'; strings.Contains(name, locations.PackPrefix) && !isIndex {
 		m.read.Add(int64(len(data)))
 	}
 	return data, err
@@ -95,15 +98,15 @@ func TestBS12_AScheduleReadsOneBackupADay(t *testing.T) {
 					time.Sleep(schedule.every)
 					_ = c.Put(c.Context(), "{0}changing", fmt.Append(nil, "day ", days), 0)
 					made = c.create(c.T, location, c.options)
-					if schedule.keep == 0 || made.indexed() { // a pruning reads each changed slot whole
+					if schedule.keep == 0 || made.Indexed() { // a pruning reads each changed slot whole
 						continue
 					}
-					if _, err := Expire(c.Context(), location, c.id, schedule.keep, time.Now(), false); err != nil {
+					if _, err := backup.Expire(c.Context(), location, c.id, schedule.keep, time.Now(), false); err != nil {
 						c.Fatal(err)
 					}
 				}
 				var stored int64
-				for _, p := range made.packs() {
+				for _, p := range made.Packs() {
 					stored += cmp.Or(p.Listed, p.Bytes)
 				}
 				if read := location.read.Swap(0); read > stored || read < stored*8/10 {
@@ -141,8 +144,8 @@ func TestABackupAfterALostSnapshotReusesItsPacks(t *testing.T) {
 			return nil
 		}
 		made := c.backUp(c.storage)
-		if packs := len(c.storage.all["packs"]); !restarted.Load() || packs != len(made.packs()) {
-			c.Errorf("the location has %d packs, and the backup needs %d", packs, len(made.packs()))
+		if packs := len(c.storage.all["packs"]); !restarted.Load() || packs != len(made.Packs()) {
+			c.Errorf("the location has %d packs, and the backup needs %d", packs, len(made.Packs()))
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"io"
@@ -9,6 +9,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
 	"github.com/ringfort/ringfort/cluster/backup/s3test"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testtier"
@@ -58,7 +61,7 @@ func (w halfWriter) Write(body []byte) (int, error) {
 }
 
 // openBucket is the storage in a bucket that only this test has.
-func openBucket(t *testing.T) *S3 {
+func openBucket(t *testing.T) *locations.S3 {
 	t.Helper()
 	b := &bucket{t: t, asked: make(map[string]int), failed: make(map[string]bool)}
 	server := httptest.NewServer(b)
@@ -67,10 +70,10 @@ func openBucket(t *testing.T) *S3 {
 }
 
 // openStore is the storage in a server's bucket. Whoever dials anybody else is refused.
-func openStore(t *testing.T, server *httptest.Server) *S3 {
+func openStore(t *testing.T, server *httptest.Server) *locations.S3 {
 	t.Helper()
 	env := map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": server.URL}
-	s, err := OpenS3("s3://bucket/some/path/", func(name string) string { return env[name] }, dialOnly(t, server))
+	s, err := locations.OpenS3("s3://bucket/some/path/", func(name string) string { return env[name] }, s3test.DialOnly(t, server))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,21 +89,21 @@ func TestABackupInS3(t *testing.T) {
 		t.Errorf("%d bytes were written again", again.Written)
 	}
 	same(t, restore(t, s), m)
-	if done, err := Prune(t.Context(), s, Keep{Days: 1}, false); err != nil || len(done.Backups) != 1 {
+	if done, err := backup.Prune(t.Context(), s, backup.Keep{Days: 1}, false); err != nil || len(done.Backups) != 1 {
 		t.Errorf("%+v, %v", done, err)
 	}
-	found, err := Find(t.Context(), s, "")
+	found, err := backup.Find(t.Context(), s, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	lost := found.packs()[1]
-	if err := s.Delete(t.Context(), lost.name()); err != nil {
+	lost := found.Packs()[1]
+	if err := s.Delete(t.Context(), lost.Name()); err != nil {
 		t.Fatal(err)
 	}
-	if err := found.Verify(t.Context(), s, true, func(int) {}); err == nil || !strings.Contains(err.Error(), lost.name()+" is missing") {
+	if err := found.Verify(t.Context(), s, true, func(int) {}); err == nil || !strings.Contains(err.Error(), lost.Name()+" is missing") {
 		t.Errorf("without a pack: %v", err)
 	}
-	if _, err := lost.load(t.Context(), s); err == nil || !strings.Contains(err.Error(), "is missing") {
+	if _, err := lost.Load(t.Context(), s); err == nil || !strings.Contains(err.Error(), "is missing") {
 		t.Errorf("the pack: %v", err)
 	}
 }
@@ -132,7 +135,7 @@ func TestPlacesInS3(t *testing.T) {
 		"s3://": full, "s3:///path": full, "s3://id:secret@bucket": full, "s3://bucket/path?endpoint=other": full,
 		"s3://bucket": func(string) string { return "" },
 	} {
-		if s, err := OpenS3(place, getenv, nil); err == nil {
+		if s, err := locations.OpenS3(place, getenv, nil); err == nil {
 			t.Errorf("%s is %+v", place, s)
 		}
 	}
@@ -143,9 +146,9 @@ func TestFollowIntoS3(t *testing.T) {
 	l := newLive(t)
 	storage := openBucket(t)
 	for range 2 {
-		end := l.follow(storage, FollowOptions{})
+		end := l.follow(storage, recording.FollowOptions{})
 		l.write(30)
 		l.must(end())
 	}
-	l.must(l.past(storage, nil, Latest))
+	l.must(l.past(storage, nil, backup.Latest))
 }

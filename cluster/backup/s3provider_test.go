@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"crypto/md5"
@@ -11,13 +11,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/s3test"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // Buckets with Object Lock retention refuse uploads without a checksum.
 func TestS3UploadsCarryContentMD5(t *testing.T) {
-	server, _ := serve(t, func(w http.ResponseWriter, r *http.Request) {
+	server, _ := s3test.Listen(t, func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if sum := md5.Sum(body); err != nil || r.Header.Get("Content-MD5") != base64.StdEncoding.EncodeToString(sum[:]) {
 			s3test.Answer(http.StatusBadRequest, "InvalidRequest")(w, r)
@@ -32,7 +33,7 @@ func TestS3UploadsCarryContentMD5(t *testing.T) {
 
 // Google Cloud Storage rewrites the header before it checks the signature.
 func TestS3DoesNotSignAcceptEncoding(t *testing.T) {
-	server, _ := serve(t, func(w http.ResponseWriter, r *http.Request) {
+	server, _ := s3test.Listen(t, func(w http.ResponseWriter, r *http.Request) {
 		if signed := r.Header.Get("Authorization"); signed == "" || strings.Contains(signed, "accept-encoding") || r.Header.Get("Accept-Encoding") != "identity" {
 			s3test.Answer(http.StatusForbidden, "SignatureDoesNotMatch")(w, r)
 		}
@@ -46,7 +47,7 @@ func TestS3DoesNotSignAcceptEncoding(t *testing.T) {
 }
 
 func TestS3ListingsAreSortedAndShowArchivedObjects(t *testing.T) {
-	server, _ := serve(t, func(w http.ResponseWriter, r *http.Request) {
+	server, _ := s3test.Listen(t, func(w http.ResponseWriter, r *http.Request) {
 		if !r.URL.Query().Has("list-type") {
 			s3test.Answer(http.StatusForbidden, "InvalidObjectState")(w, r)
 			return
@@ -66,25 +67,25 @@ func TestS3ListingsAreSortedAndShowArchivedObjects(t *testing.T) {
 		fmt.Fprint(w, "</ListBucketResult>")
 	})
 	s := openStore(t, server)
-	want := []Object{{Name: "a"}, {Name: "b"}, {Name: "c", Archived: true}, {Name: "d", Archived: true}, {Name: "e", Archived: true}, {Name: "f", Retrieved: true}}
+	want := []locations.Object{{Name: "a"}, {Name: "b"}, {Name: "c", Archived: true}, {Name: "d", Archived: true}, {Name: "e", Archived: true}, {Name: "f", Retrieved: true}}
 	if got, err := s.List(t.Context(), ""); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	_, err := s.Get(t.Context(), "c")
-	if _, is := errors.AsType[*DamagedError](err); !is {
+	if _, is := errors.AsType[*locations.DamagedError](err); !is {
 		t.Errorf("reading an archived object: %v", err)
 	}
 }
 
 func TestS3ReadsTheStandardVariables(t *testing.T) {
-	server, dial := serve(t, func(w http.ResponseWriter, r *http.Request) {
+	server, dial := s3test.Listen(t, func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(r.URL.Path, "/right/") || !strings.Contains(r.Header.Get("Authorization"), "/eu-west-3/s3/") {
 			s3test.Answer(http.StatusBadRequest, "AuthorizationHeaderMalformed")(w, r)
 		}
 	})
 	put := func(env map[string]string) error {
 		env["AWS_ACCESS_KEY_ID"], env["AWS_SECRET_ACCESS_KEY"] = "id", "secret"
-		s, err := OpenS3("s3://bucket", func(name string) string { return env[name] }, dial)
+		s, err := locations.OpenS3("s3://bucket", func(name string) string { return env[name] }, dial)
 		if err != nil {
 			return err
 		}

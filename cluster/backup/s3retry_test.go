@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -16,6 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/s3test"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -112,7 +114,7 @@ func TestRefusedConnectionsAreAnOutageOnlyOfAStoreThatHasWorked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var refusing atomic.Bool
 		dial := s3test.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }))
-		s, err := OpenS3("s3://bucket", s3test.Getenv, func(ctx context.Context, network, address string) (net.Conn, error) {
+		s, err := locations.OpenS3("s3://bucket", s3test.Getenv, func(ctx context.Context, network, address string) (net.Conn, error) {
 			if refusing.Load() {
 				return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 			}
@@ -172,14 +174,14 @@ func TestAClaimThatIsRepeatedAfterItWasAppliedWins(t *testing.T) {
 			store.ServeHTTP(w, r)
 		})
 		claim := func(standby string) error {
-			a := &Arbiter{Location: s, Cluster: "east"}
-			_, err := a.Claim(t.Context(), Decision{Epoch: 1, Primary: "east"}, Decision{Primary: standby}, false)
+			a := &backup.Arbiter{Location: s, Cluster: "east"}
+			_, err := a.Claim(t.Context(), backup.Decision{Epoch: 1, Primary: "east"}, backup.Decision{Primary: standby}, false)
 			return err
 		}
 		if err := claim("west"); err != nil {
 			t.Errorf("the first claim: %v", err)
 		}
-		if lost, is := errors.AsType[*LostError](claim("north")); !is || lost.Winner.Primary != "west" {
+		if lost, is := errors.AsType[*backup.LostError](claim("north")); !is || lost.Winner.Primary != "west" {
 			t.Errorf("the second claim: %v", lost)
 		}
 	})

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"bytes"
@@ -11,13 +11,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/s3test"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // virtualStore serves a bucket in memory, so that its timeouts run on virtual time.
-func virtualStore(t *testing.T, handler http.HandlerFunc) *S3 {
-	s, err := OpenS3("s3://bucket", s3test.Getenv, s3test.Serve(t, handler))
+func virtualStore(t *testing.T, handler http.HandlerFunc) *locations.S3 {
+	s, err := locations.OpenS3("s3://bucket", s3test.Getenv, s3test.Serve(t, handler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,16 +27,16 @@ func virtualStore(t *testing.T, handler http.HandlerFunc) *S3 {
 
 func TestS3RetriesARequestThatStalls(t *testing.T) {
 	const response = "<ListBucketResult></ListBucketResult>"
-	put := func(ctx context.Context, s *S3) error { return s.Put(ctx, "a", make([]byte, 1<<20)) }
-	get := func(ctx context.Context, s *S3) error { _, err := s.Get(ctx, "a"); return err }
-	list := func(ctx context.Context, s *S3) error { _, err := s.List(ctx, ""); return err }
+	put := func(ctx context.Context, s *locations.S3) error { return s.Put(ctx, "a", make([]byte, 1<<20)) }
+	get := func(ctx context.Context, s *locations.S3) error { _, err := s.Get(ctx, "a"); return err }
+	list := func(ctx context.Context, s *locations.S3) error { _, err := s.List(ctx, ""); return err }
 	receive := func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }
 	begin := func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, response[:20])
 		w.(http.Flusher).Flush()
 	}
 	for name, tc := range map[string]struct {
-		request     func(context.Context, *S3) error
+		request     func(context.Context, *locations.S3) error
 		beforeStall http.HandlerFunc
 	}{
 		"during an upload":  {put, func(http.ResponseWriter, *http.Request) {}},

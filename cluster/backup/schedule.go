@@ -8,12 +8,13 @@ import (
 	"unicode/utf8"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 const (
 	maxLocationBytes = 800 // S3 allows 1,024 for a key
-	year             = 365 * 24 * time.Hour
+	Year             = 365 * 24 * time.Hour
 )
 
 var (
@@ -27,9 +28,9 @@ var (
 // CheckSchedule validates a schedule without accessing its location.
 func CheckSchedule(s *adminv1.BackupSchedule) error {
 	switch every, keep := s.GetEveryUs(), s.GetKeepUs(); {
-	case every < time.Second.Microseconds() || every > year.Microseconds():
+	case every < time.Second.Microseconds() || every > Year.Microseconds():
 		return kverr.New(kverr.Invalid, "the time between backups (--every) must be between a second and a year")
-	case keep != 0 && (keep < time.Hour.Microseconds() || keep > 100*year.Microseconds()):
+	case keep != 0 && (keep < time.Hour.Microseconds() || keep > 100*Year.Microseconds()):
 		return kverr.New(kverr.Invalid, "the retention (--keep) must be between an hour and 100 years")
 	case s.GetChangesEveryUs() != 0 && (s.GetChangesEveryUs() < time.Second.Microseconds() || s.GetChangesEveryUs() > time.Minute.Microseconds()):
 		return kverr.New(kverr.Invalid, "the time between saves of the changes (--changes-every) must be between a second and a minute")
@@ -45,7 +46,7 @@ func CheckSchedule(s *adminv1.BackupSchedule) error {
 // the same to every node. The error never quotes it, since it may hold a secret.
 func CheckScheduleLocation(place string) error {
 	var rule string
-	switch inS3 := strings.HasPrefix(place, S3Scheme); {
+	switch inS3 := strings.HasPrefix(place, locations.S3Scheme); {
 	case len(place) > maxLocationBytes:
 		return kverr.New(kverr.Invalid, "the backup location must not be longer than %d bytes", maxLocationBytes)
 	case hasPrivateKey(place), inS3 && !plainBucket.MatchString(place):

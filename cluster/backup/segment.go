@@ -13,22 +13,23 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
-	segmentFormat = 1
-	// txnFormat is the format of a segment with parts of cross-slot transactions. Its only purpose is
+	SegmentFormat = 1
+	// TxnFormat is the format of a segment with parts of cross-slot transactions. Its only purpose is
 	// that an older kvctl refuses the segment instead of restoring half a transaction.
-	txnFormat = 2
-	// flushExtension takes the place of the other extensions in a segment with a change of the kind FLUSH.
-	flushExtension = 3 * extension
+	TxnFormat = 2
+	// FlushExtension takes the place of the other extensions in a segment with a change of the kind FLUSH.
+	FlushExtension = 3 * Extension
 
-	segmentTime = "20060102T150405.000000Z"
+	SegmentTimeLayout = "20060102T150405.000000Z"
 )
 
-// segmentBytes of changes, and at most one set more, make a segment.
-const segmentBytes = 4 << 20
+// SegmentBytes of changes, and at most one set more, make a segment.
+const SegmentBytes = 4 << 20
 
 // Segment says where changes are that followed a backup, or another segment.
 type Segment struct {
@@ -62,7 +63,7 @@ type Segment struct {
 	Written time.Time `json:"written,omitzero"`
 	// Moment is set if the shards in To may be further apart than the clocks. It is then a state that the
 	// cluster had, with every write that was acknowledged by Until.
-	Moment position `json:"moment,omitempty"`
+	Moment Position `json:"moment,omitempty"`
 	// Site is for a standby. Only a schedule writes it.
 	Site *SiteInfo `json:"site,omitempty"`
 	// Access is in the first segment with each version of the users and roles. AccessVersion is as in a
@@ -71,94 +72,94 @@ type Segment struct {
 	AccessVersion uint64        `json:"access_version,omitempty"`
 
 	claimed   time.Time // Until as it is stored, before any correction
-	recorded  Interval  // the earliest and the latest time at which the clocks say that it was written
+	Recorded  Interval  `json:"-"` // the earliest and the latest time at which the clocks say that it was written
 	twoClocks bool      // the cluster has dated it, and that interval does not rest on one machine
 }
 
-// write gives the segment its id, which is behind that of the last one.
-func (s *Segment) write(ctx context.Context, to Storage, at time.Time) error {
+// Write gives the segment its id, which is behind that of the last one.
+func (s *Segment) Write(ctx context.Context, to locations.Storage, at time.Time) error {
 	data, err := json.Marshal(s)
 	if err != nil {
 		return err
 	}
-	s.ID = at.UTC().Format(segmentTime) + "-" + sum(data)[:sumInName]
-	return to.Put(ctx, segmentPrefix+s.ID+manifestSuffix, data)
+	s.ID = at.UTC().Format(SegmentTimeLayout) + "-" + Checksum(data)[:SumInName]
+	return to.Put(ctx, locations.SegmentPrefix+s.ID+ManifestSuffix, data)
 }
 
-// written is when a segment was, by its id.
-func written(segment string) time.Time {
+// WrittenAt is when a segment was, by its id.
+func WrittenAt(segment string) time.Time {
 	text, _, _ := strings.Cut(segment, "-")
-	t, err := time.Parse(segmentTime, text)
+	t, err := time.Parse(SegmentTimeLayout, text)
 	if err != nil {
 		return time.Time{}
 	}
 	return t
 }
 
-func loadSegment(ctx context.Context, from Storage, id string) (*Segment, error) {
-	name := segmentPrefix + id + manifestSuffix
+func LoadSegment(ctx context.Context, from locations.Storage, id string) (*Segment, error) {
+	name := locations.SegmentPrefix + id + ManifestSuffix
 	data, err := from.Get(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	if !strings.HasSuffix(id, "-"+sum(data)[:sumInName]) {
-		return nil, &DamagedError{name, "is damaged: its contents do not match the checksum in its name"}
+	if !strings.HasSuffix(id, "-"+Checksum(data)[:SumInName]) {
+		return nil, &locations.DamagedError{name, "is damaged: its contents do not match the checksum in its name"}
 	}
 	s := &Segment{}
 	if err := json.Unmarshal(data, s); err != nil {
-		return nil, &DamagedError{name, "is not a valid change segment: " + err.Error()}
+		return nil, &locations.DamagedError{name, "is not a valid change segment: " + err.Error()}
 	}
-	if s.Format < segmentFormat || s.Format > txnFormat+flushExtension {
-		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, s.Format, txnFormat+flushExtension)
+	if s.Format < SegmentFormat || s.Format > TxnFormat+FlushExtension {
+		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, s.Format, TxnFormat+FlushExtension)
 	}
 	s.ID, s.claimed = id, s.Until
 	return s, nil
 }
 
-// moment returns the latest state of the cluster that the changes up to this segment are known to form.
-func (s *Segment) moment() position {
+// LatestMoment returns the latest state of the cluster that the changes up to this segment are known to form.
+func (s *Segment) LatestMoment() Position {
 	if s.Moment != nil {
 		return s.Moment
 	}
-	return positionOf(s.To)
+	return PositionOf(s.To)
 }
 
-// hasChangesBetween reports whether the segment may have changes after one position, and up to another.
-func (s *Segment) hasChangesBetween(after, upTo position) bool {
-	return len(s.Packs) > 0 && !positionOf(s.To).upTo(upTo).within(positionOf(s.From).with(after))
+// HasChangesBetween reports whether the segment may have changes after one position, and up to another.
+func (s *Segment) HasChangesBetween(after, upTo Position) bool {
+	return len(s.Packs) > 0 && !PositionOf(s.To).UpTo(upTo).Within(PositionOf(s.From).With(after))
 }
 
-// before reports whether a segment has nothing that a backup lacks.
-func (s *Segment) before(m *Manifest) bool {
-	return !s.Until.After(m.Time) && (s.Timeline < m.Timeline || positionOf(s.To).within(m.position()))
+// Before reports whether a segment has nothing that a backup lacks.
+func (s *Segment) Before(m *Manifest) bool {
+	return !s.Until.After(m.Time) && (s.Timeline < m.Timeline || PositionOf(s.To).Within(m.Position()))
 }
 
-func packsOf(segments []*Segment) (all []Pack) {
+func PacksOf(segments []*Segment) (all []Pack) {
 	for _, s := range segments {
 		all = append(all, s.Packs...)
 	}
 	return all
 }
 
-// findLastSegment returns the newest readable segment of a cluster, however old it is, or nil.
-func findLastSegment(ctx context.Context, from Storage, cluster string) (*Segment, error) {
-	objects, err := listOwn(ctx, from, segmentPrefix)
+// FindLastSegment returns the newest readable segment of a cluster, however old it is, or nil.
+func FindLastSegment(ctx context.Context, from locations.Storage, cluster string) (*Segment, error) {
+	objects, err := ListOwn(ctx, from, locations.SegmentPrefix)
 	if err != nil {
 		return nil, err
 	}
-	return lastSegmentAmong(ctx, from, objects, cluster)
+	return LastSegmentAmong(ctx, from, objects, cluster)
 }
 
-// lastSegmentAmong is findLastSegment for a sorted listing, which it reverses.
-func lastSegmentAmong(ctx context.Context, from Storage, objects []Object, cluster string) (*Segment, error) {
+// LastSegmentAmong is findLastSegment for a sorted listing, which it reverses.
+func LastSegmentAmong(ctx context.Context, from locations.Storage, objects []locations.Object, cluster string) (*Segment, error) {
 	slices.Reverse(objects)
-	for batch := range slices.Chunk(objects, segmentsAtOnce) {
+	for batch := range slices.Chunk(objects, locations.ObjectsAtOnce) {
 		segments := make([]*Segment, len(batch))
 		var loading errgroup.Group
 		for i, o := range batch {
 			loading.Go(func() (err error) {
-				segments[i], err = loadSegment(ctx, from, idOf(o.Name))
-				if isDamage(err) || errors.Is(err, fs.ErrNotExist) {
+				segments[i], err = LoadSegment(ctx, from, IDOf(o.Name))
+				if locations.IsDamage(err) || errors.Is(err, fs.ErrNotExist) {
 					return nil
 				}
 				return err
@@ -181,7 +182,7 @@ type ChangeID struct {
 	Version uint64        `json:"version"`
 }
 
-func (s *Segment) packBytes() (total int64) {
+func (s *Segment) PackBytes() (total int64) {
 	for _, pack := range s.Packs {
 		total += pack.Bytes
 	}

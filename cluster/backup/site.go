@@ -7,6 +7,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -41,12 +42,12 @@ type SiteInfo struct {
 type SiteFunc func() (SiteInfo, *adminv1.AccessTable)
 
 // CheckNotSource keeps a former standby from adding its backups to those of the cluster that it followed.
-func CheckNotSource(ctx context.Context, location Storage, source string) error {
+func CheckNotSource(ctx context.Context, location locations.Storage, source string) error {
 	if source == "" {
 		return nil
 	}
-	earlier, err := findPrecedent(ctx, location, source, Latest)
-	if earlier.newest != nil {
+	earlier, err := FindPrecedent(ctx, location, source, Latest)
+	if earlier.Newest != nil {
 		return kverr.New(kverr.Conflict, "the location has the backups of cluster %s, which this cluster has followed: choose a new location", source)
 	}
 	if errors.Is(err, fs.ErrNotExist) {

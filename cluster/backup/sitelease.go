@@ -60,18 +60,18 @@ func (a *Arbiter) ChangeLease(ctx context.Context, next Lease, obey func() error
 		longer.Length = s.Lease.Length
 	}
 	// This is written even if it keeps the length, so that a delayed earlier change loses its last step.
-	first, err := a.promise(ctx, s.Decision, longer)
+	first, err := a.Promise(ctx, s.Decision, longer)
 	if err != nil {
 		return err
 	}
 	if err := obey(); err != nil || longer == next {
 		return err
 	}
-	_, err = a.promise(ctx, first, next)
+	_, err = a.Promise(ctx, first, next)
 	return err
 }
 
-func (a *Arbiter) promise(ctx context.Context, seen Decision, lease Lease) (Decision, error) {
+func (a *Arbiter) Promise(ctx context.Context, seen Decision, lease Lease) (Decision, error) {
 	seen.Lease = lease // the next decision inherits it
 	winner, err := a.propose(ctx, seen, Decision{Primary: a.Cluster})
 	if err == nil && (winner.Primary != a.Cluster || winner.Lease != lease) {

@@ -1,9 +1,11 @@
-package backup
+package backup_test
 
 import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup"
 )
 
 // Two leaders change the lease while a standby claims the role. Any of them may be delayed for any time.
@@ -14,19 +16,19 @@ func TestSB11_NoInterleavingPromisesTooShortALease(t *testing.T) {
 			e, changes := new(explorer), 0
 			for more := true; more; more = e.advance() {
 				l := &modelLocation{explorer: e, objects: make(map[string][]byte), pause: func() {}}
-				stored := Lease{Length: lengths[0], Revision: 1}
+				stored := backup.Lease{Length: lengths[0], Revision: 1}
 				slowest := stored // the copy of the node that learns last
 				setup := *l
 				setup.explorer = new(explorer)
-				if _, err := (&Arbiter{Location: &setup, Cluster: "old"}).promise(ctx, Decision{}, stored); err != nil {
+				if _, err := (&backup.Arbiter{Location: &setup, Cluster: "old"}).Promise(ctx, backup.Decision{}, stored); err != nil {
 					t.Fatal(err)
 				}
 				l.names = setup.names
-				var waited Lease
+				var waited backup.Lease
 				check := func() {
-					newest, _ := (&Arbiter{Location: l, Cluster: "old"}).load(ctx, uint64(len(l.names)))
-					for _, promised := range []Lease{newest.Lease, waited} {
-						for _, obeyed := range []Lease{stored, slowest} {
+					newest, _ := (&backup.Arbiter{Location: l, Cluster: "old"}).Load(ctx, uint64(len(l.names)))
+					for _, promised := range []backup.Lease{newest.Lease, waited} {
+						for _, obeyed := range []backup.Lease{stored, slowest} {
 							if promised.Length != 0 && (obeyed.Length == 0 || obeyed.Length > promised.Length) {
 								t.Fatalf("%v: %v is promised, but a node obeys %v, with %s", lengths, promised, obeyed, l.objects)
 							}
@@ -34,10 +36,10 @@ func TestSB11_NoInterleavingPromisesTooShortALease(t *testing.T) {
 					}
 				}
 				change := func(length time.Duration) contender {
-					return func(a *Arbiter, _ string) bool {
+					return func(a *backup.Arbiter, _ string) bool {
 						defer check()
 						l.pause()
-						next := Lease{Length: length, Revision: stored.Revision + 1}
+						next := backup.Lease{Length: length, Revision: stored.Revision + 1}
 						return nil == a.ChangeLease(ctx, next, func() error {
 							check()
 							l.pause()
@@ -54,9 +56,9 @@ func TestSB11_NoInterleavingPromisesTooShortALease(t *testing.T) {
 						})
 					}
 				}
-				promote := func(a *Arbiter, self string) bool {
+				promote := func(a *backup.Arbiter, self string) bool {
 					s, _ := a.Read(ctx)
-					won, err := a.Claim(ctx, s.Decision, Decision{Primary: self}, true)
+					won, err := a.Claim(ctx, s.Decision, backup.Decision{Primary: self}, true)
 					if err != nil || won.Lease.Revision == 0 {
 						t.Fatalf("the claim has the lease %v: %v", won.Lease, err)
 					}

@@ -11,12 +11,12 @@ type Sizes struct {
 // Within reports whether neither size exceeds its limit.
 func (s Sizes) Within(limits Sizes) bool { return s.Key <= limits.Key && s.Value <= limits.Value }
 
-// known is false for the sizes of packs from release 0.4.0 and earlier. No key is empty.
-func (s Sizes) known() bool { return s.Key > 0 }
+// Known is false for the sizes of packs from release 0.4.0 and earlier. No key is empty.
+func (s Sizes) Known() bool { return s.Key > 0 }
 
-func (s *Sizes) raise(to Sizes) { s.Key, s.Value = max(s.Key, to.Key), max(s.Value, to.Value) }
+func (s *Sizes) Raise(to Sizes) { s.Key, s.Value = max(s.Key, to.Key), max(s.Value, to.Value) }
 
-// sizesOf measures a record or a change. A patch counts as a whole, which is an upper bound for its elements.
-func sizesOf(key, value []byte) Sizes {
-	return Sizes{len(database.Key(stored(string(key)))), len(value)}
+// SizesOf measures a record or a change. A patch counts as a whole, which is an upper bound for its elements.
+func SizesOf(key, value []byte) Sizes {
+	return Sizes{len(database.Key(StoredKey(string(key)))), len(value)}
 }

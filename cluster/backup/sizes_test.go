@@ -1,8 +1,10 @@
-package backup
+package backup_test
 
 import (
 	"testing"
 
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/collection"
 )
 
@@ -11,20 +13,20 @@ func TestRequiredLimitsReadsPacksOnlyIfTheyMightNotFit(t *testing.T) {
 	if err := m.Put(t.Context(), "key", make([]byte, 100), 0); err != nil {
 		t.Fatal(err)
 	}
-	past, exact := &Past{Manifest: create(t, m, store).Manifest}, Sizes{Key: 3, Value: 100}
-	check := func(limits Sizes, wantRead bool) {
+	past, exact := &backup.Past{Manifest: create(t, m, store).Manifest}, backup.Sizes{Key: 3, Value: 100}
+	check := func(limits backup.Sizes, wantRead bool) {
 		t.Helper()
 		read := false
-		got, err := RequiredLimits(t.Context(), past, store, nil, Selection{}, limits, collection.Rules5, func(int) { read = true })
+		got, err := restores.RequiredLimits(t.Context(), past, store, nil, restores.Selection{}, limits, collection.Rules5, func(int) { read = true })
 		if err != nil || got != exact || read != wantRead {
 			t.Errorf("with the limits %v: got %v, %v; read the packs: %t", limits, got, err, read)
 		}
 	}
 	check(exact, false)
-	check(Sizes{Key: 2, Value: 100}, true)
-	check(Sizes{Key: 3, Value: 99}, true)
+	check(backup.Sizes{Key: 2, Value: 100}, true)
+	check(backup.Sizes{Key: 3, Value: 99}, true)
 	for i := range past.Ranges { // as release 0.4.0 wrote them
-		past.Ranges[i].Largest = Sizes{}
+		past.Ranges[i].Largest = backup.Sizes{}
 	}
-	check(Sizes{Key: 3, Value: 99}, true)
+	check(backup.Sizes{Key: 3, Value: 99}, true)
 }

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -17,6 +17,10 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -33,7 +37,7 @@ func (d *directories) Put(_ context.Context, name string, data []byte) error {
 	if d.all[path.Dir(name)] == nil {
 		d.all[path.Dir(name)] = make(map[string]storedObject)
 	}
-	d.all[path.Dir(name)][name] = storedObject{Object{Name: name, Bytes: int64(len(data)), Modified: time.Now()}, data}
+	d.all[path.Dir(name)][name] = storedObject{locations.Object{Name: name, Bytes: int64(len(data)), Modified: time.Now()}, data}
 	return nil
 }
 
@@ -46,7 +50,7 @@ func (d *directories) Get(_ context.Context, name string) ([]byte, error) {
 	return nil, fs.ErrNotExist
 }
 
-func (d *directories) List(_ context.Context, prefix string) (found []Object, _ error) {
+func (d *directories) List(_ context.Context, prefix string) (found []locations.Object, _ error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, o := range d.all[path.Dir(prefix)] {
@@ -79,14 +83,14 @@ type large struct {
 	*testing.T
 	*spread
 	storage *directories
-	options Options
+	options writing.Options
 }
 
 const largeSlots, keysPerSlot = 8, 12
 
 func withLarge(t *testing.T, test func(large)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := large{t, newSpread(2, 3, 2*rangeBytes), &directories{all: make(map[string]map[string]storedObject)}, Options{packBytes: 1, flatBytes: 10}}
+		l := large{t, newSpread(2, 3, 2*writing.RangeBytes), &directories{all: make(map[string]map[string]storedObject)}, writing.Options{PackBytes: 1, FlatBytes: 10}}
 		clear(l.records)
 		for i := range largeSlots * keysPerSlot {
 			l.put(i, "first")
@@ -99,11 +103,11 @@ func (l large) put(i int, value string) {
 	_ = l.Put(l.Context(), fmt.Sprintf("{%d}%d", i%largeSlots, i), []byte(value), 0) // it never fails
 }
 
-func (l large) backUp() *Created { return l.create(l.T, l.storage, l.options) }
+func (l large) backUp() *writing.Created { return l.create(l.T, l.storage, l.options) }
 
-func (l large) prune(keep Keep) *Pruned {
+func (l large) prune(keep backup.Keep) *backup.Pruned {
 	l.Helper()
-	done, err := Prune(l.Context(), l.storage, keep, false)
+	done, err := backup.Prune(l.Context(), l.storage, keep, false)
 	if err != nil {
 		l.Fatal(err)
 	}
@@ -114,10 +118,10 @@ func TestALargeBackupHasBoundedListingsAndWritesWhatIsNew(t *testing.T) {
 	withLarge(t, func(l large) {
 		first := l.backUp()
 		records, _, stored := first.Totals()
-		if first.Format != indexedFormat || len(first.packs()) != largeSlots || records != largeSlots*keysPerSlot || stored != first.Written {
-			t.Errorf("format %d names %d objects with %d records and %d of %d bytes", first.Format, len(first.packs()), records, stored, first.Written)
+		if first.Format != backup.IndexedFormat || len(first.Packs()) != largeSlots || records != largeSlots*keysPerSlot || stored != first.Written {
+			t.Errorf("format %d names %d objects with %d records and %d of %d bytes", first.Format, len(first.Packs()), records, stored, first.Written)
 		}
-		time.Sleep(2 * orphanAge)
+		time.Sleep(2 * backup.OrphanAge)
 		l.put(5, "second")
 		l.backUp()
 		same(l.T, restore(l.T, l.storage), l.memory)
@@ -126,9 +130,9 @@ func TestALargeBackupHasBoundedListingsAndWritesWhatIsNew(t *testing.T) {
 		}
 
 		got, slot := newMemory(1), shardmap.SlotOf([]byte("{5}"))
-		only := Selection{Slots: shardmap.Arc{From: slot, To: slot + 1}}
-		_, err := Restore(l.Context(), &Past{Manifest: first.Manifest}, l.storage, nil, got, RestoreOptions{Only: only})
-		if err != nil || len(got.records) != keysPerSlot || len(first.packsIn(only.Slots)) != 1 {
+		only := restores.Selection{Slots: shardmap.Arc{From: slot, To: slot + 1}}
+		_, err := restores.Restore(l.Context(), &backup.Past{Manifest: first.Manifest}, l.storage, nil, got, restores.RestoreOptions{Only: only})
+		if err != nil || len(got.records) != keysPerSlot || len(first.PacksIn(only.Slots)) != 1 {
 			t.Errorf("one slot has %d keys: %v", len(got.records), err)
 		}
 	})
@@ -137,8 +141,8 @@ func TestALargeBackupHasBoundedListingsAndWritesWhatIsNew(t *testing.T) {
 func TestDataThatCompressesWellStillGetsIndexes(t *testing.T) {
 	withLarge(t, func(l large) {
 		l.shardBytes = 0
-		if made := l.backUp(); made.Format != indexedFormat {
-			t.Errorf("%d packs are in a manifest of format %d", len(made.packs()), made.Format)
+		if made := l.backUp(); made.Format != backup.IndexedFormat {
+			t.Errorf("%d packs are in a manifest of format %d", len(made.Packs()), made.Format)
 		}
 		same(l.T, restore(l.T, l.storage), l.memory)
 	})
@@ -149,17 +153,17 @@ func TestDamageInASlotDirectoryIsNamed(t *testing.T) {
 		made := l.backUp()
 		name := l.storage.inSlots()[rand.New(rand.NewPCG(1, 2)).IntN(largeSlots*keysPerSlot)]
 		named := func(what string, err error) {
-			if bad, is := errors.AsType[*DamagedError](err); !is || bad.Object != name || !bad.InPack() {
+			if bad, is := errors.AsType[*locations.DamagedError](err); !is || bad.Object != name || !bad.InPack() {
 				t.Errorf("%s: got %v, want damage to %s", what, err, name)
 			}
 		}
 		l.storage.all[path.Dir(name)][name].data[0] ^= 1
 		named("verify --read", made.Verify(l.Context(), l.storage, true, func(int) {}))
-		_, err := Restore(l.Context(), &Past{Manifest: made.Manifest}, l.storage, nil, newMemory(1), RestoreOptions{})
+		_, err := restores.Restore(l.Context(), &backup.Past{Manifest: made.Manifest}, l.storage, nil, newMemory(1), restores.RestoreOptions{})
 		named("restore", err)
 		delete(l.storage.all[path.Dir(name)], name)
 		named("verify", made.Verify(l.Context(), l.storage, false, func(int) {}))
-		_, err = FindPast(l.Context(), l.storage, made.Manifest, Latest)
+		_, err = backup.FindPast(l.Context(), l.storage, made.Manifest, backup.Latest)
 		named("restore --at", err)
 		l.backUp()
 		same(l.T, restore(l.T, l.storage), l.memory)
@@ -169,7 +173,7 @@ func TestDamageInASlotDirectoryIsNamed(t *testing.T) {
 func TestACorruptIndexIsWrittenAgain(t *testing.T) {
 	withLarge(t, func(l large) {
 		first := l.backUp()
-		l.storage.all["packs"][first.packs()[0].name()].data[0] ^= 1
+		l.storage.all["packs"][first.Packs()[0].Name()].data[0] ^= 1
 		l.backUp()
 		same(l.T, restore(l.T, l.storage), l.memory)
 	})
@@ -181,16 +185,16 @@ func TestBK2_PruneRemovesOnlyOldPacksThatNoIndexLists(t *testing.T) {
 		l.put(0, "second")
 		l.put(1, "second")
 		second := l.backUp()
-		if done := l.prune(Keep{}); len(done.Backups) != 1 || done.Bytes != 0 {
+		if done := l.prune(backup.Keep{}); len(done.Backups) != 1 || done.Bytes != 0 {
 			t.Errorf("with young packs: %+v", done)
 		}
-		time.Sleep(orphanAge)
+		time.Sleep(backup.OrphanAge)
 		l.put(2, "third")
 		l.backUp()
-		lost := indexesBySlot(second.packs())[uint32(shardmap.SlotOf([]byte("{2}")))][0].name()
+		lost := backup.IndexesBySlot(second.Packs())[uint32(shardmap.SlotOf([]byte("{2}")))][0].Name()
 		index := l.storage.all["packs"][lost]
 		delete(l.storage.all["packs"], lost)
-		l.prune(Keep{Last: 2})
+		l.prune(backup.Keep{Last: 2})
 		l.storage.all["packs"][lost] = index
 		if err := second.Verify(l.Context(), l.storage, true, func(int) {}); err != nil || len(l.storage.inSlots()) != largeSlots*keysPerSlot+1 {
 			t.Errorf("%d packs are left: %v", len(l.storage.inSlots()), err)
@@ -201,7 +205,7 @@ func TestBK2_PruneRemovesOnlyOldPacksThatNoIndexLists(t *testing.T) {
 
 // crowded counts the most reads and deletes that a storage has had at a time.
 type crowded struct {
-	Storage
+	locations.Storage
 	mu            sync.Mutex
 	running, most int
 }
@@ -236,17 +240,17 @@ func TestSlotDirectoriesShareTheLimitOfRequests(t *testing.T) {
 		if err := first.Verify(l.Context(), reads, true, func(int) {}); err != nil {
 			l.Fatal(err)
 		}
-		time.Sleep(orphanAge)
+		time.Sleep(backup.OrphanAge)
 		for i := range largeSlots * keysPerSlot {
 			l.put(i, "second")
 		}
 		l.backUp()
-		done, err := Prune(l.Context(), deletes, Keep{Last: 1}, false)
+		done, err := backup.Prune(l.Context(), deletes, backup.Keep{Last: 1}, false)
 		if err != nil || done.Bytes == 0 {
 			l.Fatalf("got %+v, %v", done, err)
 		}
-		if reads.most > segmentsAtOnce || deletes.most > segmentsAtOnce {
-			l.Errorf("%d reads and %d deletes ran at a time, want at most %d", reads.most, deletes.most, segmentsAtOnce)
+		if reads.most > locations.ObjectsAtOnce || deletes.most > locations.ObjectsAtOnce {
+			l.Errorf("%d reads and %d deletes ran at a time, want at most %d", reads.most, deletes.most, locations.ObjectsAtOnce)
 		}
 	})
 }
@@ -257,9 +261,9 @@ func TestBK2_ALargeBackupWithAMissingPackDisplacesNoOther(t *testing.T) {
 		before := l.storage.inSlots()
 		l.put(0, "second")
 		l.backUp()
-		name := except(l.storage.inSlots(), before)[0]
+		name := backup.Except(l.storage.inSlots(), before)[0]
 		delete(l.storage.all[path.Dir(name)], name)
-		if done := l.prune(Keep{NoRead: true}); len(done.Backups) != 0 || len(done.Unrestorable) != 1 {
+		if done := l.prune(backup.Keep{NoRead: true}); len(done.Backups) != 0 || len(done.Unrestorable) != 1 {
 			t.Errorf("got %+v", done)
 		}
 	})
@@ -268,13 +272,13 @@ func TestBK2_ALargeBackupWithAMissingPackDisplacesNoOther(t *testing.T) {
 func TestSlotDirectoriesArePrunedAfterTheLastLargeBackupIsGone(t *testing.T) {
 	withLarge(t, func(l large) {
 		l.backUp()
-		l.options.flatBytes = 0
-		if made := l.backUp(); made.Format != flatFormat {
+		l.options.FlatBytes = 0
+		if made := l.backUp(); made.Format != backup.FlatFormat {
 			t.Fatalf("a small cluster has format %d", made.Format)
 		}
-		l.prune(Keep{})
-		time.Sleep(orphanAge)
-		if l.prune(Keep{}); len(l.storage.inSlots()) != 0 {
+		l.prune(backup.Keep{})
+		time.Sleep(backup.OrphanAge)
+		if l.prune(backup.Keep{}); len(l.storage.inSlots()) != 0 {
 			t.Errorf("%d packs are left", len(l.storage.inSlots()))
 		}
 	})
@@ -288,20 +292,20 @@ func TestALargeEncryptedBackupResumesAndStaysEncrypted(t *testing.T) {
 	}
 	withLarge(t, func(l large) {
 		l.options.ToKey = key.Recipient().String()
-		noManifest := writing{l.storage, func(name string, data []byte) error {
-			if time.Sleep(time.Millisecond); strings.HasPrefix(name, manifestPrefix) {
+		noManifest := watchedPuts{l.storage, func(name string, data []byte) error {
+			if time.Sleep(time.Millisecond); strings.HasPrefix(name, locations.ManifestPrefix) {
 				return errKilled
 			}
 			return l.storage.Put(l.Context(), name, data)
 		}}
-		if _, err := Create(l.Context(), l.spread, noManifest, l.options); !errors.Is(err, errKilled) {
+		if _, err := writing.Create(l.Context(), l.spread, noManifest, l.options); !errors.Is(err, errKilled) {
 			t.Fatal(err)
 		}
-		if _, err := Create(l.Context(), l.spread, l.storage, Options{}); !errors.Is(err, ErrKeyNeeded) {
+		if _, err := writing.Create(l.Context(), l.spread, l.storage, writing.Options{}); !errors.Is(err, writing.ErrKeyNeeded) {
 			t.Errorf("without a key: %v", err)
 		}
 		made, got := l.backUp(), newMemory(1)
-		_, err := Restore(l.Context(), &Past{Manifest: made.Manifest}, l.storage, Keys{key}, got, RestoreOptions{})
+		_, err := restores.Restore(l.Context(), &backup.Past{Manifest: made.Manifest}, l.storage, backup.Keys{key}, got, restores.RestoreOptions{})
 		if err != nil || made.Written != 0 || len(l.storage.inSlots()) != largeSlots*keysPerSlot {
 			t.Errorf("%d bytes were written again, and %d objects are left: %v", made.Written, len(l.storage.inSlots()), err)
 		}

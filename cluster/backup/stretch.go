@@ -11,7 +11,7 @@ type stretch struct {
 	segments []*Segment
 	halves   []*stretch // nil for a small one
 
-	lowest, highest position // slot by slot, of all that the segments begin or end at
+	lowest, highest Position // slot by slot, of all that the segments begin or end at
 	latest          *Segment // the first one with the latest Until
 	minTimeline     int
 	maxTimeline     int
@@ -40,14 +40,14 @@ func newStretch(segments []*Segment) *stretch {
 }
 
 func stretchOf(s *Segment) stretch {
-	to := positionOf(s.To)
-	return stretch{lowest: positionOf(s.From).upTo(to), highest: to, latest: s, minTimeline: s.Timeline, maxTimeline: s.Timeline}
+	to := PositionOf(s.To)
+	return stretch{lowest: PositionOf(s.From).UpTo(to), highest: to, latest: s, minTimeline: s.Timeline, maxTimeline: s.Timeline}
 }
 
 // include extends the summary by that of later segments.
 func (x *stretch) include(later *stretch) {
-	x.lowest = x.lowest.upTo(later.lowest).compact()
-	x.highest = x.highest.with(later.highest).compact()
+	x.lowest = x.lowest.UpTo(later.lowest).Compact()
+	x.highest = x.highest.With(later.highest).Compact()
 	x.minTimeline = min(x.minTimeline, later.minTimeline)
 	x.maxTimeline = max(x.maxTimeline, later.maxTimeline)
 	if later.latest.Until.After(x.latest.Until) {
@@ -56,20 +56,20 @@ func (x *stretch) include(later *stretch) {
 }
 
 // before reports true only if Segment.before does for all segments. at is the position of m.
-func (x *stretch) before(m *Manifest, at position) bool {
-	return !x.latest.Until.After(m.Time) && (x.maxTimeline < m.Timeline || x.highest.within(at))
+func (x *stretch) before(m *Manifest, at Position) bool {
+	return !x.latest.Until.After(m.Time) && (x.maxTimeline < m.Timeline || x.highest.Within(at))
 }
 
 // beyond reports true only if no segment begins or ends within a position.
-func (x *stretch) beyond(at position) bool { return !x.lowest.within(at) }
+func (x *stretch) beyond(at Position) bool { return !x.lowest.Within(at) }
 
 // beginsWithin reports whether any segment begins within a position.
-func (x *stretch) beginsWithin(at position) bool {
+func (x *stretch) beginsWithin(at Position) bool {
 	switch {
 	case x == nil || x.beyond(at):
 		return false
 	case x.halves != nil:
 		return x.halves[0].beginsWithin(at) || x.halves[1].beginsWithin(at)
 	}
-	return slices.ContainsFunc(x.segments, func(s *Segment) bool { return positionOf(s.From).within(at) })
+	return slices.ContainsFunc(x.segments, func(s *Segment) bool { return PositionOf(s.From).Within(at) })
 }

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -13,6 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -41,117 +44,117 @@ func eachTroubledLocation(t *testing.T, test func(t *testing.T, store *agedStore
 
 // plain defines the answers of a survey. It walks all segments for each question.
 type plain struct {
-	*history
-	catalog *Catalog
+	*backup.History
+	catalog *backup.Catalog
 }
 
-func (p plain) recorded(m *Manifest) chain {
-	return p.walk(m, time.Time{}, func(*Segment) bool { return true })
+func (p plain) recorded(m *backup.Manifest) backup.Chain {
+	return p.Walk(m, time.Time{}, func(*backup.Segment) bool { return true })
 }
 
-func (p plain) prunedUpTo(s *Segment) bool {
-	later := p.segments[slices.Index(p.segments, s)+1:]
-	return slices.ContainsFunc(p.backups, func(m *Manifest) bool {
-		return positionOf(s.From).within(m.position()) && (!s.before(m) || len(later) == 0 || !later[0].before(m))
+func (p plain) prunedUpTo(s *backup.Segment) bool {
+	later := p.Segments[slices.Index(p.Segments, s)+1:]
+	return slices.ContainsFunc(p.Backups, func(m *backup.Manifest) bool {
+		return backup.PositionOf(s.From).Within(m.Position()) && (!s.Before(m) || len(later) == 0 || !later[0].Before(m))
 	})
 }
 
-func (p plain) entry(m *Manifest) Entry {
+func (p plain) entry(m *backup.Manifest) backup.Entry {
 	q := p.recorded(m)
-	damage := []error{p.packs.check(packsOf(q.steps)...)}
-	if s := q.gap; s != nil && s.Previous != "" && !p.prunedUpTo(s) && !slices.ContainsFunc(p.segments, func(o *Segment) bool { return o.ID == s.Previous }) {
-		damage = append(damage, &DamagedError{segmentPrefix + s.Previous + manifestSuffix, "is missing or damaged"})
+	damage := []error{p.Packs.Check(backup.PacksOf(q.Steps)...)}
+	if s := q.Gap; s != nil && s.Previous != "" && !p.prunedUpTo(s) && !slices.ContainsFunc(p.Segments, func(o *backup.Segment) bool { return o.ID == s.Previous }) {
+		damage = append(damage, &locations.DamagedError{locations.SegmentPrefix + s.Previous + backup.ManifestSuffix, "is missing or damaged"})
 	}
-	for _, s := range p.catalog.segments {
-		if !written(idOf(s.Name)).Before(m.Time) {
-			damage = append(damage, s.damage)
+	for _, s := range p.catalog.Segments {
+		if !backup.WrittenAt(backup.IDOf(s.Name)).Before(m.Time) {
+			damage = append(damage, s.Damage)
 		}
 	}
-	e := Entry{ID: m.ID, Problem: p.problem(m), ChangesProblem: errors.Join(damage...)}
+	e := backup.Entry{ID: m.ID, Problem: p.Problem(m), ChangesProblem: errors.Join(damage...)}
 	if e.Problem != nil {
 		return e
 	}
-	if q = p.after(m, time.Time{}); q.until.After(m.Time) {
-		e.Until = q.until
+	if q = p.After(m, time.Time{}); q.Until.After(m.Time) {
+		e.Until = q.Until
 	}
-	begun := slices.ContainsFunc(p.segments, func(s *Segment) bool { return positionOf(s.From).within(q.at) })
-	if q.gap == nil || !begun && q.gap.Previous == "" {
+	begun := slices.ContainsFunc(p.Segments, func(s *backup.Segment) bool { return backup.PositionOf(s.From).Within(q.At) })
+	if q.Gap == nil || !begun && q.Gap.Previous == "" {
 		return e
 	}
-	e.Gap = Interval{From: q.until}
-	for _, next := range p.restorable() {
+	e.Gap = backup.Interval{From: q.Until}
+	for _, next := range p.Restorable() {
 		switch {
 		case !next.Time.After(m.Time):
-		case next.Time.After(q.until):
-			e.Gap = Interval{q.until, next.Time}
+		case next.Time.After(q.Until):
+			e.Gap = backup.Interval{q.Until, next.Time}
 		default:
-			e.Gap = Interval{}
+			e.Gap = backup.Interval{}
 		}
 	}
 	return e
 }
 
 // remaining returns the segments that stay when some backups are removed.
-func (p plain) remaining(gone []*Manifest) []*Segment {
-	needed := map[*Segment]bool{p.lastSegment(): true}
-	var next *Manifest
-	for _, m := range p.backups {
+func (p plain) remaining(gone []*backup.Manifest) []*backup.Segment {
+	needed := map[*backup.Segment]bool{p.LastSegment(): true}
+	var next *backup.Manifest
+	for _, m := range p.Backups {
 		last := ""
 		if next != nil {
-			last = p.after(m, next.Time).last
+			last = p.After(m, next.Time).Last
 		}
-		for _, s := range p.segments {
-			if !slices.Contains(gone, m) && !s.before(m) && (next == nil || s.ID <= last || positionOf(s.From).within(next.position())) {
+		for _, s := range p.Segments {
+			if !slices.Contains(gone, m) && !s.Before(m) && (next == nil || s.ID <= last || backup.PositionOf(s.From).Within(next.Position())) {
 				needed[s] = true
 			}
 		}
-		if p.problem(m) == nil {
+		if p.Problem(m) == nil {
 			next = m
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(p.segments), func(s *Segment) bool { return next != nil && !needed[s] })
+	return slices.DeleteFunc(slices.Clone(p.Segments), func(s *backup.Segment) bool { return next != nil && !needed[s] })
 }
 
-func describeEntry(e Entry) string {
+func describeEntry(e backup.Entry) string {
 	return fmt.Sprintf("%s until %v, gap %v, problem %v, changes %v", e.ID, e.Until, e.Gap, e.Problem, e.ChangesProblem)
 }
 
 func TestBS8_ASurveyAgreesWithAWalkForEachBackup(t *testing.T) {
 	eachTroubledLocation(t, func(t *testing.T, store *agedStore, rng *rand.Rand) {
-		c, err := OpenCatalog(t.Context(), store)
+		c, err := backup.OpenCatalog(t.Context(), store)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var some []Entry
-		wanted := make(map[Pack]bool)
+		var some []backup.Entry
+		wanted := make(map[backup.Pack]bool)
 		for _, e := range c.Entries() {
 			if e.Manifest == nil {
 				continue
 			}
-			model := plain{c.history(e.Manifest.ClusterID), c}
+			model := plain{c.History(e.Manifest.ClusterID), c}
 			if got, want := describeEntry(e), describeEntry(model.entry(e.Manifest)); got != want {
 				t.Fatalf("got  %s\nwant %s", got, want)
 			}
 			if e.ChangesProblem != nil {
 				lines := strings.Split(e.ChangesProblem.Error(), "\n")
-				if n, first := FirstDamage(e.ChangesProblem); first.Error() != lines[0] || n != len(lines) || !isDamage(e.ChangesProblem) {
+				if n, first := backup.FirstDamage(e.ChangesProblem); first.Error() != lines[0] || n != len(lines) || !locations.IsDamage(e.ChangesProblem) {
 					t.Fatalf("got %q of %d for %q", first, n, lines)
 				}
 			}
 			if rng.IntN(3) == 0 {
 				some = append(some, e)
-				maps.Copy(wanted, setOf(append(e.Manifest.packs(), packsOf(model.recorded(e.Manifest).steps)...)))
+				maps.Copy(wanted, backup.SetOf(append(e.Manifest.Packs(), backup.PacksOf(model.recorded(e.Manifest).Steps)...)))
 			}
 		}
-		if got := setOf(c.Packs(some)); !maps.Equal(got, wanted) {
+		if got := backup.SetOf(c.Packs(some)); !maps.Equal(got, wanted) {
 			t.Errorf("got %d packs to verify, want %d", len(got), len(wanted))
 		}
-		for _, cluster := range c.clusters() {
-			h := c.history(cluster)
-			gone := slices.DeleteFunc(slices.Clone(h.backups), func(*Manifest) bool { return rng.IntN(2) == 0 })
-			left := h.without(gone)
-			if want := (plain{h, c}).remaining(gone); !slices.Equal(left.segments, want) {
-				t.Errorf("pruning keeps %d segments, want %d", len(left.segments), len(want))
+		for _, cluster := range c.Clusters() {
+			h := c.History(cluster)
+			gone := slices.DeleteFunc(slices.Clone(h.Backups), func(*backup.Manifest) bool { return rng.IntN(2) == 0 })
+			left := h.Without(gone)
+			if want := (plain{h, c}).remaining(gone); !slices.Equal(left.Segments, want) {
+				t.Errorf("pruning keeps %d segments, want %d", len(left.Segments), len(want))
 			}
 			checkWalker(t, h, rng)
 			checkWalker(t, left, rng)
@@ -160,26 +163,26 @@ func TestBS8_ASurveyAgreesWithAWalkForEachBackup(t *testing.T) {
 }
 
 // checkWalker asks for the backups in random order, up to a random time and without one.
-func checkWalker(t *testing.T, h *history, rng *rand.Rand) {
+func checkWalker(t *testing.T, h *backup.History, rng *rand.Rand) {
 	for _, upTo := range []time.Time{{}, time.Now().Add(-time.Duration(rng.IntN(200)) * time.Minute)} {
-		w := h.walker(upTo, h.usable)
-		for _, i := range rng.Perm(len(h.backups)) {
-			got, want := w.from(h.backups[i]), h.after(h.backups[i], upTo)
-			if !got.until.Equal(want.until) || got.last != want.last || got.gap != want.gap || got.at.compare(want.at) != 0 {
-				t.Fatalf("the chain of %s up to %v ends with %v, want %v %v %v %v", h.backups[i].ID, upTo, got, want.at, want.until, want.last, want.gap)
+		w := h.Walker(upTo, h.Usable)
+		for _, i := range rng.Perm(len(h.Backups)) {
+			got, want := w.From(h.Backups[i]), h.After(h.Backups[i], upTo)
+			if !got.Until.Equal(want.Until) || got.Last != want.Last || got.Gap != want.Gap || got.At.Compare(want.At) != 0 {
+				t.Fatalf("the chain of %s up to %v ends with %v, want %v %v %v %v", h.Backups[i].ID, upTo, got, want.At, want.Until, want.Last, want.Gap)
 			}
 		}
 	}
 }
 
-func describePast(p *Past, err error) string {
+func describePast(p *backup.Past, err error) string {
 	if p == nil {
 		return fmt.Sprint(err)
 	}
 	lead, since := p.Lead()
-	text := fmt.Sprintln(p.ID, p.Time, p.Until, p.Fate, p.moment.with(nil).compact(), p.floor.with(nil).compact(), lead, since, p.Spread(), err)
-	for _, s := range p.steps {
-		text += fmt.Sprintln(s.ID, s.Until, s.recorded)
+	text := fmt.Sprintln(p.ID, p.Time, p.Until, p.Fate, p.Moment.With(nil).Compact(), p.Floor.With(nil).Compact(), lead, since, p.Spread(), err)
+	for _, s := range p.Steps {
+		text += fmt.Sprintln(s.ID, s.Until, s.Recorded)
 	}
 	return text
 }
@@ -188,31 +191,31 @@ func TestBS9_ARestoreFromAnExcerptEqualsOneFromAllSegments(t *testing.T) {
 	var excerpts, restores int
 	eachTroubledLocation(t, func(t *testing.T, store *agedStore, rng *rand.Rand) {
 		ctx := t.Context()
-		c, err := OpenCatalog(ctx, store)
+		c, err := backup.OpenCatalog(ctx, store)
 		if err != nil {
 			t.Fatal(err)
 		}
-		h := c.history("c")
+		h := c.History("c")
 		compare := func(what any, got, want string) {
 			if got != want {
 				t.Fatalf("%v: got\n%s\nwant\n%s", what, got, want)
 			}
 			restores++
-			if store.take().segments < len(c.segments) {
+			if store.take().segments < len(c.Segments) {
 				excerpts++
 			}
 		}
 		store.take()
-		for _, at := range []time.Time{Latest, {}, {}, {}, {}} {
+		for _, at := range []time.Time{backup.Latest, {}, {}, {}, {}} {
 			if at.IsZero() {
 				at = time.Now().Add(time.Duration(10-rng.IntN(200)) * time.Minute)
 			}
-			compare(at, describePast(FindPast(ctx, store, &Manifest{ClusterID: "c"}, at)), describePast(h.findPast(ctx, store, "c", h.fate(ctx, store, "c", at), at)))
+			compare(at, describePast(backup.FindPast(ctx, store, &backup.Manifest{ClusterID: "c"}, at)), describePast(h.FindPast(ctx, store, "c", h.Fate(ctx, store, "c", at), at)))
 		}
-		if len(h.backups) > 0 {
-			m := h.backups[rng.IntN(len(h.backups))]
-			got, _, gotErr := Followed(ctx, store, m)
-			want, _, wantErr := h.followed(ctx, store, m)
+		if len(h.Backups) > 0 {
+			m := h.Backups[rng.IntN(len(h.Backups))]
+			got, _, gotErr := backup.Followed(ctx, store, m)
+			want, _, wantErr := h.Followed(ctx, store, m)
 			compare(m.ID, describePast(got, gotErr), describePast(want, wantErr))
 		}
 	})
@@ -232,11 +235,11 @@ func TestBS9_ARestoreFromAnExcerptHasTheChangesOfASecondRecordingWithASlowClock(
 		second.runFor(5 * time.Minute)
 		time.Sleep(5 * time.Minute)
 
-		for _, from := range []Storage{first.store, copiedAt{first.store, time.Now().Add(time.Hour)}} {
-			p, err := FindPast(t.Context(), from, &Manifest{ClusterID: "c"}, Latest)
+		for _, from := range []locations.Storage{first.store, copiedAt{first.store, time.Now().Add(time.Hour)}} {
+			p, err := backup.FindPast(t.Context(), from, &backup.Manifest{ClusterID: "c"}, backup.Latest)
 			first.must(err)
 			restored := newMemory(1)
-			_, err = Restore(t.Context(), p, from, nil, restored, RestoreOptions{})
+			_, err = restores.Restore(t.Context(), p, from, nil, restored, restores.RestoreOptions{})
 			first.must(err)
 			first.checkState(restored, second.now)
 		}
@@ -245,11 +248,11 @@ func TestBS9_ARestoreFromAnExcerptHasTheChangesOfASecondRecordingWithASlowClock(
 
 // copiedAt is a copy of a location that has not kept the times of its files.
 type copiedAt struct {
-	Storage
+	locations.Storage
 	at time.Time
 }
 
-func (c copiedAt) List(ctx context.Context, prefix string) ([]Object, error) {
+func (c copiedAt) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	objects, err := c.Storage.List(ctx, prefix)
 	for i := range objects {
 		objects[i].Modified = c.at
@@ -260,25 +263,25 @@ func (c copiedAt) List(ctx context.Context, prefix string) ([]Object, error) {
 func TestPositionsAreComparedSlotBySlot(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	const slots = 12
-	random := func() (p position) {
+	random := func() (p backup.Position) {
 		for from := uint32(rng.IntN(3)); from < slots && rng.IntN(8) > 0; {
 			to := min(slots, from+1+uint32(rng.IntN(4)))
-			p = append(p, span{from, to, uint64(rng.IntN(3))})
+			p = append(p, backup.Span{from, to, uint64(rng.IntN(3))})
 			from = to + uint32(rng.IntN(4)/3)
 		}
 		return p
 	}
 	for range 2000 {
 		p, q, within := random(), random(), true
-		with, upTo := p.with(q), p.upTo(q)
+		with, upTo := p.With(q), p.UpTo(q)
 		for _, slot := range []uint32{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, shardmap.Slots - 1} {
-			own, other := p.at(slot), q.at(slot)
+			own, other := p.At(slot), q.At(slot)
 			within = within && own <= other
-			if with.at(slot) != max(own, other) || upTo.at(slot) != min(own, other) {
+			if with.At(slot) != max(own, other) || upTo.At(slot) != min(own, other) {
 				t.Fatalf("%v and %v combine to %v and %v", p, q, with, upTo)
 			}
 		}
-		if p.within(q) != within {
+		if p.Within(q) != within {
 			t.Fatalf("%v within %v should be %v", p, q, within)
 		}
 	}

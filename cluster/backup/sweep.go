@@ -10,11 +10,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// orphanAge is how old a pack that no backup names must be before Prune removes it.
-const orphanAge = 48 * time.Hour
+// OrphanAge is how old a pack that no backup names must be before Prune removes it.
+const OrphanAge = 48 * time.Hour
 
 // maxFailedDeletes is the number of consecutive failures after which a store is taken to refuse all deletes.
 const maxFailedDeletes = 100
@@ -34,7 +35,7 @@ type Space struct {
 // exception is a retired pack: a salted or encrypted one whose backup or segment was just removed. Its
 // name is never produced again, so a backup can find it only in the newest manifest or a receipt (BS2).
 type sweeper struct {
-	in      Storage
+	in      locations.Storage
 	now     time.Time
 	dry     bool
 	freeNow bool     // no backup is running
@@ -49,7 +50,7 @@ type sweeper struct {
 	gaveUp         bool
 }
 
-func newSweeper(in Storage, now time.Time) *sweeper {
+func newSweeper(in locations.Storage, now time.Time) *sweeper {
 	return &sweeper{in: in, now: now, retired: make(map[string]bool), retiredIndexes: make(map[Pack]bool)}
 }
 
@@ -125,14 +126,14 @@ func (s *sweeper) err() error {
 
 // removeBackup deletes a manifest, and reports whether it is gone.
 func (s *sweeper) removeBackup(ctx context.Context, m *Manifest) bool {
-	if !s.remove(ctx, manifestPrefix+m.ID+manifestSuffix) {
+	if !s.remove(ctx, locations.ManifestPrefix+m.ID+ManifestSuffix) {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range m.packs() {
-		s.retired[p.name()] = p.hasUniqueName()
-		if p.isIndex() {
+	for _, p := range m.Packs() {
+		s.retired[p.Name()] = p.HasUniqueName()
+		if p.IsIndex() {
 			s.retiredIndexes[p] = true
 		}
 	}
@@ -141,22 +142,22 @@ func (s *sweeper) removeBackup(ctx context.Context, m *Manifest) bool {
 
 // removeSegment deletes a segment, and reports whether it is gone.
 func (s *sweeper) removeSegment(ctx context.Context, segment *Segment) bool {
-	if !s.remove(ctx, segmentPrefix+segment.ID+manifestSuffix) {
+	if !s.remove(ctx, locations.SegmentPrefix+segment.ID+ManifestSuffix) {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range segment.Packs {
-		s.retired[p.name()] = segment.Scheduled || segment.ToKey != ""
+		s.retired[p.Name()] = segment.Scheduled || segment.ToKey != ""
 	}
 	return true
 }
 
 // removePacks follows all other removals. It takes the unreferenced objects in packs/, and the indexes of
 // the remaining backups, which are nil without slot directories. It returns what it removed from packs/.
-func (s *sweeper) removePacks(ctx context.Context, orphans map[string]Object, indexes map[uint32][]Pack) (removed []string, err error) {
+func (s *sweeper) removePacks(ctx context.Context, orphans map[string]locations.Object, indexes map[uint32][]Pack) (removed []string, err error) {
 	if indexes != nil { // first, because it reads the indexes among the orphans
-		retired := indexesBySlot(slices.Collect(maps.Keys(s.retiredIndexes)))
+		retired := IndexesBySlot(slices.Collect(maps.Keys(s.retiredIndexes)))
 		err = eachSlot(ctx, allSlots(), func(ctx context.Context, slot uint32) error {
 			return s.sweepSlot(ctx, slot, indexes[slot], retired[slot])
 		})
@@ -171,30 +172,30 @@ func (s *sweeper) sweepSlot(ctx context.Context, slot uint32, remaining, retired
 	if s.hasGivenUp() {
 		return nil
 	}
-	dir := dirOf(s.in, slot)
+	dir := DirOf(s.in, slot)
 	orphans, err := takeInventory(ctx, dir)
 	if err != nil {
 		return err
 	}
 	for _, index := range remaining {
-		packs, err := index.listed(ctx, s.in)
-		if isDamage(err) {
+		packs, err := index.ListedPacks(ctx, s.in)
+		if locations.IsDamage(err) {
 			return nil
 		} else if err != nil {
 			return err
 		}
 		for _, p := range packs {
-			delete(orphans.listed, p.name())
+			delete(orphans.listed, p.Name())
 		}
 	}
 	retired := make(map[string]bool)
-	for _, index := range except(retiredIndexes, remaining) {
-		packs, err := index.listed(ctx, s.in)
-		if err != nil && !isDamage(err) {
+	for _, index := range Except(retiredIndexes, remaining) {
+		packs, err := index.ListedPacks(ctx, s.in)
+		if err != nil && !locations.IsDamage(err) {
 			return err
 		}
 		for _, p := range packs {
-			retired[p.name()] = p.hasUniqueName()
+			retired[p.Name()] = p.HasUniqueName()
 		}
 	}
 	_, err = s.removeOrphans(ctx, dir.prefix, orphans.listed, retired)
@@ -202,14 +203,14 @@ func (s *sweeper) sweepSlot(ctx context.Context, slot uint32, remaining, retired
 }
 
 // removeOrphans removes those unreferenced objects of a directory that no running backup can use.
-func (s *sweeper) removeOrphans(ctx context.Context, dir string, orphans map[string]Object, retired map[string]bool) (removed []string, err error) {
+func (s *sweeper) removeOrphans(ctx context.Context, dir string, orphans map[string]locations.Object, retired map[string]bool) (removed []string, err error) {
 	early, err := s.removableEarly(ctx, orphans, retired)
 	if err != nil {
 		return nil, err
 	}
-	var unused []Object
+	var unused []locations.Object
 	for _, o := range orphans {
-		if due := o.Modified.Add(orphanAge); s.freeNow || !s.now.Before(due) || early[o.Name] {
+		if due := o.Modified.Add(OrphanAge); s.freeNow || !s.now.Before(due) || early[o.Name] {
 			unused = append(unused, o)
 		} else {
 			s.count(Space{Deferred: o.Bytes, DeferredUntil: due})
@@ -219,7 +220,7 @@ func (s *sweeper) removeOrphans(ctx context.Context, dir string, orphans map[str
 	if dir == "" { // slot directories are swept concurrently
 		step = s.step("removing packs")
 	}
-	for _, o := range removeEach(ctx, step, unused, func(ctx context.Context, o Object) bool { return s.remove(ctx, dir+o.Name) }) {
+	for _, o := range removeEach(ctx, step, unused, func(ctx context.Context, o locations.Object) bool { return s.remove(ctx, dir+o.Name) }) {
 		s.count(Space{Bytes: o.Bytes})
 		removed = append(removed, o.Name)
 	}
@@ -228,10 +229,10 @@ func (s *sweeper) removeOrphans(ctx context.Context, dir string, orphans map[str
 }
 
 // removableEarly returns the retired packs among the orphans that need not wait for orphanAge.
-func (s *sweeper) removableEarly(ctx context.Context, orphans map[string]Object, retired map[string]bool) (map[string]bool, error) {
+func (s *sweeper) removableEarly(ctx context.Context, orphans map[string]locations.Object, retired map[string]bool) (map[string]bool, error) {
 	offered, early := packsWithReceipts(orphans), make(map[string]bool)
 	for name, o := range orphans {
-		if retired[name] && !offered[name] && s.now.Sub(o.Modified) < orphanAge {
+		if retired[name] && !offered[name] && s.now.Sub(o.Modified) < OrphanAge {
 			early[name] = true
 		}
 	}
@@ -241,7 +242,7 @@ func (s *sweeper) removableEarly(ctx context.Context, orphans map[string]Object,
 	// A backup drops the receipts after it has written its manifest. One that has reused a pack and finished
 	// before the receipts were listed is therefore visible only in a later listing of the manifests.
 	ids, err := IDs(ctx, s.in)
-	if err != nil || len(except(ids, s.known)) > 0 {
+	if err != nil || len(Except(ids, s.known)) > 0 {
 		return nil, err
 	}
 	return early, nil

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -10,23 +10,26 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 )
 
 // inBothPrunings runs a test with kvctl's pruning and with a schedule's. Both keep the two newest
 // backups, provided that backups are an hour apart.
-func inBothPrunings(t *testing.T, test func(w *world, prune func(Storage) error)) {
+func inBothPrunings(t *testing.T, test func(w *world, prune func(locations.Storage) error)) {
 	t.Run("Prune", func(t *testing.T) {
 		inWorld(t, 1, func(w *world) {
-			test(w, func(in Storage) error {
-				_, err := Prune(w.Context(), in, Keep{Last: 2}, false)
+			test(w, func(in locations.Storage) error {
+				_, err := backup.Prune(w.Context(), in, backup.Keep{Last: 2}, false)
 				return err
 			})
 		})
 	})
 	t.Run("Expire", func(t *testing.T) {
 		inWorld(t, 1, func(w *world) {
-			test(w, func(in Storage) error {
-				_, err := Expire(w.Context(), in, "c", time.Minute, time.Now(), false)
+			test(w, func(in locations.Storage) error {
+				_, err := backup.Expire(w.Context(), in, "c", time.Minute, time.Now(), false)
 				return err
 			})
 		})
@@ -34,15 +37,15 @@ func inBothPrunings(t *testing.T, test func(w *world, prune func(Storage) error)
 }
 
 // hourly creates backups that each have a pack of their own, and one that they share.
-func (w *world) hourly(n int, to Storage, o Options) (made []*Manifest) {
+func (w *world) hourly(n int, to locations.Storage, o writing.Options) (made []*backup.Manifest) {
 	put := func(key string) {
 		w.apply(client.Changes{Events: []client.Event{{Type: client.EventPut, Key: key, Value: []byte("v")}}})
 	}
 	put("lasting")
-	o.packBytes = 1
+	o.PackBytes = 1
 	for range n {
 		put("changing")
-		created, err := Create(w.Context(), w.cluster, to, o)
+		created, err := writing.Create(w.Context(), w.cluster, to, o)
 		w.must(err)
 		made = append(made, created.Manifest)
 		w.pass(time.Hour)
@@ -51,7 +54,7 @@ func (w *world) hourly(n int, to Storage, o Options) (made []*Manifest) {
 }
 
 // wantPacks checks which backups still have all their packs.
-func (w *world) wantPacks(in Storage, backups []*Manifest, want ...bool) {
+func (w *world) wantPacks(in locations.Storage, backups []*backup.Manifest, want ...bool) {
 	w.Helper()
 	for i, m := range backups {
 		if err := m.Verify(w.Context(), in, true, func(int) {}); (err == nil) != want[i] {
@@ -62,9 +65,9 @@ func (w *world) wantPacks(in Storage, backups []*Manifest, want ...bool) {
 
 func TestPruningFreesThePacksOfScheduledBackupsAtOnce(t *testing.T) {
 	for _, flat := range []uint64{0, 1} {
-		inBothPrunings(t, func(w *world, prune func(Storage) error) {
+		inBothPrunings(t, func(w *world, prune func(locations.Storage) error) {
 			in := &directories{all: make(map[string]map[string]storedObject)}
-			backups := w.hourly(4, in, Options{Scheduled: true, flatBytes: flat})
+			backups := w.hourly(4, in, writing.Options{Scheduled: true, FlatBytes: flat})
 			w.must(prune(in))
 			w.wantPacks(in, backups, false, false, true, true)
 		})
@@ -73,7 +76,7 @@ func TestPruningFreesThePacksOfScheduledBackupsAtOnce(t *testing.T) {
 
 // undeletable refuses to delete the objects with a prefix.
 type undeletable struct {
-	Storage
+	locations.Storage
 	prefix string
 }
 
@@ -85,8 +88,8 @@ func (u undeletable) Delete(ctx context.Context, name string) error {
 }
 
 func TestBS2_AYoungPackStaysWhileAReceiptOffersItForReuse(t *testing.T) {
-	inBothPrunings(t, func(w *world, prune func(Storage) error) {
-		backups := w.hourly(3, undeletable{w.store, packPrefix}, scheduled)
+	inBothPrunings(t, func(w *world, prune func(locations.Storage) error) {
+		backups := w.hourly(3, undeletable{w.store, locations.PackPrefix}, scheduled)
 		w.must(prune(w.store))
 		w.wantPacks(w.store, backups, true, true, true)
 	})
@@ -94,37 +97,37 @@ func TestBS2_AYoungPackStaysWhileAReceiptOffersItForReuse(t *testing.T) {
 
 // beforeList calls a function before each listing.
 type beforeList struct {
-	Storage
+	locations.Storage
 	call func(prefix string)
 }
 
-func (b beforeList) List(ctx context.Context, prefix string) ([]Object, error) {
+func (b beforeList) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	b.call(prefix)
 	return b.Storage.List(ctx, prefix)
 }
 
 func TestBS2_ABackupThatFinishesDuringPruningKeepsThePacksItReused(t *testing.T) {
 	for _, flat := range []uint64{0, 1} {
-		inBothPrunings(t, func(w *world, prune func(Storage) error) {
+		inBothPrunings(t, func(w *world, prune func(locations.Storage) error) {
 			in := echoing{&directories{all: make(map[string]map[string]storedObject)}, make(chan string, 1000)}
-			late := *w.hourly(3, in.Storage, Options{Scheduled: true, flatBytes: flat})[0]
+			late := *w.hourly(3, in.Storage, writing.Options{Scheduled: true, FlatBytes: flat})[0]
 			late.Time = time.Now()
-			finish := sync.OnceFunc(func() { w.must(late.write(w.Context(), in)) })
+			finish := sync.OnceFunc(func() { w.must(late.Write(w.Context(), in)) })
 			w.must(prune(beforeList{in, func(prefix string) {
-				sweepsSlots := strings.HasPrefix(prefix, slotPrefix) && len(in.deleted) > 0
-				if sweepsSlots || flat == 0 && prefix == packPrefix {
+				sweepsSlots := strings.HasPrefix(prefix, backup.SlotPrefix) && len(in.deleted) > 0
+				if sweepsSlots || flat == 0 && prefix == locations.PackPrefix {
 					finish()
 				}
 			}}))
-			w.wantPacks(in, []*Manifest{&late}, true)
+			w.wantPacks(in, []*backup.Manifest{&late}, true)
 		})
 	}
 }
 
 func TestPruningContinuesAfterAFailedDelete(t *testing.T) {
-	inBothPrunings(t, func(w *world, prune func(Storage) error) {
+	inBothPrunings(t, func(w *world, prune func(locations.Storage) error) {
 		backups := w.hourly(5, w.store, scheduled)
-		if err := prune(undeletable{w.store, manifestPrefix + backups[2].ID}); !errors.Is(err, fs.ErrPermission) {
+		if err := prune(undeletable{w.store, locations.ManifestPrefix + backups[2].ID}); !errors.Is(err, fs.ErrPermission) {
 			w.Errorf("got %v, want the failed delete", err)
 		}
 		w.wantIntact(backups[2:]...)
@@ -134,12 +137,12 @@ func TestPruningContinuesAfterAFailedDelete(t *testing.T) {
 
 func TestPruneSaysWhenOtherPacksAreFreed(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
-		backups := w.hourly(2, w.store, Options{})
-		first := w.prune(Keep{Last: 1})
-		if wait := first.DeferredUntil.Sub(backups[0].Time).Round(time.Hour); first.Bytes != 0 || first.Deferred == 0 || wait != orphanAge {
-			w.Errorf("got %+v, want all packs to wait for %v", first.Space, orphanAge)
+		backups := w.hourly(2, w.store, writing.Options{})
+		first := w.prune(backup.Keep{Last: 1})
+		if wait := first.DeferredUntil.Sub(backups[0].Time).Round(time.Hour); first.Bytes != 0 || first.Deferred == 0 || wait != backup.OrphanAge {
+			w.Errorf("got %+v, want all packs to wait for %v", first.Space, backup.OrphanAge)
 		}
-		if second := w.prune(Keep{Last: 1, FreeNow: true}); second.Space != (Space{Bytes: first.Deferred}) {
+		if second := w.prune(backup.Keep{Last: 1, FreeNow: true}); second.Space != (backup.Space{Bytes: first.Deferred}) {
 			w.Errorf("with FreeNow: got %+v, want %d bytes freed", second.Space, first.Deferred)
 		}
 		w.wantPacks(w.store, backups, false, true)

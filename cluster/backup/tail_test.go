@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 )
 
 // Shards apply their parts of a transaction at different times, so even one moment of the cluster
@@ -14,8 +15,8 @@ import (
 func TestSB2_AMomentWithHalfATransactionIsHeldBack(t *testing.T) {
 	tape := newTape(t)
 	tape.backUp(nil, [quarters]uint64{})
-	primary, tail := tape.follow([quarters]uint64{}), NewTail(tape.store, nil)
-	cursor := Cursor{Cluster: tape.base.ClusterID, Applied: tape.base.position(), Read: tape.base.position()}
+	primary, tail := tape.follow([quarters]uint64{}), restores.NewTail(tape.store, nil)
+	cursor := restores.Cursor{Cluster: tape.base.ClusterID, Applied: tape.base.Position(), Read: tape.base.Position()}
 	for _, step := range []struct {
 		recorded []client.Changes
 		want     string
@@ -32,7 +33,7 @@ func TestSB2_AMomentWithHalfATransactionIsHeldBack(t *testing.T) {
 			t.Fatalf("got no advance to %q: %v", step.want, err)
 		}
 		var applied []string
-		tape.must(tail.Changes(t.Context(), &cursor, advance, func(changes []SlotChange) error {
+		tape.must(tail.Changes(t.Context(), &cursor, advance, func(changes []restores.SlotChange) error {
 			for _, c := range changes {
 				applied = append(applied, fmt.Sprintf("%s@%d", c.GetKey(), c.Version))
 			}

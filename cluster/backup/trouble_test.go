@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -13,17 +13,22 @@ import (
 	"filippo.io/age"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // meanwhile is a storage in which something happens right after the first list of a prefix.
 type meanwhile struct {
-	Storage
+	locations.Storage
 	prefix string
 	do     func()
 }
 
-func (m *meanwhile) List(ctx context.Context, prefix string) ([]Object, error) {
+func (m *meanwhile) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	found, err := m.Storage.List(ctx, prefix)
 	if do := m.do; do != nil && prefix == m.prefix {
 		m.do = nil
@@ -36,10 +41,10 @@ func (m *meanwhile) List(ctx context.Context, prefix string) ([]Object, error) {
 func TestReadingBesideAnIdleFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, storage := newLive(t), newObjects()
-		end := l.follow(storage, FollowOptions{})
+		end := l.follow(storage, recording.FollowOptions{})
 		l.write(20)
 		time.Sleep(time.Minute)
-		busy := &meanwhile{storage, segmentPrefix, func() { time.Sleep(5 * time.Second) }}
+		busy := &meanwhile{storage, locations.SegmentPrefix, func() { time.Sleep(5 * time.Second) }}
 		if err := l.past(busy, nil, time.Now().Add(-10*time.Second)); err != nil {
 			t.Error(err)
 		}
@@ -54,8 +59,8 @@ func TestReadingBesideAPrune(t *testing.T) {
 		create(t, m, storage)
 		time.Sleep(time.Second)
 		create(t, m, storage)
-		same(t, restore(t, &meanwhile{storage, manifestPrefix, func() {
-			if done, err := Prune(t.Context(), storage, Keep{}, false); err != nil || len(done.Backups) != 1 {
+		same(t, restore(t, &meanwhile{storage, locations.ManifestPrefix, func() {
+			if done, err := backup.Prune(t.Context(), storage, backup.Keep{}, false); err != nil || len(done.Backups) != 1 {
 				t.Errorf("%+v, %v", done, err)
 			}
 		}}), m)
@@ -64,18 +69,18 @@ func TestReadingBesideAPrune(t *testing.T) {
 
 // A prune has found the old packs of a backup that was cut short, and that one is repeated before it removes them.
 func TestAPruneBesideABackupTakesNothingOfIt(t *testing.T) {
-	dir, m := Dir(t.TempDir()), newMemory(2)
+	dir, m := locations.Dir(t.TempDir()), newMemory(2)
 	create(t, m, dir) // Prune refuses a location without backups
 	m.fill(rand.New(rand.NewPCG(1, 2)), 200<<10)
-	short, old := create(t, m, dir), time.Now().Add(-orphanAge-time.Minute)
-	err := dir.Delete(t.Context(), manifestPrefix+short.ID+manifestSuffix)
-	for _, p := range short.packs() {
-		err = errors.Join(err, os.Chtimes(filepath.Join(string(dir), p.name()), old, old))
+	short, old := create(t, m, dir), time.Now().Add(-backup.OrphanAge-time.Minute)
+	err := dir.Delete(t.Context(), locations.ManifestPrefix+short.ID+backup.ManifestSuffix)
+	for _, p := range short.Packs() {
+		err = errors.Join(err, os.Chtimes(filepath.Join(string(dir), p.Name()), old, old))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	if done, err := Prune(t.Context(), &meanwhile{dir, packPrefix, func() { create(t, m, dir) }}, Keep{}, false); err != nil || done.Bytes == 0 {
+	if done, err := backup.Prune(t.Context(), &meanwhile{dir, locations.PackPrefix, func() { create(t, m, dir) }}, backup.Keep{}, false); err != nil || done.Bytes == 0 {
 		t.Fatalf("%+v, %v", done, err)
 	}
 	same(t, restore(t, dir), m)
@@ -97,23 +102,23 @@ func TestAnEncryptedBackupThatWasCutShortGoesOn(t *testing.T) {
 	}{{"c", key, true}, {"d", key, false}, {"c", other, false}} {
 		storage, m := newObjects(), newMemory(1)
 		m.fill(rand.New(rand.NewPCG(3, 4)), 600<<10)
-		o := Options{packBytes: 32 << 10, ToKey: key.Recipient().String()}
-		if _, err := Create(t.Context(), m, &dying{Storage: storage, left: 6}, o); !errors.Is(err, errKilled) {
+		o := writing.Options{PackBytes: 32 << 10, ToKey: key.Recipient().String()}
+		if _, err := writing.Create(t.Context(), m, &dying{Storage: storage, left: 6}, o); !errors.Is(err, errKilled) {
 			t.Fatal(err)
 		}
 		m.id, o.ToKey = next.cluster, next.key.Recipient().String()
-		made, err := Create(t.Context(), m, storage, o)
+		made, err := writing.Create(t.Context(), m, storage, o)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, _, stored := made.Totals(); (made.Written < stored) != next.goesOn {
 			t.Errorf("%d of %d bytes were written; it should go on: %v", made.Written, stored, next.goesOn)
 		}
-		if surplus := len(storage.all) - len(made.packs()) - 1; next.goesOn && surplus != 0 {
+		if surplus := len(storage.all) - len(made.Packs()) - 1; next.goesOn && surplus != 0 {
 			t.Errorf("%d objects are left over", surplus)
 		}
 		got := newMemory(1)
-		if _, err := Restore(t.Context(), &Past{Manifest: made.Manifest}, storage, Keys{next.key}, got, RestoreOptions{}); err != nil {
+		if _, err := restores.Restore(t.Context(), &backup.Past{Manifest: made.Manifest}, storage, backup.Keys{next.key}, got, restores.RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		same(t, got, m)
@@ -143,9 +148,9 @@ func TestFollowWithoutItsBackupDoesNotEndWell(t *testing.T) {
 		for _, needs := range []time.Duration{8 * time.Second, time.Hour} {
 			storage := newObjects()
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-			err := Follow(ctx, hesitant{l, needs}, l, storage, FollowOptions{ClusterID: "c", Every: time.Second, Now: time.Now, Options: Options{Note: t.Logf}})
+			err := recording.Follow(ctx, hesitant{l, needs}, l, storage, recording.FollowOptions{ClusterID: "c", Every: time.Second, Now: time.Now, Options: writing.Options{Note: t.Logf}})
 			cancel()
-			if restored, well := l.past(storage, nil, Latest), needs < finishWithin; (err == nil) != well || (restored == nil) != well {
+			if restored, well := l.past(storage, nil, backup.Latest), needs < recording.FinishWithin; (err == nil) != well || (restored == nil) != well {
 				t.Errorf("a backup of %s: follow ended with %v, a restore with %v", needs, err, restored)
 			}
 		}
@@ -153,7 +158,7 @@ func TestFollowWithoutItsBackupDoesNotEndWell(t *testing.T) {
 }
 
 // refusing is a cluster that denies a cut after an hour.
-type refusing struct{ Cluster }
+type refusing struct{ writing.Cluster }
 
 func (refusing) Cut(context.Context) (*adminv1.CreateCutResponse, error) {
 	time.Sleep(time.Hour)
@@ -163,7 +168,7 @@ func (refusing) Cut(context.Context) (*adminv1.CreateCutResponse, error) {
 func TestAStorageOutageDoesNotHideARefusedBackup(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		began, done := time.Now(), make(chan error, 1)
-		outage := writing{w.store, func(name string, data []byte) error {
+		outage := watchedPuts{w.store, func(name string, data []byte) error {
 			if time.Since(began) >= time.Hour {
 				return kverr.Unavailable
 			}
@@ -172,7 +177,7 @@ func TestAStorageOutageDoesNotHideARefusedBackup(t *testing.T) {
 		ctx, cancel := context.WithTimeout(w.Context(), 2*time.Hour)
 		defer cancel()
 		go func() {
-			done <- follow(ctx, refusing{}, w.cluster, outage, FollowOptions{ClusterID: "c", Every: worldEvery, Now: time.Now})
+			done <- recording.FollowFeed(ctx, refusing{}, w.cluster, outage, recording.FollowOptions{ClusterID: "c", Every: worldEvery, Now: time.Now})
 		}()
 		w.write(1)
 		if err := <-done; !errors.Is(err, kverr.Denied) {
@@ -181,13 +186,13 @@ func TestAStorageOutageDoesNotHideARefusedBackup(t *testing.T) {
 	})
 }
 
-// writing is a storage with a Put of its own.
-type writing struct {
-	Storage
+// watchedPuts is a storage with a Put of its own.
+type watchedPuts struct {
+	locations.Storage
 	put func(name string, data []byte) error
 }
 
-func (w writing) Put(_ context.Context, name string, data []byte) error { return w.put(name, data) }
+func (w watchedPuts) Put(_ context.Context, name string, data []byte) error { return w.put(name, data) }
 
 // impatient is a cluster that gives its cut up when nobody has read for a minute, as nodes do.
 type impatient struct {
@@ -206,11 +211,11 @@ func TestASlowPlaceCostsNoBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		storage, m := newObjects(), newMemory(1)
 		m.fill(rand.New(rand.NewPCG(1, 2)), 500<<10)
-		slow := writing{storage, func(name string, data []byte) error {
+		slow := watchedPuts{storage, func(name string, data []byte) error {
 			time.Sleep(5 * time.Minute)
 			return storage.Put(t.Context(), name, data)
 		}}
-		if _, err := Create(t.Context(), impatient{m, time.AfterFunc(time.Minute, func() {})}, slow, Options{packBytes: 64 << 10}); err != nil {
+		if _, err := writing.Create(t.Context(), impatient{m, time.AfterFunc(time.Minute, func() {})}, slow, writing.Options{PackBytes: 64 << 10}); err != nil {
 			t.Fatal(err)
 		}
 		same(t, restore(t, storage), m)
@@ -220,17 +225,17 @@ func TestASlowPlaceCostsNoBackup(t *testing.T) {
 func TestAPlaceThatLosesAnObjectGetsNoBackup(t *testing.T) {
 	storage, m, lost := newObjects(), newMemory(1), ""
 	m.fill(rand.New(rand.NewPCG(1, 2)), 200<<10)
-	_, err := Create(t.Context(), m, writing{storage, func(name string, data []byte) error {
+	_, err := writing.Create(t.Context(), m, watchedPuts{storage, func(name string, data []byte) error {
 		if lost == "" {
 			lost = name
 			return nil
 		}
 		return storage.Put(t.Context(), name, data)
-	}}, Options{packBytes: 64 << 10})
-	if bad, is := errors.AsType[*DamagedError](err); !is || bad.Object != lost {
+	}}, writing.Options{PackBytes: 64 << 10})
+	if bad, is := errors.AsType[*locations.DamagedError](err); !is || bad.Object != lost {
 		t.Errorf("%s was lost: %v", lost, err)
 	}
-	if _, err := Find(t.Context(), storage, ""); !errors.Is(err, ErrNone) {
+	if _, err := backup.Find(t.Context(), storage, ""); !errors.Is(err, backup.ErrNone) {
 		t.Errorf("there is a backup: %v", err)
 	}
 	create(t, m, storage)

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -14,6 +14,11 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -56,9 +61,9 @@ func quarterOf(key string) int { return int(slotOfKey(key)) / (shardmap.Slots / 
 // tape is a backup location that a test fills with segments of its own choice.
 type tape struct {
 	*testing.T
-	store Storage
+	store locations.Storage
 	now   time.Time
-	base  *Manifest
+	base  *backup.Manifest
 }
 
 func newTape(t *testing.T) *tape {
@@ -88,21 +93,21 @@ func (c fourShards) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error)
 }
 
 func (t *tape) backUp(records map[string]*adminv1.CutRecord, versions [quarters]uint64) {
-	made, err := Create(t.Context(), fourShards{&memory{id: "c", shards: quarters, records: records}, versions}, t.store, Options{})
+	made, err := writing.Create(t.Context(), fourShards{&memory{id: "c", shards: quarters, records: records}, versions}, t.store, writing.Options{})
 	t.must(err)
 	t.base = made.Manifest
 }
 
 // recorder is a recording that receives and writes when the test says so.
 type recorder struct {
-	Manual
+	recording.Manual
 	tape     *tape
 	versions [quarters]uint64
 }
 
 func (t *tape) follow(from [quarters]uint64) *recorder {
 	now := func() time.Time { t.now = t.now.Add(time.Second); return t.now }
-	m, err := NewManual(t.store, "c", tokenOf(t.T, from[:]), now)
+	m, err := recording.NewManual(t.store, "c", tokenOf(t.T, from[:]), now)
 	t.must(err)
 	t.Cleanup(func() { t.must(m.Close()) })
 	return &recorder{m, t, from}
@@ -118,7 +123,7 @@ func (r *recorder) receive(sets ...client.Changes) {
 }
 
 // segment writes one with the given sets, and returns it.
-func (r *recorder) segment(sets ...client.Changes) *Segment {
+func (r *recorder) segment(sets ...client.Changes) *backup.Segment {
 	r.receive(sets...)
 	s, err := r.Write(r.tape.Context(), time.UnixMicro(int64(slices.Max(r.versions[:]))))
 	r.tape.must(err)
@@ -135,8 +140,8 @@ func (r *recorder) oldSegment(sets ...client.Changes) {
 	r.tape.must(r.Replace(r.tape.Context(), s))
 }
 
-func (t *tape) past(at time.Time) *Past {
-	p, _, err := Followed(t.Context(), t.store, t.base)
+func (t *tape) past(at time.Time) *backup.Past {
+	p, _, err := backup.Followed(t.Context(), t.store, t.base)
 	t.must(err)
 	p.At = at
 	return p
@@ -256,17 +261,17 @@ func TestTransactionsAreRestoredWhole(t *testing.T) {
 			m.step()
 		}
 		recorded := m.record(tape)
-		for _, at := range []time.Time{Latest, time.UnixMicro(m.rng.Int64N(int64(m.clock))), time.UnixMicro(m.rng.Int64N(int64(m.clock)))} {
+		for _, at := range []time.Time{backup.Latest, time.UnixMicro(m.rng.Int64N(int64(m.clock))), time.UnixMicro(m.rng.Int64N(int64(m.clock)))} {
 			log := slices.Concat(m.log, m.pending) // pending changes have version 0
 			want := wholeState(log, func(ch client.Changes) bool {
 				q := quarterOf(ch.Events[0].Key)
 				return ch.Version > 0 && ch.Version <= max(base[q], min(recorded[q], uint64(at.UnixMicro())))
 			})
-			only := Selection{Prefix: []byte([]string{"", "1"}[m.rng.IntN(2)]), Slots: shardmap.Arc{From: shardmap.Slot(m.rng.IntN(2) * 5000), To: shardmap.Slots}}
-			maps.DeleteFunc(want, func(key string, _ *adminv1.CutRecord) bool { return !only.has([]byte(key)) })
+			only := restores.Selection{Prefix: []byte([]string{"", "1"}[m.rng.IntN(2)]), Slots: shardmap.Arc{From: shardmap.Slot(m.rng.IntN(2) * 5000), To: shardmap.Slots}}
+			maps.DeleteFunc(want, func(key string, _ *adminv1.CutRecord) bool { return !only.Has([]byte(key)) })
 			got := newMemory(1)
-			o := RestoreOptions{Only: only, IndexBytes: []int{0, 16 * txnBytes}[m.rng.IntN(2)]}
-			done, err := Restore(t.Context(), tape.past(at), tape.store, nil, got, o)
+			o := restores.RestoreOptions{Only: only, IndexBytes: []int{0, 16 * restores.TxnBytes}[m.rng.IntN(2)]}
+			done, err := restores.Restore(t.Context(), tape.past(at), tape.store, nil, got, o)
 			tape.must(err)
 			if same(t, got, &memory{records: want}); t.Failed() {
 				t.Fatalf("at %d; repeat with -model.seed=%d -model.runs=1", at.UnixMicro(), seed)
@@ -294,8 +299,8 @@ func put(version uint64, txn byte, keys ...string) client.Changes {
 
 func TestWhatARestoreReportsAboutTransactions(t *testing.T) {
 	const later = 100_000_000 // beyond unawareMargin
-	omitted := func(n, earliest int64) TxnReport {
-		return TxnReport{Omitted: n, Earliest: time.UnixMicro(earliest).UTC()}
+	omitted := func(n, earliest int64) restores.TxnReport {
+		return restores.TxnReport{Omitted: n, Earliest: time.UnixMicro(earliest).UTC()}
 	}
 	divided := func(f *recorder) {
 		f.segment(put(5, 0, "a"), put(10, 1, "a"), put(12, 0, "a"), put(13, 0, "c"), put(20, 1, "b"))
@@ -307,7 +312,7 @@ func TestWhatARestoreReportsAboutTransactions(t *testing.T) {
 		prefix  string
 		partial bool
 		want    string
-		report  TxnReport
+		report  restores.TxnReport
 	}{
 		"whole":                 {record: divided, at: 20, want: "a=12 b=20 c=13"},
 		"divided":               {record: divided, at: 19, want: "a=5 c=13", report: omitted(2, 10)},
@@ -325,11 +330,11 @@ func TestWhatARestoreReportsAboutTransactions(t *testing.T) {
 		},
 		"older follower with a transaction in one shard": {
 			record: func(f *recorder) { f.oldSegment(put(10, 1, "a", "e")) },
-			at:     15, want: "a=10 e=10", report: TxnReport{Unchecked: true},
+			at:     15, want: "a=10 e=10", report: restores.TxnReport{Unchecked: true},
 		},
 		"follower upgraded during a transaction": {
 			record: func(f *recorder) { f.oldSegment(put(10, 1, "a")); f.segment(put(20, 1, "b")) },
-			at:     30, want: "a=10 b=20", report: TxnReport{Unchecked: true},
+			at:     30, want: "a=10 b=20", report: restores.TxnReport{Unchecked: true},
 		},
 		"follower upgraded long before": {
 			record: func(f *recorder) {
@@ -345,7 +350,7 @@ func TestWhatARestoreReportsAboutTransactions(t *testing.T) {
 			tc.record(tape.follow([quarters]uint64{}))
 			p := tape.past(time.UnixMicro(tc.at))
 			p.PartialTxns = tc.partial
-			done, err := Restore(t.Context(), p, tape.store, nil, got, RestoreOptions{Only: Selection{Prefix: []byte(tc.prefix)}})
+			done, err := restores.Restore(t.Context(), p, tape.store, nil, got, restores.RestoreOptions{Only: restores.Selection{Prefix: []byte(tc.prefix)}})
 			tape.must(err)
 			var keys []string
 			for _, key := range slices.Sorted(maps.Keys(got.records)) {

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -19,6 +19,11 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -50,7 +55,7 @@ func (j *journal) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
 	time.Sleep(time.Millisecond) // the resolution of backup ids
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.cut.records = j.state(Latest)
+	j.cut.records = j.state(backup.Latest)
 	cut, err := twoShards{&j.cut, j.versions}.Cut(ctx)
 	if err == nil {
 		cut.Access, err = proto.Marshal(journalAccess)
@@ -66,25 +71,25 @@ func (*journal) Release(context.Context, []byte, *adminv1.CutShard) {}
 
 func (j *journal) End([]byte) { <-j.cutting }
 
-func (j *journal) head(context.Context) (client.Token, error) {
+func (j *journal) Head(context.Context) (client.Token, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.log[len(j.log)-1].Token, nil
 }
 
-func (j *journal) confirm(_ context.Context, _ string, id ChangeID) error {
+func (j *journal) Confirm(_ context.Context, _ string, id backup.ChangeID) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if !slices.ContainsFunc(j.log, func(ch client.Changes) bool { return ch.Version == id.Version }) {
-		return errRolledBack
+		return recording.ErrRolledBack
 	}
 	return nil
 }
 
-func (j *journal) changes(ctx context.Context, after client.Token) iter.Seq2[client.Changes, error] {
+func (j *journal) Changes(ctx context.Context, after client.Token) iter.Seq2[client.Changes, error] {
 	return func(yield func(client.Changes, error) bool) {
 		if after.IsZero() {
-			after, _ = j.head(ctx) // it never fails
+			after, _ = j.Head(ctx) // it never fails
 			if !yield(client.Changes{Kind: client.Progress, Token: after}, nil) {
 				return
 			}
@@ -93,8 +98,8 @@ func (j *journal) changes(ctx context.Context, after client.Token) iter.Seq2[cli
 			j.mu.Lock()
 			log, forgotten, grown := j.log, j.forgotten, j.grown
 			j.mu.Unlock()
-			at := positionOf(after)
-			i := slices.IndexFunc(log, func(ch client.Changes) bool { return ch.Version == max(at[0].version, at[len(at)-1].version) })
+			at := backup.PositionOf(after)
+			i := slices.IndexFunc(log, func(ch client.Changes) bool { return ch.Version == max(at[0].Version, at[len(at)-1].Version) })
 			if i < forgotten {
 				yield(client.Changes{}, client.ErrCompacted)
 				return
@@ -121,14 +126,14 @@ type shuffled struct {
 }
 
 type storedObject struct {
-	Object
+	locations.Object
 	data []byte
 }
 
 func (s *shuffled) Put(_ context.Context, name string, data []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.all[name] = &storedObject{Object{Name: name, Bytes: int64(len(data)), Modified: time.Now()}, data}
+	s.all[name] = &storedObject{locations.Object{Name: name, Bytes: int64(len(data)), Modified: time.Now()}, data}
 	return nil
 }
 
@@ -139,13 +144,13 @@ func (s *shuffled) Get(_ context.Context, name string) ([]byte, error) {
 	case o == nil:
 		return nil, fs.ErrNotExist
 	case o.Archived:
-		return nil, &DamagedError{name, "is archived"}
+		return nil, &locations.DamagedError{name, "is archived"}
 	default:
 		return o.data, nil
 	}
 }
 
-func (s *shuffled) List(_ context.Context, prefix string) (found []Object, _ error) {
+func (s *shuffled) List(_ context.Context, prefix string) (found []locations.Object, _ error) {
 	s.each(prefix, func(o *storedObject) {
 		found = slices.Insert(found, s.rng.IntN(len(found)+1), o.Object)
 	})
@@ -189,8 +194,8 @@ type world struct {
 	rng     *rand.Rand
 	cluster *journal
 	store   *shuffled
-	keys    map[string]Keys // by public key
-	stop    func() error    // ends Follow; nil if it is not running
+	keys    map[string]backup.Keys // by public key
+	stop    func() error           // ends Follow; nil if it is not running
 
 	mu    sync.Mutex
 	notes strings.Builder
@@ -202,7 +207,7 @@ const worldEvery = 6 * time.Hour
 func inWorld(t *testing.T, seed uint64, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{
-			T: t, rng: rand.New(rand.NewPCG(seed, 1)), keys: make(map[string]Keys),
+			T: t, rng: rand.New(rand.NewPCG(seed, 1)), keys: make(map[string]backup.Keys),
 			store: &shuffled{rng: rand.New(rand.NewPCG(seed, 2)), all: make(map[string]*storedObject)},
 			cluster: &journal{
 				cutting: make(chan struct{}, 1), committing: make(chan struct{}, 1),
@@ -294,21 +299,21 @@ func (w *world) newKey() string {
 	//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 	key, err := age.GenerateX25519Identity()
 	w.must(err)
-	w.keys[key.Recipient().String()] = Keys{key}
+	w.keys[key.Recipient().String()] = backup.Keys{key}
 	return key.Recipient().String()
 }
 
-func (w *world) create(o Options) *Manifest {
+func (w *world) create(o writing.Options) *backup.Manifest {
 	w.Helper()
 	return w.createWhile(o, func() {})
 }
 
 // createWhile calls meanwhile between the cut and the upload of the manifest.
-func (w *world) createWhile(o Options, meanwhile func()) *Manifest {
+func (w *world) createWhile(o writing.Options, meanwhile func()) *backup.Manifest {
 	w.Helper()
 	o.Note = w.note
-	made, err := Create(w.Context(), w.cluster, writing{w.store, func(name string, data []byte) error {
-		if strings.HasPrefix(name, manifestPrefix) {
+	made, err := writing.Create(w.Context(), w.cluster, watchedPuts{w.store, func(name string, data []byte) error {
+		if strings.HasPrefix(name, locations.ManifestPrefix) {
 			meanwhile()
 		}
 		return w.store.Put(w.Context(), name, data)
@@ -318,12 +323,12 @@ func (w *world) createWhile(o Options, meanwhile func()) *Manifest {
 	return made.Manifest
 }
 
-func (w *world) follow(o Options) {
+func (w *world) follow(o writing.Options) {
 	ctx, cancel := context.WithCancel(w.Context())
 	done := make(chan error, 1)
 	o.Note = w.note
 	go func() {
-		done <- follow(ctx, w.cluster, w.cluster, w.store, FollowOptions{Options: o, ClusterID: "c", Every: worldEvery, Now: time.Now})
+		done <- recording.FollowFeed(ctx, w.cluster, w.cluster, w.store, recording.FollowOptions{Options: o, ClusterID: "c", Every: worldEvery, Now: time.Now})
 	}()
 	w.stop = func() error { w.stop = nil; cancel(); return <-done }
 	w.pass(0)
@@ -335,36 +340,36 @@ func (w *world) record() {
 	w.pass(worldEvery)
 }
 
-func (w *world) prune(keep Keep) *Pruned {
+func (w *world) prune(keep backup.Keep) *backup.Pruned {
 	w.Helper()
-	done, err := Prune(w.Context(), w.store, keep, false)
+	done, err := backup.Prune(w.Context(), w.store, keep, false)
 	w.must(err)
 	return done
 }
 
-func (w *world) list() []Entry {
+func (w *world) list() []backup.Entry {
 	w.Helper()
-	c, err := OpenCatalog(w.Context(), w.store)
+	c, err := backup.OpenCatalog(w.Context(), w.store)
 	w.must(err)
 	return c.Entries()
 }
 
-func (w *world) find(at time.Time) (*Past, error) {
-	return FindPast(w.Context(), w.store, &Manifest{ClusterID: "c"}, at)
+func (w *world) find(at time.Time) (*backup.Past, error) {
+	return backup.FindPast(w.Context(), w.store, &backup.Manifest{ClusterID: "c"}, at)
 }
 
 // restores checks that a time is restored correctly with the given keys.
-func (w *world) restores(at time.Time, keys Keys) {
+func (w *world) restores(at time.Time, keys backup.Keys) {
 	w.Helper()
 	p, err := w.find(at)
 	w.must(err)
 	w.yields(p, at, keys)
 }
 
-func (w *world) yields(p *Past, at time.Time, keys Keys) {
+func (w *world) yields(p *backup.Past, at time.Time, keys backup.Keys) {
 	w.Helper()
 	got := newMemory(1)
-	_, err := Restore(w.Context(), p, w.store, keys, got, RestoreOptions{})
+	_, err := restores.Restore(w.Context(), p, w.store, keys, got, restores.RestoreOptions{})
 	w.must(err)
 	same(w.T, got, &memory{records: w.cluster.state(at)})
 }

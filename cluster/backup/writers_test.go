@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"context"
@@ -22,6 +22,10 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -31,7 +35,7 @@ type crew struct {
 	*testing.T
 	*spread
 	storage *directories
-	options Options
+	options writing.Options
 	members []*member
 	serving sync.WaitGroup
 	traffic atomic.Int64 // bytes between the coordinator and the workers
@@ -40,22 +44,22 @@ type crew struct {
 // member is a node of a crew. Its fields are set before a backup.
 type member struct {
 	*crew
-	worker *Worker
-	sees   Storage                                    // in place of the crew's storage
+	worker *writing.Worker
+	sees   locations.Storage                          // in place of the crew's storage
 	before func(ctx context.Context, op string) error // is called with the verb and the name of each operation
 	mute   bool                                       // its messages are lost
 	delay  time.Duration                              // of the answers to it
 	pause  time.Duration                              // for clients, after each page
 	puts   atomic.Int64
-	read   Reader
+	read   writing.Reader
 }
 
 // withCrew has two shards per node, each of which is two ranges. An indexed crew has 32 slots with keys.
 func withCrew(t *testing.T, nodes int, indexed bool, test func(*crew)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &crew{T: t, spread: newSpread(nodes, 2*nodes, 2*rangeBytes), storage: &directories{all: make(map[string]map[string]storedObject)}}
+		c := &crew{T: t, spread: newSpread(nodes, 2*nodes, 2*writing.RangeBytes), storage: &directories{all: make(map[string]map[string]storedObject)}}
 		defer c.serving.Wait()
-		c.options = Options{packBytes: 4 << 10, Writers: &Writers{
+		c.options = writing.Options{PackBytes: 4 << 10, Writers: &writing.Writers{
 			Connect: func(_ context.Context, node string) (peerv1.BackupTasksClient, error) {
 				i, err := strconv.Atoi(node)
 				return c.members[i], err
@@ -63,7 +67,7 @@ func withCrew(t *testing.T, nodes int, indexed bool, test func(*crew)) {
 			Lease: func() (time.Duration, error) { return 15 * time.Second, nil },
 		}}
 		if indexed {
-			c.options.packBytes, c.options.flatBytes = 1, 10
+			c.options.PackBytes, c.options.FlatBytes = 1, 10
 			c.fillSlots(4)
 		}
 		for range nodes {
@@ -73,7 +77,7 @@ func withCrew(t *testing.T, nodes int, indexed bool, test func(*crew)) {
 			read := func(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {
 				return m.read(ctx, cut, of, after)
 			}
-			m.worker = NewWorker(WorkerOptions{Open: m.open, Read: read, Rest: rest, Clock: clock.NewVirtual()})
+			m.worker = writing.NewWorker(writing.WorkerOptions{Open: m.open, Read: read, Rest: rest, Clock: clock.NewVirtual()})
 			c.members = append(c.members, m)
 		}
 		test(c)
@@ -88,11 +92,11 @@ func (c *crew) fillSlots(keysPerSlot int) {
 }
 
 // backUp creates a backup, and compares it with the cluster.
-func (c *crew) backUp(to Storage, keys ...age.Identity) *Created {
+func (c *crew) backUp(to locations.Storage, keys ...age.Identity) *writing.Created {
 	c.Helper()
 	made := c.create(c.T, to, c.options)
 	got := newMemory(1)
-	if _, err := Restore(c.Context(), &Past{Manifest: made.Manifest}, c.storage, keys, got, RestoreOptions{}); err != nil {
+	if _, err := restores.Restore(c.Context(), &backup.Past{Manifest: made.Manifest}, c.storage, keys, got, restores.RestoreOptions{}); err != nil {
 		c.Fatal(err)
 	}
 	same(c.T, got, c.memory)
@@ -101,12 +105,12 @@ func (c *crew) backUp(to Storage, keys ...age.Identity) *Created {
 
 func (c *crew) wantNoBackup(err error) {
 	c.Helper()
-	if ids, _ := IDs(c.Context(), c.storage); err == nil || len(ids) > 0 {
+	if ids, _ := backup.IDs(c.Context(), c.storage); err == nil || len(ids) > 0 {
 		c.Fatalf("got %v and the backups %v, want a failure", err, ids)
 	}
 }
 
-func (m *member) open(_ context.Context, _ *peerv1.BackupTask, permit func(context.Context) error) (Storage, error) {
+func (m *member) open(_ context.Context, _ *peerv1.BackupTask, permit func(context.Context) error) (locations.Storage, error) {
 	return watched{m.sees, func(ctx context.Context, op string) error {
 		if err := permit(ctx); err != nil {
 			return err
@@ -123,7 +127,7 @@ func (m *member) open(_ context.Context, _ *peerv1.BackupTask, permit func(conte
 
 // watched announces the writes, deletes and listings of a storage.
 type watched struct {
-	Storage
+	locations.Storage
 	before func(ctx context.Context, op string) error
 }
 
@@ -141,7 +145,7 @@ func (w watched) Delete(ctx context.Context, name string) error {
 	return w.Storage.Delete(ctx, name)
 }
 
-func (w watched) List(ctx context.Context, prefix string) ([]Object, error) {
+func (w watched) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	if err := w.before(ctx, "list "+prefix); err != nil {
 		return nil, err
 	}
@@ -235,7 +239,7 @@ func TestWritersStoreWhatOneProcessWould(t *testing.T) {
 		c.options.Writers = nil
 		c.version++ // so that every shard is read
 		second := c.backUp(c.storage)
-		if first.Written == 0 || second.Written != 0 || !slices.Equal(first.packs(), second.packs()) {
+		if first.Written == 0 || second.Written != 0 || !slices.Equal(first.Packs(), second.Packs()) {
 			c.Errorf("the writers stored %d bytes, and one process %d more", first.Written, second.Written)
 		}
 	})
@@ -246,8 +250,8 @@ func TestWritersEncryptResumeAndReuse(t *testing.T) {
 		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 		key, _ := age.GenerateX25519Identity()
 		c.options.ToKey, c.options.Scheduled = key.Recipient().String(), true
-		_, err := Create(c.Context(), c, watched{c.storage, func(_ context.Context, op string) error {
-			if strings.HasPrefix(op, "put "+manifestPrefix) {
+		_, err := writing.Create(c.Context(), c, watched{c.storage, func(_ context.Context, op string) error {
+			if strings.HasPrefix(op, "put "+locations.ManifestPrefix) {
 				return errors.New("interrupted")
 			}
 			return nil
@@ -255,15 +259,15 @@ func TestWritersEncryptResumeAndReuse(t *testing.T) {
 		c.wantNoBackup(err)
 
 		coordinator := watched{c.storage, func(_ context.Context, op string) error {
-			if strings.Contains(op, packPrefix) && op != "list "+packPrefix {
+			if strings.Contains(op, locations.PackPrefix) && op != "list "+locations.PackPrefix {
 				c.Errorf("the coordinator does the work of the nodes: %s", op)
 			}
 			return nil
 		}}
 		resumed := c.backUp(coordinator, key)
 		var indexBytes int64
-		for _, p := range resumed.packs() {
-			if p.isIndex() {
+		for _, p := range resumed.Packs() {
+			if p.IsIndex() {
 				indexBytes += p.Bytes
 			}
 		}
@@ -273,7 +277,7 @@ func TestWritersEncryptResumeAndReuse(t *testing.T) {
 		}
 		for _, objects := range c.storage.all {
 			for name, o := range objects {
-				if strings.Contains(name, receiptsOf(resumed.ClusterID, resumed.ToKey)) {
+				if strings.Contains(name, backup.ReceiptsOf(resumed.ClusterID, resumed.ToKey)) {
 					c.Errorf("the receipt %s is left", name)
 				} else if strings.HasPrefix(string(o.data), "\x28\xb5\x2f\xfd") {
 					c.Errorf("%s is not encrypted", name)
@@ -296,7 +300,7 @@ func TestOtherNodesTakeThePartOfOneThatFails(t *testing.T) {
 		c.members[0].before = broken
 		c.members[1].mute = true
 		c.backUp(watched{c.storage, func(_ context.Context, op string) error {
-			if strings.HasPrefix(op, "put ") && strings.Contains(op, packPrefix) {
+			if strings.HasPrefix(op, "put ") && strings.Contains(op, locations.PackPrefix) {
 				c.Errorf("the coordinator writes although two nodes can: %s", op)
 			}
 			return nil
@@ -326,9 +330,9 @@ func TestOnlyTheNodeThatHasLostItsSnapshotIsBlamed(t *testing.T) {
 				blamed.Add(1)
 			}
 		}
-		_, err := Create(c.Context(), c, c.storage, c.options)
+		_, err := writing.Create(c.Context(), c, c.storage, c.options)
 		c.wantNoBackup(err)
-		if cuts := int32(1 + c.nodes + spareCuts); blamed.Load() != cuts || !errors.Is(err, kverr.Unavailable) || !strings.Contains(err.Error(), "snapshot of the node at") {
+		if cuts := int32(1 + c.nodes + writing.SpareCuts); blamed.Load() != cuts || !errors.Is(err, kverr.Unavailable) || !strings.Contains(err.Error(), "snapshot of the node at") {
 			c.Errorf("%d nodes were blamed, want one for each cut, and the error is %v", blamed.Load(), err)
 		}
 	})
@@ -336,7 +340,7 @@ func TestOnlyTheNodeThatHasLostItsSnapshotIsBlamed(t *testing.T) {
 
 func TestWritersTakeBackTheTasksThatWaitForTheCoordinator(t *testing.T) {
 	withCrew(t, 12, false, func(c *crew) {
-		c.options.packBytes = packBytes // one pack for each range
+		c.options.PackBytes = backup.PackBytes // one pack for each range
 		recovered := time.Now().Add(10 * time.Second)
 		for _, m := range c.members {
 			m.before = func(context.Context, string) error {
@@ -348,14 +352,14 @@ func TestWritersTakeBackTheTasksThatWaitForTheCoordinator(t *testing.T) {
 		}
 		var ranges atomic.Int32
 		c.backUp(watched{c.storage, func(ctx context.Context, op string) error {
-			if !strings.HasPrefix(op, "put "+packPrefix) {
+			if !strings.HasPrefix(op, "put "+locations.PackPrefix) {
 				return nil
 			}
 			ranges.Add(1)
-			return clock.Sleep(ctx, 3*minAvoided)
+			return clock.Sleep(ctx, 3*writing.MinAvoided)
 		}})
-		if ranges.Load() != fewestRanges {
-			c.Errorf("the coordinator has written %d ranges after a short outage, want %d", ranges.Load(), fewestRanges)
+		if ranges.Load() != writing.FewestRanges {
+			c.Errorf("the coordinator has written %d ranges after a short outage, want %d", ranges.Load(), writing.FewestRanges)
 		}
 	})
 }
@@ -369,10 +373,10 @@ func TestWritersWhoseReadsHangAreGivenUp(t *testing.T) {
 			<-released
 			return nil, kverr.Closed
 		}
-		for range fewestRanges {
+		for range writing.FewestRanges {
 			c.version++
 			ctx, cancel := context.WithTimeout(c.Context(), 5*time.Minute)
-			_, err := Create(ctx, c, c.storage, c.options)
+			_, err := writing.Create(ctx, c, c.storage, c.options)
 			cancel()
 			if err != nil {
 				c.Fatal(err)
@@ -383,9 +387,9 @@ func TestWritersWhoseReadsHangAreGivenUp(t *testing.T) {
 
 func TestASlowLocationOnlyDelaysAWriter(t *testing.T) {
 	withCrew(t, 2, false, func(c *crew) {
-		c.options.packBytes = packBytes
+		c.options.PackBytes = backup.PackBytes
 		c.options.Note = c.Errorf
-		c.members[0].before = func(ctx context.Context, _ string) error { return clock.Sleep(ctx, 3*writerSilence) }
+		c.members[0].before = func(ctx context.Context, _ string) error { return clock.Sleep(ctx, 3*writing.WriterSilence) }
 		c.backUp(c.storage)
 	})
 }
@@ -402,7 +406,7 @@ func TestALowDiskEndsTheBackupWithItsOwnError(t *testing.T) {
 			}
 			return kverr.Unavailable // the node has released the snapshot
 		}
-		if _, err := Create(c.Context(), c, c.storage, c.options); !errors.Is(err, kverr.NoSpace) {
+		if _, err := writing.Create(c.Context(), c, c.storage, c.options); !errors.Is(err, kverr.NoSpace) {
 			c.Errorf("got %v, want the lack of space", err)
 		}
 	})
@@ -419,15 +423,15 @@ func TestBS11_NoManifestNamesAPackThatWentElsewhere(t *testing.T) {
 
 func TestBS11_ACoordinatorThatMissesItsOwnPacksFails(t *testing.T) {
 	inBothFormats(t, 2, func(c *crew) {
-		losing := writing{c.storage, func(name string, data []byte) error {
-			if strings.HasPrefix(name, packPrefix) {
+		losing := watchedPuts{c.storage, func(name string, data []byte) error {
+			if strings.HasPrefix(name, locations.PackPrefix) {
 				return nil
 			}
 			return c.storage.Put(c.Context(), name, data)
 		}}
 		c.members[0].sees, c.members[1].sees = losing, losing
-		_, err := Create(c.Context(), c, losing, c.options)
-		if c.wantNoBackup(err); !isDamage(err) {
+		_, err := writing.Create(c.Context(), c, losing, c.options)
+		if c.wantNoBackup(err); !locations.IsDamage(err) {
 			c.Errorf("got %v, want the missing packs", err)
 		}
 	})
@@ -436,9 +440,9 @@ func TestBS11_ACoordinatorThatMissesItsOwnPacksFails(t *testing.T) {
 func TestBS11_NoManifestNamesAPackThatASlotHasLost(t *testing.T) {
 	withCrew(t, 3, true, func(c *crew) {
 		var once sync.Once
-		c.members[1].sees = writing{c.storage, func(name string, data []byte) error {
+		c.members[1].sees = watchedPuts{c.storage, func(name string, data []byte) error {
 			lost := false
-			if strings.HasPrefix(name, slotPrefix) {
+			if strings.HasPrefix(name, backup.SlotPrefix) {
 				once.Do(func() { lost = true })
 			}
 			if lost {
@@ -470,7 +474,7 @@ func TestBS1_AWriterStartsNothingAfterTheLease(t *testing.T) {
 			}
 			return nil
 		}
-		_, err := Create(c.Context(), c, c.storage, c.options)
+		_, err := writing.Create(c.Context(), c, c.storage, c.options)
 		if c.wantNoBackup(err); m.puts.Load() == 0 {
 			c.Error("the writer never started")
 		}
@@ -485,9 +489,9 @@ func TestBS2_AWriterThatWasGivenUpUsesNoNameOfTheBackup(t *testing.T) {
 			pending.Store(strings.TrimPrefix(op, "put "), true)
 			return kverr.Unavailable
 		}
-		for _, p := range c.backUp(c.storage).packs() {
-			if _, found := pending.Load(p.name()); found {
-				c.Errorf("the backup uses %s", p.name())
+		for _, p := range c.backUp(c.storage).Packs() {
+			if _, found := pending.Load(p.Name()); found {
+				c.Errorf("the backup uses %s", p.Name())
 			}
 		}
 	})
@@ -497,7 +501,7 @@ func TestTheRateLimitsAllWritersTogetherOrEach(t *testing.T) {
 	const nodes, perSecond = 4, 20 << 10
 	for _, perNode := range []bool{false, true} {
 		withCrew(t, nodes, false, func(c *crew) {
-			c.shards, c.shardBytes, c.options.packBytes = nodes, 0, packBytes
+			c.shards, c.shardBytes, c.options.PackBytes = nodes, 0, backup.PackBytes
 			clear(c.records)
 			for rng := rand.New(rand.NewPCG(1, 2)); len(c.records) < 4000; {
 				_ = c.Put(c.Context(), fmt.Sprint(rng.Uint64()), make([]byte, 400), 0) // it never fails
@@ -534,7 +538,7 @@ func TestWritersDoNotYieldLongerForATaskThatHasWaited(t *testing.T) {
 	const allowed = time.Hour
 	for name, failAfter := range map[string]time.Duration{"for room": 0, "for another node": allowed / 2} {
 		withCrew(t, 6, false, func(c *crew) {
-			c.options.packBytes, c.options.Writers.YieldFor = packBytes, allowed
+			c.options.PackBytes, c.options.Writers.YieldFor = backup.PackBytes, allowed
 			c.members[0].pause = 24 * time.Hour
 			for _, m := range c.members[1:] {
 				m.before = func(ctx context.Context, _ string) error {
@@ -577,16 +581,16 @@ func TestOnlyOldMarkersOfOtherBackupsAreDeleted(t *testing.T) {
 	withCrew(t, 1, false, func(c *crew) {
 		random := rand.NewChaCha8([32]byte{})
 		var markers []string
-		for _, wait := range []time.Duration{orphanAge, time.Hour, 0} {
-			marker, err := MarkForWriters(c.Context(), c.storage, random)
+		for _, wait := range []time.Duration{backup.OrphanAge, time.Hour, 0} {
+			marker, err := writing.MarkForWriters(c.Context(), c.storage, random)
 			if err != nil {
 				c.Fatal(err)
 			}
 			markers = append(markers, marker)
 			time.Sleep(wait)
 		}
-		UnmarkForWriters(c.Context(), c.storage, markers[2])
-		if left, _ := c.storage.List(c.Context(), writerMarkerPrefix); len(left) != 1 || left[0].Name != markers[1] {
+		writing.UnmarkForWriters(c.Context(), c.storage, markers[2])
+		if left, _ := c.storage.List(c.Context(), writing.WriterMarkerPrefix); len(left) != 1 || left[0].Name != markers[1] {
 			c.Errorf("%v are left of %v", left, markers)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -38,7 +39,7 @@ type Job struct {
 	Cluster   Cluster
 	Restoring string // the cluster's restore mark for this backup
 	Backup    *backup.Manifest
-	From      backup.Storage
+	From      locations.Storage
 	Keys      backup.Keys
 	// Slots selects the shards that have any of them; zero selects all.
 	Slots shardmap.Arc

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -26,11 +26,11 @@ type counts struct {
 }
 
 // All returns the counts of the job's slots, or false if the run has not sent all their records.
-func (t *Tally) All(slots shardmap.Arc) (backup.Restored, bool) {
+func (t *Tally) All(slots shardmap.Arc) (restores.Restored, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.total
-	return backup.Restored{Records: c.records, Expiring: c.expiring, Due: c.due}, c.slots == slots.Len() && c.skipped == 0
+	return restores.Restored{Records: c.records, Expiring: c.expiring, Due: c.due}, c.slots == slots.Len() && c.skipped == 0
 }
 
 // add takes the counts of the attempt that has completed a shard.

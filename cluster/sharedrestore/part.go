@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/restoring"
 	"github.com/ringfort/ringfort/shardmap"
@@ -21,7 +21,7 @@ func Divide(parts int, shards []shardmap.Arc) (ends []uint32) {
 		if len(shards) >= parts {
 			ends = append(ends, uint32(shards[i*len(shards)/parts-1].To))
 		} else {
-			ends = append(ends, uint32(backup.PartEnd(i, parts)))
+			ends = append(ends, uint32(restores.PartEnd(i, parts)))
 		}
 	}
 	return ends
@@ -57,7 +57,7 @@ func fenced(fence uint64) []client.Option {
 }
 
 // Pace turns the rate and the share of a whole restore into those of this part.
-func (p *Part) Pace(o *backup.RestoreOptions) {
+func (p *Part) Pace(o *restores.RestoreOptions) {
 	if o.Rate > 0 {
 		o.Rate = max(1, o.Rate/int64(p.Of))
 	}

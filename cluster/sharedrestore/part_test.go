@@ -6,13 +6,13 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestPartsCoverAllSlots(t *testing.T) {
 	shards := []shardmap.Arc{{To: 100}, {From: 100, To: 5000}, {From: 5000, To: shardmap.Slots}}
-	for parts := 1; parts <= backup.MaxParts; parts++ {
+	for parts := 1; parts <= restores.MaxParts; parts++ {
 		ends := Divide(parts, shards)
 		if len(slices.Compact(ends)) != parts || !slices.IsSorted(ends) || ends[0] == 0 || ends[parts-1] != shardmap.Slots {
 			t.Errorf("%d parts end at %v", parts, ends)
@@ -27,7 +27,7 @@ func TestAllPartsTogetherYieldLikeOneProcess(t *testing.T) {
 	for _, whole := range []float64{0.1, 0.9, 1} {
 		part := &Part{Of: 8, held: new(atomic.Uint32)}
 		part.held.Store(3)
-		o := backup.RestoreOptions{Share: func() float64 { return whole }}
+		o := restores.RestoreOptions{Share: func() float64 { return whole }}
 		part.Pace(&o)
 		if allPause := math.Pow(1-o.Share(), 3); math.Abs(allPause-(1-whole)) > 1e-9 || o.Rate != 0 {
 			t.Errorf("with a share of %v, three processes pause together for %v of the time, at the rate %d", whole, allPause, o.Rate)

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/restoring"
@@ -41,7 +41,7 @@ type Participant struct {
 	Name string
 	// Restore writes a part, with a client that has its Fence. Like Finish, it gets a context with which the
 	// cluster refuses changes to users and settings once the step has been taken over.
-	Restore func(context.Context, *Part) (backup.Restored, error)
+	Restore func(context.Context, *Part) (restores.Restored, error)
 	// Count returns the number of keys in some slots. It is called concurrently.
 	Count func(context.Context, shardmap.Arc) (uint64, error)
 	// Finish does what follows the keys. Another process may repeat it. Its result goes to all processes.
@@ -52,9 +52,9 @@ type Participant struct {
 
 // Result describes a complete restore.
 type Result struct {
-	backup.Restored        // by all processes
-	Finished        []byte // from Participant.Finish
-	Finisher        string // the Name of the process that returned it
+	restores.Restored        // by all processes
+	Finished          []byte // from Participant.Finish
+	Finisher          string // the Name of the process that returned it
 }
 
 // Run takes steps of a restore until it is complete. It succeeds only then.
@@ -225,7 +225,7 @@ func slotsOf(step *adminv1.RestoreStep) shardmap.Arc {
 	return shardmap.Arc{From: shardmap.Slot(step.GetFromSlot()), To: shardmap.Slot(step.GetToSlot())}
 }
 
-func restoredBy(step *adminv1.RestoreStep) (done backup.Restored, _ error) {
+func restoredBy(step *adminv1.RestoreStep) (done restores.Restored, _ error) {
 	if err := json.Unmarshal(step.GetResult(), &done); err != nil {
 		return done, kverr.New(kverr.Format, "the result of %s for slots %s: %w", step.GetHolder(), slotsOf(step), err)
 	}

@@ -11,6 +11,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
@@ -46,7 +48,7 @@ func (r *runner) backUp(ctx context.Context) {
 		} else if _, err := r.create(ctx, r.options(), false); errors.Is(err, errOvertaken) {
 			r.awaitOtherBackup(ctx)
 		} else if err != nil {
-			unreachable := errors.Is(err, kverr.Unavailable) && !errors.Is(err, backup.ErrStoreFails)
+			unreachable := errors.Is(err, kverr.Unavailable) && !errors.Is(err, locations.ErrStoreFails)
 			if !unreachable && !errors.Is(err, errNoMarker) && !errors.Is(err, errNoResponse) {
 				wake.Up(r.pruning) // the location may be full, which every store reports differently
 			}
@@ -74,12 +76,12 @@ func (r *runner) since(unixMicros int64) time.Duration {
 }
 
 // Create implements backup.Schedule. The recording waits for this backup, so it is urgent.
-func (r *runner) Create(ctx context.Context, o backup.Options) (*backup.Created, error) {
+func (r *runner) Create(ctx context.Context, o writing.Options) (*writing.Created, error) {
 	return r.create(ctx, o, true)
 }
 
 // create runs one backup at a time. An urgent one does not yield to clients, and interrupts one that does.
-func (r *runner) create(ctx context.Context, o backup.Options, urgent bool) (*backup.Created, error) {
+func (r *runner) create(ctx context.Context, o writing.Options, urgent bool) (*writing.Created, error) {
 	if err := r.takeTurn(ctx, urgent); err != nil {
 		return nil, err
 	}
@@ -150,7 +152,7 @@ func (r *runner) usesWriters() bool {
 }
 
 // attempt creates a backup and records the result.
-func (r *runner) attempt(ctx context.Context, o backup.Options, yield time.Duration) (made *backup.Created, err error) {
+func (r *runner) attempt(ctx context.Context, o writing.Options, yield time.Duration) (made *writing.Created, err error) {
 	defer func() {
 		if r.conclude(ctx, taskBackup, err); errors.Is(err, kverr.Unavailable) {
 			r.unavailable.Add(1)
@@ -178,14 +180,14 @@ func (r *runner) attempt(ctx context.Context, o backup.Options, yield time.Durat
 }
 
 // createWithWriters has the nodes write their own parts, if they can.
-func (r *runner) createWithWriters(ctx context.Context, to backup.Storage, o backup.Options, yield time.Duration) (*backup.Created, error) {
+func (r *runner) createWithWriters(ctx context.Context, to locations.Storage, o writing.Options, yield time.Duration) (*writing.Created, error) {
 	if r.usesWriters() {
-		marker, err := backup.MarkForWriters(ctx, to, r.o.Random)
+		marker, err := writing.MarkForWriters(ctx, to, r.o.Random)
 		if err != nil {
 			return nil, err
 		}
 		defer r.dismissWriters(ctx, to, marker)
-		o.Writers = &backup.Writers{
+		o.Writers = &writing.Writers{
 			Location: r.entry.GetSchedule().GetLocation(), Marker: marker, Connect: r.connectToWriter, Lease: r.leaseLeft, YieldFor: yield,
 		}
 	}
@@ -193,7 +195,7 @@ func (r *runner) createWithWriters(ctx context.Context, to backup.Storage, o bac
 		r.aloneLeft--
 		r.warnOfWritingAlone()
 	}
-	made, err := backup.Create(ctx, r.cluster(), to, o)
+	made, err := writing.Create(ctx, r.cluster(), to, o)
 	if err == nil && made.Alone {
 		r.aloneLeft = aloneFor
 		r.warnOfWritingAlone()
@@ -207,7 +209,7 @@ func (r *runner) warnOfWritingAlone() {
 }
 
 // dismissWriters deletes their marker, and notes how long one that is cut off may take to notice (BS1).
-func (r *runner) dismissWriters(ctx context.Context, in backup.Storage, marker string) {
+func (r *runner) dismissWriters(ctx context.Context, in locations.Storage, marker string) {
 	unmarkForWriters(ctx, in, marker)
 	if isBucket(r.entry.GetSchedule().GetLocation()) {
 		r.writersUntil = time.Now().Add(backup.WriterRecheck)
@@ -234,7 +236,7 @@ func (r *runner) verifyLast(ctx context.Context, left time.Duration) {
 	if err == nil {
 		err = m.Verify(ctx, to, r.claimReading(m, left), func(int) {})
 	}
-	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged || errors.Is(err, fs.ErrNotExist) {
+	if _, damaged := errors.AsType[*locations.DamagedError](err); damaged || errors.Is(err, fs.ErrNotExist) {
 		r.update(func(p *adminv1.BackupProgress) { p.Last = nil })
 	}
 	if err != nil {
@@ -246,7 +248,7 @@ func (r *runner) verifyLast(ctx context.Context, left time.Duration) {
 // so this is for the days without one. A large backup is too much for one node, and waits for the next.
 func (r *runner) claimReading(m *backup.Manifest, left time.Duration) bool {
 	checked := max(m.Checked.UnixMicro(), r.readUs)
-	if m.Large() || left < backup.TrustedFor || r.since(checked) < backup.TrustedFor {
+	if m.Large() || left < writing.TrustedFor || r.since(checked) < writing.TrustedFor {
 		return false
 	}
 	r.readUs = r.now().UnixMicro()

@@ -12,7 +12,9 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/wake"
 )
@@ -28,7 +30,7 @@ func (r *runner) recordChanges(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := r.follow(ctx)
 		r.conclude(ctx, taskChanges, err)
-		if _, conflict := errors.AsType[*backup.KeyConflictError](err); conflict {
+		if _, conflict := errors.AsType[*writing.KeyConflictError](err); conflict {
 			// Recording resumes once the newest backup has this node's key, as the next one would anyway.
 			_, _ = r.Create(ctx, r.options()) // it records its own failure
 		}
@@ -52,11 +54,11 @@ func (r *runner) follow(ctx context.Context) error {
 		return err
 	}
 	defer c.Close() // it has written nothing
-	return backup.Follow(ctx, r.cluster(), c, to, backup.FollowOptions{
+	return recording.Follow(ctx, r.cluster(), c, to, recording.FollowOptions{
 		Options: r.options(), ClusterID: m.ClusterID(), Now: r.now, Sync: r.clock.Sync, Schedule: r,
 		Every: r.segmentInterval(), AuditUnit: min(segmentEvery, micros(r.entry.GetSchedule().GetEveryUs())),
 		Site: r.site, Stored: r.noteSite, Flushes: r.flushes,
-		InDirectory: !strings.HasPrefix(r.entry.GetSchedule().GetLocation(), backup.S3Scheme),
+		InDirectory: !strings.HasPrefix(r.entry.GetSchedule().GetLocation(), locations.S3Scheme),
 	})
 }
 

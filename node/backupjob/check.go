@@ -9,6 +9,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/wake"
 )
 
@@ -93,7 +94,7 @@ func (j *Job) checkLocation(ctx context.Context, entry *peerv1.BackupJob, write 
 	return testWriting(ctx, to, entry.GetMarker()+"."+string(j.o.Self))
 }
 
-func testWriting(ctx context.Context, to backup.Storage, name string) error {
+func testWriting(ctx context.Context, to locations.Storage, name string) error {
 	if err := to.Put(ctx, name, []byte("This file tests write access, and can be deleted.\n")); err != nil {
 		return err
 	}
@@ -103,7 +104,7 @@ func testWriting(ctx context.Context, to backup.Storage, name string) error {
 
 // openMarked opens the location of a schedule, provided that it is the one that the other nodes see
 // (BS5) and that this node would encrypt as they do.
-func (j *Job) openMarked(ctx context.Context, entry *peerv1.BackupJob) (backup.Storage, error) {
+func (j *Job) openMarked(ctx context.Context, entry *peerv1.BackupJob) (locations.Storage, error) {
 	if err := j.checkKey(entry); err != nil {
 		return nil, err
 	}
@@ -127,7 +128,7 @@ func (j *Job) checkKey(entry *peerv1.BackupJob) error {
 
 var errNoMarker = errors.New("the location is not shared by all nodes, or was emptied")
 
-func checkMarker(ctx context.Context, in backup.Storage, marker string) error {
+func checkMarker(ctx context.Context, in locations.Storage, marker string) error {
 	_, err := in.Get(ctx, marker)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: its marker %s is missing; "+

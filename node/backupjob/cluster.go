@@ -6,7 +6,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -14,7 +14,7 @@ import (
 
 // cluster has the methods of backup.Cluster other than Cut, over the connections between nodes.
 type cluster struct {
-	backup.Remote
+	writing.Remote
 	j *Job
 }
 
@@ -26,7 +26,7 @@ func (j *Job) cluster() cluster {
 }
 
 func (c cluster) takeCut(ctx context.Context, req *adminv1.CreateCutRequest) (*adminv1.CreateCutResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, backup.CutTimeout)
+	ctx, cancel := context.WithTimeout(ctx, writing.CutTimeout)
 	defer cancel()
 	if err := c.checkLeaders(ctx); err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 // EnvToKey names the variable with the age public keys to encrypt for, separated by commas.
@@ -27,18 +28,18 @@ const (
 // Environment is what a node's operator provides for backups. None of it is stored.
 type Environment struct {
 	// Open returns a location without accessing it. If it is nil, the node cannot run backups.
-	Open func(location string) (backup.Storage, error)
+	Open func(location string) (locations.Storage, error)
 	// ToKey is the value of EnvToKey.
 	ToKey string
 	// KeyFile is the value of EnvKeyFile.
 	KeyFile string
 
-	openSource func(string) (backup.Storage, error) // a promoted cluster uses two locations
+	openSource func(string) (locations.Storage, error) // a promoted cluster uses two locations
 	maxListed  int
 }
 
 // OpenSource returns a location to read, with the private keys that the key file holds now.
-func (e Environment) OpenSource(location string) (from backup.Storage, keys backup.Keys, err error) {
+func (e Environment) OpenSource(location string) (from locations.Storage, keys backup.Keys, err error) {
 	if e.KeyFile != "" {
 		if keys, err = backup.ReadKeys(e.KeyFile); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", EnvKeyFile, err)
@@ -52,7 +53,7 @@ func (e Environment) OpenSource(location string) (from backup.Storage, keys back
 }
 
 // Location returns a location without accessing it.
-func (e Environment) Location(location string) (backup.Storage, error) {
+func (e Environment) Location(location string) (locations.Storage, error) {
 	if e.Open == nil {
 		return nil, errors.New("this node has no access to backup locations")
 	}
@@ -80,10 +81,10 @@ type opener struct {
 
 type openLocation struct {
 	name    string
-	storage backup.Storage
+	storage locations.Storage
 }
 
-func (l *opener) open(name string) (_ backup.Storage, err error) {
+func (l *opener) open(name string) (_ locations.Storage, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	used := openLocation{name: name}
@@ -98,17 +99,17 @@ func (l *opener) open(name string) (_ backup.Storage, err error) {
 	return used.storage, nil
 }
 
-func (l *opener) connect(name string) (backup.Storage, error) {
+func (l *opener) connect(name string) (locations.Storage, error) {
 	switch {
-	case strings.HasPrefix(name, backup.S3Scheme):
-		bucket, err := backup.OpenS3(name, l.getenv, nil)
+	case strings.HasPrefix(name, locations.S3Scheme):
+		bucket, err := locations.OpenS3(name, l.getenv, nil)
 		if err != nil {
 			return nil, fmt.Errorf("in the environment of kvnode: %w", err)
 		}
 		return limited{bucket, l.maxListed}, nil
 	case filepath.IsAbs(name):
 		dir := newDirectory(name, readMountTable)
-		return mounted{guarded{limited{backup.Dir(name), l.maxListed}, dir.guard}, dir}, nil
+		return mounted{guarded{limited{locations.Dir(name), l.maxListed}, dir.guard}, dir}, nil
 	}
 	return nil, errors.New("the path is not absolute on this node's operating system")
 }

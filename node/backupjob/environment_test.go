@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 )
 
@@ -47,7 +47,7 @@ func TestListingsAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []error{nil, nil, backup.ErrTooManyObjects} {
+	for i, want := range []error{nil, nil, locations.ErrTooManyObjects} {
 		if err := to.Put(t.Context(), "packs/"+strings.Repeat("a", i+1), nil); err != nil {
 			t.Fatal(err)
 		}

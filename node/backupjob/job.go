@@ -15,6 +15,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/wake"
@@ -71,7 +72,7 @@ type Options struct {
 type Job struct {
 	o       Options
 	clock   *backup.Clock
-	worker  *backup.Worker
+	worker  *writing.Worker
 	held    atomic.Pointer[peerv1.BackupJob] // the newest entry seen; never modified
 	lost    atomic.Pointer[loss]
 	checked atomic.Pointer[verdict]

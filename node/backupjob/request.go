@@ -13,6 +13,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/platform"
@@ -53,7 +55,7 @@ func (s *requestService) CreateBackup(req *adminv1.CreateBackupRequest, stream a
 	defer s.running.Store(nil)
 	made, err := r.run(stream.Context())
 	switch {
-	case errors.Is(err, backup.ErrKeyNeeded):
+	case errors.Is(err, writing.ErrKeyNeeded):
 		return kverr.New(kverr.Invalid, "%w; set %s on all nodes, or choose another location", err, EnvToKey)
 	case platform.IsNoSpace(err):
 		return kverr.New(kverr.NoSpace, "%w; free up space in %s and retry, which reuses the data already written", err, req.GetLocation())
@@ -94,7 +96,7 @@ type request struct {
 	read   atomic.Int64 // bytes that the caller has not heard of
 }
 
-func (r *request) run(ctx context.Context) (*backup.Created, error) {
+func (r *request) run(ctx context.Context) (*writing.Created, error) {
 	opening, cancel := beforeBackup(ctx, r.req.GetLocation())
 	defer cancel()
 	to, marker, err := r.open(opening)
@@ -114,11 +116,11 @@ func (r *request) run(ctx context.Context) (*backup.Created, error) {
 	finished := make(chan struct{})
 	defer close(finished)
 	reporting.Go(func() { r.keepReporting(finished) })
-	writers := &backup.Writers{
+	writers := &writing.Writers{
 		Location: r.req.GetLocation(), Marker: marker, Connect: r.connectToWriter, YieldFor: requestYield,
 		Lease: func() (time.Duration, error) { return leaseTime, nil },
 	}
-	return backup.Create(ctx, requestedCluster{r.cluster(), r}, to, backup.Options{
+	return writing.Create(ctx, requestedCluster{r.cluster(), r}, to, writing.Options{
 		Writers: writers, Rate: r.req.GetRate(), RatePerNode: r.req.GetRatePerNode(), ToKey: r.o.ToKey, Note: r.note,
 		ClusterKeys: r.storedKeys, Progress: func(bytes int) { r.read.Add(int64(bytes)) },
 	})
@@ -126,7 +128,7 @@ func (r *request) run(ctx context.Context) (*backup.Created, error) {
 
 // open leaves a marker in the location, and returns a storage that needs it. What the schedule knows
 // about the encryption and about its own location also applies to a request.
-func (r *request) open(ctx context.Context) (_ backup.Storage, marker string, _ error) {
+func (r *request) open(ctx context.Context) (_ locations.Storage, marker string, _ error) {
 	entry := r.Held()
 	if err := r.checkKey(entry); err != nil {
 		return nil, "", err
@@ -140,10 +142,10 @@ func (r *request) open(ctx context.Context) (_ backup.Storage, marker string, _ 
 			return nil, "", err
 		}
 	}
-	marker, err = backup.MarkForWriters(ctx, to, r.o.Random)
+	marker, err = writing.MarkForWriters(ctx, to, r.o.Random)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = testWriting(ctx, to, "new-location"); err == nil { // only an object at the top creates a directory
-			marker, err = backup.MarkForWriters(ctx, to, r.o.Random)
+			marker, err = writing.MarkForWriters(ctx, to, r.o.Random)
 		}
 	}
 	return requireMarker(guarded{to, withOperationTimeout}, r.req.GetLocation(), marker), marker, err

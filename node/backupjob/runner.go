@@ -12,7 +12,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/wake"
 )
 
@@ -107,7 +108,7 @@ func (r *runner) leaseLeft() (time.Duration, error) {
 
 // open returns the location, which is usable only as long as the lease lasts (BS1) and the marker
 // is there (BS5).
-func (r *runner) open(ctx context.Context) (backup.Storage, error) {
+func (r *runner) open(ctx context.Context) (locations.Storage, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, errNoResponse)
 	defer cancel()
 	to, err := r.openMarked(ctx, r.entry)
@@ -130,8 +131,8 @@ func withOperationTimeout(ctx context.Context, operation func(context.Context) e
 	return operation(ctx)
 }
 
-func (r *runner) options() backup.Options {
-	return backup.Options{
+func (r *runner) options() writing.Options {
+	return writing.Options{
 		Scheduled: true, Rate: r.entry.GetSchedule().GetRate(), RatePerNode: r.entry.GetSchedule().GetRatePerNode(), ToKey: r.o.ToKey,
 		ClusterKeys: r.storedKeys,
 		Note: func(format string, args ...any) {
@@ -160,7 +161,7 @@ func (r *runner) conclude(ctx context.Context, task string, err error) {
 	case err == nil:
 		r.update(func(p *adminv1.BackupProgress) { delete(p.Failures, task) })
 	case ctx.Err() == nil:
-		if errors.Is(err, backup.ErrKeyNeeded) {
+		if errors.Is(err, writing.ErrKeyNeeded) {
 			err = fmt.Errorf("%w; set %s on all nodes, or choose another location", err, EnvToKey)
 		}
 		r.o.Logger.Warn("a task of the backup schedule has failed and will be retried", "task", task, "error", summary(err))

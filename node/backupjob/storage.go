@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 // guarded passes each operation on a location through a guard. If the guard returns an error, the
 // operation may still be running.
 type guarded struct {
-	inner backup.Storage
+	inner locations.Storage
 	guard func(ctx context.Context, operation func(context.Context) error) error
 }
 
@@ -20,7 +20,7 @@ func (g guarded) Put(ctx context.Context, name string, data []byte) error {
 }
 
 func (g guarded) PutNew(ctx context.Context, name string, data []byte) error {
-	return g.guard(ctx, func(ctx context.Context) error { return backup.PutNew(ctx, g.inner, name, data) })
+	return g.guard(ctx, func(ctx context.Context) error { return locations.PutNew(ctx, g.inner, name, data) })
 }
 
 func (g guarded) Delete(ctx context.Context, name string) error {
@@ -31,19 +31,19 @@ func (g guarded) Get(ctx context.Context, name string) ([]byte, error) {
 	return fetch(ctx, g, g.inner.Get, name)
 }
 
-func (g guarded) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+func (g guarded) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	return fetch(ctx, g, g.inner.List, prefix)
 }
 
-func (g guarded) ListPart(ctx context.Context, prefix string, part backup.Part) ([]backup.Object, error) {
-	return fetch(ctx, g, func(ctx context.Context, prefix string) ([]backup.Object, error) {
-		return backup.ListPart(ctx, g.inner, prefix, part)
+func (g guarded) ListPart(ctx context.Context, prefix string, part locations.Part) ([]locations.Object, error) {
+	return fetch(ctx, g, func(ctx context.Context, prefix string) ([]locations.Object, error) {
+		return locations.ListPart(ctx, g.inner, prefix, part)
 	}, prefix)
 }
 
 func (g guarded) NamesAfter(ctx context.Context, prefix, after string) ([]string, error) {
 	return fetch(ctx, g, func(ctx context.Context, prefix string) ([]string, error) {
-		return backup.NamesAfter(ctx, g.inner, prefix, after)
+		return locations.NamesAfter(ctx, g.inner, prefix, after)
 	}, prefix)
 }
 
@@ -60,11 +60,11 @@ func fetch[T any](ctx context.Context, g guarded, read func(context.Context, str
 }
 
 type lister interface {
-	backup.Storage
-	backup.NameLister
-	backup.PartLister
-	backup.ExclusivePutter
-	ListAtMost(ctx context.Context, prefix string, limit int) ([]backup.Object, error)
+	locations.Storage
+	locations.NameLister
+	locations.PartLister
+	locations.ExclusivePutter
+	ListAtMost(ctx context.Context, prefix string, limit int) ([]locations.Object, error)
 }
 
 // limited fails a listing that would take too much of the node's memory.
@@ -73,19 +73,19 @@ type limited struct {
 	limit int
 }
 
-func (l limited) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+func (l limited) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	objects, err := l.ListAtMost(ctx, prefix, l.limit)
 	return objects, l.explain(prefix, err)
 }
 
-func (l limited) ListPart(ctx context.Context, prefix string, part backup.Part) ([]backup.Object, error) {
+func (l limited) ListPart(ctx context.Context, prefix string, part locations.Part) ([]locations.Object, error) {
 	part.Limit = l.limit
 	objects, err := l.lister.ListPart(ctx, prefix, part)
 	return objects, l.explain(prefix, err)
 }
 
 func (l limited) explain(prefix string, err error) error {
-	if errors.Is(err, backup.ErrTooManyObjects) {
+	if errors.Is(err, locations.ErrTooManyObjects) {
 		err = fmt.Errorf("%s has %w for this node's memory, which allows %d: choose a new location or run kvctl backup prune, "+
 			"and raise --every or lower --keep", prefix, err, l.limit)
 	}

@@ -9,6 +9,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -21,25 +23,25 @@ const taskOperationTimeout = 5 * time.Minute
 
 var errTaskOperationTimeout = fmt.Errorf("the location did not respond within %s", taskOperationTimeout)
 
-func (j *Job) newWorker() *backup.Worker {
+func (j *Job) newWorker() *writing.Worker {
 	pacer := j.o.Budget.NewPacer(bulk.Backup, 1)
 	rest := func(ctx context.Context, worked time.Duration) {
 		if !j.o.Urgent() {
 			pacer.Rest(ctx, worked)
 		}
 	}
-	return backup.NewWorker(backup.WorkerOptions{Open: j.openForTask, Read: j.readForTask, Rest: rest, Clock: j.o.Clock})
+	return writing.NewWorker(writing.WorkerOptions{Open: j.openForTask, Read: j.readForTask, Rest: rest, Clock: j.o.Clock})
 }
 
 // WorkerTotals counts what this node has written for backups.
-func (j *Job) WorkerTotals() backup.WorkerTotals { return j.worker.Totals() }
+func (j *Job) WorkerTotals() writing.WorkerTotals { return j.worker.Totals() }
 
 // TaskService returns the service for the coordinators of backups.
 func (j *Job) TaskService() peerv1.BackupTasksServer { return taskService{worker: j.worker} }
 
 type taskService struct {
 	peerv1.UnimplementedBackupTasksServer
-	worker *backup.Worker
+	worker *writing.Worker
 }
 
 // RunBackupTask implements peerv1.BackupTasksServer.
@@ -49,14 +51,14 @@ func (s taskService) RunBackupTask(stream peerv1.BackupTasks_RunBackupTaskServer
 
 // openForTask returns the location, which is usable only as long as the coordinator's lease lasts (BS1)
 // and the backup's marker is there (BS11).
-func (j *Job) openForTask(ctx context.Context, task *peerv1.BackupTask, permit func(context.Context) error) (backup.Storage, error) {
+func (j *Job) openForTask(ctx context.Context, task *peerv1.BackupTask, permit func(context.Context) error) (locations.Storage, error) {
 	if err := j.checkCluster(task.GetClusterId()); err != nil {
 		return nil, err
 	}
 	if err := backup.CheckScheduleLocation(task.GetLocation()); err != nil {
 		return nil, err
 	}
-	if !backup.IsWriterMarker(task.GetMarker()) {
+	if !writing.IsWriterMarker(task.GetMarker()) {
 		return nil, kverr.New(kverr.Invalid, "%q is not the marker of a backup", task.GetMarker())
 	}
 	to, err := j.o.Location(task.GetLocation())
@@ -80,15 +82,15 @@ func (j *Job) openForTask(ctx context.Context, task *peerv1.BackupTask, permit f
 }
 
 // requireMarker returns a storage that can be changed only while it has a marker.
-func requireMarker(in backup.Storage, location, marker string) backup.Storage {
+func requireMarker(in locations.Storage, location, marker string) locations.Storage {
 	return backup.Marked(in, isBucket(location), markerCheck(in, marker))
 }
 
-func markerCheck(in backup.Storage, marker string) func(context.Context) error {
+func markerCheck(in locations.Storage, marker string) func(context.Context) error {
 	return func(ctx context.Context) error { return checkMarker(ctx, in, marker) }
 }
 
-func isBucket(location string) bool { return strings.HasPrefix(location, backup.S3Scheme) }
+func isBucket(location string) bool { return strings.HasPrefix(location, locations.S3Scheme) }
 
 // readForTask reads this node's own snapshots without a connection.
 func (j *Job) readForTask(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {
@@ -104,8 +106,8 @@ func (j *Job) connectToWriter(ctx context.Context, node string) (peerv1.BackupTa
 }
 
 // unmarkForWriters also runs after an interruption.
-func unmarkForWriters(ctx context.Context, in backup.Storage, marker string) {
+func unmarkForWriters(ctx context.Context, in locations.Storage, marker string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	backup.UnmarkForWriters(ctx, in, marker)
+	writing.UnmarkForWriters(ctx, in, marker)
 }

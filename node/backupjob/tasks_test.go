@@ -13,7 +13,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -32,7 +33,7 @@ func jobAmong(t *testing.T, nodes int) *Job {
 
 // markerOnly is a location that keeps nothing but one marker, and counts the looks at it.
 type markerOnly struct {
-	backup.Storage
+	locations.Storage
 	looks int
 	gone  bool
 }
@@ -51,8 +52,8 @@ func TestBS11_AWriterLooksAtABucketOnceASecond(t *testing.T) {
 	for location, want := range map[string]int{"s3://bucket": 1 + 5, "/backups": 1 + 2*packs} {
 		synctest.Test(t, func(t *testing.T) {
 			j, store := jobAmong(t, 1), &markerOnly{}
-			j.o.Open = func(string) (backup.Storage, error) { return store, nil }
-			marker, _ := backup.MarkForWriters(t.Context(), store, rand.NewChaCha8([32]byte{})) // neither fails
+			j.o.Open = func(string) (locations.Storage, error) { return store, nil }
+			marker, _ := writing.MarkForWriters(t.Context(), store, rand.NewChaCha8([32]byte{})) // neither fails
 			to, err := j.openForTask(t.Context(), &peerv1.BackupTask{Location: location, Marker: marker}, func(context.Context) error { return nil })
 			for i := 0; i < packs && err == nil; i++ {
 				err = to.Put(t.Context(), "packs/pack", nil)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -40,8 +40,8 @@ func (s RestoreService) SaveCheckpoint(ctx context.Context, req *adminv1.SaveChe
 	if err != nil {
 		return nil, err
 	}
-	if req.GetPart() > backup.MaxParts {
-		return nil, kverr.New(kverr.Invalid, "a restore has at most %d parts", backup.MaxParts)
+	if req.GetPart() > restores.MaxParts {
+		return nil, kverr.New(kverr.Invalid, "a restore has at most %d parts", restores.MaxParts)
 	}
 	if size := len(req.GetCheckpoint()); size > maxCheckpointBytes {
 		return nil, kverr.New(kverr.Invalid, "the checkpoint has %d bytes, the limit is %d", size, maxCheckpointBytes)

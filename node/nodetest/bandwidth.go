@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 // frameBytes is how much a connection sends before the other connections of its process get a turn.
@@ -114,13 +114,13 @@ func (p Process) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // Location is Network.Location for this process.
-func (p Process) Location(storage backup.Storage) backup.Storage {
+func (p Process) Location(storage locations.Storage) locations.Storage {
 	return p.network.Location(p.Index, storage)
 }
 
 // Location returns a backup location as a node or a client reaches it. The contents of objects count against
 // the bandwidth of that process. The location itself has no limit, and listings are free.
-func (n *Network) Location(process int, storage backup.Storage) backup.Storage {
+func (n *Network) Location(process int, storage locations.Storage) locations.Storage {
 	if n.bandwidth == 0 {
 		return storage
 	}
@@ -128,7 +128,7 @@ func (n *Network) Location(process int, storage backup.Storage) backup.Storage {
 }
 
 type remoteLocation struct {
-	backup.Storage
+	locations.Storage
 	network *Network
 	through *networkInterface
 }
@@ -153,10 +153,10 @@ func (r remoteLocation) PutNew(ctx context.Context, name string, data []byte) er
 	if !r.network.occupy(ctx.Done(), len(data), &r.through.out) {
 		return ctx.Err()
 	}
-	return backup.PutNew(ctx, r.Storage, name, data)
+	return locations.PutNew(ctx, r.Storage, name, data)
 }
 
 // NamesAfter implements backup.NameLister.
 func (r remoteLocation) NamesAfter(ctx context.Context, prefix, after string) ([]string, error) {
-	return backup.NamesAfter(ctx, r.Storage, prefix, after)
+	return locations.NamesAfter(ctx, r.Storage, prefix, after)
 }

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
 // Bucket is a backup.Storage in memory, whose objects age by the bubble's clock. The zero value is empty.
@@ -42,10 +42,10 @@ func (b *Bucket) Get(_ context.Context, name string) ([]byte, error) {
 }
 
 // List implements backup.Storage.
-func (b *Bucket) List(_ context.Context, prefix string) (found []backup.Object, _ error) {
+func (b *Bucket) List(_ context.Context, prefix string) (found []locations.Object, _ error) {
 	for name, o := range b.objects.Range {
 		if name, o := name.(string), o.(object); strings.HasPrefix(name, prefix) {
-			found = append(found, backup.Object{Name: name, Bytes: int64(len(o.data)), Modified: o.modified})
+			found = append(found, locations.Object{Name: name, Bytes: int64(len(o.data)), Modified: o.modified})
 		}
 	}
 	return found, nil
@@ -60,7 +60,7 @@ func (b *Bucket) Delete(_ context.Context, name string) error {
 // Intercepted is a storage that calls Before ahead of each write, Get and listing of the top directory, and
 // fails if that does.
 type Intercepted struct {
-	backup.Storage
+	locations.Storage
 	Before func(ctx context.Context, name string, put bool) error
 }
 
@@ -85,7 +85,7 @@ func (s Intercepted) PutNew(ctx context.Context, name string, data []byte) error
 	if err := s.Before(ctx, name, true); err != nil {
 		return err
 	}
-	return backup.PutNew(ctx, s.Storage, name, data)
+	return locations.PutNew(ctx, s.Storage, name, data)
 }
 
 // NamesAfter implements backup.NameLister.
@@ -95,5 +95,5 @@ func (s Intercepted) NamesAfter(ctx context.Context, prefix, after string) ([]st
 			return nil, err
 		}
 	}
-	return backup.NamesAfter(ctx, s.Storage, prefix, after)
+	return locations.NamesAfter(ctx, s.Storage, prefix, after)
 }

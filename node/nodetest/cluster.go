@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node/auth"
@@ -117,7 +117,7 @@ func New(tb testing.TB, o Options) *Cluster {
 	c.Network.bandwidth = o.Bandwidth
 	if o.Backups == nil {
 		c.options.Backups = func(index int) backupjob.Environment {
-			return backupjob.Environment{Open: func(string) (backup.Storage, error) { return c.Network.Location(index, &c.Bucket), nil }}
+			return backupjob.Environment{Open: func(string) (locations.Storage, error) { return c.Network.Location(index, &c.Bucket), nil }}
 		}
 	}
 	c.hub = newHub(c.Network)

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -12,7 +12,7 @@ import (
 // BackupsIn returns Options.Backups for nodes whose every location is one directory, which kvctl can read too.
 func BackupsIn(dir string) func(int) backupjob.Environment {
 	return func(int) backupjob.Environment {
-		return backupjob.Environment{Open: func(string) (backup.Storage, error) { return backup.Dir(dir), nil }}
+		return backupjob.Environment{Open: func(string) (locations.Storage, error) { return locations.Dir(dir), nil }}
 	}
 }
 

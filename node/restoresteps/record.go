@@ -5,7 +5,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -32,8 +32,8 @@ type record struct {
 
 // newSteps returns the steps for parts with these ends.
 func newSteps(slots shardmap.Arc, ends []uint32, resumed bool) (steps []*adminv1.RestoreStep, _ error) {
-	if len(ends) > backup.MaxParts {
-		return nil, kverr.New(kverr.Invalid, "a restore can have at most %d parts, not %d", backup.MaxParts, len(ends))
+	if len(ends) > restores.MaxParts {
+		return nil, kverr.New(kverr.Invalid, "a restore can have at most %d parts, not %d", restores.MaxParts, len(ends))
 	}
 	from := uint32(slots.From)
 	for _, to := range ends {

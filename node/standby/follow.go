@@ -10,6 +10,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/backupjob"
@@ -115,18 +117,18 @@ func (t *task) openTail() error {
 	}
 	from, keys, err := t.o.OpenSource(t.Location)
 	if err == nil {
-		t.tail = backup.NewTail(from, keys)
+		t.tail = restores.NewTail(from, keys)
 	}
 	return err
 }
 
-func (t *task) next(ctx context.Context, eager bool) (a *backup.Advance, err error) {
+func (t *task) next(ctx context.Context, eager bool) (a *restores.Advance, err error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	if err = t.openTail(); err == nil {
 		a, err = t.tail.Next(ctx, t.Cursor, t.now(), eager)
 	}
-	if errors.Is(err, backup.ErrKeyMissing) {
+	if errors.Is(err, restores.ErrKeyMissing) {
 		t.tail = nil // the next attempt reads the file again
 		err = fmt.Errorf("%w: add it to the file in %s", err, backupjob.EnvKeyFile)
 	}
@@ -137,7 +139,7 @@ func (t *task) next(ctx context.Context, eager bool) (a *backup.Advance, err err
 }
 
 // advance stores an advance, and then applies it.
-func (t *task) advance(ctx context.Context, a *backup.Advance) error {
+func (t *task) advance(ctx context.Context, a *restores.Advance) error {
 	if a.Access != nil {
 		if err := t.setAccess(ctx, a.Access); err != nil {
 			return err
@@ -162,7 +164,7 @@ func (t *task) applyPending(ctx context.Context) error {
 		return err
 	}
 	round := state.Round{Number: t.PendingRound, Previous: t.Round, Floor: a.To.Newest()}
-	err := t.tail.Changes(ctx, &t.Cursor, a, func(changes []backup.SlotChange) error {
+	err := t.tail.Changes(ctx, &t.Cursor, a, func(changes []restores.SlotChange) error {
 		err := t.shards.replay(ctx, round, shardsAtOnce, func(s *sender) error { return s.addChanges(ctx, changes) })
 		round.Previous, round.Number = round.Number, round.Number+1
 		return err
@@ -184,7 +186,7 @@ func (t *task) applyPending(ctx context.Context) error {
 // base is the backup from which a standby starts.
 type base struct {
 	*backup.Manifest
-	from   backup.Storage
+	from   locations.Storage
 	keys   backup.Keys
 	access *adminv1.AccessTable
 }

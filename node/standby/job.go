@@ -11,7 +11,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
@@ -66,7 +66,7 @@ type Job struct {
 	nextPoll time.Time // belongs to Run
 
 	turn         chan struct{} // guards the fields below
-	tail         *backup.Tail
+	tail         *restores.Tail
 	failingSince time.Time
 	lookedAt     time.Time // when the source was last seen to have no successor
 	probedAt     time.Time

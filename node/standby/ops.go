@@ -8,7 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/slottag"
@@ -27,7 +27,7 @@ func (s *sender) addRecord(ctx context.Context, r *adminv1.CutRecord) error {
 }
 
 // addChanges adds those of a round's changes that are in the sender's slots.
-func (s *sender) addChanges(ctx context.Context, changes []backup.SlotChange) error {
+func (s *sender) addChanges(ctx context.Context, changes []restores.SlotChange) error {
 	changes = changes[sort.Search(len(changes), func(i int) bool { return changes[i].Slot >= s.at.Slot }):]
 	for len(changes) > 0 && changes[0].Slot < s.end {
 		n := 1
@@ -86,7 +86,7 @@ func (s *sender) addPatch(ctx context.Context, key, encoded []byte, expires uint
 
 // renamesOf moves the collections that one version has renamed in a slot. A transaction can swap keys, so
 // each passes through a temporary name.
-func renamesOf(changes []backup.SlotChange) []state.Op {
+func renamesOf(changes []restores.SlotChange) []state.Op {
 	var away, back []state.Op
 	for i, c := range changes {
 		if source, _ := collection.CutRename(c.Value); c.Kind == kvv1.ChangeKind_CHANGE_KIND_COLLECTION && source != nil {

@@ -12,6 +12,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/peers"
@@ -132,7 +133,7 @@ func (t *task) chooseBackup(ctx context.Context) error {
 	if err := cmp.Or(t.checkSource(ctx), t.checkNodes(ctx), m.Verify(ctx, from, false, func(int) {})); err != nil {
 		return err
 	}
-	if t.Cursor, err = backup.NewTail(from, keys).Begin(ctx, m, t.now()); errors.Is(err, backup.ErrNotRecorded) {
+	if t.Cursor, err = restores.NewTail(from, keys).Begin(ctx, m, t.now()); errors.Is(err, restores.ErrNotRecorded) {
 		return fmt.Errorf("%w: %s", err, advice)
 	}
 	return err

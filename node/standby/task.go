@@ -8,7 +8,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -26,13 +26,13 @@ type progress struct {
 	// Cleared is the round in which a reload deletes the earlier data, or 0.
 	Cleared uint64 `json:"cleared,omitempty"`
 	// Round is the one that has led to Cursor, or 0 until the backup is loaded.
-	Round  uint64        `json:"round"`
-	Cursor backup.Cursor `json:"cursor"`
+	Round  uint64          `json:"round"`
+	Cursor restores.Cursor `json:"cursor"`
 	// AdvancedAt is when Cursor.Until last changed, by this cluster's clock.
 	AdvancedAt time.Time `json:"advanced_at"`
 	// Pending may be partly applied. Its rounds have consecutive numbers from PendingRound on.
-	Pending      *backup.Advance `json:"pending,omitempty"`
-	PendingRound uint64          `json:"pending_round,omitempty"`
+	Pending      *restores.Advance `json:"pending,omitempty"`
+	PendingRound uint64            `json:"pending_round,omitempty"`
 
 	Problem   string             `json:"problem,omitempty"`
 	Promotion *adminv1.Promotion `json:"promotion,omitempty"`

@@ -25,19 +25,19 @@ var backups = []Mutant{
 	{
 		Name:  "backup-loses-a-range",
 		Bug:   "A backup lists the packs of only the last range of each shard (BK1).",
-		Edits: []Edit{{File: "cluster/backup/ranges.go", Old: "append(whole.Packs, part.Packs...)", New: "part.Packs"}},
+		Edits: []Edit{{File: "cluster/backup/writing/ranges.go", Old: "append(whole.Packs, part.Packs...)", New: "part.Packs"}},
 		Suite: []string{"backup-ranges"},
 	},
 	{
 		Name:  "backup-reuses-a-corrupt-pack",
 		Bug:   "A backup reuses a pack without reading it, and inherits its corruption (BS12).",
-		Edits: []Edit{{File: "cluster/backup/reuse.go", Old: "state.GetTrusted() && !p.isIndex()", New: "!p.isIndex()"}},
+		Edits: []Edit{{File: "cluster/backup/writing/reuse.go", Old: "state.GetTrusted() && !p.IsIndex()", New: "!p.IsIndex()"}},
 		Suite: []string{"expiry"},
 	},
 	{
 		Name:  "prune-guesses-at-a-lost-index",
 		Bug:   "Prune removes the packs of an index that is only temporarily unreadable (BK2).",
-		Edits: []Edit{{File: "cluster/backup/sweep.go", Old: "if isDamage(err) {\n\t\t\treturn nil", New: "if isDamage(err) {\n\t\t\tcontinue"}},
+		Edits: []Edit{{File: "cluster/backup/sweep.go", Old: "if locations.IsDamage(err) {\n\t\t\treturn nil", New: "if locations.IsDamage(err) {\n\t\t\tcontinue"}},
 		Suite: []string{"backup-ranges"},
 	},
 	{
@@ -55,20 +55,20 @@ var backups = []Mutant{
 	{
 		Name:  "checkpoint-is-trusted",
 		Bug:   "A resumed restore skips keys that were deleted or lost after its checkpoint.",
-		Edits: []Edit{{File: "cluster/backup/stream.go", Old: "digest == saved.Digest", New: "digest == saved.Digest || found"}},
+		Edits: []Edit{{File: "cluster/backup/restores/stream.go", Old: "digest == saved.Digest", New: "digest == saved.Digest || found"}},
 		Suite: []string{"checkpoints"},
 	},
 	{
 		Name:  "checkpoint-before-the-writes",
 		Bug:   "A block enters the checkpoint while some of its keys are still in flight.",
-		Edits: []Edit{{File: "cluster/backup/round.go", Old: "b.pending.Add(-1) == 0", New: "b.pending.Add(-1) >= 0"}},
+		Edits: []Edit{{File: "cluster/backup/restores/round.go", Old: "b.pending.Add(-1) == 0", New: "b.pending.Add(-1) >= 0"}},
 		Suite: []string{"checkpoints"},
 	},
 	{
 		Name: "restore-ignores-a-delete",
 		Bug:  "The last pages of a collection pass for all of it after a client has deleted the first (BK3).",
 		Edits: []Edit{{
-			File: "cluster/backup/target.go",
+			File: "cluster/backup/restores/target.go",
 			Old:  "!page.Replace || t.IfAbsent",
 			New:  "t.IfAbsent",
 		}},
@@ -78,7 +78,7 @@ var backups = []Mutant{
 		Name: "restore-exposes-half-a-collection",
 		Bug:  "An interrupted restore leaves a part of a collection that passes for the whole (BK3).",
 		Edits: []Edit{{
-			File: "cluster/backup/collections.go",
+			File: "cluster/backup/restores/collections.go",
 			Old:  "patch.Incomplete || !last",
 			New:  "patch.Incomplete && last",
 		}},
@@ -127,7 +127,7 @@ var backups = []Mutant{
 	{
 		Name:  "segment-gap-ignored",
 		Bug:   "Changes are applied across a gap.",
-		Edits: []Edit{{File: "cluster/backup/history.go", Old: "!positionOf(s.From).within(q.at) || ", New: ""}},
+		Edits: []Edit{{File: "cluster/backup/history.go", Old: "!PositionOf(s.From).Within(q.At) || ", New: ""}},
 		Suite: []string{"backup-model"},
 	},
 	{
@@ -145,7 +145,7 @@ var backups = []Mutant{
 	{
 		Name:  "encryption-not-inherited",
 		Bug:   "A backup without a key flag is unencrypted after encrypted ones.",
-		Edits: []Edit{{File: "cluster/backup/keyring.go", Old: "\t\to.ToKey = p.newest.ToKey\n", New: ""}},
+		Edits: []Edit{{File: "cluster/backup/writing/keyring.go", Old: "\t\to.ToKey = p.Newest.ToKey\n", New: ""}},
 		Suite: []string{"backup-model"},
 	},
 	{
@@ -164,7 +164,7 @@ var backups = []Mutant{
 		Name: "restore-ignores-slots",
 		Bug:  "Restoring the slots of one shard overwrites newer keys of its neighbours.",
 		Edits: []Edit{{
-			File: "cluster/backup/restore.go",
+			File: "cluster/backup/restores/restore.go",
 			Old:  " && s.Slots.Contains(shardmap.SlotOf(key))",
 			New:  "",
 		}},
@@ -174,7 +174,7 @@ var backups = []Mutant{
 		Name: "restore-divides-transactions",
 		Bug:  "A point-in-time restore cuts by version alone, so it has the debit without the credit.",
 		Edits: []Edit{{
-			File: "cluster/backup/restore.go",
+			File: "cluster/backup/restores/restore.go",
 			Old:  "v > r.limits[slot]",
 			New:  "v > p.limit(uint32(slot))",
 		}},
@@ -189,7 +189,7 @@ var backups = []Mutant{
 	{
 		Name:  "pack-names-return",
 		Bug:   "A late delete removes a pack that a new backup has written again (BS2).",
-		Edits: []Edit{{File: "cluster/backup/pack.go", Old: "nil), p.salt)", New: "nil), \"\")"}},
+		Edits: []Edit{{File: "cluster/backup/pack.go", Old: "nil), p.Salt)", New: "nil), \"\")"}},
 		Suite: []string{"expiry"},
 	},
 	{
@@ -201,7 +201,7 @@ var backups = []Mutant{
 	{
 		Name:  "pruning-ignores-new-backups",
 		Bug:   "A pack is removed although a backup that has just finished reuses it (BS2).",
-		Edits: []Edit{{File: "cluster/backup/sweep.go", Old: "except(ids, s.known)", New: "except(ids, ids)"}},
+		Edits: []Edit{{File: "cluster/backup/sweep.go", Old: "Except(ids, s.known)", New: "Except(ids, ids)"}},
 		Suite: []string{"expiry"},
 	},
 	{
@@ -213,19 +213,19 @@ var backups = []Mutant{
 	{
 		Name:  "coordinator-trusts-writers",
 		Bug:   "A manifest names packs that a node wrote to another place (BS11).",
-		Edits: []Edit{{File: "cluster/backup/create.go", Old: "return top.check(m.packs()...)", New: "return top.check()"}},
+		Edits: []Edit{{File: "cluster/backup/writing/create.go", Old: "return top.Check(m.Packs()...)", New: "return top.Check()"}},
 		Suite: []string{"backup-writers"},
 	},
 	{
 		Name:  "recording-ignores-slow-shard",
 		Bug:   "Times count as restorable before every shard has reached them (BS8).",
-		Edits: []Edit{{File: "cluster/backup/mark.go", Old: "version < m.at.at(s.from)", New: "false"}},
+		Edits: []Edit{{File: "cluster/backup/recording/mark.go", Old: "version < m.at.At(s.From)", New: "false"}},
 		Suite: []string{"expiry"},
 	},
 	{
 		Name:  "follow-trusts-its-position",
 		Bug:   "A recording continues after writes that the cluster has lost (BS10).",
-		Edits: []Edit{{File: "cluster/backup/follow.go", Old: "f.last.add(&ch)", New: ""}},
+		Edits: []Edit{{File: "cluster/backup/recording/follow.go", Old: "f.last.add(&ch)", New: ""}},
 		Suite: []string{"follow"},
 	},
 	{
@@ -255,13 +255,13 @@ var backups = []Mutant{
 	{
 		Name:  "standby-skips-a-gap",
 		Bug:   "A standby continues after a missing segment (SB1).",
-		Edits: []Edit{{File: "cluster/backup/tail.go", Old: ", adds && !positionOf(s.From).within(c.Read):", New: ":"}},
+		Edits: []Edit{{File: "cluster/backup/restores/tail.go", Old: ", adds && !backup.PositionOf(s.From).Within(c.Read):", New: ":"}},
 		Suite: []string{"standby"},
 	},
 	{
 		Name:  "standby-divides-a-transaction",
 		Bug:   "A promoted standby has half of a transfer (SB2).",
-		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "slot + 1, limits[slot]}", New: "slot + 1, past.ceiling.at(slot)}"}},
+		Edits: []Edit{{File: "cluster/backup/restores/tail.go", Old: "slot + 1, limits[slot]}", New: "slot + 1, past.Ceiling.At(slot)}"}},
 		Suite: []string{"standby-segments"},
 	},
 	{
@@ -279,7 +279,7 @@ var backups = []Mutant{
 	{
 		Name:  "standby-applies-shards-apart",
 		Bug:   "A promoted standby has a state that its primary never had (SB8).",
-		Edits: []Edit{{File: "cluster/backup/tail.go", Old: "= to.moment(), to.Recorded", New: "= to.Read, to.Recorded"}},
+		Edits: []Edit{{File: "cluster/backup/restores/tail.go", Old: "= to.moment(), to.Recorded", New: "= to.Read, to.Recorded"}},
 		Suite: []string{"standby"},
 	},
 }

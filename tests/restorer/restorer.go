@@ -16,6 +16,8 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/sharedrestore"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -38,12 +40,12 @@ type Restorer struct {
 
 	cluster *nodetest.Cluster
 	process nodetest.Process
-	from    backup.Storage
+	from    locations.Storage
 	asked   atomic.Int64 // the node that may lead the system shard
 }
 
 // New returns a process that reads from a location.
-func New(c *nodetest.Cluster, from backup.Storage) *Restorer {
+func New(c *nodetest.Cluster, from locations.Storage) *Restorer {
 	process := c.NewProcess()
 	return &Restorer{
 		BeforeCall: func() {}, Progress: func(int) {}, Finish: func() {},
@@ -104,7 +106,7 @@ func (r *Restorer) Run(ctx context.Context, restore *adminv1.SharedRestore) (sha
 	}
 	participant := sharedrestore.Participant{
 		Leader: r.Leader(), Name: fmt.Sprint("process", r.process.Index), Count: r.count,
-		Restore: func(ctx context.Context, part *sharedrestore.Part) (backup.Restored, error) {
+		Restore: func(ctx context.Context, part *sharedrestore.Part) (restores.Restored, error) {
 			return r.restore(ctx, past, part)
 		},
 		Finish: func(context.Context) ([]byte, error) {
@@ -138,19 +140,19 @@ func (r *Restorer) client(ctx context.Context, opts ...client.Option) (*client.C
 	return client.Open(ctx, strings.Join(endpoints, ","), opts...)
 }
 
-func (r *Restorer) restore(ctx context.Context, past *backup.Past, part *sharedrestore.Part) (backup.Restored, error) {
+func (r *Restorer) restore(ctx context.Context, past *backup.Past, part *sharedrestore.Part) (restores.Restored, error) {
 	fence, err := part.Fence(ctx)
 	if err != nil {
-		return backup.Restored{}, err
+		return restores.Restored{}, err
 	}
 	kv, err := r.client(ctx, fence...)
 	if err != nil {
-		return backup.Restored{}, err
+		return restores.Restored{}, err
 	}
 	defer kv.Close() // its writes have ended
-	o := backup.RestoreOptions{Only: backup.Selection{Slots: part.Slots}, Resumed: part.Resumed, Rate: r.Rate, Progress: r.Progress}
+	o := restores.RestoreOptions{Only: restores.Selection{Slots: part.Slots}, Resumed: part.Resumed, Rate: r.Rate, Progress: r.Progress}
 	part.Pace(&o)
-	return backup.Restore(ctx, past, r.from, nil, backup.ClusterTarget{Client: kv, Timeout: restoreTimeout, Resumed: part.Resumed}, o)
+	return restores.Restore(ctx, past, r.from, nil, restores.ClusterTarget{Client: kv, Timeout: restoreTimeout, Resumed: part.Resumed}, o)
 }
 
 func (r *Restorer) count(ctx context.Context, slots shardmap.Arc) (uint64, error) {

@@ -18,6 +18,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -40,7 +42,7 @@ func TestBS11_PartsOfBackupsUnderFaults(t *testing.T) {
 			p.mounts[i] = &partsMount{of: p, delay: between(p.rng, 200*time.Millisecond, time.Second)}
 		}
 		environment := func(node int) backupjob.Environment {
-			return backupjob.Environment{ToKey: p.toKey, Open: func(string) (backup.Storage, error) { return p.mounts[node], nil }}
+			return backupjob.Environment{ToKey: p.toKey, Open: func(string) (locations.Storage, error) { return p.mounts[node], nil }}
 		}
 		p.cluster = nodetest.Start(t, nodetest.Options{Nodes: len(p.mounts), Shards: 4, Seed: seed, Latency: time.Millisecond, Backups: environment})
 		p.run()
@@ -76,7 +78,7 @@ type partsMount struct {
 	packs    atomic.Int32
 }
 
-func (m *partsMount) current() backup.Storage {
+func (m *partsMount) current() locations.Storage {
 	if m.lost.Load() {
 		return &m.local
 	}
@@ -102,7 +104,7 @@ func (m *partsMount) Get(ctx context.Context, name string) ([]byte, error) {
 	return m.current().Get(ctx, name)
 }
 
-func (m *partsMount) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+func (m *partsMount) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	return m.current().List(ctx, prefix)
 }
 
@@ -265,7 +267,7 @@ func (p *backupParts) checkBackups() {
 		last, err = backup.Load(ctx, &p.bucket, e.ID)
 		p.must(err)
 		got := &restoredValues{values: make(map[string]string)}
-		_, err = backup.Restore(ctx, &backup.Past{Manifest: last}, &p.bucket, p.keys, got, backup.RestoreOptions{})
+		_, err = restores.Restore(ctx, &backup.Past{Manifest: last}, &p.bucket, p.keys, got, restores.RestoreOptions{})
 		p.must(err)
 		if err := p.ledger.check(got.values, last.Time); err != nil || last.ToKey != p.toKey {
 			p.t.Errorf("backup %s, encrypted for %q: %v", e.ID, last.ToKey, err)

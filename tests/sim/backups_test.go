@@ -14,6 +14,9 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/backupjob"
@@ -70,13 +73,13 @@ func (b *scheduledBackups) environment(node int) backupjob.Environment {
 		}
 		return clock.Sleep(ctx, time.Second)
 	}}
-	return backupjob.Environment{Open: func(string) (backup.Storage, error) { return store, nil }}
+	return backupjob.Environment{Open: func(string) (locations.Storage, error) { return store, nil }}
 }
 
 // runnerOf returns the node for which an operation is made. A writer works for the node whose marker it reads.
 func (b *scheduledBackups) runnerOf(ctx context.Context, node int, name string, put bool) int {
 	stream := grpc.ServerTransportStreamFromContext(ctx)
-	if backup.IsWriterMarker(name) && put {
+	if writing.IsWriterMarker(name) && put {
 		b.runners.Store(name, node)
 	} else if runner, marked := b.runners.Load(name); marked && stream != nil {
 		b.runners.Store(stream, runner)
@@ -199,7 +202,7 @@ func (b *scheduledBackups) checkRestores() {
 
 func (b *scheduledBackups) checkRestore(past *backup.Past, at time.Time) {
 	var got restoredKeys
-	_, err := backup.Restore(b.t.Context(), past, &b.bucket, nil, &got, backup.RestoreOptions{})
+	_, err := restores.Restore(b.t.Context(), past, &b.bucket, nil, &got, restores.RestoreOptions{})
 	b.must(err)
 	for n, when := range b.acknowledged {
 		_, found := got.keys.Load(strconv.Itoa(n))

@@ -13,6 +13,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -106,11 +107,11 @@ func (r *resumedRestore) delete(slots shardmap.Arc) {
 }
 
 // attempt restores slowly, so that a fault strikes in the middle.
-func (r *resumedRestore) attempt(ctx context.Context, checkpoint *backup.Checkpoint, fault func()) (done backup.Restored, err error) {
+func (r *resumedRestore) attempt(ctx context.Context, checkpoint *restores.Checkpoint, fault func()) (done restores.Restored, err error) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		done, err = backup.Restore(ctx, r.past, &r.cluster.Bucket, nil, backup.ClusterTarget{Client: r.kv, Timeout: time.Minute, Resumed: true}, backup.RestoreOptions{Checkpoint: checkpoint, Resumed: true, Rate: 6000, Progress: func(int) {}})
+		done, err = restores.Restore(ctx, r.past, &r.cluster.Bucket, nil, restores.ClusterTarget{Client: r.kv, Timeout: time.Minute, Resumed: true}, restores.RestoreOptions{Checkpoint: checkpoint, Resumed: true, Rate: 6000, Progress: func(int) {}})
 	}()
 	time.Sleep(between(r.rng, 2*time.Second, 5*time.Second))
 	fault()
@@ -141,10 +142,10 @@ func (r *resumedRestore) interrupt() {
 	r.delete(shardmap.Arc{From: from, To: from + 200})
 }
 
-func (r *resumedRestore) load() (checkpoint *backup.Checkpoint) {
+func (r *resumedRestore) load() (checkpoint *restores.Checkpoint) {
 	r.askLeader(func(ctx context.Context, leader adminv1.RestoresClient) error {
 		saved, err := leader.LoadCheckpoint(ctx, &adminv1.LoadCheckpointRequest{})
-		checkpoint = backup.NewCheckpoint(r.past.ID, saved.GetCheckpoint())
+		checkpoint = restores.NewCheckpoint(r.past.ID, saved.GetCheckpoint())
 		return err
 	})
 	return checkpoint

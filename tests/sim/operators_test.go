@@ -18,6 +18,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/backupjob"
@@ -32,7 +33,7 @@ import (
 func TestSB7_OperatorsAtRandom(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		o := &operators{T: t, rng: rand.New(rand.NewPCG(seed, 0))}
-		var followed backup.Storage = &o.location
+		var followed locations.Storage = &o.location
 		o.onCopy = seed%5 == 3
 		if o.onCopy {
 			followed = &sites.Copy{Source: &o.location}
@@ -109,14 +110,14 @@ func (o *operators) insist(what string, try func() bool) {
 	}
 }
 
-func (o *operators) newSite(name string, seed uint64, nodes int, location backup.Storage) *operatedSite {
+func (o *operators) newSite(name string, seed uint64, nodes int, location locations.Storage) *operatedSite {
 	mount := &sites.Mount{Location: location, Delay: between(o.rng, time.Millisecond, 40*time.Millisecond), CacheMissing: time.Duration(o.rng.IntN(2)) * time.Minute}
 	s := &operatedSite{o: o, name: name, mount: mount, nodeMounts: make([]sites.Mount, nodes)}
 	for i := range s.nodeMounts {
 		s.nodeMounts[i].Location = mount
 	}
 	env := func(i int) backupjob.Environment {
-		return backupjob.Environment{Open: func(string) (backup.Storage, error) { return &s.nodeMounts[i], nil }}
+		return backupjob.Environment{Open: func(string) (locations.Storage, error) { return &s.nodeMounts[i], nil }}
 	}
 	s.Cluster = nodetest.Start(o.T, nodetest.Options{Seed: seed, Nodes: nodes, Shards: 2, Backups: env, Configure: nodetest.WithAdmin})
 	s.id = s.shardMap().ClusterID()

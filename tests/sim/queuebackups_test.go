@@ -12,6 +12,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -112,7 +113,7 @@ func (b *queueBackups) restore(past *backup.Past, at time.Time) (elements int) {
 	if reply, err := redis.Do(b.t.Context(), "FLUSHALL"); err != nil || reply.Text != "OK" {
 		b.t.Fatalf("FLUSHALL: %v, %v", reply, err)
 	}
-	restored, err := backup.Restore(b.t.Context(), past, &b.bucket, nil, backup.ClusterTarget{Client: b.kv, Timeout: time.Minute}, backup.RestoreOptions{})
+	restored, err := restores.Restore(b.t.Context(), past, &b.bucket, nil, restores.ClusterTarget{Client: b.kv, Timeout: time.Minute}, restores.RestoreOptions{})
 	b.must(err)
 	return b.compare(fmt.Sprintf("backup %s (with changes: %t, %+v)", past.ID, past.HasChanges(), restored), at)
 }

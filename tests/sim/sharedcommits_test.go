@@ -15,6 +15,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/tests/respclient"
@@ -168,7 +169,7 @@ func (s *sharedCommits) restoreWithinCommits(jobs map[int]watchedJob) {
 	ctx := s.t.Context()
 	catalog, err := backup.OpenCatalog(ctx, &s.bucket)
 	s.must(err)
-	restores := 0
+	restored := 0
 	for _, e := range catalog.Entries() {
 		s.must(e.Problem)
 		s.must(e.ChangesProblem)
@@ -187,7 +188,7 @@ func (s *sharedCommits) restoreWithinCommits(jobs map[int]watchedJob) {
 		past, err := backup.FindPast(ctx, &s.bucket, e.Manifest, timeOfVersion(jobs[id].whole))
 		s.must(err)
 		s.ask("FLUSHALL")
-		_, err = backup.Restore(ctx, past, &s.bucket, nil, backup.ClusterTarget{Client: s.kv, Timeout: time.Minute}, backup.RestoreOptions{})
+		_, err = restores.Restore(ctx, past, &s.bucket, nil, restores.ClusterTarget{Client: s.kv, Timeout: time.Minute}, restores.RestoreOptions{})
 		s.must(err)
 		want := id // unless an earlier job became whole later
 		for earlier, j := range jobs {
@@ -198,10 +199,10 @@ func (s *sharedCommits) restoreWithinCommits(jobs map[int]watchedJob) {
 		if got := s.countWholeJobs("backup " + past.ID); got > want || got < want && !s.resynced {
 			s.t.Errorf("the restore to job %d has %d jobs, want %d", id, got, want)
 		}
-		restores++
+		restored++
 	}
-	s.t.Logf("%d watched jobs (resynced: %t), %d restores within a commit", len(jobs), s.resynced, restores)
-	if restores == 0 {
+	s.t.Logf("%d watched jobs (resynced: %t), %d restores within a commit", len(jobs), s.resynced, restored)
+	if restored == 0 {
 		s.t.Error("no jobs have shared a commit")
 	}
 }

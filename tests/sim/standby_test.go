@@ -12,6 +12,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -98,7 +100,7 @@ type site struct {
 	ahead time.Duration
 }
 
-func newSite(t *testing.T, seed uint64, nodes, shards int, location backup.Storage, ahead time.Duration) *site {
+func newSite(t *testing.T, seed uint64, nodes, shards int, location locations.Storage, ahead time.Duration) *site {
 	s := &site{ahead: ahead}
 	s.scenario = &scenario{t: t, plan: Plan{Seed: seed, SplitPause: 6 * time.Second}, logger: slog.New(slog.DiscardHandler)}
 	s.rng = rand.New(rand.NewPCG(seed, 0))
@@ -115,7 +117,7 @@ func newSite(t *testing.T, seed uint64, nodes, shards int, location backup.Stora
 		Seed: seed, Nodes: nodes, Shards: shards, Latency: 5 * time.Millisecond, Clock: s.skews.Clock,
 		Configure: func(_ int, c *config.Config) { openPorts(c) },
 		Backups: func(int) backupjob.Environment {
-			return backupjob.Environment{Open: func(string) (backup.Storage, error) { return store, nil }}
+			return backupjob.Environment{Open: func(string) (locations.Storage, error) { return store, nil }}
 		},
 	})
 	return s
@@ -222,14 +224,14 @@ func (s *site) strikeAll() {
 	}
 }
 
-func (s *site) restoreLatest(t *testing.T, location backup.Storage) sites.Contents {
+func (s *site) restoreLatest(t *testing.T, location locations.Storage) sites.Contents {
 	ctx, kv := s.t.Context(), s.connect(t)
 	newest, err := backup.Find(ctx, location, "")
 	s.must(err)
 	past, err := backup.FindPast(ctx, location, newest, backup.Latest)
 	s.must(err)
 	past.LimitToOneMoment()
-	_, err = backup.Restore(ctx, past, location, nil, backup.ClusterTarget{Client: kv, Timeout: time.Minute}, backup.RestoreOptions{})
+	_, err = restores.Restore(ctx, past, location, nil, restores.ClusterTarget{Client: kv, Timeout: time.Minute}, restores.RestoreOptions{})
 	s.must(err)
 	contents, err := sites.Read(ctx, kv)
 	s.must(err)

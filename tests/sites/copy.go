@@ -5,13 +5,13 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
 // Copy is the target of a one-way replication. It shows all objects of Source, which sees none of its writes.
 type Copy struct {
-	Source backup.Storage
+	Source locations.Storage
 	nodetest.Bucket
 }
 
@@ -24,7 +24,7 @@ func (c *Copy) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 // List implements backup.Storage.
-func (c *Copy) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+func (c *Copy) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	own, err := c.Bucket.List(ctx, prefix)
 	if err != nil {
 		return nil, err

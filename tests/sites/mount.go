@@ -9,14 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // Mount is one site's access to a location, with the faults of real ones. Only Location is required.
 type Mount struct {
-	Location backup.Storage
+	Location locations.Storage
 	// Delay is the time of each request.
 	Delay time.Duration
 	// CacheMissing is how long an object that Get has not found stays missing, as on NFS.
@@ -77,7 +77,7 @@ func (m *Mount) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 // List implements backup.Storage.
-func (m *Mount) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+func (m *Mount) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	if prefix == "changes/" {
 		m.SegmentListings.Add(1)
 	}
@@ -103,5 +103,5 @@ func (m *Mount) PutNew(ctx context.Context, name string, data []byte) error {
 	if err := m.request(ctx, true); err != nil {
 		return err
 	}
-	return backup.PutNew(ctx, m.Location, name, data)
+	return locations.PutNew(ctx, m.Location, name, data)
 }

@@ -12,6 +12,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/node/backupjob"
@@ -47,7 +48,7 @@ type Options struct {
 	Self   shardmap.NodeID
 	Map    func() *shardmap.Map
 	Entry  func() *peerv1.BackupJob // the node's copy of the schedule and the lease
-	Open   func(location string) (backup.Storage, error)
+	Open   func(location string) (locations.Storage, error)
 	Peer   func(shardmap.NodeID) Peer
 	Guard  Guard
 	Found  func() // is called when the node has learned of a successor

@@ -18,6 +18,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/clock"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/shardmap"
@@ -33,7 +34,7 @@ type cluster struct {
 }
 
 type node struct {
-	backup.Storage
+	locations.Storage
 	clock.Clock
 	*cluster
 	lookout *Lookout
@@ -114,7 +115,7 @@ func newCluster(t *testing.T, nodes int, lease time.Duration) *cluster {
 			Self: member.ID, Guard: n, Clock: n, Now: time.Now, Found: func() {}, Logger: slog.New(slog.DiscardHandler),
 			Map:   func() *shardmap.Map { return m },
 			Entry: func() *peerv1.BackupJob { return c.entry },
-			Open:  func(string) (backup.Storage, error) { return n, nil },
+			Open:  func(string) (locations.Storage, error) { return n, nil },
 			Peer:  func(id shardmap.NodeID) Peer { return byID[id] },
 		})
 		byID[member.ID] = n

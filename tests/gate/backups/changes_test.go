@@ -12,6 +12,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -54,7 +56,7 @@ func (s *site) write(n int) (m moment) {
 
 // keyList is the target of a restore without deletes.
 type keyList struct {
-	backup.Target
+	restores.Target
 	mu   sync.Mutex
 	keys []string
 }
@@ -74,7 +76,7 @@ func (s *site) wantRestorable(moments ...moment) {
 		past, err := backup.FindPast(s.Context(), &s.shared, newest, m.at)
 		s.must(err)
 		var got keyList
-		_, err = backup.Restore(s.Context(), past, &s.shared, nil, &got, backup.RestoreOptions{})
+		_, err = restores.Restore(s.Context(), past, &s.shared, nil, &got, restores.RestoreOptions{})
 		s.must(err)
 		slices.Sort(got.keys)
 		if !slices.Equal(got.keys, m.keys) {
@@ -120,13 +122,13 @@ func TestBS7_TheFirstBackupWaitsForAPositionButNotForever(t *testing.T) {
 func TestBS5_NothingIsWrittenWithoutTheMarker(t *testing.T) {
 	inSite(t, oneSlowNode, func(s *site) {
 		s.set(continuous())
-		list := func(prefix string) []backup.Object {
+		list := func(prefix string) []locations.Object {
 			objects, err := s.shared.List(s.Context(), prefix)
 			s.must(err)
 			return objects
 		}
 		top := list("")
-		marker := top[slices.IndexFunc(top, func(o backup.Object) bool { return strings.HasPrefix(o.Name, "schedule-") })].Name
+		marker := top[slices.IndexFunc(top, func(o locations.Object) bool { return strings.HasPrefix(o.Name, "schedule-") })].Name
 		s.must(s.shared.Delete(s.Context(), marker))
 		removed := time.Now()
 		away := s.write(overflow)

@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -108,7 +109,7 @@ func (s *site) environment(i int) backupjob.Environment {
 		}
 		return clock.Sleep(ctx, time.Duration(s.delay.Load()))
 	}
-	return backupjob.Environment{ToKey: s.nodes[i].key, Open: func(string) (backup.Storage, error) {
+	return backupjob.Environment{ToKey: s.nodes[i].key, Open: func(string) (locations.Storage, error) {
 		if s.nodes[i].unmounted.Load() {
 			return &s.nodes[i].local, nil
 		}
@@ -121,7 +122,7 @@ func (s *site) environment(i int) backupjob.Environment {
 
 // cachedMount does not list the packs that other nodes have written.
 type cachedMount struct {
-	backup.Storage
+	locations.Storage
 	wrote *sync.Map
 }
 
@@ -130,9 +131,9 @@ func (m cachedMount) Put(ctx context.Context, name string, data []byte) error {
 	return m.Storage.Put(ctx, name, data)
 }
 
-func (m cachedMount) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+func (m cachedMount) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	objects, err := m.Storage.List(ctx, prefix)
-	return slices.DeleteFunc(objects, func(o backup.Object) bool {
+	return slices.DeleteFunc(objects, func(o locations.Object) bool {
 		_, own := m.wrote.Load(o.Name)
 		return prefix == "packs/" && !own
 	}), err

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testtier"
@@ -41,7 +41,7 @@ func TestSlowPruningDelaysNoBackup(t *testing.T) {
 func TestBackupsExpireWhileTheLocationIsFull(t *testing.T) {
 	testtier.Require(t, testtier.Soak)
 	t.Run("and says so", func(t *testing.T) { expireWhileFull(t, nil) })
-	t.Run("and answers 500", func(t *testing.T) { expireWhileFull(t, kverr.New(kverr.Unavailable, "%w", backup.ErrStoreFails)) })
+	t.Run("and answers 500", func(t *testing.T) { expireWhileFull(t, kverr.New(kverr.Unavailable, "%w", locations.ErrStoreFails)) })
 }
 
 func expireWhileFull(t *testing.T, fullAs error) {

@@ -11,6 +11,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/s3test"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/backupjob"
@@ -31,8 +32,8 @@ func withEachOutage(t *testing.T, test func(s *site, store *s3test.Store, outage
 				store := new(s3test.Store)
 				dial := s3test.Serve(t, store)
 				s.Cluster = nodetest.Start(t, nodetest.Options{Shards: 1, Backups: func(int) backupjob.Environment {
-					to, err := backup.OpenS3(bucket, s3test.Getenv, dial)
-					return backupjob.Environment{Open: func(string) (backup.Storage, error) { return to, err }}
+					to, err := locations.OpenS3(bucket, s3test.Getenv, dial)
+					return backupjob.Environment{Open: func(string) (locations.Storage, error) { return to, err }}
 				}})
 				kv, err := client.Open(t.Context(), s.Servers[0].Address(), client.WithDialer(s.Dial), client.WithClock(clock.NewVirtual()))
 				s.must(err)
@@ -68,7 +69,7 @@ func TestAScheduledBackupOutlastsAnOutageOfS3(t *testing.T) {
 		schedule.ChangesEveryUs = (2 * time.Second).Microseconds()
 		s.set(schedule)
 		time.Sleep(outageLength + 10*time.Second)
-		from, err := backup.OpenS3(bucket, s3test.Getenv, s3test.Serve(s, store))
+		from, err := locations.OpenS3(bucket, s3test.Getenv, s3test.Serve(s, store))
 		s.must(err)
 		ids, err := backup.IDs(s.Context(), from)
 		s.must(err)

@@ -14,6 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/backupjob"
@@ -76,7 +77,7 @@ func (s *site) wantComplete(keys ...age.Identity) *backup.Manifest {
 	s.Helper()
 	m, err := backup.Find(s.Context(), &s.shared, "")
 	s.must(err)
-	restored, err := backup.Restore(s.Context(), &backup.Past{Manifest: m}, &s.shared, keys, discard{}, backup.RestoreOptions{})
+	restored, err := restores.Restore(s.Context(), &backup.Past{Manifest: m}, &s.shared, keys, discard{}, restores.RestoreOptions{})
 	if err != nil || restored.Records != 4 {
 		s.Fatalf("restored %d of 4 keys: %v", restored.Records, err)
 	}

@@ -11,6 +11,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/verify"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -63,7 +65,7 @@ func TestBulkOperationsSpreadOverTheNodes(t *testing.T) {
 }
 
 // bulkBackup returns a location with one backup, whose shards match neither cluster's.
-func bulkBackup(t *testing.T, shards int) (location backup.Storage) {
+func bulkBackup(t *testing.T, shards int) (location locations.Storage) {
 	withCluster(t, 1, shards, nil, func(c *cluster) {
 		kv, pairs := c.client(), make([]client.KV, *bulkKeys)
 		for i := range pairs {
@@ -84,11 +86,11 @@ func bulkBackup(t *testing.T, shards int) (location backup.Storage) {
 	return location
 }
 
-func (c *cluster) restoreAll(from backup.Storage) {
+func (c *cluster) restoreAll(from locations.Storage) {
 	ctx := c.within(time.Hour)
 	catalog, err := backup.OpenCatalog(ctx, from)
 	c.must(err)
-	restored, err := backup.Restore(ctx, &backup.Past{Manifest: catalog.Entries()[0].Manifest}, from, nil, backup.ClusterTarget{Client: c.client(), Timeout: time.Minute}, backup.RestoreOptions{})
+	restored, err := restores.Restore(ctx, &backup.Past{Manifest: catalog.Entries()[0].Manifest}, from, nil, restores.ClusterTarget{Client: c.client(), Timeout: time.Minute}, restores.RestoreOptions{})
 	if err != nil || restored.Records != int64(*bulkKeys) {
 		c.t.Fatalf("restored %d of %d keys: %v", restored.Records, *bulkKeys, err)
 	}

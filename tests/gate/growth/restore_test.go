@@ -9,6 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/tests/restorer"
 )
 
@@ -48,17 +50,17 @@ func TestBulkRestoreHasNoSingleBottleneck(t *testing.T) {
 	}
 }
 
-func (c *cluster) restoreAlone(from backup.Storage, past *backup.Past) {
+func (c *cluster) restoreAlone(from locations.Storage, past *backup.Past) {
 	process := c.NewProcess()
-	to := backup.ClusterTarget{Client: c.clientOf(process), Timeout: time.Minute}
-	restored, err := backup.Restore(c.within(time.Hour), past, process.Location(from), nil, to, backup.RestoreOptions{})
+	to := restores.ClusterTarget{Client: c.clientOf(process), Timeout: time.Minute}
+	restored, err := restores.Restore(c.within(time.Hour), past, process.Location(from), nil, to, restores.RestoreOptions{})
 	if err != nil || restored.Records != int64(*bulkKeys) {
 		c.t.Fatalf("restored %d of %d keys: %v", restored.Records, *bulkKeys, err)
 	}
 }
 
 // restoreTogether returns when all processes have ended. Each must download little more than its share.
-func (c *cluster) restoreTogether(from backup.Storage, past *backup.Past) {
+func (c *cluster) restoreTogether(from locations.Storage, past *backup.Past) {
 	ctx, parts := c.within(time.Hour), len(c.Servers)/nodesPerRestorer
 	stored, _ := past.Stored()
 	var processes errgroup.Group
@@ -83,7 +85,7 @@ func (c *cluster) restoreTogether(from backup.Storage, past *backup.Past) {
 }
 
 type meteredLocation struct {
-	backup.Storage
+	locations.Storage
 	bytes atomic.Int64
 }
 

@@ -14,6 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/node/backupjob"
@@ -47,7 +48,7 @@ func (c *smallDisks) options(nodes int) nodetest.Options {
 			return c.disks[i]
 		},
 		Backups: func(int) backupjob.Environment {
-			return backupjob.Environment{Open: func(string) (backup.Storage, error) { return &c.bucket, nil }}
+			return backupjob.Environment{Open: func(string) (locations.Storage, error) { return &c.bucket, nil }}
 		},
 	}
 }

@@ -11,6 +11,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/feature"
@@ -173,7 +175,7 @@ func TestAFlushEndsTheWaitOfAGroupsConsumer(t *testing.T) {
 func TestFL3_ABackupHasAFlushWholeOrNotAtAll(t *testing.T) {
 	for _, at := range []failpoint.Name{failpoint.TxnPrepared, failpoint.TxnCommitted} {
 		points, bucket := new(failpoint.Set), new(nodetest.Bucket)
-		open := func(string) (backup.Storage, error) { return bucket, nil }
+		open := func(string) (locations.Storage, error) { return bucket, nil }
 		withCluster(t, nodetest.Options{
 			Failpoints: func(int) *failpoint.Set { return points },
 			Backups:    func(int) backupjob.Environment { return backupjob.Environment{Open: open} },
@@ -191,7 +193,7 @@ func TestFL3_ABackupHasAFlushWholeOrNotAtAll(t *testing.T) {
 			})
 			catalog, err := backup.OpenCatalog(t.Context(), bucket)
 			c.must(err)
-			restored, err := backup.Restore(t.Context(), &backup.Past{Manifest: catalog.Entries()[0].Manifest}, bucket, nil, backup.ClusterTarget{Client: c.goClient(), Timeout: time.Minute}, backup.RestoreOptions{})
+			restored, err := restores.Restore(t.Context(), &backup.Past{Manifest: catalog.Entries()[0].Manifest}, bucket, nil, restores.ClusterTarget{Client: c.goClient(), Timeout: time.Minute}, restores.RestoreOptions{})
 			c.must(err)
 			if restored.Records != map[failpoint.Name]int64{failpoint.TxnPrepared: 2}[at] {
 				t.Errorf("a backup at %v has %d of 2 keys", at, restored.Records)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -17,7 +17,7 @@ import (
 // startSites returns a primary and its standby, with one node each.
 func startSites(t *testing.T) (primary, standby *cluster) {
 	location := new(nodetest.Bucket)
-	env := backupjob.Environment{Open: func(string) (backup.Storage, error) { return location, nil }}
+	env := backupjob.Environment{Open: func(string) (locations.Storage, error) { return location, nil }}
 	start := func(seed uint64) *cluster {
 		o := nodetest.Options{Nodes: 1, Shards: 1, Seed: seed, Configure: withSentinelPort, Backups: func(int) backupjob.Environment { return env }}
 		return &cluster{Cluster: nodetest.Start(t, withPorts(o)), t: t}

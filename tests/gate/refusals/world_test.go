@@ -15,7 +15,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -78,7 +78,7 @@ func newWorld(t *testing.T, r reason) *world {
 func (w *world) locations() func(int) backupjob.Environment {
 	other := new(nodetest.Bucket)
 	return func(int) backupjob.Environment {
-		return backupjob.Environment{Open: func(location string) (backup.Storage, error) {
+		return backupjob.Environment{Open: func(location string) (locations.Storage, error) {
 			if location == scheduleLocation {
 				return &w.mount, nil
 			}

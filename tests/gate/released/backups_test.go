@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
@@ -45,7 +46,7 @@ func TestBackupsRestoreWhole(t *testing.T) {
 			from := []string{"--from", filepath.Join(dir, location)}
 			for point, at := range points {
 				if at == nil {
-					newest, err := backup.Find(t.Context(), backup.Dir(filepath.Join(dir, location)), "")
+					newest, err := backup.Find(t.Context(), locations.Dir(filepath.Join(dir, location)), "")
 					harness.Check(t, err)
 					at = []string{"--id", newest.ID}
 				}

@@ -13,7 +13,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -69,7 +69,7 @@ func TestSD1_DamagedTablesAreBuiltAgain(t *testing.T) {
 }
 
 // brokenPacks returns a part of each object.
-type brokenPacks struct{ backup.Storage }
+type brokenPacks struct{ locations.Storage }
 
 func (b brokenPacks) Get(ctx context.Context, name string) ([]byte, error) {
 	data, err := b.Storage.Get(ctx, name)
@@ -88,7 +88,7 @@ func TestSD1_AShardServesAllItsKeysOrNone(t *testing.T) {
 		}})
 		broken := w.job
 		broken.From = brokenPacks{w.job.From}
-		if err := broken.Run(t.Context()); !errors.As(err, new(*backup.DamagedError)) {
+		if err := broken.Run(t.Context()); !errors.As(err, new(*locations.DamagedError)) {
 			t.Fatalf("with a damaged pack: %v", err)
 		}
 		synctest.Wait() // The nodes notice that the job has canceled its streams.

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/seed"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -131,7 +132,7 @@ func (w *world) complete() {
 	w.t.Helper()
 	w.job.Tally = &seed.Tally{Now: time.Now}
 	harness.Check(w.t, w.job.Run(w.t.Context()))
-	if done, all := w.job.Tally.All(shardmap.Arc{To: shardmap.Slots}); all && done != (backup.Restored{Records: keys, Expiring: keys / 2}) {
+	if done, all := w.job.Tally.All(shardmap.Arc{To: shardmap.Slots}); all && done != (restores.Restored{Records: keys, Expiring: keys / 2}) {
 		w.t.Fatalf("the run claims to have sent everything, but has counted %+v", done)
 	}
 	w.AwaitReplicas(w.t, 3)

@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
@@ -166,7 +166,7 @@ func scrapeCluster(t *testing.T) exported {
 
 func scrapeStandbyOf(t *testing.T, primary *nodetest.Cluster) string {
 	standby := nodetest.Start(t, nodetest.Options{Nodes: 1, Seed: 1, Configure: nodetest.WithAdmin, Backups: func(int) backupjob.Environment {
-		return backupjob.Environment{Open: func(string) (backup.Storage, error) { return &primary.Bucket, nil }}
+		return backupjob.Environment{Open: func(string) (locations.Storage, error) { return &primary.Bucket, nil }}
 	}})
 	conn := standby.Conn(0)
 	defer conn.Close()

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
 func TestImportsAndRestoresAcceptAKeyThatIsAboutToExpire(t *testing.T) {
 	withDeleteCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c deleteCluster) {
-		to := backup.ClusterTarget{Client: c.kv, Timeout: time.Minute}
+		to := restores.ClusterTarget{Client: c.kv, Timeout: time.Minute}
 		if err := to.Put(t.Context(), "a", nil, time.Microsecond); err != nil {
 			t.Errorf("Put: %v", err)
 		}

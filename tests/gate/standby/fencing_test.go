@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/testtier"
@@ -43,7 +44,7 @@ func withMounts(mounts []sites.Mount) func(*pair, *nodetest.Options) {
 			mounts[i].Location = &p.a.mount
 		}
 		o.Backups = func(i int) backupjob.Environment {
-			return backupjob.Environment{Open: func(string) (backup.Storage, error) { return &mounts[i], nil }}
+			return backupjob.Environment{Open: func(string) (locations.Storage, error) { return &mounts[i], nil }}
 		}
 	}
 }

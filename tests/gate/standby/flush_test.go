@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/tests/sites"
 )
@@ -64,7 +65,7 @@ func TestFL3_RestoresAreOnOneSideOfAFlush(t *testing.T) {
 			checks = append(checks, func(m *backup.Manifest) {
 				past, err := backup.FindPast(p.Context(), &p.location, m, at)
 				p.must(err)
-				p.must(errorOf(backup.Restore(p.Context(), past, &p.location, nil, backup.ClusterTarget{Client: p.b.kv(), Timeout: time.Minute, Resumed: true}, backup.RestoreOptions{})))
+				p.must(errorOf(restores.Restore(p.Context(), past, &p.location, nil, restores.ClusterTarget{Client: p.b.kv(), Timeout: time.Minute, Resumed: true}, restores.RestoreOptions{})))
 				if err := want.Check(p.Context(), p.b.kv()); err != nil {
 					p.Errorf("after %s: %v", commands, err)
 				}

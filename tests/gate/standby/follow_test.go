@@ -21,7 +21,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -221,7 +221,7 @@ func TestTheLagRisesOnlyWhenTheRecordingStops(t *testing.T) {
 func (p *pair) newest(prefix, text string) (name string, data []byte) {
 	objects, err := p.location.List(p.Context(), prefix)
 	p.must(err)
-	slices.SortFunc(objects, func(a, b backup.Object) int { return b.Modified.Compare(a.Modified) })
+	slices.SortFunc(objects, func(a, b locations.Object) int { return b.Modified.Compare(a.Modified) })
 	for _, o := range objects {
 		if data, err := p.location.Get(p.Context(), o.Name); err == nil && bytes.Contains(data, []byte(text)) {
 			return o.Name, data

@@ -11,7 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
@@ -64,7 +64,7 @@ func (s *site) options(p *pair, shards int) nodetest.Options {
 		}
 		return ctx.Err()
 	}}
-	s.env.Open = func(string) (backup.Storage, error) { return store, nil }
+	s.env.Open = func(string) (locations.Storage, error) { return store, nil }
 	return nodetest.Options{
 		Nodes: 1, Shards: shards, Seed: uint64(shards), Clock: s.skews.Clock, Backups: func(int) backupjob.Environment { return s.env },
 		Configure: func(i int, c *config.Config) {

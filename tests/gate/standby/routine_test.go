@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/mirror"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -311,7 +312,7 @@ func TestARestoreFetchesEachPackOnceAndAhead(t *testing.T) {
 		p.must(err)
 		past, err := backup.FindPast(p.Context(), from, newest, backup.Latest)
 		p.must(err)
-		p.must(errorOf(backup.Restore(p.Context(), past, from, nil, backup.ClusterTarget{Client: p.b.kv(), Timeout: time.Minute}, backup.RestoreOptions{})))
+		p.must(errorOf(restores.Restore(p.Context(), past, from, nil, restores.ClusterTarget{Client: p.b.kv(), Timeout: time.Minute}, restores.RestoreOptions{})))
 		requests, roundTrips := int(from.Requests.Load()), int(time.Since(began)/from.Delay)
 		if p.Logf("%d segments: %d requests in %v", segments, requests, time.Since(began)); requests > 2*segments+50 || roundTrips > segments/4 {
 			p.Fail()

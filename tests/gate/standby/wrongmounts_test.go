@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/tests/sites"
@@ -34,7 +35,7 @@ func (r *remountable) Delete(ctx context.Context, name string) error {
 	return r.Load().Delete(ctx, name)
 }
 
-func (r *remountable) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+func (r *remountable) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	return r.Load().List(ctx, prefix)
 }
 
@@ -93,9 +94,9 @@ func followFormerLocation(t *testing.T, beforeTheMove bool) {
 	var former sites.Mount
 	inPairWith(t, func(p *pair, o *nodetest.Options) {
 		former.Location = &sites.Copy{Source: &p.location}
-		mounts := map[string]backup.Storage{"/former": &former, "/backups": &p.a.mount}
+		mounts := map[string]locations.Storage{"/former": &former, "/backups": &p.a.mount}
 		o.Backups = func(int) backupjob.Environment {
-			return backupjob.Environment{Open: func(name string) (backup.Storage, error) { return mounts[name], nil }}
+			return backupjob.Environment{Open: func(name string) (locations.Storage, error) { return mounts[name], nil }}
 		}
 	}, func(p *pair) {
 		p.b.mount.Location = former.Location

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -97,8 +99,8 @@ func (k *publicKeys) String() string       { return strings.Join(*k, ",") }
 func (*publicKeys) Type() string           { return "string" }
 
 // backupOptions validates the flags and opens the location.
-func backupOptions(ctx context.Context, env *cmdenv.Env, f backupFlags) (to backup.Storage, o backup.Options, err error) {
-	o = backup.Options{ToKey: f.keys.String(), NoEncryption: f.noEncryption, Note: env.Out.Note}
+func backupOptions(ctx context.Context, env *cmdenv.Env, f backupFlags) (to locations.Storage, o writing.Options, err error) {
+	o = writing.Options{ToKey: f.keys.String(), NoEncryption: f.noEncryption, Note: env.Out.Note}
 	if o.Rate, err = backups.ParseRate(f.rate); err != nil {
 		return nil, o, err
 	}
@@ -131,7 +133,7 @@ func createBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags) error
 	options.Progress = bar.Add
 	cluster := backups.NewCluster(env)
 	cluster.AllowReplaced = flags.allowReplaced
-	made, err := backup.Create(ctx, cluster, to, options)
+	made, err := writing.Create(ctx, cluster, to, options)
 	bar.Finish()
 	if err != nil {
 		return fmt.Errorf("no backup was created: %w", encryptionError(err))
@@ -159,10 +161,10 @@ func printCreated(env *cmdenv.Env, line backupLine, written int64, took time.Dur
 
 // encryptionError adds the exit code and next step to errors about the choice of key.
 func encryptionError(err error) error {
-	if errors.Is(err, backup.ErrKeyNeeded) {
+	if errors.Is(err, writing.ErrKeyNeeded) {
 		return exit.Usagef("pass --to-key or --no-encryption; kvctl backup list -o json shows the keys in use", "%w", err)
 	}
-	if _, is := errors.AsType[*backup.KeyConflictError](err); is {
+	if _, is := errors.AsType[*writing.KeyConflictError](err); is {
 		return &exit.Error{Code: exit.Conflict, Err: err,
 			Hint: "restart with that key, or without --to-key and --no-encryption to always use the key of the newest backup"}
 	}

@@ -10,6 +10,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/recording"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
@@ -70,11 +72,11 @@ func followBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags, every
 		return err
 	}
 	clusterClock := backups.ClusterClock(env)
-	follow := backup.FollowOptions{Options: options, ClusterID: status.ClusterID, Every: every, Now: clusterClock.Now, Sync: clusterClock.Sync}
+	follow := recording.FollowOptions{Options: options, ClusterID: status.ClusterID, Every: every, Now: clusterClock.Now, Sync: clusterClock.Sync}
 	follow.Access = func(ctx context.Context, known uint64) (*adminv1.ReadAccessResponse, error) {
 		return admin.Call(ctx, env.SystemLeader(accessTimeout), admin.Conn.ReadAccess, &adminv1.ReadAccessRequest{KnownVersion: known})
 	}
-	if !strings.HasPrefix(flags.to, backup.S3Scheme) {
+	if !strings.HasPrefix(flags.to, locations.S3Scheme) {
 		if err := checkEncryption(ctx, env, flags, options, status.ClusterID); err != nil {
 			return err
 		}
@@ -88,6 +90,6 @@ func followBackup(ctx context.Context, env *cmdenv.Env, flags backupFlags, every
 	}
 	return env.WithDatabase(ctx, database.All, func(c *client.Client) error {
 		env.Out.Note("recording the changes of cluster %s", status.ClusterID)
-		return backups.ExplainDamage(encryptionError(backup.Follow(ctx, backups.NewCluster(env), c, to, follow)))
+		return backups.ExplainDamage(encryptionError(recording.Follow(ctx, backups.NewCluster(env), c, to, follow)))
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -17,7 +18,7 @@ func (f backupFlags) choosesKeys() bool { return len(f.keys) > 0 || f.noEncrypti
 // watchClusterKeys returns a function for backup.Options.ClusterKeys. It keeps asking a cluster that has no
 // keys, because a restore may bring some. Only the first question must be answered.
 func watchClusterKeys(ctx context.Context, env *cmdenv.Env) (func() string, error) {
-	toKey, err := backups.ClusterKeys(ctx, env.Cluster.Member().Within(env.TimeoutOr(backup.CutTimeout)))
+	toKey, err := backups.ClusterKeys(ctx, env.Cluster.Member().Within(env.TimeoutOr(writing.CutTimeout)))
 	var mu sync.Mutex
 	return func() string {
 		mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -121,7 +122,7 @@ func listBackups(ctx context.Context, env *cmdenv.Env, place string) error {
 	if err != nil {
 		return err
 	}
-	if catalog.Empty() && strings.HasPrefix(place, backup.S3Scheme) { // the equivalent of a missing directory
+	if catalog.Empty() && strings.HasPrefix(place, locations.S3Scheme) { // the equivalent of a missing directory
 		return noBackups(place)
 	}
 	defer backups.Warn(env.Out, catalog.ReadFates(ctx))

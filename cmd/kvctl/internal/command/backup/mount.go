@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -41,10 +43,10 @@ func rememberDirectory(env *cmdenv.Env, dir string) func(*backup.Segment) {
 
 // isUnused reports whether a location is a missing or empty directory. Its user reports other errors.
 func isUnused(ctx context.Context, place string) bool {
-	if strings.HasPrefix(place, backup.S3Scheme) {
+	if strings.HasPrefix(place, locations.S3Scheme) {
 		return false
 	}
-	unused, err := backup.Unused(ctx, backup.Dir(place))
+	unused, err := backup.Unused(ctx, locations.Dir(place))
 	return unused || errors.Is(err, fs.ErrNotExist)
 }
 
@@ -61,7 +63,7 @@ func checkMounted(ctx context.Context, env *cmdenv.Env, f backupFlags) error {
 }
 
 // checkEncryption keeps a recording from losing its encryption with the backups that it inherited it from.
-func checkEncryption(ctx context.Context, env *cmdenv.Env, f backupFlags, o backup.Options, cluster string) error {
+func checkEncryption(ctx context.Context, env *cmdenv.Env, f backupFlags, o writing.Options, cluster string) error {
 	if f.choosesKeys() || !isUnused(ctx, f.to) || o.ClusterKeys() != "" {
 		return nil
 	}
@@ -74,7 +76,7 @@ func checkEncryption(ctx context.Context, env *cmdenv.Env, f backupFlags, o back
 }
 
 // checkBackupEncryption is checkEncryption for a backup, from which the recording would inherit no key.
-func checkBackupEncryption(ctx context.Context, env *cmdenv.Env, f backupFlags, o backup.Options) error {
+func checkBackupEncryption(ctx context.Context, env *cmdenv.Env, f backupFlags, o writing.Options) error {
 	if !isUnused(ctx, f.to) || !recallDirectory(env, f.to).Encrypted {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -111,7 +112,7 @@ func (c *backupCall) askPatiently(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		err := c.ask(ctx)
-		passes := backup.IsOutage(err) || errors.Is(err, kverr.Conflict) // the lost call may not have ended yet
+		passes := writing.IsOutage(err) || errors.Is(err, kverr.Conflict) // the lost call may not have ended yet
 		if c.started || !passes || time.Since(began) > c.env.TimeoutOr(backups.SnapshotWait) {
 			return err
 		}

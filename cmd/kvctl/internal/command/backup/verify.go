@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
@@ -51,7 +52,7 @@ By default the newest backup is verified, and other backups that are not restora
 
 func verifyBackups(ctx context.Context, env *cmdenv.Env, f verifyBackupFlags) (err error) {
 	ctx = backups.WithProgress(ctx, env.Out)
-	var from backup.Storage
+	var from locations.Storage
 	var only *backup.Manifest
 	if f.all {
 		from, err = backups.OpenLocation(env.Getenv, f.from)

@@ -11,7 +11,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
@@ -114,7 +114,7 @@ func recreateShard(ctx context.Context, env *cmdenv.Env, f recreateFlags) error 
 		}
 	}
 	text := describeRecreation(f, plan)
-	var restored backup.Restored
+	var restored restores.Restored
 	switch {
 	case source == nil:
 	case !f.yes:

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -204,7 +204,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 	bar := env.Out.NewBar(what, input.Size, true)
 	opts.Progress = bar.Add
 	to := records{
-		target: backup.ClusterTarget{Client: c, Timeout: opts.Timeout, IfAbsent: f.ifAbsent},
+		target: restores.ClusterTarget{Client: c, Timeout: opts.Timeout, IfAbsent: f.ifAbsent},
 	}
 	if f.verifyOnly {
 		return verifyImport(ctx, env.Out, f, input, to, opts, bar)

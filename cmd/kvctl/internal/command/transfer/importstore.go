@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/ndjson"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
@@ -17,7 +17,7 @@ import (
 
 // records is the cluster as an ndjson.Store. It writes as a restore does.
 type records struct {
-	target backup.ClusterTarget
+	target restores.ClusterTarget
 }
 
 func (r records) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
@@ -34,7 +34,7 @@ func (r records) Patch(ctx context.Context, key string, patch collection.Patch, 
 }
 
 func asCondition(err error) error {
-	if errors.Is(err, backup.ErrExists) {
+	if errors.Is(err, restores.ErrExists) {
 		return client.ErrConditionFailed
 	}
 	return err
@@ -66,7 +66,7 @@ func (u *unfinishedKeys) Patch(ctx context.Context, key string, patch collection
 	switch {
 	case err == nil && !patch.Incomplete:
 		u.keys.Delete(key)
-	case err == nil, errors.Is(err, backup.ErrUnfinished), errors.Is(err, client.ErrInDoubt):
+	case err == nil, errors.Is(err, restores.ErrUnfinished), errors.Is(err, client.ErrInDoubt):
 		u.keys.Store(key, nil)
 	}
 	return version, err

@@ -15,7 +15,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/feature"
@@ -45,7 +46,7 @@ func TestABackupGivesUpASilentNode(t *testing.T) {
 
 // failingPlace takes nothing.
 type failingPlace struct {
-	backup.Storage
+	locations.Storage
 	err error
 }
 
@@ -77,8 +78,8 @@ func TestTroubleOfAPlaceSaysWhatToDo(t *testing.T) {
 		{kverr.New(kverr.Unavailable, "the store does not answer"), exit.Unavailable, "there is reachable"},
 		{context.DeadlineExceeded, exit.Timeout, "there is reachable"},
 	} {
-		place := advising{failingPlace{backup.Dir(t.TempDir()), c.err}, "there"}
-		_, err := backup.Create(t.Context(), emptyCluster{}, place, backup.Options{})
+		place := advising{failingPlace{locations.Dir(t.TempDir()), c.err}, "there"}
+		_, err := writing.Create(t.Context(), emptyCluster{}, place, writing.Options{})
 		if code, hint := exit.Code(t.Context(), err), env.Hint(err); code != c.code || !strings.Contains(hint, c.hint) {
 			t.Errorf("%v: exit code %d, hint %q", err, code, hint)
 		}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/platform"
@@ -13,7 +13,7 @@ import (
 
 // advising is a place of backups whose errors say what to do, and do not pass for the cluster's.
 type advising struct {
-	backup.Storage
+	locations.Storage
 	place string
 }
 
@@ -29,14 +29,14 @@ func (s advising) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 // List implements backup.Storage.
-func (s advising) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+func (s advising) List(ctx context.Context, prefix string) ([]locations.Object, error) {
 	found, err := s.Storage.List(ctx, prefix)
 	return found, s.advise(err)
 }
 
 // ListPart implements backup.PartLister.
-func (s advising) ListPart(ctx context.Context, prefix string, part backup.Part) ([]backup.Object, error) {
-	found, err := backup.ListPart(ctx, s.Storage, prefix, part)
+func (s advising) ListPart(ctx context.Context, prefix string, part locations.Part) ([]locations.Object, error) {
+	found, err := locations.ListPart(ctx, s.Storage, prefix, part)
 	return found, s.advise(err)
 }
 
@@ -58,7 +58,7 @@ func (s advising) advise(err error) error {
 
 // ExplainDamage gives damage an exit code of its own.
 func ExplainDamage(err error) error {
-	bad, is := errors.AsType[*backup.DamagedError](err)
+	bad, is := errors.AsType[*locations.DamagedError](err)
 	if !is {
 		return err
 	}

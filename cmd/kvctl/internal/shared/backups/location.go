@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
@@ -43,8 +44,8 @@ func checkDirectory(place string) error {
 }
 
 // CreateLocation opens a backup location for writing, and creates it if it is a directory.
-func CreateLocation(getenv func(string) string, place string) (backup.Storage, error) {
-	if !strings.HasPrefix(place, backup.S3Scheme) {
+func CreateLocation(getenv func(string) string, place string) (locations.Storage, error) {
+	if !strings.HasPrefix(place, locations.S3Scheme) {
 		if err := checkDirectory(place); err != nil {
 			return nil, err
 		}
@@ -56,9 +57,9 @@ func CreateLocation(getenv func(string) string, place string) (backup.Storage, e
 }
 
 // OpenLocation opens an existing backup location.
-func OpenLocation(getenv func(string) string, place string) (backup.Storage, error) {
-	if strings.HasPrefix(place, backup.S3Scheme) {
-		s, err := backup.OpenS3(place, getenv, nil)
+func OpenLocation(getenv func(string) string, place string) (locations.Storage, error) {
+	if strings.HasPrefix(place, locations.S3Scheme) {
+		s, err := locations.OpenS3(place, getenv, nil)
 		if err != nil {
 			return nil, exit.Usagef("", "%w", err)
 		}
@@ -67,7 +68,7 @@ func OpenLocation(getenv func(string) string, place string) (backup.Storage, err
 	if err := checkDirectory(place); err != nil {
 		return nil, err
 	}
-	dir, err := backup.OpenDir(place)
+	dir, err := locations.OpenDir(place)
 	if err != nil {
 		return nil, &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("no backups: %w", err)}
 	}
@@ -75,7 +76,7 @@ func OpenLocation(getenv func(string) string, place string) (backup.Storage, err
 }
 
 // Find opens the directory and the backup in it.
-func Find(ctx context.Context, getenv func(string) string, place, id string) (backup.Storage, *backup.Manifest, error) {
+func Find(ctx context.Context, getenv func(string) string, place, id string) (locations.Storage, *backup.Manifest, error) {
 	from, err := OpenLocation(getenv, place)
 	if err != nil {
 		return nil, nil, err

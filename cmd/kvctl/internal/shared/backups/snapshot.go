@@ -5,7 +5,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/internal/clock"
@@ -18,7 +18,7 @@ const SnapshotWait = 70 * time.Second
 
 // Cluster implements backup.Cluster over the admin service of every node.
 type Cluster struct {
-	backup.Remote
+	writing.Remote
 	env           *cmdenv.Env
 	conns         *admin.Pool
 	ForExport     bool
@@ -42,7 +42,7 @@ func NewCluster(env *cmdenv.Env) *Cluster {
 // Cut implements backup.Cluster. It waits for the end of a backup that was killed, or of a restore. A backup
 // also waits for a node that restarts.
 func (c *Cluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
-	member := c.env.Cluster.Member().Within(c.env.TimeoutOr(backup.CutTimeout))
+	member := c.env.Cluster.Member().Within(c.env.TimeoutOr(writing.CutTimeout))
 	for began, told := time.Now(), false; ; told = true {
 		if c.unreleased != nil {
 			_ = c.release(c.unreleased) // otherwise it expires
@@ -53,7 +53,7 @@ func (c *Cluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
 			return nil, errNoSlotRanges
 		}
 		c.reached = c.reached || admin.Reached(err)
-		passes := kverr.KindOf(err) == kverr.Conflict || c.reached && !c.ForExport && backup.IsOutage(err)
+		passes := kverr.KindOf(err) == kverr.Conflict || c.reached && !c.ForExport && writing.IsOutage(err)
 		if !passes || time.Since(began) > c.env.TimeoutOr(SnapshotWait) {
 			return cut, err
 		}

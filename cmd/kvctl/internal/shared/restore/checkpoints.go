@@ -7,7 +7,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/internal/clock"
@@ -17,7 +17,7 @@ const checkpointEvery = 10 * time.Second
 
 // keepCheckpoint returns the checkpoint of a full restore, and saves it in the cluster until stop is called.
 // Failures only cause warnings, because a restore without a checkpoint resumes by comparing values.
-func keepCheckpoint(ctx context.Context, env *cmdenv.Env, source *Source, resumed bool) (_ *backup.Checkpoint, stop func()) {
+func keepCheckpoint(ctx context.Context, env *cmdenv.Env, source *Source, resumed bool) (_ *restores.Checkpoint, stop func()) {
 	leader := env.SystemLeader(checkpointEvery)
 	warn := func(verb string, err error) {
 		if err != nil {
@@ -31,7 +31,7 @@ func keepCheckpoint(ctx context.Context, env *cmdenv.Env, source *Source, resume
 		warn("load", err)
 		saved = answer.GetCheckpoint()
 	}
-	checkpoint := backup.NewCheckpoint(source.checkpointName(), saved)
+	checkpoint := restores.NewCheckpoint(source.checkpointName(), saved)
 
 	ctx, cancel := context.WithCancel(ctx)
 	var saving sync.WaitGroup

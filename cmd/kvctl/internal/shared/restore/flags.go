@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -109,8 +109,8 @@ func (f Flags) Check(cmd *cobra.Command) error {
 }
 
 func (f Flags) checkParts() error {
-	if f.parts < 0 || f.parts > backup.MaxParts {
-		return exit.Usagef("use the number of machines that will run the command", "--parts must be from 1 to %d", backup.MaxParts)
+	if f.parts < 0 || f.parts > restores.MaxParts {
+		return exit.Usagef("use the number of machines that will run the command", "--parts must be from 1 to %d", restores.MaxParts)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (f Flags) checkPartialTxns() error {
 	return nil
 }
 
-func (f Flags) selection() (only backup.Selection, err error) {
+func (f Flags) selection() (only restores.Selection, err error) {
 	if f.database != "" || f.prefix != "" {
 		if db, err := database.Parse(cmp.Or(f.database, "0")); err != nil {
 			return only, exit.Usagef("", "--database: %w", err)
@@ -148,7 +148,7 @@ func (f Flags) selection() (only backup.Selection, err error) {
 }
 
 // isLive reports whether the flags ask for a restore into a live cluster.
-func (f Flags) isLive(only backup.Selection) bool {
+func (f Flags) isLive(only restores.Selection) bool {
 	return only.Database != nil || len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent
 }
 

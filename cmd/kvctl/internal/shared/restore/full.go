@@ -9,6 +9,8 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/sharedrestore"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -44,7 +46,7 @@ func followKeys(ctx context.Context, env *cmdenv.Env, source *Source, f Flags, d
 
 // explainPartial adds the next step to the error of a restore that has marked the cluster.
 func (s *Source) explainPartial(err error, retryFlags string) error {
-	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged {
+	if _, damaged := errors.AsType[*locations.DamagedError](err); damaged {
 		return &exit.Error{Code: exit.Unhealthy, Err: fmt.Errorf("the backup was only partially restored: %w", err),
 			Hint: "replace the object with an intact copy and retry, or " + s.abandonHint()}
 	}
@@ -58,7 +60,7 @@ func (s *Source) explainPartial(err error, retryFlags string) error {
 }
 
 // writeAllKeys writes the source's part with a new client, which therefore knows the current size limits.
-func writeAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, resumed bool) (done backup.Restored, err error) {
+func writeAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, resumed bool) (done restores.Restored, err error) {
 	fence, err := source.part.Fence(ctx)
 	if err != nil {
 		return done, err
@@ -71,7 +73,7 @@ func writeAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, resumed 
 	to.Resumed = resumed || source.seeded
 	checkpoint, stop := keepCheckpoint(ctx, env, source, resumed)
 	defer stop()
-	o := backup.RestoreOptions{Only: backup.Selection{Slots: source.part.Slots}, Checkpoint: checkpoint, Resumed: resumed, Seeded: source.seeded}
+	o := restores.RestoreOptions{Only: restores.Selection{Slots: source.part.Slots}, Checkpoint: checkpoint, Resumed: resumed, Seeded: source.seeded}
 	_, bytes := source.Past.Stored()
 	return writeKeys(ctx, env, source, o, to, source.shareOf(bytes))
 }
@@ -96,7 +98,7 @@ func planRestore(ctx context.Context, env *cmdenv.Env, source *Source, unfinishe
 		err = source.checkSound()
 	}
 	if err == nil {
-		err = source.Verify(ctx, backup.Selection{Slots: slots}, false)
+		err = source.Verify(ctx, restores.Selection{Slots: slots}, false)
 	}
 	if err != nil || unfinished != "" {
 		return unfinished, err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
@@ -26,7 +27,7 @@ func TestARestoreResumesOnlyTheSamePointInTime(t *testing.T) {
 
 func TestARestoreWarnsOfABackupWithoutUsers(t *testing.T) {
 	var said strings.Builder
-	source := &Source{storage: backup.Dir(t.TempDir()), Past: &backup.Past{Manifest: &backup.Manifest{ID: "b"}}}
+	source := &Source{storage: locations.Dir(t.TempDir()), Past: &backup.Past{Manifest: &backup.Manifest{ID: "b"}}}
 	done, err := restoreAccessIfPossible(t.Context(), &cmdenv.Env{Out: &output.Printer{Stderr: &said}}, source)
 	if done != nil || err != nil || !strings.Contains(said.String(), "warning: users and roles were not restored") {
 		t.Errorf("got %v, %v and the message %q", done, err, said.String())

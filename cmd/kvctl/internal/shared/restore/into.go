@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
@@ -14,14 +14,14 @@ import (
 )
 
 // destination parses --into-prefix and --into-database. It returns nil without them.
-func (f Flags) destination(only backup.Selection) (*backup.Destination, error) {
+func (f Flags) destination(only restores.Selection) (*restores.Destination, error) {
 	if f.intoPrefix == "" && f.intoDatabase == "" {
 		return nil, nil
 	}
 	if only.Database == nil {
 		return nil, exit.Usagef("select them with --prefix or --database NUMBER", "--into-prefix and --into-database need the keys of one database")
 	}
-	into := &backup.Destination{Database: *only.Database, Prefix: only.Prefix}
+	into := &restores.Destination{Database: *only.Database, Prefix: only.Prefix}
 	if f.intoDatabase != "" {
 		db, err := database.Parse(f.intoDatabase)
 		if err != nil || db == database.All {
@@ -44,7 +44,7 @@ func (f Flags) destination(only backup.Selection) (*backup.Destination, error) {
 
 // checkDestination keeps a restore from mixing its keys with live ones, or with those of another time (BK6).
 // It also fails if the cluster does not have the database, or if the user may not read the destination.
-func checkDestination(ctx context.Context, env *cmdenv.Env, only backup.Selection, mayHaveKeys bool) error {
+func checkDestination(ctx context.Context, env *cmdenv.Env, only restores.Selection, mayHaveKeys bool) error {
 	db, keys := database.All, client.Prefix(string(only.Prefix))
 	hint := "add --if-absent to restore only the keys that are missing, or --overwrite to replace the existing keys with their old values too"
 	switch into := only.Into; {

@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
@@ -46,7 +47,7 @@ func sizeLimitOf(s *adminv1.Setting) sizeLimit {
 
 // exceededLimits returns the cluster's size limits that are too low for the selected keys. It returns none
 // if the user or the cluster cannot list settings, which must not prevent a restore.
-func exceededLimits(ctx context.Context, env *cmdenv.Env, source *Source, only backup.Selection) (exceeded []sizeLimit, err error) {
+func exceededLimits(ctx context.Context, env *cmdenv.Env, source *Source, only restores.Selection) (exceeded []sizeLimit, err error) {
 	var key, value sizeLimit
 	report, err := clusterops.ListSettings(ctx, env, "")
 	if settingRefused(ctx, err) {
@@ -65,7 +66,7 @@ func exceededLimits(ctx context.Context, env *cmdenv.Env, source *Source, only b
 	}
 	limits, rules := backup.Sizes{Key: key.Lowest, Value: value.Lowest}, collection.NewestRules
 	bar := env.Out.NewBar("checking", -1, true)
-	required, err := backup.RequiredLimits(ctx, source.Past, source.storage, source.keys, only, limits, rules, bar.Add)
+	required, err := restores.RequiredLimits(ctx, source.Past, source.storage, source.keys, only, limits, rules, bar.Add)
 	bar.Finish()
 	if err != nil {
 		return nil, backups.ExplainDamage(err)
@@ -85,7 +86,7 @@ func limitsToRaise(ctx context.Context, env *cmdenv.Env, source *Source, f Flags
 	if f.lostShard { // they were checked before the shard was recreated
 		return nil, nil
 	}
-	exceeded, err := exceededLimits(ctx, env, source, backup.Selection{})
+	exceeded, err := exceededLimits(ctx, env, source, restores.Selection{})
 	if len(exceeded) > 0 && f.noSettings {
 		return nil, errLimitsTooLow(exceeded)
 	}
@@ -93,7 +94,7 @@ func limitsToRaise(ctx context.Context, env *cmdenv.Env, source *Source, f Flags
 }
 
 // requireLimits checks the size limits of a live cluster. Raising them would also affect its applications.
-func requireLimits(ctx context.Context, env *cmdenv.Env, source *Source, only backup.Selection) error {
+func requireLimits(ctx context.Context, env *cmdenv.Env, source *Source, only restores.Selection) error {
 	exceeded, err := exceededLimits(ctx, env, source, only)
 	if len(exceeded) == 0 {
 		return err

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
@@ -47,7 +47,7 @@ func OpenLostShard(ctx context.Context, env *cmdenv.Env, named SourceFlags, slot
 	if err := source.checkSound(); err != nil {
 		return nil, err
 	}
-	only := backup.Selection{Slots: slots}
+	only := restores.Selection{Slots: slots}
 	if err := source.Verify(ctx, only, true); err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (l *LostShard) Mark() string {
 }
 
 // Restore writes the keys into the recreated shard, which then begins to serve.
-func (l *LostShard) Restore(ctx context.Context, env *cmdenv.Env) (backup.Restored, error) {
+func (l *LostShard) Restore(ctx context.Context, env *cmdenv.Env) (restores.Restored, error) {
 	_, done, err := restoreInSteps(ctx, env, l.flags, func() (*Source, error) { return l.Source, nil })
 	return done.Restored, err
 }

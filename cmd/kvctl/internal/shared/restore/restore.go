@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
@@ -23,7 +24,7 @@ import (
 
 // restoreResult is what a restore did.
 type restoreResult struct {
-	backup.Restored
+	restores.Restored
 	access   *restoredAccess // nil if users and roles were not restored
 	settings map[string]string
 }
@@ -115,7 +116,7 @@ func summarize(out *output.Printer, source *Source, done restoreResult) any {
 
 // restoreLive writes the selected keys into a cluster that may be in use. It deletes nothing and
 // does not mark the cluster, which would stop its backups.
-func restoreLive(ctx context.Context, env *cmdenv.Env, source *Source, only backup.Selection, f Flags) (done backup.Restored, err error) {
+func restoreLive(ctx context.Context, env *cmdenv.Env, source *Source, only restores.Selection, f Flags) (done restores.Restored, err error) {
 	newest := source.Past.At.Equal(backup.Latest)
 	if fate := source.Past.Fate; fate.Successor != "" && newest && only.Into == nil && !f.ifAbsent && mayBeSuccessor(ctx, env) {
 		return done, &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("nothing was restored: %w", &backup.ReplacedError{Cluster: source.Past.ClusterID, Fate: fate}),
@@ -145,7 +146,7 @@ func mayBeSuccessor(ctx context.Context, env *cmdenv.Env) bool {
 }
 
 // writeLive is restoreLive for a source that has been verified and fits the size limits.
-func writeLive(ctx context.Context, env *cmdenv.Env, source *Source, only backup.Selection, f Flags) (done backup.Restored, err error) {
+func writeLive(ctx context.Context, env *cmdenv.Env, source *Source, only restores.Selection, f Flags) (done restores.Restored, err error) {
 	to, err := openRestoreTarget(ctx, env)
 	if err != nil {
 		return done, err
@@ -156,7 +157,7 @@ func writeLive(ctx context.Context, env *cmdenv.Env, source *Source, only backup
 	if err != nil {
 		return done, err
 	}
-	done, err = writeKeys(ctx, env, source, backup.RestoreOptions{Only: only}, skipped, -1)
+	done, err = writeKeys(ctx, env, source, restores.RestoreOptions{Only: only}, skipped, -1)
 	if f.ifAbsent || done.Existing > 0 {
 		noteSkipped(env.Out, skipped, done.Existing)
 	}
@@ -168,7 +169,7 @@ func writeLive(ctx context.Context, env *cmdenv.Env, source *Source, only backup
 
 // retryAdvice says how to complete a restore into a live cluster. A retry cannot tell the keys of the first
 // attempt from those of applications.
-func retryAdvice(source *Source, only backup.Selection, f Flags) string {
+func retryAdvice(source *Source, only restores.Selection, f Flags) string {
 	advice := "retry it with " + source.pinned()
 	if only.Into != nil && source.Past.At.Equal(backup.Latest) {
 		return advice + " and an empty destination, because the latest time moves on" // BK6
@@ -183,7 +184,7 @@ func retryAdvice(source *Source, only backup.Selection, f Flags) string {
 }
 
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
-func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.RestoreOptions, to backup.Target, bytes int64) (backup.Restored, error) {
+func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o restores.RestoreOptions, to restores.Target, bytes int64) (restores.Restored, error) {
 	if source.part == nil { // a full restore reports once for all parts
 		noteSource(ctx, env.Out, source)
 	}
@@ -199,7 +200,7 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 	if source.part != nil {
 		source.part.Pace(&o)
 	}
-	done, err := backup.Restore(ctx, source.Past, source.storage, source.keys, to, o)
+	done, err := restores.Restore(ctx, source.Past, source.storage, source.keys, to, o)
 	stop()
 	bar.Finish()
 	noteCounts(env.Out, done, time.Since(began))
@@ -222,7 +223,7 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o backup.Re
 }
 
 // noteOmissions says what the restored keys lack.
-func noteOmissions(out *output.Printer, source *Source, done backup.Restored) {
+func noteOmissions(out *output.Printer, source *Source, done restores.Restored) {
 	if done.Incomplete > 0 {
 		out.Note("warning: a restore or import had not finished %s at that time; such keys refuse commands until they are replaced or deleted",
 			english.Plural(int(done.Incomplete), "collection", ""))
@@ -234,11 +235,11 @@ func noteOmissions(out *output.Printer, source *Source, done backup.Restored) {
 	}
 }
 
-func noteCounts(out *output.Printer, done backup.Restored, took time.Duration) {
+func noteCounts(out *output.Printer, done restores.Restored, took time.Duration) {
 	out.Note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), took.Seconds(), humanize.Comma(done.Due))
 }
 
-func openRestoreTarget(ctx context.Context, env *cmdenv.Env, opts ...client.Option) (to backup.ClusterTarget, err error) {
+func openRestoreTarget(ctx context.Context, env *cmdenv.Env, opts ...client.Option) (to restores.ClusterTarget, err error) {
 	to.Timeout = env.TimeoutOr(cmdenv.FailoverTimeout)
 	opts = append(opts, client.WithTimeout(to.Timeout), client.WithUnreachableTimeout(to.Timeout), pacing.AsBulk())
 	to.Client, err = env.OpenClient(ctx, database.All, opts...)

@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 )
 
 func TestBK6_TheSuggestedRetryDoesNotMixTwoTimes(t *testing.T) {
-	into := &backup.Destination{Database: 9}
+	into := &restores.Destination{Database: 9}
 	for _, c := range []struct {
 		at    time.Time
-		into  *backup.Destination
+		into  *restores.Destination
 		flags Flags
 		want  string
 	}{
@@ -22,7 +23,7 @@ func TestBK6_TheSuggestedRetryDoesNotMixTwoTimes(t *testing.T) {
 		{flags: Flags{ifAbsent: true, skipped: "file"}, want: "--id b (--skipped will then also list"},
 	} {
 		source := &Source{Past: &backup.Past{Manifest: &backup.Manifest{ID: "b"}, At: c.at}}
-		if got := retryAdvice(source, backup.Selection{Into: c.into}, c.flags); !strings.Contains(got, c.want) {
+		if got := retryAdvice(source, restores.Selection{Into: c.into}, c.flags); !strings.Contains(got, c.want) {
 			t.Errorf("got %q, want %q in it", got, c.want)
 		}
 	}

@@ -9,7 +9,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/seed"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
@@ -37,7 +38,7 @@ func NewCluster(ctx context.Context, env *cmdenv.Env, f Flags, form func(*adminv
 	if err != nil {
 		return nil, err
 	}
-	if err := source.Verify(ctx, backup.Selection{}, false); err != nil {
+	if err := source.Verify(ctx, restores.Selection{}, false); err != nil {
 		return nil, err
 	}
 	if err := source.checkSound(); err != nil {
@@ -55,7 +56,7 @@ func NewCluster(ctx context.Context, env *cmdenv.Env, f Flags, form func(*adminv
 		return nil, err
 	}
 	source, done, err := restoreInSteps(ctx, env, f, func() (*Source, error) { return source, nil })
-	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged { // the cluster now accepts no other backup
+	if _, damaged := errors.AsType[*locations.DamagedError](err); damaged { // the cluster now accepts no other backup
 		return nil, &exit.Error{Code: exit.Unhealthy, Err: err,
 			Hint: "replace the object with an intact copy and retry; to use another backup, " + seedmark.StartOver}
 	}
@@ -77,12 +78,12 @@ func resumeSeeding(ctx context.Context, out *output.Printer, source *Source, mar
 }
 
 // seedAllKeys is writeAllKeys for a cluster that was formed from a backup.
-func seedAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, mark string) (backup.Restored, error) {
+func seedAllKeys(ctx context.Context, env *cmdenv.Env, source *Source, mark string) (restores.Restored, error) {
 	source.setClock(ctx, env)
 	tally, began := &seed.Tally{Now: source.Past.Now}, time.Now()
 	err := seedShards(ctx, env, source, mark, tally)
 	if err != nil {
-		return backup.Restored{}, err
+		return restores.Restored{}, err
 	}
 	done, all := tally.All(source.part.Slots)
 	if !all || source.Past.HasChanges() {

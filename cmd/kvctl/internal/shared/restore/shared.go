@@ -16,7 +16,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/sharedrestore"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
@@ -243,10 +243,10 @@ func (s *sharer) noteOtherFinisher(name string, last finished) {
 	}
 }
 
-func (s *sharer) restorePart(ctx context.Context, part *sharedrestore.Part) (backup.Restored, error) {
+func (s *sharer) restorePart(ctx context.Context, part *sharedrestore.Part) (restores.Restored, error) {
 	s.noteSharing("restoring part %d of %d, slots %d-%d", part.Number, part.Of, part.Slots.From, part.Slots.To-1)
 	if err := ensureLimits(ctx, s.env, s.plan.Limits); err != nil {
-		return backup.Restored{}, err
+		return restores.Restored{}, err
 	}
 	source := *s.source
 	source.part = part

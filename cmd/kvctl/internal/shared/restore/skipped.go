@@ -13,7 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/collection"
@@ -26,14 +26,14 @@ const skippedShown = 5
 
 // skipRecorder is a target that records the keys that --if-absent skips.
 type skipRecorder struct {
-	backup.ShardedTarget
+	restores.ShardedTarget
 
 	mu    sync.Mutex
 	shown map[string][]string // the lowest stored keys of each type in the backup
 	file  *output.File        // nil without --skipped
 }
 
-func newSkipRecorder(to backup.ShardedTarget, file string) (r *skipRecorder, err error) {
+func newSkipRecorder(to restores.ShardedTarget, file string) (r *skipRecorder, err error) {
 	r = &skipRecorder{ShardedTarget: to, shown: make(map[string][]string)}
 	if file == "" {
 		return r, nil
@@ -62,7 +62,7 @@ func (r *skipRecorder) Patch(ctx context.Context, key string, patch collection.P
 
 // record returns the outcome of a write, unless it fails to record that the key was skipped.
 func (r *skipRecorder) record(key, kind string, outcome error) error {
-	if !errors.Is(outcome, backup.ErrExists) {
+	if !errors.Is(outcome, restores.ErrExists) {
 		return outcome
 	}
 	r.mu.Lock()

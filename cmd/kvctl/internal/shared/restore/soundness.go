@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
@@ -38,7 +39,7 @@ func (s *Source) checkSpread() error {
 }
 
 // checkOmitted follows the writes, because only they find out which changes are left out.
-func (s *Source) checkOmitted(txns backup.TxnReport) error {
+func (s *Source) checkOmitted(txns restores.TxnReport) error {
 	back := s.wentBack(txns)
 	if !s.byDefault || back <= usualWentBack {
 		return nil

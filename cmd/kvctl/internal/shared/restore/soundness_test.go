@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
@@ -26,7 +27,7 @@ func TestOnlyATypedTimeLetsSlotsGoFarBack(t *testing.T) {
 		want      int
 	}{{true, time.Second, exit.OK}, {true, time.Hour, exit.Conflict}, {false, time.Hour, exit.OK}} {
 		source := &Source{Past: &backup.Past{At: backup.Latest, Until: until}, byDefault: c.byDefault}
-		err := source.checkOmitted(backup.TxnReport{Omitted: 1, Earliest: until.Add(-c.back)})
+		err := source.checkOmitted(restores.TxnReport{Omitted: 1, Earliest: until.Add(-c.back)})
 		if got := exit.Code(t.Context(), err); got != c.want {
 			t.Errorf("%+v: got %v", c, err)
 		}

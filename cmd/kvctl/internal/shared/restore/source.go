@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/sharedrestore"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
@@ -42,7 +44,7 @@ func (f SourceFlags) time() string {
 
 // Source is the state that a restore reads, and how it is written.
 type Source struct {
-	storage backup.Storage
+	storage locations.Storage
 	Past    *backup.Past
 	keys    backup.Keys
 
@@ -120,11 +122,11 @@ func openSource(ctx context.Context, env *cmdenv.Env, f SourceFlags) (_ *Source,
 }
 
 // Verify checks that the selected data can be decrypted and is complete; with read, also its checksums.
-func (s *Source) Verify(ctx context.Context, only backup.Selection, read bool) error {
+func (s *Source) Verify(ctx context.Context, only restores.Selection, read bool) error {
 	if err := s.checkKeys(); err != nil {
 		return err
 	}
-	return backups.ExplainDamage(backup.VerifySelected(ctx, s.Past, s.storage, only, read))
+	return backups.ExplainDamage(restores.VerifySelected(ctx, s.Past, s.storage, only, read))
 }
 
 func (s *Source) checkKeys() error {

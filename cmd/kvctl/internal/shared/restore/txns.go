@@ -5,7 +5,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
@@ -19,7 +19,7 @@ const (
 
 // wentBack returns how far before the source's time the restored state is complete. It is 0 if
 // --at latest left out only changes that are later than the time which it promises.
-func (s *Source) wentBack(txns backup.TxnReport) time.Duration {
+func (s *Source) wentBack(txns restores.TxnReport) time.Duration {
 	if txns.Omitted == 0 {
 		return 0
 	}
@@ -27,7 +27,7 @@ func (s *Source) wentBack(txns backup.TxnReport) time.Duration {
 }
 
 // noteTxns says what a restore did about cross-slot transactions.
-func noteTxns(out *output.Printer, s *Source, txns backup.TxnReport) {
+func noteTxns(out *output.Printer, s *Source, txns restores.TxnReport) {
 	omitted, earliest := humanize.Comma(txns.Omitted), txns.Earliest.Format(time.RFC3339Nano)
 	back := s.wentBack(txns)
 	if back > 0 {

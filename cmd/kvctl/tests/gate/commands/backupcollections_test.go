@@ -20,6 +20,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
@@ -175,7 +177,7 @@ func TestBK3_APartOfACollectionNeverPassesForTheWhole(t *testing.T) {
 		s.load(exit.OK, longList("q", 200), "--if-absent")
 		s.wantLines(`{"key":"q","list":["a","b"]}` + "\n")
 
-		to := backup.ClusterTarget{Client: s.kv, Timeout: time.Minute}
+		to := restores.ClusterTarget{Client: s.kv, Timeout: time.Minute}
 		version, err := to.Patch(t.Context(), "q", collection.Patch{Type: collection.List, Replace: true, Incomplete: true}, 0, 0)
 		s.must(nil, err)
 		s.kvctl("del", "q")
@@ -309,7 +311,7 @@ func TestAnImportStaysInTheChosenDatabase(t *testing.T) {
 }
 
 // interrupted is a target that accepts only the first patch of a collection.
-type interrupted struct{ backup.ClusterTarget }
+type interrupted struct{ restores.ClusterTarget }
 
 func (i interrupted) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
 	if !patch.Replace {
@@ -323,10 +325,10 @@ func TestBK3_AnInterruptedRestoreIsCompletedByAnother(t *testing.T) {
 		s, ctx, dir := newSite(t, 1), t.Context(), t.TempDir()
 		s.load(exit.OK, longList("q", 300))
 		want, id := s.kvctl("export"), strings.TrimSpace(s.kvctl("backup", "create", "--to", dir))
-		manifest, err := backup.Load(ctx, backup.Dir(dir), id)
+		manifest, err := backup.Load(ctx, locations.Dir(dir), id)
 		s.must(nil, err)
-		to := interrupted{backup.ClusterTarget{Client: s.kv, Timeout: time.Minute}}
-		if _, err := backup.Restore(ctx, &backup.Past{Manifest: manifest}, backup.Dir(dir), nil, to, backup.RestoreOptions{}); !errors.Is(err, exit.ErrInterrupted) {
+		to := interrupted{restores.ClusterTarget{Client: s.kv, Timeout: time.Minute}}
+		if _, err := restores.Restore(ctx, &backup.Past{Manifest: manifest}, locations.Dir(dir), nil, to, restores.RestoreOptions{}); !errors.Is(err, exit.ErrInterrupted) {
 			t.Fatalf("the restore returns %v", err)
 		}
 		if _, err := s.redis("rpush q new"); !errors.Is(err, client.ErrWrongType) {

@@ -18,6 +18,8 @@ import (
 	agekeys "filippo.io/age"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/testtier"
@@ -27,7 +29,7 @@ import (
 
 // inDirectories lets nodes back up to real directories.
 func inDirectories(int) backupjob.Environment {
-	return backupjob.Environment{Open: func(location string) (backup.Storage, error) { return backup.Dir(location), nil }}
+	return backupjob.Environment{Open: func(location string) (locations.Storage, error) { return locations.Dir(location), nil }}
 }
 
 // try runs a command whose exit code is not known beforehand, and returns that with all its output.
@@ -70,7 +72,7 @@ func (r *restoredValues) Delete(_ context.Context, key string) error {
 
 // restoreLatest returns the newest backup of a directory, with all changes after it.
 func restoreLatest(ctx context.Context, dir string, keys backup.Keys) (map[string]string, error) {
-	from := backup.Dir(dir)
+	from := locations.Dir(dir)
 	newest, err := backup.Find(ctx, from, "")
 	if err != nil {
 		return nil, err
@@ -80,7 +82,7 @@ func restoreLatest(ctx context.Context, dir string, keys backup.Keys) (map[strin
 		return nil, err
 	}
 	restored := &restoredValues{values: make(map[string]string)}
-	_, err = backup.Restore(ctx, past, from, keys, restored, backup.RestoreOptions{})
+	_, err = restores.Restore(ctx, past, from, keys, restored, restores.RestoreOptions{})
 	return restored.values, err
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
@@ -68,7 +69,7 @@ func TestABackupSurvivesTheRestartOfANode(t *testing.T) {
 				if c.victim == runner {
 					nodetest.Await(t, "the scheduled backup", func() bool {
 						time.Sleep(time.Second)
-						return backup.RequireBackups(t.Context(), backup.Dir(dir)) == nil
+						return backup.RequireBackups(t.Context(), locations.Dir(dir)) == nil
 					})
 				}
 				if got, err := restoreLatest(t.Context(), dir, nil); err != nil || !maps.Equal(got, want) {

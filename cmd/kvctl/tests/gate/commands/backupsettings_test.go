@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -88,7 +89,7 @@ func TestScheduleShowFailsWhileBackupsFail(t *testing.T) {
 
 func (s site) wantKey(dir, want string) {
 	s.Helper()
-	newest, err := backup.Find(s.Context(), backup.Dir(dir), "")
+	newest, err := backup.Find(s.Context(), locations.Dir(dir), "")
 	s.must(nil, err)
 	if newest.ToKey != want {
 		s.Errorf("the backup is encrypted for %q, want %q", newest.ToKey, want)

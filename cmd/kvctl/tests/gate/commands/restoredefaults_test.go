@@ -10,6 +10,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
@@ -24,7 +25,7 @@ func recordedSite(t *testing.T) (s site, dir string) {
 }
 
 func (s site) newestBackup(dir string) (id string) {
-	m, err := backup.Find(s.Context(), backup.Dir(dir), "")
+	m, err := backup.Find(s.Context(), locations.Dir(dir), "")
 	s.must(nil, err)
 	return m.ID
 }

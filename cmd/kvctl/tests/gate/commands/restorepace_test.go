@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -36,7 +37,7 @@ func TestBK7_ARestoreResumesFromItsCheckpoint(t *testing.T) {
 		time.AfterFunc(25*time.Second, func() { kill(exit.ErrInterrupted) })
 		target.run(ctx, exit.Interrupted, "", "backup", "restore", "--from", dir, "--rate", "100")
 
-		manifest, err := backup.Find(t.Context(), backup.Dir(dir), "")
+		manifest, err := backup.Find(t.Context(), locations.Dir(dir), "")
 		target.must(nil, err)
 		pack := manifest.Ranges[0].Packs[0]
 		target.must(nil, os.WriteFile(filepath.Join(dir, "packs", pack.SHA256), make([]byte, pack.Bytes), 0o600))

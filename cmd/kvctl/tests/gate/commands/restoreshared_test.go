@@ -17,6 +17,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -160,7 +161,7 @@ func TestBK10_AProcessTakesOverFromTheCheckpoint(t *testing.T) {
 			"2 of 2 parts are missing: slots 0-8191 (held by ", "slots 8192-16383 (no process)", "--parts 2")
 		kill()
 
-		manifest, err := backup.Find(t.Context(), backup.Dir(dir), "")
+		manifest, err := backup.Find(t.Context(), locations.Dir(dir), "")
 		target.must(nil, err)
 		pack := manifest.Ranges[0].Packs[0]
 		target.must(nil, os.WriteFile(filepath.Join(dir, "packs", pack.SHA256), make([]byte, pack.Bytes), 0o600))
@@ -255,7 +256,7 @@ func TestASharedRestoreBeginsDespiteAFailover(t *testing.T) {
 
 // removeUsersFrom makes the only backup of a directory like one of an early release.
 func (s site) removeUsersFrom(dir string) {
-	manifest, err := backup.Find(s.Context(), backup.Dir(dir), "")
+	manifest, err := backup.Find(s.Context(), locations.Dir(dir), "")
 	s.must(nil, err)
 	files, err := filepath.Glob(filepath.Join(dir, "*", manifest.ID+"*"))
 	s.must(nil, err)

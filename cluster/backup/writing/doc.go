@@ -1,0 +1,14 @@
+// Package writing creates backups, in one process or with each node writing its own part. Package backup
+// has their format.
+//
+// # Tasks
+//
+// Create coordinates: it takes the cut, divides the work into tasks and writes the manifest. An execution
+// carries out one task, in the same process or, with Writers, in the Worker of a node. It asks the
+// coordinator about the rate limit, the lease and the packs in packs/ (ADR 0123).
+//
+// # Goroutines
+//
+// Create has one for each slot range that it reads at a time, and up to two for each node. A Worker has one
+// for each task, which reports to the coordinator. Both wait for theirs.
+package writing
