@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the Debian and npm packages that the Redis tests need, unless they are there already.
-# It needs Node.js 20 or later. On other systems, install the equivalents of the packages below.
+# It needs Node.js 26 or later. On other systems, install the equivalents of the packages below.
 # With the argument "apps", it adds the applications, some of which come from conda-forge.
 # With "lint-apps", it adds only the tools that check the programs in apps/programs.
 set -euo pipefail
