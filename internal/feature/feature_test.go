@@ -35,7 +35,7 @@ func TestEveryLevelConstantHasARow(t *testing.T) {
 	for _, file := range files {
 		for _, match := range declaration.FindAllStringSubmatch(read(t, file), -1) {
 			name := match[1]
-			if name == "FirstLevel" || name == "NewestLevel" {
+			if name == "FirstLevel" || name == "OldestLevel" || name == "NewestLevel" {
 				continue
 			}
 			checked++
@@ -51,7 +51,7 @@ func TestEveryLevelConstantHasARow(t *testing.T) {
 
 func TestAFeatureIsRefusedOnlyBelowItsVersion(t *testing.T) {
 	for _, f := range all {
-		if f.Level <= shardmap.FirstLevel || f.Level > shardmap.NewestLevel {
+		if f.Level <= shardmap.OldestLevel || f.Level > shardmap.NewestLevel {
 			t.Errorf("%s: no upgrade leads to cluster version %d", f.Name, f.Level)
 		}
 		if err := f.Require(f.Level - 1); kverr.KindOf(err) != kverr.Conflict {

@@ -24,14 +24,15 @@ func ownFeatureCheck(f *file) (messages []string) {
 func isFeatureLevel(s *ast.SelectorExpr) bool {
 	from, ok := s.X.(*ast.Ident)
 	name := s.Sel.Name
-	return ok && from.Name == "shardmap" && strings.HasSuffix(name, "Level") && name != "FirstLevel" && name != "NewestLevel"
+	isBound := name == "FirstLevel" || name == "OldestLevel" || name == "NewestLevel"
+	return ok && from.Name == "shardmap" && strings.HasSuffix(name, "Level") && !isBound
 }
 
 func TestOnlyTheFeatureTableEnablesFeatures(t *testing.T) {
 	check(t, ownFeatureCheck)
 	checkSnippets(t, ownFeatureCheck, []snippet{
-		{"comparison", "node/a.go", `package a; var on = 3 >= shardmap.TxnLevel`, 1},
+		{"comparison", "node/a.go", `package a; var on = 3 >= shardmap.FlushLevel`, 1},
 		{"the newest", "node/a.go", `package a; var v = shardmap.NewestLevel`, 0},
-		{"in a test", "node/a_test.go", `package a; var v = shardmap.TxnLevel`, 0},
+		{"in a test", "node/a_test.go", `package a; var v = shardmap.FlushLevel`, 0},
 	})
 }
