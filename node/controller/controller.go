@@ -108,11 +108,15 @@ func New(cfg Config, shards Shards, cluster Observer) *Controller {
 // The next leader of the system shard completes them or rolls them back.
 func (c *Controller) Close() { c.end() }
 
-// Lead returns the catalog if this node leads the system shard, and a NotLeader error otherwise.
+// Lead returns the catalog if this node leads the system shard of a formed cluster. Otherwise the error is
+// NotLeader or NotInitialized.
 func (c *Controller) Lead() (catalog.Catalog, error) {
 	system, ok := c.cluster.Catalog()
 	if !ok || !system.Leads() {
 		return system, kverr.New(kverr.NotLeader, "node %s does not lead the system shard, which controls replica placement", c.cfg.Self.Name)
+	}
+	if c.cluster.Map() == nil { // Nothing may be written before the first entries.
+		return system, kverr.New(kverr.NotInitialized, "the cluster is still being formed; retry")
 	}
 	return system, nil
 }

@@ -67,7 +67,7 @@ func (c *Controller) Run(ctx context.Context) {
 		if !leads {
 			c.began = time.Now()
 		}
-		if leads = err == nil && c.cluster.Map() != nil; leads {
+		if leads = err == nil; leads {
 			c.settings = c.cfg.Settings()
 			if err := c.controlOnce(ctx, system); err != nil && ctx.Err() == nil {
 				c.log.Warn("a placement operation failed", "error", err)

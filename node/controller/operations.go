@@ -70,7 +70,7 @@ func (c *Controller) command(ctx context.Context, k kind, run func(context.Conte
 }
 
 func (c *Controller) attempt(ctx context.Context, op *operation, run func(context.Context, catalog.Catalog) error) error {
-	if _, err := c.leadPlacement(); err != nil {
+	if _, err := c.Lead(); err != nil {
 		return err
 	}
 	if err := c.locks.acquire(ctx, op); err != nil {
@@ -85,19 +85,10 @@ func (c *Controller) attempt(ctx context.Context, op *operation, run func(contex
 	return run(ctx, system)
 }
 
-// leadPlacement is like Lead, but also fails while the cluster is being formed.
-func (c *Controller) leadPlacement() (catalog.Catalog, error) {
-	system, err := c.Lead()
-	if err == nil && c.cluster.Map() == nil {
-		err = kverr.New(kverr.NotInitialized, "the cluster is still being formed; retry")
-	}
-	return system, err
-}
-
 // Lock takes the placement lock on the leader of the system shard. It interrupts the operations on
 // all shards, which resume after unlock. Snapshots that are being sent continue in the meantime.
 func (c *Controller) Lock(ctx context.Context) (system catalog.Catalog, unlock func(), err error) {
-	if system, err = c.leadPlacement(); err != nil {
+	if system, err = c.Lead(); err != nil {
 		return system, nil, err
 	}
 	if unlock, err = c.Pause(ctx); err != nil {
