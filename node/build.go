@@ -126,7 +126,7 @@ func (n *Node) buildControlPlane(s *services) {
 	}
 	s.resharding = controlplane.Resharding{Controller: n.controller}
 	s.admin.Recreator = &controlplane.Recreator{
-		Self: n.self, NewestLevel: n.deps.NewestLevel, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
+		Self: n.self, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
 		Stored: n.Store().Inventory, Replicas: n.replicas, Client: client, Gate: n.gate, Controller: n.controller, Cluster: cluster,
 		Backups: n.backups, Members: n.gossip.Members, Clock: n.deps.Clock,
 	}
@@ -155,7 +155,7 @@ func (n *Node) buildBackups(s *services) {
 	s.nodeBackups = n.backups.RequestService()
 	s.backupKeys = n.backups.KeyService()
 	s.clock = n.backups.ClockService()
-	s.restores = cuts.RestoreService{Self: n.self.ID, Maps: n.maps, Pool: n.pool, Lead: n.controller.Lead, Activity: n.kv.Activity(), Budget: n.Store().Engine().Budget()}
+	s.restores = cuts.RestoreService{Self: n.self.ID, Maps: n.maps, Pool: n.pool, Lead: n.controller.Lead, Budget: n.Store().Engine().Budget()}
 	s.restoreSteps = restoresteps.New(restoresteps.Options{
 		Map: n.maps.Map, Lead: n.controller.Lead, Clock: n.backups.Clock(), NoteRestore: n.backups.NoteRestore,
 		Shards: standby.NewRestoreShards(n.maps.Map, n.kv.Leaders(), n.pool), Logger: n.log,

@@ -74,7 +74,7 @@ func TestTheWaitForHistoryIsShownAndYieldsToARepair(t *testing.T) {
 		moved := beginMove(t.Context(), c, leftShard, 1, 4)
 		time.Sleep(copyTime + time.Minute)
 		plan, err := c.Plan(t.Context())
-		if err != nil || !strings.Contains(plan.GetWaits(), "on n1 until its change history is copied to n4") || plan.GetRunning().GetSentBytes() == 0 {
+		if err != nil || !strings.Contains(plan.GetWaits(), "on n1 until its change history is copied to n4") || len(plan.GetMoving()) == 0 || plan.GetMoving()[0].GetSentBytes() == 0 {
 			t.Errorf("the plan is %v (%v)", plan, err)
 		}
 		cluster.mu.Lock()

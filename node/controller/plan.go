@@ -39,9 +39,6 @@ func (c *Controller) Plan(ctx context.Context) (*adminv1.PlacementPlanResponse, 
 	}
 	resp := &adminv1.PlacementPlanResponse{Next: stepsToProto(next), Stuck: stepsToProto(stuck), Waits: waits, Moving: c.progress(ctx, running)}
 	resp.ShardChanges, resp.Copysets = c.plannedChanges(), c.copysetsToProto(copysets)
-	if len(resp.Moving) > 0 {
-		resp.Running = resp.Moving[0]
-	}
 	return resp, nil
 }
 

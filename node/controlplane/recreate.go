@@ -26,21 +26,20 @@ import (
 
 // Recreator recreates lost shards, and tells other nodes what this one still has.
 type Recreator struct {
-	Self        shardmap.Node
-	NewestLevel int  // the highest cluster version that this node supports
-	Identifies  bool // every client needs a certificate or a token
-	Dir         *identity.Dir
-	Maps        *maps.Holder
-	Syncer      *maps.Syncer
-	Stored      func(context.Context) ([]raftstore.StoredReplica, error)
-	Replicas    *replicas.Service
-	Client      replicas.Client
-	Gate        *access.Gate
-	Controller  *controller.Controller
-	Cluster     *status.Collector
-	Backups     *backupjob.Job
-	Members     func() []gossip.Member // the live nodes
-	Clock       clock.Clock
+	Self       shardmap.Node
+	Identifies bool // every client needs a certificate or a token
+	Dir        *identity.Dir
+	Maps       *maps.Holder
+	Syncer     *maps.Syncer
+	Stored     func(context.Context) ([]raftstore.StoredReplica, error)
+	Replicas   *replicas.Service
+	Client     replicas.Client
+	Gate       *access.Gate
+	Controller *controller.Controller
+	Cluster    *status.Collector
+	Backups    *backupjob.Job
+	Members    func() []gossip.Member // the live nodes
+	Clock      clock.Clock
 }
 
 // RecreateShard implements adminv1.AdminServer.
@@ -122,7 +121,7 @@ func (r *Recreator) Inventory(ctx context.Context, req *peerv1.InventoryRequest)
 	}
 	return recovery.Inventory{
 		Node: r.Self, Map: r.Maps.Map(), Access: r.Gate.Held(), Authenticates: r.Identifies,
-		NewestLevel: r.NewestLevel, WallMicros: r.Clock.WallMicros(), Replicas: replicas, BackupJob: r.Backups.Held(),
+		WallMicros: r.Clock.WallMicros(), Replicas: replicas, BackupJob: r.Backups.Held(),
 	}.ToProto(), nil
 }
 

@@ -25,12 +25,11 @@ const (
 type RestoreService struct {
 	adminv1.UnimplementedRestoresServer
 
-	Self     shardmap.NodeID
-	Maps     *maps.Holder
-	Pool     *peers.Pool
-	Lead     func() (catalog.Catalog, error) // as in Coordinator
-	Activity *bulk.Activity
-	Budget   *bulk.Budget
+	Self   shardmap.NodeID
+	Maps   *maps.Holder
+	Pool   *peers.Pool
+	Lead   func() (catalog.Catalog, error) // as in Coordinator
+	Budget *bulk.Budget
 }
 
 // SaveCheckpoint implements adminv1.RestoresServer. Nothing ever has to invalidate a checkpoint, because
@@ -84,7 +83,7 @@ func (s RestoreService) ReadAccess(ctx context.Context, req *adminv1.ReadAccessR
 
 // ClientActivity implements adminv1.RestoresServer.
 func (s RestoreService) ClientActivity(ctx context.Context, req *adminv1.ClientActivityRequest) (*adminv1.ClientActivityResponse, error) {
-	resp := &adminv1.ClientActivityResponse{Busy: s.Activity.Busy(time.Now()), Share: s.Budget.Share(bulk.Restore)}
+	resp := &adminv1.ClientActivityResponse{Share: s.Budget.Share(bulk.Restore)}
 	if req.GetLocal() {
 		return resp, nil
 	}
@@ -92,7 +91,6 @@ func (s RestoreService) ClientActivity(ctx context.Context, req *adminv1.ClientA
 	defer cancel()
 	others, _ := peers.AskAll(ctx, s.Pool, s.Maps.Others(s.Self), adminv1.NewRestoresClient, adminv1.RestoresClient.ClientActivity, &adminv1.ClientActivityRequest{Local: true})
 	for _, other := range others {
-		resp.Busy = max(resp.Busy, other.GetBusy())
 		resp.Share = min(resp.Share, other.GetShare())
 	}
 	return resp, nil

@@ -17,7 +17,6 @@ type Inventory struct {
 	Map           *shardmap.Map           // nil if it has none
 	Access        *peerv1.VersionedAccess // nil if it has none
 	Authenticates bool
-	NewestLevel   int
 	WallMicros    uint64
 	Replicas      []raftstore.StoredReplica
 	BackupJob     *peerv1.BackupJob // nil if it has none
@@ -27,7 +26,7 @@ type Inventory struct {
 func (inv Inventory) ToProto() *peerv1.InventoryResponse {
 	pb := &peerv1.InventoryResponse{
 		Node: wire.NodeToProto(inv.Node), Map: wire.MapToProto(inv.Map), Access: inv.Access,
-		Authenticates: inv.Authenticates, NewestLevel: uint32(inv.NewestLevel), WallUs: inv.WallMicros, BackupJob: inv.BackupJob,
+		Authenticates: inv.Authenticates, WallUs: inv.WallMicros, BackupJob: inv.BackupJob,
 	}
 	for _, r := range inv.Replicas {
 		stored := &peerv1.StoredReplica{
@@ -46,7 +45,7 @@ func (inv Inventory) ToProto() *peerv1.InventoryResponse {
 
 // InventoryFromProto is the reverse of ToProto.
 func InventoryFromProto(pb *peerv1.InventoryResponse) (inv Inventory, err error) {
-	inv = Inventory{Access: pb.GetAccess(), Authenticates: pb.GetAuthenticates(), NewestLevel: int(pb.GetNewestLevel()), WallMicros: pb.GetWallUs()}
+	inv = Inventory{Access: pb.GetAccess(), Authenticates: pb.GetAuthenticates(), WallMicros: pb.GetWallUs()}
 	if inv.Node, err = wire.NodeFromProto(pb.GetNode()); err == nil && pb.GetMap() != nil {
 		inv.Map, err = wire.MapFromProto(pb.GetMap())
 	}

@@ -47,7 +47,7 @@ func survey(t *testing.T, level int, records ...shardmap.Record) *Survey {
 	}
 	s := &Survey{Map: m}
 	for _, n := range m.Nodes() {
-		s.Survivors = append(s.Survivors, Inventory{Node: n, Map: m, NewestLevel: shardmap.NewestLevel, WallMicros: wall})
+		s.Survivors = append(s.Survivors, Inventory{Node: n, Map: m, WallMicros: wall})
 	}
 	return s
 }

@@ -135,9 +135,9 @@ func (g *growth) await(what string, holds func() bool) {
 		if changes := plan.GetShardChanges(); len(changes) > 0 && changes[0].GetRunning() && g.strikes[changes[0].GetKind()] < strikesPerPhase {
 			g.strikes[changes[0].GetKind()]++
 			g.strike(shardmap.ShardID(changes[0].GetShard()))
-		} else if move := plan.GetRunning(); move != nil && g.strikes["move"] < strikesPerPhase && g.rng.IntN(4) == 0 {
+		} else if moving := plan.GetMoving(); len(moving) > 0 && g.strikes["move"] < strikesPerPhase && g.rng.IntN(4) == 0 {
 			g.strikes["move"]++
-			g.strike(shardmap.ShardID(move.GetShard()))
+			g.strike(shardmap.ShardID(moving[0].GetShard()))
 		}
 	}
 }

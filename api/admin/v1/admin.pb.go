@@ -1519,15 +1519,13 @@ func (*PlacementPlanRequest) Descriptor() ([]byte, []int) {
 
 type PlacementPlanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The step under way; unset when there is none.
-	Running *PlacementStep `protobuf:"bytes,1,opt,name=running,proto3" json:"running,omitempty"`
-	// Those that follow if nothing else changes.
+	// The steps that follow if nothing else changes.
 	Next []*PlacementStep `protobuf:"bytes,2,rep,name=next,proto3" json:"next,omitempty"`
 	// Replicas that have to move, and for which there is no node.
 	Stuck []*PlacementStep `protobuf:"bytes,3,rep,name=stuck,proto3" json:"stuck,omitempty"`
 	// Why nothing moves although it should; empty when there is no reason.
 	Waits string `protobuf:"bytes,4,opt,name=waits,proto3" json:"waits,omitempty"`
-	// All steps under way, the one in running first.
+	// The steps under way.
 	Moving []*PlacementStep `protobuf:"bytes,5,rep,name=moving,proto3" json:"moving,omitempty"`
 	// The automatic splits and merges that are running or come next.
 	ShardChanges []*ShardChange `protobuf:"bytes,6,rep,name=shard_changes,json=shardChanges,proto3" json:"shard_changes,omitempty"`
@@ -1565,13 +1563,6 @@ func (x *PlacementPlanResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use PlacementPlanResponse.ProtoReflect.Descriptor instead.
 func (*PlacementPlanResponse) Descriptor() ([]byte, []int) {
 	return file_admin_v1_admin_proto_rawDescGZIP(), []int{21}
-}
-
-func (x *PlacementPlanResponse) GetRunning() *PlacementStep {
-	if x != nil {
-		return x.Running
-	}
-	return nil
 }
 
 func (x *PlacementPlanResponse) GetNext() []*PlacementStep {
@@ -6436,15 +6427,14 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06cancel\x18\x02 \x01(\bR\x06cancel\"\x13\n" +
 	"\x11DrainNodeResponse\"\x16\n" +
-	"\x14PlacementPlanRequest\"\xd8\x02\n" +
-	"\x15PlacementPlanResponse\x121\n" +
-	"\arunning\x18\x01 \x01(\v2\x17.admin.v1.PlacementStepR\arunning\x12+\n" +
+	"\x14PlacementPlanRequest\"\xb4\x02\n" +
+	"\x15PlacementPlanResponse\x12+\n" +
 	"\x04next\x18\x02 \x03(\v2\x17.admin.v1.PlacementStepR\x04next\x12-\n" +
 	"\x05stuck\x18\x03 \x03(\v2\x17.admin.v1.PlacementStepR\x05stuck\x12\x14\n" +
 	"\x05waits\x18\x04 \x01(\tR\x05waits\x12/\n" +
 	"\x06moving\x18\x05 \x03(\v2\x17.admin.v1.PlacementStepR\x06moving\x12:\n" +
 	"\rshard_changes\x18\x06 \x03(\v2\x15.admin.v1.ShardChangeR\fshardChanges\x12-\n" +
-	"\bcopysets\x18\a \x03(\v2\x11.admin.v1.CopysetR\bcopysets\"7\n" +
+	"\bcopysets\x18\a \x03(\v2\x11.admin.v1.CopysetR\bcopysetsJ\x04\b\x01\x10\x02R\arunning\"7\n" +
 	"\aCopyset\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x16\n" +
 	"\x06shards\x18\x02 \x03(\x04R\x06shards\"\x7f\n" +
@@ -7110,142 +7100,141 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	4,   // 12: admin.v1.SetAccessRequest.table:type_name -> admin.v1.AccessTable
 	16,  // 13: admin.v1.SetAccessResponse.behind:type_name -> admin.v1.AccessBehind
 	19,  // 14: admin.v1.RecoverShardResponse.replicas:type_name -> admin.v1.SurvivingReplica
-	28,  // 15: admin.v1.PlacementPlanResponse.running:type_name -> admin.v1.PlacementStep
-	28,  // 16: admin.v1.PlacementPlanResponse.next:type_name -> admin.v1.PlacementStep
-	28,  // 17: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
-	28,  // 18: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
-	27,  // 19: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
-	26,  // 20: admin.v1.PlacementPlanResponse.copysets:type_name -> admin.v1.Copyset
-	31,  // 21: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	84,  // 22: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	84,  // 23: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	84,  // 24: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	84,  // 25: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	85,  // 26: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
-	44,  // 27: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
-	46,  // 28: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	86,  // 29: admin.v1.ClusterStatusResponse.shared_restore:type_name -> admin.v1.SharedRestore
-	87,  // 30: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	88,  // 31: admin.v1.ClusterStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	89,  // 32: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	90,  // 33: admin.v1.ClusterStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
-	91,  // 34: admin.v1.ClusterStatusResponse.quotas:type_name -> admin.v1.QuotaSummary
-	92,  // 35: admin.v1.ClusterStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
-	85,  // 36: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	60,  // 37: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,   // 38: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	45,  // 39: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	45,  // 40: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
-	59,  // 41: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	80,  // 42: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	57,  // 43: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	56,  // 44: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	93,  // 45: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
-	55,  // 46: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
-	78,  // 47: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
-	2,   // 48: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	84,  // 49: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	47,  // 50: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	72,  // 51: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	48,  // 52: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	49,  // 53: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	52,  // 54: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	85,  // 55: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	47,  // 56: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	61,  // 57: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	60,  // 58: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	45,  // 59: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	59,  // 60: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	13,  // 61: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	72,  // 62: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	81,  // 63: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	57,  // 64: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	87,  // 65: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	88,  // 66: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	89,  // 67: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	56,  // 68: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	93,  // 69: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
-	55,  // 70: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
-	78,  // 71: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
-	86,  // 72: admin.v1.NodeStatusResponse.shared_restore:type_name -> admin.v1.SharedRestore
-	90,  // 73: admin.v1.NodeStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
-	91,  // 74: admin.v1.NodeStatusResponse.quotas:type_name -> admin.v1.QuotaSummary
-	92,  // 75: admin.v1.NodeStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
-	58,  // 76: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 77: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	82,  // 78: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	72,  // 79: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	84,  // 80: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	79,  // 81: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
-	40,  // 82: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	42,  // 83: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	53,  // 84: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	50,  // 85: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	94,  // 86: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	95,  // 87: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	96,  // 88: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	97,  // 89: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	62,  // 90: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	64,  // 91: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	66,  // 92: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	68,  // 93: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	70,  // 94: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	74,  // 95: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	76,  // 96: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	34,  // 97: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	36,  // 98: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	38,  // 99: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	32,  // 100: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	20,  // 101: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	22,  // 102: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	24,  // 103: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	29,  // 104: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	17,  // 105: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	98,  // 106: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	99,  // 107: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	11,  // 108: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	14,  // 109: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	100, // 110: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	101, // 111: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	102, // 112: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	103, // 113: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	41,  // 114: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	43,  // 115: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	54,  // 116: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	51,  // 117: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	104, // 118: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	105, // 119: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	106, // 120: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	107, // 121: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	63,  // 122: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	65,  // 123: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	67,  // 124: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	69,  // 125: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	71,  // 126: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	75,  // 127: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	77,  // 128: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	35,  // 129: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	37,  // 130: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	39,  // 131: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	33,  // 132: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	21,  // 133: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	23,  // 134: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	25,  // 135: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	30,  // 136: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	18,  // 137: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	108, // 138: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	109, // 139: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	12,  // 140: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	15,  // 141: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	110, // 142: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	111, // 143: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	112, // 144: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	113, // 145: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	114, // [114:146] is the sub-list for method output_type
-	82,  // [82:114] is the sub-list for method input_type
-	82,  // [82:82] is the sub-list for extension type_name
-	82,  // [82:82] is the sub-list for extension extendee
-	0,   // [0:82] is the sub-list for field type_name
+	28,  // 15: admin.v1.PlacementPlanResponse.next:type_name -> admin.v1.PlacementStep
+	28,  // 16: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
+	28,  // 17: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
+	27,  // 18: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
+	26,  // 19: admin.v1.PlacementPlanResponse.copysets:type_name -> admin.v1.Copyset
+	31,  // 20: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
+	84,  // 21: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	84,  // 22: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	84,  // 23: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	84,  // 24: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	85,  // 25: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	44,  // 26: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
+	46,  // 27: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
+	86,  // 28: admin.v1.ClusterStatusResponse.shared_restore:type_name -> admin.v1.SharedRestore
+	87,  // 29: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	88,  // 30: admin.v1.ClusterStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	89,  // 31: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	90,  // 32: admin.v1.ClusterStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
+	91,  // 33: admin.v1.ClusterStatusResponse.quotas:type_name -> admin.v1.QuotaSummary
+	92,  // 34: admin.v1.ClusterStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
+	85,  // 35: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	60,  // 36: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,   // 37: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	45,  // 38: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	45,  // 39: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
+	59,  // 40: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	80,  // 41: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	57,  // 42: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	56,  // 43: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	93,  // 44: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	55,  // 45: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
+	78,  // 46: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
+	2,   // 47: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	84,  // 48: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	47,  // 49: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	72,  // 50: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	48,  // 51: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	49,  // 52: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	52,  // 53: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	85,  // 54: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	47,  // 55: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	61,  // 56: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	60,  // 57: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	45,  // 58: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	59,  // 59: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	13,  // 60: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	72,  // 61: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	81,  // 62: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	57,  // 63: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	87,  // 64: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	88,  // 65: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	89,  // 66: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	56,  // 67: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	93,  // 68: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	55,  // 69: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
+	78,  // 70: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
+	86,  // 71: admin.v1.NodeStatusResponse.shared_restore:type_name -> admin.v1.SharedRestore
+	90,  // 72: admin.v1.NodeStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
+	91,  // 73: admin.v1.NodeStatusResponse.quotas:type_name -> admin.v1.QuotaSummary
+	92,  // 74: admin.v1.NodeStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
+	58,  // 75: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 76: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	82,  // 77: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	72,  // 78: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	84,  // 79: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	79,  // 80: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
+	40,  // 81: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	42,  // 82: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	53,  // 83: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	50,  // 84: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	94,  // 85: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	95,  // 86: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	96,  // 87: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	97,  // 88: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	62,  // 89: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	64,  // 90: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	66,  // 91: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	68,  // 92: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	70,  // 93: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	74,  // 94: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	76,  // 95: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	34,  // 96: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	36,  // 97: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	38,  // 98: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	32,  // 99: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	20,  // 100: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	22,  // 101: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	24,  // 102: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	29,  // 103: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	17,  // 104: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	98,  // 105: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	99,  // 106: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	11,  // 107: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	14,  // 108: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	100, // 109: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	101, // 110: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	102, // 111: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	103, // 112: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	41,  // 113: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	43,  // 114: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	54,  // 115: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	51,  // 116: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	104, // 117: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	105, // 118: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	106, // 119: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	107, // 120: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	63,  // 121: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	65,  // 122: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	67,  // 123: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	69,  // 124: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	71,  // 125: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	75,  // 126: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	77,  // 127: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	35,  // 128: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	37,  // 129: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	39,  // 130: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	33,  // 131: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	21,  // 132: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	23,  // 133: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	25,  // 134: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	30,  // 135: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	18,  // 136: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	108, // 137: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	109, // 138: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	12,  // 139: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	15,  // 140: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	110, // 141: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	111, // 142: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	112, // 143: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	113, // 144: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	113, // [113:145] is the sub-list for method output_type
+	81,  // [81:113] is the sub-list for method input_type
+	81,  // [81:81] is the sub-list for extension type_name
+	81,  // [81:81] is the sub-list for extension extendee
+	0,   // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }

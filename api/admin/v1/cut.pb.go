@@ -304,7 +304,7 @@ type ReadCutRequest struct {
 	// read afterwards.
 	Release bool `protobuf:"varint,6,opt,name=release,proto3" json:"release,omitempty"`
 	// The caller understands collections and the stored keys of all databases, and treats after and last
-	// as opaque. Without it, a page that would have either fails.
+	// as opaque. A read without it fails.
 	Extended bool `protobuf:"varint,70,opt,name=extended,proto3" json:"extended,omitempty"`
 	// Reads only these keys. The records then have their names within the database.
 	Keys          *CutKeys `protobuf:"bytes,80,opt,name=keys,proto3" json:"keys,omitempty"`

@@ -249,11 +249,8 @@ func (x *ClientActivityRequest) GetLocal() bool {
 
 type ClientActivityResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The fraction of the last second in which the node served requests, from 0 to 1. Calls with the
-	// header ringfort-bulk do not count.
-	Busy float64 `protobuf:"fixed64,1,opt,name=busy,proto3" json:"busy,omitempty"`
 	// The fraction of the time that a restore or an import may take, beside the node's other background
-	// work.
+	// work. Calls with the header ringfort-bulk do not lower it.
 	Share         float64 `protobuf:"fixed64,2,opt,name=share,proto3" json:"share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -287,13 +284,6 @@ func (x *ClientActivityResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ClientActivityResponse.ProtoReflect.Descriptor instead.
 func (*ClientActivityResponse) Descriptor() ([]byte, []int) {
 	return file_admin_v1_restores_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *ClientActivityResponse) GetBusy() float64 {
-	if x != nil {
-		return x.Busy
-	}
-	return 0
 }
 
 func (x *ClientActivityResponse) GetShare() float64 {
@@ -420,10 +410,9 @@ const file_admin_v1_restores_proto_rawDesc = "" +
 	"checkpoint\x18\x01 \x01(\fR\n" +
 	"checkpoint\"-\n" +
 	"\x15ClientActivityRequest\x12\x14\n" +
-	"\x05local\x18\x01 \x01(\bR\x05local\"B\n" +
-	"\x16ClientActivityResponse\x12\x12\n" +
-	"\x04busy\x18\x01 \x01(\x01R\x04busy\x12\x14\n" +
-	"\x05share\x18\x02 \x01(\x01R\x05share\"8\n" +
+	"\x05local\x18\x01 \x01(\bR\x05local\":\n" +
+	"\x16ClientActivityResponse\x12\x14\n" +
+	"\x05share\x18\x02 \x01(\x01R\x05shareJ\x04\b\x01\x10\x02R\x04busy\"8\n" +
 	"\x11ReadAccessRequest\x12#\n" +
 	"\rknown_version\x18\x01 \x01(\x04R\fknownVersion\"[\n" +
 	"\x12ReadAccessResponse\x12\x18\n" +

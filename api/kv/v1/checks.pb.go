@@ -227,8 +227,7 @@ type HoldRequest struct {
 	OnBehalfOf string `protobuf:"bytes,3,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
 	// At most 1,024 keys that the caller expects to write. They only decide which holds take turns.
 	Writes [][]byte `protobuf:"bytes,4,rep,name=writes,proto3" json:"writes,omitempty"`
-	// Whether the caller has filled in writes, which may then be empty. Otherwise a hold with an ID takes
-	// turns with the user's other holds if their first ranges overlap.
+	// Set it with an ID. Only nodes of 0.8.0 read it, and ignore writes without it.
 	WritesKnown bool `protobuf:"varint,5,opt,name=writes_known,json=writesKnown,proto3" json:"writes_known,omitempty"`
 	// Between nodes only: how long recent holds on the same ranges have lasted, or 0 if that is unknown.
 	UsualLengthUs uint64 `protobuf:"varint,6,opt,name=usual_length_us,json=usualLengthUs,proto3" json:"usual_length_us,omitempty"`

@@ -42,14 +42,12 @@ type BackupJob struct {
 	Cut []byte `protobuf:"bytes,7,opt,name=cut,proto3" json:"cut,omitempty"`
 	// The version at which the schedule was removed, if the lease was released after that.
 	RemovedVersion uint64 `protobuf:"varint,8,opt,name=removed_version,json=removedVersion,proto3" json:"removed_version,omitempty"`
-	// The locations of earlier continuous schedules, newest first. They may still have standbys. This
-	// field and the next require cluster version 7.
+	// The locations of earlier continuous schedules, newest first. They may still have standbys.
 	FormerLocations []string       `protobuf:"bytes,9,rep,name=former_locations,json=formerLocations,proto3" json:"former_locations,omitempty"`
 	LastRestore     *RestorePeriod `protobuf:"bytes,10,opt,name=last_restore,json=lastRestore,proto3" json:"last_restore,omitempty"`
-	// It requires cluster version 8.
-	Lease         *PrimaryLease `protobuf:"bytes,11,opt,name=lease,proto3" json:"lease,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Lease           *PrimaryLease  `protobuf:"bytes,11,opt,name=lease,proto3" json:"lease,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *BackupJob) Reset() {

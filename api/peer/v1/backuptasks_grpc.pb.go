@@ -28,7 +28,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BackupTasks requires cluster version 8.
+// BackupTasks lets each node write its own part of a backup.
 type BackupTasksClient interface {
 	// RunBackupTask carries out the task in the first request, and gives it up if the stream breaks.
 	// Each later request answers one question of the node.
@@ -60,7 +60,7 @@ type BackupTasks_RunBackupTaskClient = grpc.BidiStreamingClient[RunBackupTaskReq
 // All implementations must embed UnimplementedBackupTasksServer
 // for forward compatibility.
 //
-// BackupTasks requires cluster version 8.
+// BackupTasks lets each node write its own part of a backup.
 type BackupTasksServer interface {
 	// RunBackupTask carries out the task in the first request, and gives it up if the stream breaks.
 	// Each later request answers one question of the node.

@@ -196,7 +196,7 @@ type WaitTicket struct {
 	SeenVersion uint64 `protobuf:"varint,5,opt,name=seen_version,json=seenVersion,proto3" json:"seen_version,omitempty"`
 	// How long the client has waited. Unlike a time, this does not depend on the caller's clock.
 	AgeUs int64 `protobuf:"varint,6,opt,name=age_us,json=ageUs,proto3" json:"age_us,omitempty"`
-	// The consumer group of a ticket that has a count and waits for a stream. From cluster version 5 on.
+	// The consumer group of a ticket that has a count and waits for a stream.
 	Group         []byte `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

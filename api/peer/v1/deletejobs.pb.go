@@ -124,9 +124,7 @@ type DeleteStepRequest struct {
 	After []byte `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
 	// With 0, the step deletes nothing and reports the version.
 	MaxKeys uint64 `protobuf:"varint,6,opt,name=max_keys,json=maxKeys,proto3" json:"max_keys,omitempty"`
-	// Another node is serving clients.
-	Yield bool `protobuf:"varint,7,opt,name=yield,proto3" json:"yield,omitempty"`
-	// How much, from 0 to 1. It is 0 before release 0.7.0.
+	// How busy the other nodes are with clients, from 0 to 1.
 	Load          float64 `protobuf:"fixed64,8,opt,name=load,proto3" json:"load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -204,13 +202,6 @@ func (x *DeleteStepRequest) GetMaxKeys() uint64 {
 	return 0
 }
 
-func (x *DeleteStepRequest) GetYield() bool {
-	if x != nil {
-		return x.Yield
-	}
-	return false
-}
-
 func (x *DeleteStepRequest) GetLoad() float64 {
 	if x != nil {
 		return x.Load
@@ -226,8 +217,6 @@ type DeleteStepResponse struct {
 	NextSlot uint32 `protobuf:"varint,2,opt,name=next_slot,json=nextSlot,proto3" json:"next_slot,omitempty"`
 	After    []byte `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	Deleted  uint64 `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"`
-	// This node is serving clients.
-	Busy bool `protobuf:"varint,5,opt,name=busy,proto3" json:"busy,omitempty"`
 	// Why the step has ended early.
 	Error *v11.Error `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
 	// As in DeleteStepRequest, for this node.
@@ -294,13 +283,6 @@ func (x *DeleteStepResponse) GetDeleted() uint64 {
 		return x.Deleted
 	}
 	return 0
-}
-
-func (x *DeleteStepResponse) GetBusy() bool {
-	if x != nil {
-		return x.Busy
-	}
-	return false
 }
 
 func (x *DeleteStepResponse) GetError() *v11.Error {
@@ -451,7 +433,7 @@ const file_peer_v1_deletejobs_proto_rawDesc = "" +
 	"\boperator\x18\x03 \x01(\bR\boperator\x12\x0e\n" +
 	"\x02id\x18\x04 \x01(\tR\x02id\x12-\n" +
 	"\x05start\x18\x05 \x01(\v2\x17.admin.v1.DeleteJobSpecR\x05start\x12\x16\n" +
-	"\x06cancel\x18\x06 \x01(\bR\x06cancel\"\xf5\x01\n" +
+	"\x06cancel\x18\x06 \x01(\bR\x06cancel\"\xe5\x01\n" +
 	"\x11DeleteStepRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -459,18 +441,16 @@ const file_peer_v1_deletejobs_proto_rawDesc = "" +
 	"\x04spec\x18\x03 \x01(\v2\x17.admin.v1.DeleteJobSpecR\x04spec\x12%\n" +
 	"\x04part\x18\x04 \x01(\v2\x11.kv.v1.ArcVersionR\x04part\x12\x14\n" +
 	"\x05after\x18\x05 \x01(\fR\x05after\x12\x19\n" +
-	"\bmax_keys\x18\x06 \x01(\x04R\amaxKeys\x12\x14\n" +
-	"\x05yield\x18\a \x01(\bR\x05yield\x12\x12\n" +
-	"\x04load\x18\b \x01(\x01R\x04load\"\xf0\x01\n" +
+	"\bmax_keys\x18\x06 \x01(\x04R\amaxKeys\x12\x12\n" +
+	"\x04load\x18\b \x01(\x01R\x04loadJ\x04\b\a\x10\b\"\xe2\x01\n" +
 	"\x12DeleteStepResponse\x12'\n" +
 	"\x05shard\x18\x01 \x01(\v2\x11.kv.v1.ArcVersionR\x05shard\x12\x1b\n" +
 	"\tnext_slot\x18\x02 \x01(\rR\bnextSlot\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\fR\x05after\x12\x18\n" +
-	"\adeleted\x18\x04 \x01(\x04R\adeleted\x12\x12\n" +
-	"\x04busy\x18\x05 \x01(\bR\x04busy\x12\"\n" +
+	"\adeleted\x18\x04 \x01(\x04R\adeleted\x12\"\n" +
 	"\x05error\x18\x06 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x12\n" +
 	"\x04load\x18\a \x01(\x01R\x04load\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"D\n" +
+	"\askipped\x18\b \x01(\x04R\askippedJ\x04\b\x05\x10\x06\"D\n" +
 	"\x0eDeleteJobTable\x122\n" +
 	"\arecords\x18\x01 \x03(\v2\x18.peer.v1.DeleteJobRecordR\arecords\"\xb2\x01\n" +
 	"\x0fDeleteJobRecord\x12%\n" +

@@ -28,7 +28,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Headroom requires cluster version 8.
+// Headroom tells the sender of a snapshot how fast a repair may go.
 type HeadroomClient interface {
 	// Measure tells a node that sends snapshots which of them are repairs, and how the clients of this
 	// node fare. It is answered from memory.
@@ -57,7 +57,7 @@ func (c *headroomClient) Measure(ctx context.Context, in *HeadroomRequest, opts 
 // All implementations must embed UnimplementedHeadroomServer
 // for forward compatibility.
 //
-// Headroom requires cluster version 8.
+// Headroom tells the sender of a snapshot how fast a repair may go.
 type HeadroomServer interface {
 	// Measure tells a node that sends snapshots which of them are repairs, and how the clients of this
 	// node fare. It is answered from memory.

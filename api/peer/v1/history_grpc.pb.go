@@ -29,7 +29,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// History requires cluster version 5.
+// History shares the change history on disk between nodes.
 type HistoryClient interface {
 	// FetchHistory streams the newest part of a gap. The first message names that part, and the others
 	// carry its pages. There is no message if the replica lacks the end of the gap.
@@ -79,7 +79,7 @@ func (c *historyClient) AwaitHistory(ctx context.Context, in *AwaitHistoryReques
 // All implementations must embed UnimplementedHistoryServer
 // for forward compatibility.
 //
-// History requires cluster version 5.
+// History shares the change history on disk between nodes.
 type HistoryServer interface {
 	// FetchHistory streams the newest part of a gap. The first message names that part, and the others
 	// carry its pages. There is no message if the replica lacks the end of the gap.

@@ -321,7 +321,6 @@ type StepRequest struct {
 	Step       []byte `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
 	TimeLeftUs uint64 `protobuf:"varint,3,opt,name=time_left_us,json=timeLeftUs,proto3" json:"time_left_us,omitempty"`
 	// The step is an encoded ForwardBatchRequest instead, and the result an encoded ForwardBatchResponse.
-	// It requires cluster version 4.
 	Batch bool `protobuf:"varint,4,opt,name=batch,proto3" json:"batch,omitempty"`
 	// As in kv.v1.Txn, for the comparisons of this step.
 	RefuseOutdated bool `protobuf:"varint,5,opt,name=refuse_outdated,json=refuseOutdated,proto3" json:"refuse_outdated,omitempty"`
@@ -1339,11 +1338,9 @@ type InventoryResponse struct {
 	Map    *v1.ShardMap     `protobuf:"bytes,2,opt,name=map,proto3" json:"map,omitempty"`
 	Access *VersionedAccess `protobuf:"bytes,3,opt,name=access,proto3" json:"access,omitempty"`
 	// The node requires a certificate or token of every caller.
-	Authenticates bool `protobuf:"varint,4,opt,name=authenticates,proto3" json:"authenticates,omitempty"`
-	// As in Hello.
-	NewestLevel uint32           `protobuf:"varint,5,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
-	WallUs      uint64           `protobuf:"varint,6,opt,name=wall_us,json=wallUs,proto3" json:"wall_us,omitempty"`
-	Replicas    []*StoredReplica `protobuf:"bytes,7,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	Authenticates bool             `protobuf:"varint,4,opt,name=authenticates,proto3" json:"authenticates,omitempty"`
+	WallUs        uint64           `protobuf:"varint,6,opt,name=wall_us,json=wallUs,proto3" json:"wall_us,omitempty"`
+	Replicas      []*StoredReplica `protobuf:"bytes,7,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	// Absent if the node has no copy.
 	BackupJob     *BackupJob `protobuf:"bytes,40,opt,name=backup_job,json=backupJob,proto3" json:"backup_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1406,13 +1403,6 @@ func (x *InventoryResponse) GetAuthenticates() bool {
 		return x.Authenticates
 	}
 	return false
-}
-
-func (x *InventoryResponse) GetNewestLevel() uint32 {
-	if x != nil {
-		return x.NewestLevel
-	}
-	return 0
 }
 
 func (x *InventoryResponse) GetWallUs() uint64 {
@@ -2005,10 +1995,10 @@ type ChangeMembersRequest struct {
 	// With remove: a learner that first has to have all that is committed.
 	After uint64 `protobuf:"varint,7,opt,name=after,proto3" json:"after,omitempty"`
 	// A replica with another history has been removed, so all watch positions issued so far must be
-	// reported as compacted. It requires cluster version 4.
+	// reported as compacted.
 	DiscardHistory bool `protobuf:"varint,8,opt,name=discard_history,json=discardHistory,proto3" json:"discard_history,omitempty"`
 	// The node whose replica should send the shard's data to the learner. It is a hint, which every
-	// step of a move repeats. If it is empty, the leader sends. It requires cluster version 4.
+	// step of a move repeats. If it is empty, the leader sends.
 	SnapshotSource string `protobuf:"bytes,9,opt,name=snapshot_source,json=snapshotSource,proto3" json:"snapshot_source,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2107,7 +2097,7 @@ func (x *ChangeMembersRequest) GetSnapshotSource() string {
 	return ""
 }
 
-// RecordedMove is the system shard's entry for a move that has begun. It requires cluster version 4.
+// RecordedMove is the system shard's entry for a move that has begun.
 type RecordedMove struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Shard          uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -3240,7 +3230,7 @@ type AppendEntries struct {
 	// there, so that a later leader can serve that member too. 0 if the sender does not say.
 	RetainFrom uint64 `protobuf:"varint,10,opt,name=retain_from,json=retainFrom,proto3" json:"retain_from,omitempty"`
 	// The shard cannot commit without the receiver, which should therefore store the entries even if
-	// it cannot apply them yet (ADR 0054). This is a hint, and earlier releases ignore it.
+	// it cannot apply them yet (ADR 0054). This is a hint.
 	Needed        bool `protobuf:"varint,11,opt,name=needed,proto3" json:"needed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3480,7 +3470,7 @@ type AppendEntriesResult struct {
 	// The transport has answered a heartbeat, because Raft is still storing this leader's entries.
 	Storing bool `protobuf:"varint,10,opt,name=storing,proto3" json:"storing,omitempty"`
 	// How many bytes of entries per second the answering replica can absorb. The leader paces its
-	// proposals to that (ADR 0033). 0 means no limit, which is also what earlier releases send.
+	// proposals to that (ADR 0033). 0 means no limit.
 	WriteBudget uint64 `protobuf:"varint,11,opt,name=write_budget,json=writeBudget,proto3" json:"write_budget,omitempty"`
 	// The answering replica has stored committed entries that it will apply later, at its own pace.
 	Deferring bool `protobuf:"varint,12,opt,name=deferring,proto3" json:"deferring,omitempty"`
@@ -4183,7 +4173,7 @@ type PollResult struct {
 	Configurations []uint64 `protobuf:"varint,4,rep,packed,name=configurations,proto3" json:"configurations,omitempty"`
 	ShardTimeUs    []uint64 `protobuf:"fixed64,5,rep,packed,name=shard_time_us,json=shardTimeUs,proto3" json:"shard_time_us,omitempty"`
 	// The leader's shard time, by which keys are due for a get. Unlike shard_time_us, it does not wait for
-	// the entries in flight. A node of 0.7.0 or earlier sends none.
+	// the entries in flight.
 	ClockUs       []uint64 `protobuf:"fixed64,6,rep,packed,name=clock_us,json=clockUs,proto3" json:"clock_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4366,8 +4356,8 @@ type SnapshotOffer struct {
 	TableFormat uint32 `protobuf:"varint,15,opt,name=table_format,json=tableFormat,proto3" json:"table_format,omitempty"`
 	// The shard's arc epoch in that state.
 	ArcEpoch uint64 `protobuf:"varint,16,opt,name=arc_epoch,json=arcEpoch,proto3" json:"arc_epoch,omitempty"`
-	// The ID of the view that the files are built from, and the node that has it. Both are set from
-	// cluster version 4 on. The receiver fetches the files itself unless that node makes the offer.
+	// The ID of the view that the files are built from, and the node that has it. The receiver fetches
+	// the files itself unless that node makes the offer.
 	View   string `protobuf:"bytes,17,opt,name=view,proto3" json:"view,omitempty"`
 	Source string `protobuf:"bytes,18,opt,name=source,proto3" json:"source,omitempty"`
 	// The entry that last changed the shard's slot range in that state; 0 if there is none.
@@ -5106,11 +5096,11 @@ type LeadershipsResponse struct {
 	RedisAddress string `protobuf:"bytes,4,opt,name=redis_address,json=redisAddress,proto3" json:"redis_address,omitempty"`
 	// The same for the Sentinel port.
 	RedisSentinelAddress string `protobuf:"bytes,5,opt,name=redis_sentinel_address,json=redisSentinelAddress,proto3" json:"redis_sentinel_address,omitempty"`
-	// Set if the request has the field sentinel, from 0.6.0 on.
+	// Set if the request has the field sentinel.
 	Sentinel *SentinelState `protobuf:"bytes,6,opt,name=sentinel,proto3" json:"sentinel,omitempty"`
-	// Who has answered, since an address may lead to another node for a while. Empty up to 0.6.0.
+	// Who has answered, since an address may lead to another node for a while.
 	NodeId string `protobuf:"bytes,7,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// The HTTP port, which also serves the console. Empty if the node has none, and up to 0.7.0.
+	// The HTTP port, which also serves the console. Empty if the node has none.
 	HttpAddress   string `protobuf:"bytes,8,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5422,12 +5412,11 @@ type Plan struct {
 	NextReplica uint64 `protobuf:"varint,7,opt,name=next_replica,json=nextReplica,proto3" json:"next_replica,omitempty"`
 	// Users have only the rights that they are given, from the beginning.
 	EnforceAccess bool `protobuf:"varint,8,opt,name=enforce_access,json=enforceAccess,proto3" json:"enforce_access,omitempty"`
-	// The number of shards was derived from the nodes, and not chosen by an operator. Set only from
-	// cluster version 4.
+	// The number of shards was derived from the nodes, and not chosen by an operator.
 	DefaultShards bool `protobuf:"varint,9,opt,name=default_shards,json=defaultShards,proto3" json:"default_shards,omitempty"`
-	// The backup from which the data shards will be seeded. Set only from cluster version 6.
+	// The backup from which the data shards will be seeded.
 	SeedBackup string `protobuf:"bytes,10,opt,name=seed_backup,json=seedBackup,proto3" json:"seed_backup,omitempty"`
-	// Shards are placed on copysets. Set only from cluster version 7.
+	// Shards are placed on copysets.
 	Copysets      bool `protobuf:"varint,11,opt,name=copysets,proto3" json:"copysets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5540,7 +5529,7 @@ func (x *Plan) GetCopysets() bool {
 	return false
 }
 
-// Copysets is stored in the system shard from cluster version 7.
+// Copysets is stored in the system shard.
 type Copysets struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sets          []*Copyset             `protobuf:"bytes,1,rep,name=sets,proto3" json:"sets,omitempty"`
@@ -6392,17 +6381,16 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"has_leader\x18\b \x01(\bR\thasLeader\"1\n" +
 	"\x10InventoryRequest\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xd6\x02\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xb9\x02\n" +
 	"\x11InventoryResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12!\n" +
 	"\x03map\x18\x02 \x01(\v2\x0f.kv.v1.ShardMapR\x03map\x120\n" +
 	"\x06access\x18\x03 \x01(\v2\x18.peer.v1.VersionedAccessR\x06access\x12$\n" +
-	"\rauthenticates\x18\x04 \x01(\bR\rauthenticates\x12!\n" +
-	"\fnewest_level\x18\x05 \x01(\rR\vnewestLevel\x12\x17\n" +
+	"\rauthenticates\x18\x04 \x01(\bR\rauthenticates\x12\x17\n" +
 	"\awall_us\x18\x06 \x01(\x04R\x06wallUs\x122\n" +
 	"\breplicas\x18\a \x03(\v2\x16.peer.v1.StoredReplicaR\breplicas\x121\n" +
 	"\n" +
-	"backup_job\x18( \x01(\v2\x12.peer.v1.BackupJobR\tbackupJob\"\x88\x02\n" +
+	"backup_job\x18( \x01(\v2\x12.peer.v1.BackupJobR\tbackupJobJ\x04\b\x05\x10\x06\"\x88\x02\n" +
 	"\rStoredReplica\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\x12*\n" +
 	"\x06record\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x18\n" +

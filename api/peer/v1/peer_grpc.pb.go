@@ -63,11 +63,10 @@ type PeerClient interface {
 	// Forward serves one operation for a node that does not lead its shard. It is
 	// never forwarded again.
 	Forward(ctx context.Context, in *ForwardRequest, opts ...grpc.CallOption) (*ForwardResponse, error)
-	// ForwardBatch is Forward for several operations of one shard, which take effect in order. It
-	// requires cluster version 3.
+	// ForwardBatch is Forward for several operations of one shard, which take effect in order.
 	ForwardBatch(ctx context.Context, in *ForwardBatchRequest, opts ...grpc.CallOption) (*ForwardBatchResponse, error)
 	// ApplySteps applies steps of cross-shard transactions in the shards that this node leads, and
-	// answers them in any order. It requires cluster version 3.
+	// answers them in any order.
 	ApplySteps(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ApplyStepsRequest, ApplyStepsResponse], error)
 	// Leaderships reports the shards that this node leads, and where Redis Cluster clients reach it.
 	Leaderships(ctx context.Context, in *LeadershipsRequest, opts ...grpc.CallOption) (*LeadershipsResponse, error)
@@ -410,11 +409,10 @@ type PeerServer interface {
 	// Forward serves one operation for a node that does not lead its shard. It is
 	// never forwarded again.
 	Forward(context.Context, *ForwardRequest) (*ForwardResponse, error)
-	// ForwardBatch is Forward for several operations of one shard, which take effect in order. It
-	// requires cluster version 3.
+	// ForwardBatch is Forward for several operations of one shard, which take effect in order.
 	ForwardBatch(context.Context, *ForwardBatchRequest) (*ForwardBatchResponse, error)
 	// ApplySteps applies steps of cross-shard transactions in the shards that this node leads, and
-	// answers them in any order. It requires cluster version 3.
+	// answers them in any order.
 	ApplySteps(grpc.BidiStreamingServer[ApplyStepsRequest, ApplyStepsResponse]) error
 	// Leaderships reports the shards that this node leads, and where Redis Cluster clients reach it.
 	Leaderships(context.Context, *LeadershipsRequest) (*LeadershipsResponse, error)

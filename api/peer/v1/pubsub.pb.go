@@ -174,8 +174,7 @@ type PubSubEvent struct {
 	Payload     []byte `protobuf:"bytes,5,opt,name=payload,proto3" json:"payload,omitempty"`
 	// With TYPE_ESTABLISHED: the receiver's subscribers may have missed a message.
 	Published bool `protobuf:"varint,6,opt,name=published,proto3" json:"published,omitempty"`
-	// With TYPE_ESTABLISHED: that applies only to the topics of the TYPE_MISSED events. Older nodes ignore
-	// those and this field, and disconnect all subscribers.
+	// With TYPE_ESTABLISHED: that applies only to the topics of the TYPE_MISSED events.
 	Listed        bool `protobuf:"varint,7,opt,name=listed,proto3" json:"listed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

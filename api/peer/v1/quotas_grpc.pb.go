@@ -28,7 +28,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Nodes call this service only while there are quotas, which requires cluster version 8.
+// Nodes call this service only while there are quotas.
 type QuotaUsageClient interface {
 	// ExchangeUsage gives a node the caller's measurements, and returns the totals of the cluster.
 	ExchangeUsage(ctx context.Context, in *ExchangeUsageRequest, opts ...grpc.CallOption) (*ExchangeUsageResponse, error)
@@ -56,7 +56,7 @@ func (c *quotaUsageClient) ExchangeUsage(ctx context.Context, in *ExchangeUsageR
 // All implementations must embed UnimplementedQuotaUsageServer
 // for forward compatibility.
 //
-// Nodes call this service only while there are quotas, which requires cluster version 8.
+// Nodes call this service only while there are quotas.
 type QuotaUsageServer interface {
 	// ExchangeUsage gives a node the caller's measurements, and returns the totals of the cluster.
 	ExchangeUsage(context.Context, *ExchangeUsageRequest) (*ExchangeUsageResponse, error)

@@ -30,7 +30,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Snapshots complements Peer.SendSnapshot. It requires cluster version 4.
+// Snapshots complements Peer.SendSnapshot.
 type SnapshotsClient interface {
 	// Staged tells a leader which view a replica on this node has files of.
 	Staged(ctx context.Context, in *StagedRequest, opts ...grpc.CallOption) (*StagedResponse, error)
@@ -96,7 +96,7 @@ type Snapshots_FetchViewClient = grpc.ServerStreamingClient[SnapshotChunk]
 // All implementations must embed UnimplementedSnapshotsServer
 // for forward compatibility.
 //
-// Snapshots complements Peer.SendSnapshot. It requires cluster version 4.
+// Snapshots complements Peer.SendSnapshot.
 type SnapshotsServer interface {
 	// Staged tells a leader which view a replica on this node has files of.
 	Staged(context.Context, *StagedRequest) (*StagedResponse, error)

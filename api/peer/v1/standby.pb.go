@@ -241,7 +241,7 @@ type DirectRequest struct {
 	// These are encoded as in the log. Without any field from here on, the shard checks that it has no keys.
 	SiteSwitch []byte `protobuf:"bytes,3,opt,name=site_switch,json=siteSwitch,proto3" json:"site_switch,omitempty"`
 	Replay     []byte `protobuf:"bytes,4,opt,name=replay,proto3" json:"replay,omitempty"`
-	// The shard deletes some of its keys, as a part of this round. It requires cluster version 7.
+	// The shard deletes some of its keys, as a part of this round.
 	ClearRound uint64 `protobuf:"varint,5,opt,name=clear_round,json=clearRound,proto3" json:"clear_round,omitempty"`
 	// Encoded as in the log. It requires cluster version 9.
 	RestoreSwitch []byte `protobuf:"bytes,9,opt,name=restore_switch,json=restoreSwitch,proto3" json:"restore_switch,omitempty"`

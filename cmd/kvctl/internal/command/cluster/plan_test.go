@@ -96,7 +96,7 @@ func (c *repairingCluster) ClusterStatus(ctx context.Context, req *adminv1.Clust
 
 func (c *repairingCluster) PlacementPlan(context.Context, *adminv1.PlacementPlanRequest) (*adminv1.PlacementPlanResponse, error) {
 	step := &adminv1.PlacementStep{Shard: 2, FromNode: "n3", ToNode: "n4", Reason: c.reason}
-	return &adminv1.PlacementPlanResponse{Running: step, Moving: []*adminv1.PlacementStep{step}}, nil
+	return &adminv1.PlacementPlanResponse{Moving: []*adminv1.PlacementStep{step}}, nil
 }
 
 func (c *repairingCluster) ListSettings(context.Context, *adminv1.ListSettingsRequest) (*adminv1.ListSettingsResponse, error) {
