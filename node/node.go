@@ -116,7 +116,7 @@ func New(cfg config.Config, deps Deps) (*Node, error) {
 		changed:   new(wake.Broadcast),
 	}
 	n.cpu = cpuload.New(n.deps.cpuTime, n.deps.availableCores)
-	n.gate = auth.NewGate(cfg.Identifies(), n.now, n.log)
+	n.gate = access.New(access.Options{Identifies: cfg.Identifies(), Now: n.now, Logger: n.log})
 	var err error
 	if n.security, err = loadCertificates(&cfg, &deps, n.gate.Tokens); err != nil {
 		return nil, err

@@ -157,7 +157,7 @@ func (n *Node) openPool() {
 			return node.Address, known
 		})
 	}
-	n.forwarder = forward.NewClient(n.dir, n.maps, n.pool, dial)
+	n.forwarder = forward.NewClient(n.dir, n.pool, dial)
 	n.closers.pushFunc(n.forwarder.Close)
 }
 

@@ -18,7 +18,7 @@ import (
 
 func newGate(t testing.TB, identifies bool, table *adminv1.AccessTable) *Gate {
 	t.Helper()
-	g := New(Options{Identifies: identifies, OpenWithout: func() bool { return false }, Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
+	g := New(Options{Identifies: identifies, Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
 	if table != nil {
 		if newer, err := g.Offer(&peerv1.VersionedAccess{Table: table, Version: 1}); err != nil || !newer {
 			t.Fatal(newer, err)
@@ -190,7 +190,7 @@ func TestATokenThatIsGoneServesNoOpenStream(t *testing.T) {
 	}
 }
 
-// Without a table only nodes and root are served, unless the cluster may have none.
+// Without a table only nodes and root are served, unless nobody can be told apart.
 func TestANodeWaitsForTheTable(t *testing.T) {
 	g := newGate(t, true, nil)
 	for _, tc := range []struct {
@@ -201,8 +201,7 @@ func TestANodeWaitsForTheTable(t *testing.T) {
 			t.Errorf("%q: %v, want %v", tc.who.Name(), err, tc.want)
 		}
 	}
-	g.options.OpenWithout = func() bool { return true }
-	if err := g.Call(User("u"), View); err != nil {
+	if err := newGate(t, false, nil).Call(User("u"), View); err != nil {
 		t.Error(err)
 	}
 }

@@ -14,11 +14,9 @@ import (
 
 // Options configure a Gate.
 type Options struct {
-	// Identifies: everybody has to say who they are, whatever the table says.
+	// Identifies: everybody has to say who they are, whatever the table says. Such a node waits for
+	// the table, and any other lets everybody do everything until it has one.
 	Identifies bool
-	// OpenWithout reports whether the cluster may have no table, so that a node without one lets
-	// everybody do everything. Otherwise it waits for the table.
-	OpenWithout func() bool
 	// Now is the time, for what is refused.
 	Now func() time.Time
 	// Logger gets what is refused, once a minute for each user and right.
@@ -66,13 +64,10 @@ func (g *Gate) Held() *peerv1.VersionedAccess {
 
 // Version changes whenever the gate's decisions may have changed.
 func (g *Gate) Version() uint64 {
-	switch t := g.table.Load(); {
-	case t != nil:
+	if t := g.table.Load(); t != nil {
 		return t.version + 2
-	case g.options.OpenWithout():
-		return 1
 	}
-	return 0
+	return 1
 }
 
 // Tokens reports whether some user has a token. Until then nobody is let in without a
@@ -115,7 +110,7 @@ func (g *Gate) free(c *Caller) (*table, bool) {
 	case c.mayAll():
 		return t, true
 	case t == nil:
-		return nil, g.options.OpenWithout()
+		return nil, !g.options.Identifies
 	}
 	return t, t.mode == adminv1.AccessMode_ACCESS_MODE_OPEN && !g.isShutOut(t, c)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/clock"
@@ -18,15 +17,6 @@ import (
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
-
-// NewGate returns the gate of a node, without a table.
-func NewGate(identifies bool, now func() time.Time, logger *slog.Logger) *access.Gate {
-	return access.New(access.Options{
-		Identifies: identifies, Now: now, Logger: logger,
-		// Without certificates nobody can be told apart.
-		OpenWithout: func() bool { return !identifies },
-	})
-}
 
 // Options configure a Guard.
 type Options struct {

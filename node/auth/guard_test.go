@@ -23,7 +23,7 @@ import (
 
 // newGuard returns a guard with the table that is saved in dir.
 func newGuard(dir *identity.Dir, log *AuditLog) (*Guard, *Table) {
-	gate := NewGate(true, time.Now, fixture.Logger)
+	gate := access.New(access.Options{Identifies: true, Now: time.Now, Logger: fixture.Logger})
 	g := NewGuard(Options{Config: &config.Config{Certs: "certs"}, Gate: gate, Audit: log, Clock: clock.NewVirtual(), Logger: fixture.Logger})
 	return g, LoadTable(dir, g)
 }

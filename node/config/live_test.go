@@ -11,7 +11,7 @@ import (
 func TestNormalize(t *testing.T) {
 	for _, tc := range []struct{ name, value, want, problem string }{
 		{"repair-after", "3600s", "1h", ""},
-		{"repair-after", "1d", "24h", ""}, // older nodes read the stored value, and know no days
+		{"repair-after", "1d", "24h", ""}, // the stored value has no days
 		{"verify-interval", "1w30m", "168h30m", ""},
 		{"repair-after", "70m", "1h10m", ""},
 		{"repair-after", "70s", "1m10s", ""},

@@ -132,6 +132,6 @@ func (c *Controller) repairPending(m *shardmap.Map) bool {
 // transfer waited for it.
 func lags(s *adminv1.ShardSummary, node shardmap.NodeID) bool {
 	return slices.ContainsFunc(s.GetReplicas(), func(r *adminv1.ReplicaStatus) bool {
-		return r.GetNodeId() == string(node) && r.CaughtUp != nil && !r.GetCaughtUp()
+		return r.GetNodeId() == string(node) && !r.GetCaughtUp()
 	})
 }

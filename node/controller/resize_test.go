@@ -70,7 +70,7 @@ func observe(nodes, shards int, bytes uint64) *observed {
 		for n := range 3 {
 			r := shardmap.Replica{ID: shardmap.ReplicaID(3*i + n + 1), Node: nodeID(n), Role: shardmap.Voter}
 			rec.Replicas = append(rec.Replicas, r)
-			s.Replicas = append(s.Replicas, &adminv1.ReplicaStatus{Replica: uint64(r.ID), NodeId: string(r.Node), ArcEpoch: 1, DataBytes: proto.Uint64(bytes)})
+			s.Replicas = append(s.Replicas, &adminv1.ReplicaStatus{Replica: uint64(r.ID), NodeId: string(r.Node), ArcEpoch: 1, DataBytes: proto.Uint64(bytes), CaughtUp: new(true)})
 		}
 		s.Record = wire.RecordToProto(rec)
 		o.spec.Records, o.status.Shards = append(o.spec.Records, rec), append(o.status.Shards, s)

@@ -150,6 +150,7 @@ func (c *slowCluster) Status(context.Context) *adminv1.ClusterStatusResponse {
 			if r.Node != c.dead {
 				s.Replicas = append(s.Replicas, &adminv1.ReplicaStatus{
 					Replica: uint64(r.ID), NodeId: string(r.Node), Diverged: rec.Shard == c.diverged, ArcEpoch: rec.ArcEpoch, DataBytes: new(c.shardBytes),
+					CaughtUp: new(true),
 				})
 			}
 		}

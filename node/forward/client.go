@@ -13,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/node/forward/stepstream"
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/leadersearch"
-	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -24,7 +23,6 @@ const maxForwardedAnswerBytes = 64 << 20
 // Client sends requests to other nodes. It implements kvserver.Peers and executor.Peers.
 type Client struct {
 	dir     *identity.Dir
-	maps    *maps.Holder
 	pool    *peers.Pool
 	dial    peers.Dialer
 	steps   *stepstream.Client
@@ -32,9 +30,9 @@ type Client struct {
 }
 
 // NewClient returns a client. dial must connect as a node.
-func NewClient(dir *identity.Dir, holder *maps.Holder, pool *peers.Pool, dial peers.Dialer) *Client {
+func NewClient(dir *identity.Dir, pool *peers.Pool, dial peers.Dialer) *Client {
 	return &Client{
-		dir: dir, maps: holder, pool: pool, dial: dial,
+		dir: dir, pool: pool, dial: dial,
 		steps: stepstream.NewClient(pool, dir.ClusterID), batches: stepstream.NewClient(pool, dir.ClusterID),
 	}
 }

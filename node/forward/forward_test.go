@@ -41,7 +41,7 @@ func (l leader) ApplySteps(stream peerv1.Peer_ApplyStepsServer) error {
 func TestAForwardedOperationIsUnavailableOnlyIfItWasNotServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := fixture.Dir(t)
-		c := NewClient(dir, fixture.Holder(dir, nil), fixture.Peers(t, map[int]any{
+		c := NewClient(dir, fixture.Peers(t, map[int]any{
 			1: leader{},
 			2: leader{err: kverr.New(kverr.Unavailable, "stopping")},
 			3: leader{err: kverr.New(kverr.Unauthenticated, "the node's certificate has expired")},

@@ -14,7 +14,7 @@ func fingerprintOf(op *kvv1.Operation, write *state.Op, in *requestBatch) state.
 		return state.NoFingerprint
 	case in.caller.port:
 		return state.Fingerprint(op.IdempotencyKeyHash).ForKeysOf(write)
-	case unary, op.Number == 1: // every release of the Go client sends WithRequestID as number 1
+	case unary, op.Number == 1: // the Go client sends WithRequestID as number 1
 		return write.KeysFingerprint()
 	}
 	return state.NoFingerprint

@@ -129,9 +129,9 @@ type Options struct {
 	ClusterID func() string
 	Self      shardmap.NodeID
 	Shards    Shards
-	// NodeView opens a view of several local replicas. If it is nil, kv.v1.Ranges is not implemented.
+	// NodeView opens a view of several local replicas.
 	NodeView func(context.Context, *replica.NodeReadSpec) (NodeView, error)
-	// CurrentReplicas and Connect are those of rangecheck.Options. Without the former, no range can be checked.
+	// CurrentReplicas and Connect are those of rangecheck.Options.
 	CurrentReplicas func(context.Context, *replica.NodeReadSpec) ([]rangecheck.Current, error)
 	Connect         func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
 	// SlowNode reports whether a node is marked as slow, or the link to it is impaired. It may be nil.

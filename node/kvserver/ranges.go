@@ -5,9 +5,6 @@ import (
 	"errors"
 	"io"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/rangecheck"
@@ -42,9 +39,6 @@ func (s *Server) Ranges() kvv1.RangesServer { return rangesService{server: s} }
 // Scan implements kvv1.RangesServer.
 func (r rangesService) Scan(rpc kvv1.Ranges_ScanServer) error {
 	s := r.server
-	if s.opts.NodeView == nil {
-		return status.Error(codes.Unimplemented, "this server does not scan whole nodes; use kv.v1.KV/Scan")
-	}
 	return s.serveStream(rpc.Context(), scanStream, s.limits.MaxScans, func(call *serverStream) error {
 		err := (&nodeScan{call: call, rpc: rpc}).serve()
 		if err != nil && !call.idle.Load() {

@@ -11,7 +11,7 @@ import (
 )
 
 // DivergedPrefix starts the stored quarantine reason of a diverged replica. It is part of the
-// on-disk format; earlier releases treat such a replica like any other quarantined one.
+// on-disk format.
 const DivergedPrefix = "diverged: "
 
 // logGuard quarantines a replica whose log has forked from its leader's (rule L7). It implements

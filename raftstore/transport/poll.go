@@ -46,7 +46,7 @@ func (n *Network) Poll(node shardmap.NodeID, poll *peerv1.Poll, deadline time.Du
 func answersPoll(r *peerv1.PollResult, questions int) bool {
 	led := len(r.GetLed())
 	return len(r.GetSameTerm()) == questions &&
-		len(r.GetIndexes()) == led && len(r.GetConfigurations()) == led && len(r.GetShardTimeUs()) == led &&
+		len(r.GetIndexes()) == led && len(r.GetConfigurations()) == led && len(r.GetShardTimeUs()) == led && len(r.GetClockUs()) == led &&
 		!slices.ContainsFunc(r.GetLed(), func(i uint32) bool { return uint64(i) >= uint64(questions) })
 }
 

@@ -67,8 +67,8 @@ func (n *Network) SetDiskDelay(delay time.Duration) { n.diskDelay.Store(int64(de
 const unreachableDelay = time.Duration(math.MaxInt64)
 
 // AskDiskDelay asks another node how long it waits for its disk. The delay of a node that does not
-// respond is the longest possible. done is
-// called exactly once, possibly before AskDiskDelay returns, and must not block.
+// respond is the longest possible. done is called exactly once, possibly before AskDiskDelay returns,
+// and must not block.
 func (n *Network) AskDiskDelay(node shardmap.NodeID, timeout time.Duration, done func(time.Duration, error)) {
 	finish := func(m *peerv1.Message, err error) {
 		switch {

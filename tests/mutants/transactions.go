@@ -39,12 +39,6 @@ var transactions = []Mutant{
 		Suite: []string{"txn-rules"},
 	},
 	{
-		Name:  "commit-decisions-not-paused",
-		Bug:   "Delegated decisions continue while a backup takes its cut.",
-		Edits: []Edit{{File: "node/kvserver/steps.go", Old: "decides := op.Step.Kind == state.StepDecide", New: "decides := false"}},
-		Suite: []string{"txn-decide"},
-	},
-	{
 		Name:  "lock-first-sharer-unlocks",
 		Bug:   "A shared lock ends with its first holder (TX5).",
 		Edits: []Edit{{File: "raftstore/state/locking.go", Old: "if len(l.holders) == 0 {", New: "if true {"}},

@@ -44,7 +44,6 @@ type directories struct {
 }
 
 // NewDirectories returns a workload that reads and writes small ranges, with and without a hash tag.
-// It needs cluster version 6.
 func NewDirectories(workers int) Workload {
 	const maxOps, maxUnknown = checker.MaxOpsPerKey / 2, checker.MaxUnknownPerKey / 2
 	return &directories{workers, newRotation("tagged", 1, maxOps, maxUnknown), newRotation("dir", 1, maxOps, maxUnknown)}

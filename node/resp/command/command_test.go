@@ -65,7 +65,7 @@ func TestCommitDependsOnExactlyWhatWasRead(t *testing.T) {
 		"rename a b":          "if a, delete a EXPIRY_NONE, put b EXPIRY_AT",
 		"copy a b":            "if b, if a, put b EXPIRY_AT",
 		"expire b 5; set a x": "if b, put a EXPIRY_NONE",
-		"expireat a 999":      "if a, delete a EXPIRY_NONE", // a follower tells no time
+		"expireat a 999":      "if a, delete a EXPIRY_NONE", // the answer tells no time
 		"set b x exat 1001":   "put b EXPIRY_AT",
 		"msetnx b x":          "if b, put b EXPIRY_NONE",
 	} {

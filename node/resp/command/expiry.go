@@ -181,8 +181,8 @@ func ttl(unit timeUnit) compiler {
 	}
 }
 
-// shardTime returns the time of the shard that gave an answer. A follower does not always
-// tell it, but its versions never run ahead of it.
+// shardTime returns the time of the shard that gave an answer. Not every answer tells it, but the
+// shard's versions never run ahead of it.
 func (env *Env) shardTime(a *kvv1.Answer) uint64 {
 	if a.ShardTimeUs != 0 {
 		return a.ShardTimeUs

@@ -145,10 +145,7 @@ func (p *poll) record(q *questions, result *peerv1.PollResult) []*waiter {
 	defer p.mu.Unlock()
 	for i, question := range result.GetLed() {
 		if t := &p.tallies[q.tallies[question]]; !t.settled {
-			t.lead = Lead{Index: result.Indexes[i], Configuration: result.Configurations[i], ShardTime: result.ShardTimeUs[i]}
-			if i < len(result.ClockUs) {
-				t.lead.Clock = result.ClockUs[i]
-			}
+			t.lead = Lead{Index: result.Indexes[i], Configuration: result.Configurations[i], ShardTime: result.ShardTimeUs[i], Clock: result.ClockUs[i]}
 		}
 	}
 	for i, at := range q.tallies {

@@ -28,7 +28,7 @@ func replicaAmong(voters, learners string) *fixedReplica {
 }
 
 func leaderAt(index, configuration uint64) *peerv1.PollResult {
-	return &peerv1.PollResult{SameTerm: []bool{true}, Led: []uint32{0}, Indexes: []uint64{index}, Configurations: []uint64{configuration}, ShardTimeUs: []uint64{1}}
+	return &peerv1.PollResult{SameTerm: []bool{true}, Led: []uint32{0}, Indexes: []uint64{index}, Configurations: []uint64{configuration}, ShardTimeUs: []uint64{1}, ClockUs: []uint64{1}}
 }
 
 func TestR5_APollNeedsTheLeaderAndAMajorityOfItsVoters(t *testing.T) {

@@ -18,8 +18,8 @@ func (rd *Reader) refusalOf(c *readCall, err error) error {
 	return err
 }
 
-// spreadDueFrom is the shard time from which a key is due for a spread get at a follower (R6). Without the
-// leader's clock, every key with a TTL may be due.
+// spreadDueFrom is the shard time from which a key is due for a spread get at a follower (R6). Without a
+// poll that has told the leader's clock, every key with a TTL may be due.
 func (c *readCall) spreadDueFrom() uint64 {
 	if c.leaderClock == 0 {
 		return math.MaxUint64

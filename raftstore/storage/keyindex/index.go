@@ -77,8 +77,8 @@ func Open(o Options) (*Index, error) {
 	return ix, nil
 }
 
-// Enable starts indexing. From then on, earlier releases must not open the database, because they
-// would write keys without entries.
+// Enable starts indexing. Until then, keys are written without entries, which tests use to make the
+// data of a release without the index.
 func (ix *Index) Enable() {
 	if !ix.enabled.Swap(true) {
 		ix.batches.indexing.Store(true)

@@ -233,7 +233,7 @@ func TestNothingIsWrittenUntilTheIndexIsEnabled(t *testing.T) {
 		it, err := n.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 		n.must(err)
 		if it.First() {
-			t.Errorf("an earlier release would find the key %q", it.Key())
+			t.Errorf("the index has the key %q", it.Key())
 		}
 		n.must(it.Close())
 

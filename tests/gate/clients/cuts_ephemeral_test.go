@@ -25,7 +25,7 @@ func TestABackupSnapshotLeavesOutEphemeralKeys(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		page, err := admin.ReadCut(t.Context(), &adminv1.ReadCutRequest{Cut: cut.GetCut(), Shard: cut.GetShards()[0].GetShard()})
+		page, err := admin.ReadCut(t.Context(), &adminv1.ReadCutRequest{Cut: cut.GetCut(), Shard: cut.GetShards()[0].GetShard(), Extended: true})
 		var keys []string
 		for _, r := range page.GetRecords() {
 			keys = append(keys, string(r.GetKey()))

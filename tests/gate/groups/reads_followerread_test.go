@@ -15,7 +15,6 @@ import (
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/reads"
 	"github.com/ringfort/ringfort/raftstore/replica"
-	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -413,37 +412,6 @@ func TestAFollowerAsksForARoundIfItsPollFails(t *testing.T) {
 		spread := replica.ReadSpec{Spread: true, MaxLag: time.Second}
 		if a := <-storetest.Ask(c.Follower(2), spread, "a", 2*time.Second); kverr.KindOf(a.Err) != kverr.NotLeader {
 			t.Errorf("a spread get without a proof got %q, %v; want NotLeader", storetest.ValuesOf(a), a.Err)
-		}
-	})
-}
-
-func TestR6_WithoutTheLeadersClockAFollowerServesNoKeyWithATTL(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := storetest.NewCluster(t, 3)
-		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
-		storetest.MustPut(t, c.Leader(2), "a", "1")
-		done := make(chan error)
-		c.Leader(2).Propose(&replica.Write{
-			Ops:      []state.Op{{Kind: state.OpPut, Key: []byte("session"), Expiry: state.ExpireAfter, TTL: uint64(time.Hour.Microseconds())}},
-			Deadline: time.Now().Add(time.Second),
-			Done:     func(_ []state.Result, _ uint64, err error) { done <- err },
-		})
-		if err := <-done; err != nil {
-			t.Fatal(err)
-		}
-		c.Agree(2)
-		c.Known(2)
-		spread := replica.ReadSpec{Spread: true, MaxLag: time.Second}
-		mustAsk(t, c.Follower(2), spread, "session", "", replica.ByFollower)
-		c.Lose(func(_, _ shardmap.NodeID, m *peerv1.Message) bool {
-			if result := m.GetPollResult(); result != nil {
-				result.ClockUs = nil
-			}
-			return false
-		})
-		mustAsk(t, c.Follower(2), spread, "a", "1", replica.ByFollower)
-		if a := <-storetest.Ask(c.Follower(2), spread, "session", time.Second); kverr.KindOf(a.Err) != kverr.NotLeader {
-			t.Errorf("got %+v, want NotLeader", a)
 		}
 	})
 }

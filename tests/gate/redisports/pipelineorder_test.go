@@ -17,7 +17,7 @@ func TestRP2_AConnectionChoosesItsOrder(t *testing.T) {
 		entries := load(loader, 1000)
 		t.Logf("1,000 writes take %d entries", entries)
 		if entries > 15 {
-			t.Error("release 0.4.0 took 15")
+			t.Error("want at most 15")
 		}
 		loader.want(forEach(numbered(20, "n"), "SET $key 1", "OK", "INCR $key", "2", "GET $key", `"2"`)...)
 

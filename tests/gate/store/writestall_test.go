@@ -142,7 +142,7 @@ func TestD1_AHungFlushEndsTheNode(t *testing.T) {
 }
 
 // Writes that no quorum would take are rejected as not applied, and reads continue. These followers
-// ignore that they are needed, as those of earlier releases do.
+// do not learn that they are needed.
 func TestALeaderRejectsWritesWhileItsQuorumIsNearAWriteStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, nodes, tables := slowFollowers(t, 2, 12*time.Second)

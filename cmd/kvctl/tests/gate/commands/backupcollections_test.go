@@ -268,8 +268,8 @@ func TestBK4_CollectionsAndDatabasesNeedTheExtendedFormat(t *testing.T) {
 			admin := adminv1.NewAdminClient(conn)
 			cut, err := admin.CreateCut(ctx, &adminv1.CreateCutRequest{})
 			s.must(nil, err)
-			if _, err := admin.ReadCut(ctx, &adminv1.ReadCutRequest{Cut: cut.GetCut(), Shard: 2}); (err == nil) != (format == 1) {
-				t.Errorf("a read without extended of %s: %v", line, err)
+			if _, err := admin.ReadCut(ctx, &adminv1.ReadCutRequest{Cut: cut.GetCut(), Shard: 2}); err == nil {
+				t.Errorf("a read without extended of %s has succeeded", line)
 			}
 		})
 	}
