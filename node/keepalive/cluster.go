@@ -14,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -157,7 +156,7 @@ func (c *Cluster) delete(ctx context.Context, owner []byte, keys []string) (dele
 // admit returns the caller's user, or why the call is refused.
 func (c *Cluster) admit(ctx context.Context, owner []byte) (user string, err error) {
 	if c.Map() == nil {
-		return "", kvserver.ErrNotInitialized
+		return "", kverr.New(kverr.NotInitialized, "this node has not joined a cluster; use another node")
 	}
 	return c.Local.user(ctx, owner, "")
 }
