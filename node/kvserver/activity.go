@@ -9,10 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/bulk"
 )
 
-// Activity records when operations and scans were served, other than those of bulk work.
-func (s *Server) Activity() *bulk.Activity { return &s.activity }
-
-// Budget makes the background work of the node yield to that activity.
+// Budget makes the background work of the node yield to its operations and scans.
 func (s *Server) Budget() *bulk.Budget { return s.budget }
 
 func isBulk(ctx context.Context) bool {
