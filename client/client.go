@@ -13,8 +13,8 @@ import (
 	"github.com/ringfort/ringfort/client/internal/scanpool"
 	"github.com/ringfort/ringfort/client/internal/turns"
 	"github.com/ringfort/ringfort/internal/clientmem"
-	"github.com/ringfort/ringfort/internal/endpoints"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/text/endpoints"
 )
 
 // Client is a connection to a cluster. It is safe for concurrent use. Open one Client and

@@ -9,8 +9,8 @@ import (
 
 	"github.com/ringfort/ringfort/internal/hostnames"
 	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/ports/wrongport"
 	"github.com/ringfort/ringfort/node/status/adminhttp"
-	"github.com/ringfort/ringfort/node/wrongport"
 )
 
 // openAdmin begins to answer on the admin listener, and returns its address. That is empty if there is none.

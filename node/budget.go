@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"math"
 
-	"github.com/ringfort/ringfort/node/portmux"
+	"github.com/ringfort/ringfort/node/peers/portmux"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/node/auth/security"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/security"
 )
 
 // loadCertificates reads the certificates that the configuration names; nil without TLS.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/gossip"
 	"github.com/ringfort/ringfort/internal/clock"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/node/config"
 )
 

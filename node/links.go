@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/gossip"
-	"github.com/ringfort/ringfort/node/serving"
-	"github.com/ringfort/ringfort/node/slownode"
+	"github.com/ringfort/ringfort/node/control/slownode"
+	"github.com/ringfort/ringfort/node/status/serving"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

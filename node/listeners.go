@@ -18,11 +18,11 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/auth"
-	"github.com/ringfort/ringfort/node/controlplane"
-	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
+	"github.com/ringfort/ringfort/node/control/controlplane"
+	"github.com/ringfort/ringfort/node/data/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/peers"
-	"github.com/ringfort/ringfort/node/portmux"
+	"github.com/ringfort/ringfort/node/peers/portmux"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
 

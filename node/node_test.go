@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/maps"
-	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/node/config/settings"
+	"github.com/ringfort/ringfort/node/membership/maps"
 	"github.com/ringfort/ringfort/raftstore"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/membership"
-	"github.com/ringfort/ringfort/node/serving"
+	"github.com/ringfort/ringfort/node/status/serving"
 )
 
 // This file gathers the verdict on whether this node serves, and passes it to gRPC's health service.

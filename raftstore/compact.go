@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/compaction"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storage/compaction"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 )
 
 // progressInterval is the time between two reports of progress.

@@ -3,7 +3,7 @@ package raftstore
 import (
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore/diskhealth"
+	"github.com/ringfort/ringfort/raftstore/storage/diskhealth"
 )
 
 // This file tells package diskhealth about the node and its replicas.

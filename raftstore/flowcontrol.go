@@ -3,7 +3,7 @@ package raftstore
 import (
 	"slices"
 
-	"github.com/ringfort/ringfort/raftstore/admission/flow"
+	"github.com/ringfort/ringfort/raftstore/group/admission/flow"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/wake"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 )
 
 // SweepEvery is how late a passed deadline may be noticed.

@@ -3,8 +3,8 @@
 package raftstore
 
 import (
-	"github.com/ringfort/ringfort/raftstore/logstore"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 )
 
 // OffHeapBytes is how much memory a store may hold outside the Go heap. With cgo, Pebble

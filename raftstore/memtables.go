@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore/group/applied"
-	"github.com/ringfort/ringfort/raftstore/logs"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/logs"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 )
 
 // This file has the limits that depend on the size of the memtables (ADR 0097).

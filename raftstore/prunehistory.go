@@ -2,7 +2,7 @@ package raftstore
 
 import (
 	"github.com/ringfort/ringfort/raftstore/history/keeper"
-	"github.com/ringfort/ringfort/raftstore/logstore"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
-	"github.com/ringfort/ringfort/raftstore/logstore"
-	"github.com/ringfort/ringfort/raftstore/setaside"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
+	"github.com/ringfort/ringfort/raftstore/storage/setaside"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -5,14 +5,14 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/raftstore/group"
-	"github.com/ringfort/ringfort/raftstore/logstore"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 )
 
 // Unowned is an error that names what the state database holds beside the replicas that run,

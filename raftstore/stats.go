@@ -5,10 +5,10 @@ import (
 
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/internal/histogram"
-	"github.com/ringfort/ringfort/raftstore/admission"
-	"github.com/ringfort/ringfort/raftstore/diskhealth"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/group/admission"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storage/diskhealth"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storage/keyindex"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
-	"github.com/ringfort/ringfort/raftstore/usage"
+	"github.com/ringfort/ringfort/raftstore/views/usage"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -2,13 +2,13 @@
 # targets in the root of the repository. docs/internals/testing.md says what each covers.
 
 # CI runs these packages under the race detector, without the slowest of their property tests.
-CONCURRENT := ./raftstore/statedb/gaps ./client ./client/readthrough ./node/kvserver ./raftstore/holds ./node/executor ./node/peers ./internal/clientmem/...
+CONCURRENT := ./raftstore/storage/statedb/gaps ./client ./client/readthrough ./node/data/kvserver ./raftstore/txn/holds ./node/data/executor ./node/peers ./internal/clientmem/...
 RACESKIP   := ThroughTrouble|AmongWrites|RandomHistories|TellsOfStalls|AccountsForEveryKey
 RACESKIP   := $(RACESKIP)|TakesFewLogEntries|PlainCommandsStarve|ALargeBusyList|EveryOutcomeWith
 
 # Of the store and the Redis engine, it runs the tests of these invariants, which move little data.
 RACERULES  := D|R|S|V|CL|LL|TX|BL|GC|PS
-RACERULED  := ./tests/gate/store ./tests/gate/groups ./node/resp/engine
+RACERULED  := ./tests/gate/store ./tests/gate/groups ./node/ports/resp/engine
 
 ##@ Tiers and steps of CI
 
@@ -305,7 +305,7 @@ lint-examples: tests/httpdocs/generated ## generate, lint and type-check the Typ
 
 $(EXAMPLES)/generated: api/kv/v1/*.proto $(EXAMPLES)/buf.gen.yaml
 tests/httpdocs/generated: docs/develop/http.md tests/httpdocs/extract.ts $(EXAMPLES)/generated
-$(EXAMPLES)/generated tests/httpdocs/generated: %/generated: %/package.json %/package-lock.json node/httpapi/openapi.yaml
+$(EXAMPLES)/generated tests/httpdocs/generated: %/generated: %/package.json %/package-lock.json node/ports/httpapi/openapi.yaml
 	cd $* && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --ignore-scripts; }
 	cd $* && { npm run --silent generate && touch generated || { rm -rf generated; exit 1; }; }
 
@@ -328,7 +328,7 @@ kubernetes: linux-only build ## install, upgrade and scale the Helm chart on a r
 
 .PHONY: bench
 bench: ## micro-benchmarks of the hot path
-	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./tests/gate/groups ./client ./node/kvserver
+	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./tests/gate/groups ./client ./node/data/kvserver
 
 .PHONY: bench-age
 bench-age: build ## measure the CPU time of the backup commands on locations of 10 and 30 days (SHARDS=6 BEFORE=path/to/kvctl to compare the output)

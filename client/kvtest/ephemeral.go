@@ -9,8 +9,8 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/node/keepalive"
-	"github.com/ringfort/ringfort/raftstore/ephemeral"
+	"github.com/ringfort/ringfort/node/data/keepalive"
+	"github.com/ringfort/ringfort/raftstore/lease/ephemeral"
 )
 
 // serveEphemeral starts the timers of ephemeral keys. They follow package time even with virtual time,

@@ -2,7 +2,7 @@ package kvtest
 
 // For those who change the package; go doc does not show it.
 //
-// A request passes service.go, where it may get a fault, node/kvserver, replica.go and the
+// A request passes service.go, where it may get a fault, node/data/kvserver, replica.go and the
 // loop of its shard in shard.go, which applies it to the keys in store.go.
 //
 // What must stay true:

@@ -7,10 +7,10 @@ import (
 	"sort"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/node/kvserver"
-	"github.com/ringfort/ringfort/node/rangecheck"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/node/data/kvserver"
+	"github.com/ringfort/ringfort/node/data/rangecheck"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )

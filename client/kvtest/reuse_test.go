@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 )
 
 func wantReused(t *testing.T, what string, err error) {

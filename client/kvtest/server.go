@@ -15,9 +15,9 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )

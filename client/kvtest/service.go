@@ -14,8 +14,8 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/node/kvserver"
-	"github.com/ringfort/ringfort/raftstore/kvop"
+	"github.com/ringfort/ringfort/node/data/kvserver"
+	"github.com/ringfort/ringfort/raftstore/state/kvop"
 )
 
 // The calls of the data API. Faults are injected here; a real node's server does the rest.

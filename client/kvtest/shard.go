@@ -9,11 +9,11 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
-	"github.com/ringfort/ringfort/raftstore/changes"
-	"github.com/ringfort/ringfort/raftstore/ephemeral"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/lease"
-	"github.com/ringfort/ringfort/raftstore/locks"
+	"github.com/ringfort/ringfort/raftstore/lease/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/txn/locks"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 )
 
 // These keys are in the three default shards, in this order.

@@ -16,7 +16,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
 	"github.com/ringfort/ringfort/client/readthrough"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -19,7 +19,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/recording"
 	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/backup/writing"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 )
 
 // These tests run every command on the location that a schedule leaves. They count objects, allocations and
@@ -338,7 +338,7 @@ func TestFollowKeepsAnOlderBackupThatLeadsToItsChanges(t *testing.T) {
 	})
 }
 
-// standby polls a location as node/standby does.
+// standby polls a location as node/backup/standby does.
 type standby struct {
 	*continued
 	tail   *restores.Tail

@@ -34,7 +34,7 @@
 //
 // # Schedules
 //
-// Nodes run Create, Follow and Expire for a schedule (package node/backupjob). Their packs are salted,
+// Nodes run Create, Follow and Expire for a schedule (package node/backup/backupjob). Their packs are salted,
 // and are recognized by their keys and versions as encrypted ones are (ADR 0040).
 //
 // # Ephemeral keys

@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/backup/writing"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 )
 
 const retained = 72 * time.Hour

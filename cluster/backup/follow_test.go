@@ -31,8 +31,8 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
-	"github.com/ringfort/ringfort/internal/testtier"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

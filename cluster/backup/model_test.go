@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/writing"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 )
 
 var (

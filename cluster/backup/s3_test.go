@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/recording"
 	"github.com/ringfort/ringfort/cluster/backup/s3test"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 )
 
 // bucket is a store in which every fourth request of a kind fails, and of every fourth response only one half

@@ -16,7 +16,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/restores"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -103,7 +103,7 @@ func (s *Report) crowdedZones() (all []Problem) {
 	return all
 }
 
-// repairModel predicts where the replicas of a lost node go. It follows the rule of node/placement, whose
+// repairModel predicts where the replicas of a lost node go. It follows the rule of node/control/placement, whose
 // tests compare the two: a replica goes to a zone that has the fewest other replicas of its shard.
 type repairModel struct {
 	zoneOf  map[string]string   // by node ID

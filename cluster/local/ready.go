@@ -14,7 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/spelling"
+	"github.com/ringfort/ringfort/internal/text/spelling"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

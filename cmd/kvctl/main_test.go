@@ -17,7 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/local/localtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 )
 
 // The scripts run kvctl as a process, against nodes that are stand-ins: they

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ringfort/ringfort/node/dump"
+	"github.com/ringfort/ringfort/node/jobs/dump"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -20,18 +20,18 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/gossip"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/faults"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/internal/rawconn"
+	"github.com/ringfort/ringfort/internal/testing/faults"
 	"github.com/ringfort/ringfort/internal/version"
 	"github.com/ringfort/ringfort/node"
-	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/backup/backupjob"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/faultinject"
-	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/membership/generation"
+	"github.com/ringfort/ringfort/node/membership/identity"
+	"github.com/ringfort/ringfort/node/nodetest/faultinject"
 )
 
 // Exit codes. Scripts and kvctl rely on them.

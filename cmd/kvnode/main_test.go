@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/membership/identity"
 )
 
 func TestExitCodes(t *testing.T) {

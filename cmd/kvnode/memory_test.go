@@ -18,7 +18,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
 )

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ringfort/ringfort/node/faultinject"
+	"github.com/ringfort/ringfort/node/nodetest/faultinject"
 )
 
 // abortOnPanic makes a panic, of any goroutine, end the process by SIGABRT, with the

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 func TestVirtualFollowsTheBubble(t *testing.T) {

@@ -1,7 +1,7 @@
 package collection
 
 import (
-	"github.com/ringfort/ringfort/internal/redisnum"
+	"github.com/ringfort/ringfort/internal/text/redisnum"
 )
 
 // Error replies that several types share. Clients compare them with those of Redis.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"math"
 
-	"github.com/ringfort/ringfort/internal/redisnum"
+	"github.com/ringfort/ringfort/internal/text/redisnum"
 )
 
 // The numbers of XAUTOCLAIM, which are those of Redis.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/ringfort/ringfort/internal/redisnum"
+	"github.com/ringfort/ringfort/internal/text/redisnum"
 )
 
 var hashCommands = []*Spec{

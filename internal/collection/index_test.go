@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/btree"
 
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 )
 
 // rankedShard holds one large collection as a shard does, and counts the accesses to its records.

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/ringfort/ringfort/internal/redisnum"
+	"github.com/ringfort/ringfort/internal/text/redisnum"
 )
 
 var sortedSetCommands = []*Spec{

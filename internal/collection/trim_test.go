@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/internal/collection/collectiontest"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 )
 
 var trimSeeds = flag.Uint64("trim.seeds", 1, "how many seeds the model of large removals tries for each type")

@@ -2,13 +2,13 @@ package lint
 
 import "testing"
 
-const racebubble = module + "/internal/racebubble"
+const racebubble = module + "/internal/testing/racebubble"
 
 // unprotected finds directories that open bubbles of testing/synctest and whose
 // test process is not kept to one P under the race detector. One file that
 // imports racebubble protects its directory: they become one process.
 func unprotected(files []*file) (messages []string) {
-	protected := map[string]bool{"internal/racebubble": true}
+	protected := map[string]bool{"internal/testing/racebubble": true}
 	for _, f := range files {
 		if f.imports(racebubble) {
 			protected[f.dir()] = true

@@ -105,11 +105,11 @@ func TestImportsFollowTheDocumentedLayers(t *testing.T) {
 
 	for _, wrong := range [][2]string{
 		{"raftstore/group/cleanup", "raftstore"},
-		{"raftstore/watchdog", "raftstore"},
-		{"raftstore/group", "raftstore/verify"},
+		{"raftstore/group/watchdog", "raftstore"},
+		{"raftstore/group", "raftstore/views/verify"},
 		{"raftstore/group/role", "raftstore/group/reads"},
-		{"raftstore/scans", "raftstore/cut"},
-		{"node/resp/glob", "raftstore/statedb"},
+		{"raftstore/views/scans", "raftstore/views/cut"},
+		{"node/ports/resp/glob", "raftstore/storage/statedb"},
 		{"node/unlisted", "shardmap"},
 	} {
 		p := &pkg{ImportPath: module + "/" + wrong[0], Imports: []string{module + "/" + wrong[1]}}

@@ -8,7 +8,7 @@ import (
 
 // unboundedReadsAllowed lists test tools, build tools, and code that reads only /proc.
 var unboundedReadsAllowed = []string{
-	"tests", "deploy", "internal/cmd", "internal/released", "cluster/local/localtest", "cluster/local/table_linux.go",
+	"tests", "deploy", "internal/cmd", "internal/testing/released", "cluster/local/localtest", "cluster/local/table_linux.go",
 }
 
 func unboundedRead(f *file) (messages []string) {

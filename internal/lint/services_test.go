@@ -42,8 +42,8 @@ func TestAServiceImportsOnlyEarlierServices(t *testing.T) {
 			t.Errorf("%s imports %v, which %s lists after it", p.area(), wrong, nodePage)
 		}
 	}
-	if got := later(&pkg{ImportPath: module + "/node/auth", Imports: []string{module + "/node/maps", module + "/node/cuts"}}); len(got) != 1 {
-		t.Errorf("got %v, want only node/cuts", got)
+	if got := later(&pkg{ImportPath: module + "/node/auth", Imports: []string{module + "/node/membership/maps", module + "/node/backup/cuts"}}); len(got) != 1 {
+		t.Errorf("got %v, want only node/backup/cuts", got)
 	}
 }
 

@@ -14,11 +14,11 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/auth/audit"
-	"github.com/ringfort/ringfort/node/kvserver"
-	"github.com/ringfort/ringfort/node/registry"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/node/control/registry"
+	"github.com/ringfort/ringfort/node/data/kvserver"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 // AuditLog gets a line for each refusal, and for each call that runs the cluster or says who may

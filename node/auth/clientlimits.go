@@ -16,12 +16,12 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
-	"github.com/ringfort/ringfort/node/connlimit"
-	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
-	"github.com/ringfort/ringfort/node/portmux"
-	"github.com/ringfort/ringfort/node/security"
-	"github.com/ringfort/ringfort/node/userlimit"
+	"github.com/ringfort/ringfort/node/auth/access"
+	"github.com/ringfort/ringfort/node/auth/security"
+	"github.com/ringfort/ringfort/node/data/kvserver/grpcmem"
+	"github.com/ringfort/ringfort/node/limits/connlimit"
+	"github.com/ringfort/ringfort/node/limits/userlimit"
+	"github.com/ringfort/ringfort/node/peers/portmux"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
-	"github.com/ringfort/ringfort/node/security"
+	"github.com/ringfort/ringfort/node/auth/access"
+	"github.com/ringfort/ringfort/node/auth/security"
 )
 
 // gateCredentials tell the gate whom the certificate of a connection names.

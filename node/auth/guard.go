@@ -9,12 +9,12 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
+	"github.com/ringfort/ringfort/node/auth/security"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/executor"
-	"github.com/ringfort/ringfort/node/kvserver"
-	"github.com/ringfort/ringfort/node/security"
-	"github.com/ringfort/ringfort/node/userlimit"
+	"github.com/ringfort/ringfort/node/data/executor"
+	"github.com/ringfort/ringfort/node/data/kvserver"
+	"github.com/ringfort/ringfort/node/limits/userlimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -13,11 +13,11 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
-	"github.com/ringfort/ringfort/node/access"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
+	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/identity"
-	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/data/kvserver"
+	"github.com/ringfort/ringfort/node/membership/identity"
 	"github.com/ringfort/ringfort/node/nodetest/fixture"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
-	"github.com/ringfort/ringfort/node/executor"
-	"github.com/ringfort/ringfort/node/userlimit"
+	"github.com/ringfort/ringfort/node/auth/access"
+	"github.com/ringfort/ringfort/node/data/executor"
+	"github.com/ringfort/ringfort/node/limits/userlimit"
 )
 
 // Authenticate identifies a client of the HTTP or Redis ports.

@@ -10,9 +10,9 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/data/executor"
 )
 
 func TestThePortsDoNotTrustLoopback(t *testing.T) {

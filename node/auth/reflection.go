@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ringfort/ringfort/node/access"
-	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
+	"github.com/ringfort/ringfort/node/auth/access"
+	"github.com/ringfort/ringfort/node/data/kvserver/grpcmem"
 )
 
 // RegisterReflection lets tools such as grpcurl discover the services of a server that has the guard's

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
-	"github.com/ringfort/ringfort/node/portmux"
+	"github.com/ringfort/ringfort/node/auth/access"
+	"github.com/ringfort/ringfort/node/peers/portmux"
 )
 
 // refusedIdle is how long a refused connection may stay open without a call.

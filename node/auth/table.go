@@ -7,10 +7,10 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/wake"
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/auth/audit"
-	"github.com/ringfort/ringfort/node/identity"
-	"github.com/ringfort/ringfort/node/userlimit"
+	"github.com/ringfort/ringfort/node/limits/userlimit"
+	"github.com/ringfort/ringfort/node/membership/identity"
 )
 
 // Table is the node's copy of the users and roles.

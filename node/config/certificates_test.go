@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
 )
 
 // What others would refuse, or what cannot be used at all, is found before a node starts.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/gossip"
-	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/node/control/placement"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 

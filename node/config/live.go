@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/prefixquota"
-	"github.com/ringfort/ringfort/internal/spelling"
+	"github.com/ringfort/ringfort/internal/text/spelling"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringfort/ringfort/internal/spelling"
+	"github.com/ringfort/ringfort/internal/text/spelling"
 )
 
 // Special results of Explain: what the caller asked to see instead of a start.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/ringfort/ringfort/internal/released"
+	"github.com/ringfort/ringfort/internal/testing/released"
 )
 
 // releasedDefaults maps each default that has changed on purpose to the released one. The changelog

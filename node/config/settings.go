@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/durations"
-	"github.com/ringfort/ringfort/internal/sizes"
-	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/internal/text/durations"
+	"github.com/ringfort/ringfort/internal/text/sizes"
+	"github.com/ringfort/ringfort/node/control/placement"
 )
 
 // setting is one flag and its environment variable.

@@ -10,11 +10,11 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
-	"github.com/ringfort/ringfort/node/catalog"
-	"github.com/ringfort/ringfort/node/leadersearch"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
+	"github.com/ringfort/ringfort/node/control/catalog"
+	"github.com/ringfort/ringfort/node/data/leadersearch"
+	"github.com/ringfort/ringfort/node/membership/replicas"
 	"github.com/ringfort/ringfort/node/nodetest/fixture"
-	"github.com/ringfort/ringfort/node/replicas"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

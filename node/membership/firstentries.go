@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/ringfort/ringfort/node/control/registry"
 	"github.com/ringfort/ringfort/node/peers"
-	"github.com/ringfort/ringfort/node/registry"
 )
 
 // firstEntriesRetry is how soon a leader of the system shard tries again to write the

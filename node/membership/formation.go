@@ -9,9 +9,9 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/formation"
-	"github.com/ringfort/ringfort/node/identity"
-	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/membership/formation"
+	"github.com/ringfort/ringfort/node/membership/identity"
+	"github.com/ringfort/ringfort/node/membership/maps"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )

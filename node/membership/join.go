@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/migrate"
+	"github.com/ringfort/ringfort/node/membership/migrate"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -14,9 +14,9 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/identity"
-	"github.com/ringfort/ringfort/node/maps"
 	"github.com/ringfort/ringfort/node/membership/generation"
+	"github.com/ringfort/ringfort/node/membership/identity"
+	"github.com/ringfort/ringfort/node/membership/maps"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )

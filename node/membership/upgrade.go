@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/node/control/registry"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

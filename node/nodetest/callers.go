@@ -16,7 +16,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/portmux"
+	"github.com/ringfort/ringfort/node/peers/portmux"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

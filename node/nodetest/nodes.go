@@ -10,7 +10,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/node/control/placement"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

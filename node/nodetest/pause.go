@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/hang"
+	"github.com/ringfort/ringfort/internal/testing/hang"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )

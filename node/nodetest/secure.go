@@ -16,8 +16,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/certs"
-	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/internal/usertoken"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
+	"github.com/ringfort/ringfort/internal/text/usertoken"
 	"github.com/ringfort/ringfort/node/auth"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/failpoint"
-	"github.com/ringfort/ringfort/internal/hang"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/hang"
 	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/config"

@@ -18,8 +18,8 @@ import (
 
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
-	"github.com/ringfort/ringfort/node/portmux"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
+	"github.com/ringfort/ringfort/node/peers/portmux"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -11,9 +11,9 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/auth"
-	"github.com/ringfort/ringfort/node/kvserver"
-	"github.com/ringfort/ringfort/node/leadersearch"
-	"github.com/ringfort/ringfort/node/maps"
+	"github.com/ringfort/ringfort/node/data/kvserver"
+	"github.com/ringfort/ringfort/node/data/leadersearch"
+	"github.com/ringfort/ringfort/node/membership/maps"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )

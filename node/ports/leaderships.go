@@ -5,7 +5,7 @@ import (
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/node/data/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

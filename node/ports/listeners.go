@@ -9,10 +9,10 @@ import (
 	"slices"
 
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/connlimit"
-	"github.com/ringfort/ringfort/node/metrics"
-	"github.com/ringfort/ringfort/node/resp"
-	"github.com/ringfort/ringfort/node/wrongport"
+	"github.com/ringfort/ringfort/node/limits/connlimit"
+	"github.com/ringfort/ringfort/node/ports/resp"
+	"github.com/ringfort/ringfort/node/ports/wrongport"
+	"github.com/ringfort/ringfort/node/status/metrics"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

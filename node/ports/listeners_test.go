@@ -8,9 +8,9 @@ import (
 
 	"google.golang.org/grpc/test/bufconn"
 
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/ports/resp"
 )
 
 func TestThePortsShareTheConnectionsThatFilesAllow(t *testing.T) {

@@ -8,12 +8,12 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/executor"
-	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/data/executor"
+	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/node/peers"
-	"github.com/ringfort/ringfort/node/resp/notify"
+	"github.com/ringfort/ringfort/node/ports/resp/notify"
 )
 
 // This file connects keyspace notifications to their cluster setting.

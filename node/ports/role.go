@@ -6,7 +6,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/node/peers"
-	"github.com/ringfort/ringfort/node/resp/sentinel"
+	"github.com/ringfort/ringfort/node/ports/resp/sentinel"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

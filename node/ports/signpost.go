@@ -5,7 +5,7 @@ import (
 	"net"
 
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/wrongport"
+	"github.com/ringfort/ringfort/node/ports/wrongport"
 )
 
 // newSignpost describes the bound ports for clients that have come to the wrong one.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/wrongport"
+	"github.com/ringfort/ringfort/node/ports/wrongport"
 )
 
 func TestTheSignpostAllowsForMappedPorts(t *testing.T) {

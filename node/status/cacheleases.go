@@ -7,8 +7,8 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/leasereport"
 	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/status/leasereport"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -11,7 +11,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/cluster/gossip"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/node/nodetest/fixture"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/node/metrics"
+	"github.com/ringfort/ringfort/node/status/metrics"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/membership"
-	"github.com/ringfort/ringfort/node/metrics"
+	"github.com/ringfort/ringfort/node/status/metrics"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/ringfort/ringfort/internal/version"
-	"github.com/ringfort/ringfort/node/kvserver"
-	"github.com/ringfort/ringfort/node/metrics"
+	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/node/status/adminhttp"
+	"github.com/ringfort/ringfort/node/status/metrics"
 	"github.com/ringfort/ringfort/raftstore"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringfort/ringfort/node/replicas"
+	"github.com/ringfort/ringfort/node/membership/replicas"
 	"github.com/ringfort/ringfort/node/status/adminhttp"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"

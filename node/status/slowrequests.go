@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/status/slowlog"
 	"github.com/ringfort/ringfort/shardmap"

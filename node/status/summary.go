@@ -9,7 +9,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/views"
-	"github.com/ringfort/ringfort/node/controller"
+	"github.com/ringfort/ringfort/node/control/controller"
 	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"

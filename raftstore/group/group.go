@@ -8,10 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/admission"
-	"github.com/ringfort/ringfort/raftstore/changes"
-	"github.com/ringfort/ringfort/raftstore/diskhealth"
-	"github.com/ringfort/ringfort/raftstore/ephemeral"
+	"github.com/ringfort/ringfort/raftstore/group/admission"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
 	"github.com/ringfort/ringfort/raftstore/group/applybatch"
 	"github.com/ringfort/ringfort/raftstore/group/cleanup"
@@ -19,9 +16,12 @@ import (
 	"github.com/ringfort/ringfort/raftstore/group/reads"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/group/writes"
-	"github.com/ringfort/ringfort/raftstore/logstore"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
+	"github.com/ringfort/ringfort/raftstore/lease/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storage/diskhealth"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -8,8 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/changes"
-	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
 	"github.com/ringfort/ringfort/raftstore/group/applybatch"
 	"github.com/ringfort/ringfort/raftstore/group/cleanup"
@@ -17,9 +15,11 @@ import (
 	"github.com/ringfort/ringfort/raftstore/group/reads"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/group/writes"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/diskhealth"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/group/applybatch"
 	"github.com/ringfort/ringfort/raftstore/group/divergence"
 	"github.com/ringfort/ringfort/raftstore/group/writes"
-	"github.com/ringfort/ringfort/raftstore/logstore"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 )
 
 // Recall returns what earlier attempts of some operations have left, as [state.Machine.Recall] does, and the

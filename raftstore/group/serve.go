@@ -2,9 +2,9 @@ package group
 
 import (
 	"github.com/ringfort/ringfort/raftstore/lease"
-	"github.com/ringfort/ringfort/raftstore/locks"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
+	"github.com/ringfort/ringfort/raftstore/txn/locks"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

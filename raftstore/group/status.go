@@ -5,9 +5,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/raftstore/admission"
-	"github.com/ringfort/ringfort/raftstore/diskhealth"
+	"github.com/ringfort/ringfort/raftstore/group/admission"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/storage/diskhealth"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

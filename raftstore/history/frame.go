@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )

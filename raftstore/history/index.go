@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 

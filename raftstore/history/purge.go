@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/ringfort/ringfort/internal/wake"
-	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

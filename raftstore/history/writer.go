@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 )
 
 // writebackBytes is how often a writer asks the kernel to start writing, which keeps syncs short.

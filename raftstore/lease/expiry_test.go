@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 func (s *shard) valueFor(ttl time.Duration) *replica.Value {

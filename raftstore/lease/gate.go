@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 // reserveFor is how long a key gets no new callbacks while its blocked write has not come back.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 func TestCL4_AWriteNeedsEveryAcknowledgement(t *testing.T) {

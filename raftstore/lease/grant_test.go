@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 func TestCL2_NoLeaseWhileAWriteIsInFlight(t *testing.T) {

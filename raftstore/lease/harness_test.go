@@ -6,8 +6,8 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 const (

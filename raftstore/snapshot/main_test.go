@@ -15,10 +15,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringfort/ringfort/internal/durable"
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

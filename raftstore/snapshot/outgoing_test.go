@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 // emptyFollower is the transport to a voter that rejects all entries, installs one snapshot and then

@@ -13,11 +13,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

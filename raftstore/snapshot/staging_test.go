@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 )
 
 // TestSN3_EveryFlippedOrMissingByteIsFound: in every file of a staging, at every

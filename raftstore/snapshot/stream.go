@@ -16,8 +16,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/ringfort/ringfort/internal/bulk"
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 

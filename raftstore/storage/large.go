@@ -1,6 +1,6 @@
 package storage
 
-import "github.com/ringfort/ringfort/raftstore/statedb"
+import "github.com/ringfort/ringfort/raftstore/storage/statedb"
 
 const (
 	// largeCache has room for all the large memtables that there can be.

@@ -3,8 +3,8 @@ package storage
 import (
 	"testing"
 
-	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 )
 
 func TestL2_BootChecksWhatACrashLeft(t *testing.T) {

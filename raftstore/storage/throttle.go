@@ -6,9 +6,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/bulk"
-	"github.com/ringfort/ringfort/raftstore/admission"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/group/admission"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 )
 
 // This file tells the budget of background work what the databases do.

@@ -5,4 +5,4 @@
 // For one replica without a Store, see package grouptest.
 package storetest
 
-import _ "github.com/ringfort/ringfort/internal/racebubble"
+import _ "github.com/ringfort/ringfort/internal/testing/racebubble"

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore/group"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/verify"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
+	"github.com/ringfort/ringfort/raftstore/views/verify"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/raftstore/electiontimer"
+	"github.com/ringfort/ringfort/raftstore/group/electiontimer"
 )
 
 // What a shard costs in which nothing happens.

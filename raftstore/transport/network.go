@@ -10,7 +10,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/electiontimer"
+	"github.com/ringfort/ringfort/raftstore/group/electiontimer"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

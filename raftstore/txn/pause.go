@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/locks"
+	"github.com/ringfort/ringfort/raftstore/txn/locks"
 )
 
 // This file pauses commits while a backup takes its cut. The cut itself checks TX6; the pause only lets

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/local"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 

@@ -17,7 +17,7 @@ import (
 	"filippo.io/age"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/manual"
 )

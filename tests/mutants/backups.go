@@ -97,31 +97,31 @@ var backups = []Mutant{
 	{
 		Name:  "fencing-trusts-an-empty-mount",
 		Bug:   "A node without its mount tells the others that there is no successor (SB10).",
-		Edits: []Edit{{File: "node/standby/lookout/look.go", Old: "err = a.RequireMounted(ctx, s, l.o.Entry().GetMarker())", New: ""}},
+		Edits: []Edit{{File: "node/backup/standby/lookout/look.go", Old: "err = a.RequireMounted(ctx, s, l.o.Entry().GetMarker())", New: ""}},
 		Suite: []string{"standby"},
 	},
 	{
 		Name:  "fencing-dates-a-look-by-its-end",
 		Bug:   "A slow response of the location extends the lease (SB11).",
-		Edits: []Edit{{File: "node/standby/lookout/look.go", Old: "l.confirm(location, began)", New: "l.confirm(location, max(began, l.o.Clock.Boot()))"}},
+		Edits: []Edit{{File: "node/backup/standby/lookout/look.go", Old: "l.confirm(location, began)", New: "l.confirm(location, max(began, l.o.Clock.Boot()))"}},
 		Suite: []string{"lookout"},
 	},
 	{
 		Name:  "fencing-does-not-wait",
 		Bug:   "A promotion serves within the lease of the old primary (SB11).",
-		Edits: []Edit{{File: "node/standby/fencing.go", Old: "if wait == 0 {", New: "if wait >= 0 {"}},
+		Edits: []Edit{{File: "node/backup/standby/fencing.go", Old: "if wait == 0 {", New: "if wait >= 0 {"}},
 		Suite: []string{"standby"},
 	},
 	{
 		Name:  "fencing-trusts-a-copy",
 		Bug:   "A lossless promotion succeeds on a one-way copy of the location (SB12).",
-		Edits: []Edit{{File: "node/standby/source.go", Old: "p.Cursor.Site.Acknowledges && !p.Shared", New: "false"}},
+		Edits: []Edit{{File: "node/backup/standby/source.go", Old: "p.Cursor.Site.Acknowledges && !p.Shared", New: "false"}},
 		Suite: []string{"standby"},
 	},
 	{
 		Name:  "fencing-takes-silence-for-a-stop",
 		Bug:   "A standby serves beside a primary that has only lost its location, as in 0.8.0 (SB13).",
-		Edits: []Edit{{File: "node/standby/fencing.go", Old: "{ return !p.primaryIsStopped && !p.outcome.Rehearsal }", New: "{ return !p.primaryIsStopped && !p.outcome.Rehearsal && p.primaryLease(p.seen.Lease) != 0 }"}},
+		Edits: []Edit{{File: "node/backup/standby/fencing.go", Old: "{ return !p.primaryIsStopped && !p.outcome.Rehearsal }", New: "{ return !p.primaryIsStopped && !p.outcome.Rehearsal && p.primaryLease(p.seen.Lease) != 0 }"}},
 		Suite: []string{"operators"},
 	},
 	{
@@ -157,7 +157,7 @@ var backups = []Mutant{
 	{
 		Name:  "restore-overwrites-a-racing-write",
 		Bug:   "A write that is acknowledged while a restore begins is overwritten by the backup.",
-		Edits: []Edit{{File: "node/restoresteps/service.go", Old: "if s.Unchecked && s.State == running {", New: "if false {"}},
+		Edits: []Edit{{File: "node/backup/restoresteps/service.go", Old: "if s.Unchecked && s.State == running {", New: "if false {"}},
 		Suite: []string{"shared-restore-faults"},
 	},
 	{
@@ -183,7 +183,7 @@ var backups = []Mutant{
 	{
 		Name:  "backup-lease-not-checked",
 		Bug:   "A runner that was suspended keeps writing (BS1).",
-		Edits: []Edit{{File: "node/backupjob/runner.go", Old: "errors.Join(ctx.Err(), r.checkLease())", New: "ctx.Err()"}},
+		Edits: []Edit{{File: "node/backup/backupjob/runner.go", Old: "errors.Join(ctx.Err(), r.checkLease())", New: "ctx.Err()"}},
 		Suite: []string{"schedule"},
 	},
 	{
@@ -231,7 +231,7 @@ var backups = []Mutant{
 	{
 		Name:  "seed-accepts-a-cut-stream",
 		Bug:   "A shard serves a part of its keys (SD1).",
-		Edits: []Edit{{File: "node/seeding/service.go", Old: "return kverr.New(kverr.Invalid, \"the stream ended before its last record\")", New: "return nil"}},
+		Edits: []Edit{{File: "node/backup/seeding/service.go", Old: "return kverr.New(kverr.Invalid, \"the stream ended before its last record\")", New: "return nil"}},
 		Suite: []string{"seeds"},
 	},
 	{
@@ -243,7 +243,7 @@ var backups = []Mutant{
 	{
 		Name:  "seed-resumes-after-its-slot",
 		Bug:   "An interruption loses the rest of a slot (SD2).",
-		Edits: []Edit{{File: "node/seeding/service.go", Old: "FromSlot: uint32(seed.From())", New: "FromSlot: uint32(seed.From()) + 1"}},
+		Edits: []Edit{{File: "node/backup/seeding/service.go", Old: "FromSlot: uint32(seed.From())", New: "FromSlot: uint32(seed.From()) + 1"}},
 		Suite: []string{"seeds"},
 	},
 	{
@@ -267,7 +267,7 @@ var backups = []Mutant{
 	{
 		Name:  "standby-demotes-unsealed",
 		Bug:   "A node with an old map accepts a write after the demotion (SB5).",
-		Edits: []Edit{{File: "node/standby/demote.go", Old: "{Mode: state.Sealed", New: "{Mode: state.Serving"}},
+		Edits: []Edit{{File: "node/backup/standby/demote.go", Old: "{Mode: state.Sealed", New: "{Mode: state.Serving"}},
 		Suite: []string{"standby"},
 	},
 	{

@@ -86,7 +86,7 @@ var caches = []Mutant{
 		Name: "lease-registered-after-the-read",
 		Bug:  "A put between the read and the registration finds no holder, and the old value is leased (CL2).",
 		Edits: []Edit{{
-			File: "node/kvserver/batch.go",
+			File: "node/data/kvserver/batch.go",
 			Old:  "b.claims = append(b.claims, leaseClaim{in.leases.claim(t.group, class.spec, op.Key), i, op.LeaseIfPresent})",
 			New: `done, group, spec := b.read.Done, t.group, class.spec
 			b.read.Done = func(values []replica.Value, version uint64, err error) {
@@ -100,7 +100,7 @@ var caches = []Mutant{
 		Name: "lease-renewed-without-a-round",
 		Bug:  "A deposed leader renews a lease beyond its successor's grace period (CL3).",
 		Edits: []Edit{{
-			File: "node/kvserver/leases.go",
+			File: "node/data/kvserver/leases.go",
 			Old:  "group.Get(&replica.Read{",
 			New:  "group.Get(&replica.Read{ReadSpec: replica.ReadSpec{Level: replica.Any}, ",
 		}},
@@ -173,7 +173,7 @@ var caches = []Mutant{
 	{
 		Name:  "bounded-read-ignores-session",
 		Bug:   "A replica ignores the session of a read with a staleness bound.",
-		Edits: []Edit{{File: "node/kvserver/route.go", Old: "MinVersion: minVersion, MaxAge", New: "MaxAge"}},
+		Edits: []Edit{{File: "node/data/kvserver/route.go", Old: "MinVersion: minVersion, MaxAge", New: "MaxAge"}},
 		Suite: []string{"sim"},
 	},
 }

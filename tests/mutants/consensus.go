@@ -73,7 +73,7 @@ var consensus = []Mutant{
 		Bug:  "The term of a vote and its candidate are written one after the other, and a crash between them leaves a vote that nobody gave (hashicorp/raft#661).",
 		Edits: []Edit{
 			{
-				File: "raftstore/logstore/group.go",
+				File: "raftstore/storage/logstore/group.go",
 				Old: `		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.staged = v
@@ -87,7 +87,7 @@ var consensus = []Mutant{
 `,
 			},
 			{
-				File: "raftstore/logstore/group.go",
+				File: "raftstore/storage/logstore/group.go",
 				Old:  "\tcase v.term == s.vote.term && !bytes.Equal(v.candidate, s.vote.candidate):\n\t\treturn refuse(kverr.Internal, g.id, \"cannot vote twice in term %d\", v.term)\n\tcase v.term == s.vote.term:\n",
 				New:  "\tcase v.term == s.vote.term && bytes.Equal(v.candidate, s.vote.candidate):\n",
 			},
@@ -98,7 +98,7 @@ var consensus = []Mutant{
 		Name: "vote-not-synced",
 		Bug:  "A vote is sent before it is durable, and after a power cut the voter gives another one in the same term (hashicorp/raft#661, Raft §5.2).",
 		Edits: []Edit{{
-			File: "raftstore/logstore/group.go",
+			File: "raftstore/storage/logstore/group.go",
 			Old:  "\tb.setRecord(recordKey(g.id, kindVote), encodeVote(v))\n",
 			New:  "\tb.setRecordLazily(recordKey(g.id, kindVote), encodeVote(v))\n",
 		}},
@@ -128,7 +128,7 @@ var consensus = []Mutant{
 		Name: "log-end-left-behind",
 		Bug:  "Entries of an older leader stay behind the ones that replace them, and are the log's end again after a restart (hashicorp/raft: appends after a failed truncation).",
 		Edits: []Edit{{
-			File: "raftstore/logstore/writer.go",
+			File: "raftstore/storage/logstore/writer.go",
 			Old:  "if first <= s.last {",
 			New:  "if first < s.boundary {",
 		}},

@@ -73,26 +73,26 @@ var data = []Mutant{
 	{
 		Name:  "database-scan-unconfined",
 		Bug:   "A scan returns the keys of all databases (DB3).",
-		Edits: []Edit{{File: "node/kvserver/databases.go", Old: "spec.Database = &db", New: ""}},
+		Edits: []Edit{{File: "node/data/kvserver/databases.go", Old: "spec.Database = &db", New: ""}},
 		Suite: []string{"databases"},
 	},
 	{
 		Name:  "job-deletes-newer-keys",
 		Bug:   "A delete job removes keys that were written after its start (DJ1).",
-		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "case req.Spec.IncludeChanged:", New: "case req.Spec.IncludeChanged, item.Version > req.Part.Version:"}},
+		Edits: []Edit{{File: "node/jobs/deletejob/worker.go", Old: "case req.Spec.IncludeChanged:", New: "case req.Spec.IncludeChanged, item.Version > req.Part.Version:"}},
 		Suite: []string{"delete-job-sim"},
 	},
 	{
 		Name:  "job-deletes-unconditionally",
 		Bug:   "A delete job removes a key that was written after its scan (DJ1).",
-		Edits: []Edit{{File: "node/deletejob/worker.go", Old: "kvop.IfWrittenBy, req.Part.Version", New: "kvop.IfWrittenBy, 2*req.Part.Version"}},
+		Edits: []Edit{{File: "node/jobs/deletejob/worker.go", Old: "kvop.IfWrittenBy, req.Part.Version", New: "kvop.IfWrittenBy, 2*req.Part.Version"}},
 		Suite: []string{"services"},
 	},
 	{
 		Name: "outage-expires-live-keys",
 		Bug:  "A new leader counts the time before its election against the owners of ephemeral keys.",
 		Edits: []Edit{{
-			File: "raftstore/ephemeral/timer.go",
+			File: "raftstore/lease/ephemeral/timer.go",
 			Old:  "return max(due, t.restarted+grace)",
 			New:  "return due",
 		}},
@@ -130,7 +130,7 @@ var data = []Mutant{
 		Name: "own-clock-ends-a-key",
 		Bug:  "A node deletes a key whose absolute expiration time has passed only by its own clock.",
 		Edits: []Edit{{
-			File: "node/resp/command/expiry.go",
+			File: "node/ports/resp/command/expiry.go",
 			Old:  "case millis <= 0:",
 			New:  "case millis <= 0, unit.absolute && millis <= now:",
 		}},

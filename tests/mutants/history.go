@@ -29,14 +29,14 @@ var history = []Mutant{
 	{
 		Name:  "move-does-not-wait-for-history",
 		Bug:   "A move removes the last replica that has the history (HF6).",
-		Edits: []Edit{{File: "node/controller/history.go", Old: "time.Since(w.advanced) < historyStall", New: "false"}},
+		Edits: []Edit{{File: "node/control/controller/history.go", Old: "time.Since(w.advanced) < historyStall", New: "false"}},
 		Suite: []string{"history-moves"},
 	},
 	{
 		Name: "watch-resumes-one-late",
 		Bug:  "A watch that is taken up again begins one change too late (etcd#15220, #18089).",
 		Edits: []Edit{{
-			File: "raftstore/changes/buffer.go",
+			File: "raftstore/history/changes/buffer.go",
 			Old:  "\trd.next = b.mu.first + uint64(n)\n",
 			New:  "\tif rd.next = b.mu.first + uint64(n); rd.upTo > b.mu.floor && n < len(b.mu.entries) {\n\t\trd.next++\n\t}\n",
 		}},
@@ -46,7 +46,7 @@ var history = []Mutant{
 		Name: "watch-forgets-in-silence",
 		Bug:  "Changes that are not remembered any more are left out of a watch without a word (etcd#17529, #19179: lost at compaction).",
 		Edits: []Edit{{
-			File: "raftstore/changes/buffer.go",
+			File: "raftstore/history/changes/buffer.go",
 			Old:  "\t\tb.mu.floor = e.last()\n",
 			New:  "",
 		}},
@@ -56,7 +56,7 @@ var history = []Mutant{
 		Name: "watch-misses-a-snapshot",
 		Bug:  "A replica that installed a snapshot goes on with its watches as if it had seen what led to it (Consul#7939).",
 		Edits: []Edit{{
-			File: "raftstore/changes/buffer.go",
+			File: "raftstore/history/changes/buffer.go",
 			Old:  "\tb.mu.floor, b.mu.last = last, last\n\tb.wakeLocked()",
 			New:  "\tb.mu.last = last\n\tb.wakeLocked()",
 		}},
@@ -66,7 +66,7 @@ var history = []Mutant{
 		Name: "watch-tears-groups",
 		Bug:  "Changes of one transaction arrive in several pieces, so that a watcher sees half of it (etcd#20221, #15271).",
 		Edits: []Edit{{
-			File: "node/watchhub/set.go",
+			File: "node/data/watchhub/set.go",
 			Old:  "changes[n].Version == changes[0].Version {",
 			New:  "changes[n].Version < changes[0].Version {",
 		}},
@@ -75,7 +75,7 @@ var history = []Mutant{
 	{
 		Name:  "flush-skips-history-sync",
 		Bug:   "The state is flushed before its history is durable, so a power cut leaves a gap (HF2).",
-		Edits: []Edit{{File: "raftstore/statedb/beforeflush.go", Old: "fs.begun.Store(true)", New: "fs.begun.Store(false)"}},
+		Edits: []Edit{{File: "raftstore/storage/statedb/beforeflush.go", Old: "fs.begun.Store(true)", New: "fs.begun.Store(false)"}},
 		Suite: []string{"history-recording"},
 	},
 	{
@@ -105,13 +105,13 @@ var history = []Mutant{
 	{
 		Name:  "watch-starts-before-a-gap",
 		Bug:   "A watch is served from before a gap, where the history may have been discarded (HF1).",
-		Edits: []Edit{{File: "node/watchhub/history.go", Old: "c.version >= floor", New: "true"}},
+		Edits: []Edit{{File: "node/data/watchhub/history.go", Old: "c.version >= floor", New: "true"}},
 		Suite: []string{"watchhub"},
 	},
 	{
 		Name:  "watch-progress-passes-pages",
 		Bug:   "Progress ignores the watches that wait for a page (WH2).",
-		Edits: []Edit{{File: "node/watchhub/stream.go", Old: "slices.Concat(s.behind, s.pager.waiting)", New: "slices.Concat(s.behind)"}},
+		Edits: []Edit{{File: "node/data/watchhub/stream.go", Old: "slices.Concat(s.behind, s.pager.waiting)", New: "slices.Concat(s.behind)"}},
 		Suite: []string{"watchhub"},
 	},
 }

@@ -6,11 +6,11 @@ var membership = []Mutant{
 		Name: "wiped-node-is-itself",
 		Bug:  "A node's id is made of where its directory is, so that one which was emptied comes back as the same node, without the votes and entries that it had promised to keep (RethinkDB#5289, redisraft#2, cockroachdb#756).",
 		Edits: []Edit{{
-			File: "node/identity/dir.go",
+			File: "node/membership/identity/dir.go",
 			Old:  "\tnode, err := NewNodeID(random)\n",
 			New:  "\tnode, err := NewNodeID(strings.NewReader(strings.Repeat(d.path, nodeIDBytes)))\n",
 		}, {
-			File: "node/identity/dir.go",
+			File: "node/membership/identity/dir.go",
 			Old:  "\t\"io/fs\"\n",
 			New:  "\t\"io/fs\"\n\t\"strings\"\n",
 		}},
@@ -20,7 +20,7 @@ var membership = []Mutant{
 		Name: "id-lost-and-drawn-again",
 		Bug:  "A node that has lost its identity file draws a new id over the databases of the old one (openraft#2002).",
 		Edits: []Edit{{
-			File: "node/identity/dir.go",
+			File: "node/membership/identity/dir.go",
 			Old:  "if len(left) > 0 {",
 			New:  "if len(left) < 0 {",
 		}},
@@ -50,7 +50,7 @@ var membership = []Mutant{
 		Name: "lost-replica-reborn",
 		Bug:  "A replica whose members have changed since the shard was created is made again, blank, where it is missing (rule N1; tikv#5852).",
 		Edits: []Edit{{
-			File: "node/replicas/create.go",
+			File: "node/membership/replicas/create.go",
 			Old:  "case rec.MemberEpoch != 1:",
 			New:  "case rec.MemberEpoch == 0:",
 		}},
@@ -150,7 +150,7 @@ var membership = []Mutant{
 		Name: "recovered-from-two",
 		Bug:  "Two members of a cluster that lost its majority are each made a cluster of their own (etcd's --force-new-cluster, given twice).",
 		Edits: []Edit{{
-			File: "node/catalog/recovery.go",
+			File: "node/control/catalog/recovery.go",
 			Old:  "case held.Replicas[0] != goal.Replicas[0]:",
 			New:  "case held.Replicas[0] != goal.Replicas[0] && ctx == nil:",
 		}},
@@ -200,7 +200,7 @@ var membership = []Mutant{
 		Name: "absence-deletes",
 		Bug:  "A node deletes its replica of a shard that the map does not have yet: all nodes do, after a split (rule F3; cockroachdb#31570, #31988).",
 		Edits: []Edit{{
-			File: "node/replicas/retire.go",
+			File: "node/membership/replicas/retire.go",
 			Old:  "\t\trec, known := s.o.Maps.Map().Shard(held.Shard)\n",
 			New:  "\t\trec, known := s.o.Maps.Map().Shard(held.Shard)\n\t\tif !known && s.o.Maps.Map() != nil {\n\t\t\tfailed = errors.Join(failed, s.o.Store.Retire(ctx, held.Shard, held.Replica))\n\t\t}\n",
 		}},

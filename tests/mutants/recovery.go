@@ -5,13 +5,13 @@ var recovery = []Mutant{
 	{
 		Name:  "given-up-replica-deleted",
 		Bug:   "A returning node deletes the last copy of the writes that a recovery gave up (RC7).",
-		Edits: []Edit{{File: "node/recovery/givenup.go", Old: "current.MemberEpoch >= local.MemberEpoch+Margin/2", New: "false"}},
+		Edits: []Edit{{File: "node/control/recovery/givenup.go", Old: "current.MemberEpoch >= local.MemberEpoch+Margin/2", New: "false"}},
 		Suite: []string{"operator"},
 	},
 	{
 		Name:  "set-aside-without-log",
 		Bug:   "A set-aside replica lacks the writes that were only in its log (RC7).",
-		Edits: []Edit{{File: "raftstore/setaside/save.go", Old: "if log == nil {", New: "if true {"}},
+		Edits: []Edit{{File: "raftstore/storage/setaside/save.go", Old: "if log == nil {", New: "if true {"}},
 		Suite: []string{"operator"},
 	},
 	{
@@ -28,7 +28,7 @@ var recovery = []Mutant{
 		Name: "recreated-versions-restart",
 		Bug:  "A recreated shard starts at version 1, so older sessions and watches are ahead of it.",
 		Edits: []Edit{{
-			File: "node/recovery/data.go",
+			File: "node/control/recovery/data.go",
 			Old:  "return max(version, atLeast) + 1, nil",
 			New:  "return 1, nil",
 		}},
@@ -38,7 +38,7 @@ var recovery = []Mutant{
 		Name: "abandoned-map-wins",
 		Bug:  "A map that lost replicas of the system shard wrote replaces that of the recovered one.",
 		Edits: []Edit{{
-			File: "node/recovery/abandoned.go",
+			File: "node/control/recovery/abandoned.go",
 			Old:  "writer.MemberEpoch < current.MemberEpoch",
 			New:  "false",
 		}},
@@ -48,7 +48,7 @@ var recovery = []Mutant{
 		Name: "abandoned-split-serves",
 		Bug:  "A returning node serves the slots of a split that a recovery has undone.",
 		Edits: []Edit{{
-			File: "node/recovery/abandoned.go",
+			File: "node/control/recovery/abandoned.go",
 			Old:  "if current.MemberEpoch < Margin {",
 			New:  "if true {",
 		}},
@@ -81,7 +81,7 @@ var recovery = []Mutant{
 	{
 		Name:  "diverged-replica-deleted",
 		Bug:   "Moving a diverged replica deletes the only copy of acknowledged writes.",
-		Edits: []Edit{{File: "node/replicas/members.go", Old: "case !q.Diverged():", New: "case q.Replica != 0:"}},
+		Edits: []Edit{{File: "node/membership/replicas/members.go", Old: "case !q.Diverged():", New: "case q.Replica != 0:"}},
 		Suite: []string{"stale"},
 	},
 	{

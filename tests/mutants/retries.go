@@ -5,7 +5,7 @@ var retries = []Mutant{
 	{
 		Name:  "pop-id-expires-early",
 		Bug:   "A shard forgets the reply to a pop that is still being retried (X5).",
-		Edits: []Edit{{File: "node/executor/do.go", Old: "lifetime += popTimeout", New: ""}},
+		Edits: []Edit{{File: "node/data/executor/do.go", Old: "lifetime += popTimeout", New: ""}},
 		Suite: []string{"blocking"},
 	},
 	{
@@ -97,7 +97,7 @@ var retries = []Mutant{
 	{
 		Name:  "unary-retry-forgets-doubt",
 		Bug:   "The refusal of a retry hides that the first attempt may have been applied (HN2).",
-		Edits: []Edit{{File: "node/kvserver/forward.go", Old: "l.progress[0].Note(a)", New: "l.progress[0].Last = a"}},
+		Edits: []Edit{{File: "node/data/kvserver/forward.go", Old: "l.progress[0].Note(a)", New: "l.progress[0].Last = a"}},
 		Suite: []string{"relays"},
 	},
 	{

@@ -17,31 +17,31 @@ var storage = []Mutant{
 	{
 		Name:  "gaps-hide-concurrent-writes",
 		Bug:   "A read skips an element that was committed just before it began (GP1).",
-		Edits: []Edit{{File: "raftstore/statedb/gaps/view.go", Old: "cut(&v.gaps, v.unseen, end)", New: "cut(&v.gaps, end, end)"}},
+		Edits: []Edit{{File: "raftstore/storage/statedb/gaps/view.go", Old: "cut(&v.gaps, v.unseen, end)", New: "cut(&v.gaps, end, end)"}},
 		Suite: []string{"gaps"},
 	},
 	{
 		Name:  "gaps-survive-a-snapshot",
 		Bug:   "A replica skips the elements that a snapshot has put into a gap (GP1).",
-		Edits: []Edit{{File: "raftstore/statedb/excise.go", Old: "db.gaps.Bypass(ingest)", New: "ingest()"}},
+		Edits: []Edit{{File: "raftstore/storage/statedb/excise.go", Old: "db.gaps.Bypass(ingest)", New: "ingest()"}},
 		Suite: []string{"gap-writers"},
 	},
 	{
 		Name:  "commits-leave-gaps-whole",
 		Bug:   "A scan skips a key that was put into a known gap (GP1).",
-		Edits: []Edit{{File: "raftstore/statedb/gaps/cache.go", Old: "\tgaps.cutSets(commit)\n", New: ""}},
+		Edits: []Edit{{File: "raftstore/storage/statedb/gaps/cache.go", Old: "\tgaps.cutSets(commit)\n", New: ""}},
 		Suite: []string{"gaps"},
 	},
 	{
 		Name:  "snapshots-use-newer-gaps",
 		Bug:   "A snapshot lacks the keys that were deleted after it was taken (GP1).",
-		Edits: []Edit{{File: "raftstore/scans/kept.go", Old: "iterators.Gaps = k.gaps.NewView()", New: ""}},
+		Edits: []Edit{{File: "raftstore/views/scans/kept.go", Old: "iterators.Gaps = k.gaps.NewView()", New: ""}},
 		Suite: []string{"scan-costs"},
 	},
 	{
 		Name:  "table-with-a-live-key-is-dropped",
 		Bug:   "A node that starts on a full disk loses the last key of a table (AD4).",
-		Edits: []Edit{{File: "raftstore/statedb/deadtables.go", Old: "t.Largest.UserKey) <= 0", New: "t.Largest.UserKey) < 0"}},
+		Edits: []Edit{{File: "raftstore/storage/statedb/deadtables.go", Old: "t.Largest.UserKey) <= 0", New: "t.Largest.UserKey) < 0"}},
 		Suite: []string{"dead-tables"},
 	},
 	{
@@ -90,7 +90,7 @@ var storage = []Mutant{
 		Name: "append-not-synced",
 		Bug:  "Entries are acknowledged before they are durable (etcd#14370, NATS 2.12.1 with its lazy fsync).",
 		Edits: []Edit{{
-			File: "raftstore/logstore/writer.go",
+			File: "raftstore/storage/logstore/writer.go",
 			Old:  "\tb.entries += len(o.logs)\n\tb.sync = true\n",
 			New:  "\tb.entries += len(o.logs)\n",
 		}},
@@ -100,7 +100,7 @@ var storage = []Mutant{
 		Name: "table-synced-without-its-end",
 		Bug:  "A table is synced while its end is still in a buffer, and a power cut takes what the log no longer has.",
 		Edits: []Edit{{
-			File: "raftstore/pebblefix/tables.go",
+			File: "raftstore/storage/pebblefix/tables.go",
 			Old:  "\tif err := f.buffer.Flush(); err != nil {\n\t\treturn err\n\t}\n",
 		}},
 		Suite: []string{"tables"},
@@ -109,7 +109,7 @@ var storage = []Mutant{
 		Name: "term-not-synced",
 		Bug:  "A term is stored, but not durably, and after a power cut the replica goes back to an earlier one (Raft §5.1; hashicorp/raft#661).",
 		Edits: []Edit{{
-			File: "raftstore/logstore/group.go",
+			File: "raftstore/storage/logstore/group.go",
 			Old:  "\tb.setRecord(recordKey(g.id, kindTerm), numbers(o.term))\n",
 			New:  "\tb.setRecordLazily(recordKey(g.id, kindTerm), numbers(o.term))\n",
 		}},
@@ -119,7 +119,7 @@ var storage = []Mutant{
 		Name: "failed-sync-acknowledged",
 		Bug:  "A commit whose sync failed is answered like any other (PostgreSQL's fsyncgate; hashicorp/raft ignores what a failing disk says).",
 		Edits: []Edit{{
-			File: "raftstore/logstore/writer.go",
+			File: "raftstore/storage/logstore/writer.go",
 			Old:  "\t// Pebble reports a failed sync to its logger and then returns nil.\n\treturn d.alive()\n",
 			New:  "\treturn true\n",
 		}},
@@ -134,8 +134,8 @@ var storage = []Mutant{
 			New:  "applied, found, err := state.LoadApplied(statedb.Read(g.engine.State()), g.Record().Arc.From)",
 		}, {
 			File: "raftstore/group/raftlog.go",
-			Old:  "\t\"github.com/ringfort/ringfort/raftstore/logstore\"\n",
-			New:  "\t\"github.com/ringfort/ringfort/raftstore/logstore\"\n\t\"github.com/ringfort/ringfort/raftstore/state\"\n\t\"github.com/ringfort/ringfort/raftstore/statedb\"\n",
+			Old:  "\t\"github.com/ringfort/ringfort/raftstore/storage/logstore\"\n",
+			New:  "\t\"github.com/ringfort/ringfort/raftstore/storage/logstore\"\n\t\"github.com/ringfort/ringfort/raftstore/state\"\n\t\"github.com/ringfort/ringfort/raftstore/storage/statedb\"\n",
 		}},
 		Suite: []string{"snapshots", "sim"},
 	},
@@ -180,7 +180,7 @@ var storage = []Mutant{
 		Name: "shorter-log-accepted",
 		Bug:  "A log whose end was damaged is taken for one that ends earlier, and acknowledged entries are lost without a word (cockroachdb/pebble#453).",
 		Edits: []Edit{{
-			File: "raftstore/logstore/open.go",
+			File: "raftstore/storage/logstore/open.go",
 			Old:  "if err := d.checkHighWater(file); err != nil {",
 			New:  "if err := d.checkHighWater(highWaterFile{}); err != nil {",
 		}},
@@ -190,7 +190,7 @@ var storage = []Mutant{
 		Name: "torn-end-stops-boot",
 		Bug:  "What is counted as durable runs ahead of the disk, so that a node does not start after a power cut in the middle of an append (etcd#5230).",
 		Edits: []Edit{{
-			File: "raftstore/logstore/writer.go",
+			File: "raftstore/storage/logstore/writer.go",
 			Old:  "\tb.entries += len(o.logs)\n\tb.sync = true\n",
 			New: `	b.entries += len(o.logs)
 	b.sync, b.writeHighWater = true, true

@@ -128,7 +128,7 @@ var transactions = []Mutant{
 		Name: "txn-step-sent-twice",
 		Bug:  "A commit whose connection broke is sent again, finds no record, and is reported as aborted (TX2).",
 		Edits: []Edit{{
-			File: "node/leadersearch/outcome.go",
+			File: "node/data/leadersearch/outcome.go",
 			Old:  "kind := kverr.OutcomeUnknown",
 			New:  "kind := kverr.Unavailable",
 		}},
@@ -231,7 +231,7 @@ var transactions = []Mutant{
 		Bug:  "A write is applied in one shard after a flush has emptied another, and is then flushed too (FL1).",
 		Edits: []Edit{
 			{File: "raftstore/state/locking.go", Old: "if m.open.flushLocks(op) { // FL1", New: "if false {"},
-			{File: "raftstore/locks/flush.go", Old: "if u.continues {", New: "if true {"},
+			{File: "raftstore/txn/locks/flush.go", Old: "if u.continues {", New: "if true {"},
 		},
 		Suite: []string{"flush-faults"},
 	},
@@ -289,7 +289,7 @@ var transactions = []Mutant{
 		Name: "txn-unlocked-before-published",
 		Bug:  "Reads are woken before the resolved state is published, and get the old value (TX5).",
 		Edits: []Edit{{
-			File: "raftstore/locks/table.go",
+			File: "raftstore/txn/locks/table.go",
 			Old:  "\tpublish()\n\tt.change(",
 			New:  "\tdefer publish()\n\tt.change(",
 		}},

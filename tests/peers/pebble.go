@@ -17,7 +17,7 @@ type quietLogger struct{ pebble.Logger }
 
 func (quietLogger) Infof(string, ...any) {}
 
-// startPebble opens a database with the defaults of raftstore/statedb on a large disk.
+// startPebble opens a database with the defaults of raftstore/storage/statedb on a large disk.
 func (c *comparison) startPebble(_ context.Context, s setup) (system, error) {
 	o := &pebble.Options{
 		CacheSize:    int64(c.cacheMiB+3*64) << 20, // A node also adds room for the memtables, which Pebble takes from the cache.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 func TestParseVariant(t *testing.T) {

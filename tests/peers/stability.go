@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/faults"
+	"github.com/ringfort/ringfort/internal/testing/faults"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 

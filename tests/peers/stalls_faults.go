@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/faults"
+	"github.com/ringfort/ringfort/internal/testing/faults"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/peers/internal/proc"
 )

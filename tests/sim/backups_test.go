@@ -19,7 +19,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/backup/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )

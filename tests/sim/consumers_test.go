@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/tests/fault"
 )
 

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore/group"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )

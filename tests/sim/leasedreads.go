@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore/group"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

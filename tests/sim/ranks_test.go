@@ -16,7 +16,7 @@ import (
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/respclient"
 	"github.com/ringfort/ringfort/tests/workload"

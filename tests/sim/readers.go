@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )

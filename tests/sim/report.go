@@ -3,7 +3,7 @@ package sim
 import (
 	"fmt"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/history"
 	"github.com/ringfort/ringfort/tests/model"

@@ -16,7 +16,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/health"
-	"github.com/ringfort/ringfort/internal/hang"
+	"github.com/ringfort/ringfort/internal/testing/hang"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 )

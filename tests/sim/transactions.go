@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/fault"

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
-	"github.com/ringfort/ringfort/internal/faults"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/faults"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/fault/host"
 	"github.com/ringfort/ringfort/tests/lines"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/workload"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/history"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/local"
-	"github.com/ringfort/ringfort/internal/faults"
+	"github.com/ringfort/ringfort/internal/testing/faults"
 )
 
 // How long things may take that are no faults: a request to a node's admin listener,

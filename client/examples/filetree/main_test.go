@@ -12,7 +12,7 @@ import (
 
 	"github.com/ringfort/ringfort/client/examples/filetree/tree"
 	"github.com/ringfort/ringfort/client/kvtest"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 // withTrees runs a test with and without a hash tag, on a tree with the empty directory a/.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 func TestInstancesComeAndGo(t *testing.T) {

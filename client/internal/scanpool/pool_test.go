@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 // service records the context of each stream.

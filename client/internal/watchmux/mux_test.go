@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

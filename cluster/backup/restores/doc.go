@@ -18,7 +18,7 @@
 // # Standby clusters
 //
 // A Tail follows the recording from a backup on. Each Advance ends at limits that a restore of the latest
-// time would have chosen, so nothing ever has to be undone (package node/standby).
+// time would have chosen, so nothing ever has to be undone (package node/backup/standby).
 //
 // # Goroutines
 //

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 func TestTimeIsDividedByShares(t *testing.T) {

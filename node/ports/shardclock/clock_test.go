@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 func TestTheLatestReadingCorrectsTheOwnClock(t *testing.T) {

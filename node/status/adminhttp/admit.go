@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
 )
 
 // admit says why a request that needs a right is refused. Probes need none, and may have any Host:

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/hostnames"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
 )
 
 // ask passes a request to the handler of a secure node, without a network.

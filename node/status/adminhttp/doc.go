@@ -10,7 +10,7 @@
 //	                 serves or has caught up with its leader, its shard has all its voters, and
 //	                 the node can connect to others
 //	/debug/pprof/    profiles of net/http/pprof
-//	/faults          only where fault injection is on, see package internal/faults
+//	/faults          only where fault injection is on, see package internal/testing/faults
 //
 // It does not know what it shows: the node hands in functions. They must be
 // callable from the moment Start is called until Close has returned, and must not

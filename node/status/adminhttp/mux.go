@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
 )
 
 // maxProfile bounds how long one request may profile: it costs the node a few

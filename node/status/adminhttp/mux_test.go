@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/hostnames"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
 )
 
 // Every route asks for its right before it serves. A mux does not tell its patterns, so the source does.

@@ -1,3 +1,3 @@
 package adminhttp
 
-import _ "github.com/ringfort/ringfort/internal/racebubble"
+import _ "github.com/ringfort/ringfort/internal/testing/racebubble"

@@ -22,7 +22,7 @@ import (
 	"go.uber.org/goleak"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/auth/access"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

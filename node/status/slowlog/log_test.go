@@ -8,7 +8,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/histogram"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/data/kvserver"
 )
 
 // write has the node serve writes of the key "foo" that each took the same time.

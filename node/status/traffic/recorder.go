@@ -10,7 +10,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/wake"
-	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/statedb/gaps"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb/gaps"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/raftstore/group/applied/rowcache"
-	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/txn/locks"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/holds"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/txn/holds"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

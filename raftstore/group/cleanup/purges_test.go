@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/txn/locks"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -8,11 +8,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/ringfort/ringfort/raftstore/changes"
-	"github.com/ringfort/ringfort/raftstore/locks"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
+	"github.com/ringfort/ringfort/raftstore/txn/locks"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -13,12 +13,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ringfort/ringfort/internal/collection"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
-	"github.com/ringfort/ringfort/raftstore/changes"
-	"github.com/ringfort/ringfort/raftstore/locks"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
+	"github.com/ringfort/ringfort/raftstore/txn/locks"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -18,6 +18,6 @@
 // Comparing single entries is enough because entries are unique: commands carry a proposal id,
 // and Tag adds the process nonce to the empty entry with which Raft starts a term.
 //
-// Entries that either side has compacted cannot be compared. Package node/verification/scrub finds what is
+// Entries that either side has compacted cannot be compared. Package node/jobs/verification/scrub finds what is
 // left by comparing the data itself.
 package divergence

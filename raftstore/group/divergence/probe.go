@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/raftstore/logstore"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 )
 
 // Log is the part of raft.LogStore that is needed to compare entries.

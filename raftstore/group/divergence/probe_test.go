@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/raftstore/logstore"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 )
 
 // logOf builds a log from words such as "2a": term 2, content a. The content "_" is a boundary,

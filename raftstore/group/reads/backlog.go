@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore/admission"
+	"github.com/ringfort/ringfort/raftstore/group/admission"
 )
 
 // readBacklog is the reads of one group that wait: for the next ReadIndex round,

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/admission"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/group/admission"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 // P9: a replica that does not get on keeps nothing of the reads that have given up on

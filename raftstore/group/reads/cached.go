@@ -1,6 +1,6 @@
 package reads
 
-import "github.com/ringfort/ringfort/raftstore/replica"
+import "github.com/ringfort/ringfort/raftstore/state/replica"
 
 // answerCached answers a read at once if the row cache has all of its keys. The cache has none
 // outside the arc of its index (R2).

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore/group/readindex"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

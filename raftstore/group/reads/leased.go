@@ -1,6 +1,6 @@
 package reads
 
-import "github.com/ringfort/ringfort/raftstore/replica"
+import "github.com/ringfort/ringfort/raftstore/state/replica"
 
 // leaseCovers reports whether a read that has just arrived needs no round.
 func (rd *Reader) leaseCovers(r *replica.Read) bool {

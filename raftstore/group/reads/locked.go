@@ -3,8 +3,8 @@ package reads
 import (
 	"errors"
 
-	"github.com/ringfort/ringfort/raftstore/locks"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
+	"github.com/ringfort/ringfort/raftstore/txn/locks"
 )
 
 // This file makes linearizable reads wait for the transactions that may write their keys (TX5).

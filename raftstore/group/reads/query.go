@@ -5,8 +5,8 @@ import (
 
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 // A read of collections is expensive if one of its commands exceeds cheapSteps or cheapBytes, or all together

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/raftstore/group/logging"
 	"github.com/ringfort/ringfort/raftstore/group/readindex"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"

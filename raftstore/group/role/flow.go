@@ -3,7 +3,7 @@ package role
 import (
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore/admission/flow"
+	"github.com/ringfort/ringfort/raftstore/group/admission/flow"
 )
 
 // FlowShard describes a leadership to flow control.

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/admission/flow"
+	"github.com/ringfort/ringfort/raftstore/group/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/group/role/leaderlease"
 	"github.com/ringfort/ringfort/raftstore/lease"
 )

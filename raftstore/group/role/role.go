@@ -5,11 +5,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/raftstore/diskhealth"
-	"github.com/ringfort/ringfort/raftstore/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
-	"github.com/ringfort/ringfort/raftstore/logstore"
+	"github.com/ringfort/ringfort/raftstore/group/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storage/diskhealth"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/failpoint"
-	"github.com/ringfort/ringfort/raftstore/electiontimer"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/raftstore/group/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore/admission"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/group/admission"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/group/role/leaderlease"
 	"github.com/ringfort/ringfort/raftstore/lease"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 )
 
 // prefixesTimeout is how long a change of the lease prefixes may wait in the write queue.

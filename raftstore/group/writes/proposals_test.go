@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 // P9: what keeps an entry counts its length, so it has about that.

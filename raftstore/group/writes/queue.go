@@ -7,9 +7,9 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
-	"github.com/ringfort/ringfort/raftstore/admission"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/group/admission"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 // writeQueue holds the writes that wait for their shard's proposer. Its bounds

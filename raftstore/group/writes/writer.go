@@ -3,13 +3,13 @@ package writes
 import (
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore/admission"
+	"github.com/ringfort/ringfort/raftstore/group/admission"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
 	"github.com/ringfort/ringfort/raftstore/group/load"
 	"github.com/ringfort/ringfort/raftstore/group/reads"
 	"github.com/ringfort/ringfort/raftstore/group/role"
-	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/history"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 

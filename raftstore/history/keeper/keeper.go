@@ -7,13 +7,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/raftstore/cut"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
 	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/raftstore/history/backfill"
 	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/raftstore/transport"
+	"github.com/ringfort/ringfort/raftstore/views/cut"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

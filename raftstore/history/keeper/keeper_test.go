@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/cut"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
 	"github.com/ringfort/ringfort/raftstore/history"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
+	"github.com/ringfort/ringfort/raftstore/views/cut"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

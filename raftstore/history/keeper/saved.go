@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/group"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/history/watchhistory"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

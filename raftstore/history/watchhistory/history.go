@@ -3,7 +3,7 @@ package watchhistory
 import (
 	"fmt"
 
-	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

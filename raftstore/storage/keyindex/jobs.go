@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/faults"
+	"github.com/ringfort/ringfort/internal/testing/faults"
 	"github.com/ringfort/ringfort/tests/fault"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/s3test"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/backup/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

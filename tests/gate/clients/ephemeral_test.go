@@ -15,10 +15,10 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/certs"
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/quotafs"
-	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 )

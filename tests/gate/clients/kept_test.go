@@ -18,9 +18,9 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
+	"github.com/ringfort/ringfort/node/data/readsnapshots"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/readsnapshots"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )

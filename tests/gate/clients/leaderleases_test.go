@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/dump"
+	"github.com/ringfort/ringfort/node/jobs/dump"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/health"
-	"github.com/ringfort/ringfort/internal/failpoint"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )

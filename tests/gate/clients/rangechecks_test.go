@@ -20,7 +20,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"

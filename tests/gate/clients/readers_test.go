@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

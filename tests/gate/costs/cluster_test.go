@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 )

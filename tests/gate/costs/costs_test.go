@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/ports/resp/command"
 )
 
 var update = flag.Bool("update", false, "rewrite the tables in docs/redis/costs.md")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/lock"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 )
 
 // drainOutbox is the consumer of docs/develop/outbox.md, with a receiver that never fails.

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/testtier"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -16,11 +16,11 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/dbevents"
-	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/raftstore/kvop"
+	"github.com/ringfort/ringfort/node/ports/resp/command"
+	"github.com/ringfort/ringfort/node/ports/resp/protocol"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/state/kvop"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 )
 

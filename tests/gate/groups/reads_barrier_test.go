@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
 func TestABarrierWaitsUntilItsIndexIsApplied(t *testing.T) {

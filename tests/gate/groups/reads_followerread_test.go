@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/reads"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )

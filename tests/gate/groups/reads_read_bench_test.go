@@ -12,8 +12,8 @@ import (
 
 	"github.com/ringfort/ringfort/internal/dbformat"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -14,9 +14,9 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clock"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/formation"
+	"github.com/ringfort/ringfort/node/membership/formation"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"

@@ -10,8 +10,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/httpapi"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/node/ports/httpapi"
 )
 
 // The first three users have permissions for the prefix a/, and the last one for b/.

@@ -14,9 +14,9 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
+	"github.com/ringfort/ringfort/node/data/readsnapshots"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/readsnapshots"
 )
 
 func (r response) wantAdvice(status int, code, advice string) {

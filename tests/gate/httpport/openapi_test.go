@@ -18,7 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/httpapi"
+	"github.com/ringfort/ringfort/node/ports/httpapi"
 )
 
 // object is a mapping in openapi.yaml.

@@ -12,8 +12,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/node/data/readsnapshots"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/readsnapshots"
 )
 
 // snapshot opens one and returns its token.

@@ -14,11 +14,11 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/control/registry"
+	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"

@@ -8,8 +8,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/control/placement"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/placement"
 )
 
 func TestPM10_AClusterThatWasFormedWithoutThemGetsCopysetsOnlyWhenAsked(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/ports/resp"
 )
 
 // Each role has one user of the same name.

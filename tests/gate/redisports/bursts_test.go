@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/data/executor"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/tests/respclient"
 )

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/internal/txnsize"
-	"github.com/ringfort/ringfort/node/executor"
-	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/data/executor"
+	"github.com/ringfort/ringfort/node/ports/resp"
 )
 
 // manyKeys returns the arguments for n keys that begin with a prefix.

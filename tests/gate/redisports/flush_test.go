@@ -14,9 +14,9 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/feature"
-	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/node/backup/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore/state"
 )

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"

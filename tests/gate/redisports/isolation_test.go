@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/node/config"
-	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/data/executor"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/resp"
-	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/ports/resp"
+	"github.com/ringfort/ringfort/node/ports/resp/command"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/ports/resp"
 )
 
 const (

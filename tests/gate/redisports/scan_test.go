@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/ports/resp"
 )
 
 // scanAll follows a cursor to its end. It asks for the connection of each page, given the last page.

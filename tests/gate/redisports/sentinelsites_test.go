@@ -9,7 +9,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/health"
-	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/backup/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/tests/sites"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/ports/resp"
 )
 
 // scanLoop runs a statement for each key that SCAN finds with some options, and returns the number of keys.

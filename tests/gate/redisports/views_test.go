@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/resp/timelimit"
+	"github.com/ringfort/ringfort/node/ports/resp/timelimit"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 

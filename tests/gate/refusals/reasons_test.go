@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/tests/sites"

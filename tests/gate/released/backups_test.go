@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/local"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringfort/ringfort/internal/released"
+	"github.com/ringfort/ringfort/internal/testing/released"
 )
 
 const module = "github.com/ringfort/ringfort/"

@@ -16,7 +16,7 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/internal/feature"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
 )

@@ -10,7 +10,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/released"
+	"github.com/ringfort/ringfort/internal/testing/released"
 )
 
 // TestProtobufContractsAreStillThere: no field, number, type, value or method has gone.

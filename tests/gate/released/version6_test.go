@@ -14,7 +14,7 @@ import (
 
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/local"
-	"github.com/ringfort/ringfort/node/identity"
+	"github.com/ringfort/ringfort/node/membership/identity"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
 )

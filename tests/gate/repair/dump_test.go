@@ -8,7 +8,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/node/dump"
+	"github.com/ringfort/ringfort/node/jobs/dump"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/control/registry"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/registry"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/node/control/registry"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

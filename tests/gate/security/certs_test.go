@@ -19,7 +19,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/certs"
-	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 )

@@ -8,10 +8,10 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/certs"
-	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
 	"github.com/ringfort/ringfort/node/auth"
+	"github.com/ringfort/ringfort/node/control/registry"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"

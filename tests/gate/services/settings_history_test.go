@@ -14,12 +14,12 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/history"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -16,10 +16,10 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/control/registry"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringfort/ringfort/raftstore/compaction"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
+	"github.com/ringfort/ringfort/raftstore/storage/compaction"
 )
 
 func TestAJobTruncatesOnlyALogThatNoMemberNeeds(t *testing.T) {

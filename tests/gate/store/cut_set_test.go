@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/raftstore/cut"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
+	"github.com/ringfort/ringfort/raftstore/views/cut"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

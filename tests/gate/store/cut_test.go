@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/raftstore/cut"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/raftstore/storetest"
+	"github.com/ringfort/ringfort/raftstore/views/cut"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -12,11 +12,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storage/keyindex"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
-	"github.com/ringfort/ringfort/raftstore/logs"
+	"github.com/ringfort/ringfort/raftstore/storage/logs"
 )
 
 func TestAPinKeepsTheLogUntilItsTransferFails(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 )

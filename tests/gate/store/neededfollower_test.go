@@ -8,9 +8,9 @@ import (
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/testtier"
-	"github.com/ringfort/ringfort/raftstore/electiontimer"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/raftstore/group"
+	"github.com/ringfort/ringfort/raftstore/group/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/group/role"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"

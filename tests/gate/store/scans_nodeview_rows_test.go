@@ -4,12 +4,12 @@ import (
 	"testing"
 	"testing/synctest"
 
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/raftstore/replica"
-	"github.com/ringfort/ringfort/raftstore/scans"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/raftstore/storetest"
+	"github.com/ringfort/ringfort/raftstore/views/scans"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -12,11 +12,11 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group"
-	"github.com/ringfort/ringfort/raftstore/replica"
-	"github.com/ringfort/ringfort/raftstore/scans"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/raftstore/storetest"
+	"github.com/ringfort/ringfort/raftstore/views/scans"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
-	"github.com/ringfort/ringfort/raftstore/replica"
-	"github.com/ringfort/ringfort/raftstore/scans"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
+	"github.com/ringfort/ringfort/raftstore/views/scans"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

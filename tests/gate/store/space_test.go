@@ -11,10 +11,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/quotafs"
-	"github.com/ringfort/ringfort/internal/testtier"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 )
 

@@ -8,11 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -94,7 +94,7 @@ func TestASplitOffComesBackWithoutTheShardThatWasSplit(t *testing.T) {
 		if !led {
 			t.Error("shard 3 has no leader, with two of its three nodes up and whole")
 		}
-		if err := n.Store.Retire(t.Context(), 2, old.ID); err != nil { // as node/replicas does
+		if err := n.Store.Retire(t.Context(), 2, old.ID); err != nil { // as node/membership/replicas does
 			t.Error(err)
 		}
 		if q := n.Store.Quarantined(); len(q) > 0 {
@@ -144,7 +144,7 @@ func TestADamagedSplitOffKeepsNobodyHere(t *testing.T) {
 	})
 }
 
-// A node that had only the first of two splits gets the shard as a snapshot from after both. node/replicas
+// A node that had only the first of two splits gets the shard as a snapshot from after both. node/membership/replicas
 // wants the first one durable everywhere before the second; here nobody does.
 func TestTwoSplitsWhileANodeIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

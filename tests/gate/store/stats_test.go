@@ -9,12 +9,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/raftstore"
-	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
 )

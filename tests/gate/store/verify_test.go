@@ -14,12 +14,12 @@ import (
 
 	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storetest"
-	"github.com/ringfort/ringfort/raftstore/verify"
+	"github.com/ringfort/ringfort/raftstore/views/verify"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -10,13 +10,13 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
-	"github.com/ringfort/ringfort/internal/testtier"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
+	"github.com/ringfort/ringfort/raftstore/group/watchdog"
 	"github.com/ringfort/ringfort/raftstore/storetest"
-	"github.com/ringfort/ringfort/raftstore/watchdog"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/node/console"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/node/ports/console"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 var (

@@ -19,5 +19,5 @@
 // and the node must fetch what it has lost (history_test.go).
 //
 // Not covered: damage within a second of a crash. The high-water mark that tells
-// the loss of a log's end is refreshed once a second (raftstore/logstore, L3).
+// the loss of a log's end is refreshed once a second (raftstore/storage/logstore, L3).
 package damage

@@ -20,7 +20,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/timeflag"
-	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/internal/text/durations"
 )
 
 const oneDay = 24 * time.Hour

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/released"
+	"github.com/ringfort/ringfort/internal/testing/released"
 )
 
 // TestVerbsFlagsAndExitCodesAreStillThere: scripts rely on them, with their defaults.

@@ -22,7 +22,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/internal/text/durations"
 )
 
 // System is what a run of kvctl gets from the operating system.

@@ -17,7 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/certs"
-	"github.com/ringfort/ringfort/internal/usertoken"
+	"github.com/ringfort/ringfort/internal/text/usertoken"
 )
 
 // loadCredentials loads the target's certificate or token. Nodes ignore the token of a client

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
 )
 
 // Authorities are found in a file that an editor of Windows has saved.

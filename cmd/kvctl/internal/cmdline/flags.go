@@ -12,8 +12,8 @@ import (
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/durations"
-	"github.com/ringfort/ringfort/internal/sizes"
+	"github.com/ringfort/ringfort/internal/text/durations"
+	"github.com/ringfort/ringfort/internal/text/sizes"
 )
 
 // Given reports whether a flag asks for something.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/spelling"
+	"github.com/ringfort/ringfort/internal/text/spelling"
 )
 
 // phrases are for verbs of other stores that are one of ours with something more.

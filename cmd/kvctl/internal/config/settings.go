@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/durations"
-	"github.com/ringfort/ringfort/internal/endpoints"
+	"github.com/ringfort/ringfort/internal/text/durations"
+	"github.com/ringfort/ringfort/internal/text/endpoints"
 )
 
 // Defaults.

@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/exportline"
+	"github.com/ringfort/ringfort/internal/text/exportline"
 )
 
 // Page is the part of a collection that one line has.

@@ -18,8 +18,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/exportline"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
+	"github.com/ringfort/ringfort/internal/text/exportline"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/internal/text/kvjson"
 )
 
 // Record is one key with its value.

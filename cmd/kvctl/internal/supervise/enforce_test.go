@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 // stubborn is a command with a child that only SIGKILL stops.

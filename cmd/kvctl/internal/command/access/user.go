@@ -17,7 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
-	"github.com/ringfort/ringfort/internal/usertoken"
+	"github.com/ringfort/ringfort/internal/text/usertoken"
 )
 
 // UserCommand returns kvctl user.

@@ -23,8 +23,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
-	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/text/durations"
 	"github.com/ringfort/ringfort/shardmap"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/contextfile"
 	"github.com/ringfort/ringfort/internal/certs"
-	"github.com/ringfort/ringfort/internal/durations"
-	"github.com/ringfort/ringfort/internal/endpoints"
+	"github.com/ringfort/ringfort/internal/text/durations"
+	"github.com/ringfort/ringfort/internal/text/endpoints"
 )
 
 // certFlags are those of the commands that make certificates.

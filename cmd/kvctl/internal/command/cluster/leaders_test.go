@@ -19,7 +19,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 // adminFake is the admin service of both nodes n1 and n2 of a cluster, each of which

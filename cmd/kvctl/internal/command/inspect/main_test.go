@@ -6,7 +6,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 )
 
 var kvctl = cmdtest.Program{TopCommand, LocateCommand, CacheCommand, SlowlogCommand}

@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
-	"github.com/ringfort/ringfort/internal/snapshottoken"
+	"github.com/ringfort/ringfort/internal/text/snapshottoken"
 )
 
 // SnapshotCommand returns the commands that open and close a snapshot for reads.

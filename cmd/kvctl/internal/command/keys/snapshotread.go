@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
-	"github.com/ringfort/ringfort/internal/snapshottoken"
+	"github.com/ringfort/ringfort/internal/text/snapshottoken"
 )
 
 const snapshotHelp = `--snapshot reads from a snapshot that kvctl snapshot open has opened. The keys must lie within one of

@@ -19,7 +19,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/lockenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/textinput"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
-	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/internal/text/kvjson"
 )
 
 func txnCommand(env *cmdenv.Env) *cobra.Command {

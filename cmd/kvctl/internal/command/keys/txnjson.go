@@ -6,7 +6,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
-	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/internal/text/kvjson"
 )
 
 // This file converts between the transactions of package kvjson and those of the client library.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
-	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/internal/text/kvjson"
 )
 
 // parseTxnText reads the form for people.

@@ -18,7 +18,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/prefixquota"
-	"github.com/ringfort/ringfort/internal/sizes"
+	"github.com/ringfort/ringfort/internal/text/sizes"
 )
 
 // Command returns kvctl quota.

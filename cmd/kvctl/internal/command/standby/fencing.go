@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/internal/text/durations"
 )
 
 func leaseCommand(env *cmdenv.Env) *cobra.Command {

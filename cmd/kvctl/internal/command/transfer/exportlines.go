@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/exportline"
+	"github.com/ringfort/ringfort/internal/text/exportline"
 )
 
 // exportLines turns the items of a scan with elements into lines.

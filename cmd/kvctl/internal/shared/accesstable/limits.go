@@ -12,7 +12,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/sizes"
+	"github.com/ringfort/ringfort/internal/text/sizes"
 )
 
 // Limit is one of the --max flags of kvctl user set.

@@ -2,7 +2,7 @@ package backups
 
 import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/sizes"
+	"github.com/ringfort/ringfort/internal/text/sizes"
 )
 
 // ParseRate returns the bytes per second of --rate, or 0 for no limit.

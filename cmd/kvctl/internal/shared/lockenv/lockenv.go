@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/internal/text/kvjson"
 )
 
 // kvctl lock describes its lock to the command in these variables. The last three are only for kvctl.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/internal/text/kvjson"
 )
 
 func TestFenceRefusesAnOuterLockThatItCannotCheck(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/internal/text/durations"
 )
 
 var (

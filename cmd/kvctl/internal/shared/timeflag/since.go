@@ -6,7 +6,7 @@ import (
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/durations"
+	"github.com/ringfort/ringfort/internal/text/durations"
 )
 
 // SinceUsage is the help text of --since.

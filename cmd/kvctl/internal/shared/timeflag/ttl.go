@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/internal/text/kvjson"
 )
 
 // ParseTTL reads a time to live.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

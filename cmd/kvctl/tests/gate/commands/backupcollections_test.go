@@ -29,7 +29,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/node/dump"
+	"github.com/ringfort/ringfort/node/jobs/dump"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

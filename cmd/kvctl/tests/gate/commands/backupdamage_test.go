@@ -22,8 +22,8 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/testtier"
-	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
+	"github.com/ringfort/ringfort/node/backup/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

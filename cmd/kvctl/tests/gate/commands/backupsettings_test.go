@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/backup/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

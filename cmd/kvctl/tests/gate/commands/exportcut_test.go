@@ -21,9 +21,9 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/internal/quotafs"
-	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/platform"
-	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 )

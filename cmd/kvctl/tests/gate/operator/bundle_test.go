@@ -18,7 +18,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/internal/testing/testcert"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 )

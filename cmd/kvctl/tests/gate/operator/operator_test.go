@@ -19,8 +19,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
-	_ "github.com/ringfort/ringfort/internal/racebubble"
-	"github.com/ringfort/ringfort/internal/testtier"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/lock"
-	"github.com/ringfort/ringfort/internal/testtier"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 )
 
 func TestLocksAndEphemeralKeysOutliveASilentNode(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	_ "github.com/ringfort/ringfort/internal/racebubble"
-	"github.com/ringfort/ringfort/internal/testtier"
+	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

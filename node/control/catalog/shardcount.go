@@ -1,0 +1,98 @@
+package catalog
+
+import (
+	"context"
+	"strconv"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/node/control/placement"
+	"github.com/ringfort/ringfort/node/control/registry"
+	"github.com/ringfort/ringfort/node/membership/formation"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
+)
+
+// ShardIntent is what operators have decided about the number of data shards.
+type ShardIntent struct {
+	// Formed is the number that the cluster was formed with or resharded to, unless that was derived from its nodes.
+	Formed int
+	// Added is how many more shards operators have split than merged.
+	Added int
+	// HeldUpTo is the number of nodes up to which no shard is split for the sake of the nodes.
+	HeldUpTo int
+	// Few is set if the cluster was formed with fewer shards than its nodes call for, and has never
+	// grown out of them.
+	Few bool
+	// Reshard is the latest reshard, or nil. The other fields count from its start.
+	Reshard *adminv1.ReshardTarget
+}
+
+// ShardIntent reads the operators' decisions.
+func (c Catalog) ShardIntent(ctx context.Context) (intent ShardIntent, err error) {
+	cluster, err := c.Get(ctx, registry.ClusterKey())
+	if err != nil {
+		return intent, err
+	}
+	plan, err := registry.PlanOf(cluster.Data)
+	if err != nil {
+		return intent, err
+	}
+	added, err := c.Number(ctx, registry.WantedShardsKey())
+	if err != nil {
+		return intent, err
+	}
+	if intent.Reshard, err = c.Reshard(ctx); err != nil {
+		return intent, err
+	}
+	intent.Formed, intent.Added = formation.DefaultShards, int(max(0, added))
+	switch target := intent.Reshard; {
+	case target != nil && !target.GetAutomatic():
+		intent.Formed, intent.HeldUpTo = int(target.GetShards()), int(target.GetNodes())
+	case target == nil && !plan.GetDefaultShards():
+		intent.Formed, intent.HeldUpTo = int(plan.GetShards()), len(plan.GetNodes())
+	}
+	intent.Few = intent.Formed < placement.FewestPerNode*intent.HeldUpTo
+	held, err := c.Get(ctx, registry.ShardsHeldKey())
+	if held.Found {
+		intent.Few = false
+		intent.HeldUpTo, err = strconv.Atoi(string(held.Data))
+	}
+	return intent, err
+}
+
+// HoldShards sets ShardIntent.HeldUpTo.
+func (c Catalog) HoldShards(ctx context.Context, nodes int) error {
+	return c.Write(ctx, []registry.Entry{registry.ShardsHeldEntry(nodes)})
+}
+
+// Reshard reads the target of the latest reshard, or nil if there has been none.
+func (c Catalog) Reshard(ctx context.Context) (*adminv1.ReshardTarget, error) {
+	stored, err := c.Get(ctx, registry.ReshardKey())
+	if err != nil || !stored.Found {
+		return nil, err
+	}
+	return registry.ReshardOf(stored.Data)
+}
+
+// ChooseShards replaces all earlier decisions with a target, in one write.
+func (c Catalog) ChooseShards(ctx context.Context, target *adminv1.ReshardTarget) error {
+	entry := registry.ReshardEntry(target)
+	return c.Propose(ctx, []state.Op{
+		{Kind: state.OpPut, Key: entry.Key, Value: entry.Value},
+		{Kind: state.OpDelete, Key: registry.WantedShardsKey()},
+		{Kind: state.OpDelete, Key: registry.ShardsHeldKey()},
+	})
+}
+
+// EndReshard stores the outcome of a reshard, unless that has been canceled or replaced.
+func (c Catalog) EndReshard(ctx context.Context, outcome *adminv1.ReshardTarget) (ended bool, err error) {
+	err = c.Change(ctx, registry.ReshardKey(), func(stored replica.Value) ([]byte, error) {
+		target, err := registry.ReshardOf(stored.Data)
+		ended = err == nil && target.GetId() == outcome.GetId() && target.GetState() == adminv1.ReshardState_RESHARD_STATE_RUNNING
+		if !ended {
+			return nil, err
+		}
+		return registry.ReshardEntry(outcome).Value, nil
+	})
+	return ended && err == nil, err
+}

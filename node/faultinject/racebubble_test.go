@@ -1,3 +1,0 @@
-package faultinject
-
-import _ "github.com/ringfort/ringfort/internal/racebubble"

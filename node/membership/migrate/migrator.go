@@ -1,0 +1,85 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/node/control/catalog"
+	"github.com/ringfort/ringfort/node/control/registry"
+	"github.com/ringfort/ringfort/node/data/leadersearch"
+	"github.com/ringfort/ringfort/node/membership/maps"
+	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/raftstore/state/replica"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// retryPause follows a failed attempt.
+const retryPause = time.Second
+
+// Migrator raises the cluster version to OldestLevel. Every node runs one, and that of the system shard's
+// leader does the work.
+type Migrator struct {
+	Maps       *maps.Holder
+	Catalog    func() (catalog.Catalog, bool) // the local replica of the system shard, if any
+	Leadership *wake.Broadcast                // fires when the leader of that shard changes
+	Pool       *peers.Pool
+	Leaders    *leadersearch.Tracker
+	Poll       func(context.Context, []shardmap.Node) []peers.Status
+	Logger     *slog.Logger
+}
+
+// Run returns when the node has a map with at least OldestLevel, or when ctx ends.
+func (m *Migrator) Run(ctx context.Context) {
+	var logged string
+	for ctx.Err() == nil {
+		leadership, mapChanged := m.Leadership.Next(), m.Maps.Changed()
+		current := m.Maps.Map()
+		if current != nil && current.Level() >= shardmap.OldestLevel {
+			return
+		}
+		var again <-chan time.Time
+		if system, ok := m.Catalog(); current != nil && ok && system.Leads() {
+			err := m.migrate(ctx, system)
+			if err != nil && ctx.Err() == nil && err.Error() != logged {
+				logged = err.Error()
+				m.Logger.Warn("the migration is unfinished, so the cluster serves no keys yet; retrying", "error", err)
+			}
+			again = time.After(retryPause)
+		}
+		select {
+		case <-ctx.Done():
+		case <-leadership:
+		case <-mapChanged:
+		case <-again:
+		}
+	}
+}
+
+func (m *Migrator) migrate(ctx context.Context, system catalog.Catalog) error {
+	current, err := system.Map(ctx)
+	if err != nil {
+		return err
+	}
+	if current.Level() < firstWithDatabases {
+		if err := m.escapeMarkedKeys(ctx, system, current); err != nil {
+			return err
+		}
+	}
+	// The condition keeps a former leader from lowering a version that a finished upgrade has raised.
+	entry := registry.LevelEntry(shardmap.OldestLevel)
+	err = system.Change(ctx, entry.Key, func(was replica.Value) ([]byte, error) {
+		if level, _ := strconv.Atoi(string(was.Data)); level >= shardmap.OldestLevel { // version 1 has no entry
+			return nil, nil
+		}
+		return entry.Value, nil
+	})
+	if err != nil {
+		return fmt.Errorf("store the cluster version: %w", err)
+	}
+	m.Logger.Info("the migration is complete", "cluster_version", shardmap.OldestLevel)
+	return system.Publish(ctx)
+}

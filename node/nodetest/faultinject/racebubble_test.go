@@ -1,0 +1,3 @@
+package faultinject
+
+import _ "github.com/ringfort/ringfort/internal/testing/racebubble"
