@@ -4,7 +4,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/quota"
+	"github.com/ringfort/ringfort/internal/fairshare"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -152,7 +152,7 @@ func (q *connQueue) full(cost int) bool {
 
 // quotaFull reports whether it must wait for the answer to a call of its own shard.
 func (q *connQueue) quotaFull(s *shardQueue, cost int) bool {
-	return s.sent > 0 && !(quota.Fits(s.sent, q.sent, 1, maxInFlight) && quota.Fits(s.bytes, q.bytes, cost, maxInFlightBytes))
+	return s.sent > 0 && !(fairshare.Fits(s.sent, q.sent, 1, maxInFlight) && fairshare.Fits(s.bytes, q.bytes, cost, maxInFlightBytes))
 }
 
 // addInFlight counts a call that is sent.

@@ -15,8 +15,8 @@ import (
 	"github.com/ringfort/ringfort/node/backup/seeding"
 	"github.com/ringfort/ringfort/node/backup/standby"
 	"github.com/ringfort/ringfort/node/config/settings"
+	"github.com/ringfort/ringfort/node/control"
 	"github.com/ringfort/ringfort/node/control/controller"
-	"github.com/ringfort/ringfort/node/control/controlplane"
 	"github.com/ringfort/ringfort/node/control/placement"
 	"github.com/ringfort/ringfort/node/control/recovery"
 	"github.com/ringfort/ringfort/node/data/forward"
@@ -102,7 +102,7 @@ func (n *Node) buildPorts(s *services, listeners *ports.Listeners) (err error) {
 func (n *Node) buildControlPlane(s *services) {
 	cluster, client := s.admin.Collector, n.replicaClient()
 	s.results = verification.NewResults(n.maps, n.replicas.Catalog)
-	n.observer = &controlplane.Observer{
+	n.observer = &control.Observer{
 		Maps: n.maps, Gate: n.gate, Cluster: cluster, Verifications: s.results, Leadership: n.changed,
 		SystemShard: n.replicas.Catalog, Members: n.gossip.Members, SlowNodes: &n.slowNodes,
 	}
@@ -116,16 +116,16 @@ func (n *Node) buildControlPlane(s *services) {
 		}
 	}
 	n.controller = controller.New(controller.Config{Self: n.self, Settings: live, Clock: n.deps.Clock, Logger: n.log},
-		controlplane.Shards{Client: client, Agent: n.agent}, n.observer)
+		control.Shards{Client: client, Agent: n.agent}, n.observer)
 	n.buildBackups(s)
 	n.buildMaintenance(s)
 	n.buildDeleteJobs(s)
 	n.buildStandby(s)
-	s.admin.Operations = &controlplane.Operations{
+	s.admin.Operations = &control.Operations{
 		Self: n.self, Controller: n.controller, Cluster: cluster, Replicas: n.local, Client: client, Backups: n.backups, Catalog: n.replicas.Catalog,
 	}
-	s.resharding = controlplane.Resharding{Controller: n.controller}
-	s.admin.Recreator = &controlplane.Recreator{
+	s.resharding = control.Resharding{Controller: n.controller}
+	s.admin.Recreator = &control.Recreator{
 		Self: n.self, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
 		Stored: n.Store().Inventory, Replicas: n.replicas, Client: client, Gate: n.gate, Controller: n.controller, Cluster: cluster,
 		Backups: n.backups, Members: n.gossip.Members, Clock: n.deps.Clock,

@@ -18,7 +18,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/auth"
-	"github.com/ringfort/ringfort/node/control/controlplane"
+	"github.com/ringfort/ringfort/node/control"
 	"github.com/ringfort/ringfort/node/data/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/node/membership"
 	"github.com/ringfort/ringfort/node/peers"
@@ -107,7 +107,7 @@ func (n *Node) openServers(handlers *services, mux *portmux.Mux) *servers {
 	peerv1.RegisterQuotaUsageServer(s.peers, handlers.quotas)
 	peerv1.RegisterStandbyServer(s.peers, handlers.standby.PeerService())
 	peerv1.RegisterLinksServer(s.peers, peers.EchoService{})
-	peerv1.RegisterSlowNodesServer(s.peers, controlplane.SlowNodeService{Board: &n.slowNodes})
+	peerv1.RegisterSlowNodesServer(s.peers, control.SlowNodeService{Board: &n.slowNodes})
 	peerv1.RegisterRangeChecksServer(s.peers, n.kv.RangeChecks().PeerService())
 	n.ports.RegisterPeerServices(s.peers)
 	n.health.SetServingStatus("", healthv1.HealthCheckResponse_SERVING)

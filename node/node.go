@@ -17,8 +17,8 @@ import (
 	"github.com/ringfort/ringfort/node/backup/backupjob"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/config/settings"
+	"github.com/ringfort/ringfort/node/control"
 	"github.com/ringfort/ringfort/node/control/controller"
-	"github.com/ringfort/ringfort/node/control/controlplane"
 	"github.com/ringfort/ringfort/node/control/slownode"
 	"github.com/ringfort/ringfort/node/data/forward"
 	"github.com/ringfort/ringfort/node/data/kvserver"
@@ -86,7 +86,7 @@ type Node struct {
 	replicas   *replicas.Service
 	agent      *membership.Agent
 	ports      *ports.Ports
-	observer   *controlplane.Observer
+	observer   *control.Observer
 	controller *controller.Controller
 	backups    *backupjob.Job
 	health     *health.Server

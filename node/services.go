@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/node/backup/restoresteps"
 	"github.com/ringfort/ringfort/node/backup/standby"
 	"github.com/ringfort/ringfort/node/config/settings"
-	"github.com/ringfort/ringfort/node/control/controlplane"
+	"github.com/ringfort/ringfort/node/control"
 	"github.com/ringfort/ringfort/node/control/recovery"
 	"github.com/ringfort/ringfort/node/data/forward"
 	"github.com/ringfort/ringfort/node/data/keepalive"
@@ -38,7 +38,7 @@ type services struct {
 	peer         peerService
 	settings     settings.Service
 	quotas       *quotas.Service
-	resharding   controlplane.Resharding
+	resharding   control.Resharding
 	restores     cuts.RestoreService
 	restoreSteps *restoresteps.Service
 	history      purge.Service
@@ -94,8 +94,8 @@ type adminService struct {
 	adminv1.UnsafeClientsServer
 
 	*auth.AccessService
-	*controlplane.Operations
-	*controlplane.Recreator
+	*control.Operations
+	*control.Recreator
 	*cuts.Coordinator
 	*maintenance.LogLevels
 	*membership.Agent
@@ -111,7 +111,7 @@ type peerService struct {
 	peerv1.UnsafePeerServer
 
 	*auth.AccessService
-	*controlplane.Recreator
+	*control.Recreator
 	*cuts.Participant
 	*forward.Server
 	*maps.Syncer

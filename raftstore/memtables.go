@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore/group/applied"
-	"github.com/ringfort/ringfort/raftstore/storage/logs"
 	"github.com/ringfort/ringfort/raftstore/storage/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/truncation"
 )
 
 // This file has the limits that depend on the size of the memtables (ADR 0097).
@@ -25,9 +25,9 @@ func (o *Options) allowsLargeMemTables() bool {
 }
 
 // newFlusher chooses the size of the memtables, and returns a flusher that suits it. The disk is open.
-func (s *Store) newFlusher(given *Options) *logs.Flusher {
+func (s *Store) newFlusher(given *Options) *truncation.Flusher {
 	o := &s.opts
-	flushing := logs.Options{
+	flushing := truncation.Options{
 		Groups: s.Groups, Logger: o.Logger, Failpoints: o.Hooks.Failpoints,
 		ObserveLogs: func(bytes, limit int64) { s.admission.ObserveLogs(bytes, limit) },
 		FlushBytes:  o.FlushBytes, FlushInterval: o.FlushInterval, CacheBytes: o.CacheBytes,
@@ -39,7 +39,7 @@ func (s *Store) newFlusher(given *Options) *logs.Flusher {
 		o.Logger.Info("using the storage settings of a large node", "memtable_bytes", statedb.LargeMemTable, "max_log_bytes", o.MaxLogBytes)
 	}
 	flushing.MaxLogBytes = o.MaxLogBytes
-	return logs.NewFlusher(s.engine, flushing)
+	return truncation.NewFlusher(s.engine, flushing)
 }
 
 // limitPinnedMemTables keeps slow scans from holding more memory in flushed memtables than they could

@@ -21,7 +21,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/snapshot/sources"
 	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/raftstore/storage/diskhealth"
-	"github.com/ringfort/ringfort/raftstore/storage/logs"
+	"github.com/ringfort/ringfort/raftstore/storage/truncation"
 	"github.com/ringfort/ringfort/raftstore/views/cut"
 	"github.com/ringfort/ringfort/raftstore/views/scans"
 	"github.com/ringfort/ringfort/raftstore/views/verify"
@@ -43,7 +43,7 @@ type Store struct {
 	waitBegun  chan struct{} // capacity 1: a write, read or view came when there was none
 
 	// The services above them.
-	flusher     *logs.Flusher
+	flusher     *truncation.Flusher
 	watchdog    *watchdog.Watchdog
 	cuts        *cut.Set
 	verifier    *verify.Verifier
@@ -78,7 +78,7 @@ func (s *Store) Options() Options { return s.opts }
 func (s *Store) Engine() *storage.Engine { return s.engine }
 
 // Flusher returns the service that truncates the Raft logs.
-func (s *Store) Flusher() *logs.Flusher { return s.flusher }
+func (s *Store) Flusher() *truncation.Flusher { return s.flusher }
 
 // Watchdog returns the service that recovers stuck and leaderless shards.
 func (s *Store) Watchdog() *watchdog.Watchdog { return s.watchdog }

@@ -17,8 +17,8 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/storage/compaction"
 	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
-	"github.com/ringfort/ringfort/raftstore/storage/logs"
 	"github.com/ringfort/ringfort/raftstore/storage/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/truncation"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -46,7 +46,7 @@ func KeepFull(c *Cluster, disks []*quotafs.FS, left int64, level diskspace.Level
 				since = time.Now()
 			}
 		}
-		return time.Since(since) > logs.LowSpacePause
+		return time.Since(since) > truncation.LowSpacePause
 	})
 }
 

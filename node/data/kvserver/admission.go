@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/fairshare"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/quota"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -19,7 +19,7 @@ const maxQuotaWait = 50 * time.Millisecond
 // shardQuota is what one shard uses of a stream's room: operations that its group has
 // not answered. The outbox's lock guards it.
 //
-// A shard may use as much as it leaves free (see package quota). What does not fit
+// A shard may use as much as it leaves free (see package fairshare). What does not fit
 // waits, and the stream is not read from meanwhile: a healthy shard answers soon, and
 // back-pressure costs nothing. After maxQuotaWait what waits is refused, and the shard
 // counts as slow: what does not fit is refused at once until half of what it had was
@@ -120,7 +120,7 @@ func (b *outbox) reserveLocked(s *shardQuota, ops, charge int) quotaReason {
 	switch {
 	case !(one && b.mu.ops == 0) && (b.mu.ops+ops > b.maxOps || own+charge > b.maxBytes):
 		return streamFull
-	case !(one && s.ops == 0) && !(quota.Fits(s.ops, b.mu.unanswered, ops, b.maxOps) && (largeAmongSmall || quota.Fits(s.bytes, b.mu.bytes, charge, b.maxBytes))):
+	case !(one && s.ops == 0) && !(fairshare.Fits(s.ops, b.mu.unanswered, ops, b.maxOps) && (largeAmongSmall || fairshare.Fits(s.bytes, b.mu.bytes, charge, b.maxBytes))):
 		return shardQuotaFull
 	case !b.reserveMemoryLocked(charge, own):
 		if b.mu.ops == 0 {

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/fairshare"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/quota"
 	"github.com/ringfort/ringfort/internal/wake"
 )
 
@@ -45,7 +45,7 @@ func (a *Account) Take(ops, bytes int) error {
 	}
 	fitsNode := usedOps+moreOps <= b.NodeOps && usedBytes+moreBytes <= b.NodeBytes
 	fitsShare := ownOps == 0 ||
-		quota.Fits(int64(ownOps), usedOps, moreOps, b.NodeOps) && quota.Fits(int64(ownBytes), usedBytes, moreBytes, b.NodeBytes)
+		fairshare.Fits(int64(ownOps), usedOps, moreOps, b.NodeOps) && fairshare.Fits(int64(ownBytes), usedBytes, moreBytes, b.NodeBytes)
 	if !fitsNode || !fitsShare {
 		a.Release(ops, bytes)
 		b.refused.Add(1)
@@ -71,7 +71,7 @@ func (a *Account) Empty() bool { return a.ops.Load() == 0 }
 // nodeBound bounds what all shards of a node hold together. Each shard has bounds of
 // its own (see Account), and many shards within theirs would still be too much.
 //
-// A shard may hold at most as much as it leaves free (see package quota). One that holds
+// A shard may hold at most as much as it leaves free (see package fairshare). One that holds
 // nothing may take what is left. The bound is never passed: what is being refused at the
 // moment counts until it has been given back.
 type nodeBound struct {

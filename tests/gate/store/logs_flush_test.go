@@ -21,8 +21,8 @@ import (
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
-	"github.com/ringfort/ringfort/raftstore/storage/logs"
 	"github.com/ringfort/ringfort/raftstore/storage/statedb"
+	"github.com/ringfort/ringfort/raftstore/storage/truncation"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -67,11 +67,11 @@ func TestAFullMemTableCountsAsAFlush(t *testing.T) {
 		c.Create(storetest.Record(2, storetest.WholeRing, 1))
 		g, s := c.Leader(2), n.Store
 		before := s.Engine().State().Metrics().Flush.Count
-		storetest.FillMemTables(t, g, logs.FlushPoll)
+		storetest.FillMemTables(t, g, truncation.FlushPoll)
 		if flushes := s.Engine().State().Metrics().Flush.Count - before; flushes > 8 {
 			t.Errorf("seven memtables took %d flushes", flushes)
 		}
-		time.Sleep(storetest.StoreOf(g).Options().FlushInterval + logs.FlushPoll)
+		time.Sleep(storetest.StoreOf(g).Options().FlushInterval + truncation.FlushPoll)
 		durable, _, err := s.Engine().DurableApplied(g.Shard(), g.Record().Arc.From)
 		if applied := g.Applied().Current().Index; err != nil || durable.Index != applied {
 			t.Errorf("after the flush interval, index %d of %d is durable: %v", durable.Index, applied, err)
@@ -224,7 +224,7 @@ func TestL5_AFollowerThatStandsStillHoldsNoLog(t *testing.T) {
 		c.Await("it has a snapshot", time.Minute, func() bool { return network.Stats().SnapshotsSent > 0 })
 		has := behind.Group(2).Status().Applied
 		storetest.Fill(t, g, "more", 300)
-		time.Sleep(logs.PinGrace / 2)
+		time.Sleep(truncation.PinGrace / 2)
 		if first, _ := g.Log().FirstIndex(); first > has+1 {
 			t.Errorf("the log begins at %d, the follower has %d", first, has)
 		}
@@ -232,7 +232,7 @@ func TestL5_AFollowerThatStandsStillHoldsNoLog(t *testing.T) {
 			t.Errorf("%d bytes are pinned", storetest.StoreOf(g).Counters().PinnedBytes)
 		}
 		storetest.Fill(t, g, "yet more", 10)
-		c.Await("the log is cut", logs.PinGrace, func() bool {
+		c.Await("the log is cut", truncation.PinGrace, func() bool {
 			first, _ := g.Log().FirstIndex()
 			return first > has+100
 		})
@@ -290,7 +290,7 @@ func TestLargeEntriesDoNotCloseTheLogForGood(t *testing.T) {
 			switch {
 			case kverr.KindOf(err) == kverr.Overloaded:
 				refused++
-				time.Sleep(2 * logs.FlushPoll)
+				time.Sleep(2 * truncation.FlushPoll)
 			case err != nil:
 				t.Fatal(err)
 			}
@@ -323,7 +323,7 @@ func TestLogsStayWithinTheirBound(t *testing.T) {
 			}
 			storetest.MustPut(t, c.Leader(shard), key, strings.Repeat("x", 1024))
 			if i%50 == 0 {
-				time.Sleep(logs.FlushPoll + logs.FlushPoll/10) // the scheduler has its turns
+				time.Sleep(truncation.FlushPoll + truncation.FlushPoll/10) // the scheduler has its turns
 			}
 			for _, n := range c.Nodes {
 				most = max(most, n.Store.Flusher().LogBytes())

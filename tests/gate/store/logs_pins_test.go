@@ -8,12 +8,12 @@ import (
 
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/grouptest"
-	"github.com/ringfort/ringfort/raftstore/storage/logs"
+	"github.com/ringfort/ringfort/raftstore/storage/truncation"
 )
 
 func TestAPinKeepsTheLogUntilItsTransferFails(t *testing.T) {
 	grouptest.Run(t, func(t *testing.T, r *grouptest.Replica) {
-		f := logs.NewFlusher(r.Engine(), logs.Options{
+		f := truncation.NewFlusher(r.Engine(), truncation.Options{
 			Groups: r.Groups, ObserveLogs: func(_, _ int64) {}, Logger: grouptest.Logger,
 			FlushBytes: 1, FlushInterval: time.Second, LogBytesPerShard: 1 << 10, MaxLogBytes: 1 << 20,
 		})

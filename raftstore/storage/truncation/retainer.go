@@ -1,10 +1,10 @@
-package logs
+package truncation
 
 import (
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/storage"
-	"github.com/ringfort/ringfort/raftstore/storage/logs/retention"
+	"github.com/ringfort/ringfort/raftstore/storage/truncation/retention"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
 

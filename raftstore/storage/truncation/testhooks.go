@@ -1,6 +1,6 @@
 // This file exports what tests/gate needs. Product code must not use it; see ADR 0099.
 
-package logs
+package truncation
 
 import "github.com/ringfort/ringfort/raftstore/group"
 
