@@ -10,8 +10,7 @@
 //
 // Packages kvserver and raftstore serve the data. The rest of a node's work belongs to services, such
 // as maps, replicas, auth and membership. Each service owns its state, loops and RPC handlers, and never
-// sees the Node. README.md in this folder lists all services in the order in which they may import each
-// other, and says where to begin reading.
+// sees the Node. README.md in this folder lists all packages, and says where to begin reading.
 //
 // build.go constructs them, services.go joins their handlers, and loops.go lists their goroutines.
 //

@@ -105,6 +105,8 @@ var unwanted = map[string]map[string]string{
 	"shardmap": {
 		"os": pureValues, "net": pureValues, "time": pureValues, "math/rand": pureValues, "sync": pureValues, "context": pureValues,
 	},
+	"raftstore/state/kvop":    {},
+	"raftstore/state/replica": {},
 	"raftstore/state": {
 		"math/rand":   "apply depends on entry and state alone: draw at the proposer and put it in the entry",
 		"sync":        "the machine belongs to one goroutine: let its owner lock",
@@ -141,6 +143,8 @@ var hidden = map[string][]string{
 	"raftstore/state":    {raft, memberlist, "google.golang.org/grpc"},
 	"node/data/kvserver": {raft, pebble, memberlist},
 
+	"raftstore/state/kvop":     {memberlist},
+	"raftstore/state/replica":  {memberlist},
 	"internal/grpccodec":       {module + "/client", raft, pebble, memberlist},
 	"internal/restoring":       {module + "/client", raft, pebble, memberlist},
 	"cmd/kvctl/internal/admin": {raft, memberlist, "github.com/spf13"},

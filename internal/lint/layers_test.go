@@ -10,24 +10,24 @@ import (
 
 const (
 	architecturePage = "docs/internals/architecture.md"
+	clientPage       = "client/README.md"
 	nodePage         = "node/README.md"
 	raftstorePage    = "raftstore/README.md"
 )
 
 // mapPages describe the tree. The first defines the layers, and the others list their packages.
-var mapPages = []string{architecturePage, nodePage, raftstorePage}
+var mapPages = []string{architecturePage, nodePage, raftstorePage, clientPage}
 
 // layering is what mapPages say about the layers.
 type layering struct {
 	mayImport map[string][]string // by layer
 	layers    map[string]string   // by package
-	rows      map[string]int      // the line of each package
 }
 
 func parseLayering(lines []string) layering {
-	l := layering{mayImport: make(map[string][]string), layers: make(map[string]string), rows: make(map[string]int)}
+	l := layering{mayImport: make(map[string][]string), layers: make(map[string]string)}
 	section := ""
-	for row, line := range lines {
+	for _, line := range lines {
 		if m := heading.FindStringSubmatch(line); m != nil {
 			section = m[1]
 		}
@@ -38,9 +38,9 @@ func parseLayering(lines []string) layering {
 		first, last := strings.TrimSpace(cells[0]), strings.TrimSpace(cells[len(cells)-1])
 		if section == "Layers" {
 			l.mayImport[first] = strings.Split(last, ", ")
-		} else if l.mayImport[section] != nil {
+		} else if len(cells) == 3 && l.mayImport[strings.TrimSpace(cells[1])] != nil {
 			for _, m := range codeSpan.FindAllStringSubmatch(first, -1) {
-				l.layers[m[1]], l.rows[m[1]] = section, row
+				l.layers[m[1]] = strings.TrimSpace(cells[1])
 			}
 		}
 	}
@@ -56,14 +56,38 @@ func (l layering) layerOf(name string) string {
 	return l.layers[area]
 }
 
-// orderedLayer is the layer whose packages may import only those in later rows.
-const orderedLayer = "Store"
+// orders lists the packages of two layers from the top down. A package may import only those of later
+// entries, so the packages of one entry may not import each other.
+var orders = map[string][]string{
+	"Services": {
+		"node/control", "node/status", "node/ports", "node/jobs/verification", "node/limits/quotas",
+		"node/backup/standby", "node/backup/standby/lookout", "node/jobs/deletejob", "node/backup/seeding",
+		"node/backup/cuts", "node/backup/restoresteps", "node/data/forward", "node/membership",
+		"node/membership/migrate", "node/auth", "node/membership/replicas", "node/membership/maps",
+	},
+	"Store": {
+		"raftstore/storetest", "raftstore", "raftstore/history/keeper",
+		"raftstore/storage/truncation raftstore/storage/compaction",
+		"raftstore/views/scans raftstore/views/cut raftstore/snapshot/sources",
+		"raftstore/group/watchdog raftstore/views/verify",
+		"raftstore/group/grouptest", "raftstore/group", "raftstore/group/writes", "raftstore/group/reads",
+		"raftstore/group/role", "raftstore/group/applied", "raftstore/group/load raftstore/group/logging",
+		"raftstore/storage",
+	},
+}
 
-// precedes reports whether a package has an earlier row than another, or both belong to one entry.
-func (l layering) precedes(a, b string) bool {
-	a, _ = areaOf(l.rows, a)
-	b, _ = areaOf(l.rows, b)
-	return a == b || l.rows[a] < l.rows[b]
+// inOrder reports whether orders lets a package import another one of the same layer.
+func (l layering) inOrder(importer, imported string) bool {
+	importer, _ = areaOf(l.layers, importer)
+	imported, _ = areaOf(l.layers, imported)
+	order, ordered := orders[l.layers[importer]]
+	if !ordered || importer == imported {
+		return true
+	}
+	position := func(name string) int {
+		return slices.IndexFunc(order, func(entry string) bool { return slices.Contains(strings.Fields(entry), name) })
+	}
+	return position(importer) >= 0 && position(importer) < position(imported)
 }
 
 func (l layering) check(p *pkg) (messages []string) {
@@ -80,8 +104,8 @@ func (l layering) check(p *pkg) (messages []string) {
 		if to != "" && to != from && !slices.Contains(l.mayImport[from], to) {
 			messages = append(messages, fmt.Sprintf("%s imports %s, but the layer %s may not import %s", p.area(), imported, from, to))
 		}
-		if from == orderedLayer && to == orderedLayer && !l.precedes(p.area(), imported) {
-			messages = append(messages, fmt.Sprintf("%s imports %s, which is not in a later row of the layer %s", p.area(), imported, from))
+		if from == to && !l.inOrder(p.area(), imported) {
+			messages = append(messages, fmt.Sprintf("%s imports %s, which does not follow it in the order of the layer %s (internal/lint)", p.area(), imported, from))
 		}
 	}
 	return messages
@@ -110,6 +134,7 @@ func TestImportsFollowTheDocumentedLayers(t *testing.T) {
 		{"raftstore/group/role", "raftstore/group/reads"},
 		{"raftstore/views/scans", "raftstore/views/cut"},
 		{"node/ports/resp/glob", "raftstore/storage/statedb"},
+		{"node/auth", "node/backup/cuts"},
 		{"node/unlisted", "shardmap"},
 	} {
 		p := &pkg{ImportPath: module + "/" + wrong[0], Imports: []string{module + "/" + wrong[1]}}

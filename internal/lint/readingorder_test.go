@@ -25,7 +25,7 @@ func (f *file) declares(name string) bool {
 }
 
 func TestReadingOrdersNameExistingCode(t *testing.T) {
-	for _, page := range []string{nodePage, raftstorePage} {
+	for _, page := range []string{clientPage, nodePage, raftstorePage} {
 		lines, err := proseLines(os.DirFS("../.."), page)
 		if err != nil {
 			t.Fatal(err)
