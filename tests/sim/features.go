@@ -44,7 +44,7 @@ var features = []feature{
 const hands = 6
 
 // dealFeatures returns the features of a seed. They are dealt instead of drawn, so that a few seeds have
-// them all. Each deal is shuffled anew, so that all combinations occur in time.
+// them all. Each deal is shuffled again, so that all combinations occur in time.
 func dealFeatures(seed uint64) []feature {
 	rng := rand.New(rand.NewPCG((seed-1)/hands, 0xfea7))
 	for {

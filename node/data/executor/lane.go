@@ -139,8 +139,8 @@ func (l *lane) redirects(answers []*kvv1.Answer) bool {
 }
 
 // Send implements leadersearch.Lane.
-func (l *lane) Send(ctx context.Context, target leadersearch.Target, patience time.Duration) ([]*kvv1.Answer, error) {
-	once, cancel := context.WithTimeout(ctx, min(patience+l.syncAllowance, time.Until(l.attemptEnds)))
+func (l *lane) Send(ctx context.Context, target leadersearch.Target, timeout time.Duration) ([]*kvv1.Answer, error) {
+	once, cancel := context.WithTimeout(ctx, min(timeout+l.syncAllowance, time.Until(l.attemptEnds)))
 	defer cancel()
 	leaders := l.opts.Local.Leaders()
 	target.Repeatable = !slices.ContainsFunc(l.ops[:l.batch], func(op *kvv1.Operation) bool { return !kvserver.Repeatable(op) })

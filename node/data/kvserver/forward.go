@@ -63,15 +63,15 @@ func (l *unaryLane) Serve(ctx context.Context) ([]*kvv1.Answer, error) {
 	return l.answered(a), nil
 }
 
-// Send implements leadersearch.Lane. Only a get loses patience, since a write would be left in doubt.
-func (l *unaryLane) Send(ctx context.Context, target leadersearch.Target, patience time.Duration) ([]*kvv1.Answer, error) {
+// Send implements leadersearch.Lane. Only a get times out early, since a write would be left in doubt.
+func (l *unaryLane) Send(ctx context.Context, target leadersearch.Target, timeout time.Duration) ([]*kvv1.Answer, error) {
 	op := l.op[0]
 	attempt := ctx
 	deadline, limited := ctx.Deadline()
-	impatient := isRead(op) && (!limited || patience < time.Until(deadline))
+	impatient := isRead(op) && (!limited || timeout < time.Until(deadline))
 	if impatient {
 		var cancel context.CancelFunc
-		attempt, cancel = context.WithTimeout(ctx, patience)
+		attempt, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
 	target.Repeatable = Repeatable(op)

@@ -27,9 +27,9 @@ type Lane interface {
 	Open() ([]*kvv1.Operation, []Progress)
 	// Serve gives them to this node, which also authorizes them. It returns no answers if the lane has ended.
 	Serve(context.Context) ([]*kvv1.Answer, error)
-	// Send gives them to another node, under [Tracker.Attempt]. patience is [Search.Timeout]. Its errors
+	// Send gives them to another node, under [Tracker.Attempt]. timeout is [Search.Timeout]. Its errors
 	// are those of [Classify].
-	Send(ctx context.Context, target Target, patience time.Duration) ([]*kvv1.Answer, error)
+	Send(ctx context.Context, target Target, timeout time.Duration) ([]*kvv1.Answer, error)
 	// Settle takes an answer for each of them. Those that are to be tried again stay open.
 	Settle(context.Context, []*kvv1.Answer) error
 	// RetryUntil is called after each round that leaves some open. It returns until when the next may begin.

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/control/catalog"
 	"github.com/ringfort/ringfort/node/control/registry"
@@ -17,8 +19,10 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// retryPause follows a failed attempt.
-const retryPause = time.Second
+const (
+	retryPause   = time.Second      // follows a failed attempt
+	warnInterval = 10 * time.Second // separates the log lines about failed attempts
+)
 
 // Migrator raises the cluster version to OldestLevel. Every node runs one, and that of the system shard's
 // leader does the work.
@@ -34,7 +38,7 @@ type Migrator struct {
 
 // Run returns when the node has a map with at least OldestLevel, or when ctx ends.
 func (m *Migrator) Run(ctx context.Context) {
-	var logged string
+	warn := rate.Sometimes{Interval: warnInterval}
 	for ctx.Err() == nil {
 		leadership, mapChanged := m.Leadership.Next(), m.Maps.Changed()
 		current := m.Maps.Map()
@@ -44,9 +48,10 @@ func (m *Migrator) Run(ctx context.Context) {
 		var again <-chan time.Time
 		if system, ok := m.Catalog(); current != nil && ok && system.Leads() {
 			err := m.migrate(ctx, system)
-			if err != nil && ctx.Err() == nil && err.Error() != logged {
-				logged = err.Error()
-				m.Logger.Warn("the migration is unfinished, so the cluster serves no keys yet; retrying", "error", err)
+			if err != nil && ctx.Err() == nil {
+				warn.Do(func() {
+					m.Logger.Warn("the migration is unfinished, so the cluster serves no keys yet; retrying", "error", err)
+				})
 			}
 			again = time.After(retryPause)
 		}

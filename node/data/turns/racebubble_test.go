@@ -1,0 +1,3 @@
+package turns
+
+import _ "github.com/ringfort/ringfort/internal/testing/racebubble"
