@@ -80,7 +80,7 @@ test("HEAD promises no body", async () => {
   // @ts-expect-error: a HEAD response has no items.
   assert.equal(page.data.items, undefined);
   const missing = await api.headByQuery({ client, query: { key: "missing" } });
-  assert.equal(missing.response.status, 404);
+  assert.equal(missing.response?.status, 404);
   // @ts-expect-error: nor does it have a problem.
   assert.equal(missing.error?.code, undefined);
 });
