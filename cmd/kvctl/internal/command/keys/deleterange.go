@@ -46,15 +46,15 @@ With --yes, the command deletes the keys and prints how many it deleted. With --
 prints how many keys match. If neither is given, it does a dry run when standard input is a terminal
 and fails with exit code 2 otherwise. -o json prints {"deleted": …}, or {"keys": …} for a dry run.
 
-The deletion is not atomic. It runs as a job of the cluster, which slows down
-while other clients are active. An interrupt, SIGTERM or SIGHUP cancels it. If kvctl dies, loses the
-cluster or sees no progress within the timeout, the job continues; see kvctl job. --detach prints the
-ID of the job instead of waiting, or {"id": …} in JSON.
+The deletion is not atomic. It runs as a job of the cluster, which slows down while other clients
+are active. An interrupt, SIGTERM or SIGHUP cancels it. If kvctl dies, loses the cluster or sees no
+progress within the timeout, the job continues; see kvctl job. --detach prints the ID of the job
+instead of waiting, or {"id": …} in JSON.
 After a failover, the count may be too low, and the JSON then has "undercounted": true.
 
 Keys whose data is written after the job has started survive, unless you pass --include-changed.
-A new TTL alone does not spare a key, and the command warns of the keys that
-it has left. The JSON then has their number in "skipped".
+A new TTL alone does not spare a key, and the command warns of the keys that it has left. The JSON
+then has their number in "skipped".
 
 If no job can be started, the command fails. With --include-changed, kvctl deletes the keys itself
 instead, unless it has --detach or a rate limit.
