@@ -27,6 +27,7 @@ import (
 // node behaves as its name says, and reports each call of Init.
 type node struct {
 	adminv1.UnimplementedAdminServer
+	adminv1.UnimplementedHistoryServer
 	name   string
 	called chan<- string
 }
@@ -73,6 +74,7 @@ func serve(t *testing.T, names ...string) (c *Cluster, called chan string) {
 	for _, name := range names {
 		server, l := grpc.NewServer(), bufconn.Listen(1<<16)
 		adminv1.RegisterAdminServer(server, node{name: name, called: called})
+		adminv1.RegisterHistoryServer(server, node{name: name})
 		listeners[name] = l
 		go func() { _ = server.Serve(l) }() // the bubble waits for it
 		t.Cleanup(server.Stop)

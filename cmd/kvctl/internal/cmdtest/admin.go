@@ -13,7 +13,7 @@ import (
 )
 
 // ServeAdmin runs an admin service until the test ends, and returns its address. It also serves the
-// settings and the requests for backups if the service implements them.
+// settings, the history and the requests for backups if the service implements them.
 func ServeAdmin(t *testing.T, service adminv1.AdminServer) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -24,6 +24,9 @@ func ServeAdmin(t *testing.T, service adminv1.AdminServer) string {
 	adminv1.RegisterAdminServer(server, service)
 	if settings, has := service.(adminv1.SettingsServer); has {
 		adminv1.RegisterSettingsServer(server, settings)
+	}
+	if history, has := service.(adminv1.HistoryServer); has {
+		adminv1.RegisterHistoryServer(server, history)
 	}
 	if backups, has := service.(adminv1.NodeBackupsServer); has {
 		adminv1.RegisterNodeBackupsServer(server, backups)

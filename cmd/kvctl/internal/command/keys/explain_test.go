@@ -36,7 +36,7 @@ Time:  20.00 ms
 	e.Attempts, e.Total = 10, time.Second
 	check("see kvctl slowlog and kvctl cluster status.")
 	e.Total, e.Stages = 20*ms, nil
-	check("12.00 ms   60%  the round trip, including the time on the node\nThe node runs a version that reports no stages.")
+	check("12.00 ms   60%  the round trip, including the time on the node\nThe node reported no stages.")
 	e.RoundTrip = 0
 	check("kvctl slowlog may show where it waited.")
 }

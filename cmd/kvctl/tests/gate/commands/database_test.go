@@ -13,7 +13,7 @@ func TestDataCommandsUseTheirDatabase(t *testing.T) {
 		r.start("get", "k", "--database", "1")(exit.OK, "one")
 		r.start("count", "--database", "all")(exit.OK, "2")
 		r.start("delete-range", "--all", "--yes", "--database", "")(exit.Usage, "from 0 to 15")
-		r.start("delete-range", "--all", "--yes", "--database", "1")(exit.OK)
+		r.start("delete-range", "--all", "--yes", "--include-changed", "--database", "1")(exit.OK) // this server runs no jobs
 		r.start("get", "k", "--database", "1")(exit.NotFound)
 		r.wantValue("k", "zero")
 	})

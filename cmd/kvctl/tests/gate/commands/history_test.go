@@ -9,19 +9,32 @@ import (
 	"testing/synctest"
 	"time"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client/kvtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdtest"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 )
 
+// timeTeller tells the shard time of a test server, which has no admin services itself.
+type timeTeller struct {
+	adminv1.UnimplementedAdminServer
+	adminv1.UnimplementedHistoryServer
+	server *kvtest.Server
+}
+
+func (n timeTeller) HistoryTime(context.Context, *adminv1.HistoryTimeRequest) (*adminv1.HistoryTimeResponse, error) {
+	return &adminv1.HistoryTimeResponse{TimeUs: uint64(n.server.Now().UnixMicro())}, nil
+}
+
 func TestHistoryAndWatchSince(t *testing.T) {
 	s := kvtest.NewServer(t, kvtest.WithShards(1), kvtest.WithVirtualTime(), kvtest.WithWatchHistory(5), kvtest.WithPreviousValues("k"))
-	endpoint := listen(t, s)
+	endpoints := listen(t, s) + "," + cmdtest.ServeAdmin(t, timeTeller{server: s})
 	run := func(args string, wantCode int, want string) {
 		t.Helper()
 		var out bytes.Buffer
 		code := cli.Run(t.Context(), cli.System{
-			Args: append(strings.Fields(args), "--endpoints", endpoint), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" },
+			Args: append(strings.Fields(args), "--endpoints", endpoints), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" },
 		})
 		if code != wantCode || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: exit code %d and\n%s\nwant %d and\n%s", args, code, &out, wantCode, want)
