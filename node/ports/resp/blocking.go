@@ -6,6 +6,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/data/blocking"
+	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/node/ports/resp/command"
 	"github.com/ringfort/ringfort/node/ports/resp/engine"
 	"github.com/ringfort/ringfort/node/ports/resp/protocol"
@@ -86,6 +87,9 @@ func (c *conn) serveBlocking(e *entry, args [][]byte) {
 
 // check returns an error reply if the command cannot wait on this node.
 func (w *waiter) check(size int) protocol.Value {
+	if w.opts.Executor.Map() == nil {
+		return command.Failure(kvserver.ErrNotInitialized)
+	}
 	if len(w.Keys) > maxWaitKeys {
 		return protocol.Errorf("ERR a command can wait for at most %d keys", maxWaitKeys)
 	}

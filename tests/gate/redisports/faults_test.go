@@ -170,7 +170,7 @@ func TestANodeWithoutAClusterSaysSo(t *testing.T) {
 		for _, line := range []string{
 			"SET k v", "GET k", "SCAN 0", "FLUSHALL", "SELECT 1", "MOVE k 1", "PUBLISH c m", "SUBSCRIBE c", "PUBSUB CHANNELS",
 			"HSET k f v", "SUNION a b", "RENAME a b", "MEMORY USAGE k", "BLPOP k 1", "XREADGROUP GROUP g c BLOCK 1 STREAMS k >",
-			"CONFIG SET notify-keyspace-events KEA",
+			"CONFIG SET notify-keyspace-events Ex",
 		} {
 			if reply := c.connect(plainPort, 0).do(line); !strings.Contains(reply.Text, "does not belong to a cluster yet") {
 				t.Errorf("%s: got %v", line, reply)
