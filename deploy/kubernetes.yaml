@@ -1,4 +1,4 @@
-# Generated from deploy/helm by make manifest (checksum c852a3cec31eb8ac). Edit only a copy.
+# Generated from deploy/helm by make manifest (checksum a8b9e14ea1bdef26). Edit only a copy.
 #
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/operate/kubernetes.md. Set both image
 # fields to where you have pushed the image from make dist VERSION=0.9.0. Then create certificates
