@@ -124,6 +124,7 @@ func (l *lan) close() {
 
 func (x *testNode) start() {
 	x.net = New(x.opts)
+	x.net.OnSnapshotViews(nothingStaged{})
 	x.startServer()
 }
 
@@ -133,6 +134,7 @@ func (x *testNode) startServerWith(serve func(peerv1.Peer_ExchangeServer) error)
 	lis := bufconn.Listen(256 << 10)
 	server := grpc.NewServer(ServerOptions()...)
 	peerv1.RegisterPeerServer(server, &peerServer{serve: serve, snapshots: x.net.ServeSnapshot})
+	peerv1.RegisterSnapshotsServer(server, x.net.SnapshotService())
 	go func() { _ = server.Serve(lis) }()
 	x.mu.Lock()
 	x.lis, x.server = lis, server

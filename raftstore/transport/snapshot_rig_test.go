@@ -13,7 +13,15 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
+
+// nothingStaged is the host of a node that keeps no files of interrupted transfers.
+type nothingStaged struct{ SnapshotHost }
+
+func (nothingStaged) Staged(uint64, shardmap.ReplicaID) *peerv1.StagedResponse {
+	return new(peerv1.StagedResponse)
+}
 
 // fakeSource streams files of numbered pieces.
 type fakeSource struct {

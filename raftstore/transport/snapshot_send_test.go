@@ -29,7 +29,7 @@ func TestSnapshot_ArrivesWhole(t *testing.T) {
 		want := SnapshotOffer{
 			Node: "n1", Group: testGroup, From: 101, To: 102, Term: 9, Index: 700, IndexTerm: 8,
 			Configuration:      raft.Configuration{Servers: []raft.Server{{ID: "n1/r101", Address: "n1/r101"}}},
-			ConfigurationIndex: 650, Arc: shardmap.Arc{From: 5, To: 50}, ArcEpoch: 3, Bytes: 12000, TableFormat: 7, Source: "n1",
+			ConfigurationIndex: 650, Arc: shardmap.Arc{From: 5, To: 50}, ArcEpoch: 3, Bytes: 12000, TableFormat: 7, Source: "n1", View: "v",
 		}
 		if diff := cmp.Diff([]SnapshotOffer{want}, s.offers); diff != "" {
 			t.Error(diff)

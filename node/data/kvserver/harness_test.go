@@ -56,7 +56,7 @@ func replicas(first shardmap.ReplicaID) []shardmap.Replica {
 
 func testMap(t testing.TB, epoch uint64, records ...shardmap.Record) *shardmap.Map {
 	t.Helper()
-	spec := shardmap.MapSpec{Epoch: epoch, ClusterID: cluster, ReplicationFactor: 3, Records: records}
+	spec := shardmap.MapSpec{Epoch: epoch, ClusterID: cluster, ReplicationFactor: 3, Level: shardmap.NewestLevel, Records: records}
 	for n := range 3 {
 		spec.Nodes = append(spec.Nodes, shardmap.Node{ID: nodeID(n + 1), Name: fmt.Sprintf("n%d", n+1)})
 	}

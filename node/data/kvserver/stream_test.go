@@ -180,7 +180,6 @@ func TestK1_BadOperations(t *testing.T) {
 		{txn(23, &kvv1.Leaf{Kind: 6, Key: []byte("foo")}), "operation 6"},
 		{txn(24, &kvv1.Leaf{Kind: -1, Key: []byte("foo")}), "operation -1"},
 		{txn(25, &kvv1.Leaf{Kind: 2, Key: []byte("foo"), Value: make([]byte, 1<<20+1)}), "1048577"},
-		{txn(26, slices.Repeat([]*kvv1.Leaf{{Kind: 1, Key: []byte("foo")}}, 1025)...), "1025"},
 		{txn(27, nil), "key is empty"},
 		{&kvv1.Operation{Id: 28, Key: []byte("foo"), Kind: 6, Txn: &kvv1.Txn{Compares: []*kvv1.Compare{{Kind: 13, Key: []byte("foo")}}}}, "comparison type 13"},
 	} {

@@ -38,6 +38,12 @@ func TestMergeDropsKeysThatAreOnlyHotLocally(t *testing.T) {
 	}
 }
 
+// ofNode names the node of a history, as Replicator.Local does.
+func ofNode(id string, h *adminv1.HistoryResponse) *adminv1.HistoryResponse {
+	h.Run = &adminv1.HistoryRun{NodeId: id}
+	return h
+}
+
 func TestMergeHistoryMergesHistograms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := startNode(t, 1)
@@ -46,7 +52,7 @@ func TestMergeHistoryMergesHistograms(t *testing.T) {
 		old.write(980, 100*time.Microsecond)
 		young.write(20, 100*time.Millisecond)
 		sleep(5 * time.Second)
-		h := mergeHistory([]*adminv1.HistoryResponse{young.History(0), old.History(0)}, nil, nil, 0)
+		h := mergeHistory([]*adminv1.HistoryResponse{ofNode("young", young.History(0)), ofNode("old", old.History(0))}, nil, nil, 0)
 		if len(h.Points) != 13 {
 			t.Fatalf("%d points, want the 13 of the older node", len(h.Points))
 		}
@@ -80,7 +86,7 @@ func TestMergeHistoryToleratesDifferentClocks(t *testing.T) {
 		{"far behind", endingAt(10), 100, 1, 2},
 		{"just started", new(adminv1.HistoryResponse), 100, 1, 1},
 	} {
-		points := mergeHistory([]*adminv1.HistoryResponse{endingAt(100), tc.other}, nil, nil, 0).Points
+		points := mergeHistory([]*adminv1.HistoryResponse{ofNode("a", endingAt(100)), ofNode("b", tc.other)}, nil, nil, 0).Points
 		p := points[len(points)-1]
 		if got := []uint64{p.UnixUs / step, uint64(p.Rate.Reads), p.DataBytes}; !slices.Equal(got, []uint64{tc.last, tc.reads, tc.data}) {
 			t.Errorf("%s: the last point is %v", tc.name, p)

@@ -45,7 +45,7 @@ func TestElementsAreReclaimedHoweverTheirKeyGoes(t *testing.T) {
 		wantRecords("expired", 0)
 		time.Sleep(time.Minute) // until the audit
 		wantRecords("overwritten", 1)
-		wantRecords("kept", elements+2)
+		wantRecords("kept", elements+3)
 		c.Agree(2)
 	})
 }

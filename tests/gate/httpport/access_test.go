@@ -42,7 +42,7 @@ var matrix = []row{
 	{"DELETE /v1/key", "/v1/key?key=a/k", "", writers},
 	{"POST /v1/counter", "/v1/counter?key=a/k&ttl=1h", "", "both"},
 	{"GET /v1/kv", "/v1/kv?prefix=a/", "", readers},
-	{"GET /v1/kv", "/v1/kv?prefix=a/&cursor=YS9r", "", readers},
+	{"GET /v1/kv", "/v1/kv?prefix=a/&cursor=c1.YS9r.49349277", "", readers},
 	{"GET /v1/kv", "/v1/kv?from=a/&keys_only", "", ""},
 	{"HEAD /v1/kv", "/v1/kv?prefix=a/", "", readers},
 	{"GET /v1/kv", "/v1/kv?prefix=a/&separator=/&reverse", "", readers},

@@ -17,22 +17,22 @@ func candidate(id uint64, nodes string, verified time.Time) Candidate {
 	return c
 }
 
-func TestABatchReadsOneReplicaPerNodeOldestFirst(t *testing.T) {
+func TestABatchTakesTheOldestShardsWhoseNodesHaveRoom(t *testing.T) {
+	due := []Candidate{candidate(2, "abc", time.Unix(30, 0)), candidate(4, "abf", time.Unix(40, 0))}
+	for range verify.RangesPerNode {
+		due = append(due, candidate(3, "cde", time.Unix(10, 0)))
+	}
 	var got []uint64
-	for _, shard := range nextBatch([]Candidate{
-		candidate(2, "abc", time.Unix(30, 0)), candidate(3, "cde", time.Unix(10, 0)),
-		candidate(4, "abf", time.Unix(40, 0)), candidate(5, "efg", time.Unix(20, 0)),
-	}) {
+	for _, shard := range nextBatch(due) {
 		got = append(got, shard.ID)
 	}
-	if want := []uint64{3, 4}; !slices.Equal(got, want) {
+	if want := []uint64{3, 4}; !slices.Equal(slices.Compact(got), want) {
 		t.Errorf("got shards %v, want %v", got, want)
 	}
 }
 
 func TestABatchQueuesABoundedNumberOfRangesPerNode(t *testing.T) {
 	c := candidate(2, "abc", time.Time{})
-	c.To = 1
 	if batch := nextBatch(slices.Repeat([]Candidate{c}, 2*verify.RangesPerNode)); len(batch) != verify.RangesPerNode {
 		t.Errorf("got %d ranges, want %d", len(batch), verify.RangesPerNode)
 	}
