@@ -212,9 +212,9 @@ func TestScanByKeyClosesStreamsWhereItIsRefused(t *testing.T) {
 		m.shards[0].leader = 1 // the other seven stay at n1
 		m.mu.Unlock()
 		keys := m.fillLarge(t, c, 800)
-		var there atomic.Int32
-		m.streams.onPage = func(n *fakeNode, _ *kvv1.ScanRequest, count int) error {
-			if n == m.w.nodes[1] && count == 0 {
+		var there atomic.Int32 // streams of the first shard; others that n1 refuses may move to n2 as well
+		m.streams.onPage = func(_ *fakeNode, r *kvv1.ScanRequest, count int) error {
+			if r.GetSlots().GetFrom() == 0 && count == 0 {
 				there.Add(1)
 			}
 			return nil
