@@ -85,6 +85,23 @@ func TestErrorsSayWhereTheyAre(t *testing.T) {
 	}
 }
 
+func TestATransactionThatIsCutAnywhereIsNotClosed(t *testing.T) {
+	const whole = `{"if": [], "then": [{"op": "add", "key": "\u0061", "by": -1}, {"op": "get", "key": "b"}], "cross_slot": true}`
+	for end := range len(whole) {
+		if _, err := ParseTxn([]byte(whole[:end]), 10); err == nil || !strings.Contains(err.Error(), "is not closed") {
+			t.Errorf("%s: %v", whole[:end], err)
+		}
+	}
+}
+
+func TestNothingMayFollowATransaction(t *testing.T) {
+	for _, rest := range []string{",", " :", ", ", "]", "}", `"`, "{", "1"} {
+		if _, err := ParseTxn([]byte(`{"then": [{"op": "get", "key": "a"}]}`+rest), 10); err == nil {
+			t.Errorf("%q was accepted", rest)
+		}
+	}
+}
+
 func TestCountElements(t *testing.T) {
 	for text, want := range map[string]int{
 		`{"if": [{"key": "a", "absent": true}], "then": [{}, null, 1], "cross_slot": true}`: 4,

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"unicode/utf8"
@@ -11,10 +12,10 @@ import (
 
 // This file says where an error is. It parses the text again, so that valid input pays nothing for that.
 
-// locateSyntax adds the line and column to a syntax error. The offsets of a json.Decoder are unreliable
-// once it has returned tokens, so the position comes from json.Unmarshal.
+// locateSyntax adds the line and column to a syntax error. It takes the error of json.Unmarshal, whose
+// text has no offset or name of a Go package.
 func locateSyntax(text []byte, err error) error {
-	if _, is := errors.AsType[*json.SyntaxError](err); !is {
+	if _, is := errors.AsType[*jsontext.SyntacticError](err); !is {
 		return err
 	}
 	syntax, is := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(struct{})))

@@ -41,7 +41,7 @@ func (t *ttlJSON) UnmarshalJSON(text []byte) error {
 		*t = ttlJSON(text)
 		return nil
 	}
-	return json.Unmarshal(text, (*string)(t))
+	return wrongType(`"ttl"`, json.Unmarshal(text, (*string)(t))) // the decoder does not add the field's name
 }
 
 // ParseTxn parses a transaction. An array or object with more than maxLen elements causes

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -24,7 +25,8 @@ func decodeStrictly(text []byte, maxLen int, into *txnJSON) error {
 	if err := CheckText(text); err != nil {
 		return err
 	}
-	if err := checkStructure(json.NewDecoder(bytes.NewReader(text)), MaxDepth, maxLen); err != nil {
+	tokens := jsontext.NewDecoder(bytes.NewReader(text), jsontext.AllowDuplicateNames(true)) // checkStructure names them
+	if err := checkStructure(tokens, MaxDepth, maxLen); err != nil {
 		return locateSyntax(text, err)
 	}
 	decoder := strictDecoder(text)
@@ -81,12 +83,12 @@ func hasLoneSurrogate(text []byte) bool {
 // checkStructure reads one JSON value and bounds its depth and lengths before anything is allocated
 // for it. It also refuses names that are repeated or not in lower case, of which encoding/json would
 // silently take the last.
-func checkStructure(decoder *json.Decoder, depthLeft, maxLen int) error {
-	token, err := decoder.Token()
+func checkStructure(decoder *jsontext.Decoder, depthLeft, maxLen int) error {
+	token, err := decoder.ReadToken()
 	if err != nil {
 		return badJSON(err)
 	}
-	delim, _ := token.(json.Delim)
+	delim := token.Kind()
 	if delim != '{' && delim != '[' {
 		return nil
 	}
@@ -94,15 +96,15 @@ func checkStructure(decoder *json.Decoder, depthLeft, maxLen int) error {
 		return fmt.Errorf("the JSON is nested more than %d levels deep", MaxDepth)
 	}
 	seen := map[string]bool{}
-	for length := 0; decoder.More(); length++ {
+	for length := 0; hasElement(decoder); length++ {
 		if length == maxLen {
 			return fmt.Errorf("a JSON array or object has %w; the limit is %d", ErrTooLong, maxLen)
 		}
 		if delim == '{' {
-			if token, err = decoder.Token(); err != nil {
+			if token, err = decoder.ReadToken(); err != nil {
 				return badJSON(err)
 			}
-			name, _ := token.(string)
+			name := token.String()
 			switch {
 			case seen[name]:
 				return fmt.Errorf("duplicate field %q", name)
@@ -115,10 +117,16 @@ func checkStructure(decoder *json.Decoder, depthLeft, maxLen int) error {
 			return err
 		}
 	}
-	if _, err = decoder.Token(); err != nil {
+	if _, err = decoder.ReadToken(); err != nil {
 		return badJSON(err)
 	}
 	return nil
+}
+
+// hasElement reports whether an array or object goes on. After an error it does not, and ReadToken says why.
+func hasElement(decoder *jsontext.Decoder) bool {
+	next := decoder.PeekKind()
+	return next != jsontext.KindInvalid && next != ']' && next != '}'
 }
 
 func badJSON(err error) error {
@@ -152,12 +160,5 @@ func wrongType(subject string, err error) error {
 	if wrong.Field == "" {
 		return fmt.Errorf("%s is a JSON %s, but must be %s", subject, wrong.Value, want)
 	}
-	// Embedded structs are part of the path, with the names of their types.
-	var path []string
-	for part := range strings.SplitSeq(wrong.Field, ".") {
-		if part != "Key" && part != "Value" && part != "rangeJSON" {
-			path = append(path, part)
-		}
-	}
-	return fmt.Errorf("%q is a JSON %s, but must be %s", strings.Join(path, "."), wrong.Value, want)
+	return fmt.Errorf("%q is a JSON %s, but must be %s", wrong.Field, wrong.Value, want)
 }
