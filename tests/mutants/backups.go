@@ -176,7 +176,7 @@ var backups = []Mutant{
 		Edits: []Edit{{
 			File: "cluster/backup/restores/restore.go",
 			Old:  "v > r.limits[slot]",
-			New:  "v > p.limit(uint32(slot))",
+			New:  "v > p.Limit(uint32(slot))",
 		}},
 		Suite: []string{"restore-txns", "backup-model"},
 	},
