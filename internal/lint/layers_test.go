@@ -11,12 +11,13 @@ import (
 const (
 	architecturePage = "docs/internals/architecture.md"
 	clientPage       = "client/README.md"
+	clusterPage      = "cluster/README.md"
 	nodePage         = "node/README.md"
 	raftstorePage    = "raftstore/README.md"
 )
 
 // mapPages describe the tree. The first defines the layers, and the others list their packages.
-var mapPages = []string{architecturePage, nodePage, raftstorePage, clientPage}
+var mapPages = []string{architecturePage, nodePage, raftstorePage, clientPage, clusterPage}
 
 // layering is what mapPages say about the layers.
 type layering struct {
