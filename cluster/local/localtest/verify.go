@@ -50,6 +50,7 @@ func (n *node) VerifyReplica(r *adminv1.VerifyReplicaRequest, stream grpc.Server
 			return wire.StatusFromError(kverr.New(kverr.Deadline, "no entry came"))
 		}
 		answer.Stage, answer.Index, answer.Hash, answer.Keys, answer.Bytes = adminv1.VerifyStage_VERIFY_STAGE_HASHED, 12, 0xabc, 3, 2048
+		answer.NextSlot, answer.EndSlot = uint32(record.Arc.To), uint32(record.Arc.To)
 		return stream.Send(answer)
 	}
 	return wire.StatusFromError(kverr.New(kverr.Invalid, "no replica of shard %d here", r.GetShard()))
