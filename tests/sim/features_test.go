@@ -3,9 +3,11 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/ringfort/ringfort/tests/fault"
+	"github.com/ringfort/ringfort/tests/simkinds"
 	"github.com/ringfort/ringfort/tests/workload"
 	"github.com/ringfort/ringfort/tests/workload/groups"
 )
@@ -117,6 +119,25 @@ func TestEachDealHasEveryFeature(t *testing.T) {
 		}
 		if len(dealt) != len(features) {
 			t.Errorf("deal %d has only %v", deal, dealt)
+		}
+	}
+}
+
+// A new feature changes the deal. The kind then needs other cheap seeds.
+func TestTheGateIsDealtTheMainFeatures(t *testing.T) {
+	kind, err := simkinds.Named("random")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var dealt []string
+	for i := range uint64(kind.Gate) {
+		for _, f := range dealFeatures(kind.Cheap + i) {
+			dealt = append(dealt, f.name)
+		}
+	}
+	for _, name := range []string{"ports", "queues", "spread-gets"} {
+		if !slices.Contains(dealt, name) {
+			t.Errorf("the gate's seeds lack %s, and have %v", name, dealt)
 		}
 	}
 }

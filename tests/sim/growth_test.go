@@ -20,9 +20,16 @@ import (
 )
 
 // TestPM8_PM9_GrowthUnderFaults grows a cluster from three to eight or nine nodes and shrinks it again,
-// while nodes crash or are cut off in the middle of automatic splits, moves and merges.
+// while nodes crash or are cut off in the middle of automatic splits, moves and merges. Every tenth seed
+// adds only two nodes, which is cheap because it leaves nothing to merge.
 func TestPM8_PM9_GrowthUnderFaults(t *testing.T) {
-	eachSeed(t, func(t *testing.T, seed uint64) { newGrowth(t, seed, 3).run(8 + int(seed%2)) })
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		nodes := 8 + int(seed%2)
+		if seed%10 == 0 {
+			nodes = 5
+		}
+		newGrowth(t, seed, 3).run(nodes)
+	})
 }
 
 // strikesPerPhase is how many splits, moves, and later merges, a fault interrupts.
@@ -103,13 +110,14 @@ func (g *growth) run(nodes int) {
 		})
 		g.must(s.Stop())
 	}
-	g.await("four shards per node", func() bool { return g.shards() == 12 && g.leading() == 3 })
+	left := min(2*nodes, 12)
+	g.await("at most four shards per node", func() bool { return g.shards() == left && g.leading() == 3 })
 	stopWork()
 
 	if splits := g.events("split"); splits > grown {
 		g.t.Errorf("%d splits while the cluster shrank", splits-grown)
 	}
-	if g.strikes["split"] == 0 || g.strikes["merge"] == 0 {
+	if g.strikes["split"] == 0 || left < 2*nodes && g.strikes["merge"] == 0 {
 		g.t.Errorf("too few faults to prove anything: %v", g.strikes)
 	}
 	ops := g.work.history.Ops()

@@ -51,13 +51,13 @@ func eachSeed(t *testing.T, scenario func(t *testing.T, seed uint64)) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := seedCount(t, kind)
+	first, n := seedsOf(t, kind)
 	if n == 0 {
 		t.Skipf("a later tier runs this kind, and so does make sim KIND=%s", kind.Name)
 	}
 	failed := 0
 	for i := range uint64(n) {
-		seed := *firstSeed + i
+		seed := first + i
 		for range *repeat {
 			passed := t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 				id := scenarioID{kind: kind, name: t.Name() + " of kind " + kind.Name, repeat: repeatCommand(kind, seed)}
@@ -69,18 +69,19 @@ func eachSeed(t *testing.T, scenario func(t *testing.T, seed uint64)) int {
 			}
 		}
 	}
-	summarize(t, "%s: %d scenarios, seeds %d to %d, %d failed", kind.Name, n**repeat, *firstSeed, *firstSeed+uint64(n)-1, failed)
+	summarize(t, "%s: %d scenarios, seeds %d to %d, %d failed", kind.Name, n**repeat, first, first+uint64(n)-1, failed)
 	return n
 }
 
-func seedCount(t *testing.T, kind simkinds.Kind) int {
-	switch {
-	case *scenarios > 0:
-		return *scenarios
-	case raceDetector: // it makes a scenario about ten times slower
-		return 1
+func seedsOf(t *testing.T, kind simkinds.Kind) (first uint64, n int) {
+	if *scenarios > 0 {
+		return *firstSeed, *scenarios
 	}
-	return testtier.Pick(t, kind.Quick, kind.Gate, kind.Full)
+	cheap := max(kind.Cheap, *firstSeed)
+	if raceDetector { // it makes a scenario about ten times slower
+		return cheap, 1
+	}
+	return testtier.Pick(t, cheap, cheap, *firstSeed), testtier.Pick(t, kind.Quick, kind.Gate, kind.Full)
 }
 
 func repeatCommand(kind simkinds.Kind, seed uint64) string {

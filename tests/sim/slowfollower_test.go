@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/testing/hang"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 )
@@ -32,6 +33,7 @@ func eachSlowFollower(t *testing.T, scenario func(*slowFollower)) {
 // The other replicas keep their speed, and the follower stays away from a write stall. Once its disk
 // works again, it catches up from the log although the load continues.
 func TestFC3_ASlowFollowerIsExempt(t *testing.T) {
+	testtier.Require(t, testtier.Soak) // it keeps 6 GiB
 	eachSlowFollower(t, func(s *slowFollower) {
 		full := s.writesIn(3 * time.Second)
 		s.disks[s.slow].Begin()

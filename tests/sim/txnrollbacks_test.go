@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/workload"
@@ -22,6 +23,7 @@ func TestTransactionsDuringARollbackStaySerializable(t *testing.T) {
 // A rollback that loses writes may tear transactions. Shards then get steps of transactions that they
 // have forgotten, which must not stop a node, make running replicas differ or leave keys locked.
 func TestTransactionsDuringARollbackThatLosesWrites(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		r := newRollback(t, seed)
 		for _, srv := range r.cluster.Servers {

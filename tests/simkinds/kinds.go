@@ -13,6 +13,7 @@ type Kind struct {
 	Tests string // a regular expression for the whole names of its tests
 	Quick int    // seeds in make test
 	Gate  int    // seeds in the gate
+	Cheap uint64 // the first seed in make test and the gate, if seed 1 costs too much for them
 	Full  int    // fixed seeds in the soak
 	Round int    // seeds in one round of the soak
 	Share int    // its weight when the soak divides its time
@@ -22,7 +23,8 @@ type Kind struct {
 const defaultGiB = 4
 
 var kinds = []Kind{
-	{Name: "random", Tests: "TestRandomScenarios", Quick: 1, Gate: 6, Full: 54, Round: 18, Share: 24},
+	// The two cheap seeds have three nodes, and are dealt ports, queues and spread gets.
+	{Name: "random", Tests: "TestRandomScenarios", Quick: 1, Gate: 2, Cheap: 336, Full: 54, Round: 18, Share: 24},
 	{Name: "transactions", Tests: "TestTransactions", Gate: 1, Full: 5, Round: 5, Share: 6},
 	{Name: "liveness", Tests: "TestP11_Liveness", Gate: 2, Full: 12, Round: 12, Share: 6},
 
@@ -35,8 +37,8 @@ var kinds = []Kind{
 	{Name: "directories", Tests: "TestRG3_DirectoriesUnderFaults", Gate: 1, Full: 6, Round: 12, Share: 3},
 	{Name: "flushes", Tests: "TestFL1_FlushesUnderFaults", Gate: 1, Full: 10, Round: 20, Share: 1},
 	{Name: "freezes", Tests: "TestFreezes", Gate: 1, Full: 2, Round: 5, Share: 1},
-	{Name: "growth", Tests: "TestPM8_PM9_GrowthUnderFaults", Gate: 1, Full: 2, Round: 1, Share: 1},
-	{Name: "history", Tests: "TestHF2_ConsumersMissNothing", Gate: 1, Full: 6, Round: 10, Share: 2},
+	{Name: "growth", Tests: "TestPM8_PM9_GrowthUnderFaults", Gate: 1, Cheap: 10, Full: 2, Round: 1, Share: 1},
+	{Name: "history", Tests: "TestHF2_ConsumersMissNothing", Gate: 1, Cheap: 2, Full: 6, Round: 10, Share: 2},
 	{Name: "leases", Tests: "TestCacheLeases", Gate: 1, Full: 8, Round: 3, Share: 1},
 	{Name: "limits", Tests: "TestUL1_RefusalsAreTruthfulUnderFaults", Gate: 1, Full: 1, Round: 10, Share: 1},
 	{Name: "networks", Tests: "TestP11_PartialNetworkFaults", Gate: 1, Full: 6, Round: 6, Share: 2},
@@ -47,7 +49,7 @@ var kinds = []Kind{
 	{Name: "ranks", Tests: "TestCO7_RanksThroughAnUpgrade", Gate: 1, Full: 1, Round: 4, Share: 1},
 	{Name: "readers", Tests: "TestRG7_RG8_RG9_ReadersSeeOneStateThroughStalls", Gate: 1, Full: 6, Round: 6, Share: 2},
 	{Name: "read-through", Tests: "TestRT3_ReadThroughUnderFaults", Gate: 1, Full: 6, Round: 10, Share: 1},
-	{Name: "reshards", Tests: "TestPM11_ReshardsUnderFaults", Gate: 1, Full: 3, Round: 3, Share: 1},
+	{Name: "reshards", Tests: "TestPM11_ReshardsUnderFaults", Gate: 1, Cheap: 3, Full: 3, Round: 3, Share: 1},
 	{Name: "rollbacks", Tests: "TestDiskRollbacks", Gate: 1, Full: 25, Round: 10, Share: 1},
 	{Name: "skew", Tests: "TestClockSkew", Gate: 1, Full: 2, Round: 6, Share: 1},
 	{Name: "slow-followers", Tests: "TestFC.*", Gate: 1, Full: 2, Round: 1, Share: 1, GiB: 8},
