@@ -141,6 +141,9 @@ func TestBK12_ADamagedManifestBringsNoUserBack(t *testing.T) {
 
 func TestBK12_PruningAChangeOfUsersIsNoDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		// The cluster starts late in the day, because even an idle one costs CPU time.
+		midnight := time.Now().Truncate(24 * time.Hour).Add(24 * time.Hour)
+		time.Sleep(time.Until(midnight) - 5*time.Minute)
 		source, dir := newSite(t, 1), t.TempDir()
 		stop := source.follow(exit.OK, dir)
 		backUpLater := func() {
@@ -151,7 +154,7 @@ func TestBK12_PruningAChangeOfUsersIsNoDamage(t *testing.T) {
 		}
 		backUpLater()
 		stop()
-		time.Sleep(time.Until(time.Now().Truncate(24 * time.Hour).Add(24 * time.Hour)))
+		time.Sleep(time.Until(midnight))
 		stop = source.follow(exit.OK, dir)
 		backUpLater()
 		source.kvctl("user", "set", "added", "--roles", "")
