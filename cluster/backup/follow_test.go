@@ -249,7 +249,7 @@ func TestAnyTimeCanBeRestored(t *testing.T) {
 		l.must(l.follow(dir, recording.FollowOptions{})())
 		l.must(l.past(dir, backup.Keys{identity}, backup.Latest))
 		last := time.Now().Add(-backup.ClocksApart)
-		for range 1000 {
+		for range testtier.Pick(t, 0, 200, 1000) {
 			at := began.Add(time.Duration(l.rng.Int64N(int64(last.Sub(began))))).Truncate(time.Microsecond)
 			l.must(l.past(dir, backup.Keys{identity}, at))
 		}

@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"maps"
@@ -18,7 +19,7 @@ import (
 
 var (
 	modelSeed = flag.Uint64("model.seed", 0, "first seed of the backup model test")
-	modelRuns = flag.Uint64("model.runs", 1000, "number of sequences in the backup model test")
+	modelRuns = flag.Uint64("model.runs", 0, "number of sequences in the backup model test, if not that of the tier")
 )
 
 // Random sequences of operations and faults run against a location that lists in random order.
@@ -26,7 +27,8 @@ func TestWhateverIsListedAsRestorableRestores(t *testing.T) {
 	testtier.Require(t, testtier.Gate)
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is tiny, and every compressor allocates megabytes
 	tally := make(map[string]int)
-	for seed := *modelSeed; seed < *modelSeed+*modelRuns && !t.Failed(); seed++ {
+	runs := cmp.Or(*modelRuns, testtier.Pick[uint64](t, 0, 200, 1000))
+	for seed := *modelSeed; seed < *modelSeed+runs && !t.Failed(); seed++ {
 		inWorld(t, seed, func(w *world) {
 			defer func() {
 				if w.Failed() {

@@ -168,6 +168,7 @@ func (c *advised) wantRest(shards int, period time.Duration) {
 
 // The rate suffices for advice only if the transactions of all three ports count.
 func TestTransfersOfAllPortsBringAdvice(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	withAdvisedCluster(t, func(c *advised) {
 		c.call(4, 1000, 1, c.goTransfers())
 		c.call(4, 1000, 2, c.redisTransfers())

@@ -16,6 +16,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -145,14 +146,16 @@ func TestLH1_LH6_LeadersAndClientsLeaveANodeWithBadLinks(t *testing.T) {
 	for name, tc := range map[string]struct {
 		inbound, outbound impairment
 		finding, metric   string
+		tier              testtier.Tier
 	}{
 		"large packets do not arrive": {inbound: impairment{MTU: 4000}, finding: "large ones do not", metric: down},
-		"large packets do not leave":  {outbound: impairment{MTU: 4000}, finding: "large ones do not"},
+		"large packets do not leave":  {outbound: impairment{MTU: 4000}, finding: "large ones do not", tier: testtier.Soak},
 		"its port is blocked":         {inbound: impairment{PortBlocked: true}, finding: "n2 cannot connect to n1", metric: down},
-		"low bandwidth":               {outbound: impairment{BytesPerSecond: 20_000}, finding: "link_slow: the network from n1 to n2"},
+		"low bandwidth":               {outbound: impairment{BytesPerSecond: 20_000}, finding: "link_slow: the network from n1 to n2", tier: testtier.Soak},
 		"loss":                        {outbound: impairment{LossPercent: 20}, finding: "kept off n1 because its network", metric: slow},
 	} {
 		t.Run(name, func(t *testing.T) {
+			testtier.Require(t, tc.tier)
 			withNetwork(t, nodetest.Options{}, func(t *testing.T, n network) {
 				n.impair(tc.inbound, tc.outbound)
 				n.write(linkBound, 0, 1, 2)
