@@ -15,9 +15,10 @@ const (
 
 	// wholeLoss is the part of their rate that clients lose to a repair, on average.
 	wholeLoss = 0.2
-	// firstLoss is what they may lose beyond the baseline at the floor, so that a repair can leave it.
-	firstLoss = 0.03
-	// gain lets the pressure fall from 1 to 0 in about five seconds, and a repair to a fifth in one window.
+	// firstLoss is what they may lose beyond the baseline at the floor, so that a repair can leave it. The first
+	// baseline can lack the harm of the floor, which is about 0.05 for the disks of TestARepairYieldsToClients.
+	firstLoss = 0.07
+	// gain lets the pressure fall from 1 to 0 in about three seconds, and a repair to a fifth in one window.
 	gain = 0.6
 
 	// A few requests say little. A loss is therefore diluted with so many undisturbed requests per window, or
@@ -100,6 +101,9 @@ func (c *clients) endWindow(state slowdownState, length time.Duration, total Ser
 		expected := c.rate.median() * seconds
 		byRate := (expected - count) / (expected + slackRequests)
 		byLatency := (waited - count*c.latency.median()) / (waited + slackCaller*seconds)
+		if c.pressure == 1 { // requests that are missing even at the floor have gone elsewhere, as after an election
+			c.rate.add(count / seconds)
+		}
 		c.adjust(max(byRate, byLatency, -wholeLoss)) // one lucky window must not cause a leap
 	}
 }

@@ -138,3 +138,21 @@ func TestSN12_ARepairBeginsAtTheFloorOnABusyNode(t *testing.T) {
 		}
 	})
 }
+
+func TestClientsThatHaveLeftDoNotHoldARepairAtItsFloor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBudget(new(Activity), 2)
+		for range (3*period + 2*RepairWindow) / RepairWindow {
+			b.RepairPressure(false)
+			b.clients.Writes.Add(1000, time.Millisecond)
+			time.Sleep(RepairWindow)
+		}
+		for range 3 * time.Second / RepairWindow {
+			b.RepairPressure(false)
+			time.Sleep(RepairWindow)
+		}
+		if got := b.RepairPressure(false); got > 0.75 {
+			t.Errorf("the pressure is %.2f three seconds after the last request", got)
+		}
+	})
+}
