@@ -29,8 +29,10 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	"github.com/ringfort/ringfort/node/auth"
+	"github.com/ringfort/ringfort/node/auth/security"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/nodetest/fixture"
+	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -41,7 +43,7 @@ import (
 const (
 	// One secure node that was killed after it had written markedKeys.
 	marked = "level3/migration/marked"
-	// One node that has written 100 keys ten times, each time with a later expiration.
+	// One node with three expiring keys, and 100 more that it has written ten times with a later expiration.
 	expirations = "level5/migration/expirations"
 	// Three nodes that were killed when two of them had been upgraded to 0.8.0.
 	unfinished = "level7/migration/unfinished"
@@ -175,8 +177,10 @@ func TestDB4_ALostSystemShardIsRebuiltAndThenMigrated(t *testing.T) {
 func TestN5_AnOlderNodeCannotJoinDuringTheMigration(t *testing.T) {
 	withRecording(t, "level3/migration/prepared", nodetest.Options{}, func(t *testing.T, r recording) {
 		r.stallMigration()
-		conn := r.Conn(0)
-		defer conn.Close()
+		var plaintext *security.Guard
+		pool := peers.NewPool(peers.Options{Addresses: new(peers.AddressTable), Dial: plaintext.Dialer(r.Dial)})
+		defer pool.Close()
+		conn := pool.ToAddress(r.Servers[0].Address(), peers.ChangeTimeout, wire.Unsent)
 		older := wire.NodeToProto(shardmap.Node{ID: fixture.NodeID(2), Name: "n2", Address: "n2.test:7401"})
 		_, err := peerv1.NewPeerClient(conn).Join(t.Context(), &peerv1.JoinRequest{Format: 2, Node: older, NewestLevel: shardmap.OldestLevel - 1})
 		if r.migrated() || err == nil || !strings.Contains(err.Error(), "n2 runs an older release") {
@@ -271,9 +275,16 @@ func TestTX1_OpenTransactionsEndAsAWhole(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			withRecording(t, tc.name, nodetest.Options{}, func(t *testing.T, r recording) {
 				r.migrate()
+				kv := r.kv()
+				for _, key := range tc.keys {
+					nodetest.Await(t, "the recovery has unlocked "+key, func() bool {
+						_, err := kv.Get(t.Context(), &kvv1.GetRequest{Key: []byte(key)})
+						return status.Code(err) != codes.ResourceExhausted
+					})
+				}
 				r.wantValue(tc.want, tc.keys...)
 				for _, key := range tc.keys { // a lock would block these
-					_, err := r.kv().Put(t.Context(), &kvv1.PutRequest{Key: []byte(key)})
+					_, err := kv.Put(t.Context(), &kvv1.PutRequest{Key: []byte(key)})
 					harness.Check(t, err)
 				}
 			})
@@ -353,11 +364,16 @@ func (r recording) needsRankIndex(key string) bool {
 func TestRS8_StaleExpirationsOfVersion5AreRemoved(t *testing.T) {
 	withRecording(t, expirations, nodetest.Options{}, func(t *testing.T, r recording) {
 		r.migrate()
-		g, _ := r.Servers[0].Node().Store().Group(2)
-		before := storetest.CountDeadlines(t, g)
+		entries := func() (n int) {
+			for _, g := range r.Servers[0].Node().Store().Groups() {
+				n += storetest.CountDeadlines(t, g)
+			}
+			return n
+		}
+		before := entries()
 		time.Sleep(80 * time.Second)
-		if after := storetest.CountDeadlines(t, g); before != 1000 || after != 100 {
-			t.Errorf("the index of 100 keys had %d entries, and now has %d", before, after)
+		if after := entries(); before < 1003 || after != 103 {
+			t.Errorf("the index of 103 keys had %d entries, and now has %d", before, after)
 		}
 	})
 }

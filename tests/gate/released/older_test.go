@@ -35,7 +35,7 @@ type olderCluster struct {
 func startTooOld(t *testing.T, flags ...string) olderCluster {
 	testtier.Require(t, testtier.Soak) // the gate builds only the last release
 	c := olderCluster{harness.At(t, t.TempDir()), harness.Releases[len(harness.Releases)-2].Build(t, "./cmd/kvctl")}
-	c.mustRelease(slices.Concat([]string{"local", "up", "--dir", c.Dir(), "--shards", "4", "--"}, flags)...)
+	c.mustRelease(slices.Concat([]string{"local", "up", "--dir", c.Dir(), "--first-port", "22501", "--shards", "4", "--"}, flags)...)
 	c.mustRelease("put", "{a}", "before")
 	return c
 }

@@ -26,25 +26,25 @@ import (
 )
 
 var recordings = map[string]struct {
-	level  int
-	record func(*cluster)
+	level, release int // the cluster version, and the minor version of the programs
+	record         func(*cluster)
 }{
-	"marked":      {3, marked},
-	"retries":     {3, retries},
-	"prepared":    {3, func(c *cluster) { crash(c, "txn/prepared", "4") }},
-	"committed":   {3, func(c *cluster) { crash(c, "txn/committed", "4") }},
-	"delegated":   {4, func(c *cluster) { crash(c, "txn/delegated", "2") }},
-	"decided":     {4, func(c *cluster) { crash(c, "txn/decided", "2") }},
-	"ranks":       {4, ranks},
-	"expirations": {5, expirations},
-	"unfinished":  {7, unfinished},
+	"marked":      {3, 3, marked},
+	"retries":     {3, 3, retries},
+	"prepared":    {3, 3, func(c *cluster) { crash(c, "txn/prepared", "4") }},
+	"committed":   {3, 3, func(c *cluster) { crash(c, "txn/committed", "4") }},
+	"delegated":   {4, 4, func(c *cluster) { crash(c, "txn/delegated", "2") }},
+	"decided":     {4, 4, func(c *cluster) { crash(c, "txn/decided", "2") }},
+	"ranks":       {4, 4, ranks},
+	"expirations": {5, 7, expirations},
+	"unfinished":  {7, 7, unfinished},
 }
 
 func main() {
 	for _, name := range os.Args[1:] {
 		r := recordings[name]
 		home := must(os.MkdirTemp("", "record"))
-		c := &cluster{programs: must(harness.Releases[r.level-1].Programs()), home: home, dir: filepath.Join(home, "cluster")}
+		c := &cluster{programs: must(harness.Releases[r.release-1].Programs()), home: home, dir: filepath.Join(home, "cluster")}
 		func() {
 			defer c.try("", "local", "kill", "--dir", c.dir, "--all")
 			r.record(c)
@@ -126,8 +126,11 @@ func ranks(c *cluster) {
 	c.kvctl("local", "down", "--dir", c.dir)
 }
 
+// expirations continues a cluster of 0.5.0. Its upgrade stays unfinished, so the node writes as that release did.
 func expirations(c *cluster) {
-	c.up("--nodes", "1", "--shards", "1")
+	const unpack = `mkdir "$0" && tar -xzf testdata/level5/one.tar.gz -C "$0" && sed -i 's/127.0.0.1:7/127.0.0.1:22/' "$0/cluster.json"`
+	check(exec.Command("sh", "-c", unpack, c.dir).Run())
+	c.up()
 	for round := range 10 {
 		var commands [][]string
 		for i := range 100 {
@@ -166,7 +169,7 @@ func (c *cluster) kvctl(args ...string) string {
 }
 
 func (c *cluster) up(args ...string) {
-	c.kvctl(append([]string{"local", "up", "--dir", c.dir}, args...)...)
+	c.kvctl(append([]string{"local", "up", "--dir", c.dir, "--first-port", "22401"}, args...)...)
 }
 
 func (c *cluster) address(field string) string {
