@@ -3,6 +3,7 @@ package released
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -47,16 +48,17 @@ func startUnfinished(t *testing.T) olderCluster {
 	return c
 }
 
-// release runs the kvctl of the release, which finds the nodes as a user's would.
-func (c olderCluster) release(input string, args ...string) harness.Result {
-	cmd := exec.CommandContext(c.T.Context(), filepath.Join(filepath.Dir(c.kvnode), "kvctl"), args...)
-	cmd.Stdin = strings.NewReader(input)
-	return harness.Start(cmd, []string{"HOME=" + filepath.Dir(c.kvnode)}).Wait()
+// releaseCommand prepares a run of the release's kvctl, which finds the nodes as a user's would.
+func (c olderCluster) releaseCommand(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, filepath.Join(filepath.Dir(c.kvnode), "kvctl"), args...)
+	cmd.Env = []string{"HOME=" + filepath.Dir(c.kvnode)}
+	return cmd
 }
 
 func (c olderCluster) mustRelease(args ...string) harness.Result {
 	c.T.Helper()
-	r := c.release("", args...)
+	cmd := c.releaseCommand(c.T.Context(), args...)
+	r := harness.Start(cmd, cmd.Env).Wait()
 	if r.Code != 0 {
 		c.T.Fatal(r)
 	}
@@ -77,7 +79,7 @@ func (c olderCluster) restart(kvnode string, names ...string) {
 func (c olderCluster) wantMigrated() {
 	c.T.Helper()
 	c.Must(0, "get", "{a}", "--timeout", stepTimeout.String())
-	c.Must(0, "cluster", "upgrade").Wants(c.T, fmt.Sprintf(`has \D+ %d\b`, shardmap.OldestLevel))
+	c.Must(0, "cluster", "upgrade").Wants(c.T, fmt.Sprintf(`The cluster version is %d\.`, shardmap.OldestLevel))
 }
 
 // runNode runs a node that is expected to exit by itself.
@@ -131,6 +133,7 @@ func TestANodeChangesNothingBesideOlderNodes(t *testing.T) {
 }
 
 func TestTheLastReleaseReturnsAfterTheMigration(t *testing.T) {
+	testtier.Require(t, testtier.Soak) // package upgrade has a rollback in the gate
 	c := startUnfinished(t)
 	c.stop()
 	c.Apply(local.Config{})
@@ -164,16 +167,21 @@ func TestTwoNodesCompleteTheTransactionOfAnOlderRelease(t *testing.T) {
 		harness.Check(t, err)
 		harness.Check(t, response.Body.Close())
 	}
-	// The timeout ends the command before another node can have recovered the transaction.
-	if r := c.release("then:\n put {a} new\n put {b} new\n put {c} new\n put {d} new\n", "txn", "--cross-slot", "--timeout", "1s"); r.Code == 0 {
-		t.Fatalf("no node has crashed: %v", r)
-	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	cmd := c.releaseCommand(ctx, "txn", "--cross-slot", "--timeout", stepTimeout.String())
+	cmd.Stdin = strings.NewReader("then:\n put {a} new\n put {b} new\n put {c} new\n put {d} new\n")
+	txn := harness.Start(cmd, cmd.Env)
 	harness.Eventually(t, "a node has crashed after the commit point", stepTimeout, func() bool {
 		nodes, err := c.Processes()
 		harness.Check(t, err)
 		return slices.ContainsFunc(nodes, func(n local.NodeStatus) bool { return n.PID == 0 })
 	})
-	harness.Check(t, c.Kill(t.Context()))
+	if err := c.Kill(t.Context()); !errors.Is(err, local.ErrNotRunning) {
+		t.Fatalf("killing the other nodes returns %v", err)
+	}
+	cancel() // a retry must not do the work of the recovery
+	t.Log(txn.Wait())
 	c.restart(harness.Program(t, "kvnode"), "n1", "n2")
 	c.wantMigrated()
 	for _, key := range []string{"{a}", "{b}", "{c}", "{d}"} {
