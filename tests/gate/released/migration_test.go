@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -32,7 +33,6 @@ import (
 	"github.com/ringfort/ringfort/node/auth/security"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/nodetest/fixture"
-	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -178,11 +178,12 @@ func TestN5_AnOlderNodeCannotJoinDuringTheMigration(t *testing.T) {
 	withRecording(t, "level3/migration/prepared", nodetest.Options{}, func(t *testing.T, r recording) {
 		r.stallMigration()
 		var plaintext *security.Guard
-		pool := peers.NewPool(peers.Options{Addresses: new(peers.AddressTable), Dial: plaintext.Dialer(r.Dial)})
-		defer pool.Close()
-		conn := pool.ToAddress(r.Servers[0].Address(), peers.ChangeTimeout, wire.Unsent)
+		conn, err := grpc.NewClient("passthrough:///"+r.Servers[0].Address(),
+			grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(plaintext.Dialer(r.Dial)))
+		harness.Check(t, err)
+		defer conn.Close()
 		older := wire.NodeToProto(shardmap.Node{ID: fixture.NodeID(2), Name: "n2", Address: "n2.test:7401"})
-		_, err := peerv1.NewPeerClient(conn).Join(t.Context(), &peerv1.JoinRequest{Format: 2, Node: older, NewestLevel: shardmap.OldestLevel - 1})
+		_, err = peerv1.NewPeerClient(conn).Join(t.Context(), &peerv1.JoinRequest{Format: 2, Node: older, NewestLevel: shardmap.OldestLevel - 1})
 		if r.migrated() || err == nil || !strings.Contains(err.Error(), "n2 runs an older release") {
 			t.Errorf("the join returns %v; migrated: %t", err, r.migrated())
 		}
@@ -248,6 +249,23 @@ func TestDB4_MarkedKeysAreMovedOnALowDisk(t *testing.T) {
 		r.migrate()
 		r.wantSpace(diskspace.Low)
 		r.wantMarkedKeys()
+	})
+}
+
+// The value is larger than what a low disk lets any move add.
+func TestDB4_ALargeMarkedValueIsMovedOnALowDisk(t *testing.T) {
+	key, value := database.Marker+"{a}", strings.Repeat("v", 64<<10)
+	withRecording(t, marked, onFullDisk(t, secure(t), 50<<20), func(t *testing.T, r recording) {
+		r.stallMigration()
+		g, _ := r.Servers[0].Node().Store().Group(3)
+		put := storetest.PutOp(key, value)
+		put.Prepaid = true // as if it had come before the disk ran low
+		_, err := storetest.Do(g, put)
+		harness.Check(t, err)
+		r.Network.Heal(0, 0)
+		r.awaitMigration()
+		r.wantSpace(diskspace.Low)
+		r.wantValue(value, key)
 	})
 }
 
