@@ -116,7 +116,7 @@ func TestF1NobodyStartsBeforeAllAccepted(t *testing.T) {
 	for missing := range 3 {
 		w := newWorld(t, 3)
 		c := &coordinator{w: w, calls: -1}
-		plan := newPlan("a", rf3, c.Live(), 1)
+		plan := newPlan("a", rf3, c.Live(), shardmap.OldestLevel)
 		w.nodes[missing].down = true
 		_, err := finish(t.Context(), c, plan, nil)
 		if kverr.KindOf(err) != kverr.Unavailable || !strings.Contains(err.Error(), label(w.nodes[missing].node)) {
@@ -174,8 +174,8 @@ func TestF1TwoCoordinatorsAtOnce(t *testing.T) {
 func TestF1DifferentPlansAreNamed(t *testing.T) {
 	w := newWorld(t, 4)
 	all := (&coordinator{w: w, calls: -1}).Live()
-	w.nodes[0].plan = newPlan("a", rf3, all[:3], 1)
-	w.nodes[3].plan = newPlan("b", rf3, all[1:], 1)
+	w.nodes[0].plan = newPlan("a", rf3, all[:3], shardmap.OldestLevel)
+	w.nodes[3].plan = newPlan("b", rf3, all[1:], shardmap.OldestLevel)
 	_, err := Form(t.Context(), rf3, &coordinator{w: w, calls: -1}, draw("c"))
 	if kverr.KindOf(err) != kverr.Conflict {
 		t.Fatalf("got %v", err)
@@ -190,7 +190,7 @@ func TestF1DifferentPlansAreNamed(t *testing.T) {
 func TestF1MemberKeepsItsFirstPlan(t *testing.T) {
 	w := newWorld(t, 3)
 	all := (&coordinator{w: w, calls: -1}).Live()
-	first, second := newPlan("a", rf3, all, 1), newPlan("b", rf3, all, 1)
+	first, second := newPlan("a", rf3, all, shardmap.OldestLevel), newPlan("b", rf3, all, shardmap.OldestLevel)
 	m := w.nodes[0].member
 	for range 2 {
 		if held, err := m.Accept(t.Context(), first); held != nil || err != nil {
@@ -345,5 +345,17 @@ func TestNoClusterIsFormedWithANodeThatIsTooOld(t *testing.T) {
 		if _, err := formWithOneNodeAt(t, level); !errors.Is(err, kverr.Format) {
 			t.Errorf("with a node at version %d: got %v", level, err)
 		}
+	}
+}
+
+func TestAMemberRefusesThePlanOfAnOlderCoordinator(t *testing.T) {
+	w := newWorld(t, 3)
+	plan := newPlan("a", rf3, (&coordinator{w: w, calls: -1}).Live(), shardmap.OldestLevel-1)
+	member := w.nodes[0].member
+	if _, err := member.Accept(t.Context(), plan); !errors.Is(err, kverr.Format) {
+		t.Errorf("Accept returns %v", err)
+	}
+	if member.Held().Plan != nil {
+		t.Error("the member has stored the plan")
 	}
 }

@@ -106,6 +106,10 @@ func (m *Member) Accept(ctx context.Context, plan *peerv1.Plan) (held *peerv1.Pl
 		if cluster := m.hooks.Cluster(); cluster != "" {
 			return kverr.New(kverr.WrongCluster, "node %s belongs to cluster %s", m.self.Short(), cluster)
 		}
+		if level := plan.GetFormat(); level < shardmap.OldestLevel { // the coordinator is of an older release
+			return kverr.New(kverr.Format, "the new cluster would have cluster version %d, but node %s needs at least %d: "+
+				"start all nodes with this release and with empty data directories", level, m.self.Short(), shardmap.OldestLevel)
+		}
 		if err := m.disk.SavePlan(plan); err != nil {
 			return err
 		}
