@@ -7,12 +7,12 @@
 //  1. [CheckMembers] refuses the start while another member runs below OldestLevel.
 //  2. The store stamps its log database with OldestLevel before any replica starts. From then on, older
 //     releases refuse the data directory, and this node refuses their streams and joins.
-//  3. Below cluster version 4, the leader of the system shard escapes the keys that begin with
-//     database.Marker.
-//  4. That leader writes OldestLevel into the system shard. Until a node's map has it, the node refuses
+//  3. The leader of the system shard waits until the nodes that have not done so have no quorum of any shard.
+//  4. Below cluster version 4, it escapes the keys that begin with database.Marker.
+//  5. That leader writes OldestLevel into the system shard. Until a node's map has it, the node refuses
 //     operations on keys (package auth). Administrative calls stay open, because a repair may have to
 //     come first.
 //
-// A [Migrator] performs the last two steps. It stores no progress, so after a crash the next leader
+// A [Migrator] performs the last three steps. It stores no progress, so after a crash the next leader
 // simply repeats them.
 package migrate

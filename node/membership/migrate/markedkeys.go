@@ -32,8 +32,7 @@ var anySize = grpc.MaxCallRecvMsgSize(math.MaxInt32)
 
 // escapeMarkedKeys gives each key with the marker its stored form in database 0. It fails while a shard
 // has no leader, because a replica that has just started may not have applied its last writes.
-func (m *Migrator) escapeMarkedKeys(ctx context.Context, system catalog.Catalog, current *shardmap.Map) error {
-	statuses := m.Poll(ctx, current.Nodes())
+func (m *Migrator) escapeMarkedKeys(ctx context.Context, system catalog.Catalog, current *shardmap.Map, statuses []peers.Status) error {
 	calls := metadata.AppendToOutgoingContext(auth.AsMigration(ctx), database.Header, database.All.String())
 	for _, record := range current.Records() {
 		if record.Shard == shardmap.SystemShard {

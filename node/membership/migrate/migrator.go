@@ -69,8 +69,12 @@ func (m *Migrator) migrate(ctx context.Context, system catalog.Catalog) error {
 	if err != nil {
 		return err
 	}
+	statuses := m.Poll(ctx, current.Nodes())
+	if err := checkQuorums(current, statuses); err != nil {
+		return err
+	}
 	if current.Level() < firstWithDatabases {
-		if err := m.escapeMarkedKeys(ctx, system, current); err != nil {
+		if err := m.escapeMarkedKeys(ctx, system, current, statuses); err != nil {
 			return err
 		}
 	}
