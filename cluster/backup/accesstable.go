@@ -49,7 +49,7 @@ func (m *Manifest) ReadAccess(keys Keys) (*adminv1.AccessTable, error) {
 	}
 	table := &adminv1.AccessTable{}
 	if err := proto.Unmarshal(data, table); err != nil {
-		return nil, &locations.DamagedError{locations.ManifestPrefix + m.ID + ManifestSuffix, "has an invalid access table: " + err.Error()}
+		return nil, &locations.DamagedError{Object: locations.ManifestPrefix + m.ID + ManifestSuffix, What: "has an invalid access table: " + err.Error()}
 	}
 	return table, nil
 }

@@ -106,7 +106,7 @@ func (a *Arbiter) Load(ctx context.Context, epoch uint64) (Decision, error) {
 	}
 	d := Decision{Epoch: epoch}
 	if json.Unmarshal(data, &d) != nil || !isClusterID(d.Primary) {
-		return Decision{}, &locations.DamagedError{a.nameOf(epoch), "does not name a cluster"}
+		return Decision{}, &locations.DamagedError{Object: a.nameOf(epoch), What: "does not name a cluster"}
 	}
 	a.last = d
 	return d, nil

@@ -56,7 +56,7 @@ func followThrough(t *testing.T, ends ...error) string {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- recording.FollowFeed(ctx, l, &outages{recording.WatchFeed{l}, ends}, dir, o) }()
+	go func() { done <- recording.FollowFeed(ctx, l, &outages{recording.WatchFeed{Watcher: l}, ends}, dir, o) }()
 	l.write(20)
 	time.Sleep(time.Duration(len(ends)) * (time.Minute + 2*recording.TryAgain))
 	l.write(20)

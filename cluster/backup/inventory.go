@@ -78,11 +78,11 @@ func (v *inventory) Check(packs ...Pack) error {
 	for _, p := range packs {
 		switch o, found := v.listed[p.Name()]; {
 		case !found:
-			damaged = append(damaged, &locations.DamagedError{p.Name(), "is missing"})
+			damaged = append(damaged, &locations.DamagedError{Object: p.Name(), What: "is missing"})
 		case o.Archived:
-			damaged = append(damaged, &locations.DamagedError{p.Name(), "is archived and must be retrieved from cold storage first"})
+			damaged = append(damaged, &locations.DamagedError{Object: p.Name(), What: "is archived and must be retrieved from cold storage first"})
 		case o.Bytes != p.Bytes:
-			damaged = append(damaged, &locations.DamagedError{p.Name(), fmt.Sprintf("has %d bytes instead of %d", o.Bytes, p.Bytes)})
+			damaged = append(damaged, &locations.DamagedError{Object: p.Name(), What: fmt.Sprintf("has %d bytes instead of %d", o.Bytes, p.Bytes)})
 		case v.read[o.Name] != nil:
 			damaged = append(damaged, v.read[o.Name])
 		}

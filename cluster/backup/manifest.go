@@ -172,17 +172,17 @@ func Load(ctx context.Context, from locations.Storage, id string) (*Manifest, er
 		return nil, err
 	}
 	if !strings.HasSuffix(id, "-"+Checksum(data)[:SumInName]) {
-		return nil, &locations.DamagedError{name, "is damaged: its contents do not match the checksum in its name"}
+		return nil, &locations.DamagedError{Object: name, What: "is damaged: its contents do not match the checksum in its name"}
 	}
 	m := &Manifest{}
 	if err := json.Unmarshal(data, m); err != nil {
-		return nil, &locations.DamagedError{name, "is not a valid manifest: " + err.Error()}
+		return nil, &locations.DamagedError{Object: name, What: "is not a valid manifest: " + err.Error()}
 	}
 	if m.Format < FlatFormat || m.Format > IndexedFormat+Extension5 {
 		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, m.Format, IndexedFormat+Extension5)
 	}
 	if err := m.Covers(); err != nil {
-		return nil, &locations.DamagedError{name, err.Error()}
+		return nil, &locations.DamagedError{Object: name, What: err.Error()}
 	}
 	m.ID = id
 	return m, nil
@@ -284,11 +284,11 @@ func (p *Pack) Load(ctx context.Context, from locations.Storage) ([]byte, error)
 	data, err := from.Get(ctx, p.Name())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, &locations.DamagedError{p.Name(), "is missing"}
+		return nil, &locations.DamagedError{Object: p.Name(), What: "is missing"}
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", p.Name(), err)
 	case Checksum(data) != p.SHA256:
-		return nil, &locations.DamagedError{p.Name(), "is damaged: its contents do not match the checksum in its name"}
+		return nil, &locations.DamagedError{Object: p.Name(), What: "is damaged: its contents do not match the checksum in its name"}
 	}
 	return data, nil
 }

@@ -100,7 +100,7 @@ func (a *accessSearch) endsAt(s *Segment) bool {
 	// A hole that ends before the backup, as pruning leaves, has no change that the backup lacks.
 	if a.passed != nil && s.KnownAccessVersion() != 0 && s.KnownAccessVersion() != a.passed.KnownAccessVersion() &&
 		(a.passed.Previous == "" || !WrittenAt(a.passed.Previous).Before(a.base.Time)) {
-		a.Lost = &locations.DamagedError{locations.SegmentPrefix + a.passed.ID + ManifestSuffix, "follows a change of the users and roles whose segment is missing or damaged"}
+		a.Lost = &locations.DamagedError{Object: locations.SegmentPrefix + a.passed.ID + ManifestSuffix, What: "follows a change of the users and roles whose segment is missing or damaged"}
 	}
 	switch {
 	case beforeBase:

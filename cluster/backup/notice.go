@@ -36,7 +36,7 @@ func Announce(ctx context.Context, location locations.Storage, cluster, successo
 func readNotice(ctx context.Context, location locations.Storage, cluster string) (n notice, _ error) {
 	data, err := location.Get(ctx, NoticeName(cluster))
 	if err == nil && (json.Unmarshal(data, &n) != nil || !isClusterID(n.Successor)) {
-		return notice{}, &locations.DamagedError{NoticeName(cluster), "does not name a cluster"}
+		return notice{}, &locations.DamagedError{Object: NoticeName(cluster), What: "does not name a cluster"}
 	}
 	return n, err
 }

@@ -156,16 +156,16 @@ func DecodePack[T any, M interface {
 		message := M(new(T))
 		err := protodelim.UnmarshalOptions{MaxSize: mostRecord}.UnmarshalFrom(in, message)
 		if raw.N == 0 {
-			return &locations.DamagedError{p.Name(), fmt.Sprintf("decompresses to more than the limit of %d MiB", locations.MaxPackBytes>>20)}
+			return &locations.DamagedError{Object: p.Name(), What: fmt.Sprintf("decompresses to more than the limit of %d MiB", locations.MaxPackBytes>>20)}
 		}
 		if err == nil && records >= p.Records {
-			return &locations.DamagedError{p.Name(), fmt.Sprintf("has more than the expected %d records", p.Records)}
+			return &locations.DamagedError{Object: p.Name(), What: fmt.Sprintf("has more than the expected %d records", p.Records)}
 		}
 		if errors.Is(err, io.EOF) && records == p.Records {
 			return nil
 		}
 		if err != nil {
-			return &locations.DamagedError{p.Name(), fmt.Sprintf("cannot be read after %d of %d records: %v", records, p.Records, err)}
+			return &locations.DamagedError{Object: p.Name(), What: fmt.Sprintf("cannot be read after %d of %d records: %v", records, p.Records, err)}
 		}
 		if err := fn(message); err != nil {
 			return err

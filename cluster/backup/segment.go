@@ -103,11 +103,11 @@ func LoadSegment(ctx context.Context, from locations.Storage, id string) (*Segme
 		return nil, err
 	}
 	if !strings.HasSuffix(id, "-"+Checksum(data)[:SumInName]) {
-		return nil, &locations.DamagedError{name, "is damaged: its contents do not match the checksum in its name"}
+		return nil, &locations.DamagedError{Object: name, What: "is damaged: its contents do not match the checksum in its name"}
 	}
 	s := &Segment{}
 	if err := json.Unmarshal(data, s); err != nil {
-		return nil, &locations.DamagedError{name, "is not a valid change segment: " + err.Error()}
+		return nil, &locations.DamagedError{Object: name, What: "is not a valid change segment: " + err.Error()}
 	}
 	if s.Format < SegmentFormat || s.Format > TxnFormat+FlushExtension {
 		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, s.Format, TxnFormat+FlushExtension)

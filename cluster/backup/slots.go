@@ -63,7 +63,7 @@ func (d SlotDir) List(ctx context.Context, prefix string) ([]locations.Object, e
 // Locate makes an error about a pack of the directory name the whole path.
 func (d SlotDir) Locate(err error) error {
 	if bad, is := errors.AsType[*locations.DamagedError](err); is && strings.HasPrefix(bad.Object, locations.PackPrefix) {
-		return &locations.DamagedError{d.prefix + bad.Object, bad.What}
+		return &locations.DamagedError{Object: d.prefix + bad.Object, What: bad.What}
 	}
 	return err
 }
@@ -100,7 +100,7 @@ func (p *Pack) ListedPacks(ctx context.Context, from locations.Storage) ([]Pack,
 	}
 	var x SlotIndex
 	if json.Unmarshal(data, &x) != nil || x.Slot != p.Slot || len(x.Packs) == 0 {
-		return nil, &locations.DamagedError{p.Name(), fmt.Sprintf("is not an index of slot %d", p.Slot)}
+		return nil, &locations.DamagedError{Object: p.Name(), What: fmt.Sprintf("is not an index of slot %d", p.Slot)}
 	}
 	return x.Packs, nil
 }

@@ -61,7 +61,7 @@ func (v *survey) missingBefore(gap *Segment) error {
 	if _, found := v.h.find(gap.Previous); found || v.prunedUpTo(gap) {
 		return nil
 	}
-	return &locations.DamagedError{locations.SegmentPrefix + gap.Previous + ManifestSuffix, "is missing or damaged"}
+	return &locations.DamagedError{Object: locations.SegmentPrefix + gap.Previous + ManifestSuffix, What: "is missing or damaged"}
 }
 
 // prunedUpTo reports whether Prune may have removed the predecessor of a segment. That is so if it

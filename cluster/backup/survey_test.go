@@ -63,7 +63,7 @@ func (p plain) entry(m *backup.Manifest) backup.Entry {
 	q := p.recorded(m)
 	damage := []error{p.Packs.Check(backup.PacksOf(q.Steps)...)}
 	if s := q.Gap; s != nil && s.Previous != "" && !p.prunedUpTo(s) && !slices.ContainsFunc(p.Segments, func(o *backup.Segment) bool { return o.ID == s.Previous }) {
-		damage = append(damage, &locations.DamagedError{locations.SegmentPrefix + s.Previous + backup.ManifestSuffix, "is missing or damaged"})
+		damage = append(damage, &locations.DamagedError{Object: locations.SegmentPrefix + s.Previous + backup.ManifestSuffix, What: "is missing or damaged"})
 	}
 	for _, s := range p.catalog.Segments {
 		if !backup.WrittenAt(backup.IDOf(s.Name)).Before(m.Time) {

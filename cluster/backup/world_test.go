@@ -144,7 +144,7 @@ func (s *shuffled) Get(_ context.Context, name string) ([]byte, error) {
 	case o == nil:
 		return nil, fs.ErrNotExist
 	case o.Archived:
-		return nil, &locations.DamagedError{name, "is archived"}
+		return nil, &locations.DamagedError{Object: name, What: "is archived"}
 	default:
 		return o.data, nil
 	}

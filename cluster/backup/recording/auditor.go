@@ -127,7 +127,7 @@ func (a *auditor) checkKey(ctx context.Context) error {
 		}
 	}
 	if h.Retired(key) {
-		return &writing.KeyConflictError{h.Backups[0]}
+		return &writing.KeyConflictError{Backup: h.Backups[0]}
 	}
 	return nil
 }

@@ -44,5 +44,5 @@ func (m *mark) momentIn(p backup.Position) backup.Position {
 	case m.ahead:
 		return nil
 	}
-	return m.at.UpTo(p).UpTo(backup.Position{{0, shardmap.Slots, uint64(m.coveredBy(p).Add(backup.ClocksApart).UnixMicro())}})
+	return m.at.UpTo(p).UpTo(backup.Position{{From: 0, To: shardmap.Slots, Version: uint64(m.coveredBy(p).Add(backup.ClocksApart).UnixMicro())}})
 }

@@ -31,7 +31,7 @@ type lastChanges struct {
 
 // add notes a change set.
 func (l *lastChanges) add(ch *client.Changes) {
-	id := backup.ChangeID{shardmap.SlotOf([]byte(ch.Events[0].Key)), ch.Version}
+	id := backup.ChangeID{Slot: shardmap.SlotOf([]byte(ch.Events[0].Key)), Version: ch.Version}
 	l.all = append(slices.DeleteFunc(l.all, inSlots(ch.Slots())), id)
 }
 

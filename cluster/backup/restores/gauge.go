@@ -14,7 +14,7 @@ import (
 // RequiredLimits returns the limits of a target, raised as far as Restore needs. It reads the packs
 // unless the manifest and the segments show that the limits suffice.
 func RequiredLimits(ctx context.Context, p *backup.Past, from locations.Storage, keys backup.Keys, only Selection, limits backup.Sizes, rules collection.Rules, progress func(int)) (backup.Sizes, error) {
-	if knownToFit(p, backup.Sizes{limits.Key - only.growth(), limits.Value}) {
+	if knownToFit(p, backup.Sizes{Key: limits.Key - only.growth(), Value: limits.Value}) {
 		return limits, nil
 	}
 	g := &gauge{rules: rules, largest: limits}
@@ -49,7 +49,7 @@ type gauge struct {
 func (g *gauge) measure(key string, valueBytes int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.largest.Raise(backup.Sizes{len(database.Key(backup.StoredKey(key))), valueBytes})
+	g.largest.Raise(backup.Sizes{Key: len(database.Key(backup.StoredKey(key))), Value: valueBytes})
 }
 
 func (g *gauge) Put(_ context.Context, key string, value []byte, _ time.Duration) error {

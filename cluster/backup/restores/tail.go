@@ -332,7 +332,7 @@ func (t *Tail) keepTxnsWhole(ctx context.Context, from, to *Cursor, steps []*bac
 	}
 	applied := make(backup.Position, shardmap.Slots)
 	for slot := range uint32(shardmap.Slots) {
-		applied[slot] = backup.Span{slot, slot + 1, limits[slot]}
+		applied[slot] = backup.Span{From: slot, To: slot + 1, Version: limits[slot]}
 		if limits[slot] < past.Ceiling.At(slot) {
 			to.Until = backup.MinTime(to.Until, backup.VersionTime(limits[slot]).Add(-to.Lead-backup.ClocksApart))
 		}
@@ -413,7 +413,7 @@ func (c *Cursor) NewerBackup(ctx context.Context, from locations.Storage) (strin
 // Fate returns that of the cursor's cluster.
 func (c *Cursor) Fate() backup.Fate {
 	if c.Final() {
-		return c.Site.Fate(backup.Interval{backup.Latest, backup.Latest})
+		return c.Site.Fate(backup.Interval{From: backup.Latest, To: backup.Latest})
 	}
-	return c.Site.Fate(backup.Interval{c.Until, c.Until.Add(2 * backup.ClocksApart)})
+	return c.Site.Fate(backup.Interval{From: c.Until, To: c.Until.Add(2 * backup.ClocksApart)})
 }

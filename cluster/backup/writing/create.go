@@ -229,7 +229,7 @@ func (c *creation) run(ctx context.Context) (*Created, error) {
 func (c *creation) chooseTimeline(ctx context.Context, m *backup.Manifest, segments []locations.Object) {
 	var at backup.Position
 	for _, s := range c.cut.GetShards() {
-		at = append(at, backup.Span{s.GetFrom(), s.GetTo(), s.GetVersion()})
+		at = append(at, backup.Span{From: s.GetFrom(), To: s.GetTo(), Version: s.GetVersion()})
 	}
 	slices.SortFunc(at, func(a, b backup.Span) int { return cmp.Compare(a.From, b.From) })
 	if m != nil {
