@@ -261,7 +261,7 @@ var backups = []Mutant{
 	{
 		Name:  "standby-divides-a-transaction",
 		Bug:   "A promoted standby has half of a transfer (SB2).",
-		Edits: []Edit{{File: "cluster/backup/restores/tail.go", Old: "slot + 1, limits[slot]}", New: "slot + 1, past.Ceiling.At(slot)}"}},
+		Edits: []Edit{{File: "cluster/backup/restores/tail.go", Old: "Version: limits[slot]}", New: "Version: past.Ceiling.At(slot)}"}},
 		Suite: []string{"standby-segments"},
 	},
 	{
