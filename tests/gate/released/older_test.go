@@ -223,3 +223,10 @@ func TestTheSurvivorOfTheFirstReleaseIsRecovered(t *testing.T) {
 		t.Errorf("the keys have changed. Then:\n%.4000s\nnow:\n%.4000s", then, now)
 	}
 }
+
+func TestFinishDoesNotCallAClusterThatIsTooOldFinished(t *testing.T) {
+	c := startTooOld(t)
+	if refusal := c.Must(exitTooOld, "cluster", "upgrade", "finish").Stderr; !strings.Contains(refusal, feature.WaysForward) {
+		t.Errorf("finish names no way forward:\n%s", refusal)
+	}
+}

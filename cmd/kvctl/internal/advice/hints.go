@@ -40,7 +40,7 @@ func (a Advisor) Hint(err error) string {
 	case errors.Is(err, exit.ErrInterrupted):
 		return ""
 	case errors.Is(err, feature.ErrClusterTooOld):
-		return "kvctl cluster upgrade shows the release of each node, and docs/operate/upgrade.md describes both ways"
+		return "kvctl cluster upgrade shows the release of each node and whether a migration has begun, and docs/operate/upgrade.md describes both ways"
 	case errors.Is(err, client.ErrInDoubt), errors.Is(err, kverr.OutcomeUnknown):
 		if told := (*client.Error)(nil); errors.As(err, &told) && (told.Op == "add" || told.Op == "txn") {
 			return mayApplyLater + "; a retry may apply the command twice"

@@ -39,7 +39,11 @@ func TestCommandsSayThatAClusterIsTooOld(t *testing.T) {
 }
 
 func TestClusterUpgradeShowsAClusterThatIsTooOld(t *testing.T) {
-	if code, printed := clusterCommands.RunAgainst(t, cmdtest.ServeAdmin(t, oldNode{}), "cluster", "upgrade"); code != exit.OK {
+	code, printed := clusterCommands.RunAgainst(t, cmdtest.ServeAdmin(t, oldNode{}), "cluster", "upgrade")
+	if code != exit.OK {
 		t.Errorf("it exits with %d:\n%s", code, printed)
+	}
+	if !strings.Contains(printed, feature.WaysForward) {
+		t.Errorf("it names no way forward:\n%s", printed)
 	}
 }

@@ -122,6 +122,9 @@ func finishUpgrade(ctx context.Context, env *cmdenv.Env, without []string) error
 		if status.Newest > done.GetLevel() {
 			return kverr.New(kverr.Conflict, "the cluster version stays %d, because not all nodes support a higher one: %s", status.Level, status.waiting())
 		}
+		if err := feature.RequireOldest(int(done.GetLevel())); err != nil {
+			return err
+		}
 	}
 	if err != nil {
 		return err
@@ -213,6 +216,14 @@ func (s *upgradeStatus) waiting() string {
 	return strings.Join(all, ", ")
 }
 
+// wayForward advises on a cluster that is too old. A node that knows a version beyond OldestLevel migrates it.
+func (s *upgradeStatus) wayForward() string {
+	if s.Newest > shardmap.OldestLevel {
+		return "It is being migrated. If that does not end, start all nodes with this release, and see their logs."
+	}
+	return "To upgrade it, " + feature.WaysForward + " (docs/operate/upgrade.md#older-clusters)."
+}
+
 func printUpgrade(out *output.Printer, s *upgradeStatus) error {
 	if out.WantsJSON() {
 		return out.JSON(s)
@@ -223,6 +234,9 @@ func printUpgrade(out *output.Printer, s *upgradeStatus) error {
 	}
 	if err := out.Table("NODE\tVERSION\tKNOWS CLUSTER VERSION\tNOTE", rows); err != nil {
 		return err
+	}
+	if s.Level < shardmap.OldestLevel {
+		return out.Println(fmt.Sprintf("\nThe cluster version is %d, but this release needs %d.\n%s", s.Level, shardmap.OldestLevel, s.wayForward()))
 	}
 	if s.Finished {
 		return out.Println(fmt.Sprintf("\nThe cluster version is %d, the highest that the nodes support: no upgrade is in progress.", s.Level))
