@@ -20,6 +20,10 @@ const (
 	SuspectQuarantineLevel = 9
 	// AutoSettingsLevel is needed to store auto for a rate or a load, which an older node could not read.
 	AutoSettingsLevel = 9
+	// LogSegmentsLevel is needed to keep the Raft logs in segment files, which an older node could not read.
+	LogSegmentsLevel = 9
+	// CompressedHistoryLevel is needed to compress the files of the change history, which an older node could not read.
+	CompressedHistoryLevel = 9
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 9
 )
