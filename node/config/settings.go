@@ -367,13 +367,8 @@ func rate(field func(*Config) *int64) func(*Config, string) error {
 func bytesOf[T int | int64](field func(*Config) *T, parse func(string) (T, error)) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		n, err := parse(v)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case strings.Contains(v, ","): // 1,5GiB would be 15GiB
-			return fmt.Errorf("%q has a comma; write a fraction with a point, as in 1.5GiB", v)
-		case n == 0 && strings.ContainsAny(v, "123456789"): // 0 would turn a limit off
-			return fmt.Errorf("%q is less than a byte; add a unit, as in 0.5GiB", v)
 		}
 		*field(c) = n
 		return nil
