@@ -45,10 +45,11 @@ services:
       # An application that shares this network must publish its ports here too.
 
   # This forms the cluster unless it exists, and then stays for docker compose exec admin kvctl.
-  # A container that exits would make docker compose up --wait fail.
+  # A container that exits would make docker compose up --wait fail. With several shards, a program
+  # meets their borders while it is being written.
   admin:
     <<: *member
-    entrypoint: [/bin/pause, /bin/kvctl, cluster, init, --wait]
+    entrypoint: [/bin/pause, /bin/kvctl, cluster, init, --wait, --shards=6]
     environment:
       HOME: /tmp
       RINGFORT_ENDPOINTS: 127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403

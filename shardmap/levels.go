@@ -24,6 +24,9 @@ const (
 	LogSegmentsLevel = 9
 	// CompressedHistoryLevel is needed to compress the files of the change history, which an older node could not read.
 	CompressedHistoryLevel = 9
+	// OneShardLevel is needed to begin a small cluster with one shard, which an older controller would split
+	// at once, and for that shard's larger tables, which an older node would apply differently.
+	OneShardLevel = 9
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 9
 )

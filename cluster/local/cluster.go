@@ -46,9 +46,8 @@ type Config struct {
 	// Nodes is how many nodes there should be: 0 means those that exist, or
 	// DefaultNodes. More than exist are added; fewer than exist is refused.
 	Nodes int
-	// Shards and ReplicationFactor go to Init; 0 means the node's default,
-	// except that a cluster of fewer than three nodes gets a replication factor
-	// it can satisfy.
+	// Shards and ReplicationFactor go to Init. 0 means two shards per node and at least six, and a
+	// replication factor of 3, or less in a cluster of fewer nodes.
 	Shards, ReplicationFactor int
 	// Binary is the kvnode executable. Empty: the one named at an earlier call,
 	// else kvnode beside the running executable, else the one on $PATH.

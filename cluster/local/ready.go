@@ -94,6 +94,10 @@ func (c *Cluster) form(ctx context.Context, st *state) (formed bool, err error) 
 		return false, err
 	}
 	request := &adminv1.InitRequest{Shards: uint32(st.Shards), ReplicationFactor: uint32(st.Factor)}
+	if st.Shards == 0 && shardmap.SuitsOneShard(len(st.Nodes), st.Factor) {
+		// A program should meet the borders between shards while it is being written.
+		request.Shards = uint32(shardmap.SeveralShards(len(st.Nodes)))
+	}
 	var refusal error
 	err = poll(ctx, func() (bool, error) {
 		if err := c.findDead(st); err != nil {

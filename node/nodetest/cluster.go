@@ -29,16 +29,20 @@ import (
 	"github.com/ringfort/ringfort/node/control/placement"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
+	"github.com/ringfort/ringfort/shardmap"
 )
+
+// DefaultShards as Options.Shards leaves the number to the cluster, as kvctl cluster init does.
+const DefaultShards = -1
 
 // Options of a cluster. Zero fields take the default.
 type Options struct {
 	Nodes             int // default 3
-	Shards            int // data shards; default 2
+	Shards            int // data shards, or DefaultShards; default 2
 	ReplicationFactor int // default min(3, Nodes)
 	Seed              uint64
 	// Production gives the nodes the default settings of kvnode, which include balancing, splits and
-	// repairs, and makes the default of Shards that of kvctl cluster init.
+	// repairs. The default of Shards is then two per node and at least six.
 	Production bool
 	// OpenFiles is each node's limit of open files, which bounds its connections; 0 is none.
 	OpenFiles uint64
@@ -110,6 +114,9 @@ func New(tb testing.TB, o Options) *Cluster {
 		o.Shards = cmp.Or(o.Shards, 2)
 	}
 	o.ReplicationFactor = cmp.Or(o.ReplicationFactor, min(3, o.Nodes))
+	if o.Shards == 0 && shardmap.SuitsOneShard(o.Nodes, o.ReplicationFactor) {
+		o.Shards = shardmap.SeveralShards(o.Nodes)
+	}
 	if o.Clock == nil {
 		o.Clock = func(int) clock.Clock { return clock.NewVirtual() }
 	}
@@ -200,7 +207,7 @@ func (c *Cluster) Init(ctx context.Context, through int) (*adminv1.InitResponse,
 	conn := c.Conn(through)
 	defer func() { _ = conn.Close() }() // it fails only when closed already
 	return adminv1.NewAdminClient(conn).Init(ctx, &adminv1.InitRequest{
-		Shards: uint32(c.options.Shards), ReplicationFactor: uint32(c.options.ReplicationFactor),
+		Shards: uint32(max(0, c.options.Shards)), ReplicationFactor: uint32(c.options.ReplicationFactor),
 	})
 }
 

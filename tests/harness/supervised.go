@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // logTail is how much of a node's log a failure shows.
@@ -22,7 +24,7 @@ type Config struct {
 	FirstPort int
 	Nodes     int
 	Flags     []string // for all nodes
-	Init      []string // for kvctl cluster init
+	Init      []string // for kvctl cluster init; the default is several shards
 	Env       []string // variables for kvctl
 	Kvnode    string   // the program with which the nodes begin; empty for this build
 	Redis     bool     // the nodes have a plain Redis port, 30 above that of gRPC
@@ -57,8 +59,9 @@ func Supervise(t *testing.T, cfg Config) *Supervised {
 	if cfg.Unformed {
 		return c
 	}
-	c.Eventually("a cluster is formed", 30*time.Second, func() bool { // once all see each other
-		r := c.Kvctl(append([]string{"cluster", "init"}, cfg.Init...)...)
+	form := []string{"cluster", "init", "--shards", fmt.Sprint(shardmap.SeveralShards(cfg.Nodes))} // a later flag wins
+	c.Eventually("a cluster is formed", 30*time.Second, func() bool {                              // once all see each other
+		r := c.Kvctl(append(form, cfg.Init...)...)
 		return r.Code == 0 || r.Code == 4
 	})
 	return c

@@ -7,14 +7,14 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/node/control/placement"
 	"github.com/ringfort/ringfort/node/control/registry"
-	"github.com/ringfort/ringfort/node/membership/formation"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/replica"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // ShardIntent is what operators have decided about the number of data shards.
 type ShardIntent struct {
-	// Formed is the number that the cluster was formed with or resharded to, unless that was derived from its nodes.
+	// Formed is the number that the cluster was formed with or resharded to, unless that was two per node.
 	Formed int
 	// Added is how many more shards operators have split than merged.
 	Added int
@@ -44,12 +44,24 @@ func (c Catalog) ShardIntent(ctx context.Context) (intent ShardIntent, err error
 	if intent.Reshard, err = c.Reshard(ctx); err != nil {
 		return intent, err
 	}
-	intent.Formed, intent.Added = formation.DefaultShards, int(max(0, added))
-	switch target := intent.Reshard; {
-	case target != nil && !target.GetAutomatic():
-		intent.Formed, intent.HeldUpTo = int(target.GetShards()), int(target.GetNodes())
-	case target == nil && !plan.GetDefaultShards():
-		intent.Formed, intent.HeldUpTo = int(plan.GetShards()), len(plan.GetNodes())
+	intent.Added = int(max(0, added))
+	shards, nodes := int(plan.GetShards()), len(plan.GetNodes())
+	automatic := plan.GetDefaultShards()
+	if target := intent.Reshard; target != nil {
+		shards, nodes = int(target.GetShards()), int(target.GetNodes())
+		automatic = target.GetAutomatic()
+	}
+	switch {
+	case !automatic:
+		intent.Formed, intent.HeldUpTo = shards, nodes
+	case shards == 1: // it does not matter how many nodes were there in time for the formation
+		m, err := c.AppliedMap()
+		if err != nil {
+			return intent, err
+		}
+		intent.Formed, intent.HeldUpTo = 1, m.ReplicationFactor()
+	default:
+		intent.Formed = shardmap.SeveralShards(0)
 	}
 	intent.Few = intent.Formed < placement.FewestPerNode*intent.HeldUpTo
 	held, err := c.Get(ctx, registry.ShardsHeldKey())

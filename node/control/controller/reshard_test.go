@@ -141,6 +141,7 @@ func TestPM11_AReshardReplacesEarlierDecisions(t *testing.T) {
 		{&adminv1.ReshardTarget{Shards: 1, Nodes: 4}, catalog.ShardIntent{Formed: 1, HeldUpTo: 4, Few: true}},
 		{&adminv1.ReshardTarget{Shards: 40, Nodes: 4}, catalog.ShardIntent{Formed: 40, HeldUpTo: 4}},
 		{&adminv1.ReshardTarget{Shards: 8, Nodes: 4, Automatic: true}, catalog.ShardIntent{Formed: 6}},
+		{&adminv1.ReshardTarget{Shards: 1, Nodes: 4, Automatic: true}, catalog.ShardIntent{Formed: 1, HeldUpTo: 3, Few: true}},
 	} {
 		r.c.wantShards(t.Context(), r.system, 3)
 		if err := r.system.HoldShards(t.Context(), 9); err != nil {

@@ -48,7 +48,7 @@ type Outcome struct {
 // belong to a cluster that was not formed here).
 func Form(ctx context.Context, r Request, peers Peers, newID func() (string, error)) (Outcome, error) {
 	r = r.withDefaults()
-	if err := (Request{Shards: cmp.Or(r.Shards, DefaultShards), ReplicationFactor: r.ReplicationFactor}).validate(); err != nil {
+	if err := (Request{Shards: cmp.Or(r.Shards, 1), ReplicationFactor: r.ReplicationFactor}).validate(); err != nil {
 		return Outcome{}, err
 	}
 	for range attempts {

@@ -9,6 +9,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/control/placement"
 	"github.com/ringfort/ringfort/shardmap"
@@ -16,8 +17,6 @@ import (
 
 // Bounds and defaults of what may be asked for.
 const (
-	// DefaultShards is the least that a cluster gets by default. Larger clusters get two per node.
-	DefaultShards            = 6
 	MaxShards                = placement.MaxShards
 	DefaultReplicationFactor = 3
 	MaxReplicationFactor     = 7
@@ -81,14 +80,22 @@ func newPlan(clusterID string, r Request, live []shardmap.Node, level int) *peer
 		EnforceAccess:     r.EnforceAccess,
 	}
 	if r.Shards == 0 {
-		forNodes := uint32(max(DefaultShards, placement.FewestPerNode*len(live)))
-		plan.Shards = max(forNodes, uint32(min(r.BackupBytes/seedShardBytes, MaxShards)))
+		plan.Shards = uint32(DefaultShards(len(live), r.ReplicationFactor, level, r.BackupBytes))
 		plan.DefaultShards = true
 	}
 	for _, node := range live {
 		plan.Nodes = append(plan.Nodes, wire.NodeToProto(node))
 	}
 	return plan
+}
+
+// DefaultShards returns the number of shards for a cluster whose operator has chosen none. bytes is the
+// size of the backup that it is formed from.
+func DefaultShards(nodes, factor, level int, bytes uint64) int {
+	if feature.OneShard.EnabledAt(level) && shardmap.SuitsOneShard(nodes, factor) && bytes <= seedShardBytes {
+		return 1
+	}
+	return int(min(max(uint64(shardmap.SeveralShards(nodes)), bytes/seedShardBytes), MaxShards))
 }
 
 // spread takes n nodes in order of their names (people expect n1, n2, n3), from

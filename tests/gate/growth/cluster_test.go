@@ -39,7 +39,7 @@ type cluster struct {
 	meters meters
 }
 
-// withCluster runs a test in a bubble. A shard count of 0 is the default of kvctl cluster init, and
+// withCluster runs a test in a bubble. A shard count of 0 is two per node and at least six, and
 // configure may be nil.
 func withCluster(t *testing.T, nodes, shards int, configure func(*config.Config), test func(*cluster)) {
 	withOptions(t, nodes, shards, func(o *nodetest.Options) {

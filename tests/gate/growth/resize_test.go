@@ -28,7 +28,7 @@ func TestLoadSpreadsOverNewNodesAndShardsMergeWhenTheyLeave(t *testing.T) {
 		t.Skip("needs -growth.grow")
 	}
 	const first = 3
-	withCluster(t, first, 0, nil, func(c *cluster) {
+	withCluster(t, first, nodetest.DefaultShards, nil, func(c *cluster) {
 		l := c.newLoad()
 		c.fill(l.clients[0], valueBytes)
 

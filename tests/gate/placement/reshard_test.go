@@ -66,7 +66,6 @@ func countEvents(t *testing.T, c *nodetest.Cluster, kind string) (n int) {
 	return n
 }
 
-// The cluster was formed with the default, whose rules would split few shards again at once.
 func TestPM11_AReshardHoldsAsIfTheClusterHadBeenFormedSo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startForReshard(t, nodetest.Options{})
@@ -89,7 +88,7 @@ func TestPM11_AReshardHoldsAsIfTheClusterHadBeenFormedSo(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		wantShards(t, c, 1)
 
-		mustReshard(t, c, &adminv1.ReshardRequest{Automatic: true})
+		mustReshard(t, c, &adminv1.ReshardRequest{Shards: 6})
 		awaitReshard(t, c, 6)
 		if splits, merges := countEvents(t, c, "split"), countEvents(t, c, "merged"); splits != 1+5 || merges != 6 {
 			t.Errorf("there were %d splits and %d merges", splits, merges)

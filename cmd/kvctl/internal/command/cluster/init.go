@@ -38,10 +38,10 @@ them. The command returns when every shard has a leader, or reports the shards t
 none after ` + firstLeadersTimeout.String() + `. A cluster is formed only once; exit code 4 means that
 it already exists. If init is interrupted, run it again to finish.
 
-Start with --shards 1 if every node will hold all the data, as in etcd, and most requests are
-writes or transactions. Keep the default if the cluster will grow, so that applications meet
-several shards from the start (docs/operate/sizing.md). kvctl cluster reshard changes the
-number later.
+A cluster with at most one node more than its replication factor begins with one shard, which makes
+writes and transactions cheapest, and splits it when that pays (docs/operate/sizing.md). A larger
+one, or one formed from a backup of more than 24 GiB, gets two shards per node and at least six.
+kvctl cluster reshard changes the number later.
 
 With --wait, the command waits until there are as many nodes as the replication factor, and
 succeeds if the cluster already exists, so a startup script can run it every time. It still exits
@@ -71,7 +71,7 @@ prints the command that updates the context instead.`,
 			return clusterInit(cmd.Context(), env, &request, wait, factorGiven)
 		},
 	}
-	cmd.Flags().Uint32Var(&request.Shards, "shards", 0, "number of shards, 0 for two per node and at least six")
+	cmd.Flags().Uint32Var(&request.Shards, "shards", 0, "number of shards, 0 to let the cluster choose")
 	cmd.Flags().Uint32Var(&request.ReplicationFactor, "replication-factor", 3, "number of replicas of each shard")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for enough nodes, and succeed if the cluster already exists")
 	cmd.Flags().StringVar(&from.From, "from", "", "backup location to load the new cluster from")
@@ -179,8 +179,8 @@ func printFormed(out *output.Printer, answer *adminv1.InitResponse, nodes int, m
 		return out.JSON(append(output.Object{{"cluster_id", answer.GetClusterId()}, {"shards", answer.GetShards()},
 			{"replication_factor", answer.GetReplicationFactor()}, {"resumed", answer.GetResumed()}, {"nodes", members}}, more...))
 	}
-	_, err := fmt.Fprintf(out.Stdout, "formed cluster %s of %d nodes: %d shards, replication factor %d\n",
-		answer.GetClusterId(), nodes, answer.GetShards(), answer.GetReplicationFactor())
+	_, err := fmt.Fprintf(out.Stdout, "formed cluster %s of %d nodes: %s, replication factor %d\n",
+		answer.GetClusterId(), nodes, output.ShardCount(int(answer.GetShards())), answer.GetReplicationFactor())
 	return err
 }
 

@@ -44,8 +44,8 @@ func clusterReshardCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `Set the number of data shards to N (1 to 1024), as kvctl cluster init --shards N would have. The
 cluster splits and merges shards in the background until it has N equal slot ranges, and then
 rebalances replicas and leaders. It keeps serving; each step delays some requests briefly. With auto,
-it returns to two shards per node and at least six, and the number follows the nodes again. Without an
-argument, the command shows the number of shards and the latest reshard.
+it takes the number that kvctl cluster init would choose, which then follows the nodes and the load.
+Without an argument, the command shows the number of shards and the latest reshard.
 
 Fewer shards make writes and transactions cheaper, but they have a price. With one shard, one node
 leads all writes and one core applies them, so a large transaction delays all others. A failover

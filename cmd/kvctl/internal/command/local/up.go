@@ -57,7 +57,7 @@ the flags, they are not saved, no node starts, and the exit code is 2.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return localUp(env, cmd, f, up, args) },
 	}
 	cmd.Flags().IntVar(&up.nodes, "nodes", 0, "number of nodes (default the existing number, or 3 for a new cluster)")
-	cmd.Flags().IntVar(&up.shards, "shards", 0, "number of shards in a new cluster, 0 for the default")
+	cmd.Flags().IntVar(&up.shards, "shards", 0, "number of shards in a new cluster, 0 for two per node and at least six")
 	cmd.Flags().IntVar(&up.factor, "replication-factor", 0,
 		"replicas per shard in a new cluster (default 3, or fewer if there are too few nodes)")
 	cmd.Flags().IntVar(&up.port, "first-port", 0,

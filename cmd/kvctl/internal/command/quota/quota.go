@@ -76,7 +76,7 @@ apply. The command needs the permission to grant.
 			}
 			limit, err := sizes.Parse[uint64](args[1])
 			if err != nil {
-				return exit.Usagef("write for example 500MB or 10GiB", "SIZE: %q is not a size", args[1])
+				return exit.Usagef("", "SIZE: %v", err)
 			}
 			return set(cmd.Context(), env, f.Coding, prefixquota.Quota{Scope: scope, Limit: limit})
 		},
