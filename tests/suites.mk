@@ -342,8 +342,13 @@ bench-catchup: linux-only ## benchmark watches that read the history files (MIB=
 bench-ranges: ## benchmark consistent scans and ranges in transactions on three nodes (ONLY=list|create|busy|break|full|slow|snapshot|quota ROUNDS=3 DURATION=1s)
 	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -run 'TestRangeRates/($(ONLY))' -contract.bench-rounds $(or $(ROUNDS),3) $(DURATION:%=-contract.bench-duration %)
 
+.PHONY: bench-table
+bench-table: linux-only build peers-tool bin/etcd bin/etcdctl ## time every request through every interface, beside etcd and Redis; run make redis-packages first (ROWS=headline|http|pattern ROUNDS=3 DURATION=400ms KEYS=100000 BEFORE=path/to/kvnode JSON=table.json ARGS=-list)
+	bin/peers table $(strip -rows '$(ROWS)' $(ROUNDS:%=-rounds %) $(DURATION:%=-duration %) $(KEYS:%=-keys %) \
+		$(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(JSON:%=-json %)) $(ARGS)
+
 .PHONY: bench-peers
-bench-peers: linux-only build peers-tool bin/etcd ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|turns|txn|prefixes|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
+bench-peers: linux-only build peers-tool bin/etcd ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|turns|txn|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
 	cd tests/peers && $(GO) build -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
 	bin/peers $(strip $(SUITE) $(DELAY:%=-delay %) $(SHAPES:%=-shapes %) $(LOADS:%=-loads %) $(PARTS:%=-parts %) $(KEYS:%=-keys %) \
 		$(RATE:%=-rate %) $(ROUNDS:%=-rounds %) $(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(CHART:%=-chart %) $(JSON:%=-json %)) $(ARGS)
@@ -373,6 +378,9 @@ bench-stability: linux-only build peers-tool ## count needless elections and fai
 
 bin/etcd: tests/peers/go.mod
 	cd tests/peers && $(GO) build -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
+
+bin/etcdctl: tests/peers/go.mod
+	cd tests/peers && $(GO) build -o $(CURDIR)/bin/etcdctl go.etcd.io/etcd/etcdctl/v3
 
 # Built without cgo like kvnode, so that Pebble alone allocates as it does in a node.
 .PHONY: peers-tool

@@ -33,9 +33,7 @@ type comparison struct {
 func runCompare(ctx context.Context, args []string) (err error) {
 	c := &comparison{peaks: map[string]float64{}}
 	f := flag.NewFlagSet("peers", flag.ExitOnError)
-	c.operations = map[string]operation{"list": listRandomPrefix, "commit": commitTwoKeys, "ttl": putWithTTL}
 	c.register(f, "put,get,95/5,A,B,C,F")
-	f.Lookup("loads").Usage += "; also list for a prefix of ten keys, commit for two keys at once, and ttl for puts with a TTL"
 	f.IntVar(&c.Keys, "keys", 1_000_000, "number of keys")
 	f.StringVar(&c.chart, "chart", "", "SVG `file` to draw; the chart of a fixed rate gets the rate added to its name")
 	f.UintVar(&c.cacheMiB, "pebble-cache", 0, "block cache of Pebble alone in `MiB`; 0 is the default of a node")
@@ -44,7 +42,7 @@ func runCompare(ctx context.Context, args []string) (err error) {
 	listFlag(f, &c.rates, "rate", closedLoop, "max for a closed loop, operations per second, or half for max and then half of etcd's result", parseRate)
 	parse(f, args, func() error {
 		return errors.Join(c.check(), require(c.selected("etcd") || !slices.Contains(c.rates, halfOfEtcd), "-rate half needs etcd in -systems"),
-			require(c.selected("ringfort") || len(c.Variants) == 0, "-ringfort needs ringfort in -systems"), c.checkOperations())
+			require(c.selected("ringfort") || len(c.Variants) == 0, "-ringfort needs ringfort in -systems"))
 	})
 	if slices.Contains(c.rates, halfOfEtcd) {
 		c.rates = slices.Insert(slices.DeleteFunc(c.rates, func(r string) bool { return r == closedLoop }), 0, closedLoop)
@@ -63,18 +61,6 @@ func runCompare(ctx context.Context, args []string) (err error) {
 		printUnsettled(c.rows)
 		return errors.Join(err, writeJSON(c.JSON, c.options, c.rows), failures(c.rows))
 	})
-}
-
-func (c *comparison) checkOperations() error {
-	if slices.ContainsFunc(c.Loads, func(l load) bool { return l.name == "ttl" }) && !slices.Equal(c.systems, []string{"ringfort"}) {
-		return errors.New("the load ttl needs -systems ringfort")
-	}
-	if !slices.ContainsFunc(c.Loads, func(l load) bool { return c.operations[l.name] != nil }) {
-		return nil
-	}
-	others := slices.ContainsFunc(c.systems, func(name string) bool { return name != "etcd" && name != "ringfort" })
-	return require(!others && c.Keys%listedKeys == 0,
-		"the loads list, commit and ttl need a multiple of 10 in -keys, and only etcd and ringfort in -systems")
 }
 
 func parseSystem(text string) (string, error) {
@@ -164,7 +150,7 @@ func (c *comparison) table(ctx context.Context, rate string) (err error) {
 	var panels [][]row
 	for _, l := range c.Loads {
 		for _, s := range c.shapes {
-			j, cell := job{shape: s, operation: c.operations[l.name]}, l.name+" at "+s.String()
+			j, cell := job{shape: s}, l.name+" at "+s.String()
 			if rate == halfOfEtcd {
 				if j.rate = c.peaks[cell] / 2; j.rate == 0 {
 					printCells(l.name, s.String(), "all", "failed: etcd has no closed-loop result")

@@ -1,12 +1,12 @@
 // Command peers holds the benchmarks that start whole clusters on this machine:
 //
+//	peers table [flags]        every request through every interface, beside etcd or Redis
 //	peers [flags]              Ringfort beside etcd, NATS, Redis and two floors
 //	peers connections [flags]  the memory that a client connection costs a node
 //	peers cache [flags]        cache leases beside Redis client tracking
 //	peers redis [flags]        redis-benchmark on the Redis ports beside Redis Cluster
 //	peers collections [flags]  one list beside Redis, and old and large collections
-//	peers txn [flags]          cross-shard transactions beside etcd's STM
-//	peers prefixes [flags]     listings and watches beside etcd
+//	peers txn [flags]          the latency and fairness of cross-shard transactions, beside etcd
 //	peers large [flags]        bulk operations and requests on millions of keys
 //	peers ephemeral [flags]    ephemeral keys of many clients through faults
 //	peers scale [flags]        throughput by cluster size, with an equal CPU quota for each server
@@ -45,13 +45,19 @@
 //   - Redis, appendfsync always, three masters with a replica each: a put is synced on the master and
 //     goes to its replica later, so a failover may lose it; a get may be old after one. Its client
 //     object is a pool with a connection for each concurrent call.
-//   - Ringfort: a put is synced on a majority, a get is linearizable. Six Raft groups by default.
+//   - Ringfort: a put is synced on a majority, a get is linearizable. Six Raft groups, except in the table.
 //
 // The floors show what Ringfort's parts cost alone:
 //   - echo: three processes answer Ringfort's frames on gRPC streams and store nothing. A client
 //     object has a connection to each and batches concurrent calls.
 //   - Pebble: one database in this process, without a write-ahead log, like a node's state. Its
 //     CPU time includes the load generator's and is shown as the servers'.
+//
+// # The table
+//
+// docs/reference/performance.md describes the method of the table command, and table_rows.go lists its
+// rows. A request is written once, against a small interface such as lister, and each way to reach a
+// system implements those that it can.
 //
 // # Cache leases
 //
@@ -90,21 +96,9 @@
 //   - single: CPU time per get and put. All variants are under load at once, so that they see the
 //     same speed of the machine; measured in turns, they differ by more than a few percent anyway.
 //   - commit: one caller's commits of a comparison and a put in each of two shards, and of up to eight.
-//   - transfers: Client.Update beside etcd's STM. Both read two accounts in one call and then commit
-//     if neither has changed. The total of all accounts must be the same afterwards.
-//   - contention: the same on ten accounts. It fails if one of Ringfort's callers commits nothing.
-//   - one-key: updates of a single key by one caller, and by 64 client objects.
-//
-// # Prefixes
-//
-// The prefixes command compares etcd with Ringfort at 6 and 96 shards. The parts are:
-//   - list: linearizable listings of a random prefix with ten keys and their values. Every result
-//     is checked. It is measured right after the load, and again after every key has been listed.
-//   - page: the same 100 keys, as a whole prefix and as the first page of all keys.
-//   - watches: puts without and with idle watches on other prefixes, one prefix per watch.
-//   - fanout: a writer puts one key and waits until all watchers have the value. The watchers share
-//     one client object, or have one each. They watch the key as a prefix, which in Ringfort covers
-//     all shards.
+//   - contention: transfers among ten accounts with Client.Update and with etcd's STM. Both read two
+//     accounts in one call and then commit if neither has changed. It fails if the total of the accounts
+//     changes, or if one of Ringfort's callers commits nothing.
 //
 // # Large data
 //

@@ -197,7 +197,7 @@ func (o *options) inTurns(ctx context.Context, fleet []*contender, l load, jobOf
 				continue
 			}
 			j.mix, j.keys, j.seed = l.mix, workload.NewKeys(l.mix.Distribution, c.keys), o.Seed+o.draws<<32
-			settled := settle(ctx, fleet, 200*time.Millisecond, o.Settle/40)
+			settled := settle(ctx, fleet, min(200*time.Millisecond, o.Duration/8), o.Settle/40)
 			if j.measure == nil {
 				j.measure = o.measure
 			}

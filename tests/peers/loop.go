@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/internal/workload"
 	"github.com/ringfort/ringfort/tests/peers/internal/proc"
 )
@@ -121,9 +120,9 @@ func (o *options) measureWith(ctx context.Context, s system, stores []store, j j
 		countsBefore, errs[0] = j.count(ctx)
 	}
 	serverBefore, errs[1] = proc.CPU(s.pids())
-	clientBefore, start := platform.CPUTime(), time.Now()
+	clientBefore, start := clientTime(), time.Now()
 	took, unsent, err := drive(ctx, callers, o.Duration, j.rate)
-	elapsed, client := max(time.Since(start), o.Duration), platform.CPUTime()-clientBefore
+	elapsed, client := max(time.Since(start), o.Duration), clientTime()-clientBefore
 	server, errs[2] = proc.CPU(s.pids())
 	if j.count != nil {
 		counts, errs[3] = j.count(ctx)

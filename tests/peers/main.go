@@ -18,7 +18,7 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"redis":        runRedisBenchmark,
 	"collections":  runCollections,
 	"txn":          runTxn,
-	"prefixes":     runPrefixes,
+	"table":        runTable,
 	"large":        runLarge,
 	"ephemeral":    runEphemeral,
 	"scale":        runScale,
@@ -39,7 +39,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, large, ephemeral, scale, turns, backups, idle, stalls, stability", name)
+		note("peers: %q is not one of table, compare, connections, cache, redis, collections, txn, large, ephemeral, scale, turns, backups, idle, stalls, stability", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.

@@ -36,8 +36,6 @@ type options struct {
 	firstPort int    // see setup
 	draws     uint64 // rounds so far; each has its own seed
 	reshards  bool   // the command accepts variants with Reshard
-
-	operations map[string]operation // the command's loads that are not gets and puts
 }
 
 func (o *options) register(f *flag.FlagSet, loads string) {
@@ -55,12 +53,7 @@ func (o *options) register(f *flag.FlagSet, loads string) {
 		o.Variants = append(o.Variants, v)
 		return err
 	})
-	listFlag(f, &o.Loads, "loads", loads, "put, get, gets/puts in percent, or the YCSB mixes A, B, C and F", func(name string) (load, error) {
-		if o.operations[name] != nil {
-			return ownKeys(name), nil
-		}
-		return parseLoad(name)
-	})
+	listFlag(f, &o.Loads, "loads", loads, "put, get, gets/puts in percent, or the YCSB mixes A, B, C and F", parseLoad)
 	f.Func("distribution", "uniform or zipfian keys (default: zipfian for the YCSB mixes, otherwise uniform)", func(text string) error {
 		o.Distribution = workload.Distribution(text)
 		return o.Distribution.Validate()

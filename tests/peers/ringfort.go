@@ -25,16 +25,20 @@ type ringfort struct {
 
 // starter returns the function that starts so many nodes of the variant.
 func (v variant) starter(nodes int) func(context.Context, setup) (system, error) {
+	return ringfortStarter(local.Config{Nodes: nodes, Shards: v.Shards, NodeFlags: v.nodeFlags()})
+}
+
+func ringfortStarter(cfg local.Config) func(context.Context, setup) (system, error) {
 	return func(ctx context.Context, s setup) (system, error) {
 		c, err := local.At(s.dir)
 		if err != nil {
 			return nil, err
 		}
+		cfg := cfg
+		cfg.Binary, cfg.Secure = s.binary, s.tls != nil
+		cfg.FirstPort = cmp.Or(s.firstPort, firstPort)
 		r := &ringfort{cluster: c}
-		if err := r.up(ctx, local.Config{
-			Binary: s.binary, Nodes: nodes, Shards: v.Shards, NodeFlags: v.nodeFlags(), Secure: s.tls != nil,
-			FirstPort: cmp.Or(s.firstPort, firstPort),
-		}); err != nil {
+		if err := r.up(ctx, cfg); err != nil {
 			r.stop()
 			return nil, err
 		}
@@ -76,6 +80,16 @@ func (r *ringfort) pids() (pids []int) {
 		pids = append(pids, n.PID)
 	}
 	return pids
+}
+
+// node spreads clients over the nodes, as a load balancer would.
+func (r *ringfort) node(client int) local.NodeStatus { return r.nodes[client%len(r.nodes)] }
+
+func (r *ringfort) endpoints() (addresses []string) {
+	for _, n := range r.nodes {
+		addresses = append(addresses, n.Address)
+	}
+	return addresses
 }
 
 func (r *ringfort) logFiles() map[string]string {

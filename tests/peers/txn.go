@@ -14,7 +14,7 @@ import (
 
 // txnParts are in the order in which they run. The builds are compared first, while their
 // clusters have the same history.
-var txnParts = []string{"single", "commit", "transfers", "contention", "one-key"}
+var txnParts = []string{"single", "commit", "contention"}
 
 // txnBench measures cross-shard transactions, and what they cost operations that do not use them.
 type txnBench struct {
@@ -36,9 +36,9 @@ func runTxn(ctx context.Context, args []string) error {
 	f.Lookup("loads").Usage += "; for the part single"
 	f.IntVar(&b.Keys, "keys", 100_000, "number of keys, which are also the accounts")
 	f.IntVar(&b.firstPort, "first-port", 0, "`port` where the search for free ports starts; gossip starts 100 below")
-	listFlag(f, &b.shapes, "shapes", "256/64,256/1", "callers/client-objects of the part transfers; the part single uses the first", parseShape)
-	listFlag(f, &b.Parts, "parts", "single,commit,transfers,contention,one-key", "what to measure", func(text string) (string, error) {
-		return text, require(slices.Contains(txnParts, text), fmt.Sprintf("%q is not single, commit, transfers, contention or one-key", text))
+	listFlag(f, &b.shapes, "shapes", "256/64", "callers/client-objects of the part single", parseShape)
+	listFlag(f, &b.Parts, "parts", "single,commit,contention", "what to measure", func(text string) (string, error) {
+		return text, require(slices.Contains(txnParts, text), fmt.Sprintf("%q is not single, commit or contention", text))
 	})
 	parse(f, args, func() error {
 		return errors.Join(b.check(), require(b.Keys >= 100, "-keys must be at least 100"),
@@ -88,10 +88,7 @@ func (b *txnBench) run(ctx context.Context, fleet []*contender) error {
 		}
 	}
 	b.printConditions(fleet)
-	tables := map[string]func(context.Context) error{
-		"single": b.singleTable, "commit": b.commitTable, "transfers": b.transfersTable, "contention": b.contentionTable,
-		"one-key": b.oneKeyTable,
-	}
+	tables := map[string]func(context.Context) error{"single": b.singleTable, "commit": b.commitTable, "contention": b.contentionTable}
 	for _, part := range txnParts {
 		if slices.Contains(b.Parts, part) {
 			if err := tables[part](ctx); err != nil {
@@ -115,12 +112,14 @@ func (b *txnBench) singleTable(ctx context.Context) error {
 	fmt.Print("\nServers' CPU time per single-key operation, with all builds under load at once:\n\n")
 	printHeader("load", "system", "CPU", "ratio to "+b.builds[0].name, "ratio to the row above")
 	for _, l := range b.Loads {
-		rows, err := b.atOnce(ctx, b.builds, l, job{shape: b.shapes[0]})
-		if err != nil {
-			return err
+		for _, s := range b.shapes {
+			rows, err := b.atOnce(ctx, b.builds, l, job{shape: s})
+			if err != nil {
+				return err
+			}
+			printCosts(rows, l.name+" at "+s.String(), "µs/op", serverCPU)
+			b.rows = append(b.rows, rows...)
 		}
-		printCosts(rows, l.name+" at "+b.shapes[0].String(), "µs/op", serverCPU)
-		b.rows = append(b.rows, rows...)
 	}
 	return nil
 }

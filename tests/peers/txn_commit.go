@@ -16,9 +16,13 @@ import (
 // mostCommitShards is how many shards the wide commit touches, if the cluster has as many.
 const mostCommitShards = 8
 
-// replacer is a store that can atomically give keys a value, with or without checking that they exist.
-type replacer interface {
+// pairWriter is a store that can atomically give two keys a value.
+type pairWriter interface {
 	putBoth(ctx context.Context, x, y string, value []byte) error
+}
+
+// replacer is a store that can atomically give keys a value, if they all exist.
+type replacer interface {
 	replaceAll(ctx context.Context, keys []string, value []byte) (existed bool, err error)
 }
 
@@ -54,7 +58,7 @@ func (b *txnBench) commitTable(ctx context.Context) error {
 // commitTwoKeys writes two random keys atomically. They may or may not be in the same shard.
 func commitTwoKeys(ctx context.Context, c caller) error {
 	x, y := c.twoKeys(func(x, y string) bool { return x != y })
-	return c.store.(replacer).putBoth(ctx, x, y, c.values.Fill(c.value))
+	return c.store.(pairWriter).putBoth(ctx, x, y, c.values.Fill(c.value))
 }
 
 func (s ringfortStore) putBoth(ctx context.Context, x, y string, value []byte) error {

@@ -16,24 +16,6 @@ const (
 	attemptsPerCommit = "attempts"
 )
 
-func (b *txnBench) transfersTable(ctx context.Context) error {
-	fmt.Printf("\nTransfers among %d accounts:\n\n", b.Keys)
-	printHeader("callers/clients", "system", "commits/s", "p50", "p99", "servers' CPU/commit", "attempts/commit", "times etcd")
-	for _, s := range b.shapes {
-		rows, err := b.compareTransfers(ctx, "transfers", b.Keys, s)
-		if err != nil {
-			return err
-		}
-		for _, r := range rows {
-			r.printAs([]string{r.Shape, r.System}, fmt.Sprintf("%.0f", r.median(perSecond)), b.latency(r, p50), b.latency(r, p99),
-				fmt.Sprintf("%.0f µs", r.median(serverCPU)), fmt.Sprintf("%.2f", r.median(attempts)),
-				spread(perRound(r, rows[1], perSecond, quotient)))
-		}
-		b.rows = append(b.rows, rows...)
-	}
-	return nil
-}
-
 func (b *txnBench) contentionTable(ctx context.Context) error {
 	rows, err := b.compareTransfers(ctx, "contention", hotAccounts, shape{hotCallers, hotCallers})
 	if err != nil {
@@ -51,32 +33,6 @@ func (b *txnBench) contentionTable(ctx context.Context) error {
 		rows[0].Error = "a caller committed nothing in a whole round"
 	}
 	b.rows = append(b.rows, rows...)
-	return nil
-}
-
-func (b *txnBench) oneKeyTable(ctx context.Context) error {
-	fleet, updates := []*contender{b.subject(), b.etcd}, []updater{updateInRingfort, updateInEtcd(concurrency.Serializable)}
-	fmt.Print("\nUpdates of one key:\n\n")
-	printHeader("callers/clients", "system", "commits/s", "p50", "p99", "share of one caller's rate")
-	var alone []row
-	for _, s := range []shape{{1, 1}, {64, 64}, {256, 64}} {
-		rows, err := b.inTurns(ctx, fleet, ownKeys("one-key"), func(i int) job {
-			return job{shape: s, operation: func(ctx context.Context, c caller) error {
-				return updates[i](ctx, c.store, key(0), key(0), func(x, _ []byte) ([]byte, []byte) { return x, credited(x, 1) })
-			}}
-		})
-		if err != nil {
-			return err
-		}
-		if alone == nil {
-			alone = rows
-		}
-		for i, r := range rows {
-			r.printAs([]string{r.Shape, r.System}, fmt.Sprintf("%.0f", r.median(perSecond)), b.latency(r, p50), b.latency(r, p99),
-				spread(perRound(r, alone[i], perSecond, quotient)))
-		}
-		b.rows = append(b.rows, rows...)
-	}
 	return nil
 }
 

@@ -14,12 +14,9 @@ import (
 )
 
 const (
-	// idleClients is the number of client objects that share the watches on other prefixes.
-	idleClients = 100
 	// openingAtOnce bounds the connections and watches that are being established.
 	openingAtOnce = 100
 	fanoutKey     = "fanout/key"
-	changeIDBytes = 8
 )
 
 // watcher is a store that watches a prefix from now on. It calls ready once the watch is
@@ -70,38 +67,6 @@ func (a audience) during(measure measurer) measurer {
 		r, err := measure(ctx, c, j)
 		return r, errors.Join(context.Cause(ctx), err)
 	}
-}
-
-func (b *prefixBench) watchesTable(ctx context.Context) error {
-	s := shape{16, 16}
-	idle := audience{b.Watches, idleClients, func(i int) string { return fmt.Sprintf("other/%d/", i) }, func([]byte) {}}
-	fmt.Printf("\nOperations per second at %s, without and with %d watches of %d clients on other prefixes:\n\n", s, b.Watches, idleClients)
-	printHeader("load", "system", "without", "with", "ratio", "ratio of the servers' CPU/op")
-	for _, l := range b.Loads {
-		if err := b.comparePairs(ctx, l, job{shape: s}, job{shape: s, measure: idle.during(b.measure)}, func(without, with row) {
-			with.printAs([]string{l.name, with.System}, fmt.Sprintf("%.0f", without.median(perSecond)), fmt.Sprintf("%.0f", with.median(perSecond)),
-				spread(perRound(with, without, perSecond, quotient)), spread(perRound(with, without, serverCPU, quotient)))
-		}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (b *prefixBench) fanoutTable(ctx context.Context) error {
-	fmt.Printf("\nChanges of one key, each from its put until all %d watchers have it:\n\n", b.Watchers)
-	b.printRatesHeader("writers, watching clients", "changes")
-	for _, clients := range []int{1, b.Watchers} {
-		for _, writers := range []int{1, 16} {
-			f := &fanout{watchers: int64(b.Watchers)}
-			all := audience{b.Watchers, clients, func(int) string { return fanoutKey }, f.received}
-			j := job{shape: shape{writers, 1}, operation: f.change, measure: all.during(b.measure)}
-			if err := b.compareRates(ctx, fmt.Sprintf("%d, %d", writers, clients), j); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // fanout follows changes to their watchers. A value begins with the ID of its change.
