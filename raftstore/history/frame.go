@@ -11,11 +11,14 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
+// These are the formats of a payload.
 const (
-	frameFormat = 1
-	// frameBytes is the size from which a frame ends before the next version.
-	frameBytes = 64 << 10
+	plainFormat      = 1
+	compressedFormat = 2
 )
+
+// frameBytes is the size before compression from which a frame ends before the next version.
+const frameBytes = 64 << 10
 
 // These are the offsets in a frame's header, which begins with the checksum. Numbers are big-endian.
 const (
@@ -37,8 +40,8 @@ var (
 func beginFrame(buffer []byte) []byte { return append(buffer[:0], make([]byte, headerBytes)...) }
 
 // finishFrame fills in the header.
-func finishFrame(b []byte, span Span) []byte {
-	b[formatAt] = frameFormat
+func finishFrame(b []byte, format byte, span Span) []byte {
+	b[formatAt] = format
 	binary.BigEndian.PutUint32(b[lengthAt:], uint32(len(b)-headerBytes))
 	binary.BigEndian.PutUint16(b[fromSlotAt:], uint16(span.Slots.From))
 	binary.BigEndian.PutUint16(b[toSlotAt:], uint16(span.Slots.To))
@@ -51,8 +54,12 @@ func finishFrame(b []byte, span Span) []byte {
 // frame is a frame whose checksum has been verified.
 type frame struct {
 	Span
-	payload []byte
+	payload    []byte // never compressed
+	compressed bool   // so the payload has memory of its own
 }
+
+// plainBytes is the size of the frame without compression.
+func (f *frame) plainBytes() int { return headerBytes + len(f.payload) }
 
 // cutFrame returns the first frame of b, and what follows it.
 func cutFrame(b []byte) (f frame, rest []byte, err error) {
@@ -67,39 +74,59 @@ func cutFrame(b []byte) (f frame, rest []byte, err error) {
 	f.Slots.To = shardmap.Slot(binary.BigEndian.Uint16(b[toSlotAt:]))
 	f.After, f.UpTo = binary.BigEndian.Uint64(b[afterAt:]), binary.BigEndian.Uint64(b[upToAt:])
 	f.payload = b[headerBytes:end]
-	if b[formatAt] != frameFormat || !f.Slots.Valid() || f.After >= f.UpTo {
+	f.compressed = b[formatAt] == compressedFormat
+	if b[formatAt] != plainFormat && !f.compressed || !f.Slots.Valid() || f.After >= f.UpTo {
 		return frame{}, nil, fmt.Errorf("%w: a frame has format %d and %s", errDamaged, b[formatAt], f.Span)
 	}
-	return f, b[end:], nil
+	if f.compressed {
+		f.payload, err = decompressPayload(f.payload)
+	}
+	return f, b[end:], err
 }
 
 // decodeFrame visits the changes in the first frame of b, which must follow previous (HF1). They
-// share the memory of b.
-func decodeFrame(b []byte, previous Span, visit func(*state.Change)) (span Span, rest []byte, err error) {
-	f, rest, err := cutFrame(b)
+// may share the memory of b.
+func decodeFrame(b []byte, previous Span, visit func(*state.Change)) (f frame, rest []byte, err error) {
+	f, rest, err = cutFrame(b)
 	if err != nil {
-		return Span{}, nil, err
+		return frame{}, nil, err
 	}
 	if !f.follows(previous) {
-		return Span{}, nil, fmt.Errorf("%w: %s do not follow %s", errDamaged, f.Span, previous)
+		return frame{}, nil, fmt.Errorf("%w: %s do not follow %s", errDamaged, f.Span, previous)
 	}
 	var c state.Change
 	for d := changes.NewDecoder(f.payload); d.More(); {
 		before := c.Version
 		c = d.Change()
 		if !d.Require(f.has(c.Version) && c.Version >= before) {
-			return Span{}, nil, fmt.Errorf("%w: a change among %s is malformed", errDamaged, f.Span)
+			return frame{}, nil, fmt.Errorf("%w: a change among %s is malformed", errDamaged, f.Span)
 		}
 		visit(&c)
 	}
-	return f.Span, rest, nil
+	return f, rest, nil
 }
 
-// decodeFrames is decodeFrame for all frames of b. It returns the span of the last one.
-func decodeFrames(b []byte, previous Span, visit func(*state.Change)) (last Span, err error) {
-	last = previous
-	for len(b) > 0 && err == nil {
-		last, b, err = decodeFrame(b, last, visit)
+// decoded describes consecutive frames.
+type decoded struct {
+	last       Span
+	plainBytes int // their size without compression
+	heldBytes  int // the memory that their changes may refer to
+}
+
+// decodeFrames is decodeFrame for all frames of b.
+func decodeFrames(b []byte, previous Span, visit func(*state.Change)) (decoded, error) {
+	d := decoded{last: previous, heldBytes: len(b)}
+	for len(b) > 0 {
+		f, rest, err := decodeFrame(b, d.last, visit)
+		if err != nil {
+			return decoded{}, err
+		}
+		d.last = f.Span
+		d.plainBytes += f.plainBytes()
+		if f.compressed {
+			d.heldBytes += len(f.payload)
+		}
+		b = rest
 	}
-	return last, err
+	return d, nil
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
-// blockBytes is the size from which a block ends before the next frame.
+// blockBytes is the size before compression from which a block ends before the next frame. It bounds the
+// memory of a read.
 const blockBytes = 256 << 10
 
 // index describes the valid frames at the start of a file.
@@ -39,7 +40,9 @@ func (x *index) end() int64 { return x.before(len(x.blocks)).end }
 type indexer struct {
 	index
 	keys    summary
-	current int // the block of the next frame
+	current int    // the block of the next frame
+	filled  int    // what that block has so far, before compression
+	stripe  stripe // of that block
 }
 
 func newIndexer(first Span) indexer {
@@ -51,14 +54,17 @@ func (x *indexer) addChange(c *state.Change) {
 	if c.Kind == state.ChangeFlush { // it may concern any reader
 		key = nil
 	}
-	x.keys.add(key, blockBit(x.current))
+	x.keys.add(key, x.stripe.bit())
 }
 
-func (x *indexer) addFrame(bytes int, upTo uint64) {
+func (x *indexer) addFrame(bytes, plainBytes int, upTo uint64) {
 	end := x.end() + int64(bytes)
 	x.blocks, x.UpTo = append(x.blocks[:x.current], block{end, upTo}), upTo
-	if end-x.before(x.current).end >= blockBytes {
+	x.filled += plainBytes
+	if x.filled >= blockBytes {
 		x.current++
+		x.filled = 0
+		x.stripe.pass(end)
 	}
 }
 
@@ -74,11 +80,11 @@ func scan(contents []byte) index {
 	}
 	x := newIndexer(first.Span)
 	for {
-		span, rest, err := decodeFrame(contents, x.Span, x.addChange)
+		f, rest, err := decodeFrame(contents, x.Span, x.addChange)
 		if err != nil {
 			return x.snapshot()
 		}
-		x.addFrame(len(contents)-len(rest), span.UpTo)
+		x.addFrame(len(contents)-len(rest), f.plainBytes(), f.UpTo)
 		contents = rest
 	}
 }
@@ -92,7 +98,7 @@ func (x *index) encode(number uint64) []byte {
 	for _, p := range x.prefixes {
 		b = changes.AppendNumbers(changes.AppendBytes(b, []byte(p.text)), uint64(p.blocks))
 	}
-	return finishFrame(b, x.Span)
+	return finishFrame(b, plainFormat, x.Span)
 }
 
 func decodeIndex(b []byte, number uint64) (index, error) {

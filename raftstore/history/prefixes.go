@@ -14,10 +14,24 @@ const (
 	maxPrefixBytes = 64
 )
 
-// blockSet has a bit for each block of a file. The last bit also stands for all later blocks.
+// blockSet has a bit for each stripe of a file. The last bit also stands for all later stripes.
 type blockSet uint64
 
-func blockBit(block int) blockSet { return 1 << min(block, 63) }
+// stripe is the consecutive blocks that share a bit. They take about blockBytes on disk, so the bits last
+// for a whole file however well it compresses. Without compression, each block is a stripe.
+type stripe struct {
+	number int
+	from   int64
+}
+
+func (s *stripe) bit() blockSet { return 1 << min(s.number, 63) }
+
+// pass moves on to the block that begins at an offset.
+func (s *stripe) pass(offset int64) {
+	if offset-s.from >= blockBytes {
+		*s = stripe{s.number + 1, offset}
+	}
+}
 
 // prefix says which blocks have keys that begin with it.
 type prefix struct {

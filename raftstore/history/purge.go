@@ -52,7 +52,7 @@ func (r *recorder) copyAfter(f *file, after uint64) error {
 	if f.UpTo <= after {
 		return nil
 	}
-	w, err := newWriter(&r.dir, Span{f.Slots, after, f.UpTo})
+	w, err := r.newWriter(Span{f.Slots, after, f.UpTo})
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ type Page struct {
 	Changes []state.Change
 	Slots   shardmap.Arc
 	UpTo    uint64
-	// Held is the memory that Changes refers to, and Read is how many bytes were read for the page.
+	// Held is the memory that Changes refers to, and Read is how many bytes were decoded for the page.
 	Held, Read int
 }
 
@@ -113,10 +113,12 @@ func (s *Store) awaitSources(ctx context.Context, span Span, keys keySet) ([]sou
 
 func (x *index) nextBlock(after uint64, keys keySet) int {
 	wanted := keys.blocksIn(x.prefixes)
+	var at stripe
 	for i, b := range x.blocks {
-		if b.upTo > after && wanted&blockBit(i) != 0 {
+		if b.upTo > after && wanted&at.bit() != 0 {
 			return i
 		}
+		at.pass(b.end)
 	}
 	return len(x.blocks)
 }
@@ -126,13 +128,14 @@ func (s *Store) readPage(ctx context.Context, span Span, keys keySet, sources []
 		span.UpTo = min(span.UpTo, src.blocks[min(src.block, len(src.blocks)-1)].upTo)
 	}
 	page := Page{UpTo: span.UpTo}
+	held := 0
 	page.Slots = shardmap.Arc{From: sources[0].slots.From, To: sources[len(sources)-1].slots.To}
 	for _, src := range sources {
 		if src.before(src.block).upTo >= span.UpTo {
 			continue
 		}
 		allSlots := src.slots == src.Slots
-		bytes, err := s.readBlock(src.file, src.block, func(c *state.Change) {
+		block, err := s.readBlock(src.file, src.block, func(c *state.Change) {
 			wanted := keys.has(c.Key) || c.Kind == state.ChangeFlush
 			if span.has(c.Version) && wanted && (allSlots || src.slots.Contains(shardmap.SlotOf(c.Key))) {
 				page.Changes = append(page.Changes, *c)
@@ -144,29 +147,30 @@ func (s *Store) readPage(ctx context.Context, span Span, keys keySet, sources []
 		if err != nil {
 			return Page{}, err
 		}
-		page.Read += bytes
+		page.Read += block.plainBytes
+		held += block.heldBytes
 	}
 	if len(sources) > 1 {
 		slices.SortStableFunc(page.Changes, func(a, b state.Change) int { return cmp.Compare(a.Version, b.Version) })
 	}
 	if len(page.Changes) > 0 {
-		page.Held = page.Read + cap(page.Changes)*int(unsafe.Sizeof(state.Change{}))
+		page.Held = held + cap(page.Changes)*int(unsafe.Sizeof(state.Change{}))
 	}
 	return page, nil
 }
 
-func (s *Store) readBlock(f *file, i int, visit func(*state.Change)) (bytes int, err error) {
+func (s *Store) readBlock(f *file, i int, visit func(*state.Change)) (decoded, error) {
 	from, to := f.before(i), f.blocks[i]
 	b, err := s.dir.read(s.dir.name(f.number, logSuffix), from.end, to.end)
 	if err != nil {
-		return 0, err
+		return decoded{}, err
 	}
 	s.read.Add(uint64(len(b)))
-	last, err := decodeFrames(b, Span{f.Slots, f.After, from.upTo}, visit)
-	if err == nil && last.UpTo != to.upTo {
-		err = fmt.Errorf("%w: a block ends at version %d instead of %d", errDamaged, last.UpTo, to.upTo)
+	d, err := decodeFrames(b, Span{f.Slots, f.After, from.upTo}, visit)
+	if err == nil && d.last.UpTo != to.upTo {
+		err = fmt.Errorf("%w: a block ends at version %d instead of %d", errDamaged, d.last.UpTo, to.upTo)
 	}
-	return len(b), err
+	return d, err
 }
 
 func (s *Store) reportDamage(ctx context.Context, src source, cause error) error {

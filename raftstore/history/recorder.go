@@ -114,7 +114,7 @@ func (r *recorder) writerFor(span Span) (*writer, error) {
 	for _, f := range r.files.where(replayed) {
 		r.remove(f)
 	}
-	w, err := newWriter(&r.dir, span)
+	w, err := r.newWriter(span)
 	if err == nil {
 		r.writers[span.Slots], r.created = w, true
 	}

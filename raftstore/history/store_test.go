@@ -30,6 +30,7 @@ type fixture struct {
 	t        testing.TB
 	limit    atomic.Int64
 	now      atomic.Uint64
+	compress atomic.Bool
 	appended []state.Change
 }
 
@@ -48,8 +49,9 @@ func newFixtureIn(t testing.TB, fs vfs.FS, dir string) *fixture {
 func (f *fixture) open(fs vfs.FS, dir string) {
 	s, err := Open(Options{
 		FS: fs, Dir: dir, Logger: slog.New(slog.DiscardHandler),
-		Limits: func() Limits { return Limits{Keep: keep, Bytes: f.limit.Load()} },
-		Now:    func(shardmap.Arc) uint64 { return f.now.Load() },
+		Limits:   func() Limits { return Limits{Keep: keep, Bytes: f.limit.Load()} },
+		Now:      func(shardmap.Arc) uint64 { return f.now.Load() },
+		Compress: f.compress.Load,
 	})
 	f.must(err)
 	f.Store = s

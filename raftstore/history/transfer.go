@@ -24,7 +24,8 @@ func (s *Store) Export(ctx context.Context, span Span) (frames []byte, upTo uint
 	for i := range page.Changes {
 		b = changes.AppendChange(b, &page.Changes[i])
 	}
-	return finishFrame(b, Span{span.Slots, span.After, page.UpTo}), page.UpTo, nil
+	finish := s.newFinisher()
+	return finish(b, Span{span.Slots, span.After, page.UpTo}), page.UpTo, nil
 }
 
 // Import durably adds a span as one file. It calls next for what another node exports after a version.
@@ -32,7 +33,7 @@ func (s *Store) Import(ctx context.Context, span Span, next func(after uint64) (
 	if !span.Slots.Valid() || span.After >= span.UpTo {
 		return fmt.Errorf("cannot import the empty span of %s", span)
 	}
-	w, err := newWriter(&s.dir, span)
+	w, err := s.newWriter(span)
 	if err != nil {
 		return err
 	}
@@ -59,10 +60,11 @@ func (s *Store) receive(ctx context.Context, w *writer, upTo uint64, next func(a
 			return err
 		}
 		var e changes.Entry
-		last, err := decodeFrames(frames, w.Span, func(c *state.Change) { e.Changes = append(e.Changes, *c) })
+		page, err := decodeFrames(frames, w.Span, func(c *state.Change) { e.Changes = append(e.Changes, *c) })
 		if err != nil {
 			return err
 		}
+		last := page.last
 		if len(frames) == 0 || last.UpTo > upTo {
 			return fmt.Errorf("asked for %s, and received changes up to version %d", Span{w.Slots, w.UpTo, upTo}, last.UpTo)
 		}

@@ -151,7 +151,7 @@ func TestAWatchResumesAcrossACrashAndASplit(t *testing.T) {
 
 func TestACompactedPositionIsGone(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) {
-		if _, err := a.cluster.SetSetting(t.Context(), "history-bytes", "8MiB"); err != nil {
+		if _, err := a.cluster.SetSetting(t.Context(), "history-bytes", "1MiB"); err != nil {
 			t.Fatal(err)
 		}
 		a.put("k", "0")

@@ -3,6 +3,7 @@ package services
 import (
 	"cmp"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -30,9 +31,11 @@ const (
 
 func (c settingsCluster) writeHistory(bytes int) {
 	c.t.Helper()
-	const valueBytes = 64 << 10
-	for i := range bytes / valueBytes {
-		must(c.t, c.put(fmt.Sprint("k", i%8), valueBytes))
+	value := make([]byte, 64<<10)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // it must not shrink by compression
+	for i := range bytes / len(value) {
+		_, err := c.kv.Put(c.t.Context(), fmt.Sprint("k", i%8), value)
+		must(c.t, err)
 	}
 }
 

@@ -5,6 +5,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -57,6 +58,7 @@ func overwrite(t *testing.T, kv *client.Client, total int) (*consumer.Consumer, 
 	before, err := consumer.Now(t.Context(), kv)
 	harness.Check(t, err)
 	changes, value := make(consumer.Log), make([]byte, mib/8)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // the history must not shrink by compression
 	for i := range total / len(value) {
 		copy(value, fmt.Sprint(i))
 		result, err := kv.Put(t.Context(), "key", value)
