@@ -1,7 +1,7 @@
 package httpapi
 
 import (
-	"encoding/json"
+	"bytes"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,13 +13,6 @@ import (
 )
 
 const defaultPageItems = 100
-
-type page struct {
-	Items    []json.RawMessage `json:"items"`
-	Prefixes []json.RawMessage `json:"prefixes,omitzero"`  // only with a separator
-	Cursor   string            `json:"cursor,omitempty"`   // absent on the last page
-	Position string            `json:"position,omitempty"` // a watch token; only on the first page
-}
 
 type item struct {
 	kvjson.Key
@@ -33,7 +26,7 @@ type item struct {
 
 // encodedEntry is an item or a prefix of a page.
 type encodedEntry struct {
-	json     json.RawMessage
+	json     []byte
 	isPrefix bool
 }
 
@@ -53,21 +46,42 @@ func (x *exchange) scan() error {
 	if err != nil {
 		return err
 	}
-	p := page{Items: []json.RawMessage{}, Cursor: read.Next.String(), Position: read.Start}
-	if request.Separator != "" {
-		p.Prefixes = []json.RawMessage{}
-	}
-	for _, entry := range read.Items {
-		if entry.isPrefix {
-			p.Prefixes = append(p.Prefixes, entry.json)
-		} else {
-			p.Items = append(p.Items, entry.json)
-		}
-	}
 	x.setScanSession(level, read.Position)
-	x.respond(http.StatusOK, jsonType, encode(p))
+	x.respond(http.StatusOK, jsonType, encodePage(read, request.Separator != ""))
 	return nil
 }
+
+// encodePage only joins the entries. Package json would parse each again, and copy the page as it grows.
+func encodePage(p rangeread.Page[encodedEntry], hasSeparator bool) []byte {
+	const names = 64
+	cursor := p.Next.String()
+	body := make([]byte, 0, p.Bytes+len(cursor)+len(p.Start)+names)
+	body = appendEntries(append(body, `{"items":`...), p.Items, false)
+	if hasSeparator {
+		body = appendEntries(append(body, `,"prefixes":`...), p.Items, true)
+	}
+	if cursor != "" { // the last page has none
+		body = appendLine(append(body, `,"cursor":`...), encode(cursor))
+	}
+	if p.Start != "" { // only the first page has it
+		body = appendLine(append(body, `,"position":`...), encode(p.Start))
+	}
+	return append(body, "}\n"...)
+}
+
+// appendEntries appends an array of either the items or the prefixes.
+func appendEntries(body []byte, entries []encodedEntry, prefixes bool) []byte {
+	body = append(body, '[')
+	for _, entry := range entries {
+		if entry.isPrefix == prefixes {
+			body = append(appendLine(body, entry.json), ',')
+		}
+	}
+	return append(bytes.TrimSuffix(body, []byte(",")), ']')
+}
+
+// appendLine appends a result of encode without its newline.
+func appendLine(body, line []byte) []byte { return append(body, line[:len(line)-1]...) }
 
 func (x *exchange) setScanSession(c consistency, position client.Token) {
 	seen := c.session
