@@ -6,6 +6,8 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"sync"
@@ -61,6 +63,7 @@ func Main() int {
 	if len(os.Args) > 1 && os.Args[1] == supervise.Argument {
 		return supervise.Main(os.Args[2:])
 	}
+	delayFirstCollection()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	interrupts := make(chan os.Signal, 1)
 	signal.Notify(interrupts, syscall.SIGINT, syscall.SIGTERM)
@@ -73,6 +76,16 @@ func Main() int {
 	defer listener.Wait()
 	defer close(done)
 	return Run(ctx, OS())
+}
+
+// delayFirstCollection lets the heap reach 16 MB instead of 4 MB before the first garbage collection. A short
+// command then ends without one, which saves a sixth of its CPU time. A long one continues as usual.
+func delayFirstCollection() {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
+	usual := debug.SetGCPercent(400)
+	runtime.AddCleanup(new(*byte), func(percent int) { debug.SetGCPercent(percent) }, usual)
 }
 
 // heed calls first at an interrupt, and after that letGo once a later one is not
