@@ -22,10 +22,11 @@
 // # Scans of a node
 //
 // [NewNode] scans several shards of one view in key order. It walks the node's key index and looks
-// up each key, so a page costs one seek plus one per key, however many slots there are. Slots that
-// the index does not cover are merged as above, into the same sequence. A scan that has spent more on
-// the index than a merge costs, such as a long count, continues as a merge. So does a long scan with
-// small values, if it can borrow up to 64 MiB to hold them in the heads ([Scan.BorrowFrom]).
+// up each key, first in the row cache. A page thus costs at most one seek plus one per key, however many
+// slots there are. Slots that the index does not cover are merged as above, into the same sequence. A scan
+// that has spent more on the index than a merge costs, such as a long count of uncached keys, continues as
+// a merge. So does a long scan with small values, if it can borrow up to 64 MiB to hold them in the heads
+// ([Scan.BorrowFrom]).
 //
 // # Deleted keys
 //

@@ -8,9 +8,9 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// cachedLookups is how many lookups of a scan use the row cache. A long scan would only displace the
-// rows of other reads.
-const cachedLookups = 128
+// A scan reads the row cache for all of its keys, but counts hits for only so many and adds only so many
+// rows. A long scan would otherwise displace the rows of other reads. One that is repeated still fills the cache.
+const maxRowHits, maxRowsAdded = 128, 128
 
 // A prefetch ends after so many keys, or so many entries including those of other slots.
 const prefetchKeys, prefetchEntries = 32, 512
@@ -30,6 +30,7 @@ type indexWalk struct {
 	// For Scan.chooseWalk.
 	slots            int    // of the whole scan
 	foreign, lookups uint64 // entries of other slots, and of these
+	misses           uint64 // the lookups that the row cache has not answered
 	bytes            uint64 // of the keys and values found
 }
 
@@ -83,7 +84,7 @@ func (w *indexWalk) prefetch() bool {
 	for n := 0; ok && w.spec.span().has(key) && w.prefetched < end && n < prefetchEntries; n++ {
 		if slot := shardmap.SlotOf(key); w.covers(slot) {
 			w.prefetched++
-			if _, known := w.cached(slot, w.prefetched); !known {
+			if !w.isCached(slot) {
 				keys = append(keys, state.DataKey(nil, slot, w.at.Index.Key()))
 			}
 		}
@@ -94,12 +95,12 @@ func (w *indexWalk) prefetch() bool {
 	return w.at.Index.SeekGE(current)
 }
 
-// cached returns the value of the current entry from the row cache, if the nth lookup may use that.
-func (w *indexWalk) cached(slot shardmap.Slot, nth uint64) (v state.Value, known bool) {
-	if w.at.Rows == nil || nth > cachedLookups {
-		return v, false
+// isCached reports whether the row cache has the current entry.
+func (w *indexWalk) isCached(slot shardmap.Slot) (known bool) {
+	if w.at.Rows != nil {
+		_, known = w.at.Rows.Get(slot, w.at.Index.Key(), nil, false, false)
 	}
-	return w.at.Rows.Get(slot, w.at.Index.Key(), w.found.Value[:0])
+	return known
 }
 
 // nextKey moves to the next entry of the scan's database.
@@ -145,11 +146,14 @@ func (w *indexWalk) seek(prefix string, key []byte) bool {
 func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 	w.lookups++
 	w.probe.cost.Seeks++
-	if v, known := w.cached(slot, w.lookups); known {
-		w.keep(&v)
-		return true, nil
-	}
 	key := w.at.Index.Key()
+	if w.at.Rows != nil {
+		if v, known := w.at.Rows.Get(slot, key, w.found.Value[:0], w.spec.wantsValues(), w.lookups <= maxRowHits); known {
+			w.keep(&v)
+			return true, nil
+		}
+	}
+	w.misses++
 	w.probe.buf = state.DataKey(w.probe.buf[:0], slot, key)
 	if !w.at.Data.Find(w.probe.buf) {
 		return false, w.at.Data.Error()
@@ -162,7 +166,7 @@ func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 	if err != nil || w.probe.expired(&v) {
 		return false, err
 	}
-	if w.at.Rows != nil && w.lookups <= cachedLookups && w.spec.wantsValues() {
+	if w.at.Rows != nil && w.misses <= maxRowsAdded {
 		w.at.Rows.Add(slot, key, v)
 	}
 	w.keep(&v)

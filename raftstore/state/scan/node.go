@@ -31,8 +31,8 @@ type NodeCursors struct {
 
 // Rows caches the values that stored keys have in the view. It holds none that expire.
 type Rows interface {
-	// Get returns a value whose data is appended to buf.
-	Get(slot shardmap.Slot, key, buf []byte) (v state.Value, known bool)
+	// Get returns a value, whose data is appended to buf only with withData. hit makes the row stay longer.
+	Get(slot shardmap.Slot, key, buf []byte, withData, hit bool) (v state.Value, known bool)
 	// Add offers a value that was read from the view.
 	Add(slot shardmap.Slot, key []byte, v state.Value)
 }
@@ -92,7 +92,7 @@ func (s *Scan) chooseWalk(found bool) {
 		if !s.mergeValues() {
 			s.leaveIndex()
 		}
-	case s.index.lookups > longScan*uint64(s.index.slots):
+	case s.index.misses > longScan*uint64(s.index.slots):
 		s.mergeValues()
 	}
 }
@@ -102,12 +102,12 @@ const entriesPerSeek = 16
 
 // mergeIsCheaper reports whether the index has cost more seeks than starting a merge does, which is
 // one per slot, for work that a merge does not have. That is passing over the keys of other slots,
-// and looking up keys whose values are not wanted.
+// and looking up uncached keys whose values are not wanted.
 func (s *Scan) mergeIsCheaper() bool {
 	slots, extra := uint64(s.index.slots), s.index.foreign/entriesPerSeek
 	mayGoFar := s.spec.Limit == 0 || s.left > slots
 	if mayGoFar && !s.spec.wantsValues() && len(s.spec.Separator) == 0 {
-		extra += s.index.lookups
+		extra += s.index.misses
 	}
 	return extra > slots
 }

@@ -10,29 +10,25 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// viewRows is the row cache as scan.Rows, in slot order. A replica that has applied an entry since the
-// view was opened neither returns nor stores rows.
+// viewRows is the row cache as scan.Rows, in slot order.
 type viewRows []partRows
 
 type partRows struct {
-	end   shardmap.Slot
-	rows  *rowcache.Shard
-	index uint64 // of the replica in the view
+	end  shardmap.Slot
+	rows rowcache.View
 }
 
 // of requires a slot that the view serves.
-func (r viewRows) of(slot shardmap.Slot) *partRows {
-	return &r[sort.Search(len(r), func(i int) bool { return r[i].end > slot })]
+func (r viewRows) of(slot shardmap.Slot) *rowcache.View {
+	return &r[sort.Search(len(r), func(i int) bool { return r[i].end > slot })].rows
 }
 
-func (r viewRows) Get(slot shardmap.Slot, key, buf []byte) (state.Value, bool) {
-	p := r.of(slot)
-	return p.rows.GetInto(buf, p.index, key)
+func (r viewRows) Get(slot shardmap.Slot, key, buf []byte, withData, hit bool) (state.Value, bool) {
+	return r.of(slot).Get(key, buf, withData, hit)
 }
 
 func (r viewRows) Add(slot shardmap.Slot, key []byte, v state.Value) {
-	p := r.of(slot)
-	p.rows.AddSpare(p.index, key, v)
+	r.of(slot).Add(key, v)
 }
 
 // indexCursor is a cursor over index entries as a scan.IndexCursor.

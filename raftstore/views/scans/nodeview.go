@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
+	"github.com/ringfort/ringfort/raftstore/group/applied/rowcache"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
@@ -184,7 +185,7 @@ func (v *NodeView) divide(slots []shardmap.Arc, shares []share) {
 			if len(shares) > 0 && shares[0].arc.From <= rest.From {
 				next.To = min(rest.To, shares[0].arc.To)
 				shares[0].addTo(info, next)
-				v.rows = append(v.rows, partRows{next.To, shares[0].group.Applied().Rows(), shares[0].index})
+				v.rows = append(v.rows, partRows{next.To, shares[0].rows()})
 			} else {
 				if len(shares) > 0 {
 					next.To = min(rest.To, shares[0].arc.From)
@@ -194,6 +195,10 @@ func (v *NodeView) divide(slots []shardmap.Arc, shares []share) {
 			rest.From = next.To
 		}
 	}
+}
+
+func (sh *share) rows() rowcache.View {
+	return rowcache.View{Shard: sh.group.Applied().Rows(), Index: sh.index, Version: sh.version}
 }
 
 func (sh *share) addTo(info *replica.NodeViewInfo, slots shardmap.Arc) {

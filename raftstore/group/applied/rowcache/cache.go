@@ -29,9 +29,10 @@ func New(bytes int64) *Cache {
 type Shard struct {
 	cache *Cache
 
-	mu    sync.RWMutex
-	index uint64
-	owner uint64 // marks its rows; 0 while it has none
+	mu      sync.RWMutex
+	index   uint64
+	resetAt uint64 // the index of the latest Reset
+	owner   uint64 // marks its rows; 0 while it has none
 }
 
 // NewShard returns an empty part, which is of no use before its first Reset.
@@ -39,11 +40,6 @@ func (c *Cache) NewShard() *Shard { return &Shard{cache: c} }
 
 // Get returns a copy of what a key held at an index, if that is known.
 func (s *Shard) Get(index uint64, key []byte) (v state.Value, known bool) {
-	return s.GetInto([]byte{}, index, key)
-}
-
-// GetInto is Get with the data appended to buf.
-func (s *Shard) GetInto(buf []byte, index uint64, key []byte) (v state.Value, known bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if index != s.index {
@@ -55,15 +51,13 @@ func (s *Shard) GetInto(buf []byte, index uint64, key []byte) (v state.Value, kn
 	if way < 0 {
 		return v, false
 	}
-	v.Version, v.Data = set.read(buf, way)
-	return v, true
+	set.hit(way)
+	version, data := set.read(way)
+	return state.Value{Version: version, Data: append([]byte{}, data...)}, true
 }
 
 // Add offers what a key held at an index. It keeps a copy.
 func (s *Shard) Add(index uint64, key []byte, v state.Value) { s.add(index, key, v, 0) }
-
-// AddSpare is Add for a row that may displace only spare ones.
-func (s *Shard) AddSpare(index uint64, key []byte, v state.Value) { s.add(index, key, v, spare) }
 
 func (s *Shard) add(index uint64, key []byte, v state.Value, hits int8) {
 	s.mu.Lock()
@@ -134,6 +128,7 @@ func (s *Shard) Reset(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.index, s.owner = index, 0
+	s.resetAt = index
 }
 
 // claim gives the shard an owner number that no row has yet, unless it has one.

@@ -31,7 +31,7 @@ func (r *replica) change(t *rapid.T, key string) (index uint64, c state.Change) 
 		c.Value = fmt.Appendf(make([]byte, rapid.SampledFrom([]int{0, 1, 2, 900, maxRowBytes}).Draw(t, "size")), "%p", r)
 		next[key] = state.Value{Version: index, Expires: c.Expires, Data: c.Value}
 	case c.Kind == state.ChangeDeadline && there:
-		next[key] = state.Value{Version: v.Version, Expires: c.Expires, Data: v.Data}
+		next[key] = state.Value{Version: index, Expires: c.Expires, Data: v.Data}
 	default:
 		delete(next, key)
 	}
@@ -63,6 +63,10 @@ func TestARowIsWhatTheKeyHeldAtTheIndex(t *testing.T) {
 				if got, known := r.Get(index, []byte(key)); known && (!there || !reflect.DeepEqual(got, want)) {
 					t.Fatalf("key %s at %d: %v, want %v", key, index, got, want)
 				}
+				view := View{r.Shard, index, index}
+				if got, known := view.Get([]byte(key), nil, true, false); known && (!there || !reflect.DeepEqual(got, want)) {
+					t.Fatalf("key %s in the view at %d: %v, want %v", key, index, got, want)
+				}
 				if !there {
 					continue
 				}
@@ -73,6 +77,32 @@ func TestARowIsWhatTheKeyHeldAtTheIndex(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAViewKnowsTheRowsThatHaveNotChangedSince(t *testing.T) {
+	s := New(0).NewShard()
+	put := func(key string, version uint64) {
+		c := state.Change{Kind: state.ChangePut, Key: []byte(key), Version: version}
+		s.Advance(version, []changes.Entry{{Changes: []state.Change{c}}}, true)
+	}
+	want := func(v View, key string, want bool) {
+		t.Helper()
+		if _, known := v.Get([]byte(key), nil, true, false); known != want {
+			t.Errorf("%s at %d: known: %t", key, v.Index, known)
+		}
+	}
+	put("same", 1)
+	put("changed", 2)
+	old := View{s, 2, 2}
+	put("changed", 3)
+	want(old, "same", true)
+	want(old, "changed", false)
+	want(View{s, 4, 4}, "same", false) // the view is ahead of the cache
+
+	s.Reset(4) // such as a merge, which brings keys with the versions of another shard
+	s.Add(4, []byte("merged"), state.Value{Version: 1})
+	want(old, "merged", false)
+	want(View{s, 4, 4}, "merged", true)
 }
 
 func TestShardsShareASetAtTheSameTime(t *testing.T) {
@@ -172,7 +202,7 @@ func TestSpareRowsYieldToAllOthers(t *testing.T) {
 	write(leader, 8, true)
 	readAll(leader, "read", 4, 256)
 	write(follower, 100, false)
-	leader.AddSpare(0, []byte("scanned"), state.Value{Data: make([]byte, 256)})
+	(&View{Shard: leader}).Add([]byte("scanned"), state.Value{Data: make([]byte, 256)})
 	if readAll(leader, "k", 8, 256) != 1 || readAll(leader, "read", 4, 256) != 1 || readAll(follower, "k", 2, 256) != 1 {
 		t.Error("spare rows displaced others")
 	}

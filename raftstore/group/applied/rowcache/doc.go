@@ -4,7 +4,7 @@
 // It answers one question: what a key held when its shard had applied a given index. That never
 // changes, so an answer cannot be stale; the caller decides which index a read may use. A Shard
 // knows one index at a time. Its owner advances it with all changes in between, and rows that were
-// read at another index are neither stored nor returned.
+// read at another index are not stored. Only a [View] returns rows for an earlier index.
 //
 // # Size and eviction
 //

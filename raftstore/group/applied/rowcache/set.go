@@ -60,11 +60,12 @@ func (s *set) find(id rowID) int {
 
 func valueOffset(row []byte) int { return rowHeader + int(binary.LittleEndian.Uint16(row[16:])) }
 
-// read counts a hit and appends the value to buf.
-func (s *set) read(buf []byte, way int) (version uint64, value []byte) {
-	s.hits[way] = min(max(s.hits[way], 0)+1, maxHits)
+func (s *set) hit(way int) { s.hits[way] = min(max(s.hits[way], 0)+1, maxHits) }
+
+// read returns a value that is valid only under the lock.
+func (s *set) read(way int) (version uint64, value []byte) {
 	row := s.row(way)
-	return binary.LittleEndian.Uint64(row[8:]), append(buf, row[valueOffset(row):]...)
+	return binary.LittleEndian.Uint64(row[8:]), row[valueOffset(row):]
 }
 
 // overwrite replaces a value in place, which is possible if the new one has the same length.
