@@ -1,7 +1,7 @@
 // Package watchmux carries all watches that a client has on one node over one Watches stream.
 //
-// A [Mux] opens the stream for its first [Subscription] and closes it after the last. It hands
-// each event to the [Sink] of every subscription that the event names. It does not retry, buffer
+// A [Mux] opens the stream for its first [Subscription] and closes it shortly after the last. It
+// hands each event to the [Sink] of every subscription that the event names. It does not retry, buffer
 // or choose nodes; package client does that.
 //
 // Progress is not handed out, because that would wake every watch every second. The stream stores

@@ -71,7 +71,7 @@ type Mux struct {
 	spawn   func(func()) bool
 
 	mu     sync.Mutex
-	stream *stream // nil while there is no subscription
+	stream *stream // nil while there has been no subscription for Linger
 }
 
 // New returns the Mux of a connection. spawn starts a goroutine that its owner waits for, or
@@ -153,8 +153,7 @@ func (s *Subscription) Cancel() {
 	delete(st.subs, s.id)
 	s.dropPiecesLocked(shardmap.Arc{To: shardmap.Slots})
 	if len(st.subs) == 0 {
-		st.closeLocked()
-		return
+		st.unused.Reset(Linger)
 	}
 	st.cancels = append(st.cancels, s.id)
 	wake.Up(st.commands)

@@ -219,15 +219,26 @@ func TestCommandsFitTheirFramesAndACancelNeverOvertakesItsCreate(t *testing.T) {
 	})
 }
 
-func TestTheStreamLastsAsLongAsItsWatches(t *testing.T) {
+func TestTheStreamOutlastsItsWatchesBriefly(t *testing.T) {
 	withNode(t, func(t *testing.T, n *node) {
 		a, b := n.watch(), n.watch()
 		c := <-n.opens
 		a.Cancel()
-		if a.Cancel(); c.ctx.Err() != nil {
-			t.Error("the stream has ended although it has a watch")
+		a.Cancel()
+		time.Sleep(Linger + time.Millisecond)
+		if c.ctx.Err() != nil {
+			t.Fatal("the stream has ended although it has a watch")
 		}
-		if b.Cancel(); c.ctx.Err() == nil {
+		b.Cancel()
+		time.Sleep(Linger / 2)
+		soon := n.watch()
+		time.Sleep(Linger)
+		if c.ctx.Err() != nil {
+			t.Fatal("the stream has not been kept for the next watch")
+		}
+		soon.Cancel()
+		time.Sleep(Linger + time.Millisecond)
+		if c.ctx.Err() == nil {
 			t.Error("the stream has outlived its watches")
 		}
 		next := n.watch()

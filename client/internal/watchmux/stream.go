@@ -20,6 +20,9 @@ const (
 	// OpenTimeout is how long gRPC may wait for a free stream on the connection. It is shorter than
 	// IdleTimeout, so that the cause is known when a watch reports the stall.
 	OpenTimeout = 4 * time.Second
+	// Linger is how long a stream outlasts its last subscription. A client that waits for one key after
+	// another would otherwise pay for a new stream each time.
+	Linger = time.Second
 	// These keep a frame of commands well below the limits of a node.
 	frameBytes   = 32 << 10
 	frameCancels = 4096
@@ -33,6 +36,7 @@ type stream struct {
 	cancel   context.CancelCauseFunc
 	commands chan struct{}   // wakes the writer
 	named    []*Subscription // the reader's scratch space
+	unused   *time.Timer     // runs from when the last subscription has ended
 
 	// Guarded by the lock of the Mux.
 	subs    map[uint64]*Subscription
@@ -46,7 +50,16 @@ type stream struct {
 func newStream(m *Mux) *stream {
 	st := &stream{mux: m, commands: make(chan struct{}, 1), subs: make(map[uint64]*Subscription), feeds: make(map[uint64]*Feed)}
 	st.ctx, st.cancel = context.WithCancelCause(context.Background())
+	st.unused = time.AfterFunc(Linger, st.closeIfUnused)
 	return st
+}
+
+func (st *stream) closeIfUnused() {
+	st.mux.mu.Lock()
+	defer st.mux.mu.Unlock()
+	if len(st.subs) == 0 {
+		st.closeLocked()
+	}
 }
 
 // closeLocked ends the call. The next subscription opens another.
@@ -65,6 +78,7 @@ func (st *stream) run() {
 	}
 	st.mux.mu.Lock()
 	st.closeLocked()
+	st.unused.Stop()
 	subs := st.subs
 	st.subs = nil
 	st.mux.mu.Unlock()
