@@ -68,7 +68,8 @@ func TestALongScanSeeksLittleAndReturnsItsMemory(t *testing.T) {
 				pairs = append(pairs, client.KV{Key: string(key), Value: key})
 			}
 		}
-		if _, err := app.PutMany(t.Context(), pairs); err != nil {
+		// The TTL keeps them out of the row cache, with which a merge would not pay.
+		if _, err := app.PutMany(t.Context(), pairs, client.WithTTL(time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second) // virtual time, in which the node indexes its replica
