@@ -36,7 +36,12 @@ func newerRecord(a, b shardmap.Record) bool {
 }
 
 // lookup returns the route of a slot, nil when none is known.
-func (t *topology) lookup(s shardmap.Slot) *route { return t.slots[s].Load() }
+func (t *topology) lookup(s shardmap.Slot) *route { return t.spanOf(s).route }
+
+func (t *topology) spanOf(s shardmap.Slot) *routeSpan {
+	spans := *t.slots.Load()
+	return &spans[spans.find(s)]
+}
 
 // knows reports whether there is a route for the slot.
 func (t *topology) knows(s shardmap.Slot) bool { return t.lookup(s) != nil }
@@ -125,17 +130,9 @@ func (t *topology) pickAny(c *call, now instant) *conn {
 	return choose(all, c, now)
 }
 
-// routeEnd is where the slots from the beginning of an arc stop following one route. It
-// waits for a map that is being taken over: half of it would show borders that never
-// existed.
+// routeEnd is where the slots from the beginning of an arc stop following one route.
 func (t *topology) routeEnd(arc shardmap.Arc) shardmap.Slot {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	r, to := t.lookup(arc.From), arc.From+1
-	for to < arc.To && t.lookup(to) == r {
-		to++
-	}
-	return to
+	return min(t.spanOf(arc.From).arc.To, arc.To)
 }
 
 // divide cuts a valid arc where its route changes.
@@ -257,12 +254,11 @@ func (r *route) refused(n *conn, followed *leaderHint) {
 	}
 }
 
-// installLocked makes r the route of its shard. REQUIRES: t.mu is held.
+// installLocked makes r the route of its shard, which lookups show after publishLocked. REQUIRES: t.mu is held.
 //
 // A slot follows the record with the highest arc epoch that claims it: splits
 // and merges raise it above that of every shard they take slots from.
 func (t *topology) installLocked(r *route) {
-	t.layout.Store(nil)
 	old := t.routes[r.record.Shard]
 	t.routes[r.record.Shard] = r
 	if old != nil {
@@ -271,18 +267,26 @@ func (t *topology) installLocked(r *route) {
 		if n := old.recent.Load(); n != nil && slices.Contains(r.conns, n) {
 			r.recent.Store(n)
 		}
-		for s := old.record.Arc.From; s < min(old.record.Arc.To, shardmap.Slots); s++ {
-			if !r.record.Arc.Contains(s) {
-				t.slots[s].CompareAndSwap(old, nil)
+		t.draft.update(old.record.Arc, func(cur *route) *route {
+			if cur == old {
+				return nil
 			}
-		}
+			return cur
+		})
 	}
-	for s := r.record.Arc.From; s < min(r.record.Arc.To, shardmap.Slots); s++ {
-		cur := t.slots[s].Load()
-		if cur == nil || cur == old || cur.record.ArcEpoch <= r.record.ArcEpoch {
-			t.slots[s].Store(r)
+	t.draft.update(r.record.Arc, func(cur *route) *route {
+		if cur == nil || cur.record.ArcEpoch <= r.record.ArcEpoch {
+			return r
 		}
-	}
+		return cur
+	})
+}
+
+// publishLocked shows all installed routes at once. Half of a map would have borders that never existed.
+func (t *topology) publishLocked() {
+	spans := slices.Clone(t.draft)
+	t.slots.Store(&spans)
+	t.layout.Store(nil)
 }
 
 // routeLocked resolves a record's voters to connections.

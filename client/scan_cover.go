@@ -26,12 +26,6 @@ type share struct {
 	slots []shardmap.Arc // in ascending order; never changed
 }
 
-// routeSpan is a range of slots that follow one route, which is nil if none is known.
-type routeSpan struct {
-	arc   shardmap.Arc
-	route *route
-}
-
 // layout is an immutable view of all routes. It is dropped when any route changes.
 type layout struct {
 	spans []routeSpan
@@ -48,13 +42,7 @@ func (t *topology) currentLayout() *layout {
 	if l := t.layout.Load(); l != nil {
 		return l
 	}
-	l := new(layout)
-	for slot := range shardmap.Slot(shardmap.Slots) {
-		if r := t.lookup(slot); slot == 0 || r != l.spans[len(l.spans)-1].route {
-			l.spans = append(l.spans, routeSpan{shardmap.Arc{From: slot}, r})
-		}
-		l.spans[len(l.spans)-1].arc.To = slot + 1
-	}
+	l := &layout{spans: *t.slots.Load()}
 	costs := t.drawCostsLocked()
 	l.covers = sync.OnceValue(func() [][]share { return balancedCovers(l.spans, costs) })
 	t.layout.Store(l)

@@ -18,7 +18,7 @@ import (
 // refusals, and routes_request.go asks for the rest. Looking up takes no lock.
 type topology struct {
 	client   *Client
-	slots    [shardmap.Slots]atomic.Pointer[route]
+	slots    atomic.Pointer[slotRoutes]    // an immutable copy of draft
 	all      atomic.Pointer[[]*conn]       // seeds, then the other nodes
 	mapEpoch atomic.Uint64                 // of current
 	turns    atomic.Uint64                 // where reads begin to go round the replicas
@@ -30,6 +30,7 @@ type topology struct {
 
 	responses   health.ResponseTimes
 	spreadDraws spread.Draws
+	scanDraws   spread.Draws
 	announced   atomic.Uint64 // the highest layout epoch that a node has announced
 	nextRefresh atomic.Int64  // instant; until then, refreshMap does nothing
 
@@ -39,6 +40,7 @@ type topology struct {
 	seeds     []*conn // in random order, so that clients spread
 	nodes     map[shardmap.NodeID]*conn
 	routes    map[shardmap.ShardID]*route
+	draft     slotRoutes
 	finder    clusterFinder
 }
 
@@ -50,6 +52,8 @@ func (t *topology) init(c *Client, endpoints []string) {
 	t.finder.init(t.clusterID)
 	t.nodes = make(map[shardmap.NodeID]*conn)
 	t.routes = make(map[shardmap.ShardID]*route)
+	t.draft = newSlotRoutes()
+	t.publishLocked()
 	for _, endpoint := range endpoints {
 		at := int(c.random.below(uint64(len(t.seeds) + 1)))
 		t.seeds = slices.Insert(t.seeds, at, newConn(c, "", endpoint))
@@ -107,6 +111,7 @@ func (t *topology) identifyLocked(n *conn, node shardmap.NodeID) (spare *conn) {
 		for _, r := range t.routes {
 			t.installLocked(t.routeLocked(r.record))
 		}
+		t.publishLocked()
 	}
 	return spare
 }
@@ -134,6 +139,7 @@ func (t *topology) adoptMap(pb *kvv1.ShardMap) {
 		}
 		t.installLocked(t.routeLocked(rec))
 	}
+	t.publishLocked()
 	t.pruneLocked(m)
 	t.current = m
 	t.mapEpoch.Store(m.Epoch())
@@ -172,11 +178,7 @@ func (t *topology) pruneLocked(m *shardmap.Map) {
 		if _, ok := m.Shard(id); ok {
 			continue
 		}
-		followed := false
-		for s := r.record.Arc.From; s < min(r.record.Arc.To, shardmap.Slots) && !followed; s++ {
-			followed = t.slots[s].Load() == r
-		}
-		if !followed {
+		if !slices.ContainsFunc(t.draft, func(span routeSpan) bool { return span.route == r }) {
 			delete(t.routes, id)
 		}
 	}
@@ -199,6 +201,7 @@ func (t *topology) adoptRecord(pb *kvv1.ShardRecord) bool {
 		return false
 	}
 	t.installLocked(t.routeLocked(rec))
+	t.publishLocked()
 	return true
 }
 
