@@ -56,6 +56,7 @@ type conn struct {
 	cancel   context.CancelFunc
 	health   *health.Record
 	load     spread.Node
+	scanLoad spread.Node // apart from load, because scans take longer than gets
 
 	// For readers without the lock; written under it.
 	phase   atomic.Int32

@@ -125,6 +125,7 @@ func (n *conn) noteHealth(f *kvv1.ServerFrame) {
 	now := n.client.now()
 	n.health.Heard(now)
 	n.load.Report(now, f.GetRequestRate(), f.GetBusy())
+	n.scanLoad.Report(now, f.GetRequestRate(), f.GetBusy())
 	if h := f.GetHealth(); h != nil {
 		n.health.Report(now, h.Degraded, time.Duration(h.IdlePingIntervalMs)*time.Millisecond)
 	}

@@ -31,27 +31,41 @@ func (d *driver) spreadFrom(leader *conn, c *call, now instant) *conn {
 	if !leader.load.Busy(now) || !c.maySpread(now) || c.try.route == nil || c.try.route.likelyLeader() != leader {
 		return leader
 	}
+	draw := func() float64 {
+		if d.draw == 0 {
+			d.draw = d.client.topology.spreadDraws.Next(&leader.load, d.client.random.below, now)
+		}
+		return d.draw
+	}
+	n := c.try.route.chooseRelief(leader, getLoadOf, draw, now)
+	if n == nil {
+		return leader
+	}
+	c.try.busyLeader = leader
+	return n
+}
+
+func getLoadOf(n *conn) *spread.Node { return &n.load }
+
+// chooseRelief chooses among a busy leader and the followers that can relieve it. It returns nil if none can.
+func (r *route) chooseRelief(leader *conn, loadOf func(*conn) *spread.Node, draw func() float64, now instant) *conn {
 	var connRoom [8]*conn
 	var loadRoom [8]*spread.Node
 	conns, loads := connRoom[:0], loadRoom[:0]
-	for _, n := range c.try.route.conns {
+	for _, n := range r.conns {
 		switch {
-		case n == leader || !n.load.CanRelieve(&leader.load, now):
+		case n == leader || !loadOf(n).CanRelieve(loadOf(leader), now):
 		case n.inPhase(phaseIdle):
-			n.start() // no get waits for the connection
+			n.start() // no read waits for the connection
 		case n.inPhase(phaseReady) && n.grade(now) == health.Good:
 			conns = append(conns, n)
-			loads = append(loads, &n.load)
+			loads = append(loads, loadOf(n))
 		}
 	}
 	if len(conns) == 0 {
-		return leader
+		return nil
 	}
-	if d.draw == 0 {
-		d.draw = d.client.topology.spreadDraws.Next(&leader.load, d.client.random.below, now)
-	}
-	c.try.busyLeader = leader
-	if i := spread.Choose(&leader.load, loads, d.draw, now); i >= 0 {
+	if i := spread.Choose(loadOf(leader), loads, draw(), now); i >= 0 {
 		return conns[i]
 	}
 	return leader

@@ -193,6 +193,7 @@ func (src *scanSource) receivePage(also func([]*scanSource)) (uint64, error) {
 // their own. If the node serves none, the attempt has failed.
 func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource)) error {
 	s, node := src.scan, src.retry.probe.try.conn
+	src.noteLoad(node, p)
 	versions, served, refused, ok := dividedSlots(p, src.slots)
 	if !ok {
 		return kverr.New(kverr.Internal, "the node's response does not account for every requested slot")

@@ -24,6 +24,7 @@ type scanSource struct {
 	share // its node is nil until one is chosen
 	streamPlan
 	routed     bool
+	spread     spreadAttempt
 	tried      []*conn // nodes that have failed to serve the share since the last page
 	overloaded bool    // a node refused it as overloaded, since the last page
 	snapshot   uint64  // the kept one on the share's node, or 0
@@ -108,6 +109,7 @@ func (src *scanSource) receive(also func([]*scanSource)) (counted uint64, err er
 		})
 		if err == nil {
 			src.unpin()
+			src.settleSpread(true)
 			return counted, nil
 		}
 		src.close()
@@ -167,6 +169,9 @@ func (src *scanSource) close() {
 
 // afterFailure prepares the next attempt, or returns the error that ends the scan.
 func (src *scanSource) afterFailure(cause error, also func([]*scanSource)) error {
+	if src.settleSpread(false) {
+		return nil
+	}
 	s, kind := src.scan, kverr.KindOf(cause)
 	if kind == kverr.Overloaded {
 		if src.overloaded { // the first time a pause may be enough

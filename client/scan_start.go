@@ -57,6 +57,10 @@ func (s *scan) start() error {
 		return nil
 	}
 	// Within one shard the route is best: it leads to the leader, which answers soonest.
-	first.routed = t.lookup(arc.From) == t.lookup(arc.To-1)
+	r := t.lookup(arc.From)
+	first.routed = r == t.lookup(arc.To-1)
+	if first.routed {
+		first.spreadFromLeader(r)
+	}
 	return nil
 }

@@ -381,8 +381,12 @@ type NodeScanPage struct {
 	// for, or no longer has the one that it named. It is a clause for an error message, such as "the
 	// snapshot was not read for a minute".
 	SnapshotProblem string `protobuf:"bytes,13,opt,name=snapshot_problem,json=snapshotProblem,proto3" json:"snapshot_problem,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// In the first page: the node's load, as in ServerFrame. A client may spread its scans while the
+	// leader is busy.
+	RequestRate   uint32 `protobuf:"varint,14,opt,name=request_rate,json=requestRate,proto3" json:"request_rate,omitempty"`
+	Busy          bool   `protobuf:"varint,15,opt,name=busy,proto3" json:"busy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeScanPage) Reset() {
@@ -504,6 +508,20 @@ func (x *NodeScanPage) GetSnapshotProblem() string {
 		return x.SnapshotProblem
 	}
 	return ""
+}
+
+func (x *NodeScanPage) GetRequestRate() uint32 {
+	if x != nil {
+		return x.RequestRate
+	}
+	return 0
+}
+
+func (x *NodeScanPage) GetBusy() bool {
+	if x != nil {
+		return x.Busy
+	}
+	return false
 }
 
 // ServedSlots lists slot ranges in ascending order, each within one shard. The three lists have the
@@ -689,7 +707,7 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\n" +
 	"more_pages\x18\x18 \x01(\rR\tmorePages\x12\x12\n" +
 	"\x04stop\x18\x19 \x01(\bR\x04stop\x12\x19\n" +
-	"\bany_type\x18K \x01(\bR\aanyType\"\xa6\x03\n" +
+	"\bany_type\x18K \x01(\bR\aanyType\"\xdd\x03\n" +
 	"\fNodeScanPage\x12*\n" +
 	"\x06served\x18\x01 \x01(\v2\x12.kv.v1.ServedSlotsR\x06served\x12-\n" +
 	"\arefused\x18\x02 \x03(\v2\x13.kv.v1.RefusedSlotsR\arefused\x12%\n" +
@@ -704,7 +722,9 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	" \x01(\v2\x14.kv.v1.CheckResponseR\x05check\x12\x1a\n" +
 	"\bsnapshot\x18\v \x01(\x06R\bsnapshot\x12\x14\n" +
 	"\x05paced\x18\f \x01(\bR\x05paced\x12)\n" +
-	"\x10snapshot_problem\x18\r \x01(\tR\x0fsnapshotProblem\"{\n" +
+	"\x10snapshot_problem\x18\r \x01(\tR\x0fsnapshotProblem\x12!\n" +
+	"\frequest_rate\x18\x0e \x01(\rR\vrequestRate\x12\x12\n" +
+	"\x04busy\x18\x0f \x01(\bR\x04busy\"{\n" +
 	"\vServedSlots\x12\x12\n" +
 	"\x04from\x18\x01 \x03(\rR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x03(\rR\x02to\x12\x1a\n" +

@@ -7,4 +7,6 @@
 // The leader and the candidates get shares in inverse proportion to their response times. That keeps
 // about the same number of gets waiting at each, whatever its speed. A follower that is much slower than
 // the leader, or keeps refusing, is left out for a while.
+//
+// The scans of one shard follow the same rules, with a [Node] of their own.
 package spread

@@ -165,6 +165,7 @@ func (s *Server) authorizeNodeScan(ctx context.Context, r *kvv1.NodeScanRequest)
 func (n *nodeScan) pager(view NodeView, forCheck bool, page *kvv1.NodeScanPage) (*pager, error) {
 	info := view.Info()
 	page.Served, page.Refused = servedSlots(info), n.call.server.refusedSlots(info.Refused)
+	n.call.server.load.reportScan(page)
 	p := &pager{call: n.call, from: n.spec.From, to: n.spec.To}
 	p.held = arcOverhead * (len(n.read.Slots) + len(n.read.MinVersions) + len(info.Parts) + len(page.Refused))
 	p.inView = func(fn func() error) error { return view.Use(func(scan.NodeCursors) error { return fn() }) }

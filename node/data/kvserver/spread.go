@@ -47,6 +47,7 @@ func (in *requestBatch) onStream() bool {
 // nodeLoad is what a node tells its clients about its load.
 type nodeLoad struct {
 	spreadGets atomic.Uint64 // all that clients have sent
+	ledScans   atomic.Uint64 // those of Ranges.Scan for which the node has led all shards
 	rate       atomic.Uint32
 	busy       atomic.Bool
 
@@ -60,7 +61,7 @@ type nodeLoad struct {
 func (s *Server) ObserveLoad(now time.Time, cpuShare float64) {
 	// The part is read first, so that it never exceeds the whole.
 	spread := s.load.spreadGets.Load()
-	s.load.observe(now, s.counters.reads.Load()+s.counters.writes.Load()-spread, cpuShare)
+	s.load.observe(now, s.counters.reads.Load()+s.counters.writes.Load()+s.load.ledScans.Load()-spread, cpuShare)
 }
 
 func (l *nodeLoad) observe(now time.Time, requests uint64, cpuShare float64) {
@@ -77,4 +78,13 @@ func (l *nodeLoad) observe(now time.Time, requests uint64, cpuShare float64) {
 func (l *nodeLoad) report(frame *kvv1.ServerFrame) {
 	frame.RequestRate = l.rate.Load()
 	frame.Busy = l.busy.Load()
+}
+
+// reportScan counts a scan, and adds the load to its first page. A client that only scans gets no frames.
+func (l *nodeLoad) reportScan(first *kvv1.NodeScanPage) {
+	if first.GetServed().GetServedBy() == kvv1.ServedBy_SERVED_BY_LEADER {
+		l.ledScans.Add(1)
+	}
+	first.RequestRate = l.rate.Load()
+	first.Busy = l.busy.Load()
 }

@@ -73,6 +73,8 @@ type servedGets struct {
 	longest          time.Duration
 }
 
+func newServedGets() servedGets { return servedGets{byNode: make(map[shardmap.NodeID]int)} }
+
 func (o *servedGets) shareOf(s *nodetest.Server) float64 {
 	return float64(o.byNode[s.Node().Self().ID]) / float64(o.all)
 }
@@ -80,7 +82,7 @@ func (o *servedGets) shareOf(s *nodetest.Server) float64 {
 // run lets several callers read for some time.
 func (c *loadedCluster) run(length time.Duration, key func(n int) string) servedGets {
 	const callers = 8
-	o := servedGets{byNode: make(map[shardmap.NodeID]int)}
+	o := newServedGets()
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	end := time.Now().Add(length)
