@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/backoff"
@@ -73,7 +74,7 @@ func (w *Writer) Run(t *role.Leadership) {
 			take, limit = w.queue.takeUrgent, w.shared.MaxEntryBytes
 		}
 		calls, bytes := take(limit)
-		calls, ticket := w.gate(t, calls)
+		calls, ticket := w.gate(t, w.check(calls))
 		if len(calls) == 0 {
 			continue
 		}
@@ -83,6 +84,21 @@ func (w *Writer) Run(t *role.Leadership) {
 		}
 		t.Flow.Charge(p.bytes, onlyUrgent)
 	}
+}
+
+// check refuses the calls that have become pointless while they waited, and returns the others.
+func (w *Writer) check(calls []*writeCall) []*writeCall {
+	return slices.DeleteFunc(calls, func(c *writeCall) bool {
+		if c.Check == nil {
+			return false
+		}
+		err := c.Check()
+		if err != nil {
+			w.queue.release([]*writeCall{c})
+			c.refuse(phaseBusy, err)
+		}
+		return err != nil
+	})
 }
 
 // awaitWrites waits until there may be writes to propose. While flow control delays the shard, those

@@ -22,6 +22,9 @@ type Write struct {
 	Indivisible bool
 	// Lazy lets the write wait up to MaxLazyWait for another one, whose log entry it then shares.
 	Lazy bool
+	// Check, if set, is called when the write leaves the queue, and its error refuses the write. It runs in
+	// the shard's proposer, so it must not block.
+	Check func() error
 	// Deadline is when the caller stops waiting. A write still queued then is
 	// answered Deadline, one already proposed OutcomeUnknown.
 	Deadline time.Time

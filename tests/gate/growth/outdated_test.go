@@ -54,6 +54,47 @@ func TestTX13_EntriesPerCommitOnHotKeys(t *testing.T) {
 	})
 }
 
+func TestTX13_ACommitThatIsOutdatedInTheQueueTakesNoEntry(t *testing.T) {
+	withCluster(t, 3, 1, nil, func(c *cluster) {
+		const applyTime = 20 * time.Millisecond
+		c.settle(5 * time.Second)
+		clients := []*client.Client{c.client(), c.client()}
+		for _, kv := range clients { // opens the connections
+			_, err := kv.Put(c.t.Context(), "x", nil)
+			c.must(err)
+		}
+		for _, s := range c.Servers {
+			s.SlowApply(applyTime)
+		}
+		var runs atomic.Int64
+		done := c.count(func() {
+			var running sync.WaitGroup
+			for i, kv := range clients {
+				running.Go(func() {
+					if err := kv.Update(c.t.Context(), func(tx *client.Tx) error {
+						runs.Add(1)
+						_, err := tx.GetMany("x", "y")
+						time.Sleep(time.Duration(i) * applyTime / 2) // the second commits while the first is in flight
+						tx.Put("x", nil)
+						tx.Put("y", nil)
+						return err
+					}); err != nil {
+						c.t.Error(err)
+					}
+				})
+			}
+			running.Wait()
+		})
+		var entries uint64
+		for _, w := range done {
+			entries += w.entries
+		}
+		if runs.Load() != 3 || entries != 2 {
+			c.t.Errorf("two commits took %d runs and %d entries, want 3 and 2", runs.Load(), entries)
+		}
+	})
+}
+
 // Any client can send these commits. The row cache does not hold a key with a TTL.
 func TestTX13_OutdatedCommitsDoNotTakeTurns(t *testing.T) {
 	withCluster(t, 3, burstShards, nil, func(c *cluster) {
