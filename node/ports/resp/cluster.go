@@ -15,13 +15,19 @@ import (
 
 // This file has the CLUSTER command. A Redis node is either a primary or a replica, whereas a Ringfort
 // node leads some shards and follows others. So every node appears as a primary without replicas.
+//
+// Many clients know only the nodes in CLUSTER SLOTS. If one node owns all slots, they could not find its
+// successor, so that reply then lists the other nodes as its replicas.
 
 func (c *conn) topology() *topology.Topology { return c.opts.Directory.Current(c.life) }
 
 // locate sends a client only to a node that has just confirmed its leadership. During an election the command
 // waits here instead, which spares the client a dead address.
-func (s *Server) locate(leader shardmap.LeaderHint) string {
-	primary := s.opts.Directory.Confirm(s.life, leader)
+func (c *conn) locate(leader shardmap.LeaderHint) string {
+	if c.readOnly.Load() && c.topology().HasOneOwner() { // the client expects a replica to serve it
+		return ""
+	}
+	primary := c.opts.Directory.Confirm(c.life, leader)
 	if primary == nil {
 		return ""
 	}
@@ -36,13 +42,35 @@ func splitAddress(address string) (host string, port int) {
 	return host, port
 }
 
+func (c *conn) enableReplicaReads([][]byte) protocol.Value {
+	c.readOnly.Store(true)
+	return protocol.OK
+}
+
+func (c *conn) disableReplicaReads([][]byte) protocol.Value {
+	c.readOnly.Store(false)
+	return protocol.OK
+}
+
+func slotsNode(p topology.Primary) protocol.Value {
+	host, port := splitAddress(p.Address)
+	return protocol.Array(protocol.Bulk(host), protocol.Int(port), protocol.Bulk(p.ID), protocol.Map())
+}
+
 func (c *conn) clusterSlots([][]byte) protocol.Value {
-	var ranges []protocol.Value
-	for _, p := range c.topology().Primaries {
-		host, port := splitAddress(p.Address)
-		node := protocol.Array(protocol.Bulk(host), protocol.Int(port), protocol.Bulk(p.ID), protocol.Map())
+	t := c.topology()
+	var ranges, replicas []protocol.Value
+	if t.HasOneOwner() {
+		for _, p := range t.Primaries {
+			if len(p.Slots) == 0 {
+				replicas = append(replicas, slotsNode(p))
+			}
+		}
+	}
+	for _, p := range t.Primaries {
 		for _, arc := range p.Slots {
-			ranges = append(ranges, protocol.Array(protocol.Int(arc.From), protocol.Int(arc.To-1), node))
+			items := []protocol.Value{protocol.Int(arc.From), protocol.Int(arc.To - 1), slotsNode(p)}
+			ranges = append(ranges, protocol.Array(append(items, replicas...)...))
 		}
 	}
 	slices.SortFunc(ranges, func(a, b protocol.Value) int { return cmp.Compare(a.Items[0].Int, b.Items[0].Int) })

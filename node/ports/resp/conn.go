@@ -42,7 +42,7 @@ var errAuthTimeout = kverr.New(kverr.Unauthenticated, "the connection did not au
 // anonymousLimits apply until a client is authenticated. They leave room for HELLO with a token.
 var anonymousLimits = protocol.Limits{Args: 16, Bytes: 4 << 10}
 
-// conn is one client's connection. Its goroutine owns all fields but identity and lastLogin.
+// conn is one client's connection. Its goroutine owns all fields but identity, lastLogin and readOnly.
 type conn struct {
 	*Server
 	id      int64
@@ -59,6 +59,7 @@ type conn struct {
 
 	listening listening
 	lastLogin atomic.Pointer[context.Context] // ctx for other goroutines
+	readOnly  atomic.Bool                     // the client has sent READONLY
 
 	certificates []*x509.Certificate
 	ctx          context.Context // from executor.Authenticate; nil before
@@ -109,7 +110,7 @@ func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
 		Discard:       func(result protocol.Value) { c.publishCommitted(result) },
 	}
 	if cluster {
-		client.Locate = s.locate
+		client.Locate = c.locate
 	}
 	c.session = s.engine.NewSession(client)
 	return c

@@ -100,6 +100,7 @@ func (c *conn) reset([][]byte) protocol.Value {
 	c.endTransaction()
 	c.out.RESP3, c.tracking = false, tracking{}
 	c.order = configuredOrder
+	c.readOnly.Store(false)
 	c.setDatabase(0)
 	c.setIdentity(&c.identity.name, "")
 	c.setIdentity(&c.identity.protocol, "")

@@ -140,8 +140,8 @@ func (s *Server) commandTable() map[string]*entry {
 			define("countkeysinslot", 3, (*conn).countKeysInSlot).withKeys(),
 			define("getkeysinslot", 4, (*conn).getKeysInSlot).withKeys(),
 		).inCluster(),
-		define("readonly", 1, ok).inCluster(),
-		define("readwrite", 1, ok).inCluster(),
+		define("readonly", 1, (*conn).enableReplicaReads).inCluster(),
+		define("readwrite", 1, (*conn).disableReplicaReads).inCluster(),
 		define("asking", 1, ok).inCluster(),
 
 		define("command", -1, (*conn).commandInfo).with(

@@ -45,6 +45,31 @@ func (c *cluster) wantRoute(key string, leader int) {
 	}
 }
 
+func TestClientsLearnOfAllNodesIfOneOwnsAllSlots(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *cluster) {
+		c.lead(low, 0)
+		s := c.connect(clusterPort, 1)
+		wantListed := func(want int) {
+			t.Helper()
+			if got := len(s.do("CLUSTER SLOTS").Items[0].Items) - 2; got != want {
+				t.Errorf("the first range has %d nodes, want %d", got, want)
+			}
+		}
+		wantListed(3)
+		s.want("READONLY", "OK")
+		s.want("EXISTS "+low, "0")
+		s.want("READWRITE", "OK")
+		s.want("EXISTS "+low, movedTo(low, 0))
+
+		c.split(high)
+		c.lead(high, 2)
+		c.wantRoute(high, 2)
+		wantListed(1)
+		s.want("READONLY", "OK")
+		s.want("EXISTS "+low, movedTo(low, 0))
+	})
+}
+
 func TestRedirectsFollowTransfersSplitsMovesAndFailovers(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 4, Shards: 1}, func(t *testing.T, c *cluster) {
 		nodes := []int{0, 1, 2, 3}

@@ -8,7 +8,7 @@
 // So does an error before the kill, since clients must not notice splits and transfers. After the
 // kill, errors are logged, and the library must return to complete rounds without being restarted.
 //
-// The tests of Sentinel clients kill the node that the client itself uses.
+// The tests of Sentinel clients, and those with one shard, kill the only node that the client was told of.
 //
 // All checks are in Go, except those of the sessions. JavaScript and Python libraries run in the
 // programs of ../drivers. The tests whose names start with TestGo need nothing but Go.

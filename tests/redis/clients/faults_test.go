@@ -101,6 +101,30 @@ func survive(t *testing.T, prepare func(target) workload) {
 }
 
 func surviveOn(t *testing.T, c *testbed.Cluster, prepare func(target) workload) {
+	cluster, plain := targets(c)
+	endure(t, []target{cluster, plain}, prepare, func(await func(string), killed *atomic.Bool) {
+		c.Split(hotTag)
+		await("after the split")
+		c.MoveLeader(hotTag)
+		await("before the kill")
+		killed.Store(true)
+		c.KillLeader(hotTag)
+	})
+}
+
+// surviveWithOneShard kills the only node that owns slots, which is also the only one that the cluster
+// client was told of.
+func surviveWithOneShard(t *testing.T, prepare func(target) workload) {
+	c := testbed.StartRingfortWithOneShard(t)
+	leader := target{cluster: true, addresses: []string{c.Node(c.MoveLeader(hotTag)).RedisClusterAddress}}
+	endure(t, []target{leader}, prepare, func(_ func(string), killed *atomic.Bool) {
+		killed.Store(true)
+		c.KillLeader(hotTag)
+	})
+}
+
+// endure runs a workload for each target through some faults, the last of which is a kill.
+func endure(t *testing.T, all []target, prepare func(target) workload, faults func(await func(phase string), killed *atomic.Bool)) {
 	var (
 		workers []*worker
 		killed  atomic.Bool
@@ -109,8 +133,7 @@ func surviveOn(t *testing.T, c *testbed.Cluster, prepare func(target) workload) 
 	ctx, stop := context.WithCancel(t.Context())
 	defer wg.Wait()
 	defer stop()
-	cluster, plain := targets(c)
-	for _, to := range []target{cluster, plain} {
+	for _, to := range all {
 		w, work := &worker{mode: to.mode()}, prepare(to)
 		workers = append(workers, w)
 		wg.Go(func() {
@@ -133,12 +156,7 @@ func surviveOn(t *testing.T, c *testbed.Cluster, prepare func(target) workload) 
 	}
 
 	await("at the start")
-	c.Split(hotTag)
-	await("after the split")
-	c.MoveLeader(hotTag)
-	await("before the kill")
-	killed.Store(true)
-	c.KillLeader(hotTag)
+	faults(await, &killed)
 	await("after the kill")
 }
 

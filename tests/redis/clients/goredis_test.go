@@ -22,6 +22,12 @@ func TestGoRedis(t *testing.T) {
 	survive(t, func(to target) workload { return commands(newGoRedis(t, to, redis.UniversalOptions{}), to) })
 }
 
+func TestGoRedisWithOneShardAndReplicaReads(t *testing.T) {
+	surviveWithOneShard(t, func(to target) workload {
+		return commands(newGoRedis(t, to, redis.UniversalOptions{ReadOnly: true}), to)
+	})
+}
+
 func TestGoRedisWithTLSAndToken(t *testing.T) {
 	c := testbed.StartRingfort(t, true)
 	config, token := newUser(t, c, "--read-all", "--write", "plain:", "--write", "cluster:")

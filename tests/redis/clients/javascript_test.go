@@ -15,6 +15,11 @@ func TestNodeRedis(t *testing.T) {
 	survive(t, func(to target) workload { return commands(startJavaScript(t, "node-redis", to), to) })
 }
 
+// node-redis asks only the nodes that it was configured with, so it has no such test.
+func TestIoredisWithOneShard(t *testing.T) {
+	surviveWithOneShard(t, func(to target) workload { return commands(startJavaScript(t, "ioredis", to), to) })
+}
+
 func TestConnectRedis(t *testing.T) {
 	survive(t, func(to target) workload {
 		d := startJavaScript(t, "connect-redis", to)

@@ -10,8 +10,12 @@ import (
 	"github.com/redis/rueidis"
 )
 
-func TestGoRueidis(t *testing.T) {
-	survive(t, func(to target) workload {
+func TestGoRueidis(t *testing.T) { survive(t, rueidisCommands(t)) }
+
+func TestRueidisWithOneShard(t *testing.T) { surviveWithOneShard(t, rueidisCommands(t)) }
+
+func rueidisCommands(t *testing.T) func(target) workload {
+	return func(to target) workload {
 		client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: to.addresses})
 		if err != nil {
 			t.Fatal(err)
@@ -21,7 +25,7 @@ func TestGoRueidis(t *testing.T) {
 			t.Errorf("rueidis chose %s mode on the %s port", client.Mode(), to.mode())
 		}
 		return commands(rueidisClient{client}, to)
-	})
+	}
 }
 
 type rueidisClient struct{ rueidis.Client }

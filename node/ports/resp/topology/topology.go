@@ -36,6 +36,11 @@ func (t *Topology) Primary(id shardmap.NodeID) *Primary {
 	return &t.Primaries[i]
 }
 
+// HasOneOwner reports whether one node owns all slots.
+func (t *Topology) HasOneOwner() bool {
+	return slices.ContainsFunc(t.Primaries, func(p Primary) bool { return len(p.Slots) > 0 && p.Slots[0].Len() == shardmap.Slots })
+}
+
 // Confirmed returns the node that a hint names if that node says itself that it leads the shard.
 func (t *Topology) Confirmed(hint shardmap.LeaderHint) *Primary {
 	if t.leaders[hint.Shard].Node != hint.Node {

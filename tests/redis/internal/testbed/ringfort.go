@@ -30,6 +30,12 @@ func StartRingfort(t *testing.T, secure bool) *Cluster {
 	return StartRingfortWith(t, local.Config{Nodes: 3, FirstPort: firstPort, Secure: secure})
 }
 
+// StartRingfortWithOneShard starts three nodes with the layout that kvctl cluster init gives them.
+func StartRingfortWithOneShard(t *testing.T) *Cluster {
+	t.Helper()
+	return StartRingfortWith(t, local.Config{Nodes: 3, Shards: 1, FirstPort: firstPort})
+}
+
 // StartRingfortWith starts any cluster. Those that run at the same time need different first ports.
 func StartRingfortWith(t *testing.T, cfg local.Config) *Cluster {
 	t.Helper()
