@@ -13,8 +13,9 @@ import (
 // This file keeps the registrations of a shard's ephemeral keys, in memory and among its own keys.
 // Package ephemeral decides when one has run out.
 
-// Bounds of a shard's ephemeral keys. Like those of the request table, they decide what is applied.
-// A merge may exceed them, and so may several users together (see Rules.exceeds).
+// Bounds of a shard's ephemeral keys, which Room scales. Like those of the request table, they decide
+// what is applied. A split or a merge may exceed them, and so may several users together (see
+// Rules.exceeds).
 const (
 	MaxEphemeralKeys     = 32 << 10
 	MaxEphemeralKeyBytes = 4 << 20 // of the keys alone, since values are not kept in memory
@@ -85,10 +86,10 @@ func (s *registrations) count(user Owner, keys, bytes int) {
 }
 
 // hasRoom reports whether the key of an ephemeral put may be registered.
-func (s *registrations) hasRoom(op *Op, rules Rules) bool {
+func (s *registrations) hasRoom(op *Op, rules Rules, room Room) bool {
 	own := s.shares[op.KeyOwner.User]
-	full := rules.isFull(len(s.byKey), own.keys, MaxEphemeralKeys) ||
-		rules.exceeds(s.bytes+len(op.Key), own.bytes+len(op.Key), MaxEphemeralKeyBytes)
+	full := rules.isFull(len(s.byKey), own.keys, room.Times(MaxEphemeralKeys)) ||
+		rules.exceeds(s.bytes+len(op.Key), own.bytes+len(op.Key), room.Times(MaxEphemeralKeyBytes))
 	return !full || s.byKey[string(op.Key)] != nil
 }
 

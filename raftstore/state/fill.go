@@ -13,7 +13,8 @@ type RequestFill struct {
 	oldest  uint64 // the shard time at which the first results expire
 }
 
-// RequestFill measures the request table against the nearest of the bounds that clients share.
+// RequestFill measures the request table against the nearest of the bounds that clients share, without
+// scaling them by the Room.
 func (m *Machine) RequestFill() RequestFill { return m.requests.fill() }
 
 func (t *table) fill() RequestFill {

@@ -282,6 +282,7 @@ func (m *Machine) applyOps(b Batch, e *Entry, results []Result) error {
 	m.previous = previousBudget{prefixes: e.Previous, bytes: MaxPreviousBytes}
 	m.position.ShardTime = max(m.position.ShardTime, e.ShardTime)
 	m.requests.begin(m.position.Index, m.position.ShardTime, len(e.Ops))
+	m.requests.bounds = m.requests.limits.within(m.requestRoom())
 	blocked := 0
 	for i := range e.Ops {
 		if blocked = max(blocked-1, m.blockedChain(b, e.Ops[i:])); blocked > 0 {
@@ -340,7 +341,7 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 	if m.blocks(b, op) {
 		return Result{Verdict: Locked}, nil // not recorded, so that a retry can succeed
 	}
-	if op.Expiry == WithOwner && !m.ephemeral.hasRoom(op, m.rules) {
+	if op.Expiry == WithOwner && !m.ephemeral.hasRoom(op, m.rules, m.rules.Room(m.record.Arc)) {
 		return Result{Verdict: EphemeralFull}, nil // likewise
 	}
 	collections := op.usesCollections()

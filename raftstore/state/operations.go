@@ -455,7 +455,7 @@ const MaxRequestAhead = 10 * time.Minute
 
 const maxRequestAheadMicros = uint64(MaxRequestAhead / time.Microsecond)
 
-// Bounds of the request table. At each of them the operation is answered
+// Bounds of the request table, which Room scales. At each of them the operation is answered
 // TableFull and is not applied. The bound per client keeps one client that
 // never closes its numbers from taking the whole table.
 //

@@ -18,6 +18,7 @@ type table struct {
 
 	// Of the entry between begin and commit.
 	rules    Rules
+	bounds   limits // t.limits within the shard's room
 	index    uint64
 	current  *page      // what the entry adds; nil until it touches a client
 	fresh    []recorded // its answers, in order
@@ -63,7 +64,7 @@ var defaultLimits = limits{
 }
 
 func newTable(l limits) *table {
-	return &table{limits: l, clients: clientSet{first: make(map[ClientID]*client), shares: make(map[Owner]*requestShare)}}
+	return &table{limits: l, bounds: l, clients: clientSet{first: make(map[ClientID]*client), shares: make(map[Owner]*requestShare)}}
 }
 
 // begin starts the entry at index with so many operations, and drops what has
@@ -158,7 +159,7 @@ func (t *table) full(r *RequestID, own *client, detailed bool) bool {
 	} else {
 		share = t.clients.shareOf(r.Owner)
 	}
-	l, isFull := &t.limits, t.rules.isFull
+	l, isFull := &t.bounds, t.rules.isFull
 	switch {
 	case isFull(t.records, share.records, l.records),
 		detailed && isFull(t.detail, share.detail, l.detail),
@@ -231,7 +232,7 @@ func (t *table) closeBelow(c *client, lowestOpen uint64) {
 	}
 }
 
-// RequestStats is the size of a shard's request table. Several users can reach twice the bounds.
+// RequestStats is the size of a shard's request table. Several users can reach twice the bounds, which Room scales.
 type RequestStats struct {
 	Clients int // at most MaxClients
 	Records int // open answers, at most MaxRecordsPerShard

@@ -94,7 +94,8 @@ func (v Verdict) String() string {
 	case Faulted:
 		return "the command failed because of a bug or an inconsistent collection; see the node's log and docs/redis/compatibility.md"
 	case EphemeralFull:
-		return fmt.Sprintf("the shard has reached its limit of %d ephemeral keys or %d MiB of their names", MaxEphemeralKeys, MaxEphemeralKeyBytes>>20)
+		return fmt.Sprintf("the shard has reached its limit of ephemeral keys, which is %d keys or %d MiB of names, "+
+			"or more for a shard with over a sixth of the slots", MaxEphemeralKeys, MaxEphemeralKeyBytes>>20)
 	}
 	return fmt.Sprintf("verdict %d", uint8(v))
 }

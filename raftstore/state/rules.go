@@ -2,6 +2,7 @@ package state
 
 import (
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // Rules selects how an entry is applied. Replicas learn of a new cluster version at different times,
@@ -14,24 +15,36 @@ const (
 	Rules5 = Rules(collection.Rules5)
 	Rules6 = Rules(collection.Rules6)
 	Rules7 = Rules6 + 1 // collections have no new rules
+	Rules9 = Rules7 + 1 // larger shards have larger tables; see Room
 )
 
-// NewestRules are those of new entries. The others remain for entries and intents that are on disk.
-const NewestRules = Rules7
+// NewestRules are those of new entries once an upgrade is finished. The others remain for entries and
+// intents that are on disk.
+const NewestRules = Rules9
+
+// RulesAt returns the rules of new entries at a cluster version.
+func RulesAt(level int) Rules {
+	if feature.OneShard.EnabledAt(level) {
+		return Rules9
+	}
+	return Rules7
+}
 
 // rulesMask covers what rules add to the format of an entry or an intent. The bit between is formatPrevious.
 const rulesMask = 0x58
 
-func (r Rules) bits() byte { return [...]byte{Rules4: 0, Rules5: 0x10, Rules6: 0x50, Rules7: 0x58}[r] }
+func (r Rules) bits() byte {
+	return [...]byte{Rules4: 0, Rules5: 0x10, Rules6: 0x50, Rules7: 0x58, Rules9: 0x18}[r]
+}
 
 func (r Rules) format() byte { return entryFormat | r.bits() }
 
 // rulesIn returns the rules of an encoded entry or intent. The caller checks the whole format.
 func rulesIn(b []byte) Rules {
-	for r := range Rules7 {
+	for r := range NewestRules {
 		if len(b) > 0 && b[0]&rulesMask == r.bits() {
 			return r
 		}
 	}
-	return Rules7
+	return NewestRules
 }

@@ -182,7 +182,7 @@ func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 		return Aborted, nil
 	}
 	for _, i := range intentsOf(op, version, d.now) {
-		i.Rules = d.rules
+		i.Rules = min(d.rules, Rules7) // later ones change nothing that an intent does
 		if i, err = i.owned(); err != nil {
 			return 0, err
 		}

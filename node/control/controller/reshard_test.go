@@ -65,10 +65,10 @@ func TestPM12_AReshardWaitsForNodesAndFailsAtLimits(t *testing.T) {
 		"the data has grown": {func(r *resharding) { r.cfg.SplitBytes = 3 << 29 }, 0, "together would hold about 2.0 GiB", true},
 		"ephemeral keys": {func(r *resharding) {
 			r.eachReplica(func(s *adminv1.ReplicaStatus) { s.EphemeralPercent = 25 })
-		}, 0, "50% of its limit of ephemeral keys", true},
+		}, 0, "50% of a small shard's limit of ephemeral keys", true},
 		"request results": {func(r *resharding) {
 			r.eachReplica(func(s *adminv1.ReplicaStatus) { s.RequestsPercent = 30 })
-		}, 0, "60% of its limit of request results", true},
+		}, 0, "60% of a small shard's limit of request results", true},
 		"no room for a copy": {func(r *resharding) { r.spec.Records[1].Replicas[2].Node = nodeID(3) }, 0, "n3 has no room for the 1.0 GiB of shard 3", true},
 		"the merge is refused": {func(r *resharding) {
 			r.c.changes.failed = map[shardmap.ShardID]error{2: kverr.New(kverr.Conflict, "their times differ")}

@@ -108,9 +108,9 @@ func describeExcess(c placement.Contents, splitBytes uint64) string {
 	case placement.SizeLimit:
 		return fmt.Sprintf("hold about %s, and shards are split above %s (split-bytes)", humanize.IBytes(uint64(c.Bytes)), humanize.IBytes(splitBytes))
 	case placement.EphemeralLimit:
-		return fmt.Sprintf("be at about %.0f%% of its limit of ephemeral keys, and shards are split at %d%%", c.Ephemeral, splitPercent)
+		return fmt.Sprintf("be at about %.0f%% of a small shard's limit of ephemeral keys, and merges stop at %d%%", c.Ephemeral, splitPercent)
 	}
-	return fmt.Sprintf("be at about %.0f%% of its limit of request results, and shards are split at %d%% "+
+	return fmt.Sprintf("be at about %.0f%% of a small shard's limit of request results, and merges stop at %d%% "+
 		"(results expire within ten minutes, and later writes remove them)", c.Requests, splitPercent)
 }
 

@@ -26,8 +26,9 @@ const (
 // tables holds how full the tables of each data shard are.
 type tables map[shardmap.ShardID]fill
 
-// fill is in percent of a table's limit.
+// fill is in percent of the limit of a small shard's table, so that the fills of neighbors add up.
 type fill struct {
+	room                state.Room
 	ephemeral, requests uint32
 
 	// A split copies the request table to both shards. inherited is how full it was when the slot
@@ -37,10 +38,18 @@ type fill struct {
 	firstSeen time.Time
 }
 
-func (f fill) needsEphemeralRoom() bool { return f.ephemeral >= splitPercent }
+func (f fill) needsEphemeralRoom() bool {
+	return f.room > 0 && f.room.Percent(f.ephemeral) >= splitPercent
+}
 
+// needsRequestRoom reports whether the table has used half of the room that it did not inherit. Inherited
+// results beyond half of the limit do not count, because a shard has extra room while it keeps them.
 func (f fill) needsRequestRoom() bool {
-	return f.requests > f.inherited && 100*(f.requests-f.inherited) >= splitPercent*(100-f.inherited)
+	if f.requests <= f.inherited {
+		return false
+	}
+	left := 100 - min(f.room.Percent(f.inherited), splitPercent)
+	return 100*f.room.Percent(f.requests-f.inherited) >= splitPercent*left
 }
 
 // updated returns the fills that the leaders report. A shard without a leader keeps its last one.
@@ -53,7 +62,8 @@ func (t tables) updated(now time.Time, m *shardmap.Map, status *adminv1.ClusterS
 		}
 		f := t[rec.Shard]
 		if r := leaderReplica(s); r.GetArcEpoch() == rec.ArcEpoch {
-			f.ephemeral, f.requests = r.GetEphemeralPercent(), min(100, r.GetRequestsPercent())
+			f.ephemeral, f.requests = r.GetEphemeralPercent(), r.GetRequestsPercent()
+			f.room = state.RulesAt(m.Level()).Room(rec.Arc)
 			if f.arcEpoch != rec.ArcEpoch {
 				f.inherited, f.arcEpoch, f.firstSeen = f.requests, rec.ArcEpoch, now
 			}
@@ -108,14 +118,16 @@ func (p *policy) filling(status *adminv1.ClusterStatusResponse) (shards []*admin
 func (p *policy) splitsForTables(points splitPoints) (splits []change) {
 	percents := make(map[shardmap.ShardID]uint32)
 	for _, s := range p.shards {
-		add := func(at uint32, table string, percent uint32) {
+		f, point := p.loads.tables[s.Shard], points[s.Shard]
+		add := func(at uint32, table string, unscaled uint32) {
+			percent := f.room.Percent(unscaled)
 			percents[s.Shard] = percent
 			splits = append(splits, change{
 				kind: kindSplit, left: s.Record, at: shardmap.Slot(at),
 				why: fmt.Sprintf("the original shard was at %d%% of its limit of %s", percent, table),
 			})
 		}
-		switch f, point := p.loads.tables[s.Shard], points[s.Shard]; {
+		switch {
 		case point.GetRecord().GetArcEpoch() != s.ArcEpoch:
 		case f.needsEphemeralRoom() && point.GetEphemeralMiddle() != 0:
 			add(point.GetEphemeralMiddle(), "ephemeral keys", f.ephemeral)

@@ -26,11 +26,15 @@ func TestFillingTablesSplitTheirShards(t *testing.T) {
 		change              func(*observed)
 		want                []shardmap.Slot
 	}{
-		"below half":          {shards: 1, ephemeral: 49, requests: 49},
-		"ephemeral keys":      {shards: 1, ephemeral: 50, want: []shardmap.Slot{ofKeys + 2}},
-		"request results":     {shards: 1, requests: 50, want: []shardmap.Slot{ofWrites + 2}},
-		"one hash tag":        {shards: 1, ephemeral: 100, requests: 100, oneSlot: true},
-		"--split-bytes 0":     {shards: 1, ephemeral: 100, change: func(o *observed) { o.cfg.SplitBytes = 0 }},
+		"below half":      {shards: 1, ephemeral: 299, requests: 299},
+		"ephemeral keys":  {shards: 1, ephemeral: 300, want: []shardmap.Slot{ofKeys + 2}},
+		"request results": {shards: 1, requests: 300, want: []shardmap.Slot{ofWrites + 2}},
+		"during an upgrade": {
+			shards: 1, ephemeral: 50, want: []shardmap.Slot{ofKeys + 2},
+			change: func(o *observed) { o.spec.Level = shardmap.OneShardLevel - 1 },
+		},
+		"one hash tag":        {shards: 1, ephemeral: 600, requests: 600, oneSlot: true},
+		"--split-bytes 0":     {shards: 1, ephemeral: 600, change: func(o *observed) { o.cfg.SplitBytes = 0 }},
 		"four per node":       {shards: 12, ephemeral: 100},
 		"the last is running": {shards: 11, ephemeral: 100, change: func(o *observed) { o.view.Later = map[shardmap.ShardID]bool{2: true} }},
 		"the fullest first": {
@@ -63,7 +67,7 @@ func TestFillingTablesSplitTheirShards(t *testing.T) {
 }
 
 func TestInheritedResultsCauseNoSplit(t *testing.T) {
-	o, now := observe(3, 1, 0), time.Unix(0, 0)
+	o, now := observe(3, 8, 0), time.Unix(0, 0)
 	var seen tables
 	for i, step := range []struct {
 		after    time.Duration
@@ -73,14 +77,16 @@ func TestInheritedResultsCauseNoSplit(t *testing.T) {
 	}{
 		{0, 1, 60, true},
 		{time.Second, 2, 60, false},
-		{time.Minute, 2, 79, false},
-		{time.Second, 2, 80, true},
-		{time.Second, 3, 100, false},
-		{time.Minute, 3, 150, false}, // of several users
+		{time.Minute, 2, 84, false},
+		{time.Second, 2, 85, true},
+		{time.Second, 3, 300, false}, // of a much larger shard
+		{time.Minute, 3, 324, false},
+		{time.Second, 3, 325, true},
 		{inheritedFor, 3, 60, true},
 		{time.Second, 4, 100, false},
 		{time.Minute, 4, 10, false},
-		{time.Second, 4, 60, true},
+		{time.Second, 4, 54, false},
+		{time.Second, 4, 55, true},
 	} {
 		now = now.Add(step.after)
 		o.spec.Records[1].ArcEpoch, o.status.Shards[1].Replicas[0].ArcEpoch = step.arcEpoch, step.arcEpoch

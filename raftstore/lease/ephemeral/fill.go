@@ -7,7 +7,7 @@ import (
 
 // This file tells the controller when and where to split a shard whose table fills (ADR 0106).
 
-// Percent returns how full the table is, by the nearer of its two bounds.
+// Percent returns how full the table is, by the nearer of its two bounds, without scaling them by the room.
 func (t *Table) Percent() int {
 	t.registry.mu.Lock()
 	defer t.registry.mu.Unlock()

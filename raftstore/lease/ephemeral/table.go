@@ -124,11 +124,12 @@ func (t *Table) Close() {
 	t.enlist()
 }
 
-// Full reports whether the shard may refuse new ephemeral keys.
-func (t *Table) Full() bool {
+// Full reports whether the shard may refuse new ephemeral keys under some rules.
+func (t *Table) Full(rules state.Rules) bool {
 	t.registry.mu.Lock()
 	defer t.registry.mu.Unlock()
-	return t.keys >= state.MaxEphemeralKeys || t.bytes+state.MaxStoredKeyBytes > state.MaxEphemeralKeyBytes
+	room := rules.Room(t.arc)
+	return t.keys >= room.Times(state.MaxEphemeralKeys) || t.bytes+state.MaxStoredKeyBytes > room.Times(state.MaxEphemeralKeyBytes)
 }
 
 // enlist puts the table into the registry's sets that it belongs in, and takes it out of the others.

@@ -56,11 +56,11 @@ func (c *cluster) wantShards(want int, when string) {
 	}
 }
 
-func TestOneShardAccepts100000EphemeralKeys(t *testing.T) {
+func TestOneShardAccepts250000EphemeralKeys(t *testing.T) {
 	testtier.Require(t, testtier.Soak)
 	withCluster(t, 3, 1, nil, func(c *cluster) {
 		c.settle(11 * time.Second) // just after a pass of the controller, so the table fills before the next
-		kv, keys, began := c.client(), formatKeys("service/%d", 100_000), time.Now()
+		kv, keys, began := c.client(), formatKeys("service/%d", 250_000), time.Now()
 		c.register(kv, keys)
 		c.t.Logf("registered in %v", time.Since(began))
 		c.settle(90 * time.Second) // longer than the TTL
@@ -72,18 +72,19 @@ func TestOneShardAccepts100000EphemeralKeys(t *testing.T) {
 	})
 }
 
-// About 1,000 keys of this length fill a table.
+// About 6,000 keys of this length fill the table of a cluster's only shard.
 const longKeyFormat = "%04000d"
 
 func TestEphemeralKeysSplitOneShardPromptly(t *testing.T) {
 	withCluster(t, 1, 1, nil, func(c *cluster) {
-		kv, keys := c.client(), formatKeys(longKeyFormat, 1400)
-		c.register(kv, keys[:600])
-		nodetest.Await(c.t, "the first split", func() bool { return c.shards() == 2 })
-		time.Sleep(time.Second)
-		c.register(kv, keys[600:])
-		time.Sleep(2 * time.Second)
-		c.wantShards(4, "soon after both halves filled")
+		kv, keys := c.client(), formatKeys(longKeyFormat, 3600)
+		c.register(kv, keys[:3000])
+		time.Sleep(6 * time.Second)
+		c.wantShards(1, "with as many keys as six shards would keep without a split")
+		c.register(kv, keys[3000:])
+		nodetest.Await(c.t, "the first split", func() bool { return c.shards() > 1 })
+		time.Sleep(3 * time.Second)
+		c.wantShards(4, "soon after, because the halves are as full")
 	})
 }
 
@@ -91,21 +92,21 @@ func TestOneShardReturnsWhenTheEphemeralKeysAreGone(t *testing.T) {
 	testtier.Require(t, testtier.Soak)
 	withCluster(t, 1, 1, nil, func(c *cluster) {
 		kv := c.client()
-		c.register(kv, formatKeys(longKeyFormat, 600))
-		nodetest.Await(c.t, "the split", func() bool { return c.shards() == 2 })
+		c.register(kv, formatKeys(longKeyFormat, 3600))
+		nodetest.Await(c.t, "the splits", func() bool { return c.shards() == 4 })
 		epoch := c.shardMap().Epoch()
 		if time.Sleep(5 * time.Minute); c.shardMap().Epoch() != epoch {
 			c.t.Fatal("the shards have changed although the keys have not")
 		}
 		c.must(kv.Close())
-		time.Sleep(2 * time.Minute)
+		time.Sleep(15 * time.Minute)
 		c.wantShards(1, "without the keys")
 	})
 }
 
 func TestOneHashTagDoesNotSplitOneShard(t *testing.T) {
 	withCluster(t, 1, 1, nil, func(c *cluster) {
-		c.register(c.client(), append(formatKeys("{tag}"+longKeyFormat, 600), formatKeys(longKeyFormat, 30)...))
+		c.register(c.client(), append(formatKeys("{tag}"+longKeyFormat, 3300), formatKeys(longKeyFormat, 150)...))
 		time.Sleep(30 * time.Second)
 		c.wantShards(1, "with most keys in one slot")
 	})
@@ -115,7 +116,7 @@ func TestRequestResultsSplitOneShardOnce(t *testing.T) {
 	testtier.Require(t, testtier.Soak)
 	withCluster(t, 1, 1, nil, func(c *cluster) {
 		kv := c.client()
-		c.forEachKey(formatKeys("k%d", 36_000), func(key string) error {
+		c.forEachKey(formatKeys("k%d", 200_000), func(key string) error {
 			_, err := kv.Put(c.t.Context(), key, nil, client.WithRequestID(kv.NewRequestID()))
 			return err
 		})
@@ -155,7 +156,8 @@ func TestGetsSplitOneShardOnlyIfItsLeaderIsBusy(t *testing.T) {
 		read(300 * time.Millisecond)
 		c.wantShards(1, "at 60% of the quota")
 		read(400 * time.Millisecond)
-		c.wantShards(2, "at 80% of the quota")
+		time.Sleep(5 * time.Second)
+		c.wantShards(3, "at 80% of the quota")
 	})
 }
 
