@@ -108,11 +108,12 @@ func (n *Node) buildControlPlane(s *services) {
 	}
 	live := func() controller.Settings {
 		c := n.settings.Current()
+		splitBytes, byDisk := c.SplitBytesLimit()
 		splitLoad, ifBusy := c.SplitLoadLimit()
 		return controller.Settings{
 			Copysets:    c.Copysets,
-			RepairAfter: c.RepairAfter, Balance: c.Balance, AvoidSlowNodes: c.AvoidSlowNodes, SplitBytes: c.SplitBytes, SplitLoad: splitLoad,
-			DefaultSplitLoad: ifBusy,
+			RepairAfter: c.RepairAfter, Balance: c.Balance, AvoidSlowNodes: c.AvoidSlowNodes, SplitBytes: splitBytes, SplitLoad: splitLoad,
+			DefaultSplitBytes: byDisk, DefaultSplitLoad: ifBusy,
 		}
 	}
 	n.controller = controller.New(controller.Config{Self: n.self, Settings: live, Clock: n.deps.Clock, Logger: n.log},

@@ -63,7 +63,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 		status.excuseMerges(answer.GetReshard().GetMergingShard())
 	}
 	status.SharedRestore = SharedRestoreOf(answer.GetSharedRestore())
-	status.LayoutAdvice = layoutAdviceOf(answer.GetLayoutAdvice())
+	status.LastSplit = lastSplitOf(answer.GetLastSplit())
 	status.quotas = answer.GetQuotas()
 	status.markLagging()
 	for _, p := range status.findProblems() {

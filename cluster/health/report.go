@@ -43,7 +43,7 @@ type Report struct {
 
 	SharedRestore *SharedRestore `json:"shared_restore,omitempty"` // nil unless several processes share a restore
 
-	LayoutAdvice *LayoutAdvice `json:"layout_advice,omitempty"` // nil unless fewer shards would be much cheaper
+	LastSplit *LastSplit `json:"last_split,omitempty"` // nil if the cluster has never split a shard by itself
 
 	quotas *adminv1.QuotaSummary
 }

@@ -52,7 +52,7 @@ func merge(views []View) *adminv1.ClusterStatusResponse {
 		merged.Reshard = MergeReshards(merged, v.Status)
 		merged.DeleteJobs = MergeDeleteJobs(merged, v.Status)
 		merged.Quotas = MergeQuotas(merged, v.Status)
-		merged.LayoutAdvice = MergeLayoutAdvice(merged, v.Status)
+		merged.LastSplit = MergeLastSplits(merged, v.Status)
 	}
 	for _, v := range views {
 		addFailedRequests(merged, v)
@@ -191,12 +191,12 @@ func MergeDeleteJobs[A interface{ GetDeleteJobs() []*adminv1.DeleteJob }](answer
 	return merged
 }
 
-// MergeLayoutAdvice returns the advice of the controller, if one of the answers has it.
-func MergeLayoutAdvice[A interface{ GetLayoutAdvice() *adminv1.LayoutAdvice }](answers ...A) *adminv1.LayoutAdvice {
+// MergeLastSplits returns the latest split that one of the answers has, or nil.
+func MergeLastSplits[A interface{ GetLastSplit() *adminv1.LastSplit }](answers ...A) (last *adminv1.LastSplit) {
 	for _, a := range answers {
-		if advice := a.GetLayoutAdvice(); advice != nil {
-			return advice
+		if split := a.GetLastSplit(); split.GetUnixUs() > last.GetUnixUs() {
+			last = split
 		}
 	}
-	return nil
+	return last
 }

@@ -8,7 +8,7 @@ var (
 	Flushes        = row(shardmap.FlushLevel, "flushing a database at one moment", "redis/compatibility.md")
 	DeletedUsers   = row(shardmap.DeletedUsersLevel, "refusing the certificates of deleted users", "operate/access.md")
 	BackupKeys     = row(shardmap.BackupKeysLevel, "encryption keys that standbys and restores inherit", "operate/backup.md")
-	AutoSettings   = row(shardmap.AutoSettingsLevel, "storing auto as snapshot-rate, split-load or verify-rate", "operate/operations.md#which-source-wins")
+	AutoSettings   = row(shardmap.AutoSettingsLevel, "storing auto as snapshot-rate, split-bytes, split-load or verify-rate", "operate/operations.md#which-source-wins")
 	OneShard       = row(shardmap.OneShardLevel, "one shard by default, and its larger limits", "operate/sizing.md")
 
 	SuspectQuarantine = row(shardmap.SuspectQuarantineLevel, "stopping a replica that differs from the majority", "operate/divergence.md#diverged-replicas")

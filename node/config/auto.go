@@ -10,12 +10,13 @@ import (
 
 // This file has the settings whose default is auto, because no number would mean the same.
 
-// Auto is the value of MaxLogBytes, FlushInterval, SplitLoad, SnapshotRate or VerifyRate that lets the node
-// choose.
+// Auto is the value of MaxLogBytes, FlushInterval, SplitBytes, SplitLoad, SnapshotRate or VerifyRate that
+// lets the node choose.
 const Auto = -1
 
 // The values from which auto begins.
 const (
+	autoSplitBytes    = int64(64 << 30)
 	autoSplitLoad     = 10000
 	autoSnapshotRate  = 64 << 20
 	autoVerifyRate    = 16 << 20
@@ -28,6 +29,14 @@ func (c *Config) SnapshotLimit() (bytesPerSecond int64, elastic bool) {
 		return autoSnapshotRate, true
 	}
 	return c.SnapshotRate, false
+}
+
+// SplitBytesLimit returns the size above which a shard is split, and whether a cluster's only shard may be larger.
+func (c *Config) SplitBytesLimit() (bytes int64, auto bool) {
+	if c.SplitBytes == Auto {
+		return autoSplitBytes, true
+	}
+	return c.SplitBytes, false
 }
 
 // SplitLoadLimit returns the keys per second above which a shard is split, and whether its leader must be

@@ -125,7 +125,7 @@ type Config struct {
 	HistoryBytes int64
 	// PreviousValues are the key prefixes whose changes record what they replace.
 	PreviousValues []string
-	// SplitBytes is what a shard may have before it is split, 0 for any size.
+	// SplitBytes is what a shard may have before it is split, 0 for any size, or Auto.
 	SplitBytes int64
 	// SplitLoad is how many keys a second a shard may serve before it is split, 0 for any number, or Auto.
 	SplitLoad int
@@ -263,7 +263,7 @@ func (c *Config) problems() []string {
 	if c.HistoryBytes != 0 {
 		f.bytes("--history-bytes", c.HistoryBytes, 1<<20, 1<<50)
 	}
-	if c.SplitBytes != 0 {
+	if c.SplitBytes != 0 && c.SplitBytes != Auto {
 		f.bytes("--split-bytes", c.SplitBytes, 8<<20, 1<<50)
 	}
 	if c.SplitLoad != 0 && c.SplitLoad != Auto {

@@ -79,7 +79,7 @@ func TestOverrideSaysWhichSourceWins(t *testing.T) {
 		got[s.Name] = s.Value + " " + string(s.Source)
 	}
 	for name, want := range map[string]string{
-		"repair-after": "2h cluster", "election-timeout": "2s flag", "split-load": "7 environment", "snapshot-rate": "1MiB file", "split-bytes": "64GiB default",
+		"repair-after": "2h cluster", "election-timeout": "2s flag", "split-load": "7 environment", "snapshot-rate": "1MiB file", "split-bytes": "auto default",
 	} {
 		if got[name] != want {
 			t.Errorf("%s is %q, want %q", name, got[name], want)

@@ -11,7 +11,7 @@ import (
 // releasedDefaults maps each default that has changed on purpose to the released one. The changelog
 // lists them under "Before you upgrade".
 var releasedDefaults = map[string]string{
-	"split-bytes=64GiB": "1GiB",
+	"split-bytes=auto": "1GiB",
 	// These behave as before, and only have a name for it.
 	"max-client-memory=auto": "512MiB", "cache-size=auto": "128MiB", "max-log-bytes=auto": "256MiB", "flush-interval=auto": "30s",
 	"split-load=auto": "10000", "snapshot-rate=auto": "64MiB", "verify-rate=auto": "16MiB",

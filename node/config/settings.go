@@ -234,15 +234,16 @@ var settings = []setting{
 		help: "Comma-separated key prefixes, or * for all keys, whose changes record the string that they replace, for watches and " +
 			"kvctl history. They apply in every database, and each write under them costs a read.",
 		set: setPreviousValues, live: previousValuesText, shared: true},
-	{name: "split-bytes", value: "SIZE", def: "64GiB",
-		help: "Split a shard that holds more data than this. It bounds how long one replica takes to copy. 0 disables splitting by " +
-			"size, splitting for new nodes or full tables, and merging.",
-		set:  size(func(c *Config) *int64 { return &c.SplitBytes }),
+	{name: "split-bytes", value: "SIZE", def: "auto", sharedAuto: autoSplitBytes,
+		help: "Split a shard that holds more data than this. It bounds how long one replica takes to copy. auto is 64GiB, but a " +
+			"cluster's only shard may grow to a fifth of the smallest disk. 0 disables splitting by size, splitting for new nodes " +
+			"or full tables, and merging.",
+		set:  orAuto(size, func(c *Config) *int64 { return &c.SplitBytes }),
 		live: func(c *Config) any { return c.SplitBytes }, shared: true},
 	{name: "split-load", value: "N", def: "auto", sharedAuto: autoSplitLoad,
 		help: "Split a shard whose sustained load exceeds both this many keys per second and 1.25 times one node's share of the " +
-			"cluster's load, if sampled requests predict a gain. auto is 10000, but the leader's CPU or the shard's apply loop must " +
-			"then also be over 70% busy. 0 disables splitting by load.",
+			"cluster's load, if sampled requests predict a gain. auto is 1000 for each core of a node and at most 10000, but " +
+			"the leader's CPU or the shard's apply loop must then also be over 70% busy. 0 disables splitting by load.",
 		set:  orAuto(number, func(c *Config) *int { return &c.SplitLoad }),
 		live: func(c *Config) any { return c.SplitLoad }, shared: true},
 	{name: "snapshot-rate", value: "SIZE", def: "auto",

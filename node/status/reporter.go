@@ -124,7 +124,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	resp.RefusedCommands = rep.o.Ports.Refusals().Repeated()
 	resp.Usage, resp.Restarted = rep.usage(), rep.o.Restarted
 	resp.Pace = rep.pace(resp.Links)
-	resp.LayoutAdvice = rep.o.Controller.LayoutAdvice()
+	resp.LastSplit = rep.o.Controller.LastSplit()
 	resp.ClockOffsetUs = rep.clockCheck.Offset().Microseconds()
 	resp.Backups, resp.DeleteJobs, resp.Standby = rep.o.Backups.Status(), rep.o.DeleteJobs(), rep.o.Standby()
 	resp.SharedRestore = rep.o.SharedRestore()

@@ -23,7 +23,7 @@ func combineAnswers(m *shardmap.Map, nodes []shardmap.Node, alive map[shardmap.N
 		MapEpoch: m.Epoch(), ReplicationFactor: uint32(m.ReplicationFactor()), Level: uint32(m.Level()), Restoring: m.Restoring(),
 		Shards: summariseShards(m.Records(), answers), Backups: views.MergeBackups(answers...), DeleteJobs: views.MergeDeleteJobs(answers...),
 		Standby: views.MergeStandby(answers...), Reshard: views.MergeReshards(answers...),
-		LayoutAdvice: views.MergeLayoutAdvice(answers...), SharedRestore: views.MergeSharedRestores(answers...),
+		LastSplit: views.MergeLastSplits(answers...), SharedRestore: views.MergeSharedRestores(answers...),
 		Quotas: views.MergeQuotas(answers...),
 	}
 	canRegister, named := false, make(map[shardmap.NodeID]bool)

@@ -128,8 +128,11 @@
 // time. The table shows both. If they are low, add callers or lower -cores.
 //
 // A variant with reshard=N runs kvctl cluster reshard N --wait before it is measured, with its quotas
-// and under a load of transfers among all keys. With -advice, the load first runs until the status
-// recommends that command. The run fails if a transfer fails or the total of the accounts changes.
+// and under a load of transfers among all keys. The run fails if a transfer fails or the total of the
+// accounts changes.
+//
+// With -saturate, all Ringfort clusters first run the first load at once, and a variant with shards=N may
+// split. Each change of a layout is printed. The run fails if a request fails.
 //
 // # Backups
 //

@@ -26,7 +26,7 @@ type scaleBench struct {
 	Clients  int           `json:"clients_per_node"`
 	Callers  int           `json:"callers_per_client"`
 	Rest     time.Duration `json:"rest_ns"`
-	Advice   time.Duration `json:"advice_ns,omitempty"`
+	Saturate time.Duration `json:"saturate_ns,omitempty"`
 	requests []scaleRequest
 	shapes   []shape  // nil leaves it to Clients and Callers
 	against  []string // the names that ratios refer to; nil for the first of the fleet
@@ -67,7 +67,7 @@ func (b *scaleBench) flags(command string, defaults scaleLists) *flag.FlagSet {
 	f.IntVar(&b.Clients, "clients", 8, "client objects per node")
 	f.IntVar(&b.Callers, "callers", 4, "callers per client object")
 	f.DurationVar(&b.Rest, "rest", 70*time.Second, "how long the shards and leaders of a grown cluster must have stayed in place")
-	f.DurationVar(&b.Advice, "advice", 0, "longest wait until the status recommends the command of a variant with reshard=N; 0 does not wait")
+	f.DurationVar(&b.Saturate, "saturate", 0, "how long the first load runs before the turns, while shards may split; needs -together")
 	f.IntVar(&b.firstPort, "first-port", 0, "`port` where the search for free ports starts; gossip starts 100 below")
 	f.StringVar(&b.cgroup, "cgroup", "", "`directory` of a cgroup whose children get the cpu controller (default: that of this process)")
 	f.StringVar(&b.chart, "chart", "", "`file` for an SVG chart")
@@ -91,6 +91,8 @@ func (b *scaleBench) checkFlags() error {
 		require(b.firstPort == 0 || b.firstPort > 100 && b.firstPort < 1<<16, "-first-port must be from 101 to 65535"),
 		require(b.Together || b.shapes == nil && b.against == nil, "-shapes and -against need -together"),
 		require(b.Together || !slices.ContainsFunc(b.Variants, func(v variant) bool { return v.Reshard > 0 }), "reshard=N needs -together"),
+		require(b.Together || b.Saturate == 0, "-saturate needs -together"),
+		require(b.Saturate == 0 || b.requests[0].dial == nil, "-saturate needs a first load that uses the system's own client"),
 		require(!b.Together || b.chart == "", "-chart needs the control, which -together leaves out"))
 }
 
@@ -154,6 +156,9 @@ func (b *scaleBench) measureSystems(ctx context.Context, kinds []string, nodes i
 		b.printConditions(fleet)
 		fmt.Println()
 		if err := b.reshardAll(ctx, fleet); err != nil {
+			return err
+		}
+		if err := b.saturateAll(ctx, fleet); err != nil {
 			return err
 		}
 		table.printHeader()

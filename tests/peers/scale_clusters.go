@@ -104,9 +104,13 @@ func (b *scaleBench) ringfortOf(v variant, kind string, nodes int) (*contender, 
 	case "new":
 		formed = nodes
 	}
+	start := v.starter(formed)
+	if b.Saturate > 0 { // shards=N is then only the beginning
+		start = ringfortStarter(local.Config{Nodes: formed, Shards: v.Shards, NodeFlags: v.Flags})
+	}
 	binary, version, err := v.find(b.Bin)
 	return &contender{name: b.nameOf(v, kind, copies*nodes), version: version, binary: binary, keys: b.Keys * nodes,
-		reshard: v.Reshard, start: b.starter(v.starter(formed), copies, nodes)}, err
+		reshard: v.Reshard, start: b.starter(start, copies, nodes)}, err
 }
 
 func (b *scaleBench) nameOf(v variant, kind string, nodes int) string {

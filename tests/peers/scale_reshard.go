@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -16,8 +15,6 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/workload"
 )
-
-const adviceInterval = 5 * time.Second
 
 // reshardAll changes the number of shards of the variants that ask for it, one cluster at a time.
 func (b *scaleBench) reshardAll(ctx context.Context, fleet []*contender) error {
@@ -48,7 +45,7 @@ func (b *scaleBench) reshard(ctx context.Context, c *contender) error {
 	callers := b.callersOf(stores, job{shape: s, operation: transferBetweenAccounts,
 		mix: l.mix, keys: workload.NewKeys(l.mix.Distribution, c.keys), seed: b.Seed})
 	var seen outcomes
-	if err := underLoad(ctx, callers, func(ctx context.Context) error { return b.followAdvice(ctx, c) }, seen.add); err != nil {
+	if err := underLoad(ctx, callers, func(ctx context.Context) error { return b.runReshard(ctx, c) }, seen.add); err != nil {
 		return err
 	}
 	totalAfter, err := totals(ctx, []*contender{c})
@@ -70,23 +67,16 @@ func (b *scaleBench) reshard(ctx context.Context, c *contender) error {
 	return nil
 }
 
-// followAdvice runs the command, with -advice only after the status has recommended it.
-func (b *scaleBench) followAdvice(ctx context.Context, c *contender) error {
-	ctx, cancel := context.WithTimeout(ctx, b.Advice+restTimeout)
+// runReshard runs the command once the load has warmed up.
+func (b *scaleBench) runReshard(ctx context.Context, c *contender) error {
+	ctx, cancel := context.WithTimeout(ctx, restTimeout)
 	defer cancel()
 	command := []string{"cluster", "reshard", strconv.Itoa(c.reshard)}
 	text := "kvctl " + strings.Join(command, " ")
-	began := time.Now()
 	if err := clock.Sleep(ctx, b.Warmup); err != nil {
 		return err
 	}
-	if b.Advice > 0 {
-		if err := awaitAdvice(ctx, c, text, b.Advice); err != nil {
-			return err
-		}
-		fmt.Printf("The status of %s recommended %s after %v of transfers.\n", c.name, text, time.Since(began).Round(time.Second))
-	}
-	began = time.Now()
+	began := time.Now()
 	cmd := c.kvctl(ctx, append(command, "--wait")...)
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	if err := cmd.Run(); err != nil {
@@ -94,22 +84,6 @@ func (b *scaleBench) followAdvice(ctx context.Context, c *contender) error {
 	}
 	fmt.Printf("On %s, %s --wait took %v.\n", c.name, text, time.Since(began).Round(100*time.Millisecond))
 	return nil
-}
-
-func awaitAdvice(ctx context.Context, c *contender, command string, limit time.Duration) error {
-	for deadline := time.Now().Add(limit); ; {
-		// A saturated cluster may have warnings, so the exit code does not matter while the wait goes on.
-		status, err := c.kvctl(ctx, "cluster", "status").CombinedOutput()
-		if bytes.Contains(status, []byte(command)) {
-			return nil
-		}
-		if time.Now().After(deadline) {
-			return errors.Join(fmt.Errorf("the status has not recommended %s within %v:\n%s", command, limit, status), err)
-		}
-		if err := clock.Sleep(ctx, adviceInterval); err != nil {
-			return err
-		}
-	}
 }
 
 // outcomes counts the requests of a load that goes on after failures.

@@ -21,7 +21,7 @@ import (
 
 // TestPM8_PM9_GrowthUnderFaults grows a cluster from three to eight or nine nodes and shrinks it again,
 // while nodes crash or are cut off in the middle of automatic splits, moves and merges. Every tenth seed
-// adds only two nodes, which is cheap because it leaves nothing to merge.
+// adds only two nodes, which is cheap because it leaves nothing to merge. Every third begins with one shard.
 func TestPM8_PM9_GrowthUnderFaults(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		nodes := 8 + int(seed%2)
@@ -45,8 +45,12 @@ type growth struct {
 
 func newGrowth(t *testing.T, seed uint64, nodes int) *growth {
 	g := &growth{t: t, rng: rand.New(rand.NewPCG(seed, 0x6407)), strikes: make(map[string]int)}
+	shards := 6
+	if seed%3 == 1 {
+		shards = nodetest.DefaultShards
+	}
 	g.cluster = nodetest.Start(t, nodetest.Options{
-		Nodes: nodes, Shards: 6, Seed: seed, Latency: 10 * time.Millisecond,
+		Nodes: nodes, Shards: shards, Seed: seed, Latency: 10 * time.Millisecond,
 		Configure: func(i int, c *config.Config) {
 			nodetest.WithPlacement(i, c)
 			c.SplitBytes = 64 << 30

@@ -468,6 +468,86 @@ func (x *ReshardProgress) GetMergingShard() uint64 {
 	return 0
 }
 
+// LastSplit is the latest split that the cluster has made by itself.
+type LastSplit struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	UnixUs uint64                 `protobuf:"varint,1,opt,name=unix_us,json=unixUs,proto3" json:"unix_us,omitempty"`
+	// The shard that was split.
+	Shard uint64 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	// Why it was split, in words.
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// When a shard was last split for its load, and for how long a reason to undo that must last.
+	ForLoadUnixUs uint64 `protobuf:"varint,4,opt,name=for_load_unix_us,json=forLoadUnixUs,proto3" json:"for_load_unix_us,omitempty"`
+	MergeDelayUs  uint64 `protobuf:"varint,5,opt,name=merge_delay_us,json=mergeDelayUs,proto3" json:"merge_delay_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LastSplit) Reset() {
+	*x = LastSplit{}
+	mi := &file_admin_v1_reshard_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LastSplit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LastSplit) ProtoMessage() {}
+
+func (x *LastSplit) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_reshard_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LastSplit.ProtoReflect.Descriptor instead.
+func (*LastSplit) Descriptor() ([]byte, []int) {
+	return file_admin_v1_reshard_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *LastSplit) GetUnixUs() uint64 {
+	if x != nil {
+		return x.UnixUs
+	}
+	return 0
+}
+
+func (x *LastSplit) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *LastSplit) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *LastSplit) GetForLoadUnixUs() uint64 {
+	if x != nil {
+		return x.ForLoadUnixUs
+	}
+	return 0
+}
+
+func (x *LastSplit) GetMergeDelayUs() uint64 {
+	if x != nil {
+		return x.MergeDelayUs
+	}
+	return 0
+}
+
 var File_admin_v1_reshard_proto protoreflect.FileDescriptor
 
 const file_admin_v1_reshard_proto_rawDesc = "" +
@@ -500,7 +580,13 @@ const file_admin_v1_reshard_proto_rawDesc = "" +
 	"\vmerges_left\x18\x04 \x01(\rR\n" +
 	"mergesLeft\x12\x14\n" +
 	"\x05waits\x18\x05 \x01(\tR\x05waits\x12#\n" +
-	"\rmerging_shard\x18\x06 \x01(\x04R\fmergingShard*\x96\x01\n" +
+	"\rmerging_shard\x18\x06 \x01(\x04R\fmergingShard\"\xa1\x01\n" +
+	"\tLastSplit\x12\x17\n" +
+	"\aunix_us\x18\x01 \x01(\x04R\x06unixUs\x12\x14\n" +
+	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12'\n" +
+	"\x10for_load_unix_us\x18\x04 \x01(\x04R\rforLoadUnixUs\x12$\n" +
+	"\x0emerge_delay_us\x18\x05 \x01(\x04R\fmergeDelayUs*\x96\x01\n" +
 	"\fReshardState\x12\x1d\n" +
 	"\x19RESHARD_STATE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15RESHARD_STATE_RUNNING\x10\x01\x12\x16\n" +
@@ -525,7 +611,7 @@ func file_admin_v1_reshard_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_reshard_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_admin_v1_reshard_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_admin_v1_reshard_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_admin_v1_reshard_proto_goTypes = []any{
 	(ReshardState)(0),             // 0: admin.v1.ReshardState
 	(*ReshardRequest)(nil),        // 1: admin.v1.ReshardRequest
@@ -534,6 +620,7 @@ var file_admin_v1_reshard_proto_goTypes = []any{
 	(*ReshardStatusResponse)(nil), // 4: admin.v1.ReshardStatusResponse
 	(*ReshardTarget)(nil),         // 5: admin.v1.ReshardTarget
 	(*ReshardProgress)(nil),       // 6: admin.v1.ReshardProgress
+	(*LastSplit)(nil),             // 7: admin.v1.LastSplit
 }
 var file_admin_v1_reshard_proto_depIdxs = []int32{
 	6, // 0: admin.v1.ReshardResponse.progress:type_name -> admin.v1.ReshardProgress
@@ -562,7 +649,7 @@ func file_admin_v1_reshard_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_reshard_proto_rawDesc), len(file_admin_v1_reshard_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -433,26 +433,19 @@ func (x *SampledRequest) GetPerSecond() float64 {
 	return 0
 }
 
-// LayoutAdvice says that recent requests would be much cheaper with fewer data shards. All figures are
-// estimates from a sample.
+// LayoutAdvice is no longer sent.
 type LayoutAdvice struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of data shards that is advised, and the present one.
-	Shards        uint32 `protobuf:"varint,1,opt,name=shards,proto3" json:"shards,omitempty"`
-	CurrentShards uint32 `protobuf:"varint,2,opt,name=current_shards,json=currentShards,proto3" json:"current_shards,omitempty"`
-	// How many times as many of these requests the cluster could serve.
-	Gain float64 `protobuf:"fixed64,3,opt,name=gain,proto3" json:"gain,omitempty"`
-	// The transactions that cross shards now, and how many of those still would.
-	CrossShardPerSecond float64 `protobuf:"fixed64,4,opt,name=cross_shard_per_second,json=crossShardPerSecond,proto3" json:"cross_shard_per_second,omitempty"`
-	RemainingPerSecond  float64 `protobuf:"fixed64,5,opt,name=remaining_per_second,json=remainingPerSecond,proto3" json:"remaining_per_second,omitempty"`
-	// The price: the factors by which the highest rates of uniform puts, and of uniform gets that the
-	// leaders serve, would change.
-	PutRatio float64 `protobuf:"fixed64,6,opt,name=put_ratio,json=putRatio,proto3" json:"put_ratio,omitempty"`
-	GetRatio float64 `protobuf:"fixed64,7,opt,name=get_ratio,json=getRatio,proto3" json:"get_ratio,omitempty"`
-	// The nodes that would hold no data shard.
-	IdleNodes     uint32 `protobuf:"varint,8,opt,name=idle_nodes,json=idleNodes,proto3" json:"idle_nodes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Shards              uint32                 `protobuf:"varint,1,opt,name=shards,proto3" json:"shards,omitempty"`
+	CurrentShards       uint32                 `protobuf:"varint,2,opt,name=current_shards,json=currentShards,proto3" json:"current_shards,omitempty"`
+	Gain                float64                `protobuf:"fixed64,3,opt,name=gain,proto3" json:"gain,omitempty"`
+	CrossShardPerSecond float64                `protobuf:"fixed64,4,opt,name=cross_shard_per_second,json=crossShardPerSecond,proto3" json:"cross_shard_per_second,omitempty"`
+	RemainingPerSecond  float64                `protobuf:"fixed64,5,opt,name=remaining_per_second,json=remainingPerSecond,proto3" json:"remaining_per_second,omitempty"`
+	PutRatio            float64                `protobuf:"fixed64,6,opt,name=put_ratio,json=putRatio,proto3" json:"put_ratio,omitempty"`
+	GetRatio            float64                `protobuf:"fixed64,7,opt,name=get_ratio,json=getRatio,proto3" json:"get_ratio,omitempty"`
+	IdleNodes           uint32                 `protobuf:"varint,8,opt,name=idle_nodes,json=idleNodes,proto3" json:"idle_nodes,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *LayoutAdvice) Reset() {

@@ -108,3 +108,23 @@ func (c Catalog) EndReshard(ctx context.Context, outcome *adminv1.ReshardTarget)
 	})
 	return ended && err == nil, err
 }
+
+// LastSplit reads the latest automatic split, or nil if there has been none.
+func (c Catalog) LastSplit(ctx context.Context) (*adminv1.LastSplit, error) {
+	stored, err := c.Get(ctx, registry.LastSplitKey())
+	if err != nil || !stored.Found {
+		return nil, err
+	}
+	return registry.LastSplitOf(stored.Data)
+}
+
+// RecordSplit replaces the latest automatic split with what next makes of it.
+func (c Catalog) RecordSplit(ctx context.Context, next func(previous *adminv1.LastSplit) *adminv1.LastSplit) error {
+	return c.Change(ctx, registry.LastSplitKey(), func(stored replica.Value) ([]byte, error) {
+		if !stored.Found {
+			return registry.LastSplitEntry(next(nil)).Value, nil
+		}
+		previous, err := registry.LastSplitOf(stored.Data)
+		return registry.LastSplitEntry(next(previous)).Value, err
+	})
+}

@@ -39,8 +39,8 @@ type Settings struct {
 	// disables a limit, and a zero SplitBytes also the splits for new nodes and for tables, and all merges.
 	SplitBytes int64
 	SplitLoad  int
-	// DefaultSplitLoad is set if the setting is auto. See loads.dueForLoad.
-	DefaultSplitLoad bool
+	// DefaultSplitBytes and DefaultSplitLoad are set if the setting is auto. See Settings.fitted.
+	DefaultSplitBytes, DefaultSplitLoad bool
 }
 
 // Controller is the control plane on one node. Its methods are safe for concurrent use.
@@ -91,7 +91,7 @@ type Controller struct {
 	waits       string // what the plan is waiting for
 	next, stuck []placement.Step
 	changes     changes
-	advice      advice
+	lastSplit   *adminv1.LastSplit // never modified
 }
 
 // New returns a controller. Nothing happens automatically until Run is called.

@@ -2,84 +2,49 @@ package controller
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/node/control/layoutcost"
-	"github.com/ringfort/ringfort/node/control/placement"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file applies package layoutcost: it advises fewer shards, and chooses the splits for load (ADR 0120).
+// This file decides when a split pays, and when it has ceased to (ADR 0120, ADR 0130).
 
-// minCrossShard is the rate of cross-shard transactions below which their cost does not matter.
-const minCrossShard = 10
+const (
+	// loadPerCore is the default of split-load for each core. A core serves several times as many small
+	// requests, so a node that is busy below this rate is busy with something else.
+	loadPerCore = 1000
+	// diskShare is the part of the smallest disk that a cluster's only shard may take by default. A
+	// snapshot is staged beside the old copy, and compactions need room too.
+	diskShare = 5
+)
 
-// advice is the result of the latest sample. Controller.mu guards it.
-type advice struct {
-	*adminv1.LayoutAdvice // nil if there is none; never modified
-	arcs                  []shardmap.Arc
-	given                 time.Time
-}
-
-// LayoutAdvice returns the advice to use fewer shards, or nil. Only the leader of the system shard has any.
-func (c *Controller) LayoutAdvice() *adminv1.LayoutAdvice {
-	c.mu.Lock()
-	a := c.advice
-	c.mu.Unlock()
-	if a.LayoutAdvice == nil || c.RunningReshard() != nil {
-		return nil
-	}
-	outdated := time.Since(a.given) > 2*sizeInterval // the control loop may be waiting for the placement lock
-	if outdated || !slices.Equal(a.arcs, dataArcs(c.cluster.Map())) {
-		return nil
-	}
-	return a.LayoutAdvice
-}
-
-// advise replaces the advice after a sample. There is none while a reshard would be refused.
-func (c *Controller) advise(m *shardmap.Map) {
-	next := advice{arcs: dataArcs(m), given: time.Now()}
-	c.mu.Lock()
-	repeated := c.advice.LayoutAdvice != nil
-	c.mu.Unlock()
-	if c.loads.contents != nil && m.Restoring() == "" {
-		cluster := describeCluster(c.loads.contents, c.settings, len(m.Nodes()), m.ReplicationFactor())
-		next.LayoutAdvice = c.loads.requests.advice(next.given, cluster, repeated)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.advice = next
-}
-
-// advice returns nil unless the cross-shard transactions have lasted, and still go on.
-func (s requestSamples) advice(now time.Time, cluster layoutcost.Cluster, repeated bool) *adminv1.LayoutAdvice {
-	for _, sample := range s {
-		if layoutcost.CrossShardRate(sample.requests, cluster.Arcs) < minCrossShard {
-			return nil
+// fitted returns the settings with the limits that auto means for this cluster.
+func (s Settings) fitted(m *shardmap.Map, status *adminv1.ClusterStatusResponse) Settings {
+	var smallestDisk uint64
+	for _, n := range status.GetNodes() {
+		if cores := coresOf(n); cores > 0 && s.DefaultSplitLoad {
+			s.SplitLoad = min(s.SplitLoad, max(1, int(loadPerCore*cores)))
+		}
+		if disk := n.GetDisk().GetTotalBytes(); disk > 0 && (smallestDisk == 0 || disk < smallestDisk) {
+			smallestDisk = disk
 		}
 	}
-	pooled := s.pooled(now)
-	a, found := layoutcost.Advise(pooled, cluster, repeated)
-	if !found {
-		return nil
+	// The halves would be on the same nodes, so a split would only make transactions dearer.
+	if s.DefaultSplitBytes && len(dataArcs(m)) == 1 {
+		s.SplitBytes = max(s.SplitBytes, int64(smallestDisk/diskShare))
 	}
-	return &adminv1.LayoutAdvice{
-		Shards: uint32(a.Shards), CurrentShards: uint32(len(cluster.Arcs)), Gain: a.Gain,
-		CrossShardPerSecond: layoutcost.CrossShardRate(pooled, cluster.Arcs),
-		RemainingPerSecond:  layoutcost.CrossShardRate(pooled, shardmap.Arcs(a.Shards)),
-		PutRatio:            a.PutRatio, GetRatio: a.GetRatio, IdleNodes: uint32(a.IdleNodes),
-	}
+	return s
 }
 
 // splitsForLoad returns the splits of those busy shards that would gain, by their slot ranges.
 func (p *policy) splitsForLoad() map[shardmap.Arc]change {
 	rates := p.loads.dueForLoad(p.cfg, p.members)
-	if len(rates) == 0 || p.loads.contents == nil {
+	if len(rates) == 0 || !p.complete {
 		return nil
 	}
-	cluster := describeCluster(p.loads.contents, p.cfg, p.members, p.view.Factor)
+	cluster := p.describeCluster()
 	var busy []shardmap.Arc
 	records := make(map[shardmap.Arc]shardmap.Record)
 	for _, s := range p.shards {
@@ -93,26 +58,29 @@ func (p *policy) splitsForLoad() map[shardmap.Arc]change {
 	}
 	splits := make(map[shardmap.Arc]change)
 	for _, s := range layoutcost.Splits(p.loads.requests.pooled(time.Now()), cluster, busy) {
-		rec := records[s.Arc]
+		rec, last := records[s.Arc], len(s.At)-1
 		splits[s.Arc] = change{
-			kind: kindSplit, left: rec, at: s.At,
-			why: fmt.Sprintf("the original shard served %.0f keys per second, and the halves should allow %.1f times that", rates[rec.Shard], s.Gain),
+			kind: kindSplit, left: rec, at: s.At[last], then: s.At[:last], forLoad: true,
+			repeats: len(p.shards) <= p.intent.Formed+p.intent.Added && len(splits) == 0,
+			why: fmt.Sprintf("the original shard served %.0f keys per second, and %d shards should allow %.1f times that",
+				rates[rec.Shard], len(s.At)+1, s.Gain),
 		}
 	}
 	return splits
 }
 
-// describeCluster allows only merges that leave room for twice the data and tables, because a faster
-// cluster fills them sooner, and would be split again.
-func describeCluster(shards []placement.Contents, cfg Settings, nodes, factor int) layoutcost.Cluster {
-	cluster := layoutcost.Cluster{Nodes: nodes, Factor: factor}
-	var grown []placement.Contents
-	for _, s := range shards {
+// prefersOneShard reports whether the cluster should return to its one shard although it has load.
+func (p *policy) prefersOneShard() bool {
+	return p.complete && layoutcost.PrefersOneShard(p.loads.requests.pooled(time.Now()), p.describeCluster(), p.merging)
+}
+
+func (p *policy) describeCluster() layoutcost.Cluster {
+	cluster := layoutcost.Cluster{Nodes: p.members, Factor: p.view.Factor}
+	var bytes uint64
+	for _, s := range p.shards {
 		cluster.Arcs = append(cluster.Arcs, s.Arc)
-		grown = append(grown, placement.Contents{
-			Arc: s.Arc, Bytes: excessShare * s.Bytes, Ephemeral: excessShare * s.Ephemeral, Requests: excessShare * s.Requests,
-		})
+		bytes += p.loads.bytes[s.Shard]
 	}
-	cluster.Fewest = func(atLeast int) int { return placement.FewestShards(grown, atLeast, uint64(cfg.SplitBytes)) }
+	cluster.MayBeWhole = p.few && p.intent.Formed+p.intent.Added == 1 && bytes <= uint64(p.cfg.SplitBytes)/mergeShare
 	return cluster
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,71 +85,107 @@ func (l *loaded) run(minutes int) (splits []change) {
 	return splits
 }
 
-func (l *loaded) wantAdvice(when string, shards uint32) {
-	l.t.Helper()
-	if a := l.c.LayoutAdvice(); a.GetShards() != shards {
-		l.t.Errorf("%s, the advice is %v; want %d shards", when, a, shards)
+func TestWhatAutoMeansForACluster(t *testing.T) {
+	const gib = 1 << 30
+	for name, tc := range map[string]struct {
+		shards   int
+		auto     bool
+		cores    float64
+		disk     uint64
+		load     int
+		splitGiB int64
+	}{
+		"large nodes":    {1, true, 16, 1000 * gib, 10_000, 200},
+		"small nodes":    {1, true, 0.5, 100 * gib, 500, 64},
+		"nothing known":  {1, true, 0, 0, 10_000, 64},
+		"several shards": {2, true, 2, 1000 * gib, 2000, 64},
+		"explicit":       {1, false, 2, 1000 * gib, 10_000, 64},
+	} {
+		o := observe(3, tc.shards, 0)
+		o.cfg.SplitLoad = 10_000
+		o.cfg.DefaultSplitLoad, o.cfg.DefaultSplitBytes = tc.auto, tc.auto
+		for i, n := range o.status.Nodes[1:] { // the first has not answered, and the second is the smaller one
+			n.Disk.TotalBytes = tc.disk << i
+			if tc.cores > 0 {
+				n.Usage = &adminv1.NodeUsage{CpuLimit: 64, CpuQuota: tc.cores * float64(i+1)}
+			}
+		}
+		_, m := o.controller(t)
+		if got := o.cfg.fitted(m, o.status); got.SplitLoad != tc.load || got.SplitBytes != tc.splitGiB*gib {
+			t.Errorf("%s: %d keys per second and %d GiB", name, got.SplitLoad, got.SplitBytes/gib)
+		}
 	}
 }
 
-func TestWhatRulesOutAdvice(t *testing.T) {
-	everyReplica := func(change func(*adminv1.ReplicaStatus)) func(*loaded) {
-		return func(l *loaded) {
-			for _, s := range l.status.Shards {
-				for _, r := range s.Replicas {
-					change(r)
-				}
-			}
-		}
-	}
-	for name, change := range map[string]func(*loaded){
-		"nearly idle":        func(l *loaded) { l.perSecond = 8 },
-		"puts":               func(l *loaded) { l.width = 1 },
-		"a silent node":      func(l *loaded) { l.silent = 1 },
-		"a restore":          func(l *loaded) { l.spec.Restoring = "backup" },
-		"a reshard":          func(l *loaded) { l.c.changes.reshard = new(adminv1.ReshardProgress) },
-		"no leader":          func(l *loaded) { l.status.Shards[3].Ready = false },
-		"data near a split":  everyReplica(func(r *adminv1.ReplicaStatus) { *r.DataBytes = 6 << 30 }),
-		"a table near split": everyReplica(func(r *adminv1.ReplicaStatus) { r.EphemeralPercent = 5 }),
+func TestABusyClusterReturnsToOneShardOnlyForTransactions(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*loaded)
+		merges int
+	}{
+		"commits":               {func(*loaded) {}, 1},
+		"puts":                  {func(l *loaded) { l.width = 1 }, 0},
+		"formed with two":       {func(l *loaded) { l.intent.Formed = 2 }, 0},
+		"split by an operator":  {func(l *loaded) { l.intent.Added = 1 }, 0},
+		"near a split for size": {func(l *loaded) { l.cfg.SplitBytes = 8 << 30 }, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l := startLoaded(t, observe(3, 6, 0))
-			change(l)
+			l := startLoaded(t, observe(3, 3, 1<<30))
+			formedWithOne(l.observed)
+			l.cfg.SplitLoad = 500
+			tc.change(l)
 			l.run(lasting + 1)
-			l.wantAdvice("with "+name, 0)
+			merges := newPolicy(l.cfg, &l.c.loads, l.intent, l.Map(), l.status, l.view).mergeBack(nil)
+			// Only the first shard counts its load, so the other two are calm.
+			merges = slices.DeleteFunc(merges, func(ch change) bool { return !strings.Contains(ch.why, "transactions") })
+			if len(merges) != tc.merges {
+				t.Errorf("%s: the merges are %+v", name, merges)
+			}
 		})
 	}
 }
 
-func TestAdviceFollowsTheLoadAndTheLayout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := startLoaded(t, observe(3, 6, 0))
-		l.run(lasting)
-		l.wantAdvice("after two samples", 0)
-		l.run(1)
-		l.wantAdvice("after three samples", 1)
-		l.silent = 1
-		l.run(1)
-		l.wantAdvice("after a node has missed a sample", 1)
-		l.run(3)
-		l.wantAdvice("after it has missed four", 0)
+// The load splits the only shard whenever it is there, and each pause is a reason to merge.
+func TestLC4_ALoadThatComesAndGoesStopsChangingTheLayout(t *testing.T) {
+	for pause, want := range map[time.Duration]int{10 * time.Minute: 1, 50 * time.Minute: 2, 23 * time.Hour: 5} {
+		synctest.Test(t, func(t *testing.T) {
+			var last *adminv1.LastSplit
+			var wait mergeWait
+			splits, whole := 0, true
+			for range 12 {
+				if whole {
+					last = afterSplit(last, change{forLoad: true, repeats: true}, uint64(time.Now().UnixMicro()))
+					splits++
+				}
+				whole = false
+				wait.after(last).allows(false)
+				for end := time.Now().Add(pause); time.Now().Before(end); time.Sleep(5 * time.Minute) {
+					whole = whole || wait.after(last).allows(true)
+				}
+			}
+			if splits != want {
+				t.Errorf("with pauses of %v, there were %d splits, want %d", pause, splits, want)
+			}
+		})
+	}
+}
 
-		l.silent = 0
-		l.run(lasting)
-		l.width = 1
-		l.run(1)
-		l.wantAdvice("after the transactions have ended", 0)
-
-		l.width = 2
-		l.run(lasting)
-		l.wantAdvice("after they have returned", 1)
-		six := l.spec
-		l.spec = observe(3, 5, 0).spec
-		l.wantAdvice("after a merge", 0)
-		l.spec = six
-		time.Sleep(3 * sizeInterval)
-		l.wantAdvice("while the control loop waits", 0)
-	})
+func TestOnlyARecentSplitForLoadDelaysMerges(t *testing.T) {
+	const now = 1 << 50
+	forLoad := afterSplit(nil, change{forLoad: true, repeats: true}, now)
+	for name, tc := range map[string]struct {
+		last *adminv1.LastSplit
+		want time.Duration
+	}{
+		"for a table":         {afterSplit(nil, change{}, now), 0},
+		"for load":            {forLoad, firstMergeDelay},
+		"then for a table":    {afterSplit(forLoad, change{}, now+1), firstMergeDelay},
+		"then one of a part":  {afterSplit(forLoad, change{forLoad: true}, now+1), firstMergeDelay},
+		"again, a year later": {afterSplit(forLoad, change{forLoad: true, repeats: true}, now+365*24*3600e6), firstMergeDelay},
+	} {
+		if got := mergeDelayOf(tc.last); got != tc.want {
+			t.Errorf("%s: got %v, want %v", name, got, tc.want)
+		}
+	}
 }
 
 func TestOnlyALoadThatGainsIsSplit(t *testing.T) {

@@ -37,7 +37,7 @@ func (c *Controller) evenLeaders(ctx context.Context, m *shardmap.Map, status *a
 		}
 		c.leading = len(nodes)
 	}
-	if since(&c.uneven, len(due) > 0) < evenFor {
+	if waited := since(&c.uneven, len(due) > 0); len(due) == 0 || waited < evenFor && !c.justSplitForLoad() {
 		return
 	}
 	var shards []shardmap.ShardID

@@ -38,10 +38,8 @@ type loads struct {
 	seen   map[shardmap.ShardID]totals // at the last sample
 	recent map[shardmap.ShardID]recentWork
 	tables tables
-	// requests and contents are for package layoutcost. contents is nil if some leader did not report at
-	// the last sample.
+	// requests is for package layoutcost.
 	requests requestSamples
-	contents []placement.Contents
 	// partial is set if the recent load of some shard is unknown. No shard counts as busy then,
 	// because its share would seem too large. None counts as calm either, because each merge would
 	// leave the next sample incomplete as well.
@@ -182,13 +180,17 @@ func totalsOf(s *adminv1.ShardSummary) totals {
 // hasSpareCPU reports whether a node is known to use less than busyShare of what it may.
 func hasSpareCPU(status *adminv1.ClusterStatusResponse, node string) bool {
 	return slices.ContainsFunc(status.GetNodes(), func(n *adminv1.NodeSummary) bool {
-		usage := n.GetUsage()
-		cores := float64(usage.GetCpuLimit())
-		if quota := usage.GetCpuQuota(); quota > 0 {
-			cores = min(cores, quota)
-		}
-		return n.GetNode().GetId() == node && usage.GetCpuCores() < busyShare*cores
+		return n.GetNode().GetId() == node && n.GetUsage().GetCpuCores() < busyShare*coresOf(n)
 	})
+}
+
+// coresOf returns how many cores a node may use, or 0 if it has not told.
+func coresOf(n *adminv1.NodeSummary) float64 {
+	cores := float64(n.GetUsage().GetCpuLimit())
+	if quota := n.GetUsage().GetCpuQuota(); quota > 0 {
+		return min(cores, quota)
+	}
+	return cores
 }
 
 func (l *loads) average(arc shardmap.Arc, entries, keys float64) {

@@ -46,7 +46,7 @@ func (c *Controller) reset() {
 	c.later = make(map[shardmap.ShardID]time.Time)
 	c.looked, c.changes.due = false, nil
 	c.changes.reshard = nil
-	c.advice = advice{}
+	c.lastSplit = nil
 }
 
 // Run runs the control loop until ctx ends. Whenever this node leads the system shard, the loop
@@ -117,6 +117,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 		c.log.Warn("could not add a shard created by a split to the shard map", "error", err)
 	}
 	c.unlessMerging(func() error { return c.reopenMerge(ctx, system, m, status) })
+	c.settings = c.settings.fitted(m, status)
 	points := c.measure(ctx, m, status)
 	combined := c.watchLinks(ctx, m, status)
 	view, lost, waits := c.survey(m, status, time.Now())

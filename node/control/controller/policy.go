@@ -29,7 +29,11 @@ type change struct {
 	kind        kind
 	left, right shardmap.Record
 	at          shardmap.Slot // of a split; 0 for the middle of the data
-	why         string        // for the plan and the event log
+	why         string        // for the plan, the event log and the status
+
+	then    []shardmap.Slot // further splits of left, below at and in ascending order
+	forLoad bool
+	repeats bool // of a split for load: any earlier ones have been undone
 }
 
 // policy applies the settings, the operators' decisions and the rules of package placement to what
@@ -41,11 +45,14 @@ type policy struct {
 	view   placement.View
 	shards []placement.Sized // the data shards in slot order
 
+	complete bool // every slot has a shard
+
 	// Splits count only the nodes that can take replicas now, and merges count all members. A node
 	// that restarts or drains therefore causes neither.
 	open, members int
 	follows       bool // shards are split for the sake of the nodes
 	few           bool // shards are merged back to the number that operators chose
+	merging       bool // those merges have begun since the last split for load
 
 	whole     map[shardmap.ShardID]bool // all replicas run, and none is moving
 	condition map[shardmap.NodeID]placement.Condition
@@ -53,7 +60,7 @@ type policy struct {
 
 func newPolicy(cfg Settings, l *loads, intent catalog.ShardIntent, m *shardmap.Map, status *adminv1.ClusterStatusResponse, view placement.View) *policy {
 	p := &policy{
-		cfg: cfg, loads: l, intent: intent, view: view, members: len(m.Nodes()),
+		cfg: cfg, loads: l, intent: intent, view: view, members: len(m.Nodes()), complete: m.Complete(),
 		whole: make(map[shardmap.ShardID]bool), condition: make(map[shardmap.NodeID]placement.Condition),
 	}
 	for _, n := range view.Nodes {
@@ -168,6 +175,9 @@ func (p *policy) mergeExcess(apart map[shardmap.ShardID]time.Time) []change {
 func (p *policy) mergeBack(apart map[shardmap.ShardID]time.Time) []change {
 	if p.cfg.SplitBytes == 0 || !p.few || len(p.shards) <= p.intent.Formed+p.intent.Added {
 		return nil
+	}
+	if p.prefersOneShard() { // which implies that the data fits
+		return p.nextMerge(apart, func(_, _ placement.Sized) bool { return true }, "the transactions will be much cheaper in one shard")
 	}
 	return p.nextMerge(apart, p.smallAndCalm, "both were small and had little load")
 }

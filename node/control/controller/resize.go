@@ -41,6 +41,7 @@ type resizeTimers struct {
 	excess    time.Time // since when the cluster has had too many shards, or zero
 	merged    time.Time // when the last merge was started
 	filling   time.Time // when a split for a table was last due
+	back      mergeWait
 	reshard   reshardTimers
 }
 
@@ -83,6 +84,9 @@ func (c *Controller) resize(ctx context.Context, system catalog.Catalog, intent 
 		if err := system.HoldShards(ctx, 0); err != nil {
 			return err
 		}
+	}
+	if err := c.readLastSplit(ctx, system); err != nil {
+		return err
 	}
 	forTables := p.splitsForTables(c.askLeaders(ctx, p.filling(status)))
 	if len(forTables) > 0 {
@@ -129,7 +133,11 @@ func (c *Controller) dueByRules(p *policy, m *shardmap.Map, status *adminv1.Clus
 		due = p.mergeExcess(c.keptApart())
 	}
 	if points != nil && len(due) == 0 {
-		due = p.mergeBack(c.keptApart())
+		wait := c.timers.back.after(c.LastSplit())
+		p.merging = wait.over
+		if back := p.mergeBack(c.keptApart()); wait.allows(len(back) > 0) {
+			due = back
+		}
 	}
 	return due
 }
@@ -164,8 +172,7 @@ func (c *Controller) startChange(ctx context.Context, system catalog.Catalog, st
 	case ch.kind == kindSplit && c.locks.count(kindSplit) < splitsAtOnce:
 		c.start(ctx, kindSplit, func(ctx context.Context) error {
 			defer c.trackChange(ch)()
-			_, _, err := c.splitShard(ctx, system, status, ch.left.Shard, ch.at, ch.left.ArcEpoch, "; "+ch.why)
-			return c.noteOutcome(ctx, ch, err)
+			return c.noteOutcome(ctx, ch, c.splitAutomatically(ctx, system, status, ch))
 		}, ch.left.Shard)
 	case ch.kind == kindMerge && c.locks.count(kindMerge) == 0 && c.timers.mayMerge():
 		c.timers.merged = time.Now()
@@ -174,6 +181,21 @@ func (c *Controller) startChange(ctx context.Context, system catalog.Catalog, st
 			return c.noteOutcome(ctx, ch, c.mergeAutomatically(ctx, system, ch))
 		}, ch.left.Shard, ch.right.Shard)
 	}
+}
+
+// splitAutomatically cuts the highest part off first, so that all steps are of the shard whose lock is held.
+func (c *Controller) splitAutomatically(ctx context.Context, system catalog.Catalog, status *adminv1.ClusterStatusResponse, ch change) error {
+	rec, _, err := c.splitShard(ctx, system, status, ch.left.Shard, ch.at, ch.left.ArcEpoch, "; "+ch.why)
+	if err != nil {
+		return err
+	}
+	c.recordSplit(ctx, system, ch)
+	for _, at := range slices.Backward(ch.then) {
+		if rec, _, err = c.splitShard(ctx, system, status, rec.Shard, at, rec.ArcEpoch, "; "+ch.why); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *Controller) mergeAutomatically(ctx context.Context, system catalog.Catalog, ch change) error {

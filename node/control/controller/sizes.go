@@ -44,8 +44,6 @@ func (c *Controller) measure(ctx context.Context, m *shardmap.Map, status *admin
 	}
 	c.loads.look(time.Now(), status)
 	c.sampleRequests(ctx, m, status)
-	c.loads.contents, _ = contentsOf(m, status) // the next sample tries again
-	c.advise(m)
 	points := c.askLeaders(ctx, large)
 	for shard, point := range points {
 		if rec, _ := m.Shard(shard); rec.ArcEpoch == point.GetRecord().GetArcEpoch() {

@@ -77,103 +77,131 @@ func (l load) sample(r *rand.Rand) (sample []Request) {
 	return sample
 }
 
-// cluster has three replicas of data that needs fewest shards.
-func cluster(nodes, shards, fewest int) Cluster {
-	return Cluster{Arcs: shardmap.Arcs(shards), Nodes: nodes, Factor: 3, Fewest: func(atLeast int) int { return max(atLeast, fewest) }}
+// cluster has three replicas, and is meant to have one shard.
+func cluster(nodes, shards int) Cluster {
+	return Cluster{Arcs: shardmap.Arcs(shards), Nodes: nodes, Factor: 3, MayBeWhole: true}
+}
+
+// busiest returns the work of the busiest of three nodes.
+func busiest(sample []Request, arcs []shardmap.Arc) float64 {
+	return newModel(sample, cluster(3, 1), asSampled).cost(arcs).busiest
 }
 
 func TestTheModelMatchesTheMeasurements(t *testing.T) {
-	a, _ := Advise(commits(anyKey).sample(rand.New(rand.NewPCG(1, 0))), cluster(3, 6, 1), false)
-	if math.Abs(a.Gain-2.7) > 0.15 || math.Abs(a.PutRatio-0.78) > 0.01 || math.Abs(a.GetRatio-0.52) > 0.01 {
-		t.Errorf("the advice for commits is %+v", a)
-	}
-}
-
-func TestWhichLoadsGetAdvice(t *testing.T) {
-	// Keys that are used together lie within a third of the slots.
-	thirds := mix(commits(within(0, 5461)), commits(within(5461, 10922)), commits(within(10922, shardmap.Slots)))
 	for name, tc := range map[string]struct {
-		load         load
-		cluster      Cluster
-		shards, idle int
-	}{
-		"commits":                 {commits(anyKey), cluster(3, 6, 1), 1, 0},
-		"transfers":               {transfers(anyKey), cluster(3, 6, 1), 1, 0},
-		"ten hot keys":            {transfers(hotKeys(10)), cluster(3, 6, 1), 1, 0},
-		"watched keys":            {mix(transfers(anyKey), gets(anyKey), transfers(anyKey)), cluster(3, 6, 1), 1, 0},
-		"two shards":              {commits(anyKey), cluster(3, 2, 1), 1, 0},
-		"one shard":               {commits(anyKey), cluster(3, 1, 1), 0, 0},
-		"too much data for one":   {commits(anyKey), cluster(3, 6, 2), 0, 0},
-		"four nodes":              {commits(anyKey), cluster(4, 8, 1), 1, 1},
-		"three copysets":          {commits(anyKey), cluster(9, 18, 1), 0, 0},
-		"local to three copysets": {thirds, cluster(9, 18, 1), 3, 0},
-		"gets":                    {gets(anyKey), cluster(3, 6, 1), 0, 0},
-		"puts":                    {puts(anyKey), cluster(3, 96, 1), 0, 0},
-		"a hot tag":               {commits(among(7)), cluster(3, 6, 1), 0, 0},
-		"some commits":            {mix(commits(anyKey), puts(anyKey), puts(anyKey), puts(anyKey), puts(anyKey), puts(anyKey)), cluster(3, 6, 1), 0, 0},
-		"lucky borders":           {gets(among(5000, 6000)), cluster(3, 4, 1), 0, 0},
-		"nothing":                 {nil, cluster(3, 6, 1), 0, 0},
-	} {
-		var sample []Request
-		if tc.load != nil {
-			sample = tc.load.sample(rand.New(rand.NewPCG(1, 0)))
-		}
-		a, found := Advise(sample, tc.cluster, false)
-		if a.Shards != tc.shards || a.IdleNodes != tc.idle || found != (tc.shards > 0) {
-			t.Errorf("%s: %+v, want %d shards and %d idle nodes", name, a, tc.shards, tc.idle)
+		load load
+		want float64 // the rate of one shard, as a multiple of six
+	}{"commits": {commits(anyKey), 2.7}, "puts": {puts(anyKey), 0.78}, "gets": {gets(anyKey), 0.52}} {
+		sample := tc.load.sample(rand.New(rand.NewPCG(1, 0)))
+		if got := busiest(sample, shardmap.Arcs(6)) / busiest(sample, shardmap.Arcs(1)); math.Abs(got/tc.want-1) > 0.06 {
+			t.Errorf("%s: got %.2f, want %.2f", name, got, tc.want)
 		}
 	}
 }
 
-func TestAdviceIsRepeatedNearItsThreshold(t *testing.T) {
-	sample := mix(commits(anyKey), puts(anyKey), puts(anyKey), puts(anyKey), puts(anyKey)).sample(rand.New(rand.NewPCG(1, 0)))
-	_, first := Advise(sample, cluster(3, 6, 1), false)
-	a, again := Advise(sample, cluster(3, 6, 1), true)
-	if first || !again {
-		t.Errorf("it is given: %t; it is repeated: %t, %+v", first, again, a)
+func TestWhichLoadsPreferOneShard(t *testing.T) {
+	tooLarge := cluster(3, 3)
+	tooLarge.MayBeWhole = false
+	for name, tc := range map[string]struct {
+		load    load
+		cluster Cluster
+		want    bool
+	}{
+		"commits":       {commits(anyKey), cluster(3, 3), true},
+		"transfers":     {transfers(anyKey), cluster(3, 3), true},
+		"ten hot keys":  {transfers(hotKeys(10)), cluster(3, 3), true},
+		"two shards":    {commits(anyKey), cluster(3, 2), true},
+		"four nodes":    {commits(anyKey), cluster(4, 4), true},
+		"too much data": {commits(anyKey), tooLarge, false},
+		"gets":          {gets(anyKey), cluster(3, 3), false},
+		"puts":          {puts(anyKey), cluster(3, 3), false},
+		"a hot tag":     {commits(among(7)), cluster(3, 3), false},
+		"some commits":  {mix(commits(anyKey), puts(anyKey), puts(anyKey), puts(anyKey), puts(anyKey), puts(anyKey)), cluster(3, 3), false},
+	} {
+		if got := PrefersOneShard(tc.load.sample(rand.New(rand.NewPCG(1, 0))), tc.cluster, false); got != tc.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+	if PrefersOneShard(nil, cluster(3, 3), true) {
+		t.Error("no sample prefers one shard")
+	}
+}
+
+func TestMergesThatHaveBegunContinue(t *testing.T) {
+	r, halfway := rand.New(rand.NewPCG(1, 0)), cluster(3, 1)
+	halfway.Arcs = divide(halfway.Arcs[0], []shardmap.Slot{shardmap.Slots / 3})
+	sample := mix(transfers(anyKey), gets(anyKey)).sample(r)
+	if begins, continues := PrefersOneShard(sample, halfway, false), PrefersOneShard(sample, halfway, true); begins || !continues {
+		t.Errorf("for transfers, merges would begin: %t, and continue: %t", begins, continues)
+	}
+	if PrefersOneShard(puts(anyKey).sample(r), halfway, true) {
+		t.Error("merges continue for puts")
+	}
+}
+
+// A second split would come minutes later, if at all.
+func TestOneSplitForPutsMatchesSixShards(t *testing.T) {
+	for seed := range uint64(20) {
+		r, c := rand.New(rand.NewPCG(seed, 0)), cluster(3, 1)
+		splits := Splits(puts(anyKey).sample(r), c, c.Arcs)
+		if len(splits) != 1 {
+			t.Fatalf("seed %d: the splits are %+v", seed, splits)
+		}
+		later := puts(anyKey).sample(r)
+		if rate := busiest(later, shardmap.Arcs(6)) / busiest(later, divide(c.Arcs[0], splits[0].At)); rate < 0.96 {
+			t.Errorf("seed %d: a split at %v allows %.2f times the rate of six shards", seed, splits[0].At, rate)
+		}
 	}
 }
 
 func TestWhichLoadsAreSplit(t *testing.T) {
 	hot := among(9000)
 	for name, tc := range map[string]struct {
-		load     load
-		nodes    int
-		from, to shardmap.Slot // of the split; 0 for none
+		load         load
+		nodes, parts int
+		from, to     shardmap.Slot // of the first border
 	}{
-		"puts":                     {puts(anyKey), 3, 7500, 8900},
-		"gets":                     {gets(anyKey), 3, 7500, 8900},
-		"puts of few slots":        {puts(within(100, 200)), 3, 140, 160},
-		"spread gets":              {spread(gets(anyKey), 3), 3, 0, 0},
-		"spread gets, other nodes": {spread(gets(anyKey), 3), 6, 7500, 8900},
-		"commits":                  {commits(anyKey), 3, 0, 0},
-		"commits, other nodes":     {commits(anyKey), 6, 0, 0},
-		"transfers of hot keys":    {transfers(hotKeys(10)), 3, 0, 0},
-		"two groups of commits":    {mix(commits(within(0, 3000)), commits(within(4000, 6000))), 3, 2900, 4100},
-		"one slot":                 {mix(puts(hot), gets(hot)), 6, 0, 0},
-		"nearly one slot":          {mix(puts(hot), puts(hot), puts(hot), puts(anyKey)), 3, 0, 0},
+		"puts":                     {puts(anyKey), 3, 3, 5000, 5900},
+		"puts, four nodes":         {puts(anyKey), 4, 4, 3700, 4500},
+		"gets":                     {gets(anyKey), 3, 3, 5000, 5900},
+		"puts of few slots":        {puts(within(100, 200)), 3, 3, 128, 139},
+		"puts of two slots":        {puts(among(5, 700)), 3, 2, 6, 700},
+		"spread gets":              {spread(gets(anyKey), 3), 3, 1, 0, 0},
+		"spread gets, other nodes": {spread(gets(anyKey), 3), 6, 2, 7500, 8900},
+		"commits":                  {commits(anyKey), 3, 1, 0, 0},
+		"commits, other nodes":     {commits(anyKey), 6, 1, 0, 0},
+		"transfers":                {transfers(anyKey), 3, 1, 0, 0},
+		"transfers, four nodes":    {transfers(anyKey), 4, 1, 0, 0},
+		"transfers of hot keys":    {transfers(hotKeys(10)), 3, 1, 0, 0},
+		"two groups of commits":    {mix(commits(within(0, 3000)), commits(within(4000, 6000))), 3, 2, 2900, 4100},
+		"one slot":                 {mix(puts(hot), gets(hot)), 6, 1, 0, 0},
+		"nearly one slot":          {mix(puts(hot), puts(hot), puts(hot), puts(anyKey)), 3, 1, 0, 0},
 	} {
-		c := cluster(tc.nodes, 1, 1)
-		splits := Splits(tc.load.sample(rand.New(rand.NewPCG(1, 0))), c, c.Arcs)
-		if (len(splits) > 0) != (tc.to > 0) || len(splits) > 0 && (splits[0].At < tc.from || splits[0].At > tc.to) {
-			t.Errorf("%s: %+v", name, splits)
+		c := cluster(tc.nodes, 1)
+		var at []shardmap.Slot
+		for _, s := range Splits(tc.load.sample(rand.New(rand.NewPCG(1, 0))), c, c.Arcs) {
+			at = s.At
+		}
+		if len(at)+1 != tc.parts || len(at) > 0 && (at[0] < tc.from || at[0] > tc.to) {
+			t.Errorf("%s: split at %v", name, at)
 		}
 	}
-	c := cluster(3, 1, 1)
+	c := cluster(3, 1)
 	if splits := Splits(gets(anyKey).sample(rand.New(rand.NewPCG(1, 0)))[:minRequests-1], c, c.Arcs); len(splits) > 0 {
 		t.Errorf("a few requests cause %+v", splits)
 	}
 }
 
 // The first shard has one of two hot accounts and many puts, which a split would separate.
-func TestLC2_NoSplitWhereFewerShardsWouldGain(t *testing.T) {
+func TestLC2_NoSplitWhereOneShardWouldGain(t *testing.T) {
 	transfer := func(*rand.Rand) Request { return Request{Kind: Write, Slots: []shardmap.Slot{0, 9000}, PerSecond: 1.5} }
 	sample := mix(transfer, puts(within(100, 2000))).sample(rand.New(rand.NewPCG(1, 0)))
-	small, large := cluster(9, 6, 1), cluster(9, 6, 7)
-	if splits := Splits(sample, small, small.Arcs); len(splits) > 0 {
+	c := cluster(9, 6)
+	if splits := Splits(sample, c, c.Arcs); len(splits) > 0 {
 		t.Errorf("the splits are %+v", splits)
 	}
-	if splits := Splits(sample, large, large.Arcs); len(splits) != 1 {
+	c.MayBeWhole = false
+	if splits := Splits(sample, c, c.Arcs); len(splits) != 1 {
 		t.Errorf("with too much data for a merge, the splits are %+v", splits)
 	}
 }
@@ -201,45 +229,39 @@ func randomLoad(r *rand.Rand) load {
 	return mix(parts...)
 }
 
-// An operator follows every advice, and every shard counts as busy. Each decision has a new sample, and
-// the clients spread their reads in some of them.
-func TestLC1_LC2_NoLoadMakesTheLayoutSwing(t *testing.T) {
-	var advised, split int
+// Every shard counts as busy. Each decision has a new sample, and the clients spread their reads in some.
+func TestLC2_NoLoadMakesTheLayoutSwing(t *testing.T) {
+	var merged, split int
 	seeds := testtier.Pick(t, 60, 150, 5000)
 	for seed := range uint64(seeds) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		c := cluster(1+r.IntN(9), 1+r.IntN(12), 1+r.IntN(4)/3)
+		c := cluster(1+r.IntN(9), 1+r.IntN(2)*r.IntN(6))
 		c.Factor = []int{1, 3, 3, 5}[r.IntN(4)]
 		l := randomLoad(r)
 		var merges, splits int
 		for range 6 {
 			sample := spread(l, []int{1, min(c.Factor, c.Nodes)}[r.IntN(2)]).sample(r)
-			a, found := Advise(sample, c, false)
-			if found && splits > 0 {
-				t.Fatalf("seed %d: after splits to %v on %d nodes, the advice is %+v", seed, c.Arcs, c.Nodes, a)
-			}
-			if found && r.IntN(2) == 0 { // the advice may be ignored for a while
-				c.Arcs = shardmap.Arcs(a.Shards)
+			if PrefersOneShard(sample, c, false) {
+				if splits > 0 {
+					t.Fatalf("seed %d: the splits to %v on %d nodes are undone", seed, c.Arcs, c.Nodes)
+				}
+				c.Arcs = shardmap.Arcs(1)
 				merges++
-			} else {
-				if seed%2 == 0 {
-					c.ApplyBound = slices.Clone(c.Arcs)
-				}
-				for _, s := range Splits(sample, c, c.Arcs) {
-					i := slices.Index(c.Arcs, s.Arc)
-					c.Arcs = slices.Replace(c.Arcs, i, i+1, shardmap.Arc{From: s.Arc.From, To: s.At}, shardmap.Arc{From: s.At, To: s.Arc.To})
-					splits++
-				}
 			}
-			if splits > 0 && merges > 0 {
-				t.Fatalf("seed %d: the advised shards were split to %v on %d nodes", seed, c.Arcs, c.Nodes)
+			if seed%2 == 0 {
+				c.ApplyBound = slices.Clone(c.Arcs)
+			}
+			for _, s := range Splits(sample, c, c.Arcs) {
+				i := slices.Index(c.Arcs, s.Arc)
+				c.Arcs = slices.Replace(slices.Clone(c.Arcs), i, i+1, divide(s.Arc, s.At)...)
+				splits++
 			}
 		}
-		advised += min(merges, 1)
+		merged += min(merges, 1)
 		split += min(splits, 1)
 	}
-	t.Logf("of %d loads, %d were merged and %d were split", seeds, advised, split)
-	if advised < seeds/20 || split < seeds/20 {
+	t.Logf("of %d loads, %d were merged and %d were split", seeds, merged, split)
+	if merged < seeds/20 || split < seeds/20 {
 		t.Error("too few loads changed the layout")
 	}
 }

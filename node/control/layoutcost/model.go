@@ -40,9 +40,8 @@ type Cluster struct {
 	Nodes, Factor int
 	// ApplyBound has the shards whose limit is their apply loop, and not the CPU of their leader's node.
 	ApplyBound []shardmap.Arc
-	// Fewest returns the smallest number of equal shards, from atLeast on, that could hold the data. It
-	// returns 0 if there is none.
-	Fewest func(atLeast int) int
+	// MayBeWhole is set if the cluster is meant to have one shard, and its data would fit into one.
+	MayBeWhole bool
 }
 
 // reads is an assumption about where reads are served.
@@ -51,7 +50,6 @@ type reads uint8
 const (
 	asSampled reads = iota
 	atLeaders
-	spreadEvenly
 )
 
 // model computes the cost of layouts for one sample on one set of nodes.
@@ -84,8 +82,6 @@ func (m model) perSlot(r Request) work {
 	switch {
 	case followers == 0:
 		return work{leader: r.PerSecond}
-	case m.reads == spreadEvenly:
-		atLeader = 1 / float64(m.factor)
 	case m.reads == asSampled && r.Kind == FollowerRead:
 		atLeader = 0
 	}
@@ -103,19 +99,9 @@ func (r Request) crosses(arcs []shardmap.Arc) bool {
 	return len(r.Slots) > 1 && !arcs[shardOf(arcs, r.Slots[0])].Contains(r.Slots[len(r.Slots)-1])
 }
 
-// CrossShardRate returns the transactions per second that have slots in several of the ranges.
-func CrossShardRate(sample []Request, arcs []shardmap.Arc) (perSecond float64) {
-	for _, r := range sample {
-		if r.crosses(arcs) {
-			perSecond += r.PerSecond
-		}
-	}
-	return perSecond
-}
-
 // cost is the work of the nodes under one layout.
 type cost struct {
-	busiest, total float64
+	busiest float64
 	// atBest is a lower bound of busiest for any placement. Unlike busiest, it changes only a little
 	// when the sample does.
 	atBest   float64
@@ -163,9 +149,8 @@ func place(shards []work, nodes, factor int) cost {
 
 	c := cost{busiest: slices.Max(loads), ofLeader: make([]float64, len(shards))}
 	for _, load := range loads {
-		c.total += load
+		c.atBest += load / float64(nodes)
 	}
-	c.atBest = c.total / float64(nodes)
 	for i, node := range leaders {
 		c.ofLeader[i] = loads[node]
 		c.atBest = max(c.atBest, shards[i].leader)

@@ -8,9 +8,8 @@ import (
 )
 
 const (
-	// splitGain is the gain for which a busy shard is split, and nearSplit that which rules out advice.
+	// splitGain is the gain for which a busy shard is split.
 	splitGain = 1.1
-	nearSplit = 1.04
 	// placementNoise is how much busier the busiest node may seem after a split, since the placement
 	// is only approximate.
 	placementNoise = 1.02
@@ -21,8 +20,8 @@ const (
 // Split is a split that would relieve the leader of a shard.
 type Split struct {
 	Arc shardmap.Arc
-	At  shardmap.Slot // the first slot of the upper half
-	// Gain is the work of the leader's node, divided by that of the busier leader of the halves. For a
+	At  []shardmap.Slot // the first slot of each new shard, in ascending order
+	// Gain is the work of the leader's node, divided by that of the busiest leader of the parts. For a
 	// shard in Cluster.ApplyBound, only its own work counts.
 	Gain float64
 }
@@ -37,20 +36,20 @@ func Splits(sample []Request, c Cluster, busy []shardmap.Arc) (splits []Split) {
 		if i < 0 || requestsIn(sample, arc) < minRequests {
 			continue
 		}
-		at, gain := m.bestCut(arc)
+		at, gain := m.bestCuts(arc)
 		if gain < splitGain {
 			continue
 		}
 		next := c
-		next.Arcs = slices.Replace(slices.Clone(c.Arcs), i, i+1, shardmap.Arc{From: arc.From, To: at}, shardmap.Arc{From: at, To: arc.To})
+		next.Arcs = slices.Replace(slices.Clone(c.Arcs), i, i+1, divide(arc, at)...)
 		after := m.cost(next.Arcs)
 		if !slices.Contains(c.ApplyBound, arc) {
-			gain = before.ofLeader[i] / max(after.ofLeader[i], after.ofLeader[i+1])
+			gain = before.ofLeader[i] / slices.Max(after.ofLeader[i:i+len(at)+1])
 		}
 		if gain < splitGain || after.busiest > placementNoise*before.busiest {
 			continue
 		}
-		if len(merges(sample, next, nearAdvice)) > 0 { // LC2
+		if gainsFromOneShard(sample, next, nearMerge) { // LC2
 			continue
 		}
 		splits = append(splits, Split{Arc: arc, At: at, Gain: gain})
@@ -60,6 +59,51 @@ func Splits(sample []Request, c Cluster, busy []shardmap.Arc) (splits []Split) {
 	return splits
 }
 
+func divide(arc shardmap.Arc, at []shardmap.Slot) (parts []shardmap.Arc) {
+	for _, slot := range at {
+		parts = append(parts, shardmap.Arc{From: arc.From, To: slot})
+		arc.From = slot
+	}
+	return append(parts, arc)
+}
+
+// bestCuts is bestCut, except that a cluster's only shard may get a part for each node. Halves would leave
+// a third node without a shard to lead, and neither would be busy enough to be split again.
+func (m model) bestCuts(arc shardmap.Arc) (at []shardmap.Slot, gain float64) {
+	middle, gain := m.bestCut(arc)
+	if arc.Len() == shardmap.Slots {
+		even := m.evenCuts(m.nodes)
+		whole, parts := m.cost([]shardmap.Arc{arc}).busiest, m.cost(divide(arc, even))
+		// The balancer places equal parts better than the model does, so a tie in the model suffices.
+		if whole/parts.atBest > placementNoise*gain && placementNoise*whole/parts.busiest > gain {
+			return even, whole / parts.busiest
+		}
+	}
+	return []shardmap.Slot{middle}, gain
+}
+
+// evenCuts divides all slots into at most n parts whose leaders have about the same work.
+func (m model) evenCuts(n int) (at []shardmap.Slot) {
+	bySlot, total := make(map[shardmap.Slot]float64), 0.0
+	for _, r := range m.sample {
+		w := m.perSlot(r).leader
+		for _, slot := range r.Slots {
+			bySlot[slot] += w
+			total += w
+		}
+	}
+	below, part := 0.0, 0
+	for _, slot := range slices.Sorted(maps.Keys(bySlot)) {
+		own := min(n-1, int(float64(n)*(below+bySlot[slot]/2)/total))
+		if own > part && below > 0 {
+			at = append(at, slot)
+		}
+		part = own
+		below += bySlot[slot]
+	}
+	return at
+}
+
 func requestsIn(sample []Request, arc shardmap.Arc) (n int) {
 	for _, r := range sample {
 		if slices.ContainsFunc(r.Slots, arc.Contains) {
@@ -67,20 +111,6 @@ func requestsIn(sample []Request, arc shardmap.Arc) (n int) {
 		}
 	}
 	return n
-}
-
-// nearlySplits reports whether one of some shards would come close to a split if it were busy. That
-// must not depend on where the clients send their reads, which changes with the load.
-func nearlySplits(sample []Request, c Cluster, arcs []shardmap.Arc) bool {
-	for _, reads := range []reads{atLeaders, spreadEvenly} {
-		m := newModel(sample, c, reads)
-		for _, arc := range arcs {
-			if _, gain := m.bestCut(arc); gain >= nearSplit {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // halves is the work of the lower and the upper part of a shard.

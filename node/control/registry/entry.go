@@ -37,6 +37,7 @@ const (
 	wantedShardsKey = "wanted-shards"
 	// shardsHeldKey is the number of nodes up to which no shard is split for the sake of the nodes.
 	shardsHeldKey = "shards-held"
+	lastSplitKey  = "last-split"
 )
 
 // Entry is one key of the system shard.
@@ -188,6 +189,18 @@ func ShardsHeldKey() []byte { return []byte(shardsHeldKey) }
 // ShardsHeldEntry says that the cluster keeps its number of shards until it has more nodes than this.
 func ShardsHeldEntry(nodes int) Entry {
 	return Entry{Key: ShardsHeldKey(), Value: strconv.AppendInt(nil, int64(nodes), 10)}
+}
+
+// LastSplitKey is the key of LastSplitEntry.
+func LastSplitKey() []byte { return []byte(lastSplitKey) }
+
+// LastSplitEntry records the latest automatic split.
+func LastSplitEntry(split *adminv1.LastSplit) Entry { return encode(lastSplitKey, split) }
+
+// LastSplitOf is the inverse of LastSplitEntry.
+func LastSplitOf(value []byte) (*adminv1.LastSplit, error) {
+	var split adminv1.LastSplit
+	return &split, decode(lastSplitKey, value, &split)
 }
 
 // PlanOf returns the plan that a cluster was formed with, from the value of its entry.

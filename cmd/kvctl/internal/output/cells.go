@@ -143,20 +143,6 @@ func WarningLines(warnings []health.Problem) (lines []string) {
 	return lines
 }
 
-// AdviceLines returns the lines that show some advice, which may be nil.
-func AdviceLines(a *health.LayoutAdvice) string {
-	if a == nil {
-		return ""
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "advice: %s\n", a.What)
-	for _, price := range a.Price {
-		fmt.Fprintf(&b, "  price: %s\n", price)
-	}
-	fmt.Fprintf(&b, "  command: %s\n", a.Command)
-	return b.String()
-}
-
 // SplitKey returns a stored key as its clients know it, and what a table adds to name its database.
 func SplitKey(stored []byte) (key []byte, suffix string) {
 	db, key := database.Split(stored)

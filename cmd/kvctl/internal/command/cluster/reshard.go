@@ -52,10 +52,10 @@ leads all writes and one core applies them, so a large transaction delays all ot
 pauses all keys, a lost quorum stops all keys, and replacing a replica copies all data
 (docs/operate/sizing.md).
 
-A number is refused if a shard would exceed split-bytes, or half of its limit of ephemeral keys or
-request results. A later reshard replaces a running one. A reshard waits for nodes that are down or
-cordoned, and fails if its remaining steps are refused for 15 minutes. If --wait is interrupted, the
-reshard continues; run the command again to resume waiting.
+A number is refused if a shard would exceed split-bytes, or half of a small shard's limit of
+ephemeral keys or request results. A later reshard replaces a running one. A reshard waits for nodes
+that are down or cordoned, and fails if its remaining steps are refused for 15 minutes. If --wait is
+interrupted, the reshard continues; run the command again to resume waiting.
 
 -o json prints shards, dry_run and warnings. It describes the latest reshard with state (none, planned,
 running, done, failed, canceled), target, automatic, previous, splits_left, merges_left and reason.

@@ -35,16 +35,14 @@ next steps. NOTE says why a node is unreachable. Locks are listed as in kvctl cl
 Warnings name risks, such as a zone that holds a majority, settings that differ or a certificate
 near expiry. They do not affect the exit code.
 
-Advice appears if recent transactions would be much cheaper with fewer shards. It gives the expected
-gain, the price and the command, and does not affect the exit code either.
+The last split line says when and why the cluster last split a shard by itself.
 
 The change history line says how far back watches can resume in every shard, and what limits that.
 
 -o json prints cluster_id, map_epoch, replication_factor, healthy, problems, warnings, nodes,
 shards, leaders and history. Problems and warnings have code, severity, nodes, shards, what and hint;
-docs/troubleshooting.md lists the codes. Leaders have shard, name, id and address. While there is
-advice, layout_advice has shards, current_shards, gain, cross_shard_per_second, remaining_per_second,
-put_ratio, get_ratio, idle_nodes, what, price and command.`,
+docs/troubleshooting.md lists the codes. Leaders have shard, name, id and address. After an
+automatic split, last_split has time, shard and reason.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := env.Cluster.Status(cmd.Context())
 			if err != nil {
@@ -98,10 +96,12 @@ func printStatus(out *output.Printer, s *health.Report) error {
 	if indexing := s.Indexing(); indexing != "" {
 		fmt.Fprintf(out.Stdout, "note: scans are slower until the key index is built %s\n", indexing)
 	}
-	fmt.Fprint(out.Stdout, output.AdviceLines(s.LayoutAdvice))
 	fmt.Fprintf(out.Stdout, "map epoch %d, replication factor %d\n", s.MapEpoch, s.Factor)
 	if zones := s.ZoneSummary(); zones != "" {
 		fmt.Fprintf(out.Stdout, "zones: %s\n", zones)
+	}
+	if s.LastSplit != nil {
+		fmt.Fprintf(out.Stdout, "last split: %s\n", s.LastSplit)
 	}
 	if s.Standby != nil {
 		fmt.Fprintf(out.Stdout, "role: %s\n", s.Standby)

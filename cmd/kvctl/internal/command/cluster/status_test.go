@@ -42,21 +42,16 @@ func statusFixture() *adminv1.ClusterStatusResponse {
 	}
 }
 
-func TestStatusShowsTheAdvice(t *testing.T) {
+func TestStatusSaysWhyTheClusterLastSplit(t *testing.T) {
 	answer := statusFixture()
-	answer.LayoutAdvice = &adminv1.LayoutAdvice{Shards: 1, CurrentShards: 6, Gain: 1.99, CrossShardPerSecond: 412, PutRatio: 0.78, GetRatio: 0.52}
+	answer.LastSplit = &adminv1.LastSplit{UnixUs: 1_799_400_000e6, Shard: 2,
+		Reason: "the original shard served 31000 keys per second, and 3 shards should allow 1.3 times that"}
 	for format, want := range map[string]string{
-		"table": `
-advice: 1 shard instead of 6 would allow about 2.0 times this load, as 412 transactions per second cross shards
-  price: the highest rate of plain puts would fall by about 20%
-  price: the highest rate of gets would fall by up to 50%, unless followers serve them
-  price: a failover would pause all keys, and a lost quorum would stop them all
-  command: kvctl cluster reshard 1
-`,
-		"json": `"layout_advice": {
-    "shards": 1,
-    "current_shards": 6,
-    "gain": 1.99,`,
+		"table": "\nlast split: shard 2 at 2027-01-08T09:20:00Z, because the original shard served 31000 keys",
+		"json": `"last_split": {
+    "time": "2027-01-08T09:20:00Z",
+    "shard": 2,
+    "reason": "the original shard served`,
 	} {
 		var out bytes.Buffer
 		err := printStatus(&output.Printer{Stdout: &out, Format: format}, admin.Diagnose(answer))
@@ -64,7 +59,7 @@ advice: 1 shard instead of 6 would allow about 2.0 times this load, as 412 trans
 			t.Errorf("%s: the error is %v, and the output should have %q:\n%s", format, err, want, &out)
 		}
 		if format == "table" {
-			if err := manual.Check("sizing-advice", out.String()); err != nil {
+			if err := manual.Check("sizing-last-split", out.String()); err != nil {
 				t.Error(err)
 			}
 		}

@@ -40,8 +40,7 @@ func TopCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `Show the hot keys and slots, and the keys that each shard and node reads and writes per second,
 averaged over the last 10 seconds. The rates of keys and slots are estimated from a sample, and
 only those that stand out are listed. The command needs the view permission, and shows the name of
-a key only if you may read that key. If fewer shards would make recent transactions much cheaper,
-the report starts with that advice.
+a key only if you may read that key.
 
 On a terminal the view refreshes every few seconds until you press Ctrl-C. With --once, with -o
 json or in a pipe, the command prints one report.
@@ -50,7 +49,7 @@ json or in a pipe, the command prints one report.
 (id, data_bytes, leader), nodes (name, id) and missing (name, id, reason). The entries of the first
 four lists also have reads_per_second and writes_per_second. key and database are null if you may
 not read the key, and data_bytes and leader are null if they are unknown. All shards and nodes are
-listed, whatever --limit says. layout_advice is as in kvctl cluster status.
+listed, whatever --limit says.
 
 Exit code 5 means that a node did not report; the load on the others is still printed.`,
 		Example: "  kvctl top\n  kvctl top --once --limit 50\n  kvctl top -o json",

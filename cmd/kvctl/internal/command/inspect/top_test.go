@@ -94,21 +94,6 @@ func TestTopAndLocate(t *testing.T) {
 	}
 }
 
-func TestTopShowsTheAdvice(t *testing.T) {
-	answer, _ := busyNode{}.ClusterStatus(t.Context(), nil)
-	answer.LayoutAdvice = &adminv1.LayoutAdvice{Shards: 1, CurrentShards: 2, Gain: 2.08}
-	for format, want := range map[string]string{
-		"table": "stands out.\nadvice: 1 shard instead of 2 would allow about 2.1 times",
-		"json":  `"command": "kvctl cluster reshard 1"`,
-	} {
-		var out strings.Builder
-		err := printTop(&output.Printer{Stdout: &out, Format: format}, newTopReport(admin.Diagnose(answer), trafficOn(), output.Coding{}), 10)
-		if err != nil || !strings.Contains(out.String(), want) {
-			t.Errorf("%s: the error is %v, and the output should have %q:\n%s", format, err, want, &out)
-		}
-	}
-}
-
 func TestTopRefreshesWithinTheTerminal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())

@@ -25,7 +25,6 @@ type topReport struct {
 	traffic *adminv1.TrafficResponse
 	shards  []rated[health.Shard]
 	nodes   []rated[health.NodeRef] // those that have reported
-	advice  *health.LayoutAdvice
 }
 
 // rated is a shard or a node with its load.
@@ -39,7 +38,7 @@ func busiestFirst[T any](a, b rated[T]) int {
 }
 
 func newTopReport(status *health.Report, traffic *adminv1.TrafficResponse, c output.Coding) *topReport {
-	r := &topReport{coding: c, traffic: traffic, advice: status.LayoutAdvice}
+	r := &topReport{coding: c, traffic: traffic}
 	rates := make(map[uint64]*adminv1.Rate)
 	for _, s := range traffic.GetShards() {
 		rates[s.GetShard()] = s.GetRate()
@@ -84,7 +83,7 @@ func (r *topReport) text(limit int) string {
 	if len(r.traffic.GetKeys())+len(r.traffic.GetSlots()) == 0 {
 		b.WriteString(" No key or slot stands out.")
 	}
-	b.WriteString("\n" + output.AdviceLines(r.advice))
+	b.WriteString("\n")
 	topTable(&b, "HOT KEY\tSLOT\tSHARD\tREADS/S\tWRITES/S", r.traffic.GetKeys(), limit, func(k *adminv1.HotKey) string {
 		return output.Fields(r.keyCell(k.GetKey()), k.GetSlot(), k.GetShard(), rateCells(k.GetRate()))
 	})
@@ -167,12 +166,8 @@ func (r *topReport) json() output.Object {
 		nodes = append(nodes, withRate(output.Object{{"name", n.of.Name}, {"id", n.of.ID}}, n.rate))
 	}
 	missing := r.traffic.GetMissing()
-	report := output.Object{
+	return output.Object{
 		{"window_s", r.windowSeconds()}, {"complete", len(missing) == 0},
 		{"keys", keys}, {"slots", slots}, {"shards", shards}, {"nodes", nodes}, output.MissingNodesJSON(missing),
 	}
-	if r.advice != nil {
-		report = append(report, output.Member{"layout_advice", r.advice})
-	}
-	return report
 }
