@@ -9,6 +9,7 @@ var (
 	DeletedUsers   = row(shardmap.DeletedUsersLevel, "refusing the certificates of deleted users", "operate/access.md")
 	BackupKeys     = row(shardmap.BackupKeysLevel, "encryption keys that standbys and restores inherit", "operate/backup.md")
 	AutoSettings   = row(shardmap.AutoSettingsLevel, "storing auto as snapshot-rate, split-bytes, split-load or verify-rate", "operate/operations.md#which-source-wins")
+	LogSegments    = row(shardmap.LogSegmentsLevel, "Raft logs in segment files, which write each value once", "reference/storage.md")
 	OneShard       = row(shardmap.OneShardLevel, "one shard by default, and its larger limits", "operate/sizing.md")
 
 	SuspectQuarantine = row(shardmap.SuspectQuarantineLevel, "stopping a replica that differs from the majority", "operate/divergence.md#diverged-replicas")

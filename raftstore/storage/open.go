@@ -66,6 +66,7 @@ func (e *Engine) OpenDatabases(c Callbacks) (err error) {
 		FS: fs, Dir: fs.PathJoin(e.opts.Dir, "log"), FileCache: e.files, DiskBytes: e.space.Status().Total,
 		SyncPacing: e.opts.SyncPacing, Logger: e.opts.Logger, Events: e.opts.LogEvents, Fatal: e.Fatal, Failpoints: e.opts.Failpoints,
 		MemTableBytes: e.fitDisk(logstore.DefaultMemTableBytes), BeforeSync: e.opts.BeforeSync,
+		SegmentBytes: e.segmentBytes(), Room: e.hasSpare,
 	})
 	if err == nil {
 		// Replicas write the formats of OldestLevel as soon as they start, so older releases must be shut out first.
@@ -200,6 +201,27 @@ func (e *Engine) fitDisk(wanted uint64) uint64 {
 		return wanted
 	}
 	return min(wanted, max(total/memTableShare, SmallestMemTable), total/tinyDiskShare)
+}
+
+const (
+	// segmentShare of the disk is what a segment of the log may have. About a dozen segments can be
+	// empty or spare, and together they stay within the 5 % at which space is low.
+	segmentShare    = 256
+	smallestSegment = 64 << 10
+)
+
+func (e *Engine) segmentBytes() int {
+	total := e.space.Status().Total
+	if total == 0 { // it does not tell
+		return logstore.DefaultSegmentBytes
+	}
+	return int(min(max(total/segmentShare, smallestSegment), logstore.DefaultSegmentBytes))
+}
+
+// hasSpare reports whether so many more bytes would not make the disk low.
+func (e *Engine) hasSpare(bytes uint64) bool {
+	space := e.space.Status()
+	return !space.Known || space.Level == diskspace.OK && space.Free >= space.LowAt+bytes
 }
 
 // makeDurableDirs makes the directories of both databases so that a power cut

@@ -89,6 +89,7 @@ var stages = []Stage{
 	{Name: "transport", Package: "./raftstore/transport", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "tables", Package: "./raftstore/storage/pebblefix", Args: []string{"-run=TestABuffered|TestATable"}, Limit: time.Minute},
 	{Name: "logstore", Package: "./raftstore/storage/logstore", Args: rapid, Limit: 3 * time.Minute},
+	{Name: "segments", Package: "./raftstore/storage/segments", Limit: time.Minute},
 	{Name: "snapshot", Package: "./raftstore/snapshot", Limit: 3 * time.Minute},
 	{Name: "ephemeral", Package: "./raftstore/lease/ephemeral", Limit: time.Minute},
 	{Name: "state", Package: "./raftstore/state", Args: rapid, Limit: 3 * time.Minute},

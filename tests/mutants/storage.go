@@ -181,10 +181,32 @@ var storage = []Mutant{
 		Bug:  "A log whose end was damaged is taken for one that ends earlier, and acknowledged entries are lost without a word (cockroachdb/pebble#453).",
 		Edits: []Edit{{
 			File: "raftstore/storage/logstore/open.go",
-			Old:  "if err := d.checkHighWater(file); err != nil {",
-			New:  "if err := d.checkHighWater(highWaterFile{}); err != nil {",
+			Old:  "func (d *DB) checkHighWater(file highWaterFile) error {\n",
+			New:  "func (d *DB) checkHighWater(file highWaterFile) error {\n\tfile = highWaterFile{}\n",
 		}},
 		Suite: []string{"logstore", "damage"},
+	},
+	{
+		Name:  "damaged-frame-ends-the-log",
+		Bug:   "Damage in the middle of the newest segment is taken for a torn end, and the entries after it are lost (SG3).",
+		Edits: []Edit{{File: "raftstore/storage/segments/frame.go", Old: "ok && f.durable > offset {", New: "ok && f.durable > len(file) {"}},
+		Suite: []string{"segments"},
+	},
+	{
+		Name:  "segment-freed-too-early",
+		Bug:   "A segment is deleted before the truncation that emptied it is durable, so that a power cut leaves a log without its entries (SG5).",
+		Edits: []Edit{{File: "raftstore/storage/segments/clean.go", Old: "if len(empty) > 0 {", New: "if len(empty) < 0 {"}},
+		Suite: []string{"segments", "logstore"},
+	},
+	{
+		Name: "migration-ends-before-its-sync",
+		Bug:  "The high-water mark names the segments before they are durable (LS4).",
+		Edits: []Edit{{
+			File: "raftstore/storage/logstore/migrate.go",
+			Old:  "\tif err := d.segments.Sync(); err != nil {\n\t\treturn err\n\t}\n\td.highWater.noteMigrated()\n",
+			New:  "\td.highWater.noteMigrated()\n",
+		}},
+		Suite: []string{"logstore"},
 	},
 	{
 		Name: "torn-end-stops-boot",

@@ -14,8 +14,8 @@ import (
 func addDatabases(b *catalog, from Sources) {
 	read := func(s *raftstore.Store) storage.Databases { return s.Databases(sampleTimeout) }
 	both := section(b, "Pebble databases",
-		"Each node has two Pebble databases: log holds the Raft logs and is synced, and state holds the data and is flushed "+
-			"periodically. During a disk stall, these metrics keep their last sampled values.",
+		"Each node has two databases: state holds the data in Pebble, and log holds the Raft logs. The segment files of the log "+
+			"count as a write-ahead log, without tables or memtables. During a disk stall, these metrics keep their last sampled values.",
 		rows(from.Store, func(s *raftstore.Store) []row[*pebble.Metrics] {
 			d := read(s)
 			rows := []row[*pebble.Metrics]{{[]string{"state"}, d.State}}
@@ -58,7 +58,7 @@ func addDatabases(b *catalog, from Sources) {
 	counter("flushes_total", "Memtable flushes.", "",
 		func(m *pebble.Metrics) float64 { return float64(m.Flush.Count) })
 	counter("flushed_bytes_total", "Bytes written by flushes.",
-		"In the log database, these are entries that were not truncated before their memtable was flushed.",
+		"",
 		func(m *pebble.Metrics) float64 { return float64(m.Levels[0].TableBytesFlushed) })
 	counter("ingested_bytes_total", "Bytes of ingested SSTables.",
 		"They come from replicas that were received as snapshots.",
@@ -77,7 +77,7 @@ func addDatabases(b *catalog, from Sources) {
 		func(m *pebble.Metrics) float64 { return float64(m.WAL.BytesWritten) })
 
 	shared := section(b, "Block cache and sampling",
-		"The block cache that both databases share, and the age of the values in this and the previous section.",
+		"The block cache of the state database, and the age of the values in this and the previous section.",
 		one(from.Store, read))
 	shared.gauge("ringfort_pebble_block_cache_bytes", "Size of the blocks in the block cache.", "",
 		func(d storage.Databases) float64 { return float64(d.State.BlockCache.Size) })

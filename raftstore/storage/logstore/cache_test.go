@@ -86,6 +86,6 @@ func TestReadsWithoutCache(t *testing.T) {
 	must(t, g.StoreLogs(logs))
 	wantEntries(t, g, 10, logs)
 	must(t, g.DeleteRange(10, 20))
-	must(t, d.pebble.Flush())
+	must(t, reclaim(d, true))
 	wantEntries(t, g, 20, logs[9:])
 }

@@ -3,10 +3,11 @@ package logstore
 import (
 	"context"
 	"errors"
-	"math"
+	"fmt"
 	"sync"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
 
 // compactRequest is a call of Compact. The sweeper serves it, because Close waits for the sweeper.
@@ -18,9 +19,8 @@ type compactRequest struct {
 
 var errCompactClosed = kverr.New(kverr.Closed, "logstore: the database was closed during a compaction")
 
-// Compact frees the space of all truncated entries, and replaces the write-ahead logs as Shrink does.
-// One live entry keeps an excised table on the disk. With rewrite, such tables are freed too, which
-// needs room for a copy of all live entries.
+// Compact does what Shrink does, and waits for it. With rewrite, it also replaces every file that has
+// both live and truncated entries, which needs room for a copy of the live ones.
 func (d *DB) Compact(ctx context.Context, rewrite bool) error {
 	ctx, release := d.whileOpen(ctx)
 	defer release()
@@ -56,43 +56,50 @@ func (d *DB) whileOpen(parent context.Context) (ctx context.Context, release fun
 	}
 }
 
-// rewriteSparseTables frees files that consist mostly of excised entries. A few live records keep
-// such a file until level 0 is compacted, which needs the very writes that a low disk refuses.
-func (d *DB) rewriteSparseTables() {
-	if !d.alive() {
-		return
-	}
-	m := d.pebble.Metrics()
-	live := uint64(m.Total().TablesSize)
-	excised := m.Table.BackingTableSize - min(m.VirtualSize(), m.Table.BackingTableSize)
-	if excised < max(live, d.opts.minSweepBytes) {
-		return
-	}
-	ctx, release := d.whileOpen(context.Background())
-	defer release()
-	err := d.pebble.Compact(ctx, recordKey(0, 0), groupEnd(math.MaxUint64), false)
-	if err != nil && ctx.Err() == nil {
-		d.opts.Logger.Warn("could not free the space of truncated log entries yet", "err", err)
+// Shrink gives disk space back, soon: that of truncated entries, and the files that are kept to be
+// written over. If the disk has no room for a flush, it frees only what needs no copying.
+func (d *DB) Shrink(roomToFlush bool) {
+	select {
+	case d.shrinkRequests <- roomToFlush:
+	default:
 	}
 }
 
-// compact answers a request. It returns only the errors that the database cannot survive.
-func (d *DB) compact(req compactRequest) error {
-	if !d.alive() {
-		req.done <- errCompactClosed
-		return nil
+// runSweeper frees space until the database is closed or dead.
+func (d *DB) runSweeper() {
+	err := d.sweep()
+	if err == nil {
+		err = d.cleanSegments()
 	}
-	if req.rewrite {
-		if err := d.pebble.Compact(req.ctx, recordKey(0, 0), groupEnd(math.MaxUint64), true); err != nil {
-			req.done <- err
-			return nil
+	if !errors.Is(err, errUnanswered) {
+		d.fail(err)
+	}
+}
+
+// cleanSegments returns errUnanswered unless the segments have failed.
+func (d *DB) cleanSegments() error {
+	open, release := d.whileOpen(context.Background())
+	defer release()
+	for {
+		req, effort := compactRequest{ctx: open, done: make(chan error, 1)}, segments.Thorough
+		select {
+		case <-d.truncated:
+			effort = segments.Routine
+		case roomToFlush := <-d.shrinkRequests:
+			if !roomToFlush {
+				effort = segments.WithoutCopying
+			}
+		case req = <-d.compactRequests:
+			if req.rewrite {
+				effort = segments.Complete
+			}
+		case <-open.Done():
+			return errUnanswered
+		}
+		err := d.segments.Clean(req.ctx, effort)
+		req.done <- err
+		if err != nil && !errors.Is(err, context.Cause(req.ctx)) {
+			return fmt.Errorf("logstore: free the space of truncated entries: %w", d.explain(err))
 		}
 	}
-	err := d.shrink(true)
-	if errors.Is(err, errUnanswered) {
-		req.done <- errCompactClosed
-	} else {
-		req.done <- err
-	}
-	return err
 }

@@ -17,7 +17,7 @@ import (
 func TestACompactionCanBeCanceledDuringAFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stall atomic.Bool
-		d := mustOpen(t, options(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		d := openAsItIs(t, options(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") && stall.Swap(false) {
 				time.Sleep(3 * time.Second)
 			}

@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // model is one group in the simplest form. It is a value: every step makes a new one.
@@ -133,13 +134,7 @@ func (m model) apply(s step) (next model, call func(*Group) error, synced bool) 
 	case "retire":
 		return model{retired: m.replica}, func(g *Group) error { return g.db.Retire(g.id, m.replica) }, true
 	case "sweep": // with or without the flush that should come before
-		return next, func(g *Group) error {
-			due, err := g.db.truncatedSpans()
-			if err == nil && s.at%2 == 0 {
-				err = g.db.pebble.Flush()
-			}
-			return errors.Join(err, g.db.excise(due))
-		}, false
+		return next, func(g *Group) error { return reclaim(g.db, s.at%2 == 0) }, false
 	case "quarantine":
 		next.quarantined = true
 		return next, func(g *Group) error { return g.db.Quarantine(g.id, m.replica, "bad") }, !m.quarantined
@@ -263,11 +258,14 @@ func (r *groupRun) run(done func()) error {
 
 // life runs all groups at once on a disk, takes the disk as a crash would leave
 // it after so many steps, and says which states each group may come back in.
-func life(fs *vfs.MemFS, o Options, groups map[uint64]*groupRun, crashAfter int32, cfg vfs.CrashCloneCfg) (*vfs.MemFS, error) {
+func life(fs *vfs.MemFS, o Options, level int, groups map[uint64]*groupRun, crashAfter int32, cfg vfs.CrashCloneCfg) (*vfs.MemFS, error) {
 	o.FS = fs
 	d, err := Open(o)
 	if err != nil {
 		return nil, fmt.Errorf("open: %w", err)
+	}
+	if err := d.RaiseLevel(level); err != nil {
+		return nil, errors.Join(err, d.Close())
 	}
 	var created []InitialLog
 	for id, r := range groups {
@@ -343,11 +341,13 @@ func TestCrashKeepsWhatWasAcknowledged(t *testing.T) {
 			crash int32
 			kept  int
 			seed  uint64
+			level int
 		}
 		var plans []plan
 		for range 3 {
 			p := plan{steps: make(map[uint64][]step), kept: rapid.SampledFrom([]int{0, 50, 100}).Draw(rt, "kept percent"),
 				seed: rapid.Uint64().Draw(rt, "seed")}
+			p.level = rapid.IntRange(shardmap.OldestLevel, shardmap.NewestLevel).Draw(rt, "cluster version")
 			total := 0
 			for group := range uint64(3) {
 				p.steps[group] = rapid.SliceOfN(rapid.Custom(drawStep), 1, 25).Draw(rt, "steps")
@@ -368,11 +368,11 @@ func TestCrashKeepsWhatWasAcknowledged(t *testing.T) {
 					groups[group].steps = steps
 				}
 				cfg := vfs.CrashCloneCfg{UnsyncedDataPercent: p.kept, RNG: rand.New(rand.NewPCG(p.seed, 1))}
-				if fs, err = life(fs, options(t, fs), groups, p.crash, cfg); err != nil {
+				if fs, err = life(fs, options(t, fs), p.level, groups, p.crash, cfg); err != nil {
 					return
 				}
 			}
-			_, err = life(fs, options(t, fs), groups, 1, vfs.CrashCloneCfg{})
+			_, err = life(fs, options(t, fs), shardmap.NewestLevel, groups, 1, vfs.CrashCloneCfg{})
 		})
 		if err != nil {
 			rt.Fatal(err)

@@ -1,5 +1,6 @@
 // Package logstore keeps the Raft logs and the votes of all groups of a node in
-// one Pebble database, so that groups share their fsyncs.
+// one database, so that groups share their fsyncs. That database is a directory of segments (package
+// segments), or Pebble until the cluster version allows those.
 //
 // It does not know what entries mean, does not take snapshots, and does not
 // start or stop groups. It is no raft.MonotonicLogStore: raft would then wipe
@@ -34,14 +35,17 @@
 //     never here (F3).
 //   - L3: a file outside the database, the high-water mark, states what each
 //     group's log reached, and how many replicas were retired or quarantined. A
-//     database that opens with less is corrupt: Pebble takes some damage at the
-//     end of its log for the end. The file never says more than the database
+//     database that opens with less is corrupt: damage to the last write
+//     looks like a torn end. The file never says more than the database
 //     has: it is raised after a sync, and lowered before what takes something
 //     back. The loss of an ingest's end alone is no corruption: the marker is
 //     back, and boot ends the ingest again.
-//   - LS3: what is excised from the tables is truncated durably. Boundaries are
+//   - LS3: what is excised from Pebble's tables is truncated durably. Boundaries are
 //     looked up and synced by the writer before the flush, and checked again by
 //     it when it excises, since another replica's log begins lower.
+//   - LS4: the logs move from Pebble to segments only after the cluster version that allows it is
+//     durable. The high-water mark says which of the two has them, and changes only when the
+//     segments have everything durably.
 //   - L5: the log's beginning is truncated only up to what pins allow, and not while an
 //     ingest is marked. PinnedBytes says what that costs; whoever pins bounds it.
 //   - S3: a vote is one record, written in one synced batch
@@ -85,9 +89,8 @@
 // next batch. Creations, retirements and quarantines have a batch of their own. While
 // requests do not overlap, a caller commits on its own goroutine instead. A leader can reserve a
 // place in the next batch ([Group.Reserve]). A second goroutine refreshes the
-// high-water mark and Pebble's figures, at most once per second. The sweeper takes
-// truncated entries out of the tables after each flush, and flushes an idle database
-// for that. All three end with Close.
+// high-water mark, at most once per second. The sweeper frees the space of truncated entries, and
+// migrates the logs, for which it takes the writer's turn. All three end with Close.
 //
 // DB.mu guards the set of groups and the count of callers; Group.mu guards what readers
 // of a group see; the cache, the high-water marks, the reservations and the set of known replicas

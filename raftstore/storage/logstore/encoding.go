@@ -11,7 +11,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Layout of the database. Numbers are big-endian; kinds are on disk.
+// Layout of the database. Numbers are big-endian; kinds are on disk. Segments use the same keys for
+// records, and need none for entries.
 //
 //	00                                  → store format u32
 //	01 | group u64 | kind u8            → the group's record of that kind
@@ -217,13 +218,12 @@ func entrySize(l *raft.Log) int {
 	return 2 + protowire.SizeVarint(l.Term) + protowire.SizeVarint(uint64(len(l.Extensions))) + len(l.Extensions) + len(l.Data)
 }
 
-// appendEntry encodes an entry; its index is in the key.
-func appendEntry(b []byte, l *raft.Log) []byte {
+// appendEntryHead encodes what precedes an entry's data. Its index is stored beside it.
+func appendEntryHead(b []byte, l *raft.Log) []byte {
 	b = append(b, valueFormat, byte(l.Type))
 	b = binary.AppendUvarint(b, l.Term)
 	b = binary.AppendUvarint(b, uint64(len(l.Extensions)))
-	b = append(b, l.Extensions...)
-	return append(b, l.Data...)
+	return append(b, l.Extensions...)
 }
 
 // decodeEntry aliases b. Empty parts are nil.

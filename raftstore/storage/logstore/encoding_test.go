@@ -9,6 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+func appendEntry(b []byte, l *raft.Log) []byte { return append(appendEntryHead(b, l), l.Data...) }
+
 func TestEntryRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := raft.Log{

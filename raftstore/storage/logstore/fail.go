@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
+	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
 
 // fail marks the database dead and tells the owner, once. From then on nothing
@@ -244,6 +245,18 @@ const corruptAdvice = "do not start the node with this data: wipe the data direc
 func corrupt(dir string, e *CorruptError) error {
 	err := kverr.New(kverr.Internal, "logstore: log database in %s is corrupt: %w; %s", dir, e, corruptAdvice)
 	err.Shard = e.Group
+	return err
+}
+
+// explain adds what to do to an error of the segments, and counts damage.
+func (d *DB) explain(err error) error {
+	if damage, ok := errors.AsType[*segments.DamageError](err); ok {
+		d.opts.Events.Corruption()
+		return corrupt(d.opts.Dir, &CorruptError{Detail: damage.Error()})
+	}
+	if errors.Is(err, segments.ErrFormat) {
+		return kverr.New(kverr.Format, "logstore: %w: run the version that wrote it", err)
+	}
 	return err
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testing/testtier"
 	"github.com/ringfort/ringfort/raftstore/storage/pebblefix"
+	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
 
 // faultyDisk fails the operations that match once it is broken.
@@ -55,7 +56,9 @@ func deadly(t testing.TB, fs vfs.FS) (Options, *atomic.Int32) {
 
 // Every change that a broken disk meets kills the database once and is never
 // answered to raft, with no matter which error.
-func TestLS1_DiskErrorIsNeverAnAnswer(t *testing.T) {
+func TestLS1_DiskErrorIsNeverAnAnswer(t *testing.T) { eachStore(t, diskErrorIsNeverAnAnswer) }
+
+func diskErrorIsNeverAnAnswer(t *testing.T, open opener) {
 	wal := func(op errorfs.Op) bool { return strings.HasSuffix(op.Path, ".log") }
 	faults := map[string]func(errorfs.Op) bool{
 		"wal sync":  func(op errorfs.Op) bool { return wal(op) && isSync(op) },
@@ -80,7 +83,7 @@ func TestLS1_DiskErrorIsNeverAnAnswer(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					disk := newFaultyDisk(vfs.NewCrashableMem(), match)
 					o, deaths := deadly(t, disk)
-					d := mustOpen(t, o)
+					d := open(t, o)
 					g := createLog(t, d, 7)
 					must(t, g.StoreLogs(entries(11, 10, 5)))
 					time.Sleep(2 * markInterval) // the mark says 20
@@ -134,7 +137,7 @@ func TestL1_BrokenLogsStopTheDatabase(t *testing.T) {
 			d := mustOpen(t, o)
 			must(t, createLog(t, d, 7).StoreLogs(entries(11, 10, 5)))
 			if name == "lost on disk" {
-				must(t, d.pebble.Delete(entryKey(7, 20), nil))
+				must(t, d.segments.Write([]segments.Change{{Kind: segments.DeleteEntries, Group: 7, Index: 20, End: 21}}))
 			}
 			died := make(chan bool)
 			go func() { died <- neverAnswers(func() { fn(d) }) }()
@@ -168,7 +171,7 @@ func TestFailuresInsidePebble(t *testing.T) {
 				fs := vfs.NewCrashableMem()
 				disk := newFaultyDisk(fs, match)
 				o, deaths := deadly(t, disk)
-				d := mustOpen(t, o)
+				d := openAsItIs(t, o)
 				g := createLog(t, d, 7)
 				must(t, g.StoreLogs(entries(11, 10, 5)))
 				must(t, g.DeleteRange(10, 15))
@@ -185,7 +188,7 @@ func TestFailuresInsidePebble(t *testing.T) {
 				}
 				left := crashed(fs)
 				d.Close()
-				wantEntries(t, openDisk(t, left).Group(7), 15, entries(15, 7, 5))
+				wantEntries(t, openPebble(t, left).Group(7), 15, entries(15, 7, 5))
 			})
 		})
 	}
@@ -203,7 +206,7 @@ func TestCorruptTableKills(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	o, deaths := deadly(t, fs)
 	o.LogCacheBytes = -1
-	d := mustOpen(t, o)
+	d := openAsItIs(t, o)
 	g := createLog(t, d, 7)
 	must(t, g.StoreLogs(entries(11, 100, 5)))
 	must(t, d.pebble.Flush())
@@ -335,7 +338,7 @@ func TestWriteStallsAreCounted(t *testing.T) {
 		}))
 		o := options(t, fs)
 		o.Events = new(dbevents.Counter)
-		d := mustOpen(t, o)
+		d := openAsItIs(t, o)
 		defer mustClose(t, d)
 		g := createLog(t, d, 7)
 		hang.Store(true)
@@ -380,7 +383,7 @@ func TestFailuresAreCounted(t *testing.T) {
 // start: each of them decides who votes or what a log is.
 func TestDamagedRecordsAreRefused(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	d := mustOpen(t, options(t, fs))
+	d := openAsItIs(t, options(t, fs))
 	must(t, createLog(t, d, 7).StoreLogs(entries(11, 3, 5)))
 	must(t, castVote(d.Group(7), 5, "a"))
 	must(t, d.MarkIngest(7, 40, 6))
@@ -452,7 +455,7 @@ func TestRecordsOfAnotherLengthAreRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := vfs.NewCrashableMem()
-			d := mustOpen(t, options(t, fs))
+			d := openAsItIs(t, options(t, fs))
 			must(t, createLog(t, d, 7).StoreLogs(entries(11, 3, 5)))
 			must(t, d.pebble.Set(c.key, seal(c.key, c.body), pebble.Sync))
 			left := crashed(fs)
@@ -473,6 +476,10 @@ func TestRecordsOfAnotherLengthAreRefused(t *testing.T) {
 // costs nothing.
 func TestL3_FlippedByteOfAChange(t *testing.T) {
 	testtier.Require(t, testtier.Gate)
+	eachStore(t, flippedByteOfAChange)
+}
+
+func flippedByteOfAChange(t *testing.T, open opener) {
 	for _, c := range changes() {
 		if c.lazy {
 			continue
@@ -481,7 +488,7 @@ func TestL3_FlippedByteOfAChange(t *testing.T) {
 			fs := vfs.NewCrashableMem()
 			o := options(t, fs)
 			o.MemTableBytes = 8 << 20
-			d := mustOpen(t, o)
+			d := open(t, o)
 			g := createLog(t, d, 7)
 			must(t, g.StoreLogs(entries(11, 5, 5)))
 			must(t, castVote(g, 5, "a"))

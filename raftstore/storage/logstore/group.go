@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
 
 // LogBoundary is the type of the entry that stands for a boundary whose entry is
@@ -153,7 +153,7 @@ func (g *Group) GetLog(index uint64, out *raft.Log) error {
 			return g.db.answer(err)
 		}
 		before := s
-		if s = g.readState(); errors.Is(err, pebble.ErrNotFound) && s.truncations != before.truncations {
+		if s = g.readState(); errors.Is(err, segments.ErrNotFound) && s.truncations != before.truncations {
 			continue // it was truncated meanwhile, and may have been written again
 		}
 		// Raft panics on any other error than ErrLogNotFound, or takes it for a
@@ -169,15 +169,7 @@ func (g *Group) readEntry(index uint64) (raft.Log, error) {
 		return raft.Log{}, err
 	}
 	defer g.db.users.Done()
-	v, closer, err := g.db.pebble.Get(entryKey(g.id, index))
-	if err != nil {
-		return raft.Log{}, err
-	}
-	b := bytes.Clone(v)
-	if err := closer.Close(); err != nil {
-		return raft.Log{}, err
-	}
-	return decodeEntry(b, index)
+	return g.db.readEntry(g.id, index)
 }
 
 // termAt is the term of an index from first to last. Writer only.
@@ -192,12 +184,11 @@ func (g *Group) termAt(index uint64) (uint64, error) {
 	if g.db.cache.get(g.id, index, &l) {
 		return l.Term, nil
 	}
-	v, closer, err := g.db.pebble.Get(entryKey(g.id, index))
+	l, err := g.db.readEntry(g.id, index)
 	if err != nil {
 		return 0, fmt.Errorf("logstore: group %d: read term of entry %d: %w", g.id, index, err)
 	}
-	l, err = decodeEntry(v, index)
-	return l.Term, errors.Join(err, closer.Close())
+	return l.Term, nil
 }
 
 // StoreLog is StoreLogs with one entry.

@@ -197,7 +197,7 @@ func TestL2_CreationRefusals(t *testing.T) {
 
 func TestOlderFormatIsRefused(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	d := mustOpen(t, options(t, fs))
+	d := openAsItIs(t, options(t, fs))
 	must(t, createLog(t, d, 7).StoreLogs(entries(11, 2, 5)))
 	must(t, d.pebble.Set(formatKey, binary.BigEndian.AppendUint32(nil, storeFormat-1), pebble.Sync))
 	_, err := Open(options(t, crashed(fs)))
@@ -209,7 +209,7 @@ func TestOlderFormatIsRefused(t *testing.T) {
 
 func TestLevelIsKept(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	d := mustOpen(t, options(t, fs))
+	d := openAsItIs(t, options(t, fs))
 	stored := func(d *DB) uint32 {
 		v, closer, err := d.pebble.Get(formatKey)
 		must(t, err)
@@ -221,7 +221,7 @@ func TestLevelIsKept(t *testing.T) {
 	}
 	must(t, d.RaiseLevel(2))
 	must(t, d.RaiseLevel(1))
-	again := mustOpen(t, options(t, crashed(fs)))
+	again := openAsItIs(t, options(t, crashed(fs)))
 	if d.Level() != 2 || again.Level() != 2 || stored(again) != 4 {
 		t.Errorf("raised to level %d; after a crash it is %d, format %d", d.Level(), again.Level(), stored(again))
 	}
@@ -240,14 +240,14 @@ func TestNewerFormatIsRefused(t *testing.T) {
 		"high-water mark": func(d *DB) error {
 			d.highWater.turn <- struct{}{}
 			b := encodeHighWater(highWaterFile{})
-			b[4]++
+			b[4] = migratedFormat + 1
 			b = resum(b)
 			return durable.ReplaceFile(d.opts.FS, testDir, highWaterName, b, func() {})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := vfs.NewCrashableMem()
-			d := mustOpen(t, options(t, fs))
+			d := openAsItIs(t, options(t, fs))
 			must(t, createLog(t, d, 7).StoreLogs(entries(11, 2, 5)))
 			must(t, change(d))
 			_, err := Open(options(t, crashed(fs)))
@@ -273,7 +273,7 @@ func TestDamagedRecordsAreCorruption(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := vfs.NewCrashableMem()
-			d := openDisk(t, fs)
+			d := openPebble(t, fs)
 			must(t, createLog(t, d, 7).StoreLogs(entries(11, 2, 5)))
 			must(t, change(d.pebble))
 			_, err := Open(options(t, crashed(fs)))

@@ -37,10 +37,13 @@ type highWaterMark struct {
 type highWaterFile struct {
 	members uint64 // members.weight
 	marks   map[uint64]highWaterMark
+	// migrated says that the logs are in segments. It is stored as the file's format, so that the
+	// releases that know only Pebble refuse the directory (LS4).
+	migrated bool
 }
 
 func (f highWaterFile) clone() highWaterFile {
-	return highWaterFile{f.members, maps.Clone(f.marks)}
+	return highWaterFile{f.members, maps.Clone(f.marks), f.migrated}
 }
 
 // highWaterWriter writes the file of all groups' marks. It may lag behind the database,
@@ -65,6 +68,7 @@ type highWaterWriter struct {
 
 const (
 	highWaterFormat  byte = 2
+	migratedFormat   byte = 3
 	highWaterHeader       = 4 + 1 + 8 + 4
 	highWaterGroup        = 6 * 8
 	highWaterTrailer      = 4
@@ -101,6 +105,13 @@ func (h *highWaterWriter) noteMembers(ms *members) {
 	h.noted.members = weight
 	h.mu.Unlock()
 	h.notify()
+}
+
+// noteMigrated makes the next write say that the logs are in segments.
+func (h *highWaterWriter) noteMigrated() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.noted.migrated = true
 }
 
 func (h *highWaterWriter) notify() { wake.Up(h.changed) }
@@ -205,7 +216,11 @@ func readHighWater(fs vfs.FS, dir string) (file highWaterFile, found bool, err e
 func encodeHighWater(f highWaterFile) []byte {
 	b := make([]byte, 0, highWaterHeader+len(f.marks)*highWaterGroup+highWaterTrailer)
 	b = append(b, highWaterMagic[:]...)
-	b = append(b, highWaterFormat)
+	if f.migrated {
+		b = append(b, migratedFormat)
+	} else {
+		b = append(b, highWaterFormat)
+	}
 	b = binary.BigEndian.AppendUint64(b, f.members)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(f.marks)))
 	for _, group := range slices.Sorted(maps.Keys(f.marks)) {
@@ -230,10 +245,10 @@ func decodeHighWater(b []byte) (highWaterFile, error) {
 	if crc32.Checksum(body, castagnoli) != sum {
 		return highWaterFile{}, errChecksum
 	}
-	if body[4] != highWaterFormat {
+	if body[4] != highWaterFormat && body[4] != migratedFormat {
 		return highWaterFile{}, fmt.Errorf("%w %d", errFormat, body[4])
 	}
-	f := highWaterFile{members: binary.BigEndian.Uint64(body[5:])}
+	f := highWaterFile{members: binary.BigEndian.Uint64(body[5:]), migrated: body[4] == migratedFormat}
 	count, rest := binary.BigEndian.Uint32(body[13:]), body[highWaterHeader:]
 	if uint64(len(rest)) != uint64(count)*highWaterGroup {
 		return highWaterFile{}, errTruncated
@@ -248,8 +263,7 @@ func decodeHighWater(b []byte) (highWaterFile, error) {
 
 const markInterval = time.Second
 
-// refresh keeps the high-water mark and Pebble's figures up to date, until the database
-// is closed or dead.
+// refresh keeps the high-water mark up to date, until the database is closed or dead.
 func (d *DB) refresh() {
 	var pause <-chan time.Time
 	for {
@@ -262,7 +276,6 @@ func (d *DB) refresh() {
 			if !d.writeHighWater() {
 				return
 			}
-			d.measure()
 			pause = time.After(markInterval)
 		case <-pause:
 			pause = nil

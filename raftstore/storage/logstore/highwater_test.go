@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -139,7 +140,7 @@ func TestL3_FlippedByteInTheLog(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	o := options(t, fs)
 	o.MemTableBytes = 8 << 20 // one WAL for all
-	d := mustOpen(t, o)
+	d := openAsItIs(t, o)
 	g := createLog(t, d, 7)
 	want := entries(11, 1200, 5)
 	for _, l := range want {
@@ -182,9 +183,12 @@ func TestL3_FlippedByteInTheLog(t *testing.T) {
 	}
 }
 
-// newestWAL finds the log with most bytes in it.
+// newestWAL finds the newest segment, or else Pebble's log with most bytes in it.
 func newestWAL(t testing.TB, fs vfs.FS) string {
 	t.Helper()
+	if names, err := fs.List(segmentsDir); err == nil {
+		return segmentsDir + "/" + slices.Max(names)
+	}
 	dir := testDir + "/" + databaseName
 	names, err := fs.List(dir)
 	must(t, err)
@@ -305,10 +309,10 @@ func TestL3_MarkKnowsOrdersAtOnce(t *testing.T) {
 
 func TestL3_MissingMark(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	d := mustOpen(t, options(t, fs))
+	d := openAsItIs(t, options(t, fs))
 	mustClose(t, d)
 	must(t, fs.Remove(highWaterPath)) // creation cut short: no group can exist
-	d = mustOpen(t, options(t, fs))
+	d = openAsItIs(t, options(t, fs))
 	createLog(t, d, 7)
 	mustClose(t, d)
 	must(t, fs.Remove(highWaterPath))
@@ -318,7 +322,7 @@ func TestL3_MissingMark(t *testing.T) {
 	}
 
 	fs = vfs.NewCrashableMem() // nothing but tombstones
-	d = mustOpen(t, options(t, fs))
+	d = openAsItIs(t, options(t, fs))
 	must(t, d.Retire(7, 1))
 	mustClose(t, d)
 	must(t, fs.Remove(highWaterPath))
@@ -377,9 +381,9 @@ func TestHighWaterRoundTrip(t *testing.T) {
 		marks := rapid.MapOfN(u, rapid.Custom(func(t *rapid.T) highWaterMark {
 			return highWaterMark{u.Draw(t, "last"), u.Draw(t, "last term"), u.Draw(t, "term"), u.Draw(t, "vote"), u.Draw(t, "floor")}
 		}), 0, 20).Draw(t, "marks")
-		file := highWaterFile{u.Draw(t, "members"), marks}
+		file := highWaterFile{u.Draw(t, "members"), marks, rapid.Bool().Draw(t, "migrated")}
 		got, err := decodeHighWater(encodeHighWater(file))
-		if err != nil || got.members != file.members || !maps.Equal(got.marks, marks) {
+		if err != nil || got.members != file.members || got.migrated != file.migrated || !maps.Equal(got.marks, marks) {
 			t.Fatalf("%v: %v", got, err)
 		}
 	})
@@ -387,7 +391,7 @@ func TestHighWaterRoundTrip(t *testing.T) {
 
 func FuzzHighWater(f *testing.F) {
 	f.Add(encodeHighWater(highWaterFile{}))
-	f.Add(encodeHighWater(highWaterFile{3, map[uint64]highWaterMark{1: {2, 3, 4, 5, 6}, 6: {}}}))
+	f.Add(encodeHighWater(highWaterFile{3, map[uint64]highWaterMark{1: {2, 3, 4, 5, 6}, 6: {}}, true}))
 	f.Add([]byte("RFHW"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) > highWaterTrailer {

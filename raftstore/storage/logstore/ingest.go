@@ -88,7 +88,7 @@ func (o *dropIngestOp) stage(b *batch) error {
 		return err
 	}
 	b.sync = true
-	b.must(b.Delete(recordKey(g.id, kindIngest), nil))
+	b.deleteRecord(recordKey(g.id, kindIngest))
 	return nil
 }
 
@@ -113,9 +113,9 @@ func (o *finishIngestOp) stage(b *batch) error {
 		return refuse(kverr.Conflict, g.id, "no snapshot ingest is in progress")
 	}
 	o.at = s.ingest
-	b.must(b.DeleteRange(entryKey(g.id, s.boundary), entryKey(g.id, o.at.Index+1), nil))
+	b.deleteEntries(g.id, s.boundary, o.at.Index+1)
 	b.setRecord(recordKey(g.id, kindBoundary), numbers(o.at.Index, o.at.Term, s.replica))
-	b.must(b.Delete(recordKey(g.id, kindIngest), nil))
+	b.deleteRecord(recordKey(g.id, kindIngest))
 	g.change(func(s *logState) {
 		if s.last <= o.at.Index {
 			s.boundary, s.boundaryTerm = s.last, s.lastTerm

@@ -3,6 +3,7 @@ package logstore
 import (
 	"encoding/binary"
 
+	"github.com/ringfort/ringfort/raftstore/storage/segments"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -18,7 +19,11 @@ func (d *DB) RaiseLevel(level int) error {
 	if level <= d.Level() {
 		return nil
 	}
-	return d.do(&request{op: &levelOp{db: d, level: level}})
+	if err := d.do(&request{op: &levelOp{db: d, level: level}}); err != nil {
+		return err
+	}
+	d.migrateIfAllowed()
+	return nil
 }
 
 type levelOp struct {
@@ -31,7 +36,7 @@ func (o *levelOp) stage(b *batch) error {
 		o.level = o.db.Level()
 		return nil
 	}
-	b.must(b.Set(formatKey, binary.BigEndian.AppendUint32(nil, formatOf(o.level)), nil))
+	b.add(segments.Change{Kind: segments.SetRecord, Head: formatKey, Body: binary.BigEndian.AppendUint32(nil, formatOf(o.level))})
 	b.sync = true
 	return nil
 }

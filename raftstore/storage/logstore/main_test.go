@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -10,7 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -21,12 +24,43 @@ const testDir = "node/log"
 // dead database wait for a Close that would not come.
 func options(t testing.TB, fs vfs.FS) Options {
 	return Options{
-		FS: fs, Dir: testDir, MemTableBytes: 256 << 10, LogCacheBytes: 64 << 10, minSweepBytes: 1,
+		FS: fs, Dir: testDir, MemTableBytes: 256 << 10, SegmentBytes: 64 << 10, LogCacheBytes: 64 << 10, minSweepBytes: 1,
 		Fatal: func(err error) { panic(fmt.Sprintf("%s: the database died: %v", t.Name(), err)) },
 	}
 }
 
+// mustOpen opens a database at the newest cluster version, at which a new one has segments.
 func mustOpen(t testing.TB, o Options) *DB {
+	t.Helper()
+	d := openAsItIs(t, o)
+	must(t, d.RaiseLevel(shardmap.NewestLevel))
+	return d
+}
+
+// opener is mustOpen or openAsItIs.
+type opener func(testing.TB, Options) *DB
+
+// eachStore runs a test on segments and on Pebble.
+func eachStore(t *testing.T, test func(*testing.T, opener)) {
+	t.Run("segments", func(t *testing.T) { test(t, mustOpen) })
+	t.Run("pebble", func(t *testing.T) { test(t, openAsItIs) })
+}
+
+// reclaim frees the space of truncated entries. In Pebble, flush says whether a flush comes first, as
+// it should.
+func reclaim(d *DB, flush bool) error {
+	if feature.LogSegments.EnabledAt(d.Level()) {
+		return d.Compact(context.Background(), flush)
+	}
+	due, err := d.truncatedSpans()
+	if err == nil && flush {
+		err = d.pebble.Flush()
+	}
+	return errors.Join(err, d.excise(due))
+}
+
+// openAsItIs keeps the cluster version, so a new database stays in Pebble.
+func openAsItIs(t testing.TB, o Options) *DB {
 	t.Helper()
 	d, err := Open(o)
 	if err != nil {
@@ -39,6 +73,14 @@ func mustOpen(t testing.TB, o Options) *DB {
 func openDisk(t testing.TB, fs vfs.FS) *DB {
 	t.Helper()
 	d := mustOpen(t, options(t, fs))
+	t.Cleanup(func() { d.Close() })
+	return d
+}
+
+// openPebble is openDisk for a database that stays in Pebble.
+func openPebble(t testing.TB, fs vfs.FS) *DB {
+	t.Helper()
+	d := openAsItIs(t, options(t, fs))
 	t.Cleanup(func() { d.Close() })
 	return d
 }

@@ -21,8 +21,12 @@ type Options struct {
 	// FS holds everything. Default: the machine's file system.
 	FS vfs.FS
 	// Dir is created when missing, its parent must be durable. The database is
-	// Dir/db, the high-water mark Dir/highwater.
+	// Dir/segments, or Dir/db before the migration, and the high-water mark Dir/highwater.
 	Dir string
+	// SegmentBytes is the size of a segment. Default: DefaultSegmentBytes.
+	SegmentBytes int
+	// Room reports whether the disk can spare so many bytes for the migration. Default: always.
+	Room func(bytes uint64) bool
 	// FileCache may be shared with other databases, to bound the tables that all of them
 	// keep open. Default: one of its own.
 	FileCache *pebble.FileCache
@@ -55,9 +59,11 @@ type Options struct {
 	BeforeSync func()
 	// minSweepBytes is the constant of that name where it is 0; tests set less.
 	minSweepBytes uint64
-	// tune changes Pebble's options in benchmarks.
-	tune func(*pebble.Options)
 }
+
+// DefaultSegmentBytes bounds what a start reads, and is large enough that the three syncs with which a
+// segment begins do not matter.
+const DefaultSegmentBytes = 32 << 20
 
 // DefaultMemTableBytes is what Options.MemTableBytes is where it is 0.
 const DefaultMemTableBytes = 128 << 20
@@ -89,6 +95,12 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.MemTableBytes == 0 {
 		o.MemTableBytes = DefaultMemTableBytes
+	}
+	if o.SegmentBytes == 0 {
+		o.SegmentBytes = DefaultSegmentBytes
+	}
+	if o.Room == nil {
+		o.Room = func(uint64) bool { return true }
 	}
 	if o.LogCacheBytes == 0 {
 		o.LogCacheBytes = defaultLogCacheBytes
@@ -151,8 +163,5 @@ func (d *DB) pebbleOptions() *pebble.Options {
 	o.Experimental.CompactionScheduler = pebblefix.NewScheduler()
 	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
 	pebblefix.EnlargeTables(o, d.opts.DiskBytes)
-	if d.opts.tune != nil {
-		d.opts.tune(o)
-	}
 	return o
 }

@@ -2,13 +2,11 @@ package logstore
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -226,14 +224,17 @@ func (o *retireOp) stage(b *batch) error {
 		if err := o.db.highWater.forget(g.id); err != nil {
 			return err
 		}
-		b.must(b.DeleteRange(recordKey(g.id, 0), groupEnd(g.id), nil))
+		for k := kindBoundary; k <= kindCommitted; k++ {
+			b.deleteRecord(recordKey(g.id, k))
+		}
+		b.deleteEntries(g.id, 0, math.MaxUint64)
 		g.change(func(s *logState) {
 			*s = logState{retired: true, replica: s.replica, truncations: s.truncations + 1}
 			g.sizes.reset(0)
 		})
 	}
 	b.setRecord(memberKey(kindRetired, o.member), nil)
-	b.must(b.Delete(memberKey(kindQuarantined, o.member), nil))
+	b.deleteRecord(memberKey(kindQuarantined, o.member))
 	b.writeHighWater = true
 	return nil
 }
@@ -285,30 +286,23 @@ func (o *quarantineOp) publish() {
 	o.db.highWater.noteMembers(o.db.members)
 }
 
-// loadMembers reads what is known of replicas.
-func (d *DB) loadMembers(it *pebble.Iterator) error {
-	for ok := it.First(); ok; ok = it.Next() {
-		key := it.Key()
-		k, m, known := parseMemberKey(key)
-		if !known || k != kindRetired && k != kindQuarantined {
-			return d.unknownKey(key)
-		}
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return fmt.Errorf("logstore: group %d: read record: %w", m.Group, err)
-		}
-		body, err := unseal(key, v)
-		if err == nil && k == kindRetired {
-			err = readNumbers(body)
-		}
-		if err != nil {
-			return d.damaged(m.Group, key, err)
-		}
-		if k == kindRetired {
-			d.members.retired[m] = true
-		} else {
-			d.members.quarantined[m] = string(body)
-		}
+// loadMember reads a record of what is known of a replica.
+func (d *DB) loadMember(key, value []byte) error {
+	k, m, known := parseMemberKey(key)
+	if !known || k != kindRetired && k != kindQuarantined {
+		return d.unknownKey(key)
+	}
+	body, err := unseal(key, value)
+	if err == nil && k == kindRetired {
+		err = readNumbers(body)
+	}
+	if err != nil {
+		return d.damaged(m.Group, key, err)
+	}
+	if k == kindRetired {
+		d.members.retired[m] = true
+	} else {
+		d.members.quarantined[m] = string(body)
 	}
 	return nil
 }

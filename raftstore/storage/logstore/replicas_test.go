@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
@@ -47,12 +46,15 @@ func TestL2_RetireLeavesATombstoneOnly(t *testing.T) {
 // keysOf lists the keys stored of a group.
 func keysOf(t testing.TB, d *DB, group uint64) (keys [][]byte) {
 	t.Helper()
-	it, err := d.pebble.NewIter(&pebble.IterOptions{LowerBound: recordKey(group, 0), UpperBound: groupEnd(group)})
-	must(t, err)
-	for ok := it.First(); ok; ok = it.Next() {
-		keys = append(keys, slices.Clone(it.Key()))
+	contents := d.segments.Contents()
+	for key := range contents.Records {
+		if k, ofGroup := parseKey([]byte(key)); ofGroup && k.group == group {
+			keys = append(keys, []byte(key))
+		}
 	}
-	must(t, it.Close())
+	if span, stored := contents.Groups[group]; stored {
+		keys = append(keys, entryKey(group, span.First))
+	}
 	return keys
 }
 

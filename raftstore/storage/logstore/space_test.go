@@ -58,7 +58,7 @@ func TestP11_ShrinkFreesTablesThatAreMostlyTruncated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := options(t, vfs.NewCrashableMem())
 		o.MemTableBytes = 2 << 20
-		d := mustOpen(t, o)
+		d := openAsItIs(t, o)
 		defer mustClose(t, d)
 		busy, quiet := createLog(t, d, 7), createLog(t, d, 8)
 		for range 6 {
@@ -124,7 +124,7 @@ func TestSpaceNeedNotBeReserved(t *testing.T) {
 // ahead of the writes included.
 func TestTheLogIsMeasuredOnDisk(t *testing.T) {
 	o := options(t, vfs.Default)
-	o.Dir, o.MemTableBytes = t.TempDir(), 16<<20 // nothing is flushed meanwhile
+	o.Dir, o.SegmentBytes = t.TempDir(), 16<<20
 	d := mustOpen(t, o)
 	g := createLog(t, d, 7)
 	for range 3 {

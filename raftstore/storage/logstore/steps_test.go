@@ -77,12 +77,14 @@ func changes() []change {
 	truncate := func(upTo uint64) func(*DB) error {
 		return func(d *DB) error { return d.Group(7).Truncate(upTo) }
 	}
-	flush := func(d *DB) error { return d.pebble.Flush() }
-	synced := func(d *DB) error { return d.Group(8).SetUint64([]byte(keyCurrentTerm), 6) }
-	sweep := func(d *DB) error {
-		due, err := d.truncatedSpans()
-		return errors.Join(err, d.excise(due))
+	flush := func(d *DB) error {
+		if d.pebble == nil {
+			return d.segments.Sync()
+		}
+		return d.pebble.Flush()
 	}
+	synced := func(d *DB) error { return d.Group(8).SetUint64([]byte(keyCurrentTerm), 6) }
+	sweep := func(d *DB) error { return reclaim(d, d.pebble == nil) }
 	return []change{
 		{"mark", nothing, mark(50), false, false},
 		{"drop", mark(50), drop, false, true},
@@ -126,13 +128,13 @@ func TestL2_L3_CrashAtEveryStep(t *testing.T) {
 	for _, c := range changes() {
 		for _, marks := range []string{"fresh", "stale"} {
 			t.Run(c.name+"/"+marks+" marks", func(t *testing.T) {
-				crashAtEveryStep(t, c, marks == "fresh")
+				eachStore(t, func(t *testing.T, open opener) { crashAtEveryStep(t, open, c, marks == "fresh") })
 			})
 		}
 	}
 }
 
-func crashAtEveryStep(t *testing.T, c change, fresh bool) {
+func crashAtEveryStep(t *testing.T, open opener, c change, fresh bool) {
 	fs := vfs.NewCrashableMem()
 	var mu sync.Mutex
 	armed, seed := false, uint64(0)
@@ -157,7 +159,7 @@ func crashAtEveryStep(t *testing.T, c change, fresh bool) {
 		return nil
 	}))
 	o := options(t, disk)
-	d := mustOpen(t, o)
+	d := open(t, o)
 	g := createLog(t, d, 7)
 	must(t, g.StoreLogs(entries(11, 5, 5)))
 	setTerm(t, g, 6)

@@ -7,6 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
+
+	"github.com/ringfort/ringfort/internal/dbevents"
 )
 
 // Stopped reads the logs of a node that does not run, and changes nothing.
@@ -14,40 +16,39 @@ type Stopped struct{ db *DB }
 
 // OpenStopped opens the database in dir, and checks it as Open does.
 func OpenStopped(fs vfs.FS, dir string, logger pebble.Logger) (*Stopped, error) {
-	d := &DB{opts: Options{FS: fs, Dir: dir}, cache: newCache(0), members: newMembers(), retiredLogs: make(map[uint64]bool)}
-	d.mu.groups = make(map[uint64]*Group)
-	path := fs.PathJoin(dir, databaseName)
-	var err error
-	d.pebble, err = pebble.Open(path, &pebble.Options{
-		FS: fs, ReadOnly: true, Logger: logger,
-		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the read returns the error
-	})
-	if err != nil {
-		return nil, fmt.Errorf("logstore: open %s: %w", path, err)
-	}
+	d := newDB(Options{FS: fs, Dir: dir, Events: new(dbevents.Counter)})
 	s := &Stopped{d}
-	if err := s.load(); err != nil {
+	if err := s.load(logger); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
 
-func (s *Stopped) load() error {
-	if err := s.db.checkFormat(); err != nil {
-		return err
-	}
-	if err := s.db.load(); err != nil {
-		return err
-	}
-	marks, _, err := readHighWater(s.db.opts.FS, s.db.opts.Dir)
+func (s *Stopped) load(logger pebble.Logger) error {
+	d := s.db
+	marks, _, err := readHighWater(d.opts.FS, d.opts.Dir)
 	if err != nil {
 		return err
 	}
-	return s.db.checkHighWater(marks)
+	if marks.migrated {
+		_, err := d.loadSegments(marks)
+		return err
+	}
+	d.pebble, err = pebble.Open(d.path(databaseName), &pebble.Options{
+		FS: d.opts.FS, ReadOnly: true, Logger: logger,
+		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the read returns the error
+	})
+	if err != nil {
+		return fmt.Errorf("logstore: open %s: %w", d.path(databaseName), err)
+	}
+	if err := d.loadPebble(); err != nil {
+		return err
+	}
+	return d.checkHighWater(marks)
 }
 
 // Close closes the database.
-func (s *Stopped) Close() error { return s.db.pebble.Close() }
+func (s *Stopped) Close() error { return s.db.closeStores() }
 
 // Info describes a group's log.
 func (s *Stopped) Info(group uint64) Info { return s.db.Info(group) }

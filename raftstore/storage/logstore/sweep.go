@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -37,15 +38,21 @@ type span struct {
 	upTo  uint64 // entries below it
 }
 
-// sweep excises after each flush, and flushes an idle database first.
-func (d *DB) sweep() {
+// sweep excises after each flush, and flushes an idle database first. It returns nil when it has
+// migrated the logs.
+func (d *DB) sweep() error {
+	var retry <-chan time.Time // of the migration
 	var due dueSpans
 	var idle <-chan time.Time
 	var since time.Time // of the first truncation that idle is for
 	var written uint64  // when idle was set
-	for {
+	for d.pebble != nil {
 		var err error
 		select {
+		case <-d.migration.allowed:
+			retry, err = d.tryMigration()
+		case <-retry:
+			retry, err = d.tryMigration()
 		case <-d.flushed:
 			due, err = d.sweepFlushed(due)
 		case <-d.truncated:
@@ -67,15 +74,15 @@ func (d *DB) sweep() {
 			idle = nil
 			err = d.sweepIdle()
 		case <-d.dead:
-			return
+			return errUnanswered
 		case <-d.stop:
-			return
+			return errUnanswered
 		}
-		if err != nil && !errors.Is(err, errUnanswered) {
-			d.fail(err)
-			return
+		if err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
 // flushEnded is called by Pebble, with its locks held. The sweeper has to hear of it at once: an
@@ -109,15 +116,6 @@ func (d *DB) sweepFlushed(due dueSpans) (dueSpans, error) {
 	}
 	unflushed := d.pebble.Metrics().MemTable.Count // first: one that is flushed meanwhile counts twice
 	return dueSpans{spans, d.flushedMemTables.Load() + unflushed}, nil
-}
-
-// Shrink gives disk space back, soon: what was truncated, and the write-ahead logs that
-// are kept to be written over. Only those, where the disk has no room for a flush.
-func (d *DB) Shrink(roomToFlush bool) {
-	select {
-	case d.shrinkRequests <- roomToFlush:
-	default:
-	}
 }
 
 // shrink turns to a new log until none is kept: each new one takes a kept one's place,
@@ -184,10 +182,7 @@ func (o *spansOp) stage(b *batch) error {
 	for id := range o.db.retiredLogs {
 		o.spans = append(o.spans, span{id: id})
 	}
-	if len(o.spans) > 0 {
-		b.sync = true
-		b.must(b.LogData([]byte{0}, nil))
-	}
+	b.sync = len(o.spans) > 0
 	return nil
 }
 
@@ -251,3 +246,44 @@ func (d *DB) exciseRange(group uint64, from, to []byte) (done bool, err error) {
 }
 
 func (o *exciseOp) publish() {}
+
+// rewriteSparseTables frees files that consist mostly of excised entries. A few live records keep
+// such a file until level 0 is compacted, which needs the very writes that a low disk refuses.
+func (d *DB) rewriteSparseTables() {
+	if !d.alive() {
+		return
+	}
+	m := d.pebble.Metrics()
+	live := uint64(m.Total().TablesSize)
+	excised := m.Table.BackingTableSize - min(m.VirtualSize(), m.Table.BackingTableSize)
+	if excised < max(live, d.opts.minSweepBytes) {
+		return
+	}
+	ctx, release := d.whileOpen(context.Background())
+	defer release()
+	err := d.pebble.Compact(ctx, recordKey(0, 0), groupEnd(math.MaxUint64), false)
+	if err != nil && ctx.Err() == nil {
+		d.opts.Logger.Warn("could not free the space of truncated log entries yet", "err", err)
+	}
+}
+
+// compact answers a request. It returns only the errors that the database cannot survive.
+func (d *DB) compact(req compactRequest) error {
+	if !d.alive() {
+		req.done <- errCompactClosed
+		return nil
+	}
+	if req.rewrite {
+		if err := d.pebble.Compact(req.ctx, recordKey(0, 0), groupEnd(math.MaxUint64), true); err != nil {
+			req.done <- err
+			return nil
+		}
+	}
+	err := d.shrink(true)
+	if errors.Is(err, errUnanswered) {
+		req.done <- errCompactClosed
+	} else {
+		req.done <- err
+	}
+	return err
+}

@@ -39,7 +39,7 @@ func fill(t testing.TB, g *Group) (last uint64) {
 func TestSweepGivesAnIdleNodesSpaceBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
-		d := mustOpen(t, options(t, fs))
+		d := openAsItIs(t, options(t, fs))
 		g := createLog(t, d, 7)
 		end := fill(t, g)
 		retired := createLog(t, d, 8)
@@ -54,12 +54,12 @@ func TestSweepGivesAnIdleNodesSpaceBack(t *testing.T) {
 		if n := tableBytes(d); n > 200_000 {
 			t.Errorf("%d bytes in tables for %d bytes of log", n, g.Bytes())
 		}
-		if n := d.Stats().ExcisedBytes; n < 1_000_000 {
+		if n := d.excised.Load(); n < 1_000_000 {
 			t.Errorf("%d bytes excised", n)
 		}
 		wantEntries(t, g, end-5, sized(end-5, 6, 10_000))
 		mustClose(t, d)
-		d = mustOpen(t, options(t, fs))
+		d = openAsItIs(t, options(t, fs))
 		wantEntries(t, d.Group(7), end-5, sized(end-5, 6, 10_000))
 		mustClose(t, d)
 	})
@@ -69,14 +69,14 @@ func TestSweepGivesAnIdleNodesSpaceBack(t *testing.T) {
 func TestSweepAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
-		d := mustOpen(t, options(t, fs))
+		d := openAsItIs(t, options(t, fs))
 		g := createLog(t, d, 7)
 		end := fill(t, g)
 		fill(t, createLog(t, d, 8))
 		must(t, g.Truncate(end))
 		must(t, d.Retire(8, 1))
 		mustClose(t, d)
-		d = mustOpen(t, options(t, fs))
+		d = openAsItIs(t, options(t, fs))
 		time.Sleep(2 * flushDelay)
 		if n := tableBytes(d); n > 200_000 {
 			t.Errorf("%d bytes in tables for a log of one entry", n)
@@ -91,7 +91,7 @@ func TestSweepFlushesNoBusyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := options(t, vfs.NewMem())
 		o.MemTableBytes = 8 << 20
-		d := mustOpen(t, o)
+		d := openAsItIs(t, o)
 		g := createLog(t, d, 7)
 		must(t, g.StoreLogs(entries(11, 10, 5)))
 		must(t, g.Truncate(15))
@@ -122,7 +122,7 @@ func TestSweepFlushesNoBusyNode(t *testing.T) {
 // Under load the sweeper follows Pebble's own flushes.
 func TestSweepFollowsFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := mustOpen(t, options(t, vfs.NewMem()))
+		d := openAsItIs(t, options(t, vfs.NewMem()))
 		g := createLog(t, d, 7)
 		for index := uint64(11); index < 2000; index++ {
 			must(t, g.StoreLogs(sized(index, 1, 10_000)))
@@ -143,7 +143,7 @@ func TestSweepFollowsFlushes(t *testing.T) {
 func TestSweepForcesNoFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var tables hang.Point
-		d := mustOpen(t, options(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		d := openAsItIs(t, options(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
 				tables.Pass()
 			}
@@ -173,7 +173,7 @@ func TestSweepForcesNoFlush(t *testing.T) {
 			write()
 			synctest.Wait()
 		}
-		if n := d.Stats().ExcisedBytes; n < 1_000_000 {
+		if n := d.excised.Load(); n < 1_000_000 {
 			t.Errorf("%d bytes excised after the next flush", n)
 		}
 		mustClose(t, d)
@@ -200,7 +200,7 @@ func TestSweepSparesAnotherReplicasLog(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := vfs.NewCrashableMem()
-			d := openDisk(t, fs)
+			d := openPebble(t, fs)
 			g := createLog(t, d, 7)
 			fill(t, g)
 			due := spanOf(t, d, g)
@@ -212,7 +212,7 @@ func TestSweepSparesAnotherReplicasLog(t *testing.T) {
 			must(t, d.pebble.Flush())
 			must(t, d.excise(due))
 			wantEntries(t, d.Group(7), 10, entries(11, 30, 5))
-			wantEntries(t, openDisk(t, crashed(fs)).Group(7), 10, entries(11, 30, 5))
+			wantEntries(t, openPebble(t, crashed(fs)).Group(7), 10, entries(11, 30, 5))
 		})
 	}
 }
@@ -221,16 +221,16 @@ func TestSweepSparesAnotherReplicasLog(t *testing.T) {
 // before.
 func TestSweepAfterTheBoundaryIsDurable(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	d := openDisk(t, fs)
+	d := openPebble(t, fs)
 	g := createLog(t, d, 7)
 	end := fill(t, g)
 	must(t, d.pebble.Flush())
 	must(t, g.Truncate(end))
 	due, err := d.truncatedSpans()
 	must(t, err)
-	wantEntries(t, openDisk(t, crashed(fs)).Group(7), end, sized(end, 1, 10_000))
+	wantEntries(t, openPebble(t, crashed(fs)).Group(7), end, sized(end, 1, 10_000))
 	must(t, d.excise(due))
-	wantEntries(t, openDisk(t, crashed(fs)).Group(7), end, sized(end, 1, 10_000))
+	wantEntries(t, openPebble(t, crashed(fs)).Group(7), end, sized(end, 1, 10_000))
 }
 
 // An excise cancels a flush that covers it, and Pebble tells the handler for
@@ -253,7 +253,7 @@ func TestSweepTakesNothingAlongWhenAReadFails(t *testing.T) {
 		made := vfs.NewCrashableMem()
 		o := options(t, made)
 		o.MemTableBytes = 16 << 20 // one table for all of it
-		d := mustOpen(t, o)
+		d := openAsItIs(t, o)
 		g := createLog(t, d, 7)
 		end := fill(t, g)
 		other := createLog(t, d, 8)
@@ -273,7 +273,7 @@ func TestSweepTakesNothingAlongWhenAReadFails(t *testing.T) {
 			})))
 			o.Fatal = func(error) { died.Store(true) }
 			o.MemTableBytes = 8 << 20
-			d := mustOpen(t, o)
+			d := openAsItIs(t, o)
 			busy := createLog(t, d, 9)
 			for index := uint64(11); d.pebble.Metrics().MemTable.Size < o.MemTableBytes; index++ {
 				must(t, busy.StoreLogs(sized(index, 1, 3<<20)))
@@ -285,7 +285,7 @@ func TestSweepTakesNothingAlongWhenAReadFails(t *testing.T) {
 			if err := d.Close(); err != nil && !died.Load() {
 				t.Fatal(err)
 			}
-			d = mustOpen(t, options(t, disk))
+			d = openAsItIs(t, options(t, disk))
 			var lost bool
 			for index := uint64(11); index <= 20; index++ {
 				_, err := d.Group(8).readEntry(index)
@@ -308,7 +308,7 @@ func TestSweepTakesNothingAlongWhenAReadFails(t *testing.T) {
 // Delete-only compactions cut no table in two: Pebble takes the rest of a table whose
 // blocks it cannot read for empty, and the sweeper reads them first.
 func TestDeleteOnlyCompactionsCutNoTable(t *testing.T) {
-	d := mustOpen(t, options(t, vfs.NewMem()))
+	d := openAsItIs(t, options(t, vfs.NewMem()))
 	defer mustClose(t, d)
 	if may := d.pebbleOptions().Experimental.EnableDeleteOnlyCompactionExcises; may != nil && may() {
 		t.Error("they may")

@@ -9,7 +9,7 @@ import (
 // frees.
 
 // Bytes is how many bytes of log the group has after its boundary, as they were
-// given to Pebble; after a restart an estimate for what was found.
+// stored; after a restart an estimate for what was found.
 func (g *Group) Bytes() int64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -132,7 +132,7 @@ func (g *Group) truncatePrefix(b *batch, upTo uint64) error {
 		s.truncations++
 		g.sizes.truncatePrefix(to)
 		g.mu.Unlock()
-		b.must(b.DeleteRange(entryKey(g.id, from), entryKey(g.id, to), nil))
+		b.deleteEntries(g.id, from, to)
 		b.setRecordLazily(recordKey(g.id, kindBoundary), numbers(to, term, s.replica))
 		b.truncated = true
 		g.db.wakeSweeper()

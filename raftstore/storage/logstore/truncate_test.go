@@ -135,7 +135,6 @@ func TestL5_PinDuringATruncation(t *testing.T) {
 	defer mustClose(t, d)
 	g = createLog(t, d, 7)
 	must(t, g.StoreLogs(entries(11, 90, 5)))
-	must(t, d.pebble.Flush())
 	armed.Store(true)
 	must(t, g.Truncate(50))
 	armed.Store(false)

@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/testing/failpoint"
@@ -53,6 +52,7 @@ type writer struct {
 	held    *request // taken from the queue, for the next batch
 	taken   []*request
 	bytes   int
+	batch   batch
 	batches uint64
 	served  time.Time // when the last request came
 	synced  time.Time // when the last sync ended
@@ -222,7 +222,8 @@ func (w *writer) take(r *request) {
 // commit makes what was taken durable and shows it to readers.
 func (w *writer) commit() bool {
 	d := w.db
-	b := &batch{Batch: d.pebble.NewBatchWithSize(w.bytes + 128)}
+	b := &w.batch
+	defer b.reset()
 	for _, r := range w.taken {
 		err := r.op.stage(b)
 		if no, ok := errors.AsType[refusal](err); ok {
@@ -251,10 +252,6 @@ func (w *writer) commit() bool {
 	if b.sync {
 		w.pacer.committed(w.taken, d.opts.SyncPacing)
 	}
-	if err := b.Close(); err != nil {
-		d.fail(fmt.Errorf("logstore: release batch: %w", err))
-		return false
-	}
 	return true
 }
 
@@ -269,7 +266,7 @@ func (w *writer) apply(b *batch) bool {
 	if b.truncated {
 		d.opts.Failpoints.Hit(failpoint.LogCutBefore)
 	}
-	if !w.pebbleCommit(b) {
+	if !w.store(b) {
 		return false
 	}
 	if b.entries > 0 {
@@ -285,36 +282,30 @@ func (w *writer) apply(b *batch) bool {
 		d.syncs.Add(1)
 	}
 	d.entries.Add(uint64(b.entries))
-	d.bytes.Add(uint64(b.Len()))
+	d.bytes.Add(uint64(b.bytes))
 	return true
 }
 
-// pebbleCommit returns true only if the batch is in the database, and durable if
-// it must be.
-func (w *writer) pebbleCommit(b *batch) bool {
+// store returns true only if the batch is in the database, and durable if it must be.
+func (w *writer) store(b *batch) bool {
 	d := w.db
 	began := time.Now()
-	commit := func(how *pebble.WriteOptions) error { return d.pebble.Apply(b.Batch, how) }
-	if b.early {
-		if err := commit(pebble.NoSync); err != nil {
-			d.fail(fmt.Errorf("logstore: commit: %w", err))
-			return false
-		}
-		w.tellEarly()
-		commit = func(how *pebble.WriteOptions) error { return d.pebble.LogData([]byte{0}, how) }
+	if !b.early {
+		w.beforeSync(b)
 	}
-	how := pebble.NoSync
-	if b.sync {
-		how = pebble.Sync
-		if d.opts.BeforeSync != nil {
-			d.opts.BeforeSync()
-		}
-	}
-	if err := commit(how); err != nil {
+	if err := d.write(b.changes); err != nil {
 		d.fail(fmt.Errorf("logstore: commit: %w", err))
 		return false
 	}
+	if b.early {
+		w.tellEarly()
+		w.beforeSync(b)
+	}
 	if b.sync {
+		if err := d.sync(); err != nil {
+			d.fail(fmt.Errorf("logstore: commit: %w", err))
+			return false
+		}
 		w.synced = time.Now()
 		took := w.synced.Sub(began)
 		d.syncTimes.Observe(took, 1)
@@ -322,6 +313,12 @@ func (w *writer) pebbleCommit(b *batch) bool {
 	}
 	// Pebble reports a failed sync to its logger and then returns nil.
 	return d.alive()
+}
+
+func (w *writer) beforeSync(b *batch) {
+	if b.sync && w.db.opts.BeforeSync != nil {
+		w.db.opts.BeforeSync()
+	}
 }
 
 // tellEarly shows the entries of leaders, which are written and not synced, and answers for
@@ -342,16 +339,10 @@ func (w *writer) probe(rest time.Duration) bool {
 		w.db.cache.clear()
 	}
 	w.db.pendingSince.Store(int64(time.Since(w.db.start)) + 1)
-	b := &batch{Batch: w.db.pebble.NewBatch(), sync: true}
-	b.must(b.LogData([]byte{0}, nil))
-	if !w.pebbleCommit(b) {
+	if !w.store(&batch{sync: true}) {
 		return false
 	}
 	w.db.pendingSince.Store(0)
-	if err := b.Close(); err != nil {
-		w.db.fail(fmt.Errorf("logstore: release batch: %w", err))
-		return false
-	}
 	return true
 }
 
@@ -362,37 +353,6 @@ func (w *writer) probe(rest time.Duration) bool {
 type op interface {
 	stage(b *batch) error
 	publish()
-}
-
-// batch is what the writer commits at once.
-type batch struct {
-	*pebble.Batch
-	sync           bool // something in it is promised to be durable
-	early          bool // somebody is answered before the sync
-	writeHighWater bool // the high-water mark is written before anyone is answered
-	votes          bool // a vote is in it
-	truncated      bool // a log's beginning is truncated, for failpoints
-	entries        int
-}
-
-// setRecord adds a record that must be durable before its caller is answered.
-func (b *batch) setRecord(key, body []byte) {
-	b.sync = true
-	b.setRecordLazily(key, body)
-}
-
-// setRecordLazily adds one that may be lost with all that follows it.
-func (b *batch) setRecordLazily(key, body []byte) {
-	b.must(b.Set(key, seal(key, body), nil))
-}
-
-func (b *batch) empty() bool { return b.Batch.Empty() }
-
-// must: changes to a batch in memory fail only when it was committed already.
-func (b *batch) must(err error) {
-	if err != nil {
-		panic(fmt.Sprintf("logstore: batch: %v", err))
-	}
 }
 
 // appendOp stores entries.
@@ -428,10 +388,7 @@ func (o *appendOp) stage(b *batch) error {
 		}
 	}
 	for _, l := range o.logs {
-		d := b.SetDeferred(entryKeyLen, entrySize(l))
-		putEntryKey(d.Key, g.id, l.Index)
-		appendEntry(d.Value[:0], l)
-		b.must(d.Finish())
+		b.putEntry(g.id, l)
 	}
 	b.entries += len(o.logs)
 	b.sync = true
@@ -502,7 +459,7 @@ func (g *Group) truncateSuffix(b *batch, from uint64) error {
 	if err := g.db.highWater.lowerLast(g, from-1, term); err != nil {
 		return err
 	}
-	b.must(b.DeleteRange(entryKey(g.id, from), entryKey(g.id, s.last+1), nil))
+	b.deleteEntries(g.id, from, s.last+1)
 	g.change(func(s *logState) {
 		s.last, s.lastTerm = from-1, term
 		s.truncations++

@@ -79,11 +79,11 @@ func TestSyncTimesAreCounted(t *testing.T) {
 		o.BeforeSync = func() { time.Sleep(3 * time.Millisecond) }
 		d := mustOpen(t, o)
 		defer mustClose(t, d)
-		g := createLog(t, d, 7)
+		g := createLog(t, d, 7) // after the sync of the cluster version
 		must(t, g.StoreLogs(entries(11, 1, 5)))
 		must(t, g.DeleteRange(10, 10)) // not synced
 		s := d.Stats()
-		if s.SyncTimes.Count != s.Syncs || s.Syncs != 2 || s.SyncTimes.Sum != 6*time.Millisecond {
+		if s.SyncTimes.Count != s.Syncs || s.Syncs != 3 || s.SyncTimes.Sum != 9*time.Millisecond {
 			t.Errorf("%d syncs, times %+v", s.Syncs, s.SyncTimes)
 		}
 		time.Sleep(2*probeInterval + probeInterval/2)
@@ -191,13 +191,14 @@ func TestPacingDoesNotDelayTheLonely(t *testing.T) {
 		defer mustClose(t, d)
 		must(t, d.CreateLogs([]InitialLog{{1, 1, 10, 5}, {2, 1, 10, 5}}))
 		for i := range uint64(10) { // one group at a time, with pauses
+			time.Sleep(10 * time.Millisecond)
 			start := time.Now()
 			must(t, d.Group(1+i%2).StoreLogs(entries(11+i/2, 1, 5)))
 			if took := time.Since(start); took != 0 {
 				t.Errorf("write %d took %s", i, took)
 			}
-			time.Sleep(10 * time.Millisecond)
 		}
+		time.Sleep(10 * time.Millisecond)
 		start := time.Now()
 		for i := range uint64(50) { // one busy group
 			must(t, d.Group(1).StoreLogs(entries(16+i, 1, 5)))

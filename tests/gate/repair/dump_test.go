@@ -57,7 +57,7 @@ func TestADumpWithoutTheLogPrintsWhatThereIsAndFails(t *testing.T) {
 		c.Client(t, 0).MustPut("k", "v")
 		nodetest.StopNodes(t, c.Servers[0])
 		image := c.Servers[0].Image()
-		if err := image.RemoveAll("/data/store/log/db"); err != nil {
+		if err := image.RemoveAll("/data/store/log/segments"); err != nil {
 			t.Fatal(err)
 		}
 		summary, err := dump.Shard(io.Discard, image, "/data", 2, time.Now())

@@ -271,11 +271,13 @@ func TestPutsAreRefusedBeforeAStall(t *testing.T) {
 	})
 }
 
-// A log that stalls holds up heartbeats, so overload would bring elections.
+// A log that stalls holds up heartbeats, so overload would bring elections. Only Pebble stalls.
 func TestPutsAreRefusedBeforeTheLogStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, fs := storetest.NewCluster(t, 1), new(storetest.HangingFS)
 		c.OnDisk(func(n *storetest.Node) vfs.FS {
+			replaceLogWithPebble(t, n)
+			n.MidUpgrade = true
 			var err error
 			if fs.FS, err = quotafs.New(n.FS, "data", storetest.SmallDisk); err != nil { // for small memtables
 				t.Fatal(err)

@@ -25,6 +25,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/storage"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -144,6 +145,21 @@ func TestBootQuarantinesNoReplicaForANewerFormat(t *testing.T) {
 	})
 }
 
+// replaceLogWithPebble gives a stopped node the empty log of a node that has not finished an upgrade.
+func replaceLogWithPebble(t *testing.T, n *storetest.Node) {
+	t.Helper()
+	if err := n.FS.RemoveAll("data/log"); err != nil {
+		t.Fatal(err)
+	}
+	log, err := logstore.Open(logstore.Options{FS: n.FS, Dir: "data/log", Fatal: func(err error) { t.Error(err) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := log.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Entries and request tables of earlier builds are noticed before any group starts. A
 // group that met one when it applied would end its node, at every start again.
 func TestBootRefusesTheDirectoryOfAnEarlierBuild(t *testing.T) {
@@ -152,6 +168,7 @@ func TestBootRefusesTheDirectoryOfAnEarlierBuild(t *testing.T) {
 		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
 		n := c.Nodes[storetest.NodeID(2)]
 		n.Crash()
+		replaceLogWithPebble(t, n)
 		db, err := pebble.Open("data/log/db", &pebble.Options{FS: n.FS, FormatMajorVersion: pebble.FormatNewest})
 		if err != nil {
 			t.Fatal(err)
@@ -266,6 +283,9 @@ func TestDatabasesOfANewerBuildAreRefused(t *testing.T) {
 			c.Create(storetest.Record(2, storetest.WholeRing, 1))
 			n := c.Nodes[storetest.NodeID(1)]
 			n.Stop()
+			if db == "log/db" {
+				replaceLogWithPebble(t, n)
+			}
 			m, _, err := atomicfs.LocateMarker(n.FS, path.Join("data", db), "format-version")
 			if err != nil {
 				t.Fatal(err)

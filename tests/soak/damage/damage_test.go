@@ -75,7 +75,7 @@ func TestDamagedFilesTellNoLies(t *testing.T) {
 // The kinds of files that a node has, all of which must have been damaged.
 var kinds = []string{
 	"identity", "map", "plan", "staging", historyFile, historyIndex,
-	"log WAL", "log MANIFEST", "log OPTIONS", "log table", "log highwater",
+	"log WAL", "log highwater",
 	"state MANIFEST", "state OPTIONS", "state table",
 }
 
