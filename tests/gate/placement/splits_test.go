@@ -208,7 +208,8 @@ func TestBusyShardsAreSplit(t *testing.T) {
 		if read(6 * time.Minute); c.Servers[0].Node().Map().Epoch() != split.Epoch() {
 			t.Fatalf("the map has changed under the same load: %d shards", shards())
 		}
-		if time.Sleep(6 * time.Minute); shards() != 1 {
+		time.Sleep(20 * time.Minute) // a split for load is kept for 15 minutes after the load has gone
+		if shards() != 1 {
 			t.Errorf("%d shards after the load", shards())
 		}
 		read(time.Second)
