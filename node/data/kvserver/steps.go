@@ -123,7 +123,8 @@ func (l localShard) propose(ctx context.Context, op state.Op, turn *locks.Turn, 
 	deadline, _ := ctx.Deadline()
 	w := &replica.Write{Ops: []state.Op{op}, Deadline: workDeadline(time.Now(), deadline)}
 	w.Lazy = op.Step.Kind == state.StepForget // the client already has its answer
-	if refusesOutdated(&op) {                 // on a hot key, the entry that it waits behind often replaces a version
+	// On a hot key, the entry that the step waits behind often replaces a version.
+	if refusesOutdated(&op) {
 		w.Check = func() error {
 			_, err := l.checkCached(&op)
 			return err
