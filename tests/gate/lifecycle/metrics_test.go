@@ -70,7 +70,7 @@ func TestMetrics(t *testing.T) {
 		for _, name := range []string{
 			`ringfort_raft_elections_won_total`, `ringfort_read_rounds_total`, `ringfort_log_syncs_total`,
 			`ringfort_log_sync_duration_seconds_count`, `ringfort_pebble_disk_bytes{db="log"}`, `ringfort_pebble_disk_bytes{db="state"}`,
-			`ringfort_pebble_wal_bytes{db="log"}`, `ringfort_pebble_memtables{db="log"}`, `ringfort_pebble_wal_written_bytes_total{db="log"}`,
+			`ringfort_pebble_wal_bytes{db="log"}`, `ringfort_pebble_memtables{db="state"}`, `ringfort_pebble_wal_written_bytes_total{db="log"}`,
 			`ringfort_shard_log_entries{shard="2"}`, `ringfort_node_uptime_seconds`, `go_goroutines`, `process_open_fds`,
 		} {
 			if sum(name) <= 0 {
