@@ -66,7 +66,7 @@ func (e *Engine) OpenDatabases(c Callbacks) (err error) {
 		FS: fs, Dir: fs.PathJoin(e.opts.Dir, "log"), FileCache: e.files, DiskBytes: e.space.Status().Total,
 		SyncPacing: e.opts.SyncPacing, Logger: e.opts.Logger, Events: e.opts.LogEvents, Fatal: e.Fatal, Failpoints: e.opts.Failpoints,
 		MemTableBytes: e.fitDisk(logstore.DefaultMemTableBytes), BeforeSync: e.opts.BeforeSync,
-		SegmentBytes: e.segmentBytes(), Room: e.hasSpare,
+		SegmentBytes: e.segmentBytes(), Room: e.hasSpare, RoomToCopy: e.space.TakesCopy,
 	})
 	if err == nil {
 		// Replicas write the formats of OldestLevel as soon as they start, so older releases must be shut out first.

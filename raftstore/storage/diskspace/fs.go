@@ -196,6 +196,12 @@ func (g *Guard) InReserve() bool { return g.refuses(table) }
 // it.
 func (g *Guard) TakesFlush() bool { return !g.refuses(flush) }
 
+// TakesCopy reports whether so many bytes may be written in order to free more. Like a flush, they may
+// use the reserve but for the last of it.
+func (g *Guard) TakesCopy(bytes uint64) bool {
+	return g.unknown.Load() || g.TakesFlush() && g.free.Load() >= bytes+min(g.limits.Load().reserve/2, lastBytes)
+}
+
 // ForceFlushes lets flushes use as much of the disk as deletes may, until the returned function is
 // called. It is for a caller that frees much more space afterwards.
 func (g *Guard) ForceFlushes() (end func()) {

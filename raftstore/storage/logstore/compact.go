@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
 
@@ -85,6 +86,9 @@ func (d *DB) cleanSegments() error {
 		select {
 		case <-d.truncated:
 			effort = segments.Routine
+			if !d.opts.Room(0) { // spare files are not worth their space, and Shrink does the copying
+				effort = segments.WithoutCopying
+			}
 		case roomToFlush := <-d.shrinkRequests:
 			if !roomToFlush {
 				effort = segments.WithoutCopying
@@ -97,8 +101,15 @@ func (d *DB) cleanSegments() error {
 			return errUnanswered
 		}
 		err := d.segments.Clean(req.ctx, effort)
+		if errors.Is(err, segments.ErrNoRoom) {
+			err = kverr.New(kverr.NoSpace, "logstore: %w: free some disk space first", err)
+		}
 		req.done <- err
-		if err != nil && !errors.Is(err, context.Cause(req.ctx)) {
+		switch {
+		case err == nil, errors.Is(err, context.Cause(req.ctx)), errors.Is(err, segments.ErrNoRoom):
+		case diskspace.OutOfResources(err): // if a write has failed, so does the next of the writer (SG7)
+			d.opts.Logger.Warn("could not free the space of truncated log entries yet", "err", err)
+		default:
 			return fmt.Errorf("logstore: free the space of truncated entries: %w", d.explain(err))
 		}
 	}

@@ -81,7 +81,7 @@ func (d *DB) events() *pebble.EventListener {
 		},
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			events.Corruption()
-			d.fail(fmt.Errorf("logstore: %s", info))
+			d.fail(corrupt(d.opts.Dir, &CorruptError{Detail: info.String()}))
 		},
 		FlushEnd: d.flushEnded,
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
 
@@ -27,8 +28,10 @@ import (
 const (
 	// migrationStepBytes is how much the writer copies at once, while the groups wait.
 	migrationStepBytes = 1 << 20
-	// migrationRetry is the pause after an attempt for which the disk had no room.
-	migrationRetry = 30 * time.Second
+	// migrationRetry is the pause after an attempt for which the disk had no room. It doubles after each
+	// attempt that had begun to copy, because a quota shows only when it is used up.
+	migrationRetry    = 30 * time.Second
+	maxMigrationRetry = 6 * time.Hour
 )
 
 var errNoRoom = errors.New("the disk has no room for a copy of the logs")
@@ -37,7 +40,7 @@ type migration struct {
 	allowed   chan struct{} // capacity 1: the cluster version allows segments
 	tried     chan struct{} // closed by attempted
 	attempted func()
-	postponed bool // sweeper only: that has been logged
+	pause     time.Duration // sweeper only: before the next attempt, or 0 before the first
 }
 
 func newMigration() migration {
@@ -68,11 +71,11 @@ func (d *DB) tryMigration() (retry <-chan time.Time, err error) {
 	err = d.migrate(uint64(bytes))
 	switch {
 	case errors.Is(err, errNoRoom):
-		if !d.migration.postponed {
-			d.opts.Logger.Warn("the Raft logs stay in their old format until the disk has room for a copy of them", "bytes", bytes)
+		if m := &d.migration; m.pause == 0 || d.segments != nil {
+			m.pause = min(max(2*m.pause, migrationRetry), maxMigrationRetry)
+			d.opts.Logger.Warn("the Raft logs stay in their old format for now", "reason", err, "bytes", bytes, "next_attempt_in", m.pause)
 		}
-		d.migration.postponed = true
-		return time.After(migrationRetry), d.abandonMigration()
+		return time.After(d.migration.pause), d.abandonMigration()
 	case err == nil && bytes > 0:
 		d.opts.Logger.Info("moved the Raft logs to segment files", "bytes", bytes, "duration", time.Since(began))
 	}
@@ -84,6 +87,9 @@ func (d *DB) migrate(bytes uint64) error {
 		return errNoRoom
 	}
 	log, err := segments.Create(d.segmentOptions())
+	if diskspace.OutOfResources(err) {
+		return fmt.Errorf("%w: %w", errNoRoom, err)
+	}
 	if err != nil {
 		return fmt.Errorf("logstore: begin the migration: %w", err)
 	}
@@ -231,7 +237,7 @@ func (d *DB) switchToSegments() error {
 func (d *DB) abandonMigration() error {
 	log := d.segments
 	if log == nil {
-		return nil
+		return d.removeStore(segmentsName)
 	}
 	err := d.asWriter(func() error {
 		d.mu.Lock()

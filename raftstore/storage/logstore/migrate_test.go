@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/durable"
+	"github.com/ringfort/ringfort/internal/testing/hang"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -97,6 +98,46 @@ func TestLS4_AMigrationWithoutRoomFreesItsCopyAndIsRepeated(t *testing.T) {
 		time.Sleep(2 * migrationRetry)
 		wantStore(t, fs, segmentsName)
 		wantEntries(t, d.Group(7), 10, sized(11, 201, 10_000))
+	})
+}
+
+// The process ends when the new mark has its name, but before its directory is synced.
+func TestLS4_ARestartMakesTheSwitchDurableBeforeItAcknowledges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewCrashableMem()
+		var renamed, ended atomic.Bool
+		o, _ := deadly(t, errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if _, err := fs.Stat(segmentsDir); err == nil && op.Kind == errorfs.OpRename && strings.Contains(op.Path, highWaterName) {
+				renamed.Store(true)
+			}
+			if renamed.Load() && op.Kind == errorfs.OpFileSync && op.Path == testDir {
+				ended.Store(true)
+				return errorfs.ErrInjected
+			}
+			return nil
+		})))
+		d, end := oldLogs(t, o)
+		time.Sleep(2 * markInterval) // so that the next mark is that of the migration
+		must(t, d.RaiseLevel(shardmap.NewestLevel))
+		<-d.Failed()
+		if err := d.Close(); !ended.Load() {
+			t.Fatalf("the database failed for another reason: %v", err)
+		}
+		var later hang.Point // keeps the next mark, which would sync the directory too, from being written
+		later.Begin()
+		d = openAsItIs(t, options(t, errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpCreate && strings.Contains(op.Path, highWaterName) {
+				later.Pass()
+			}
+			return nil
+		}))))
+		must(t, d.Group(7).StoreLogs(entries(end+1, 3, 5)))
+		left := crashed(fs)
+		later.End()
+		mustClose(t, d)
+		if got := last(t, openDisk(t, left).Group(7)); got != end+3 {
+			t.Errorf("the log ends at %d, but %d was acknowledged", got, end+3)
+		}
 	})
 }
 

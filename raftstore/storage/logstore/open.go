@@ -67,7 +67,9 @@ func newDB(o Options) *DB {
 func (d *DB) path(name string) string { return d.opts.FS.PathJoin(d.opts.Dir, name) }
 
 func (d *DB) segmentOptions() segments.Options {
-	return segments.Options{FS: d.opts.FS, Dir: d.path(segmentsName), SegmentBytes: d.opts.SegmentBytes, Reclaimable: d.wakeSweeper}
+	return segments.Options{
+		FS: d.opts.FS, Dir: d.path(segmentsName), SegmentBytes: d.opts.SegmentBytes, Room: d.opts.RoomToCopy, Reclaimable: d.wakeSweeper,
+	}
 }
 
 // prepare opens the store that the high-water mark names, and removes what is left of the other.
@@ -101,6 +103,10 @@ func (d *DB) openSegments(file highWaterFile) error {
 		return err
 	}
 	d.migration.attempted()
+	// LS4: the last process may have ended between replacing the mark and syncing that.
+	if err := durable.SyncDir(d.opts.FS, d.opts.Dir); err != nil {
+		return fmt.Errorf("logstore: sync %s: %w", d.opts.Dir, err)
+	}
 	if err := d.removeStore(databaseName); err != nil {
 		return err
 	}

@@ -25,8 +25,9 @@ type Options struct {
 	Dir string
 	// SegmentBytes is the size of a segment. Default: DefaultSegmentBytes.
 	SegmentBytes int
-	// Room reports whether the disk can spare so many bytes for the migration. Default: always.
-	Room func(bytes uint64) bool
+	// Room reports whether so many more bytes would not make the disk low. RoomToCopy asks the same for
+	// a copy that frees more than it takes, and may therefore use the reserve. Default: always.
+	Room, RoomToCopy func(bytes uint64) bool
 	// FileCache may be shared with other databases, to bound the tables that all of them
 	// keep open. Default: one of its own.
 	FileCache *pebble.FileCache
@@ -101,6 +102,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.Room == nil {
 		o.Room = func(uint64) bool { return true }
+	}
+	if o.RoomToCopy == nil {
+		o.RoomToCopy = func(uint64) bool { return true }
 	}
 	if o.LogCacheBytes == 0 {
 		o.LogCacheBytes = defaultLogCacheBytes

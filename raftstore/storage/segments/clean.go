@@ -40,13 +40,17 @@ const (
 	smallWasteShare = 8
 )
 
-// Clean frees the space of deleted entries. If ctx ends, it returns the cause and leaves the rest.
+// ErrNoRoom says that Clean has stopped, because its copies could fill the disk. The log is unharmed.
+var ErrNoRoom = errors.New("the disk has no room to copy the entries of a segment")
+
+// Clean frees the space of deleted entries. It leaves the rest if ctx ends, and returns the cause, or
+// if the disk has no room for the next copy, and returns [ErrNoRoom].
 func (l *Log) Clean(ctx context.Context, effort Effort) error {
 	if err := l.release(effort); err != nil || effort == WithoutCopying {
 		return err
 	}
 	if effort != Routine {
-		if err := l.inTurn(func() error { return l.endIfWasteful(effort) }); err != nil {
+		if err := l.endIfWasteful(effort); err != nil {
 			return err
 		}
 	}
@@ -86,7 +90,7 @@ func (l *Log) release(effort Effort) error {
 			surplus = append(surplus, s.number)
 		}
 		l.mu.Unlock()
-		if err := s.file.Close(); err != nil {
+		if err := s.close(); err != nil {
 			return err
 		}
 	}
@@ -126,12 +130,19 @@ func (l *Log) remove(numbers []uint64) error {
 	return nil
 }
 
-// endIfWasteful begins a new segment if the effort calls for emptying the newest. It needs the turn.
-func (l *Log) endIfWasteful(effort Effort) error {
-	if effort == Complete || l.halfEmpty(l.newest.size, l.index.liveBytes()[l.newest.number]) {
-		return l.rotate()
-	}
-	return nil
+// endIfWasteful begins a new segment if the effort calls for emptying the newest.
+func (l *Log) endIfWasteful(effort Effort) (harmless error) {
+	err := l.inTurn(func() error {
+		if effort != Complete && !l.halfEmpty(l.newest.size, l.index.liveBytes()[l.newest.number]) {
+			return nil
+		}
+		var next nextFiles
+		if next, harmless = l.openNext(); harmless != nil {
+			return nil
+		}
+		return l.rotateTo(next)
+	})
+	return cmp.Or(err, harmless)
 }
 
 func (l *Log) halfEmpty(size, live int64) bool {
@@ -171,7 +182,11 @@ func (l *Log) worthEmptying(effort Effort) (chosen []uint64) {
 func (l *Log) copyForward(ctx context.Context, number uint64) error {
 	var copies []Change
 	bytes := 0
-	for _, run := range l.runsIn(number) {
+	runs, total := l.runsIn(number)
+	if total > 0 && !l.opts.Room(total) { // half a copy would free nothing
+		return ErrNoRoom
+	}
+	for _, run := range runs {
 		for index := run.Index; index < run.End; index++ {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -188,6 +203,9 @@ func (l *Log) copyForward(ctx context.Context, number uint64) error {
 			if bytes < min(copyBytes, l.opts.SegmentBytes) {
 				continue
 			}
+			if !l.opts.Room(uint64(bytes)) { // others may fill the disk meanwhile
+				return ErrNoRoom
+			}
 			if err := l.writeCopies(copies, number); err != nil {
 				return err
 			}
@@ -198,15 +216,16 @@ func (l *Log) copyForward(ctx context.Context, number uint64) error {
 }
 
 // runsIn describes the extents of a segment.
-func (l *Log) runsIn(number uint64) (runs []Change) {
+func (l *Log) runsIn(number uint64) (runs []Change, bytes uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for group, e := range l.index.extents() {
 		if e.segment == number {
 			runs = append(runs, Change{Group: group, Index: e.first, End: e.end})
+			bytes += e.bytes
 		}
 	}
-	return runs
+	return runs, bytes
 }
 
 // writeCopies omits the entries that were deleted or replaced since they were read, because a copy

@@ -17,6 +17,8 @@ type Options struct {
 	Dir string
 	// SegmentBytes is the size from which the next write begins a new segment.
 	SegmentBytes int
+	// Room reports whether the disk can take a copy of so many bytes, after which Clean frees more.
+	Room func(bytes uint64) bool
 	// Reclaimable is called after a write that may have left work for Clean. It must not block.
 	Reclaimable func()
 }
@@ -44,9 +46,16 @@ type Log struct {
 type segment struct {
 	number  uint64
 	path    string
-	file    vfs.File // for reading
+	file    vfs.File // for reading; nil beyond maxOpenSegments
 	readers sync.WaitGroup
 	size    int64 // of the file, which may be longer than its frames; guarded by Log.mu
+}
+
+func (s *segment) close() error {
+	if s.file == nil {
+		return nil
+	}
+	return s.file.Close()
 }
 
 var errClosed = errors.New("the log is closed")
@@ -146,7 +155,7 @@ func (l *Log) Close() error {
 	}
 	l.failure = errClosed
 	for _, s := range l.segments {
-		err = errors.Join(err, s.file.Close())
+		err = errors.Join(err, s.close())
 	}
 	return err
 }

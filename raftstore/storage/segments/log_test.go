@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -32,7 +33,7 @@ func must(t testing.TB, err error) {
 }
 
 func options(fs vfs.FS) Options {
-	return Options{FS: fs, Dir: testDir, SegmentBytes: testSegmentBytes, Reclaimable: func() {}}
+	return Options{FS: fs, Dir: testDir, SegmentBytes: testSegmentBytes, Room: func(uint64) bool { return true }, Reclaimable: func() {}}
 }
 
 func create(t testing.TB, fs vfs.FS) *Log {
@@ -457,6 +458,54 @@ func TestAThoroughCleaningLeavesLittleMoreThanTheEntries(t *testing.T) {
 	must(t, l.Clean(t.Context(), Thorough))
 	if size := len(allFiles(t, fs)); size > testSegmentBytes {
 		t.Errorf("the files take %d bytes", size)
+	}
+}
+
+func TestCleaningCopiesNothingWithoutRoom(t *testing.T) {
+	l := create(t, vfs.NewMem())
+	for index := range uint64(200) {
+		commit(t, l, entry(8, index, 10), entry(7, index, 1000), deletion(7, 0, index))
+	}
+	l.opts.Room = func(uint64) bool { return false }
+	before := l.WrittenBytes()
+	if err := l.Clean(t.Context(), Routine); !errors.Is(err, ErrNoRoom) || l.WrittenBytes() != before {
+		t.Errorf("the cleaning wrote %d bytes, and returned %v", l.WrittenBytes()-before, err)
+	}
+}
+
+func TestACleaningWithoutFileDescriptorsLeavesTheLogWritable(t *testing.T) {
+	for _, kind := range []errorfs.OpKind{errorfs.OpOpenDir, errorfs.OpCreate, errorfs.OpOpen} {
+		var exhausted atomic.Bool
+		l := create(t, watched(vfs.NewMem(), func(op errorfs.Op) error {
+			if op.Kind == kind && exhausted.Load() {
+				return syscall.EMFILE
+			}
+			return nil
+		}))
+		exhausted.Store(true)
+		if err := l.Clean(t.Context(), Complete); !errors.Is(err, syscall.EMFILE) {
+			t.Errorf("the cleaning returned %v", err)
+		}
+		commit(t, l, entry(7, 1, 10))
+	}
+}
+
+func TestALongLogKeepsFewFilesOpen(t *testing.T) {
+	const entries = 2 * maxOpenSegments * testSegmentBytes / 1000
+	fs := vfs.NewMem()
+	fill(t, create(t, fs), 7, 0, entries)
+	l := reopen(t, fs)
+	for index := range uint64(entries) {
+		wantEntry(t, l, entry(7, index, 1000))
+	}
+	open := 0
+	for _, s := range l.segments {
+		if s.file != nil {
+			open++
+		}
+	}
+	if open > maxOpenSegments {
+		t.Errorf("%d files of %d segments are open", open, len(l.segments))
 	}
 }
 

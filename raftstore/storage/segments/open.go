@@ -24,7 +24,11 @@ func Create(o Options) (*Log, error) {
 		return nil, err
 	}
 	l := newLog(o)
-	if err := l.inTurn(func() error { return l.begin(1) }); err != nil {
+	next, err := l.openNext()
+	if err != nil {
+		return nil, err
+	}
+	if err := l.inTurn(func() error { return l.begin(1, next) }); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return l, nil
@@ -88,13 +92,21 @@ func (r *Recovered) load() error {
 	return nil
 }
 
+func (r *Recovered) openSegment(number uint64) (*segment, error) {
+	file, err := r.opts.FS.Open(r.path(number))
+	if err != nil {
+		return nil, err
+	}
+	return r.newSegment(number, file)
+}
+
 // replay builds the index from the newest segment, up to its seal or its first invalid frame.
 func (r *Recovered) replay() error {
 	s := r.newest
 	if s.size < saltBytes || s.size > maxFileBytes {
 		return damaged(s.path, "it has %d bytes", s.size)
 	}
-	file, err := place{segment: s, fileSize: s.size}.readAt(0, s.size)
+	file, err := place{segment: s, file: s.file, fileSize: s.size}.readAt(0, s.size)
 	if err != nil {
 		return err
 	}

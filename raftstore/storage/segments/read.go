@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // ErrNotFound is the error for an entry that was never stored or has been deleted.
@@ -26,6 +28,7 @@ func damaged(path, format string, args ...any) error {
 // place is where an entry is.
 type place struct {
 	segment  *segment
+	file     vfs.File
 	fileSize int64
 	slot     slot  // in the newest segment
 	slotAt   int64 // in a sealed one, whose seal has the slot at this offset
@@ -38,7 +41,7 @@ func (l *Log) Read(group, index uint64) (Change, error) {
 		return Change{}, ErrNotFound
 	}
 	defer p.segment.readers.Done()
-	b, err := p.read()
+	b, err := p.read(l.opts.FS)
 	if err != nil {
 		return Change{}, err
 	}
@@ -59,7 +62,7 @@ func (l *Log) acquire(group, index uint64) (_ place, found bool) {
 	}
 	s := l.segments[e.segment]
 	s.readers.Add(1)
-	p := place{segment: s, fileSize: s.size}
+	p := place{segment: s, file: s.file, fileSize: s.size}
 	if e.slots != nil {
 		p.slot = e.slots[index-e.first]
 	} else {
@@ -68,7 +71,13 @@ func (l *Log) acquire(group, index uint64) (_ place, found bool) {
 	return p, true
 }
 
-func (p place) read() ([]byte, error) {
+func (p place) read(fs vfs.FS) (_ []byte, err error) {
+	if p.file == nil {
+		if p.file, err = fs.Open(p.segment.path); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, p.file.Close()) }()
+	}
 	if p.slotAt != 0 {
 		b, err := p.readAt(p.slotAt, slotBytes)
 		if err != nil {
@@ -82,7 +91,7 @@ func (p place) read() ([]byte, error) {
 func (p place) readAt(offset, length int64) ([]byte, error) {
 	if offset+length <= p.fileSize { // a damaged slot must not cause a huge allocation
 		b := make([]byte, length)
-		n, err := p.segment.file.ReadAt(b, offset)
+		n, err := p.file.ReadAt(b, offset)
 		if n == len(b) {
 			return b, nil
 		}

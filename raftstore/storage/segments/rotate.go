@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/ringfort/ringfort/internal/durable"
 )
 
 // This file ends one segment and begins the next. Its functions need the turn.
@@ -21,6 +19,10 @@ const (
 	unfinishedName = "next" + suffix
 
 	writeCategory vfs.DiskWriteCategory = "raft-log"
+
+	// maxOpenSegments bounds the descriptors that a long log takes. The files of further segments are
+	// opened for each read.
+	maxOpenSegments = 64
 
 	// checkpointShare makes a segment at least this many times as long as its checkpoint, so that
 	// many records or groups cannot make checkpoints the larger part of what is written.
@@ -38,10 +40,50 @@ func parseName(name string) (number uint64, ok bool) {
 }
 
 func (l *Log) rotate() error {
-	if err := l.seal(); err != nil {
+	next, err := l.openNext()
+	if err != nil {
 		return err
 	}
-	return l.begin(l.newest.number + 1)
+	return l.rotateTo(next)
+}
+
+func (l *Log) rotateTo(next nextFiles) error {
+	if err := l.seal(); err != nil {
+		return errors.Join(err, next.close())
+	}
+	return l.begin(l.newest.number+1, next)
+}
+
+// nextFiles are the descriptors that a new segment needs. They are opened before anything is written,
+// so that a lack of descriptors or inodes leaves the log as it was.
+type nextFiles struct{ writer, reader, dir vfs.File }
+
+func (l *Log) openNext() (next nextFiles, err error) {
+	path := l.opts.FS.PathJoin(l.opts.Dir, unfinishedName)
+	next.dir, err = l.opts.FS.OpenDir(l.opts.Dir)
+	if err != nil {
+		return nextFiles{}, err
+	}
+	writer, err := l.createOrReuse(path)
+	if err != nil {
+		return nextFiles{}, errors.Join(err, next.close())
+	}
+	next.writer = writer
+	reader, err := l.opts.FS.Open(path)
+	if err != nil {
+		return nextFiles{}, errors.Join(err, next.close())
+	}
+	next.reader = reader
+	return next, nil
+}
+
+func (n nextFiles) close() (err error) {
+	for _, file := range []vfs.File{n.writer, n.reader, n.dir} {
+		if file != nil {
+			err = errors.Join(err, file.Close())
+		}
+	}
+	return err
 }
 
 // seal moves the slots of the newest segment from memory to the end of its file.
@@ -78,16 +120,26 @@ func (l *Log) seal() error {
 	return file.Close()
 }
 
-// begin creates a segment with a checkpoint, and makes it the newest.
-func (l *Log) begin(number uint64) error {
-	fs := l.opts.FS
-	unfinished := fs.PathJoin(l.opts.Dir, unfinishedName)
-	file, err := l.createOrReuse(unfinished)
+// begin writes the checkpoint of a segment, and makes it the newest. It takes over the files.
+func (l *Log) begin(number uint64, next nextFiles) error {
+	l.writer = frameWriter{file: next.writer, out: next.writer, buffer: l.writer.buffer}
+	rand.Read(l.writer.salt[:])
+	if err := errors.Join(l.writeCheckpoint(number, next.dir), next.dir.Close()); err != nil {
+		return errors.Join(err, next.reader.Close())
+	}
+	l.rotateAt = max(l.opts.SegmentBytes, checkpointShare*l.writer.end)
+	s, err := l.newSegment(number, next.reader)
 	if err != nil {
 		return err
 	}
-	l.writer = frameWriter{file: file, out: file, buffer: l.writer.buffer}
-	rand.Read(l.writer.salt[:])
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.newest = s
+	l.segments[number] = s
+	return nil
+}
+
+func (l *Log) writeCheckpoint(number uint64, dir vfs.File) error {
 	checkpoint := append([]Change{{Kind: beginSegment, Index: number}}, l.index.checkpoint()...)
 	if _, err := l.writer.append(checkpoint); err != nil {
 		return err
@@ -95,22 +147,10 @@ func (l *Log) begin(number uint64) error {
 	if err := l.writer.sync(); err != nil {
 		return err
 	}
-	if err := fs.Rename(unfinished, l.path(number)); err != nil {
+	if err := l.opts.FS.Rename(l.opts.FS.PathJoin(l.opts.Dir, unfinishedName), l.path(number)); err != nil {
 		return err
 	}
-	if err := durable.SyncDir(fs, l.opts.Dir); err != nil {
-		return err
-	}
-	s, err := l.openSegment(number)
-	if err != nil {
-		return err
-	}
-	l.rotateAt = max(l.opts.SegmentBytes, checkpointShare*l.writer.end)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.newest = s
-	l.segments[number] = s
-	return nil
+	return dir.Sync()
 }
 
 // createOrReuse prefers a spare file, because a sync of blocks that exist writes no metadata.
@@ -131,15 +171,19 @@ func (l *Log) createOrReuse(path string) (vfs.File, error) {
 	return file, nil
 }
 
-func (l *Log) openSegment(number uint64) (*segment, error) {
-	path := l.path(number)
-	file, err := l.opts.FS.Open(path)
-	if err != nil {
-		return nil, err
-	}
+// newSegment takes over a file that is open for reading.
+func (l *Log) newSegment(number uint64, file vfs.File) (*segment, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return &segment{number: number, path: path, file: file, size: info.Size()}, nil
+	s := &segment{number: number, path: l.path(number), size: info.Size()}
+	l.mu.Lock()
+	many := len(l.segments) >= maxOpenSegments
+	l.mu.Unlock()
+	if many {
+		return s, file.Close()
+	}
+	s.file = file
+	return s, nil
 }
