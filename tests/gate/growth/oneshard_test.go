@@ -124,10 +124,10 @@ func TestRequestResultsSplitOneShardOnce(t *testing.T) {
 		c.wantShards(2, "with the results")
 		time.Sleep(15 * time.Minute)
 		c.wantShards(2, "with expired results that no write has removed")
-		for _, key := range formatKeys("k%d", 900) {
+		for _, key := range formatKeys("k%d", 5400) {
 			_, err := kv.Put(c.t.Context(), key, nil)
 			c.must(err)
-			time.Sleep(time.Second / 2)
+			time.Sleep(time.Second / 12)
 		}
 		c.wantShards(1, "after the results are gone")
 	})
