@@ -20,9 +20,18 @@ import (
 // keyOverhead is what a key costs in a reply beside its bytes.
 const keyOverhead = 80
 
-// served returns the slots that these commands cover. Cluster clients send them to every primary and
-// combine the results, so on their port each node covers only its own slots.
+// served returns the slots that the reading commands cover. A node that is listed as a replica answers
+// for its primary.
 func (c *conn) served() []shardmap.Arc {
+	if c.cluster && c.readOnly.Load() && c.topology().HasOneOwner() {
+		return []shardmap.Arc{{To: shardmap.Slots}}
+	}
+	return c.owned()
+}
+
+// owned returns the slots that the node answers for as a primary. Cluster clients send these commands to
+// every primary and combine the results, so on their port each node covers only its own slots.
+func (c *conn) owned() []shardmap.Arc {
 	if !c.cluster {
 		return []shardmap.Arc{{To: shardmap.Slots}}
 	}
@@ -149,7 +158,7 @@ func (c *conn) flush(args [][]byte) protocol.Value {
 	if !syncOrAsync(args[1:]) {
 		return command.ErrSyntax
 	}
-	if err := c.opts.Executor.Flush(c.inDatabase(), c.served()); err != nil {
+	if err := c.opts.Executor.Flush(c.inDatabase(), c.owned()); err != nil {
 		return command.Failure(err)
 	}
 	return protocol.OK

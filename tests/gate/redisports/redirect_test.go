@@ -58,6 +58,8 @@ func TestClientsLearnOfAllNodesIfOneOwnsAllSlots(t *testing.T) {
 		wantListed(3)
 		s.want("READONLY", "OK")
 		s.want("EXISTS "+low, "0")
+		c.connect(clusterPort, 0).want("SET "+high+" v", "OK")
+		s.want("DBSIZE", "1")
 		s.want("READWRITE", "OK")
 		s.want("EXISTS "+low, movedTo(low, 0))
 
