@@ -5,6 +5,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/control/layoutcost"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -22,6 +23,9 @@ const (
 
 // fitted returns the settings with the limits that auto means for this cluster.
 func (s Settings) fitted(m *shardmap.Map, status *adminv1.ClusterStatusResponse) Settings {
+	if !feature.OneShard.EnabledAt(m.Level()) { // a rollback would not undo a split
+		return s
+	}
 	var smallestDisk uint64
 	for _, n := range status.GetNodes() {
 		if cores := coresOf(n); cores > 0 && s.DefaultSplitLoad {
@@ -56,12 +60,14 @@ func (p *policy) splitsForLoad() map[shardmap.Arc]change {
 			cluster.ApplyBound = append(cluster.ApplyBound, s.Arc)
 		}
 	}
+	// The merges may have stopped short of the first layout, because the data would not fit.
+	undone := p.merging || len(p.shards) <= p.intent.Formed+p.intent.Added
 	splits := make(map[shardmap.Arc]change)
 	for _, s := range layoutcost.Splits(p.loads.requests.pooled(time.Now()), cluster, busy) {
 		rec, last := records[s.Arc], len(s.At)-1
 		splits[s.Arc] = change{
 			kind: kindSplit, left: rec, at: s.At[last], then: s.At[:last], forLoad: true,
-			repeats: len(p.shards) <= p.intent.Formed+p.intent.Added && len(splits) == 0,
+			repeats: undone && len(splits) == 0,
 			why: fmt.Sprintf("the original shard served %.0f keys per second, and %d shards should allow %.1f times that",
 				rates[rec.Shard], len(s.At)+1, s.Gain),
 		}
@@ -71,7 +77,8 @@ func (p *policy) splitsForLoad() map[shardmap.Arc]change {
 
 // prefersOneShard reports whether the cluster should return to its one shard although it has load.
 func (p *policy) prefersOneShard() bool {
-	return p.complete && layoutcost.PrefersOneShard(p.loads.requests.pooled(time.Now()), p.describeCluster(), p.merging)
+	return p.complete && feature.OneShard.EnabledAt(p.level) &&
+		layoutcost.PrefersOneShard(p.loads.requests.pooled(time.Now()), p.describeCluster(), p.merging)
 }
 
 func (p *policy) describeCluster() layoutcost.Cluster {

@@ -89,7 +89,12 @@ func (c *Controller) chooseTarget(ctx context.Context, req *adminv1.ReshardReque
 	if !found {
 		return target, nil
 	}
-	if req.GetAutomatic() { // a new cluster would have been split beyond that number too
+	intent, err := c.shardIntent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// A cluster that is meant to have one shard must not become one that is meant to have several.
+	if req.GetAutomatic() && (n > 1 || intent.Formed > 1) { // a new cluster would have been split beyond that number too
 		target.Shards = target.PreviousShards
 		target.State = adminv1.ReshardState_RESHARD_STATE_DONE
 		return target, nil
@@ -100,6 +105,14 @@ func (c *Controller) chooseTarget(ctx context.Context, req *adminv1.ReshardReque
 	}
 	return nil, kverr.New(kverr.Conflict, "cannot reshard to %s: the shard with slots %d to %d would %s; %s",
 		countShards(n), overfull.Arc.From, overfull.Arc.To-1, describeExcess(overfull, splitBytes), next)
+}
+
+func (c *Controller) shardIntent(ctx context.Context) (catalog.ShardIntent, error) {
+	system, err := c.Lead()
+	if err != nil {
+		return catalog.ShardIntent{}, err
+	}
+	return system.ShardIntent(ctx)
 }
 
 // describeExcess completes the phrase "the shard would".

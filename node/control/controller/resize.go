@@ -125,6 +125,8 @@ func (c *Controller) dueByRules(p *policy, m *shardmap.Map, status *adminv1.Clus
 	if slices.ContainsFunc(due, func(ch change) bool { return p.whole[ch.left.Shard] && !c.postponed(ch.left.Shard) }) {
 		plan.Start = slices.DeleteFunc(slices.Clone(plan.Start), func(s placement.Step) bool { return s.Reason >= placement.Spread })
 	}
+	wait := c.timers.back.after(c.LastSplit())
+	p.merging = wait.over
 	due = slices.Concat(due, forTables, p.splitsForLimits(points))
 	if led, rests := c.atRest(m, status, p.view, *plan); rests && len(due) == 0 {
 		due = p.splitsForBalance(led)
@@ -133,8 +135,6 @@ func (c *Controller) dueByRules(p *policy, m *shardmap.Map, status *adminv1.Clus
 		due = p.mergeExcess(c.keptApart())
 	}
 	if points != nil && len(due) == 0 {
-		wait := c.timers.back.after(c.LastSplit())
-		p.merging = wait.over
 		if back := p.mergeBack(c.keptApart()); wait.allows(len(back) > 0) {
 			due = back
 		}

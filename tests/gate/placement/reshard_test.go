@@ -166,19 +166,36 @@ func TestPM11_TheLayoutRestsAfterAReshard(t *testing.T) {
 	}
 }
 
+// startTooLargeForOne starts one node whose data needs two shards.
+func startTooLargeForOne(t *testing.T, shards int) *nodetest.Cluster {
+	c := startForReshard(t, nodetest.Options{Nodes: 1, Shards: shards, Configure: func(_ int, c *config.Config) { c.SplitBytes = 8 << 20 }})
+	client, random := c.Client(t, 0), nodetest.Rand(1)
+	for k := range 160 {
+		value := make([]byte, 64<<10)
+		for i := range value {
+			value[i] = byte(random.IntN(256))
+		}
+		client.MustPut(fmt.Sprint("k", k), string(value))
+	}
+	nodetest.Restart(t, c.Servers[0]) // only flushed data has a size
+	c.AwaitServed(t)
+	return c
+}
+
+// Otherwise the cluster would count as one with two shards per node, and be split further.
+func TestPM12_AutoIsRefusedIfTheOneShardOfASmallClusterDoesNotFit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startTooLargeForOne(t, 1)
+		time.Sleep(5 * time.Minute) // for the split
+		if _, err := c.Reshard(t.Context(), &adminv1.ReshardRequest{Automatic: true}); kverr.KindOf(err) != kverr.Conflict {
+			t.Errorf("the reshard returned %v", err)
+		}
+	})
+}
+
 func TestPM12_ANumberThatTheDataForbidsIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startForReshard(t, nodetest.Options{Nodes: 1, Shards: 4, Configure: func(_ int, c *config.Config) { c.SplitBytes = 8 << 20 }})
-		client, random := c.Client(t, 0), nodetest.Rand(1)
-		for k := range 160 {
-			value := make([]byte, 64<<10)
-			for i := range value {
-				value[i] = byte(random.IntN(256))
-			}
-			client.MustPut(fmt.Sprint("k", k), string(value))
-		}
-		nodetest.Restart(t, c.Servers[0]) // only flushed data has a size
-		c.AwaitServed(t)
+		c := startTooLargeForOne(t, 4)
 		for _, dry := range []bool{true, false} {
 			_, err := c.Reshard(t.Context(), &adminv1.ReshardRequest{Shards: 1, DryRun: dry})
 			if kverr.KindOf(err) != kverr.Conflict || !strings.Contains(err.Error(), "above 8.0 MiB (split-bytes); the next number that fits is 2") {
