@@ -67,11 +67,11 @@ type mutant struct{ file, line, broken string }
 // mutants must each be noticed by this test.
 var mutants = map[string]mutant{
 	// Nothing in the log is synced before it is acknowledged.
-	"nosync": {"raftstore/storage/logstore/writer.go", "\t\thow = pebble.Sync\n", "\t\thow = pebble.NoSync\n"},
+	"nosync": {"raftstore/storage/logstore/store.go", "\treturn d.segments.Sync()\n", "\treturn nil\n"},
 	// The history files are not synced before the state is flushed.
 	"nosync-history": {"raftstore/history/writer.go", "\treturn w.out.SyncData()\n", "\treturn nil\n"},
 	// One in eight writes of the log is not; the next one's sync makes it good.
-	"nosync8": {"raftstore/storage/logstore/writer.go", "\t\thow = pebble.Sync\n", "\t\tif d.syncs.Load()%8 != 7 {\n\t\t\thow = pebble.Sync\n\t\t}\n"},
+	"nosync8": {"raftstore/storage/logstore/store.go", "\treturn d.segments.Sync()\n", "\tif d.syncs.Load()%8 == 7 {\n\t\treturn nil\n\t}\n\treturn d.segments.Sync()\n"},
 }
 
 // overlay is a file for go build that has it read a broken copy of one source file.

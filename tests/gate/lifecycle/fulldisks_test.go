@@ -218,7 +218,7 @@ func TestABackupIsUrgentBeforeItsSnapshotMakesTheDiskLow(t *testing.T) {
 		store := c.Servers[0].Node().Store()
 		c.putRandom(values)
 		c.must(store.Engine().FlushWithin(t.Context()))
-		c.fill(nodetest.LowSpace+8<<20, diskspace.OK)
+		c.fill(nodetest.LowSpace+6<<20, diskspace.OK) // the history counts as 4 MiB more, and the log will free 4
 		created, err := c.Cluster.Client(t, 0).CreateCut(t.Context(), &adminv1.CreateCutRequest{})
 		c.must(err)
 		urgent := func() bool {
