@@ -182,7 +182,7 @@ func (p *policy) reshardSteps(plan placement.Reshard, m *shardmap.Map, status *a
 	failed map[shardmap.ShardID]error) (steps []reshardStep) {
 	why := "the cluster is being resharded to " + countShards(int(p.intent.Reshard.GetShards()))
 	for _, cut := range plan.Cuts {
-		steps = append(steps, reshardStep{change: change{kind: kindSplit, left: p.shards[cut.Index].Record, at: cut.At, why: why}})
+		steps = append(steps, reshardStep{change: change{kind: kindSplit, left: p.shards[cut.Index].Record, at: cut.At, why: why, reshard: true}})
 	}
 	for _, i := range plan.Joins {
 		steps = append(steps, reshardStep{change: change{kind: kindMerge, left: p.shards[i].Record, right: p.shards[i+1].Record, why: why}})

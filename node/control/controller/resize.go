@@ -189,7 +189,9 @@ func (c *Controller) splitAutomatically(ctx context.Context, system catalog.Cata
 	if err != nil {
 		return err
 	}
-	c.recordSplit(ctx, system, ch)
+	if !ch.reshard {
+		c.recordSplit(ctx, system, ch)
+	}
 	for _, at := range slices.Backward(ch.then) {
 		if rec, _, err = c.splitShard(ctx, system, status, rec.Shard, at, rec.ArcEpoch, "; "+ch.why); err != nil {
 			return err

@@ -206,3 +206,15 @@ func TestPM12_ANumberThatTheDataForbidsIsRefused(t *testing.T) {
 		awaitReshard(t, c, 2)
 	})
 }
+
+func TestTheStatusDoesNotTakeAReshardForAnAutomaticSplit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startForReshard(t, nodetest.Options{Nodes: 1, Shards: 1})
+		mustReshard(t, c, &adminv1.ReshardRequest{Shards: 2})
+		awaitReshard(t, c, 2)
+		time.Sleep(time.Minute)
+		if split := c.Client(t, 0).Status().GetLastSplit(); split != nil {
+			t.Errorf("the status reports %v", split)
+		}
+	})
+}
