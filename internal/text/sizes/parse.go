@@ -27,7 +27,7 @@ func parse[T Bytes](text, size, examples string) (T, error) {
 	case err != nil || T(n) < 0 || uint64(T(n)) != n:
 		return 0, fmt.Errorf("%q is not a size such as %s", text, examples)
 	case strings.Contains(size, ","): // 1,5GiB would be 15GiB
-		return 0, fmt.Errorf("%q has a comma; write a fraction with a point, as in 1.5GiB", text)
+		return 0, fmt.Errorf("%q has a comma; write thousands without one and a fraction with a point, as in 1500MB or 1.5GiB", text)
 	case n == 0 && strings.ContainsAny(size, "123456789"): // 0 would turn a limit off
 		return 0, fmt.Errorf("%q is less than a byte; add a unit, as in 0.5GiB", text)
 	}
