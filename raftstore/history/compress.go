@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/klauspost/compress/s2"
+	"github.com/minio/minlz"
 
 	"github.com/ringfort/ringfort/raftstore/history/changes"
 )
 
-// This file compresses the payloads of frames. A compressed payload is the length of an S2 block, the
+// This file compresses the payloads of frames. A compressed payload is the length of a MinLZ block, the
 // block, and padding.
 
 const (
@@ -53,7 +53,10 @@ func compressPayload(b []byte) (_ []byte, ok bool) {
 	buffer := blockBuffers.Get().(*[]byte)
 	defer blockBuffers.Put(buffer)
 	size := len(b) - headerBytes
-	block := s2.Encode(*buffer, b[headerBytes:])
+	block, err := minlz.Encode(*buffer, b[headerBytes:], minlz.LevelFastest)
+	if err != nil { // the payload is above the 8 MiB of a block
+		return b, false
+	}
 	if cap(block) <= maxBufferBytes {
 		*buffer = block
 	}
@@ -67,11 +70,11 @@ func compressPayload(b []byte) (_ []byte, ok bool) {
 
 func decompressPayload(payload []byte) ([]byte, error) {
 	block := changes.NewDecoder(payload).Bytes()
-	size, err := s2.DecodedLen(block)
+	size, err := minlz.DecodedLen(block)
 	if err != nil || size/maxRatio > len(payload) {
 		return nil, fmt.Errorf("%w: a compressed frame has an invalid length", errDamaged)
 	}
-	plain, err := s2.Decode(nil, block)
+	plain, err := minlz.Decode(nil, block)
 	if err != nil {
 		return nil, fmt.Errorf("%w: decompress a frame: %w", errDamaged, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/klauspost/compress/s2"
+	"github.com/minio/minlz"
 
 	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -119,7 +119,10 @@ func TestRandomValuesAreRarelyTriedAndCompressionResumes(t *testing.T) {
 
 func TestAMalformedCompressedFrameIsDamage(t *testing.T) {
 	change := changes.AppendChange(nil, &state.Change{Kind: state.ChangePut, Version: 1, Key: []byte("k"), Value: make([]byte, 1<<20)})
-	block := s2.Encode(nil, change)
+	block, err := minlz.Encode(nil, change, minlz.LevelFastest)
+	if err != nil {
+		t.Fatal(err)
+	}
 	padding := make([]byte, len(change)/maxRatio)
 	for name, payload := range map[string][]byte{
 		"empty":           nil,
@@ -132,5 +135,12 @@ func TestAMalformedCompressedFrameIsDamage(t *testing.T) {
 		if _, _, err := cutFrame(frame); !errors.Is(err, errDamaged) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestAPayloadAboveTheLargestBlockStaysPlain(t *testing.T) {
+	frame := append(beginFrame(nil), make([]byte, minlz.MaxBlockSize+1)...)
+	if got, compressed := compressPayload(frame); compressed || len(got) != len(frame) {
+		t.Errorf("a frame of %d bytes has %d now", len(frame), len(got))
 	}
 }

@@ -10,7 +10,7 @@
 // NUMBER.log is a sequence of frames, each of which continues the span of the one before. A frame has
 // a CRC-32C of the rest, the format, the length of its payload, its span and the payload, which is
 // changes in the order of their versions. The changes of one version are in one frame. The format says
-// whether the payload is compressed with S2, and a file may have frames of both formats.
+// whether the payload is compressed with MinLZ, and a file may have frames of both formats.
 //
 // Consecutive frames form blocks, which are the unit of reading. NUMBER.idx is a single frame that
 // lists the blocks and their key prefixes. It is written when the file is complete, and rebuilt if it
