@@ -32,7 +32,7 @@ type change struct {
 	why         string        // for the plan, the event log and the status
 
 	then    []shardmap.Slot // further splits of left, below at and in ascending order
-	reshard bool // an operator has asked for it
+	reshard bool            // an operator has asked for it
 	forLoad bool
 	repeats bool // of a split for load: merges have undone any earlier ones, at least in part
 }
