@@ -36,6 +36,9 @@ func (w *world) await(user string, valueBytes int, refusal error) {
 }
 
 var quota = reason{begin: func(w *world) func() {
+	// The filler comes first. Otherwise only keys that the observers delete might exceed the quota.
+	_, err := w.client(app).Put(w.call(), prefix+"filler", make([]byte, 2000))
+	w.must(err)
 	w.must(w.SetQuota(w.t.Context(), 0, prefix, 1000))
 	w.await(app, 2000, client.ErrQuotaExceeded)
 	return func() { w.must(w.SetQuota(w.t.Context(), 0, prefix, 1<<30)) }
