@@ -309,7 +309,7 @@ var verbs = [...]struct {
 	kind   kvv1.OperationKind
 	allows optionSet
 }{
-	verbGet:         {"get", kvv1.OperationKind_OPERATION_KIND_GET, optReads | optIfNotVersion | optWithoutCache | optExplain | optAnyType | optReadTimeout | optLeaseIfPresent},
+	verbGet:         {"get", kvv1.OperationKind_OPERATION_KIND_GET, optReads | optIfNotVersion | optWithoutCache | optExplain | optAnyType | optReadTimeout | optLeaseIfPresent | optPiecewise},
 	verbTTL:         {"ttl", kvv1.OperationKind_OPERATION_KIND_GET, optReads&^optKeysOnly | optExplain},
 	verbPut:         {"put", kvv1.OperationKind_OPERATION_KIND_PUT, optWrites | optCondition | optExpiry | optPrevious},
 	verbDelete:      {"delete", kvv1.OperationKind_OPERATION_KIND_DELETE, optWrites | optCondition | optPrevious},
@@ -318,9 +318,9 @@ var verbs = [...]struct {
 	verbPersist:     {"persist", kvv1.OperationKind_OPERATION_KIND_EXPIRE, optWrites | optCondition},
 	verbTxn:         {"txn", kvv1.OperationKind_OPERATION_KIND_TXN, optWrites | optCrossSlot},
 	verbBatch:       {"batch", kvv1.OperationKind_OPERATION_KIND_TXN, optWrites},
-	verbScan:        {"scan", 0, optReads | optAnyType},
-	verbList:        {"list", 0, optReads | optAnyType},
-	verbCount:       {"count", 0, optReads &^ optKeysOnly},
+	verbScan:        {"scan", 0, optReads | optAnyType | optPiecewise},
+	verbList:        {"list", 0, optReads | optAnyType | optPiecewise},
+	verbCount:       {"count", 0, optReads&^optKeysOnly | optPiecewise},
 	verbDeleteRange: {"delete range", 0, 0},
 	verbWatch:       {"watch", 0, optKeysOnly | optReplica | optAnyType},
 	verbUpdate:      {"update", 0, optIdentity | optSession | optCrossSlot | optExplain | optConsistentReads},

@@ -111,6 +111,19 @@ func Any() LevelOption {
 	return paramOption(func(p *params) { p.setLevel(kvv1.ReadLevel_READ_LEVEL_ANY) })
 }
 
+// Piecewise lets a Scan, List, Count or GetMany read its keys at different moments, so the result can show
+// a part of a transaction. Each key is still read linearizably. No writer waits for such a read, and a scan
+// that loses its node resumes on the current data of another. Use it for sweeps that would rather resume
+// than fail. The weaker consistency levels and [SkipUnavailable] imply it.
+func Piecewise() LevelOption {
+	return paramOption(func(p *params) { p.used |= optPiecewise })
+}
+
+// isPiecewise reports whether the caller has asked for less than one moment.
+func (p *params) isPiecewise() bool {
+	return p.used&optPiecewise != 0 || p.level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
+}
+
 // FromFollower prefers the shard's followers, in round-robin order, at any consistency
 // level. A follower serves a linearizable read after one round trip to the leader. If no
 // follower can serve the read, the client falls back to the leader.
@@ -315,7 +328,7 @@ type params struct {
 }
 
 // optionSet says which kinds of option were given.
-type optionSet uint16
+type optionSet uint32
 
 const (
 	optIdentity optionSet = 1 << iota
@@ -334,6 +347,7 @@ const (
 	optReadTimeout
 	optLeaseIfPresent
 	optConsistentReads
+	optPiecewise
 )
 
 const (
@@ -345,7 +359,7 @@ const (
 var optionNames = [...]string{
 	"a request id option", "a condition", "a TTL option", "WithPrevious", "a session", "a consistency level",
 	"FromFollower or Nearest", "KeysOnly", "IfNotVersion", "WithoutCache", "Explain", "CrossSlot", "AnyType",
-	"ReadTimeout", "LeaseIfPresent", "ConsistentReads",
+	"ReadTimeout", "LeaseIfPresent", "ConsistentReads", "Piecewise",
 }
 
 // reject notes what is wrong with the options. The first problem is reported.
@@ -358,7 +372,7 @@ func (p *params) reject(format string, args ...any) {
 // check returns what is wrong with the options for a verb, "" if nothing is.
 func (p *params) check(v verb) string {
 	if unsupported := p.used &^ verbs[v].allows; unsupported != 0 && p.problem == "" {
-		return fmt.Sprintf("%s cannot be used with %s", optionNames[bits.TrailingZeros16(uint16(unsupported))], v)
+		return fmt.Sprintf("%s cannot be used with %s", optionNames[bits.TrailingZeros32(uint32(unsupported))], v)
 	}
 	if p.problem == "" && p.identity == identityGiven && p.given.IsZero() {
 		return "the request id is the zero value: use NewRequestID"

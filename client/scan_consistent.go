@@ -61,8 +61,8 @@ type snapshot struct {
 
 // admitChecked refuses a scan that cannot be checked.
 func (s *scan) admitChecked() *Error {
-	if s.bySlot || s.missing != nil || s.level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE {
-		return invalid(s.verb.String(), "", "BySlot, SkipUnavailable and weaker consistency levels cannot be used in a consistent scan or a transaction")
+	if s.bySlot || s.missing != nil || s.isPiecewise() {
+		return invalid(s.verb.String(), "", "BySlot, Piecewise, SkipUnavailable and weaker consistency levels cannot be used in a consistent scan or a transaction")
 	}
 	if s.at.IsZero() || !s.consistent {
 		return nil
