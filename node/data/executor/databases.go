@@ -46,7 +46,7 @@ func (e *Executor) otherDatabases(ctx context.Context) (found []database.Number,
 		return nil, err
 	}
 	defer leave()
-	for prefix, err := range c.List(ctx, database.Marker, database.Separator, client.KeysOnly()) {
+	for prefix, err := range c.List(ctx, database.Marker, database.Separator, client.Piecewise(), client.KeysOnly()) {
 		if err != nil {
 			return nil, asRangeDelete(fromClient(err))
 		}

@@ -112,7 +112,7 @@ func (e *Executor) deleteRange(ctx context.Context, keys client.Keys, slots []sh
 	}
 	return e.deleteKeys(ctx, slots, width, func(ctx context.Context, part shardmap.Arc) iter.Seq2[string, error] {
 		return func(yield func(string, error) bool) {
-			for item, err := range c.Scan(ctx, keys.InSlots(part), client.BySlot(), client.KeysOnly()) {
+			for item, err := range c.Scan(ctx, keys.InSlots(part), client.Piecewise(), client.BySlot(), client.KeysOnly()) {
 				if !yield(item.Key, cmp.Or(e.AuthorizeScan(ctx, keys), asRangeDelete(err))) { // X1
 					return
 				}

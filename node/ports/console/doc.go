@@ -15,6 +15,7 @@
 //   - UI5 A form acts on what its page showed, or not at all, and submitting it again does not repeat it.
 //   - UI6 When a node dies or restarts, the charts keep its past and mark the time that they lack.
 //   - UI7 What a user has typed into the editor stays there until it is saved or the user agrees to leave.
+//   - UI8 No writer waits for a page: listings, searches and counts are piecewise.
 //
 // # Goroutines and locks
 //

@@ -142,7 +142,7 @@ func (l *keyList) scanAfter(ctx context.Context, r *request, after string) (stuc
 	} else if l.Flat {
 		separator = ""
 	}
-	for item, err := range r.opts.Executor.List(ctx, l.Prefix, separator, client.AnyType(), client.StartAfter(after), client.Limit(keysPerPage+1)) {
+	for item, err := range r.opts.Executor.List(ctx, l.Prefix, separator, client.Piecewise(), client.AnyType(), client.StartAfter(after), client.Limit(keysPerPage+1)) {
 		if err != nil {
 			return false, err
 		}

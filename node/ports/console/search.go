@@ -34,7 +34,7 @@ type walk struct {
 // up. Running out of time is no error once a key was visited, since the next request can continue there.
 func (r *request) walkKeys(ctx context.Context, prefix, after string, most allowance, visit func(client.Item) bool) (w walk, _ error) {
 	nameBytes := 0
-	for item, err := range r.opts.Executor.Scan(ctx, client.Prefix(prefix), client.StartAfter(after), client.KeysOnly(), client.Limit(most.keys+1)) {
+	for item, err := range r.opts.Executor.Scan(ctx, client.Prefix(prefix), client.Piecewise(), client.StartAfter(after), client.KeysOnly(), client.Limit(most.keys+1)) {
 		if w.Keys > 0 && ctx.Err() != nil {
 			return w, nil
 		}

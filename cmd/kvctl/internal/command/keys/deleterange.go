@@ -160,7 +160,7 @@ func printDeleted(out *output.Printer, job *adminv1.DeleteJob) error {
 
 func (f *deleteRangeFlags) count(ctx context.Context, env *cmdenv.Env, keys client.Keys, args []string) error {
 	return env.WithStream(ctx, func(c *client.Client) error {
-		count, err := c.Count(ctx, keys)
+		count, err := c.Count(ctx, keys, client.Piecewise())
 		if err != nil {
 			return err
 		}

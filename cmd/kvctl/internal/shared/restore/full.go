@@ -112,7 +112,7 @@ func requireEmpty(ctx context.Context, env *cmdenv.Env) error {
 		return err
 	}
 	defer to.Client.Close() // it has written nothing
-	for item, err := range to.Client.Scan(ctx, client.All(), client.KeysOnly(), client.Limit(1)) {
+	for item, err := range to.Client.Scan(ctx, client.All(), client.Piecewise(), client.KeysOnly(), client.Limit(1)) {
 		if code := exit.Code(ctx, err); code == exit.Unavailable {
 			return &exit.Error{Code: code, Err: err,
 				Hint: env.Hint(err) + "; to restore a lost shard of this cluster, run kvctl shard recreate SHARD --from LOCATION"}

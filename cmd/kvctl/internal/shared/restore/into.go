@@ -61,7 +61,7 @@ func checkDestination(ctx context.Context, env *cmdenv.Env, only restores.Select
 		keys = keys.InSlots(only.Slots)
 	}
 	return env.WithDatabase(ctx, db, func(c *client.Client) error {
-		for item, err := range c.Scan(ctx, keys, client.KeysOnly(), client.AnyType(), client.Limit(1)) {
+		for item, err := range c.Scan(ctx, keys, client.Piecewise(), client.KeysOnly(), client.AnyType(), client.Limit(1)) {
 			if err != nil {
 				return fmt.Errorf("nothing was written: check the destination: %w", err)
 			}

@@ -262,7 +262,7 @@ func (s *sharer) count(ctx context.Context, slots shardmap.Arc) (uint64, error) 
 		return 0, err
 	}
 	defer to.Client.Close() // it has written nothing
-	return to.Client.Count(ctx, client.All().InSlots(slots))
+	return to.Client.Count(ctx, client.All().InSlots(slots), client.Piecewise())
 }
 
 func (s *sharer) finish(ctx context.Context) ([]byte, error) {
