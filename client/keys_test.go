@@ -49,14 +49,14 @@ func TestKeysAfter(t *testing.T) {
 			{Range("a", "p1").After("a"), []string{"p"}},
 			{All().After("q"), []string{"{p}1", "{p}2"}},
 		} {
-			if got := keysOf(t, c.Scan(within(t, time.Minute), row.keys)); !slices.Equal(got, row.want) {
+			if got := keysOf(t, c.Scan(within(t, time.Minute), row.keys, Piecewise())); !slices.Equal(got, row.want) {
 				t.Errorf("%+v: %q, want %q", row.keys, got, row.want)
 			}
-			if n, err := c.Count(within(t, time.Minute), row.keys); err != nil || n != uint64(len(row.want)) {
+			if n, err := c.Count(within(t, time.Minute), row.keys, Piecewise()); err != nil || n != uint64(len(row.want)) {
 				t.Errorf("%+v: %d, %v", row.keys, n, err)
 			}
 		}
-		for _, err := range c.Scan(within(t, time.Minute), Range("b", "a").After("c")) {
+		for _, err := range c.Scan(within(t, time.Minute), Range("b", "a").After("c"), Piecewise()) {
 			checkError(t, err, ErrInvalid, false)
 		}
 	})

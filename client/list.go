@@ -81,6 +81,20 @@ func (h hierarchy) following(keys Keys, start string, reverse bool) Keys {
 	return keys.before(start)
 }
 
+// upTo narrows the keys to those whose entries do not come after last in the order of the scan.
+func (h hierarchy) upTo(keys Keys, last string, reverse bool) Keys {
+	child, isPrefix := h.child(last)
+	switch {
+	case reverse:
+		keys.from = max(keys.from, last)
+	case !isPrefix:
+		keys.to = last + "\x00"
+	case database.PrefixEnd(child) != "":
+		keys = keys.before(database.PrefixEnd(child))
+	}
+	return keys
+}
+
 // pastChild leaves out the keys of the child that last belongs to, if they come after last.
 func (h hierarchy) pastChild(keys Keys, last []byte, reverse bool) Keys {
 	if !h.groups() || reverse {

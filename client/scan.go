@@ -31,12 +31,17 @@ type scanConfig struct {
 	startAfter string
 	paged      bool // StartAfter was given, possibly with an empty key
 
+	stated     bool // Consistent was given
 	forCheck   bool // it is consistent, or part of a transaction
-	consistent bool
+	consistent bool // it shows one moment
 	at         Token
 	ofSnapshot bool          // at belongs to a Snapshot
 	maxSilence time.Duration // with a silent node, if it is not the usual; see pin
 	keep       kvv1.Keep
+
+	expiredBy      uint64 // the shard time by which it hides expired keys, unless that is the present
+	removesExpired bool   // see scan_expired.go
+	removed        string // the first of the keys that it has last had removed
 	// onNewView is called if a scan in a transaction reads from a view that has had no check. The scan continues.
 	onNewView func()
 }
@@ -63,8 +68,8 @@ func Limit(n int) ScanOption {
 // as possible, and merges their streams if one node does not hold all the shards.
 func ByKey() ScanOption { return scanOption(func(c *scanConfig) { c.setOrder(false) }) }
 
-// BySlot scans one shard after another, ordered by slot and then by key. It makes a single
-// pass over each shard and is the cheapest order for reading many keys.
+// BySlot scans in the order of the slots, and by key within each. It makes a single pass over
+// each shard and is the cheapest order for reading many keys.
 func BySlot() ScanOption { return scanOption(func(c *scanConfig) { c.setOrder(true) }) }
 
 // Parallel divides a scan in [ByKey] order among the nodes that lead its shards, instead of asking as
@@ -90,7 +95,7 @@ type ScanReport struct {
 	Examined uint64 // keys that the nodes examined
 	Streams  int    // streams used: one per node or shard, plus one per interruption and batch
 	Resumed  int    // streams that resumed where an earlier stream ended
-	// These describe a [Consistent] scan.
+	// These describe a scan that shows one moment.
 	Checks       int    // times that it checked its range
 	Restarts     int    // times that it began again because the range had changed
 	Holds        int    // times that it asked writers to wait
@@ -100,12 +105,11 @@ type ScanReport struct {
 }
 
 // Token returns the position of the scan: the snapshot version of each shard read so far. A
-// watch started [From] this token receives every change that the scan does not reflect. If
-// the scan was interrupted and resumed from a newer snapshot, the watch also delivers some
-// changes that the scan already reflects.
+// watch started [From] this token receives every change that the scan does not reflect. If a
+// [Piecewise] scan was interrupted, the watch also delivers some changes that the scan already reflects.
 //
-// The token is complete when the scan has finished or, in [ByKey] order, as soon as the
-// first item is returned.
+// The token is complete as soon as the first item is returned. For a Piecewise scan in [BySlot]
+// order, it is complete only when the scan has finished.
 func (r *ScanReport) Token() Token { return r.position }
 
 // Scan returns an iterator over the selected keys, in order. Results are streamed one page
@@ -113,11 +117,14 @@ func (r *ScanReport) Token() Token { return r.position }
 //
 //	for item, err := range c.Scan(ctx, client.Prefix("user/")) { … }
 //
-// An error ends the iteration. Each shard is read from one snapshot, but the snapshots of
-// different shards are taken at different times. If a stream is interrupted, by a leader
-// change or a slow loop, the scan resumes after the last key from a newer snapshot. Keys
-// that did not change are never repeated or skipped. Expired keys are not returned.
-// For one snapshot of all shards, pass [Consistent]. Inside [Client.Update], use [Tx.Scan].
+// An error ends the iteration. The scan shows all shards as they were at one moment during the call,
+// so it sees each transaction completely or not at all. Expired keys are not returned. Inside
+// [Client.Update], use [Tx.Scan].
+//
+// If a range in several shards keeps changing while the scan starts, its writers wait briefly. They never
+// wait while the results are read. If the scan's node crashes, the scan continues on others only if the
+// rest of its range is unchanged, and otherwise fails with [ErrChanged]. Pass [Piecewise] to resume on the
+// current data instead. For further pages of the same moment, use [At].
 //
 // Canceling ctx ends the whole scan before its next item. If ctx has no deadline, the scan fails with
 // [ErrTimeout] when it receives nothing for the client's timeout.
@@ -140,9 +147,8 @@ func (c *Client) scanInto(ctx context.Context, v verb, keys Keys, opts []ScanOpt
 	}
 }
 
-// Count returns the number of selected keys without transferring their values. Like a scan
-// in [BySlot] order, it reads one snapshot per shard, each taken at a different time, unless
-// it is [Consistent].
+// Count returns the number of selected keys without transferring their values. It has the guarantees
+// of [Client.Scan].
 func (c *Client) Count(ctx context.Context, keys Keys, opts ...ScanOption) (uint64, error) {
 	s, err := c.newScan(ctx, verbCount, keys, opts)
 	defer s.end(&err)
@@ -157,14 +163,14 @@ func (c *Client) Count(ctx context.Context, keys Keys, opts ...ScanOption) (uint
 }
 
 func (s *scan) runCount() error {
-	if s.consistent {
-		return s.runConsistent((*scan).countConsistent)
-	}
-	if !s.bySlot {
-		return s.countAll()
-	}
 	if small, err := s.countSmall(); small || err != nil {
 		return err
 	}
-	return s.readShards(nil)
+	switch {
+	case s.consistent:
+		return s.runConsistent((*scan).countConsistent)
+	case s.bySlot:
+		return s.readShards(nil)
+	}
+	return s.countAll()
 }

@@ -6,34 +6,26 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// Consistent makes a Scan, List or Count show all shards as they were at one moment during the call.
-// It sees each transaction completely or not at all, and sees an expired key until that is removed.
-//
-// If the range keeps changing while the scan starts, its writers are made to wait briefly. They do not
-// wait while the results are read. The scan waits up to eight seconds for a node that stalls. If it loses
-// a node's snapshot, it continues only if the rest of its range is unchanged, and otherwise fails with
-// [ErrChanged] or [ErrCompacted]. For further pages, use [At] or a [Snapshot].
-//
-// It excludes [BySlot], [SkipUnavailable] and the weaker consistency levels.
-func Consistent() ScanOption {
-	return scanOption(func(c *scanConfig) { c.consistent, c.forCheck = true, true })
-}
+// Consistent states the default, which is that a Scan, List or Count shows one moment. It excludes
+// [Piecewise], [SkipUnavailable] and the weaker consistency levels.
+func Consistent() ScanOption { return scanOption(func(c *scanConfig) { c.stated = true }) }
 
-// At is like [Consistent], but shows the moment of an earlier consistent scan, whose [ScanReport.Token]
-// is t. Use it with [StartAfter] for later pages. The zero Token starts a new listing.
+// At makes a Scan, List or Count show the moment of an earlier scan, whose [ScanReport.Token] is t.
+// Use it with [StartAfter] for later pages. The zero Token starts a new listing.
 //
 // The nodes keep the snapshots of a scan that ends at its [Limit] or is left early. They last for a
 // minute after each page, and five minutes in all. If they are gone, or were kept for other keys, the
 // scan fails with [ErrChanged] if any key that is still to come has changed.
-// With any other position, such as that of an ordinary scan, the keys of earlier pages must be unchanged too.
+// With any other position, such as that of a [Piecewise] scan, the keys of earlier pages must be unchanged too.
 func At(t Token) ScanOption {
-	return scanOption(func(c *scanConfig) { c.consistent, c.forCheck, c.at = true, true, t.flat() })
+	return scanOption(func(c *scanConfig) { c.consistent, c.at = true, t.flat() })
 }
 
 // readFrom makes a scan read the snapshots of a moment, whose owner has checked the keys.
@@ -45,6 +37,9 @@ func (c *scanConfig) readFrom(at Token) {
 // errStartAgain ends a try that has returned nothing yet.
 var errStartAgain = errors.New("the range has changed while the scan was starting")
 
+// errNoSlotOrder ends a try that has met a node of release 0.8.0.
+var errNoSlotOrder = errors.New("a node of an older release cannot read in slot order at one moment; upgrade it, or pass Piecewise or ByKey")
+
 // snapshot is what a consistent scan knows about its views (RG2).
 type snapshot struct {
 	unchecked shardmap.Arc        // includes the slots of all views that were opened since the last check
@@ -53,17 +48,31 @@ type snapshot struct {
 	confirmed bool                // that has passed
 	kept      []keptSnapshot      // that this scan has opened
 
+	unlocked []shardmap.Arc  // the slots of a view that shows one moment by itself
+	expired  [][]byte        // keys that it has passed over, and has yet to remove
+	heldSums []*kvv1.ScanSum // until they are confirmed
+
 	checkAtNode bool          // it asks for nodeCheck although it is not consistent
 	notKept     *notKeptError // a node was asked to keep its snapshot, and has not
 	loss        *snapshotLoss // why it has last left a snapshot
 	substitutes []*moment     // that its pins have opened
 }
 
-// admitChecked refuses a scan that cannot be checked.
-func (s *scan) admitChecked() *Error {
-	if s.bySlot || s.missing != nil || s.isPiecewise() {
-		return invalid(s.verb.String(), "", "BySlot, Piecewise, SkipUnavailable and weaker consistency levels cannot be used in a consistent scan or a transaction")
+// chooseMoment decides from the options whether the scan shows one moment, and refuses those that conflict.
+func (s *scan) chooseMoment() *Error {
+	inTx := s.forCheck
+	if s.isPiecewise() || s.missing != nil || s.verb == verbDeleteRange {
+		if inTx || s.consistent || s.stated {
+			return invalid(s.verb.String(), "", "Piecewise, SkipUnavailable and weaker consistency levels cannot be used "+
+				"with Consistent or At, in a snapshot or in a transaction")
+		}
+		return nil
 	}
+	if inTx && s.bySlot {
+		return invalid(s.verb.String(), "", "BySlot cannot be used in a transaction")
+	}
+	s.forCheck, s.consistent = true, s.consistent || !inTx
+	s.removesExpired, s.expiredBy = inTx && s.at.IsZero(), s.at.expiryTime()
 	if s.at.IsZero() || !s.consistent {
 		return nil
 	}
@@ -83,26 +92,35 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 	defer func() { hold.release() }()
 	_, hasDeadline := s.ctx.Deadline()
 	var began instant // the first try has had its own timeout
-	for held := false; ; {
+	start := s.report.position
+	for failures, held := 0, false; ; {
 		err := s.try(read, hold)
-		if s.report.Restarts > 0 && s.given == 0 && errors.Is(err, ErrTimeout) {
+		switch {
+		case failures > 0 && s.given == 0 && errors.Is(err, ErrTimeout):
 			return s.tooBusy(err)
-		}
-		if err != errStartAgain {
+		case err == errNoSlotOrder && !s.count:
+			return &Error{Op: s.verb.String(), Kind: ErrFormat, Err: err}
+		case err == errNoSlotOrder:
+			s.bySlot = false
+		case err != errStartAgain && err != errRemovedExpired:
 			return err
 		}
-		s.given, s.report.Items, s.report.position = 0, 0, Token{}
+		s.given, s.report.Items, s.report.position = 0, 0, start
+		if err != errStartAgain {
+			continue
+		}
 		if s.onNewView != nil { // the loop may end before the busy keys, so it must not hold them
 			s.consistent = false
 			return s.try(read, nil)
 		}
-		if s.report.Restarts++; s.report.Restarts == 1 {
+		s.report.Restarts++
+		if failures++; failures == 1 {
 			began = s.client.now()
 		}
 		if !hasDeadline && s.client.now()-began >= s.client.cfg.timeout {
 			return s.tooBusy(err)
 		}
-		if s.report.Restarts < failuresBeforeHold {
+		if failures < failuresBeforeHold {
 			continue
 		}
 		if hold == nil || held {
@@ -124,17 +142,18 @@ func (s *scan) checkEarlierPages() error {
 		return err
 	}
 	s.report.position.consistent = result.Verdict == verdictUnchanged
-	return s.verdictError(result, "the token is not from a page of a consistent scan; start again with a consistent scan that has a limit")
+	return s.verdictError(result, "the token is from a scan that has not shown one moment; start again with a default scan that has a limit")
 }
 
 func (s *scan) tooBusy(last error) error {
 	return &Error{Op: s.verb.String(), Kind: ErrTimeout, Err: fmt.Errorf(
-		"the range changed during %d of the tries to start; allow more time, and look for slow nodes with kvctl cluster status; the last try: %w",
+		"the range changed during %d of the tries to start; allow more time or pass Piecewise, and look for slow nodes with kvctl cluster status; the last try: %w",
 		s.report.Restarts, last)}
 }
 
 func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
 	trial := &scan{scanConfig: s.scanConfig, client: s.client, verb: s.verb, keys: s.keys, snapshot: snapshot{hold: hold}}
+	trial.parallel = s.parallel || s.bySlot && (s.count || s.sums != nil) // the nodes then count at the same time
 	trial.ctx, trial.cancel = context.WithCancel(s.ctx)
 	defer trial.cancel()
 	err := trial.start()
@@ -142,11 +161,11 @@ func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
 		err = read(trial)
 	}
 	trial.releaseSubstitutes()
-	s.given = trial.given
+	s.given, s.expiredBy, s.removed = trial.given, trial.expiredBy, trial.removed
 	switch {
 	case s.ofSnapshot:
 		s.report.position.kept = nil // At would read them beyond the keys that were checked
-	case err == errStop: // a page can follow
+	case err == errStop && !s.count: // a page can follow
 	case s.at.IsZero():
 		s.client.releaseSnapshots(s.ctx, trial.kept)
 		s.report.position.kept, s.report.position.plain = nil, true
@@ -170,6 +189,9 @@ func (s *scan) countConsistent() error {
 	if err != nil {
 		return err
 	}
+	if s.limit != 0 && s.given >= s.limit { // the attempt at a small count has failed, whatever a check says
+		return errStop
+	}
 	if err := s.confirm(); err != nil {
 		return err
 	}
@@ -183,7 +205,34 @@ func (s *scan) countConsistent() error {
 // wantsNodeCheck reports whether the source's next view is the whole snapshot.
 func (src *scanSource) wantsNodeCheck() bool {
 	s := src.scan
-	return (s.consistent || s.checkAtNode) && s.at.IsZero() && !src.started && slotCount(src.slots) == s.keys.arc().Len()
+	whole := s.at.IsZero() && !src.started && slotCount(src.slots) == s.keys.arc().Len()
+	return whole && (s.checkAtNode || s.consistent && (s.report.Restarts == 0 || !s.endsAtLimit() || src.routed))
+}
+
+// endsAtLimit reports whether nobody will read the keys beyond the limit, which then need no check.
+func (s *scan) endsAtLimit() bool {
+	return s.limit != 0 && !s.count && !s.bySlot && s.keep == kvv1.Keep_KEEP_UNSPECIFIED && s.at.IsZero()
+}
+
+// narrowToLimit leaves out the keys beyond the limit, if the first pages show where that is.
+func (s *scan) narrowToLimit() {
+	var names []string
+	for _, src := range s.heads.scans {
+		for _, item := range src.items {
+			names = append(names, string(item.Key))
+		}
+	}
+	slices.Sort(names)
+	if names = slices.Compact(names); s.reverse {
+		slices.Reverse(names)
+	}
+	if uint64(len(names)) < s.limit {
+		return
+	}
+	last := names[s.limit-1]
+	if !slices.ContainsFunc(s.heads.scans, func(src *scanSource) bool { return !src.done && s.before(src.lastKey, []byte(last)) }) {
+		s.keys = s.tree.upTo(s.keys, last, s.reverse)
+	}
 }
 
 // noteView takes the slots of a view that was just opened, and the node's check of it if there is one.
@@ -204,13 +253,31 @@ func (s *scan) unread() Keys {
 	if len(s.last) == 0 {
 		return s.keys
 	}
-	return s.tree.following(s.keys, string(s.last), s.reverse)
+	return s.following(string(s.last))
 }
 
 // confirm comes before a consistent scan returns anything, or ends. All its sources must have a view.
-func (s *scan) confirm() (err error) {
+func (s *scan) confirm() error {
+	if err := s.removeExpired(); err != nil {
+		return err
+	}
+	if err := s.checkViews(); err != nil {
+		return err
+	}
+	for _, sum := range s.heldSums {
+		s.addSum(string(sum.GetName()), sum.GetKeys(), sum.GetBytes())
+	}
+	s.heldSums = nil
+	return nil
+}
+
+// checkViews checks the views that were opened since its last call.
+func (s *scan) checkViews() (err error) {
 	if !s.consistent || s.nodeCheck == nil && !s.unchecked.Valid() {
 		return nil
+	}
+	if s.unchecked.Valid() && !s.confirmed && s.endsAtLimit() {
+		s.narrowToLimit()
 	}
 	result, rest := s.nodeCheck, s.unread()
 	if s.unchecked.Valid() && !rest.nothing {
@@ -229,11 +296,13 @@ func (s *scan) confirm() (err error) {
 			s.report.position.consistent, s.report.position.kept = true, s.kept
 		}
 		return nil
-	case s.at.IsZero() && len(s.last) == 0:
+	case s.at.IsZero() && len(s.last) == 0 && !(s.confirmed && s.sums != nil): // nothing was given out
 		return errStartAgain
 	}
 	return s.lostError(result)
 }
+
+const adviceAfterLoss = "start again from the first key, or pass Piecewise to resume on the current data"
 
 // lostError explains why the scan has had to read keys that have changed.
 func (s *scan) lostError(result *kvv1.CheckResponse) error {
@@ -242,14 +311,14 @@ func (s *scan) lostError(result *kvv1.CheckResponse) error {
 		return goneError(s.verb, cmp.Or(s.loss, neverKept))
 	case s.loss != nil && s.loss.silent:
 		return &Error{Op: s.verb.String(), Kind: ErrUnavailable, Err: fmt.Errorf(
-			"%s, and other nodes cannot continue: %w; retry the page later, or start again from the first key", s.loss.reason, ErrChanged)}
+			"%s, and other nodes cannot continue: %w; retry the page later, or %s", s.loss.reason, ErrChanged, adviceAfterLoss)}
 	case s.loss != nil:
-		return s.verdictError(result, s.loss.reason+"; start again from the first key")
+		return s.verdictError(result, s.loss.reason+"; "+adviceAfterLoss)
 	case s.report.Resumed > 0:
-		return s.verdictError(result, "a failure, a purge or a long pause has interrupted the scan, so start it again")
+		return s.verdictError(result, "a failure or a purge has interrupted the scan; "+adviceAfterLoss)
 	}
 	return s.verdictError(result, "the token names no kept snapshot of these keys: either it is only a position, "+
-		"such as that of a finished scan, a Snapshot or an HTTP response, or the node could keep none; start again from the first key")
+		"such as that of a finished scan, a Snapshot or an HTTP response, or the node could keep none; "+adviceAfterLoss)
 }
 
 func (s *scan) verdictError(result *kvv1.CheckResponse, advice string) error {

@@ -116,13 +116,20 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		Level: s.level, MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
 		ForCheck: s.forCheck, CheckNow: src.wantsNodeCheck(), Slots: arcsToProto(src.slots), Snapshot: src.snapshot,
 	}
+	req.ExpiredByUs, req.ListExpired = s.expiredBy, s.removesExpired
+	if src.started && s.forCheck {
+		req.ExpiredByUs = cmp.Or(s.expiredBy, s.position.expiredBy)
+	}
+	if s.bySlot {
+		req.BySlot, req.Elements, req.Summing = true, s.elements, s.sums
+	}
 	if !src.started && s.keep != kvv1.Keep_KEEP_UNSPECIFIED {
 		req.Keep, req.OnBehalfOf = s.keep, clienthooks.ActingUser(s.ctx)
 	}
-	if !src.oneBatch && !s.count {
+	if !src.oneBatch && !s.count && req.Summing == nil {
 		likely := likelyItems(req.Limit, float64(slotCount(src.slots))/float64(s.keys.arc().Len()))
 		req.FirstPageItems = uint32(min(cmp.Or(likely, scanpool.PageItems), scanpool.PageItems))
-		if req.Limit == 0 && !src.started {
+		if req.Limit == 0 && !src.started && !s.bySlot {
 			req.FirstPageItems, req.FirstPageBytes = s.client.firstPage.Size()
 		}
 	}
@@ -186,6 +193,8 @@ func (src *scanSource) receivePage(also func([]*scanSource)) (uint64, error) {
 		_ = src.stream.RecvMsg(new(kvv1.NodeScanPage))
 	}
 	src.accept(p)
+	s := src.scan
+	s.expired, s.heldSums = append(s.expired, p.GetExpired()...), append(s.heldSums, p.GetSums()...)
 	return p.GetCount(), nil
 }
 
@@ -207,6 +216,9 @@ func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource
 		}
 		return wire.ErrorFromProto(p.GetRefused()[0].GetError())
 	}
+	if failedCheck := p.GetCheck().GetVerdict() > verdictUnchanged; s.bySlot && !p.GetBySlot() && !failedCheck {
+		return errNoSlotOrder
+	}
 	if len(refused) > 0 {
 		node.health.Refused(s.client.now())
 		other := src.sibling(refused[0])
@@ -217,7 +229,7 @@ func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource
 	src.routed, src.share, src.versions = false, share{node, served}, versions
 	src.served = Served{By: servedBy(p.GetServed().GetServedBy()), Node: string(node.name())}
 	if !src.started {
-		s.extendPosition(versions)
+		s.extendPosition(versions, p.GetServed().GetTimeUs())
 	}
 	s.sawVersions(versions)
 	if known := src.noteSnapshot(p); known {
@@ -227,6 +239,9 @@ func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource
 		s.onNewView()
 	} else {
 		s.noteView(served, p.GetCheck())
+		if p.GetOneMoment() && len(refused) == 0 {
+			s.unlocked = served
+		}
 	}
 	return nil
 }

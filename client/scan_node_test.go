@@ -24,7 +24,7 @@ import (
 // warmUp scans until the client has connected to every node.
 func (m *model) warmUp(t *testing.T, c *Client) {
 	for range len(m.w.nodes) + 1 {
-		keysOf(t, c.Scan(within(t, time.Minute), Prefix("nothing")))
+		keysOf(t, c.Scan(within(t, time.Minute), Prefix("nothing"), Piecewise()))
 		synctest.Wait()
 	}
 	m.cost()
@@ -54,13 +54,13 @@ func TestScanCostDoesNotDependOnShards(t *testing.T) {
 						t.Errorf("%s: correct: %v; %d requests, want %d; %d bytes, want at most %d", name, right, requests, tc.requests, sent, most)
 					}
 				}
-				check("no keys", len(keysOf(t, c.Scan(ctx, Prefix("none/")))) == 0, 0)
-				check("a page", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/"), Limit(100))), keys[:100]), min(100*tc.requests, 170))
-				check("all", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/"))), keys), rows)
-				check("few by slot", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/0001"), BySlot(), Reverse())), reversed(bySlot(keys[10:20]))), 10)
-				check("a short page by slot", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/0001"), BySlot(), Limit(10))), bySlot(keys[10:20])), 10)
-				check("a listing", slices.Equal(namesOf(t, c.List(ctx, "", "/")), []string{"row/ *"}), 1)
-				n, err := c.Count(ctx, Prefix("row/"))
+				check("no keys", len(keysOf(t, c.Scan(ctx, Prefix("none/"), Piecewise()))) == 0, 0)
+				check("a page", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/"), Limit(100), Piecewise())), keys[:100]), min(100*tc.requests, 170))
+				check("all", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/"), Piecewise())), keys), rows)
+				check("few by slot", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/0001"), BySlot(), Reverse(), Piecewise())), reversed(bySlot(keys[10:20]))), 10)
+				check("a short page by slot", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/0001"), BySlot(), Limit(10), Piecewise())), bySlot(keys[10:20])), 10)
+				check("a listing", slices.Equal(namesOf(t, c.List(ctx, "", "/", Piecewise())), []string{"row/ *"}), 1)
+				n, err := c.Count(ctx, Prefix("row/"), Piecewise())
 				check("a count", err == nil && n == rows, 0)
 				n, err = c.DeleteRange(ctx, Prefix("row/0001"), nil)
 				check("a delete", err == nil && n == 10, 2)
@@ -76,11 +76,11 @@ func TestLargeSelectionsFallBackToSlotOrder(t *testing.T) {
 		c, ctx := m.w.open("n1:7400"), within(t, time.Minute)
 		keys := m.fill(t, c, numbered("k%04d", 1000)...)
 		var report ScanReport
-		got := keysOf(t, c.Scan(ctx, Prefix("k0"), BySlot(), WithReport(&report)))
+		got := keysOf(t, c.Scan(ctx, Prefix("k0"), BySlot(), WithReport(&report), Piecewise()))
 		if !slices.Equal(got, bySlot(keys)) || report.Items != 1000 || report.Resumed != 0 || report.Streams != 2+4 {
 			t.Errorf("%d keys, %+v", len(got), report)
 		}
-		got = keysOf(t, c.Scan(ctx, Prefix("k000"), BySlot(), Limit(9), WithReport(&report)))
+		got = keysOf(t, c.Scan(ctx, Prefix("k000"), BySlot(), Limit(9), WithReport(&report), Piecewise()))
 		if !slices.Equal(got, bySlot(keys[:10])[:9]) || report.Items != 9 {
 			t.Errorf("with one key more than the limit: %q, %+v", got, report)
 		}
@@ -97,7 +97,7 @@ func TestLargeSelectionsFallBackToSlotOrder(t *testing.T) {
 			}
 		}
 		m.mu.Unlock()
-		if n, err := c.Count(ctx, Prefix("m"), WithReport(&report)); err != nil || n != many || report.Items != many || report.Streams != 2+4 {
+		if n, err := c.Count(ctx, Prefix("m"), WithReport(&report), Piecewise()); err != nil || n != many || report.Items != many || report.Streams != 2+4 {
 			t.Errorf("counted %d of %d: %v, %+v", n, many, err, report)
 		}
 	})
@@ -110,7 +110,7 @@ func TestSkewedPageIsOneSnapshot(t *testing.T) {
 		c := m.w.open("n1:7400")
 		keys := m.fill(t, c, numbered("{tag}%03d", 120)...)
 		var report ScanReport
-		got := keysOf(t, c.Scan(within(t, time.Minute), All(), Limit(100), WithReport(&report)))
+		got := keysOf(t, c.Scan(within(t, time.Minute), All(), Limit(100), WithReport(&report), Piecewise()))
 		if !slices.Equal(got, keys[:100]) || report.Streams != 4 || report.Resumed != 0 {
 			t.Errorf("%d keys, %+v", len(got), report)
 		}
@@ -125,7 +125,7 @@ func TestScansSpreadOverHealthyNodes(t *testing.T) {
 		m.warmUp(t, c)
 		scans := func() []int {
 			for range 12 {
-				if got := keysOf(t, c.Scan(within(t, time.Minute), All())); !slices.Equal(got, keys) {
+				if got := keysOf(t, c.Scan(within(t, time.Minute), All(), Piecewise())); !slices.Equal(got, keys) {
 					t.Fatalf("got %q", got)
 				}
 			}
@@ -159,7 +159,7 @@ func TestAParallelScanUsesEveryLeader(t *testing.T) {
 		keys := m.fill(t, c, numbered("k%02d", 60)...)
 		m.warmUp(t, c)
 		scan := func() {
-			if got := keysOf(t, c.Scan(within(t, time.Minute), All(), Parallel())); !slices.Equal(got, keys) {
+			if got := keysOf(t, c.Scan(within(t, time.Minute), All(), Parallel(), Piecewise())); !slices.Equal(got, keys) {
 				t.Fatalf("got %q", got)
 			}
 		}
@@ -179,7 +179,7 @@ func TestNodeScanFromFollowersAvoidsTheLeader(t *testing.T) {
 		m.fill(t, c, numbered("k%02d", 60)...)
 		m.warmUp(t, c)
 		for range 3 {
-			keysOf(t, c.Scan(within(t, time.Minute), All(), FromFollower()))
+			keysOf(t, c.Scan(within(t, time.Minute), All(), FromFollower(), Piecewise()))
 		}
 		if m.requests[0] != 0 || m.requests[1]+m.requests[2] != 3 {
 			t.Errorf("requests by node: %v", m.requests)
@@ -219,7 +219,7 @@ func TestNodeScanKeepsTokensAndSessions(t *testing.T) {
 		}
 		m.refuses = func(node int, s *modelShard) bool { return node != 1+int(s.record.Shard)%2 }
 		var report ScanReport
-		for item, err := range c.Scan(ctx, All(), AtLeast(writer.Token()), WithSession(reader), WithReport(&report)) {
+		for item, err := range c.Scan(ctx, All(), AtLeast(writer.Token()), WithSession(reader), WithReport(&report), Piecewise()) {
 			if err != nil || item.Served.ShardVersion != m.shardOf(slotOf(item.Key)).lastVersion() {
 				t.Fatalf("%+v, %v", item, err)
 			}
@@ -248,13 +248,13 @@ func TestNodeScanSkipsOnlyUnavailableShards(t *testing.T) {
 		for range m.w.nodes {
 			var missing []shardmap.Arc
 			skip := SkipUnavailable(func(slots shardmap.Arc, _ error) { missing = append(missing, slots) })
-			if got := keysOf(t, c.Scan(context.Background(), All(), skip)); !slices.Equal(got, want) || !slices.Equal(missing, lost) {
+			if got := keysOf(t, c.Scan(context.Background(), All(), skip, Piecewise())); !slices.Equal(got, want) || !slices.Equal(missing, lost) {
 				t.Errorf("got %q without %v", got, missing)
 			}
 			time.Sleep(health.RefusingFor)
 		}
 		var e *Error
-		if _, err := c.Count(context.Background(), Prefix("k")); !errors.As(err, &e) || e.Kind != ErrTimeout {
+		if _, err := c.Count(context.Background(), Prefix("k"), Piecewise()); !errors.As(err, &e) || e.Kind != ErrTimeout {
 			t.Errorf("without SkipUnavailable: %v", err)
 		}
 	})
@@ -269,7 +269,7 @@ func TestNodeScanFailures(t *testing.T) {
 			c := m.w.open("n1:7400", WithTimeout(time.Second))
 			m.failScans(kind, func(*kvv1.ScanRequest, int) bool { return true })
 			var err error
-			for _, err = range c.List(context.Background(), "", "/") {
+			for _, err = range c.List(context.Background(), "", "/", Piecewise()) {
 			}
 			if e, ok := errors.AsType[*Error](err); !ok || e.Kind != want || e.Op != "list" || !strings.Contains(e.Error(), "injected") {
 				t.Errorf("%v: %v", kind, err)
@@ -301,7 +301,7 @@ func TestOpeningAScanEndsWithinTheTimeout(t *testing.T) {
 			c := m.w.open("n1:7400", WithTimeout(timeout))
 			for _, ctx := range []context.Context{within(t, time.Second), context.Background()} {
 				began := time.Now() // virtual time
-				_, err := c.Count(ctx, keys)
+				_, err := c.Count(ctx, keys, Piecewise())
 				if !errors.Is(err, ErrTimeout) || !strings.Contains(err.Error(), "limit of concurrent streams") || time.Since(began) > timeout {
 					t.Errorf("after %v: %v", time.Since(began), err)
 				}
@@ -374,7 +374,7 @@ func randomListings(t *testing.T, m *model) {
 		if want = slices.Compact(want); reverse {
 			opts, want = append(opts, Reverse()), reversed(want)
 		}
-		list := c.List(within(t, time.Minute), prefix, separator, opts...)
+		list := c.List(within(t, time.Minute), prefix, separator, append(opts, Piecewise())...)
 		if round%2 == 1 {
 			list = listInBatches(c, prefix, separator, 100<<rng.IntN(6), opts)
 		}
@@ -388,7 +388,7 @@ func randomListings(t *testing.T, m *model) {
 func listInBatches(c *Client, prefix, separator string, budget int, opts []ScanOption) func(func(Entry, error) bool) {
 	return func(yield func(Entry, error) bool) {
 		tree := hierarchy{len(prefix), separator}
-		s, err := c.newScan(context.Background(), verbList, Prefix(prefix), append(opts, tree))
+		s, err := c.newScan(context.Background(), verbList, Prefix(prefix), append(opts, Piecewise(), tree))
 		defer s.end(&err)
 		if s.streams, s.budget = 1, budget; err == nil {
 			err = s.merge(func(item Item, _ error) bool {
@@ -417,12 +417,12 @@ func TestNodeScanLeavesANodeWithDamagedData(t *testing.T) {
 				return nil
 			}
 			for range m.w.nodes {
-				if got := keysOf(t, c.Scan(within(t, time.Minute), All())); !slices.Equal(got, keys) {
+				if got := keysOf(t, c.Scan(within(t, time.Minute), All(), Piecewise())); !slices.Equal(got, keys) {
 					t.Errorf("got %q", got)
 				}
 			}
 			m.failScans(kverr.Internal, func(*kvv1.ScanRequest, int) bool { return true })
-			if _, err := c.Count(within(t, time.Minute), Prefix("k")); !errors.Is(err, ErrInternal) {
+			if _, err := c.Count(within(t, time.Minute), Prefix("k"), Piecewise()); !errors.Is(err, ErrInternal) {
 				t.Errorf("with damage on every node: %v", err)
 			}
 		})
@@ -437,7 +437,7 @@ func TestNodeScanKeepsTheVersionsOfAnUnknownSplitApart(t *testing.T) {
 			return st.Send(&kvv1.NodeScanPage{Done: true, Served: halves})
 		}
 		session := NewSession()
-		keysOf(t, m.w.open("n1:7400").Scan(within(t, time.Minute), All(), WithSession(session)))
+		keysOf(t, m.w.open("n1:7400").Scan(within(t, time.Minute), All(), WithSession(session), Piecewise()))
 		if session.at(99) != 7 || session.at(100) != 9 {
 			t.Errorf("the session has %v", session.Token().ranges)
 		}

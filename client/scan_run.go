@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file runs scans, and merges the sources of a scan in key order. scan_shard.go has slot order.
+// This file runs scans, and merges their sources. scan_shard.go has piecewise scans in slot order.
 
 // scan is one scan that is running. It belongs to the goroutine of the loop.
 type scan struct {
@@ -61,10 +61,8 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 			return s, err
 		}
 	}
-	if s.forCheck {
-		if err := s.admitChecked(); err != nil {
-			return s, err
-		}
+	if err := s.chooseMoment(); err != nil {
+		return s, err
 	}
 	if s.report == nil {
 		s.report = new(ScanReport)
@@ -73,7 +71,7 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 	}
 	*s.report = ScanReport{position: s.at}
 	s.report.position.plain = s.ofSnapshot
-	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount && !s.forCheck || v == verbDeleteRange
+	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount && (s.consistent || !s.forCheck) || v == verbDeleteRange
 	if s.consistent {
 		return s, nil // each of its tries has its own sources
 	}
@@ -87,7 +85,7 @@ func (s *scan) end(err *error) {
 }
 
 // extendPosition adds slots that are read for the first time to the token.
-func (s *scan) extendPosition(versions []versionRange) {
+func (s *scan) extendPosition(versions []versionRange, time uint64) {
 	if s.position.IsZero() {
 		s.position = Token{cluster: s.client.topology.cluster(), exact: true, ranges: versions}
 	} else {
@@ -98,6 +96,7 @@ func (s *scan) extendPosition(versions []versionRange) {
 			s.position.ranges = joined(s.position.ranges, m)
 		}
 	}
+	s.position.expiredBy = max(s.position.expiredBy, time)
 	if s.at.IsZero() || !s.consistent {
 		s.report.position = s.position
 	}
@@ -106,28 +105,21 @@ func (s *scan) extendPosition(versions []versionRange) {
 // run gives out all items in the order of the scan. The error is errStop if the loop or the limit
 // has ended it early.
 func (s *scan) run(yield func(Item, error) bool) error {
-	if s.consistent {
+	if small, err := s.emitSmall(yield); small || err != nil {
+		return err
+	}
+	switch {
+	case s.consistent && s.bySlot && s.sums != nil:
+		return s.runConsistent((*scan).countConsistent)
+	case s.consistent:
 		return s.runConsistent(func(trial *scan) error {
 			s.trial = trial
 			return trial.merge(yield)
 		})
-	}
-	if !s.bySlot {
-		return s.merge(yield)
-	}
-	items, small, err := s.collectSmall()
-	if err != nil {
-		return err
-	}
-	if !small {
+	case s.bySlot:
 		return s.readShards(yield)
 	}
-	for _, item := range items {
-		if err := s.emit(item, yield); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.merge(yield)
 }
 
 // countAhead is how many streams count at the same time as the one whose turn it is. Two for each node
@@ -246,7 +238,7 @@ func (s *scan) merge(yield func(Item, error) bool) (err error) {
 	if s.streams == 0 {
 		s.streams, s.budget = maxMergeStreams, mergeMemory
 	}
-	s.merging, s.heads.reverse = true, s.reverse
+	s.merging, s.heads.scan = true, s
 	h := &s.heads
 	for {
 		if err := s.fillHeap(); err != nil {
@@ -369,7 +361,7 @@ func (src *scanSource) planStream() {
 	if src.oneItem {
 		src.batchItems = 1
 	}
-	if !s.merging || src.oneItem {
+	if !s.merging || src.oneItem || s.elements && s.bySlot { // a batch could end within a collection
 		return
 	}
 	places := s.streams * 2 / 3
@@ -476,7 +468,10 @@ func (src *scanSource) readValue(also func([]*scanSource)) (bool, error) {
 
 // before reports whether the scan comes to a before it comes to b.
 func (s *scan) before(a, b []byte) bool {
-	by := cmp.Compare(string(a), string(b))
+	by := bytes.Compare(a, b)
+	if s.bySlot {
+		by = cmp.Or(cmp.Compare(shardmap.SlotOf(a), shardmap.SlotOf(b)), by)
+	}
 	if s.reverse {
 		by = -by
 	}
@@ -485,8 +480,8 @@ func (s *scan) before(a, b []byte) bool {
 
 // scanHeap orders sources by the keys of their next items.
 type scanHeap struct {
-	scans   []*scanSource
-	reverse bool
+	scan  *scan
+	scans []*scanSource
 }
 
 // anotherFirst reports whether the source on top does not belong there any more.
@@ -497,11 +492,7 @@ func (h *scanHeap) anotherFirst() bool {
 func (h *scanHeap) Len() int { return len(h.scans) }
 
 func (h *scanHeap) Less(i, j int) bool {
-	by := cmp.Compare(string(h.scans[i].items[0].GetKey()), string(h.scans[j].items[0].GetKey()))
-	if h.reverse {
-		return by > 0
-	}
-	return by < 0
+	return h.scan.before(h.scans[i].items[0].GetKey(), h.scans[j].items[0].GetKey())
 }
 
 func (h *scanHeap) Swap(i, j int) { h.scans[i], h.scans[j] = h.scans[j], h.scans[i] }

@@ -28,7 +28,7 @@ func scanShards(ctx context.Context, c *Client, opts ...ScanOption) iter.Seq2[It
 // mergeWith is scanShards with so many streams and bytes. look is called between the items.
 func mergeWith(ctx context.Context, c *Client, streams, budget int, look func(*scan), opts ...ScanOption) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
-		s, err := c.newScan(ctx, verbScan, All(), opts)
+		s, err := c.newScan(ctx, verbScan, All(), append(opts, Piecewise()))
 		defer s.end(&err)
 		if err != nil {
 			yield(Item{}, err)
@@ -303,7 +303,7 @@ func TestScanByKeyWaitsWhilePagesCome(t *testing.T) {
 		if n != len(keys) || first < 2*time.Second {
 			t.Errorf("%d of %d keys; the first after %v", n, len(keys), first)
 		}
-		if n, err := c.Count(context.Background(), All()); err != nil || n != uint64(len(keys)) {
+		if n, err := c.Count(context.Background(), All(), Piecewise()); err != nil || n != uint64(len(keys)) {
 			t.Errorf("count: %d, %v", n, err)
 		}
 		pause.Store(int64(hung)) // now nothing comes

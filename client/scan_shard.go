@@ -11,8 +11,8 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// shardReader reads one shard in slot order through KV.Scan, along the route of that shard. Ranges.Scan
-// cannot do this: it has neither slot order, nor the elements of collections, nor sums.
+// shardReader reads one shard of a piecewise scan in slot order through KV.Scan, along the route of that
+// shard. Unlike a scanSource, it opens its view only when its turn comes.
 //
 // If its arc turns out to have several routes, it keeps the first part and links readers for the others.
 type shardReader struct {
@@ -189,7 +189,7 @@ func (r *shardReader) receivePage(p *kvv1.ScanPage) error {
 	}
 	if !r.started {
 		r.version = p.GetVersion()
-		s.extendPosition([]versionRange{{r.arc.From, r.arc.To, r.version}})
+		s.extendPosition([]versionRange{{r.arc.From, r.arc.To, r.version}}, 0)
 	}
 	if s.session != nil {
 		if told, ok := arcOf(p.GetRecord(), r.arc.From); ok {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -21,7 +22,7 @@ const (
 // A scan that is divided by slots would repeat the attempt for every part, and a later page already
 // knows its result.
 func (s *scan) mayBeSmall() bool {
-	return s.missing == nil && (s.keys.from != "" || s.keys.to != "") &&
+	return s.bySlot && s.missing == nil && (s.keys.from != "" || s.keys.to != "") &&
 		s.keys.arc().Len() == shardmap.Slots && s.startAfter == ""
 }
 
@@ -33,47 +34,56 @@ func (s *scan) trySmall(most uint64, read func(*scan) error) (small bool, err er
 	}
 	trial := &scan{scanConfig: s.scanConfig, client: s.client, verb: s.verb, keys: s.keys}
 	trial.bySlot, trial.reverse, trial.limit = false, false, min(most, cmp.Or(s.limit, most))+1
+	trial.keep = kvv1.Keep_KEEP_UNSPECIFIED // no page follows a small result
 	trial.ctx, trial.cancel = context.WithCancel(s.ctx)
 	defer trial.cancel()
-	if err := trial.start(); err != nil {
+	before := s.report.position
+	if !s.consistent {
+		err = trial.start()
+	}
+	if err == nil {
+		err = read(trial)
+	}
+	if err != nil && err != errStop {
 		return false, err
 	}
-	if err = read(trial); err != nil && err != errStop {
-		return false, err
-	}
-	if err == errStop || s.report.Resumed > 0 { // slot order promises one snapshot per shard
-		s.report.Items, s.report.Resumed, s.report.position = 0, 0, Token{}
+	if err == errStop || s.report.Resumed > 0 && !s.consistent { // slot order promises one snapshot per shard
+		s.report.Items, s.report.Resumed, s.report.position = 0, 0, before
 		return false, nil
 	}
 	s.report.Items = 0
 	return true, nil
 }
 
-// collectSmall returns all items in slot order if there are few.
-func (s *scan) collectSmall() (items []Item, small bool, err error) {
+// emitSmall gives out all items in slot order if there are few.
+func (s *scan) emitSmall(yield func(Item, error) bool) (small bool, err error) {
+	var items []Item
 	size := 0
 	small, err = s.trySmall(smallScanItems, func(trial *scan) error {
-		return trial.merge(func(item Item, _ error) bool {
+		return trial.run(func(item Item, _ error) bool {
 			items = append(items, item)
 			size += len(item.Key) + len(item.Value)
 			return size <= smallScanBytes && (item.Collection == nil || !s.elements) // only slot order has pages
 		})
 	})
 	if !small {
-		return nil, false, err
+		return false, err
 	}
 	slices.SortStableFunc(items, func(a, b Item) int { return cmp.Compare(slotOf(a.Key), slotOf(b.Key)) })
 	if s.reverse {
 		slices.Reverse(items)
 	}
-	return items, true, nil
+	for i := 0; i < len(items) && err == nil; i++ {
+		err = s.emit(items[i], yield)
+	}
+	return true, err
 }
 
 // countSmall counts the keys if there are few.
 func (s *scan) countSmall() (small bool, err error) {
 	var n uint64
 	small, err = s.trySmall(smallCountItems, func(trial *scan) error {
-		err := trial.countAll()
+		err := trial.runCount()
 		n = trial.given
 		return err
 	})

@@ -13,7 +13,7 @@ import (
 // errStop ends a scan whose loop wants nothing more.
 var errStop = errors.New("stop")
 
-// scanSource is one source of a scan in key order. It reads the slots of any number of shards through
+// scanSource is one source of a scan that merges them. It reads the slots of any number of shards through
 // Ranges.Scan, from a node that has replicas of all of them. If one stream can no longer read all its
 // slots, it hands some of them to new sources, which begin after the same key.
 //
@@ -41,7 +41,11 @@ type scanSource struct {
 
 // newSource returns a routed source.
 func (s *scan) newSource(arc shardmap.Arc) *scanSource {
-	return &scanSource{scanStream: s.newStream(arc.From), share: share{slots: []shardmap.Arc{arc}}, routed: true}
+	src := &scanSource{scanStream: s.newStream(arc.From), share: share{slots: []shardmap.Arc{arc}}, routed: true}
+	if s.bySlot {
+		src.lastKey = []byte(s.startAfter) // as if the scan had been interrupted there
+	}
+	return src
 }
 
 // sibling returns a routed source for some of this one's slots, which continues where this one is.
@@ -88,6 +92,9 @@ func (src *scanSource) take() Item {
 	src.items = src.items[1:]
 	src.completeItems = max(0, src.completeItems-1)
 	item := itemOf(i, src.served)
+	if src.scan.elements {
+		item.Value = i.GetValue()
+	}
 	if m, ok := findRange(src.versions, shardmap.SlotOf(i.GetKey())); ok {
 		item.Served.ShardVersion = m.version
 	}
@@ -169,6 +176,9 @@ func (src *scanSource) close() {
 
 // afterFailure prepares the next attempt, or returns the error that ends the scan.
 func (src *scanSource) afterFailure(cause error, also func([]*scanSource)) error {
+	if cause == errNoSlotOrder {
+		return cause
+	}
 	if src.settleSpread(false) {
 		return nil
 	}

@@ -36,7 +36,7 @@ func resumedScans(t *testing.T, order ScanOption) {
 					return nil
 				}
 				var report ScanReport
-				for item, err := range c.Scan(ctx, All(), level, order, WithReport(&report)) {
+				for item, err := range c.Scan(ctx, All(), level, order, WithReport(&report), Piecewise()) {
 					if err != nil || string(item.Value) != "new" {
 						t.Fatalf("%s is %q, served by %+v: %v", item.Key, item.Value, item.Served, err)
 					}

@@ -12,6 +12,8 @@ import (
 // need not exist any more, and keep the selection and the order. An empty key starts at the
 // beginning.
 //
+// Each page shows its own moment, unless it is read [At] that of the first.
+//
 // To watch from the first page's token afterward, read the later pages at the default
 // consistency level or [AtLeast] that token. Otherwise they may be older than the token.
 func StartAfter(key string) ScanOption {
@@ -30,13 +32,24 @@ func (s *scan) checkStart() string {
 	return ""
 }
 
-// start creates the first sources of a scan in key order, unless no key can follow the start.
+// following narrows the scan's keys to those after one. In slot order, the rest of its slot remains.
+func (s *scan) following(key string) Keys {
+	switch {
+	case !s.bySlot:
+		return s.tree.following(s.keys, key, s.reverse)
+	case s.reverse:
+		return s.keys.InSlots(shardmap.Arc{To: slotOf(key) + 1})
+	}
+	return s.keys.InSlots(shardmap.Arc{From: slotOf(key), To: shardmap.Slots})
+}
+
+// start creates the first sources of a scan that merges them, unless no key can follow the start.
 func (s *scan) start() error {
-	if s.bySlot {
+	if s.bySlot && !s.consistent {
 		return nil
 	}
 	if s.startAfter != "" {
-		s.keys = s.tree.following(s.keys, s.startAfter, s.reverse)
+		s.keys = s.following(s.startAfter)
 	}
 	if s.keys.nothing {
 		return nil

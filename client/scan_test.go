@@ -76,26 +76,26 @@ func TestScanOrders(t *testing.T) {
 		for name, row := range map[string]struct {
 			got, want []string
 		}{
-			"all":                    {keysOf(t, c.Scan(ctx, All())), keys},
-			"reverse":                {keysOf(t, c.Scan(ctx, All(), Reverse())), reversed(keys)},
-			"by slot":                {keysOf(t, c.Scan(ctx, All(), BySlot())), bySlot(keys)},
-			"by slot, reverse":       {keysOf(t, c.Scan(ctx, All(), BySlot(), Reverse())), reversed(bySlot(keys))},
-			"limit":                  {keysOf(t, c.Scan(ctx, All(), Limit(7))), keys[:7]},
-			"limit, reverse":         {keysOf(t, c.Scan(ctx, All(), Limit(7), Reverse())), reversed(keys)[:7]},
-			"limit by slot":          {keysOf(t, c.Scan(ctx, All(), Limit(30), BySlot())), bySlot(keys)[:30]},
-			"prefix":                 {keysOf(t, c.Scan(ctx, Prefix("k1"))), numbered("k1%d", 10)},
-			"prefix of high bytes":   {keysOf(t, c.Scan(ctx, Prefix("\xff"))), []string{"\xff\xff"}},
-			"tag":                    {keysOf(t, c.Scan(ctx, Prefix("{tag}"))), []string{"{tag}1", "{tag}2"}},
-			"tag, reverse":           {keysOf(t, c.Scan(ctx, Prefix("{tag}"), Reverse())), []string{"{tag}2", "{tag}1"}},
-			"range":                  {keysOf(t, c.Scan(ctx, Range("k10", "k13"))), []string{"k10", "k11", "k12"}},
-			"range in a tag":         {keysOf(t, c.Scan(ctx, Range("{tag}2", "{tag}9"))), []string{"{tag}2"}},
-			"range without an end":   {keysOf(t, c.Scan(ctx, Range("z", ""))), []string{"z", "{tag}1", "{tag}2", "\xff\xff"}},
-			"empty range":            {keysOf(t, c.Scan(ctx, Range("k1", "k1"))), nil},
-			"one key":                {keysOf(t, c.Scan(ctx, Key("a\x00b"))), []string{"a\x00b"}},
-			"no key":                 {keysOf(t, c.Scan(ctx, Key("a"))), nil},
-			"from followers":         {keysOf(t, c.Scan(ctx, All(), FromFollower())), keys},
+			"all":                    {keysOf(t, c.Scan(ctx, All(), Piecewise())), keys},
+			"reverse":                {keysOf(t, c.Scan(ctx, All(), Reverse(), Piecewise())), reversed(keys)},
+			"by slot":                {keysOf(t, c.Scan(ctx, All(), BySlot(), Piecewise())), bySlot(keys)},
+			"by slot, reverse":       {keysOf(t, c.Scan(ctx, All(), BySlot(), Reverse(), Piecewise())), reversed(bySlot(keys))},
+			"limit":                  {keysOf(t, c.Scan(ctx, All(), Limit(7), Piecewise())), keys[:7]},
+			"limit, reverse":         {keysOf(t, c.Scan(ctx, All(), Limit(7), Reverse(), Piecewise())), reversed(keys)[:7]},
+			"limit by slot":          {keysOf(t, c.Scan(ctx, All(), Limit(30), BySlot(), Piecewise())), bySlot(keys)[:30]},
+			"prefix":                 {keysOf(t, c.Scan(ctx, Prefix("k1"), Piecewise())), numbered("k1%d", 10)},
+			"prefix of high bytes":   {keysOf(t, c.Scan(ctx, Prefix("\xff"), Piecewise())), []string{"\xff\xff"}},
+			"tag":                    {keysOf(t, c.Scan(ctx, Prefix("{tag}"), Piecewise())), []string{"{tag}1", "{tag}2"}},
+			"tag, reverse":           {keysOf(t, c.Scan(ctx, Prefix("{tag}"), Reverse(), Piecewise())), []string{"{tag}2", "{tag}1"}},
+			"range":                  {keysOf(t, c.Scan(ctx, Range("k10", "k13"), Piecewise())), []string{"k10", "k11", "k12"}},
+			"range in a tag":         {keysOf(t, c.Scan(ctx, Range("{tag}2", "{tag}9"), Piecewise())), []string{"{tag}2"}},
+			"range without an end":   {keysOf(t, c.Scan(ctx, Range("z", ""), Piecewise())), []string{"z", "{tag}1", "{tag}2", "\xff\xff"}},
+			"empty range":            {keysOf(t, c.Scan(ctx, Range("k1", "k1"), Piecewise())), nil},
+			"one key":                {keysOf(t, c.Scan(ctx, Key("a\x00b"), Piecewise())), []string{"a\x00b"}},
+			"no key":                 {keysOf(t, c.Scan(ctx, Key("a"), Piecewise())), nil},
+			"from followers":         {keysOf(t, c.Scan(ctx, All(), FromFollower(), Piecewise())), keys},
 			"whatever there is":      {keysOf(t, c.Scan(ctx, All(), Any(), FromFollower())), keys},
-			"keys only (by default)": {keysOf(t, c.Scan(ctx, All(), KeysOnly(), ByKey())), keys},
+			"keys only (by default)": {keysOf(t, c.Scan(ctx, All(), KeysOnly(), ByKey(), Piecewise())), keys},
 		} {
 			if !slices.Equal(row.got, row.want) {
 				t.Errorf("%s: %q; want %q", name, row.got, row.want)
@@ -103,7 +103,7 @@ func TestScanOrders(t *testing.T) {
 		}
 		m.cost()
 		var report ScanReport
-		for item, err := range c.Scan(ctx, Prefix("{tag}"), WithReport(&report)) {
+		for item, err := range c.Scan(ctx, Prefix("{tag}"), WithReport(&report), Piecewise()) {
 			if err != nil || string(item.Value) != "v:"+item.Key || item.Served.By != ServedByLeader || item.Served.Node == "" {
 				t.Fatalf("%+v, %v", item, err)
 			}
@@ -111,15 +111,15 @@ func TestScanOrders(t *testing.T) {
 		if requests, _ := m.cost(); requests != 1 || report.Streams != 1 || report.Items != 2 || report.Examined != 2 || report.Seeks != 1 {
 			t.Errorf("a tag took %d streams: %+v", requests, report)
 		}
-		keysOf(t, c.Scan(ctx, Prefix("{tag}"), BySlot()))
+		keysOf(t, c.Scan(ctx, Prefix("{tag}"), BySlot(), Piecewise()))
 		slot := shardmap.SlotOf([]byte("{tag}"))
 		if a := m.streams.scans[0].GetSlots(); a.GetFrom() != uint32(slot) || a.GetTo() != uint32(slot+1) {
 			t.Errorf("a tag is asked for in slots %v", a)
 		}
-		if n, err := c.Count(ctx, All()); err != nil || n != uint64(len(keys)) {
+		if n, err := c.Count(ctx, All(), Piecewise()); err != nil || n != uint64(len(keys)) {
 			t.Error(n, err)
 		}
-		if n, err := c.Count(ctx, Prefix("k1"), FromFollower(), WithReport(&report)); err != nil || n != 10 || report.Items != 10 || report.Streams != 1 {
+		if n, err := c.Count(ctx, Prefix("k1"), FromFollower(), WithReport(&report), Piecewise()); err != nil || n != 10 || report.Items != 10 || report.Streams != 1 {
 			t.Error(n, err, report)
 		}
 	})
@@ -131,7 +131,7 @@ func TestScanLeftEarly(t *testing.T) {
 		m := newModel(t, 3, 4)
 		c := m.w.open("n1:7400")
 		m.fill(t, c, numbered("k%02d", 40)...)
-		for item, err := range c.Scan(context.Background(), All()) {
+		for item, err := range c.Scan(context.Background(), All(), Piecewise()) {
 			if item.Key != "k00" || err != nil {
 				t.Fatal(item, err)
 			}
@@ -215,7 +215,7 @@ func troubledScan(t *testing.T, seed uint64, newModel modelMaker) (resumed int) 
 	}
 	var report ScanReport
 	var got []string
-	for item, err := range c.Scan(within(t, 10*time.Minute), All(), append(opts, WithReport(&report))...) {
+	for item, err := range c.Scan(within(t, 10*time.Minute), All(), append(opts, WithReport(&report), Piecewise())...) {
 		if err != nil {
 			time.Sleep(time.Minute)
 			t.Fatal(err)
@@ -253,7 +253,7 @@ func TestCountThroughTrouble(t *testing.T) {
 			m.elect(trouble % 3)
 			return wire.StatusFromError(kverr.New(kverr.Unavailable, "again"))
 		}
-		if n, err := c.Count(within(t, time.Minute), All()); err != nil || n != 80 || trouble < 5 {
+		if n, err := c.Count(within(t, time.Minute), All(), Piecewise()); err != nil || n != 80 || trouble < 5 {
 			t.Fatal(n, err, trouble)
 		}
 	})
@@ -278,7 +278,7 @@ func TestCountKeepsAllNodesBusy(t *testing.T) {
 			}
 			return nil
 		}
-		if n, err := c.Count(within(t, time.Minute), All()); err != nil || n != 80 {
+		if n, err := c.Count(within(t, time.Minute), All(), Piecewise()); err != nil || n != 80 {
 			t.Fatal(n, err)
 		}
 	})
@@ -290,7 +290,7 @@ func TestScanFailures(t *testing.T) {
 		c := m.w.open("n1:7400", WithTimeout(3*time.Second))
 		m.fill(t, c, "a", "b")
 		scan := func(ctx context.Context, opts ...ScanOption) (err error) {
-			for _, err = range c.Scan(ctx, All(), opts...) {
+			for _, err = range c.Scan(ctx, All(), append(opts, Piecewise())...) {
 			}
 			return err
 		}
@@ -332,11 +332,14 @@ func TestScansThatMakeNoSense(t *testing.T) {
 		m := newModel(t, 1, 1)
 		c, ctx := m.w.open("n1:7400"), context.Background()
 		scan := func(keys Keys, opts ...ScanOption) (err error) {
-			for _, err = range c.Scan(ctx, keys, opts...) {
+			for _, err = range c.Scan(ctx, keys, append(opts, Piecewise())...) {
 			}
 			return err
 		}
-		count := func(opts ...ScanOption) error { _, err := c.Count(ctx, All(), opts...); return err }
+		count := func(opts ...ScanOption) error {
+			_, err := c.Count(ctx, All(), append(opts, Piecewise())...)
+			return err
+		}
 		for name, row := range map[string]struct {
 			err  error
 			says string
@@ -375,7 +378,7 @@ func TestScanTokenIsWhatWasRead(t *testing.T) {
 		m.fill(t, c, numbered("k%02d", 30)...)
 		var report ScanReport
 		s := NewSession()
-		for range c.Scan(ctx, All(), WithReport(&report), WithSession(s)) {
+		for range c.Scan(ctx, All(), WithReport(&report), WithSession(s), Piecewise()) {
 			if token := report.Token(); !token.exact || token.at(0) == 0 || token.at(shardmap.Slots-1) == 0 {
 				t.Fatalf("by key the token is complete from the start on: %v", token)
 			}
@@ -410,7 +413,7 @@ func TestDeleteRange(t *testing.T) {
 		if n, err := c.DeleteRange(ctx, Prefix("{t}"), nil); n != 2 || err != nil {
 			t.Fatal(n, err)
 		}
-		if got := keysOf(t, c.Scan(ctx, All())); !slices.Equal(got, []string{"b"}) {
+		if got := keysOf(t, c.Scan(ctx, All(), Piecewise())); !slices.Equal(got, []string{"b"}) {
 			t.Fatal(got)
 		}
 		if n, err := c.DeleteRange(ctx, Range("b", "a"), nil); n != 0 || !errors.Is(err, ErrInvalid) {

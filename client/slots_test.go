@@ -27,15 +27,15 @@ func TestKeysInSlots(t *testing.T) {
 			{Prefix("{bar}").InSlots(arc(5000, 13000)), []string{"{bar}1"}},
 			{Key("foo").InSlots(arc(0, 12182)), nil},
 		} {
-			if got := keysOf(t, c.Scan(within(t, time.Minute), row.keys)); !slices.Equal(got, row.want) {
+			if got := keysOf(t, c.Scan(within(t, time.Minute), row.keys, Piecewise())); !slices.Equal(got, row.want) {
 				t.Errorf("%+v: %q, want %q", row.keys, got, row.want)
 			}
-			if n, err := c.Count(within(t, time.Minute), row.keys); err != nil || n != uint64(len(row.want)) {
+			if n, err := c.Count(within(t, time.Minute), row.keys, Piecewise()); err != nil || n != uint64(len(row.want)) {
 				t.Errorf("%+v: %d, %v", row.keys, n, err)
 			}
 		}
 		for _, invalid := range []shardmap.Arc{arc(5, 5), arc(0, shardmap.Slots+1)} {
-			_, err := c.Count(within(t, time.Minute), All().InSlots(invalid))
+			_, err := c.Count(within(t, time.Minute), All().InSlots(invalid), Piecewise())
 			checkError(t, err, ErrInvalid, false)
 		}
 	})

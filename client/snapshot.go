@@ -22,8 +22,6 @@ const snapshotCloseTimeout = time.Second
 // deadline or the client's timeout, and can then be retried. A node loses its part if it restarts,
 // receives or drops a replica, or reaches a limit. A read of keys that have changed since then fails
 // with [ErrSnapshotGone], whose message names the cause.
-//
-// Like a [Consistent] scan, a snapshot shows an expired key that had not been removed yet.
 type Snapshot struct {
 	client     *Client
 	at         Token
@@ -148,7 +146,7 @@ func (s *Snapshot) Count(ctx context.Context, keys Keys, opts ...ScanOption) (ui
 func (s *Snapshot) scanOptions(opts []ScanOption) []ScanOption {
 	return append(slices.Clip(opts), scanOption(func(c *scanConfig) {
 		if c.consistent {
-			c.reject("Consistent and At cannot be used with a snapshot, which has its own moment")
+			c.reject("At cannot be used with a snapshot, which has its own moment")
 		}
 		c.readFrom(s.at)
 	}))

@@ -76,6 +76,9 @@ func (o *opening) try(ctx context.Context) (m *moment, err error) {
 	if s.notKept != nil && o.since.IsZero() {
 		return nil, s.notKept
 	}
+	if o.since.IsZero() && slices.Equal(s.unlocked, o.slots) {
+		return o.unlockedMoment(token), nil
+	}
 	if result == nil {
 		result, err = o.check(ctx, token)
 	}
@@ -88,6 +91,18 @@ func (o *opening) try(ctx context.Context) (m *moment, err error) {
 	return &moment{token: token, checked: rangeSet(o.ranges), window: result.Window}, nil
 }
 
+// unlockedMoment describes the snapshot of a single shard that shows one moment for all its keys.
+func (o *opening) unlockedMoment(token Token) *moment {
+	if !o.window {
+		return &moment{token: token, checked: rangeSet(o.ranges)}
+	}
+	var all []Keys
+	for _, arc := range o.slots {
+		all = append(all, All().InSlots(arc))
+	}
+	return &moment{token: token, checked: rangeSet(all)}
+}
+
 // open scans the first key of a range that the user may read. It returns the scan even with an error.
 func (o *opening) open(ctx context.Context) (*scan, error) {
 	first := o.ranges[0]
@@ -95,7 +110,7 @@ func (o *opening) open(ctx context.Context) (*scan, error) {
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	defer s.cancel()
 	s.scanConfig = scanConfig{report: new(ScanReport), forCheck: true, limit: 1, keep: kvv1.Keep_KEEP_ALL_KEYS}
-	s.keysOnly, s.session = true, o.session
+	s.keysOnly, s.session, s.expiredBy = true, o.session, o.since.expiryTime()
 	if len(o.ranges) == 1 && !o.window && o.since.IsZero() && len(o.slots) == 1 {
 		s.keys, s.checkAtNode = s.keys.InSlots(o.slots[0]), true
 	}

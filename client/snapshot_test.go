@@ -108,7 +108,7 @@ func TestRG8_ASnapshotServesOnlyItsSelections(t *testing.T) {
 		{errorOf(snap.Count(ctx, client.Prefix("d"))), client.ErrInvalid},
 		{errorOf(snap.Count(ctx, client.Range("x", "x"))), nil},
 		{errorOf(pairsOf(snap.Scan(ctx, client.All()))), client.ErrInvalid},
-		{errorOf(pairsOf(snap.Scan(ctx, client.Prefix("d/"), client.Consistent()))), client.ErrInvalid},
+		{errorOf(pairsOf(snap.Scan(ctx, client.Prefix("d/"), client.Piecewise()))), client.ErrInvalid},
 		{errorOf(pairsOf(snap.Scan(ctx, client.Prefix("d/"), client.Any()))), client.ErrInvalid},
 		{errorOf(pairsOf(c.Scan(ctx, client.Prefix("e"), client.At(report.Token())))), client.ErrChanged},
 		{errorOf(c.Snapshot(ctx)), client.ErrInvalid},

@@ -33,6 +33,7 @@ type Token struct {
 	consistent bool // it is from a consistent scan
 	plain      bool // no page follows, so its text is that of a position, which every release can parse
 	kept       []keptSnapshot
+	expiredBy  uint64 // the shard time by which its scan has hidden expired keys; the text lacks it
 }
 
 func init() {
@@ -96,6 +97,11 @@ func (t Token) at(s shardmap.Slot) uint64 {
 		return m.version
 	}
 	return 0
+}
+
+// expiryTime is the shard time of the token's moment, or the nearest that its text has: versions are shard times.
+func (t Token) expiryTime() uint64 {
+	return cmp.Or(t.expiredBy, t.most(shardmap.Arc{To: shardmap.Slots}))
 }
 
 // most is the highest version that the token has in an arc.

@@ -219,7 +219,7 @@ func TestMisusedRangesAreRefused(t *testing.T) {
 		{commit(client.Unchanged(client.Prefix("{a}"), tagged.Token()), client.OpGet("{a}")), nil},
 		{scan(dir, client.At(tagged.Token())), client.ErrBadToken},
 		{scan(dir, client.Consistent(), client.Any()), client.ErrInvalid},
-		{scan(dir, client.Consistent(), client.BySlot()), client.ErrInvalid},
+		{scan(dir, client.Consistent(), client.Piecewise()), client.ErrInvalid},
 		{commit(client.Empty(dir)), client.ErrInvalid},
 		{commit(client.Empty(dir), client.OpGet("k")), client.ErrCrossSlot},
 		{commit(client.Unchanged(client.Prefix("{a}"), client.Token{}), client.OpGet("{a}")), client.ErrBadToken},

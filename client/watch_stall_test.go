@@ -135,7 +135,7 @@ func TestWatchTellsOfStallsOfResetsAndParts(t *testing.T) {
 		c := m.w.open("n1:7400")
 		keys := m.fill(t, c, numbered("k%02d", 20)...)
 		var report ScanReport
-		keysOf(t, c.Scan(context.Background(), All(), WithReport(&report)))
+		keysOf(t, c.Scan(context.Background(), All(), WithReport(&report), Piecewise()))
 		m.fill(t, c, keys...)
 		m.streams.floors[[2]int{0, 0}] = m.shards[0].lastVersion()
 		var ill atomic.Bool

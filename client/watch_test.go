@@ -127,7 +127,7 @@ func TestWatchFromAScan(t *testing.T) {
 		m.fill(t, c, numbered("k%02d", 20)...)
 		var report ScanReport
 		seen := map[string]string{}
-		for item, err := range c.Scan(ctx, Prefix("k"), WithReport(&report)) {
+		for item, err := range c.Scan(ctx, Prefix("k"), WithReport(&report), Piecewise()) {
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -148,7 +148,7 @@ func ExampleWithShards() {
 
 	c := kvtest.NewServer(t, kvtest.WithShards(16)).Client()
 	var report client.ScanReport
-	for range c.Scan(context.Background(), client.All(), client.BySlot(), client.WithReport(&report)) {
+	for range c.Scan(context.Background(), client.All(), client.BySlot(), client.Piecewise(), client.WithReport(&report)) {
 	}
 	fmt.Println(report.Streams)
 	// Output: 16

@@ -423,7 +423,7 @@ func TestShardsAreLikeACluster(t *testing.T) {
 	got := keysOf(t, c.Scan(ctx, client.All(), client.WithReport(&report)))
 	want(t, "in order", slices.Equal(got, wanted), true)
 	want(t, "one stream for the node", report.Streams, 1)
-	bySlot := keysOf(t, c.Scan(ctx, client.All(), client.BySlot(), client.WithReport(&report)))
+	bySlot := keysOf(t, c.Scan(ctx, client.All(), client.BySlot(), client.Piecewise(), client.WithReport(&report)))
 	want(t, "one stream for each shard", report.Streams, 16)
 	want(t, "another order", slices.Equal(bySlot, wanted), false)
 	slices.Sort(bySlot)
@@ -474,7 +474,7 @@ func TestScanThatStandsStill(t *testing.T) {
 		}
 		var got []string
 		var report client.ScanReport
-		for item, err := range c.Scan(ctx, client.All(), client.WithReport(&report)) {
+		for item, err := range c.Scan(ctx, client.All(), client.WithReport(&report), client.Piecewise()) {
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -36,14 +36,14 @@ func (q queue) flag() string { return q.prefix + "waiting" }
 func (q queue) first(ctx context.Context, keys client.Keys, opts ...client.ScanOption) (first client.Item, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
-	for item, scanErr := range q.client.Scan(ctx, keys, append(opts, client.Limit(1), client.KeysOnly())...) {
+	for item, scanErr := range q.client.Scan(ctx, keys, append(opts, client.Piecewise(), client.Limit(1), client.KeysOnly())...) {
 		first, err = item, scanErr
 	}
 	counts := func(item client.Item) bool { return item.Ephemeral || item.Key == q.flag() }
 	if err != nil || first.Key == "" || counts(first) {
 		return first, err
 	}
-	for item, err := range q.client.Scan(ctx, keys, append(opts, client.KeysOnly())...) {
+	for item, err := range q.client.Scan(ctx, keys, append(opts, client.Piecewise(), client.KeysOnly())...) {
 		if err != nil || counts(item) {
 			return item, err
 		}

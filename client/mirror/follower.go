@@ -112,7 +112,7 @@ func (f *follower) scan(ctx context.Context, order client.ScanOption) error {
 	began := time.Now()
 	var next Snapshot
 	var report client.ScanReport
-	for item, err := range f.client.Scan(ctx, f.keys, order, client.AnyType(), client.WithReport(&report)) {
+	for item, err := range f.client.Scan(ctx, f.keys, order, client.Piecewise(), client.AnyType(), client.WithReport(&report)) {
 		if err != nil {
 			return err
 		}

@@ -111,10 +111,11 @@ type NodeScanRequest struct {
 	// The client may want to send its next scan on this stream, which costs less than opening another.
 	// The last page says whether it can.
 	KeepOpen bool `protobuf:"varint,16,opt,name=keep_open,json=keepOpen,proto3" json:"keep_open,omitempty"`
-	// The scan will be checked, so it shows expired keys until they are removed.
+	// The scan will be checked. The fields that require this say so.
 	ForCheck bool `protobuf:"varint,17,opt,name=for_check,json=forCheck,proto3" json:"for_check,omitempty"`
 	// With for_check, at the linearizable level: if the node serves all the slots, it checks the range
-	// before the first page. Unless that is unchanged, this page is empty and ends the stream.
+	// before the first page. Unless that is unchanged, this page is empty and ends the stream. A range in one
+	// shard passes at once if no transaction has locked any of its keys for writing.
 	CheckNow bool `protobuf:"varint,18,opt,name=check_now,json=checkNow,proto3" json:"check_now,omitempty"`
 	// With for_check, at the linearizable level: the node keeps the snapshot if it can, for up to five
 	// minutes. The first page has its ID. At a limit, the least useful snapshot ends to make room.
@@ -136,6 +137,17 @@ type NodeScanRequest struct {
 	// Alone in a later message, once all requested pages have arrived: ends the scan without a response.
 	// With keep_open, the stream then waits for another request if the node has room for it.
 	Stop bool `protobuf:"varint,25,opt,name=stop,proto3" json:"stop,omitempty"`
+	// Orders the keys by their slots first, and excludes separator. The first page says whether the node
+	// has understood this.
+	BySlot bool `protobuf:"varint,26,opt,name=by_slot,json=bySlot,proto3" json:"by_slot,omitempty"`
+	// With by_slot: as in ScanRequest.
+	Elements bool         `protobuf:"varint,27,opt,name=elements,proto3" json:"elements,omitempty"`
+	Summing  *ScanSumming `protobuf:"bytes,28,opt,name=summing,proto3" json:"summing,omitempty"`
+	// If not 0, keys that expire after this shard time are shown until they are removed. Pass an earlier
+	// ServedSlots.time_us to continue that scan on the current data. A kept snapshot has its own time.
+	ExpiredByUs uint64 `protobuf:"fixed64,29,opt,name=expired_by_us,json=expiredByUs,proto3" json:"expired_by_us,omitempty"`
+	// Asks for NodeScanPage.expired.
+	ListExpired bool `protobuf:"varint,30,opt,name=list_expired,json=listExpired,proto3" json:"list_expired,omitempty"`
 	// As in ScanRequest.
 	AnyType       bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -347,6 +359,41 @@ func (x *NodeScanRequest) GetStop() bool {
 	return false
 }
 
+func (x *NodeScanRequest) GetBySlot() bool {
+	if x != nil {
+		return x.BySlot
+	}
+	return false
+}
+
+func (x *NodeScanRequest) GetElements() bool {
+	if x != nil {
+		return x.Elements
+	}
+	return false
+}
+
+func (x *NodeScanRequest) GetSumming() *ScanSumming {
+	if x != nil {
+		return x.Summing
+	}
+	return nil
+}
+
+func (x *NodeScanRequest) GetExpiredByUs() uint64 {
+	if x != nil {
+		return x.ExpiredByUs
+	}
+	return 0
+}
+
+func (x *NodeScanRequest) GetListExpired() bool {
+	if x != nil {
+		return x.ListExpired
+	}
+	return false
+}
+
 func (x *NodeScanRequest) GetAnyType() bool {
 	if x != nil {
 		return x.AnyType
@@ -383,8 +430,18 @@ type NodeScanPage struct {
 	SnapshotProblem string `protobuf:"bytes,13,opt,name=snapshot_problem,json=snapshotProblem,proto3" json:"snapshot_problem,omitempty"`
 	// In the first page: the node's load, as in ServerFrame. A client may spread its scans while the
 	// leader is busy.
-	RequestRate   uint32 `protobuf:"varint,14,opt,name=request_rate,json=requestRate,proto3" json:"request_rate,omitempty"`
-	Busy          bool   `protobuf:"varint,15,opt,name=busy,proto3" json:"busy,omitempty"`
+	RequestRate uint32 `protobuf:"varint,14,opt,name=request_rate,json=requestRate,proto3" json:"request_rate,omitempty"`
+	Busy        bool   `protobuf:"varint,15,opt,name=busy,proto3" json:"busy,omitempty"`
+	// In the first page: the node follows by_slot.
+	BySlot bool `protobuf:"varint,16,opt,name=by_slot,json=bySlot,proto3" json:"by_slot,omitempty"`
+	// With summing.
+	Sums []*ScanSum `protobuf:"bytes,17,rep,name=sums,proto3" json:"sums,omitempty"`
+	// In the first page, with for_check at the linearizable level: the stream shows one moment without a
+	// check, as does its new snapshot for all keys that it was kept for.
+	OneMoment bool `protobuf:"varint,18,opt,name=one_moment,json=oneMoment,proto3" json:"one_moment,omitempty"`
+	// With list_expired: keys that the scan has passed over since the previous page, because they have
+	// expired and are not removed yet. If there are many, it has only some of them.
+	Expired       [][]byte `protobuf:"bytes,19,rep,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -524,6 +581,34 @@ func (x *NodeScanPage) GetBusy() bool {
 	return false
 }
 
+func (x *NodeScanPage) GetBySlot() bool {
+	if x != nil {
+		return x.BySlot
+	}
+	return false
+}
+
+func (x *NodeScanPage) GetSums() []*ScanSum {
+	if x != nil {
+		return x.Sums
+	}
+	return nil
+}
+
+func (x *NodeScanPage) GetOneMoment() bool {
+	if x != nil {
+		return x.OneMoment
+	}
+	return false
+}
+
+func (x *NodeScanPage) GetExpired() [][]byte {
+	if x != nil {
+		return x.Expired
+	}
+	return nil
+}
+
 // ServedSlots lists slot ranges in ascending order, each within one shard. The three lists have the
 // same length: the snapshot shows the slots [from[i], to[i]) at the shard version versions[i]. A watch
 // after that version misses nothing that the scan has not shown.
@@ -533,7 +618,9 @@ type ServedSlots struct {
 	To       []uint32               `protobuf:"varint,2,rep,packed,name=to,proto3" json:"to,omitempty"`
 	Versions []uint64               `protobuf:"fixed64,3,rep,packed,name=versions,proto3" json:"versions,omitempty"`
 	// The weakest way in which one of the shards was served: REPLICA, then FOLLOWER, then LEADER.
-	ServedBy      ServedBy `protobuf:"varint,4,opt,name=served_by,json=servedBy,proto3,enum=kv.v1.ServedBy" json:"served_by,omitempty"`
+	ServedBy ServedBy `protobuf:"varint,4,opt,name=served_by,json=servedBy,proto3,enum=kv.v1.ServedBy" json:"served_by,omitempty"`
+	// The latest shard time by which the scan hides expired keys.
+	TimeUs        uint64 `protobuf:"fixed64,5,opt,name=time_us,json=timeUs,proto3" json:"time_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -594,6 +681,13 @@ func (x *ServedSlots) GetServedBy() ServedBy {
 		return x.ServedBy
 	}
 	return ServedBy_SERVED_BY_UNSPECIFIED
+}
+
+func (x *ServedSlots) GetTimeUs() uint64 {
+	if x != nil {
+		return x.TimeUs
+	}
+	return 0
 }
 
 // RefusedSlots are slots that the stream leaves out. The client reads them elsewhere or later.
@@ -672,7 +766,7 @@ var File_kv_v1_ranges_proto protoreflect.FileDescriptor
 
 const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\n" +
-	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\xb0\x06\n" +
+	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\xda\a\n" +
 	"\x0fNodeScanRequest\x12 \n" +
 	"\x05slots\x18\x01 \x03(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\x12\n" +
@@ -706,8 +800,13 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\x10first_page_bytes\x18\x17 \x01(\rR\x0efirstPageBytes\x12\x1d\n" +
 	"\n" +
 	"more_pages\x18\x18 \x01(\rR\tmorePages\x12\x12\n" +
-	"\x04stop\x18\x19 \x01(\bR\x04stop\x12\x19\n" +
-	"\bany_type\x18K \x01(\bR\aanyType\"\xdd\x03\n" +
+	"\x04stop\x18\x19 \x01(\bR\x04stop\x12\x17\n" +
+	"\aby_slot\x18\x1a \x01(\bR\x06bySlot\x12\x1a\n" +
+	"\belements\x18\x1b \x01(\bR\belements\x12,\n" +
+	"\asumming\x18\x1c \x01(\v2\x12.kv.v1.ScanSummingR\asumming\x12\"\n" +
+	"\rexpired_by_us\x18\x1d \x01(\x06R\vexpiredByUs\x12!\n" +
+	"\flist_expired\x18\x1e \x01(\bR\vlistExpired\x12\x19\n" +
+	"\bany_type\x18K \x01(\bR\aanyType\"\xd3\x04\n" +
 	"\fNodeScanPage\x12*\n" +
 	"\x06served\x18\x01 \x01(\v2\x12.kv.v1.ServedSlotsR\x06served\x12-\n" +
 	"\arefused\x18\x02 \x03(\v2\x13.kv.v1.RefusedSlotsR\arefused\x12%\n" +
@@ -724,12 +823,18 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\x05paced\x18\f \x01(\bR\x05paced\x12)\n" +
 	"\x10snapshot_problem\x18\r \x01(\tR\x0fsnapshotProblem\x12!\n" +
 	"\frequest_rate\x18\x0e \x01(\rR\vrequestRate\x12\x12\n" +
-	"\x04busy\x18\x0f \x01(\bR\x04busy\"{\n" +
+	"\x04busy\x18\x0f \x01(\bR\x04busy\x12\x17\n" +
+	"\aby_slot\x18\x10 \x01(\bR\x06bySlot\x12\"\n" +
+	"\x04sums\x18\x11 \x03(\v2\x0e.kv.v1.ScanSumR\x04sums\x12\x1d\n" +
+	"\n" +
+	"one_moment\x18\x12 \x01(\bR\toneMoment\x12\x18\n" +
+	"\aexpired\x18\x13 \x03(\fR\aexpired\"\x94\x01\n" +
 	"\vServedSlots\x12\x12\n" +
 	"\x04from\x18\x01 \x03(\rR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x03(\rR\x02to\x12\x1a\n" +
 	"\bversions\x18\x03 \x03(\x06R\bversions\x12,\n" +
-	"\tserved_by\x18\x04 \x01(\x0e2\x0f.kv.v1.ServedByR\bservedBy\"\xab\x01\n" +
+	"\tserved_by\x18\x04 \x01(\x0e2\x0f.kv.v1.ServedByR\bservedBy\x12\x17\n" +
+	"\atime_us\x18\x05 \x01(\x06R\x06timeUs\"\xab\x01\n" +
 	"\fRefusedSlots\x12 \n" +
 	"\x05slots\x18\x01 \x01(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\"\n" +
@@ -767,34 +872,38 @@ var file_kv_v1_ranges_proto_goTypes = []any{
 	(*Arc)(nil),             // 5: kv.v1.Arc
 	(ReadLevel)(0),          // 6: kv.v1.ReadLevel
 	(*ArcVersion)(nil),      // 7: kv.v1.ArcVersion
-	(*ScanItem)(nil),        // 8: kv.v1.ScanItem
-	(*CheckResponse)(nil),   // 9: kv.v1.CheckResponse
-	(ServedBy)(0),           // 10: kv.v1.ServedBy
-	(*Error)(nil),           // 11: kv.v1.Error
-	(*ShardRecord)(nil),     // 12: kv.v1.ShardRecord
-	(*LeaderHint)(nil),      // 13: kv.v1.LeaderHint
+	(*ScanSumming)(nil),     // 8: kv.v1.ScanSumming
+	(*ScanItem)(nil),        // 9: kv.v1.ScanItem
+	(*CheckResponse)(nil),   // 10: kv.v1.CheckResponse
+	(*ScanSum)(nil),         // 11: kv.v1.ScanSum
+	(ServedBy)(0),           // 12: kv.v1.ServedBy
+	(*Error)(nil),           // 13: kv.v1.Error
+	(*ShardRecord)(nil),     // 14: kv.v1.ShardRecord
+	(*LeaderHint)(nil),      // 15: kv.v1.LeaderHint
 }
 var file_kv_v1_ranges_proto_depIdxs = []int32{
 	5,  // 0: kv.v1.NodeScanRequest.slots:type_name -> kv.v1.Arc
 	6,  // 1: kv.v1.NodeScanRequest.level:type_name -> kv.v1.ReadLevel
 	7,  // 2: kv.v1.NodeScanRequest.min_versions:type_name -> kv.v1.ArcVersion
 	0,  // 3: kv.v1.NodeScanRequest.keep:type_name -> kv.v1.Keep
-	3,  // 4: kv.v1.NodeScanPage.served:type_name -> kv.v1.ServedSlots
-	4,  // 5: kv.v1.NodeScanPage.refused:type_name -> kv.v1.RefusedSlots
-	8,  // 6: kv.v1.NodeScanPage.items:type_name -> kv.v1.ScanItem
-	9,  // 7: kv.v1.NodeScanPage.check:type_name -> kv.v1.CheckResponse
-	10, // 8: kv.v1.ServedSlots.served_by:type_name -> kv.v1.ServedBy
-	5,  // 9: kv.v1.RefusedSlots.slots:type_name -> kv.v1.Arc
-	11, // 10: kv.v1.RefusedSlots.error:type_name -> kv.v1.Error
-	12, // 11: kv.v1.RefusedSlots.record:type_name -> kv.v1.ShardRecord
-	13, // 12: kv.v1.RefusedSlots.leader:type_name -> kv.v1.LeaderHint
-	1,  // 13: kv.v1.Ranges.Scan:input_type -> kv.v1.NodeScanRequest
-	2,  // 14: kv.v1.Ranges.Scan:output_type -> kv.v1.NodeScanPage
-	14, // [14:15] is the sub-list for method output_type
-	13, // [13:14] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	8,  // 4: kv.v1.NodeScanRequest.summing:type_name -> kv.v1.ScanSumming
+	3,  // 5: kv.v1.NodeScanPage.served:type_name -> kv.v1.ServedSlots
+	4,  // 6: kv.v1.NodeScanPage.refused:type_name -> kv.v1.RefusedSlots
+	9,  // 7: kv.v1.NodeScanPage.items:type_name -> kv.v1.ScanItem
+	10, // 8: kv.v1.NodeScanPage.check:type_name -> kv.v1.CheckResponse
+	11, // 9: kv.v1.NodeScanPage.sums:type_name -> kv.v1.ScanSum
+	12, // 10: kv.v1.ServedSlots.served_by:type_name -> kv.v1.ServedBy
+	5,  // 11: kv.v1.RefusedSlots.slots:type_name -> kv.v1.Arc
+	13, // 12: kv.v1.RefusedSlots.error:type_name -> kv.v1.Error
+	14, // 13: kv.v1.RefusedSlots.record:type_name -> kv.v1.ShardRecord
+	15, // 14: kv.v1.RefusedSlots.leader:type_name -> kv.v1.LeaderHint
+	1,  // 15: kv.v1.Ranges.Scan:input_type -> kv.v1.NodeScanRequest
+	2,  // 16: kv.v1.Ranges.Scan:output_type -> kv.v1.NodeScanPage
+	16, // [16:17] is the sub-list for method output_type
+	15, // [15:16] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_ranges_proto_init() }

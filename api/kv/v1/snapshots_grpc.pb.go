@@ -29,8 +29,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type SnapshotsClient interface {
-	// Read reads keys from a snapshot of this node that was kept with KEEP_ALL_KEYS. It shows an expired
-	// key that had not been removed yet. The error is COMPACTED if the snapshot is gone or lacks a slot,
+	// Read reads keys from a snapshot of this node that was kept with KEEP_ALL_KEYS. A key that had
+	// expired by then is missing. The error is COMPACTED if the snapshot is gone or lacks a slot,
 	// and its message has the cause, as in NodeScanPage.snapshot_problem. No other error ends a snapshot.
 	Read(ctx context.Context, in *SnapshotReadRequest, opts ...grpc.CallOption) (*SnapshotReadResponse, error)
 	// Release drops a snapshot before it expires. It succeeds even if there is none.
@@ -69,8 +69,8 @@ func (c *snapshotsClient) Release(ctx context.Context, in *SnapshotReleaseReques
 // All implementations must embed UnimplementedSnapshotsServer
 // for forward compatibility.
 type SnapshotsServer interface {
-	// Read reads keys from a snapshot of this node that was kept with KEEP_ALL_KEYS. It shows an expired
-	// key that had not been removed yet. The error is COMPACTED if the snapshot is gone or lacks a slot,
+	// Read reads keys from a snapshot of this node that was kept with KEEP_ALL_KEYS. A key that had
+	// expired by then is missing. The error is COMPACTED if the snapshot is gone or lacks a slot,
 	// and its message has the cause, as in NodeScanPage.snapshot_problem. No other error ends a snapshot.
 	Read(context.Context, *SnapshotReadRequest) (*SnapshotReadResponse, error)
 	// Release drops a snapshot before it expires. It succeeds even if there is none.

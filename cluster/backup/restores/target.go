@@ -46,7 +46,7 @@ func (t ClusterTarget) Shards(ctx context.Context) []shardmap.Arc {
 
 // Scan implements ShardedTarget.
 func (t ClusterTarget) Scan(ctx context.Context, slots shardmap.Arc, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
-	return t.Client.Scan(ctx, client.All().InSlots(slots), append(opts, client.BySlot(), client.AnyType())...)
+	return t.Client.Scan(ctx, client.All().InSlots(slots), append(opts, client.Piecewise(), client.BySlot(), client.AnyType())...)
 }
 
 // Now implements ShardedTarget.

@@ -29,7 +29,7 @@ const (
 )
 
 var (
-	errRangeLocked = kverr.New(kverr.Overloaded, "another transaction has locked a key in a compared range")
+	errRangeLocked = kverr.New(kverr.Overloaded, "a key in a compared range is locked by another transaction, or has expired and is about to be removed")
 	errRangeTooOld = kverr.New(kverr.Compacted, "not applied: the change history does not show whether a compared range has changed; read it again")
 )
 
@@ -159,6 +159,9 @@ func (n *nodeScan) checkNow(r *kvv1.NodeScanRequest, view *replica.NodeViewInfo)
 	wanted := r.ForCheck && r.CheckNow && n.read.Level == replica.Linearizable
 	if !wanted || len(n.read.Slots) > 1 || len(view.Refused) > 0 {
 		return nil, nil
+	}
+	if view.OneMoment {
+		return &kvv1.CheckResponse{Verdict: rangecheck.Unchanged}, nil
 	}
 	keys := keyrange.Range{Database: database.From(n.call.ctx), From: string(r.From), To: string(r.To), Slots: n.read.Slots[0]}
 	res, err := s.checker.CheckView(n.call.ctx, keys, view)

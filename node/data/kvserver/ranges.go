@@ -108,7 +108,7 @@ func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
 			return n.rpc.Send(&kvv1.NodeScanPage{Served: servedSlots(view.Info()), Check: check, Done: true})
 		})
 	}
-	pages, err := n.pager(view, r.GetForCheck(), &kvv1.NodeScanPage{Check: check, Snapshot: n.snapshot, SnapshotProblem: string(n.noSnapshot), Paced: paced})
+	pages, err := n.pager(view, &kvv1.NodeScanPage{Check: check, Snapshot: n.snapshot, SnapshotProblem: string(n.noSnapshot), Paced: paced})
 	if err != nil {
 		return err
 	}
@@ -151,6 +151,12 @@ func (n *nodeScan) admit(r *kvv1.NodeScanRequest) (err error) {
 	}
 	n.read.DuringRestore = isRestore(n.call.ctx)
 	n.read.Range = confineScan(n.call.ctx, &n.spec)
+	if r.ForCheck && n.read.Level == replica.Linearizable {
+		n.read.Moment = n.read.Range
+		if r.Keep == kvv1.Keep_KEEP_ALL_KEYS {
+			n.read.Moment = new(replica.KeyRange)
+		}
+	}
 	return n.call.server.authorizeNodeScan(n.call.ctx, r)
 }
 
@@ -162,9 +168,10 @@ func (s *Server) authorizeNodeScan(ctx context.Context, r *kvv1.NodeScanRequest)
 }
 
 // pager completes page as the first one.
-func (n *nodeScan) pager(view NodeView, forCheck bool, page *kvv1.NodeScanPage) (*pager, error) {
+func (n *nodeScan) pager(view NodeView, page *kvv1.NodeScanPage) (*pager, error) {
 	info := view.Info()
 	page.Served, page.Refused = servedSlots(info), n.call.server.refusedSlots(info.Refused)
+	page.BySlot, page.OneMoment = n.spec.Order == scan.BySlot, info.OneMoment
 	n.call.server.load.reportScan(page)
 	p := &pager{call: n.call, from: n.spec.From, to: n.spec.To}
 	p.held = arcOverhead * (len(n.read.Slots) + len(n.read.MinVersions) + len(info.Parts) + len(page.Refused))
@@ -173,6 +180,7 @@ func (n *nodeScan) pager(view NodeView, forCheck bool, page *kvv1.NodeScanPage) 
 		message, cost := page, p.scan.Cost()
 		message.Items, message.Last, message.Done = scanItems(from.Items), from.Last, from.Done
 		message.Seeks, message.Examined = cost.Seeks, cost.Examined
+		message.Sums, message.Expired = scanSums(from.Sums), p.scan.TakeExpired()
 		if n.spec.CountOnly {
 			message.Count = from.Count
 		}
@@ -189,12 +197,12 @@ func (n *nodeScan) pager(view NodeView, forCheck bool, page *kvv1.NodeScanPage) 
 		return nil
 	}
 	n.spec.Locked = info.Locked
-	parts := info.Parts
-	if forCheck {
-		parts = info.UnexpiredParts()
+	begin := scan.NewNode
+	if page.BySlot {
+		begin = scan.NewNodeBySlot
 	}
 	return p, view.Use(func(at scan.NodeCursors) error {
-		p.scan = scan.NewNode(n.spec, parts, at)
+		p.scan = begin(n.spec, info.Parts, at)
 		return nil
 	})
 }
@@ -204,6 +212,10 @@ func nodeScanSpec(r *kvv1.NodeScanRequest) (scan.Spec, error) {
 		Slots: shardmap.Arc{To: shardmap.Slots}, Order: scan.ByKey, From: r.GetFrom(), To: r.GetTo(), After: r.GetAfter(), Reverse: r.GetReverse(),
 		Limit: r.GetLimit(), KeysOnly: r.GetKeysOnly(), CountOnly: r.GetCountOnly(),
 		Separator: r.GetSeparator(), PrefixLength: int(min(r.GetPrefixLength(), state.MaxKeyBytes+1)),
+		Elements: r.GetElements(), Summing: summingOf(r.GetSumming()), ListExpired: r.GetListExpired(),
+	}
+	if r.GetBySlot() {
+		spec.Order = scan.BySlot
 	}
 	return spec, spec.Validate()
 }
@@ -221,6 +233,7 @@ func nodeReadSpec(r *kvv1.NodeScanRequest) (read replica.NodeReadSpec, err error
 		highest = max(highest, least.Version)
 	}
 	read.ReadSpec = readSpec(r.GetLevel(), 0, r.GetMaxAgeUs(), false)
+	read.ExpiredBy = r.GetExpiredByUs()
 	return read, checkLevel(r.GetLevel(), r.GetMaxAgeUs(), highest)
 }
 
@@ -257,6 +270,7 @@ func servedSlots(info *replica.NodeViewInfo) *kvv1.ServedSlots {
 	served := &kvv1.ServedSlots{From: make([]uint32, n), To: make([]uint32, n), Versions: info.Versions}
 	for i, p := range info.Parts {
 		served.From[i], served.To[i] = uint32(p.Slots.From), uint32(p.Slots.To)
+		served.TimeUs = max(served.TimeUs, p.Now)
 	}
 	if n > 0 {
 		served.ServedBy = servedBy(info.Served)

@@ -33,9 +33,7 @@ func (s *Server) scanSpec(ctx context.Context, r *kvv1.ScanRequest) (spec scan.S
 	spec = scan.Spec{
 		Shard: shardmap.ShardID(r.GetShard()), From: r.GetFrom(), To: r.GetTo(), Reverse: r.GetReverse(), After: r.GetAfter(),
 		Limit: r.GetLimit(), KeysOnly: r.GetKeysOnly(), CountOnly: r.GetCountOnly(), Elements: r.GetElements(),
-	}
-	if by := r.GetSumming(); by != nil {
-		spec.Summing = &scan.Summing{Separator: by.GetSeparator(), PrefixLength: int(by.GetPrefixLength())}
+		Summing: summingOf(r.GetSumming()),
 	}
 	if spec.Slots, err = slotsOf(r.GetSlots()); err != nil {
 		return spec, err
@@ -120,12 +118,23 @@ func (call *serverStream) view(group Group, r *kvv1.ScanRequest, stored *replica
 }
 
 func scanPage(p *scan.Page, cost scan.Cost, counted bool) *kvv1.ScanPage {
-	page := &kvv1.ScanPage{Items: scanItems(p.Items), Last: p.Last, Done: p.Done, Seeks: cost.Seeks, Examined: cost.Examined}
+	page := &kvv1.ScanPage{Items: scanItems(p.Items), Sums: scanSums(p.Sums), Last: p.Last, Done: p.Done, Seeks: cost.Seeks, Examined: cost.Examined}
 	if counted {
 		page.Count = p.Count
 	}
-	for _, sum := range p.Sums {
-		page.Sums = append(page.Sums, &kvv1.ScanSum{Name: []byte(sum.Name), Keys: sum.Keys, Bytes: sum.Bytes})
-	}
 	return page
+}
+
+func summingOf(by *kvv1.ScanSumming) *scan.Summing {
+	if by == nil {
+		return nil
+	}
+	return &scan.Summing{Separator: by.Separator, PrefixLength: int(by.PrefixLength)}
+}
+
+func scanSums(from []scan.Sum) (sums []*kvv1.ScanSum) {
+	for _, sum := range from {
+		sums = append(sums, &kvv1.ScanSum{Name: []byte(sum.Name), Keys: sum.Keys, Bytes: sum.Bytes})
+	}
+	return sums
 }

@@ -140,7 +140,7 @@ func (s *Server) readSnapshot(ctx context.Context, req *kvv1.SnapshotReadRequest
 	size := 0
 	err = view.Use(func(at scan.NodeCursors) error {
 		for i := 0; i < len(keys) && size < pageBytes; i++ {
-			v, err := findValue(at.Data, keys[i])
+			v, err := findValue(at.Data, view.Info(), keys[i])
 			if err != nil {
 				return err
 			}
@@ -157,14 +157,19 @@ func (s *Server) readSnapshot(ctx context.Context, req *kvv1.SnapshotReadRequest
 	return items, err
 }
 
-// findValue returns version 0 for a missing key.
-func findValue(at scan.DataCursor, key []byte) (state.Value, error) {
-	if !at.Find(state.DataKey(nil, shardmap.SlotOf(key), key)) {
+// findValue returns version 0 for a key that is missing or has expired.
+func findValue(at scan.DataCursor, view *replica.NodeViewInfo, key []byte) (state.Value, error) {
+	slot := shardmap.SlotOf(key)
+	if !at.Find(state.DataKey(nil, slot, key)) {
 		return state.Value{}, nil
 	}
 	stored, err := at.ValueAndErr()
 	if err != nil {
 		return state.Value{}, err
 	}
-	return state.DecodeValue(stored)
+	value, err := state.DecodeValue(stored)
+	if err != nil || view.HasExpired(slot, key, &value) {
+		return state.Value{}, err
+	}
+	return value, nil
 }

@@ -96,7 +96,9 @@ func TestTheWorkOfACheckIsBounded(t *testing.T) {
 func TestRG1_Empty(t *testing.T) {
 	run(t, Condition{Range: dir, Empty: true}, []scenario{
 		{"a key elsewhere", Unchanged, func(f *fake) { f.key = "{d}0" }},
-		{"a key that is due", Changed, func(f *fake) { f.key = "{d}/a" }},
+		{"a key", Changed, func(f *fake) { f.key = "{d}/a" }},
+		{"a key that expires later", Changed, func(f *fake) { f.key, f.expires = "{d}/a", 3 }},
+		{"a key that has expired", Locked, func(f *fake) { f.key, f.expires = "{d}/a", 1 }},
 		{"a key beside a lock", Changed, func(f *fake) { f.key = "{d}/a"; f.lock(lower) }},
 		{"a locked key", Locked, func(f *fake) { f.key = "{d}/locked"; f.lock(lower) }},
 		{"a put after the first look", Changed, func(f *fake) { f.afterView = func() { f.put("{d}/a") } }},

@@ -17,6 +17,9 @@ var pageBounds = scan.Bounds{Items: 64, Bytes: 64 << 10, Steps: 8192}
 
 // findKey returns Changed if a range in one replica has a key at some version from the given one on.
 // A key that one of the writers has locked proves nothing, since its deletion may have committed.
+//
+// If all keys have expired, the verdict is Locked until they are removed. Only their removal tells the
+// transactions that have seen them that the range has changed.
 func (c *Checker) findKey(ctx context.Context, keys keyrange.Range, version uint64, writers []*locks.Lock) (Verdict, error) {
 	if keys.To != "" && keys.From == keys.To {
 		return Unchanged, nil
@@ -24,45 +27,66 @@ func (c *Checker) findKey(ctx context.Context, keys keyrange.Range, version uint
 	if slices.ContainsFunc(writers, func(l *locks.Lock) bool { return l.Flush != nil && reaches(l.Flush, keys) }) {
 		return Unchanged, nil
 	}
-	view, err := c.openView(ctx, keys, version)
+	locked := lockedKeys(keys, writers)
+	spec := &replica.NodeReadSpec{Slots: []shardmap.Arc{keys.Slots}, MinVersions: []replica.ArcVersion{{Arc: keys.Slots, Version: version}}}
+	spec.Level = replica.Session
+	found, err := c.firstKey(ctx, keys, spec, locked)
+	if err == nil && found.expires { // only a linearizable view knows the leader's time
+		spec.Level, spec.MinVersions = replica.Linearizable, nil
+		found, err = c.firstKey(ctx, keys, spec, locked)
+		if !found.live {
+			return Locked, err
+		}
+	}
+	if found.live {
+		return Changed, err
+	}
+	return Unchanged, err
+}
+
+// foundKey describes the search for a key that no writer has locked.
+type foundKey struct {
+	live    bool // there is one that has not expired
+	expires bool // that one has a TTL, or else there is one that has expired
+}
+
+func (c *Checker) firstKey(ctx context.Context, keys keyrange.Range, read *replica.NodeReadSpec, locked map[string]bool) (foundKey, error) {
+	stored := keys.Stored()
+	read.Range = &replica.KeyRange{From: []byte(stored[0].From), To: []byte(stored[len(stored)-1].To)}
+	read.SkipLocks = true
+	view, err := c.opts.NodeView(ctx, read)
 	if err != nil {
-		return 0, err
+		return foundKey{}, err
 	}
 	defer view.Close()
 	if len(view.Info().Refused) > 0 {
-		return 0, errResized
+		return foundKey{}, errResized
 	}
-	locked := lockedKeys(keys, writers)
-	spec := scan.Spec{Database: &keys.Database, From: []byte(keys.From), To: []byte(keys.To), KeysOnly: true, Limit: uint64(len(locked) + 1)}
+	spec := scan.Spec{
+		Database: &keys.Database, From: []byte(keys.From), To: []byte(keys.To), KeysOnly: true,
+		Limit: uint64(len(locked) + 1), Locked: view.Info().Locked, ListExpired: true,
+	}
 	var walk *scan.Scan
 	for ctx.Err() == nil {
 		var page scan.Page
 		err := view.Use(func(at scan.NodeCursors) (err error) {
 			if walk == nil {
-				walk = scan.NewNode(spec, view.Info().UnexpiredParts(), at)
+				walk = scan.NewNode(spec, view.Info().Parts, at)
 			}
 			page, err = walk.Page(pageBounds)
 			return err
 		})
-		switch {
-		case err != nil:
-			return 0, err
-		case slices.ContainsFunc(page.Items, func(item scan.Item) bool { return !locked[string(item.Key)] }):
-			return Changed, nil
-		case page.Done:
-			return Unchanged, nil
+		if err != nil {
+			return foundKey{}, err
+		}
+		if i := slices.IndexFunc(page.Items, func(item scan.Item) bool { return !locked[string(item.Key)] }); i >= 0 {
+			return foundKey{live: true, expires: page.Items[i].Expires != 0}, nil
+		}
+		if page.Done {
+			return foundKey{expires: len(walk.TakeExpired()) > 0}, nil
 		}
 	}
-	return 0, kverr.New(kverr.Deadline, "looking for a key in the range took too long: %w", ctx.Err())
-}
-
-func (c *Checker) openView(ctx context.Context, keys keyrange.Range, version uint64) (replica.NodeView, error) {
-	stored := keys.Stored()
-	bounds := &replica.KeyRange{From: []byte(stored[0].From), To: []byte(stored[len(stored)-1].To)}
-	return c.opts.NodeView(ctx, &replica.NodeReadSpec{
-		ReadSpec: replica.ReadSpec{Level: replica.Session, Range: bounds},
-		Slots:    []shardmap.Arc{keys.Slots}, MinVersions: []replica.ArcVersion{{Arc: keys.Slots, Version: version}},
-	})
+	return foundKey{}, kverr.New(kverr.Deadline, "looking for a key in the range took too long: %w", ctx.Err())
 }
 
 // lockedKeys returns the keys of a range that the writers may change, as a scan names them.

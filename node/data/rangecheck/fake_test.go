@@ -35,7 +35,8 @@ type fake struct {
 	locks   *locks.Table
 	buffer  *changes.Buffer
 	version uint64
-	key     string // the only stored one, if any; it is due
+	key     string // the only stored one, if any
+	expires uint64 // of that key; the views are at time 2
 
 	files     []state.Change
 	floor     uint64
@@ -131,7 +132,8 @@ func (r reader) Fork(after uint64) (watchhub.Reader, error) {
 // view has at most one key, and is its own cursor.
 type view struct {
 	scan.DataCursor
-	key []byte
+	key     []byte
+	expires uint64
 }
 
 func (f *fake) view(context.Context, *replica.NodeReadSpec) (replica.NodeView, error) {
@@ -139,7 +141,7 @@ func (f *fake) view(context.Context, *replica.NodeReadSpec) (replica.NodeView, e
 	if f.key == "" {
 		return view{}, nil
 	}
-	return view{key: state.DataKey(nil, shardmap.SlotOf([]byte(f.key)), []byte(f.key))}, nil
+	return view{key: state.DataKey(nil, shardmap.SlotOf([]byte(f.key)), []byte(f.key)), expires: f.expires}, nil
 }
 
 func (v view) Info() *replica.NodeViewInfo {
@@ -154,5 +156,5 @@ func (v view) Next() bool                                { return false }
 func (v view) Key() []byte                               { return slices.Clone(v.key) }
 func (v view) Error() error                              { return nil }
 func (v view) ValueAndErr() ([]byte, error) {
-	return (&state.Value{Version: 1, Expires: 1}).AppendTo(nil), nil
+	return (&state.Value{Version: 1, Expires: v.expires}).AppendTo(nil), nil
 }

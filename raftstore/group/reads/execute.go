@@ -89,8 +89,11 @@ func (rd *Reader) dueFrom(c *readCall) uint64 {
 	if c.Spread && !c.led {
 		return c.spreadDueFrom()
 	}
-	if c.Level != replica.Linearizable || !c.led || c.repeated {
+	if c.Level != replica.Linearizable || c.repeated {
 		return 0
+	}
+	if !c.led && c.leaderClock != 0 {
+		return c.leaderClock
 	}
 	return rd.role.ShardNow()
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -16,6 +17,12 @@ type NodeReadSpec struct {
 	// MinVersions, for a Session or BoundedStale read, are sorted and disjoint. A shard must have reached all that
 	// overlap its slots.
 	MinVersions []ArcVersion
+	// ExpiredBy, if it is not 0, is the latest shard time by which the view may hide expired keys.
+	ExpiredBy uint64
+	// Moment asks for NodeViewInfo.OneMoment about these stored keys. It requires the linearizable level.
+	Moment *KeyRange
+	// SkipLocks keeps a linearizable view from waiting for transactions, whose locks the caller has noted.
+	SkipLocks bool
 	// Keep asks for NodeViewInfo.Snapshot.
 	Keep bool
 	// Unlimited exempts the view from the node's limit, because the caller has its own.
@@ -36,6 +43,9 @@ type NodeViewInfo struct {
 	// Served is the weakest way in which a part was served.
 	Served ServedBy
 	Locked map[string]bool // keys that transactions hold, which do not expire meanwhile
+	// OneMoment says that the view has one shard, in which no writer had locked a key of the spec's Moment.
+	// Those keys then need no check (RG2).
+	OneMoment bool
 	// Snapshot outlasts the view, and the caller closes it. It is nil unless it was asked for and can be kept.
 	Snapshot Snapshot
 	// NotKept says why a Snapshot that was asked for is nil.
@@ -44,7 +54,7 @@ type NodeViewInfo struct {
 
 // Snapshot is the moment of a NodeView. It is safe for concurrent use.
 type Snapshot interface {
-	// View shows the slots and the range of a spec, with every key that had not been removed. The caller
+	// View shows the slots and the range of a spec, without the keys that had expired. The caller
 	// bounds the number of views. An error that is not a NoSnapshot is temporary.
 	View(*NodeReadSpec) (NodeView, error)
 	Close()
@@ -66,7 +76,7 @@ const (
 
 // Within describes a view of the same snapshot for fewer slots, which are sorted and disjoint.
 func (v *NodeViewInfo) Within(slots []shardmap.Arc) (NodeViewInfo, error) {
-	some, i := NodeViewInfo{Served: v.Served}, 0
+	some, i := NodeViewInfo{Served: v.Served, Locked: v.Locked}, 0
 	for _, rest := range slots {
 		for rest.From < rest.To {
 			for i < len(v.Parts) && v.Parts[i].Slots.To <= rest.From {
@@ -75,7 +85,8 @@ func (v *NodeViewInfo) Within(slots []shardmap.Arc) (NodeViewInfo, error) {
 			if i == len(v.Parts) || !v.Parts[i].Slots.Contains(rest.From) {
 				return some, ErrOtherKeys
 			}
-			part := scan.Part{Slots: shardmap.Arc{From: rest.From, To: min(rest.To, v.Parts[i].Slots.To)}, Indexed: v.Parts[i].Indexed}
+			part := v.Parts[i]
+			part.Slots = shardmap.Arc{From: rest.From, To: min(rest.To, part.Slots.To)}
 			part.Indexed = part.Indexed && (len(slots) > 1 || slots[0].Len() > 1) // one slot is in key order already
 			some.Parts, some.Versions = append(some.Parts, part), append(some.Versions, v.Versions[i])
 			rest.From = part.Slots.To
@@ -84,13 +95,10 @@ func (v *NodeViewInfo) Within(slots []shardmap.Arc) (NodeViewInfo, error) {
 	return some, nil
 }
 
-// UnexpiredParts returns the parts for a scan that shows every key until it is removed (RG2).
-func (v *NodeViewInfo) UnexpiredParts() []scan.Part {
-	parts := slices.Clone(v.Parts)
-	for i := range parts {
-		parts[i].Now = 0
-	}
-	return parts
+// HasExpired reports whether a stored key of the view counts as absent.
+func (v *NodeViewInfo) HasExpired(slot shardmap.Slot, key []byte, value *state.Value) bool {
+	due := func(p scan.Part) bool { return p.Slots.Contains(slot) && value.Due(p.Now) }
+	return value.Expires != 0 && slices.ContainsFunc(v.Parts, due) && !v.Locked[string(key)]
 }
 
 // NodeView is one moment of several replicas, as *scans.NodeView is.

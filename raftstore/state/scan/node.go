@@ -68,6 +68,18 @@ func NewNode(spec Spec, of []Part, at NodeCursors) *Scan {
 	return s
 }
 
+// NewNodeBySlot is NewNode for slot order.
+func NewNodeBySlot(spec Spec, of []Part, at NodeCursors) *Scan {
+	spec.Order = BySlot
+	s := newScan(spec, of, at.Data)
+	if len(of) == 0 {
+		s.walk, s.done = new(pass), true
+		return s
+	}
+	s.walk = newPass(&s.spec, &s.probe, s.probe.parts.hull())
+	return s
+}
+
 // useIndex walks the index for the parts that it covers, and merges the others.
 func (s *Scan) useIndex(at NodeCursors) {
 	others := s.probe.parts.unindexed()
@@ -132,6 +144,19 @@ func (ps parts) find(slot shardmap.Slot) *Part {
 		return nil
 	}
 	return &ps[i]
+}
+
+// nearest returns the first slot of any part from this one on, in the direction of a scan. It requires a
+// slot within the hull.
+func (ps parts) nearest(slot shardmap.Slot, reverse bool) shardmap.Slot {
+	i := sort.Search(len(ps), func(i int) bool { return ps[i].Slots.To > slot })
+	switch {
+	case ps[i].Slots.Contains(slot):
+		return slot
+	case reverse:
+		return ps[i-1].Slots.To - 1
+	}
+	return ps[i].Slots.From
 }
 
 // hull returns the slots from the first part to the last.

@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// pass walks slot after slot.
+// pass walks slot after slot, and skips those between the parts.
 type pass struct {
 	spec  *Spec
 	probe *probe
@@ -92,6 +92,7 @@ func (w *pass) outside(key []byte) bool {
 
 // enter goes to the beginning of the slot's span.
 func (w *pass) enter() (err error) {
+	w.slot = w.probe.parts.nearest(w.slot, w.spec.Reverse)
 	in, some := w.spec.spanOf(w.slot)
 	if !some {
 		w.leave()
@@ -136,6 +137,9 @@ func (w *pass) come(slot shardmap.Slot) error {
 		return nil
 	}
 	w.slot, w.open = slot, false
+	if w.probe.parts.find(slot) == nil { // enter goes on with the next part
+		return nil
+	}
 	in, some := w.spec.spanOf(slot)
 	if !some {
 		w.leave()

@@ -61,6 +61,8 @@ type Spec struct {
 	Now uint64
 	// Locked are keys that a transaction holds. They expire late, so they are never passed over.
 	Locked map[string]bool
+	// ListExpired collects the keys that are passed over, for Scan.TakeExpired.
+	ListExpired bool
 	// Separator, if not empty, makes the scan a listing in key order. A key that contains it after its
 	// first PrefixLength bytes belongs to a child, whose name ends with the first such separator. A
 	// child is one item, and After and Limit apply to it like to a key.
@@ -189,7 +191,7 @@ func New(spec Spec, at Cursor) *Scan {
 // newScan returns a scan that has no walker yet.
 func newScan(spec Spec, of parts, at Cursor) *Scan {
 	s := &Scan{spec: spec, left: spec.Limit, last: bytes.Clone(spec.After)}
-	s.probe = probe{at: at, cost: &s.cost, parts: of, locked: spec.Locked, db: database.All}
+	s.probe = probe{at: at, cost: &s.cost, parts: of, locked: spec.Locked, listsExpired: spec.ListExpired, db: database.All}
 	s.probe.bounder, _ = at.(Bounder)
 	if spec.Database != nil {
 		s.probe.db = *spec.Database
@@ -199,6 +201,13 @@ func newScan(spec Spec, of parts, at Cursor) *Scan {
 		s.done = !s.spec.skipPast(spec.After)
 	}
 	return s
+}
+
+// TakeExpired returns keys that were passed over since its last call, up to about maxExpiredBytes of them.
+func (s *Scan) TakeExpired() [][]byte {
+	keys := s.probe.passed
+	s.probe.passed, s.probe.passedBytes = nil, 0
+	return keys
 }
 
 // Cost is what was done so far.
@@ -329,17 +338,31 @@ type probe struct {
 	db     database.Number
 	buf    []byte
 
+	listsExpired bool
+	passed       [][]byte // expired keys
+	passedBytes  int
+
 	bounder Bounder // at, or nil
 	bounds  []byte  // the buffer of its bounds
 }
+
+const maxExpiredBytes = 64 << 10
 
 // expired reports whether the key at the cursor, which has this value, is to be passed over.
 func (p *probe) expired(v *state.Value) bool {
 	if v.Expires == 0 {
 		return false
 	}
-	slot, key, _ := state.ParseDataKey(p.at.Key())
-	return v.Due(p.parts.find(slot).Now) && !p.locked[string(key)]
+	slot, stored, _ := state.ParseDataKey(p.at.Key())
+	if !v.Due(p.parts.find(slot).Now) || p.locked[string(stored)] {
+		return false
+	}
+	if p.listsExpired && p.passedBytes < maxExpiredBytes {
+		key, _ := p.db.Load(stored)
+		p.passed = append(p.passed, bytes.Clone(key))
+		p.passedBytes += len(key) + itemOverhead
+	}
+	return true
 }
 
 // seek goes to the first data key of a slot at or behind a user's key, or to the

@@ -172,7 +172,7 @@ func (r *nodeRead) follow(sh *share, proof *readindex.Proof) {
 
 // meetsWriters reports whether a replica that has applied its read index must wait for transactions (TX5).
 func (r *nodeRead) meetsWriters(g *group.Group) bool {
-	if r.spec.Range == nil {
+	if r.spec.Range == nil || r.spec.SkipLocks {
 		return false
 	}
 	return r.spec.Level == replica.Linearizable && g.Locks().Busy() && len(g.Locks().WritersIn(r.spec.Range.From, r.spec.Range.To)) > 0
@@ -182,6 +182,9 @@ func (r *nodeRead) meetsWriters(g *group.Group) bool {
 func (r *nodeRead) barrierFor(sh *share) *reads.Barrier {
 	spec := r.spec.ReadSpec
 	spec.MinVersion, spec.AnyReplica = r.minVersion(sh.arc), false
+	if r.spec.SkipLocks {
+		spec.Range = nil
+	}
 	b := sh.group.Reads().NewBarrier(spec, r.deadline)
 	r.waiting = append(r.waiting, waitingShare{sh, b})
 	return b

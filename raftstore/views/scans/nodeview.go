@@ -51,6 +51,7 @@ func (s *Service) NodeView(ctx context.Context, spec *replica.NodeReadSpec, usab
 	if spec.Unlimited {
 		v.pin.Class = applied.Unlimited
 	}
+	unlocked := noteUnlocked(spec.Moment, shares)
 	var k *kept
 	newIter := func() (it *pebble.Iterator, _ error) {
 		if spec.Keep {
@@ -72,12 +73,13 @@ func (s *Service) NodeView(ctx context.Context, spec *replica.NodeReadSpec, usab
 		k.Close()
 		v.info.NotKept = replica.ErrNoSlotsServed
 	default:
-		k.info = replica.NodeViewInfo{Parts: v.info.UnexpiredParts(), Versions: v.info.Versions, Served: v.info.Served}
+		k.info = replica.NodeViewInfo{Parts: v.info.Parts, Versions: v.info.Versions, Served: v.info.Served, Locked: v.info.Locked}
 		k.rows, v.info.Snapshot = v.rows, k
 	}
 	if err != nil {
 		return nil, err
 	}
+	v.info.OneMoment = len(v.info.Refused) == 0 && s.stayedUnlocked(ctx, unlocked)
 	return v, nil
 }
 
@@ -100,7 +102,7 @@ func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share, newIte
 		sh := &shares[i]
 		sh.mark = sh.group.Applied().Mark()
 		if sh.err == nil {
-			v.noteExpiry(sh)
+			v.noteExpiry(sh, spec.ExpiredBy)
 		}
 	}
 	mark := v.engine.Index().Mark()
@@ -122,12 +124,15 @@ func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share, newIte
 }
 
 // noteExpiry decides which of a replica's keys count as expired in the view that is about to be opened.
-func (v *NodeView) noteExpiry(sh *share) {
+func (v *NodeView) noteExpiry(sh *share, expiredBy uint64) {
 	var locked map[string]bool
 	if sh.now, locked = sh.group.Applied().ScanExpiry(sh.now); v.info.Locked == nil {
 		v.info.Locked = locked
 	} else {
 		maps.Copy(v.info.Locked, locked)
+	}
+	if expiredBy != 0 {
+		sh.now = min(sh.now, expiredBy)
 	}
 }
 
