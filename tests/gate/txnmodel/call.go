@@ -108,6 +108,7 @@ type call struct {
 	holds     bool    // it first asks for a hold on its range
 
 	reads []txRead // of a reconciling transaction
+	warm  bool     // its client may have seen shard versions before it began
 }
 
 func (c *call) keys() slotSet {

@@ -36,10 +36,12 @@
 //
 // # Reconciling transactions
 //
-// A transaction from Begin (ADR 0107) gets keys and scans ranges with the same steps as other calls, and
+// A run of Begin, Update or View (ADR 0107) gets keys and scans ranges with the same steps as other calls, and
 // joins or moves its moment after each. It may commit after any read, and a serial order must explain
 // all that it has returned by then. The answer of a get tells it the versions of all slots of the shard.
-// Its writes, its guards and the reads that a repeated run fetches ahead are not modeled.
+// Its client may have seen versions of any shards before the call. A run on snapshots opens them in its
+// first read, and admits each later key by their window. Its writes, its guards and the reads that a repeated
+// run fetches ahead are not modeled, and neither are repairs that lose writes.
 //
 // # Limits
 //

@@ -21,6 +21,9 @@ func (m *model) offerWindow(i int) (unfinished bool) {
 		default:
 			m.must("ends the window of", slot, func() {
 				next.changedInWindow = r.changedInWindow || m.changed(i, slot)
+				if m.calls[i].kind == reconciling && m.changed(i, slot) {
+					m.next.reconciler.stale |= only(slot)
+				}
 				next.checks[slot] = slotCheck{phase: passed}
 			})
 		}

@@ -99,4 +99,7 @@ const (
 	severalKeysUnsettled
 	largeReadUnvalidated
 	loopIgnoresMove
+	knownVersionsKeepRising
+	knownVersionCoversAllShards
+	absentKeyJoinsKnownVersions
 )

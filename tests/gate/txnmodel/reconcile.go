@@ -10,6 +10,7 @@ type txRead struct {
 	large bool    // the keys are too many for an atomic read
 	later slotSet // the part of a range that the loop reaches only after a nested read
 	rest  bool    // the loop reaches that part
+	kept  bool    // the key is read from the run's snapshots, which the first read has opened
 }
 
 type reconcilePhase uint8
@@ -42,6 +43,8 @@ type reconciler struct {
 
 	seen, floor shardVersions
 	nextFloor   shardVersions // if the current read moves the moment
+	known       shardVersions // what the client had seen before the call
+	stale       slotSet       // the keys that have changed within the window of the snapshots
 }
 
 func (m *model) reconcileSteps(i int) {
@@ -49,6 +52,7 @@ func (m *model) reconcileSteps(i int) {
 	switch now.phase {
 	case over:
 	case between:
+		m.offerEarlierAnswers(i)
 		if now.returned != 0 {
 			m.must("commits", noSlot, func() { m.commitReads(i) })
 		}
@@ -60,12 +64,13 @@ func (m *model) reconcileSteps(i int) {
 			m.readSteps(i, slot)
 		}
 	case scanning, joining, rechecking:
-		unopened := m.currentRead(i).keys &^ m.from.calls[i].scan.opened
+		unopened := (m.currentRead(i).keys | m.calls[i].window) &^ m.from.calls[i].scan.opened
 		if now.phase == scanning && unopened != 0 {
 			m.offerViews(i, unopened)
 			return
 		}
-		failed, passedAll := m.from.calls[i].scan.failed, true
+		failed := m.from.calls[i].scan.failed
+		passedAll := failed || !m.offerWindow(i)
 		for slot := range now.pending.all {
 			m.checkSteps(i, slot)
 			passedAll = passedAll && m.from.calls[i].scan.checks[slot].phase == passed
@@ -92,6 +97,25 @@ func (m *model) reconcileSteps(i int) {
 	}
 }
 
+// offerEarlierAnswers lets other calls of the client tell it the version of a shard.
+func (m *model) offerEarlierAnswers(i int) {
+	if !m.calls[i].warm || m.from.calls[i].started && m.mutant != knownVersionsKeepRising {
+		return
+	}
+	for first := range m.from.starts.all {
+		m.may("has seen a version of", first, func() {
+			for slot := range m.from.arc(first).all {
+				m.next.reconciler.known[slot] = m.from.version[slot] + 1
+			}
+			if m.mutant == knownVersionCoversAllShards {
+				for slot := range slots {
+					m.next.reconciler.known[slot] = m.from.version[first] + 1
+				}
+			}
+		})
+	}
+}
+
 func (m *model) currentRead(i int) txRead { return m.calls[i].reads[m.from.reconciler.finished] }
 
 func (m *model) beginRead(i int) {
@@ -99,6 +123,10 @@ func (m *model) beginRead(i int) {
 	m.next.start(i)
 	r.nextFloor, r.pending = r.seen, read.keys
 	switch {
+	case read.kept && r.stale&read.keys != 0 && m.mutant != windowUnchecked:
+		m.endReads(i)
+	case read.kept:
+		m.returnRead(i)
 	case read.rest && (!r.moved || m.mutant == loopIgnoresMove):
 		m.returnRead(i)
 	case read.scans:
@@ -162,12 +190,21 @@ func (m *model) tryToJoin(i int) {
 	if read.scans || read.keys != only(read.keys.first()) || m.mutant == floorIncludesLoneGet {
 		r.nextFloor = r.seen
 	}
+	if m.calls[i].window != 0 { // the check of the snapshots has given the run its moment
+		m.returnRead(i)
+		return
+	}
 	var unsure slotSet
 	var since [slots]uint8
 	for slot := range read.keys.all {
 		item := r.items[slot]
 		since[slot] = r.floor[slot] - 1
+		unwritten := item.version < r.known[slot] // the whole shard
+		if !read.scans && (item.value != 0 || m.mutant == absentKeyJoinsKnownVersions) {
+			unwritten = item.modified < r.known[slot]
+		}
 		switch {
+		case unwritten:
 		case r.floor[slot] == 0, item.modified > since[slot] && m.mutant != newerKeyJoins:
 			m.beginMove(i)
 			return

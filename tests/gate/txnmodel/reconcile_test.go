@@ -4,6 +4,17 @@ import "testing"
 
 func begin(reads ...txRead) call { return call{kind: reconciling, reads: reads} }
 
+// warm gives a transaction a client that has been used before.
+func warm(c call) call {
+	c.warm = true
+	return c
+}
+
+// onSnapshots has checked x beforehand, and goes on to read y and z.
+var onSnapshots = call{kind: reconciling, window: only(y) | only(z), reads: []txRead{
+	scanOf(only(x)), {keys: only(y), kept: true}, {keys: only(z), kept: true},
+}}
+
 func getOf(keys slotSet) txRead  { return txRead{keys: keys} }
 func scanOf(keys slotSet) txRead { return txRead{keys: keys, scans: true} }
 
@@ -40,6 +51,17 @@ var reconcileScenarios = map[string]scenario{
 	"range first": {stored: ones, starts: together, orderedOnly: !*full, calls: []call{
 		begin(scanOf(only(x)), getOf(only(y))), putXAfterY, putY,
 	}},
+	"warm transfer":  {stored: ones, starts: apart, orderedOnly: !*full, calls: []call{warm(getsXY), addXY}},
+	"warm late lock": {stored: ones, starts: together, orderedOnly: !*full, calls: []call{warm(getsXY), putXAfterY, putY}},
+	"warm removal": {stored: ones, starts: oneShard, budget: budget{splits: 1, merges: 1}, calls: []call{
+		warm(begin(getOf(only(x)), getOf(only(z)))), putX, next(removeZ),
+	}},
+	"warm keys": {stored: ones, starts: apart, calls: []call{
+		warm(begin(getOf(xy), scanOf(only(z)))), putX, next(putY), next(putZ),
+	}},
+	"warm shards":         {stored: ones, starts: apart, calls: []call{warm(getsXY), putZ, putX, next(putY)}},
+	"snapshots":           {stored: ones, starts: apart, calls: []call{onSnapshots, putY, next(putZ)}},
+	"snapshots and locks": {stored: ones, starts: apart, orderedOnly: !*full, calls: []call{onSnapshots, addXY}},
 	"nested read": {stored: ones, starts: together, calls: []call{
 		begin(txRead{keys: xy, scans: true, later: only(y)}, getOf(only(z)), txRead{keys: only(y), scans: true, rest: true}),
 		putY, next(putZ),
@@ -49,6 +71,7 @@ var reconcileScenarios = map[string]scenario{
 func TestRG9_EveryReconciledReadShowsOneState(t *testing.T) {
 	searchAll(t, reconcileScenarios, []string{
 		"moves its moment", "joins its moment after a check", "cannot join its moment", "has a consistent scan", "has a conflict",
+		"has seen a version of", "ends the window of",
 	})
 }
 
@@ -65,6 +88,10 @@ func TestRG9_MutantsOfReconciliationBreakAGuarantee(t *testing.T) {
 		{"several keys are read only once", severalKeysUnsettled, "several keys", notSerializable},
 		{"a large read is not validated", largeReadUnvalidated, "large read", notSerializable},
 		{"a loop continues on its views after a move", loopIgnoresMove, "nested read", notSerializable},
+		{"the client's versions count although it saw them during the call", knownVersionsKeepRising, "warm transfer", notSerializable},
+		{"the version of one shard counts for all", knownVersionCoversAllShards, "warm shards", notSerializable},
+		{"an absent key counts as older than the client's versions", absentKeyJoinsKnownVersions, "warm removal", notSerializable},
+		{"a run on snapshots reads further keys unchecked", windowUnchecked, "snapshots", notSerializable},
 		{"a get ignores locks", getIgnoresLocks, "transfer", notSerializable},
 		{"a check ignores locks", rangeCheckIgnoresLocks, "range first", notSerializable},
 	})
